@@ -3,15 +3,17 @@
  * because each program that exits with a lease would stall writers.
  */
 import type { LoanAnswer, LoanPoll } from '../protocol/loan-document.ts';
+import type { RedisResponse } from '../protocol/redis-document.ts';
 import type { TurnRequest } from '../protocol/turn-document.ts';
 import type { BatchWritten, CallOptions, ReadValue, Written } from './call-types.ts';
 import { type Call, askingForFill, batch, document, getManyBytes, set } from './calls/calls.ts';
+import { type RedisTerms, redisCall } from './calls/redis-call.ts';
 import { askingForTurn } from './calls/turn.ts';
 import { Client, type ConnectOptions } from './client.ts';
 import { OutcomeUnknown } from './errors.ts';
 import { Nodes } from './nodes.ts';
 
-export { keysWrittenBy } from './calls/calls.ts';
+export type { RedisTerms };
 export { type GrantedTurn, turnIn } from './calls/turn.ts';
 
 /** The lease has ended long before this time. */
@@ -53,6 +55,18 @@ export class BorrowingClient extends Client {
     return this.#noteFill(
       await this.session.run(turn === undefined ? call : askingForTurn(call, turn), options),
     );
+  }
+
+  /** Returns whether the nodes' release has the route of `runRedis`. The primary may still decline each request. */
+  runsRedisCommands(): Promise<boolean> {
+    return this.session.nodes.facts.hasRedisRoute();
+  }
+
+  /** Sends a `RedisRequest`. It is ordered and settled like a batch. */
+  async runRedis(body: string, terms: RedisTerms, options: CallOptions): Promise<RedisResponse> {
+    const result = await this.session.run(redisCall(body, terms), options);
+    if (result.isFill) this.session.nodes.readAtWriter();
+    return result;
   }
 
   /** Works like `entriesBytes`, but also takes the answer of a node that is not in step. */

@@ -180,13 +180,15 @@ export class Nodes {
     min: string | undefined,
     read: ReadResponse<Result>,
   ): Promise<Result> {
+    const { anyKeyUnder } = request;
     const laneName = request.lane ?? (request.isWrite ? 'write' : 'read');
     const lane = this.#lanes[laneName];
     const needsStep = this.#isFresh && laneName === 'read' && request.mayBeStale !== true;
     const readResponse = needsStep ? this.#unlessStale(read) : read;
     if (writtenKeys !== undefined && !this.unsettled.isEmpty) {
       const keys = writtenKeys();
-      if (this.unsettled.delays(keys)) await this.unsettled.settle(keys, request.ack, deadline);
+      if (this.unsettled.delays(keys, anyKeyUnder))
+        await this.unsettled.settle(keys, request.ack, deadline, anyKeyUnder);
     }
     if (!lane.tryAcquire() && !(await lane.acquire(deadline))) {
       throw deadline.errorOf(`the call was not sent: it waited ${deadline.timeoutMs} ms for earlier calls`);
@@ -194,6 +196,10 @@ export class Nodes {
     const headers: Record<string, string> = { ...request.headers };
     if (needsStep && this.#seesFills) headers[SEES_FILLS_HEADER] = 'true';
     let retried: RetriedRequest<Result> | undefined;
+    const noteEnd =
+      this.#isOrdered && writtenKeys
+        ? this.unsettled.noteSent({ keys: writtenKeys(), anyKeyUnder }, deadline.signal)
+        : undefined;
     try {
       if (this.#context.tokens.isUnread) await this.#context.tokens.reload();
       if (request.isWrite) headers['idempotency-key'] = request.idempotencyKey ?? this.newIdempotencyKey();
@@ -205,14 +211,17 @@ export class Nodes {
         deadline,
         readResponse,
       );
-      return await retried.run();
+      const result = await retried.run();
+      const recordHeaders = retried.mayStillHappen ? request.headersForRecord?.(result) : undefined;
+      return recordHeaders === undefined ? result : await retried.repeatedWith(recordHeaders).run();
     } catch (error) {
       if (writtenKeys !== undefined && retried?.mayStillHappen === true) {
-        this.unsettled.noteGivenUp(writtenKeys(), headers['idempotency-key']!);
+        this.unsettled.noteGivenUp(writtenKeys(), headers['idempotency-key']!, anyKeyUnder);
       }
       throw error;
     } finally {
       lane.release();
+      noteEnd?.();
     }
   }
 

@@ -1,16 +1,14 @@
 /** Executes the batches that ask for a turn. lib/write/turns/README.md has the rules. */
 import { MIB } from '../base/limits.ts';
-import type { Environment } from '../env/environment.ts';
 import { formatPosition } from '../protocol/position.ts';
 import { formatDeadline } from '../protocol/row.ts';
-import { type TurnRequest, type TurnRow, isProvisional } from '../protocol/turn-document.ts';
+import { type TurnRequest, type TurnRow } from '../protocol/turn-document.ts';
 import { valueDocumentOf } from '../protocol/value.ts';
-import { type Turn, Turns } from '../write/turns/turns.ts';
-import { type ExpectedRow, ExpectedRows } from './expected-rows.ts';
+import type { Turn, Turns } from '../write/turns/turns.ts';
 import type { ReadResult, Reads } from './read-api.ts';
 import type { Batch, BatchResult, BatchWrite, WriteCondition } from './write-api.ts';
 
-export interface TurnHost extends Pick<Environment, 'clock' | 'random'> {
+export interface TurnHost {
   /** Waits until reads may show the write at `lsn`, or that the key is missing. */
   readonly untilEverywhere: (lsn: number | undefined, key: string) => Promise<unknown> | undefined;
 }
@@ -26,15 +24,11 @@ export class TurnTaking {
   readonly #host: TurnHost;
   readonly #reads: Pick<Reads, 'read'>;
   readonly #turns: Turns;
-  readonly #expectedRows: ExpectedRows;
-  /** The expected rows that came with each turn. */
-  readonly #given = new WeakMap<Turn, ReadonlyMap<string, ExpectedRow>>();
 
-  constructor(host: TurnHost, reads: Pick<Reads, 'read'>) {
+  constructor(host: TurnHost, reads: Pick<Reads, 'read'>, turns: Turns) {
     this.#host = host;
     this.#reads = reads;
-    this.#turns = new Turns(host);
-    this.#expectedRows = new ExpectedRows(host, reads);
+    this.#turns = turns;
   }
 
   async execute(
@@ -49,7 +43,7 @@ export class TurnTaking {
       if (unused !== undefined) turns.end(unused);
       return execute(writes);
     }
-    const { keys, conditionalKeys, onlyChecks } = keysOf(writes);
+    const { keys, conditionalKeys } = keysOf(writes);
     const resumed = id === undefined ? undefined : turns.resume(id, keys);
     let turn: Turn | undefined;
     const endTurn = (): void => {
@@ -60,15 +54,11 @@ export class TurnTaking {
       let result = resumed && (await this.#executeResumed(resumed, writes, execute));
       if (result?.outcome === 'written') return result;
       turn = await turns.take(keys);
-      // Only a batch that writes nothing may fail on a write that could still be lost.
-      const mayFailEarly = turn !== undefined && onlyChecks && resumed === undefined;
-      const expected = this.#expectedRows.of(mayFailEarly ? keys : []);
-      result ??= failureOn(expected, writes) ?? (await execute(writes, endTurn));
+      result ??= await execute(writes, endTurn);
       if (result.outcome === 'written' || turn === undefined) return result;
-      const rows = await this.#rowsOf(new Set(conditionalKeys), expected);
+      const rows = await this.#rowsOf(new Set(conditionalKeys));
       if (caller?.isGone === true) return result;
       const keptId = turns.keep(turn, lengthMs);
-      this.#given.set(turn, expected);
       turn = undefined;
       return { ...result, turn: { id: keptId, ...(rows && { rows }) } };
     } finally {
@@ -77,56 +67,36 @@ export class TurnTaking {
   }
 
   /** Executes the batch for which a turn was kept. The turn passes on as soon as the batch is queued. */
-  async #executeResumed(
-    turn: Turn,
-    writes: readonly BatchWrite[],
-    execute: ExecuteBatch,
-  ): Promise<BatchResult> {
-    let endExpectation: (() => void) | undefined;
-    let confirmed;
-    try {
-      confirmed = await this.#expectedRows.confirm(writes, this.#given.get(turn)!);
-      endExpectation = confirmed && this.#expectedRows.expect(confirmed);
-    } finally {
-      this.#turns.end(turn);
-    }
-    // A provisional position that is left in a condition lets it fail.
-    return execute(confirmed ?? writes, endExpectation).finally(endExpectation);
+  #executeResumed(turn: Turn, writes: readonly BatchWrite[], execute: ExecuteBatch): Promise<BatchResult> {
+    const executing = execute(writes);
+    this.#turns.end(turn);
+    return executing;
   }
 
-  async #rowsOf(
-    keys: ReadonlySet<string>,
-    expected: ReadonlyMap<string, ExpectedRow>,
-  ): Promise<readonly TurnRow[] | undefined> {
+  async #rowsOf(keys: ReadonlySet<string>): Promise<readonly TurnRow[] | undefined> {
     if (keys.size > ROWS_MAX) return undefined;
     const rows = new Map<string, ReadResult | undefined>();
     let bytes = 0;
     for (const key of keys) {
-      const row = expected.get(key) ?? this.#reads.read(key);
+      const row = this.#reads.read(key);
       bytes += row?.value.length ?? 0;
       if (bytes > ROW_BYTES_MAX) return undefined;
       rows.set(key, row);
     }
-    for (const [key, row] of rows) {
-      if (!expected.has(key)) await this.#host.untilEverywhere(row?.position.lsn, key);
-    }
+    for (const [key, row] of rows) await this.#host.untilEverywhere(row?.position.lsn, key);
     return Array.from(rows, ([key, row]) => documentOf(key, row));
   }
 }
 
-/**
- * A key never returns to a position, so a batch that has failed on one fails in every attempt. That is not true of a
- * provisional position, because another attempt of the batch may be waiting to have it confirmed.
- */
+/** A key never returns to a position, so a batch that has failed on one fails in every attempt. */
 export function failsForGood({ ifMatch }: WriteCondition): boolean {
-  return typeof ifMatch === 'object' && !ifMatch.map(formatPosition).some(isProvisional);
+  return typeof ifMatch === 'object';
 }
 
 /** Returns the keys for which a batch waits, and those whose rows come with its turn. */
 function keysOf(writes: readonly BatchWrite[]): {
   readonly keys: readonly string[];
   readonly conditionalKeys: readonly string[];
-  readonly onlyChecks: boolean;
 } {
   const isCheck = ({ operation }: BatchWrite): boolean => operation.kind === 'check';
   const keyOf = ({ operation }: BatchWrite): string => operation.key;
@@ -137,21 +107,7 @@ function keysOf(writes: readonly BatchWrite[]): {
   const onlyChecks = writes.every(isCheck);
   // A key that a writer only checks, such as a setting, must not line up all its readers.
   const keys = onlyChecks ? conditionalKeys : conditional.filter((write) => !isCheck(write)).map(keyOf);
-  return { keys, conditionalKeys, onlyChecks };
-}
-
-/** Returns the failure of the first check that an expected row is going to break. */
-function failureOn(
-  expected: ReadonlyMap<string, ExpectedRow>,
-  checks: readonly BatchWrite[],
-): BatchResult | undefined {
-  for (const [index, { operation, condition }] of checks.entries()) {
-    const row = expected.get(operation.key);
-    if (row !== undefined && Array.isArray(condition.ifMatch)) {
-      return { outcome: 'precondition-failed', index, current: row.position };
-    }
-  }
-  return undefined;
+  return { keys, conditionalKeys };
 }
 
 function documentOf(key: string, row: ReadResult | undefined): TurnRow {

@@ -7,7 +7,8 @@ import type { IdempotentRequest } from '../protocol/idempotency-record.ts';
 import type { KeyRange } from '../protocol/key-range.ts';
 import type { EncodedPuts } from '../protocol/operation-codec.ts';
 import type { Position } from '../protocol/position.ts';
-import type { RequestedOperation } from '../protocol/requested-operation.ts';
+import type { DeclineReason, RedisRequest } from '../protocol/redis-document.ts';
+import type { AliasedRequest, RequestedOperation } from '../protocol/requested-operation.ts';
 import type { SyncTimes } from '../storage/wal/sync-timeline.ts';
 import type { PlainSetCommit, ResultCallbacks, SyncListener } from '../write/commit-request.ts';
 import type { TurnDocument, TurnRequest } from '../protocol/turn-document.ts';
@@ -97,7 +98,7 @@ export interface WriteRouting {
   forwardJob(primaryUrl: string, job: ForwardedJob): Promise<TransportResponse>;
 }
 
-export type WriteRequest = PlainSet | SingleWrite | Batch;
+export type WriteRequest = PlainSet | SingleWrite | Batch | RedisWrite;
 
 /**
  * A write of one value, without a condition. This common case has its own type for
@@ -145,6 +146,39 @@ export interface Batch extends WriteOptions, ResultCallbacks<BatchResult> {
   readonly turn?: TurnRequest | undefined;
   /** A caller that has hung up gets no turn. */
   readonly caller?: { readonly isGone: boolean } | undefined;
+}
+
+/** Redis transactions that a gateway lets the primary evaluate: see redis/README.md. */
+export interface RedisWrite extends ResultCallbacks<RedisResult> {
+  readonly kind: 'redis';
+  readonly document: RedisRequest;
+  readonly grant: KeyGrant;
+  readonly durability: WriteDurability;
+  readonly request: AliasedRequest;
+  /** If true, the answer is logged even if the transactions write nothing. */
+  readonly needsRecord: boolean;
+  /** Hears each stored key that the commands name. */
+  readonly noteKey: (key: string) => void;
+}
+
+/** What a request's token allows. The requests of one token have the same object. */
+export interface KeyGrant extends UnderQuota {
+  /** Keeps the names that clients choose apart from those of other tokens. */
+  readonly namespace: string;
+  covers(key: string): boolean;
+  /** @throws ShiplogError `prefix-required` unless the token covers the key. */
+  checkKey(key: string): void;
+}
+
+export interface RedisResult {
+  /** The JSON of the answer. */
+  readonly text: string;
+  readonly isRecorded: boolean;
+  readonly ack: ReachedAck;
+  /** This is null for a fill, and for an answer that rests on no data. */
+  readonly position: Position | null;
+  readonly evaluationMs: number;
+  readonly declined?: DeclineReason | undefined;
 }
 
 export interface UnderQuota {

@@ -34,7 +34,6 @@ import {
 import { isPageKeyAt } from '../protocol/pages.ts';
 import type { Engine } from '../storage/engine.ts';
 import type { SyncTimes } from '../storage/wal/sync-timeline.ts';
-import type { AckBoundKeeper } from '../write/ack-bound-keeper.ts';
 import type { AckPolicy, AckSettings, AcknowledgementWaiter, ReplicaLevel } from '../write/ack-policy.ts';
 import type {
   CommitOutcome,
@@ -42,11 +41,12 @@ import type {
   PlainSetCommit,
   SyncListener,
 } from '../write/commit-request.ts';
-import type { FillRules } from '../write/fills/fill-rules.ts';
 import { type GuardedCommit, type GuardedOutcome, commitGuarded } from '../write/guarded-commit.ts';
-import type { RecallGate, RecallWait } from '../write/loans/recall-gate.ts';
-import type { PageHold, PageKeeper } from '../write/pages/page-keeper.ts';
-import type { QuotaKeeper } from '../write/jobs/quota-keeper.ts';
+import type { RecallWait } from '../write/loans/recall-gate.ts';
+import type { PageHold } from '../write/pages/page-keeper.ts';
+import type { Environment } from '../env/environment.ts';
+import { Turns } from '../write/turns/turns.ts';
+import { RedisCalls, type RedisHost } from './redis/redis-calls.ts';
 import type { EngineSource } from './engine-source.ts';
 import { listedOf } from './keys/key-listing.ts';
 import { deleteKeys } from './keys/key-removal.ts';
@@ -58,6 +58,8 @@ import type {
   KeyRemoval,
   PlainSet,
   PlainSetListener,
+  RedisResult,
+  RedisWrite,
   SingleWrite,
   UnderQuota,
   WriteDurability,
@@ -74,11 +76,17 @@ import {
   resultOf,
 } from './write-results.ts';
 import type { WriteRouter } from './write-router.ts';
+import type { WriteTarget } from './write-target.ts';
 
-export interface WriteHost extends Pick<EngineSource, 'state' | 'engine'>, TurnHost {
+export interface WriteHost
+  extends
+    Pick<EngineSource, 'state' | 'engine'>,
+    TurnHost,
+    Pick<Environment, 'clock' | 'random'>,
+    Pick<RedisHost, 'logger' | 'metrics' | 'isInStep'> {
   readonly ackPolicy: AckPolicy;
   /** Returns the current settings, which may change while the node runs. */
-  readonly settings: () => AckSettings;
+  readonly settings: () => AckSettings & { readonly runsRedisCommands?: boolean };
   /** Returns the open storage engine and its group commit queue, or undefined while the node has no data. */
   readonly target: () => WriteTarget | undefined;
   /**
@@ -91,16 +99,7 @@ export interface WriteHost extends Pick<EngineSource, 'state' | 'engine'>, TurnH
    */
   readonly requireSupport: (kind: 'expiry' | 'answers' | 'binary' | 'pages') => void;
   /** Returns whether every member is new enough for this kind of log record. */
-  readonly isSupported: (kind: 'orderedIds') => boolean;
-}
-
-export interface WriteTarget {
-  readonly engine: Engine;
-  readonly gate: Pick<RecallGate, 'execute' | 'holdsWrites' | 'waitOf' | 'whenFlushed'>;
-  readonly pageKeeper: Pick<PageKeeper, 'hold'>;
-  readonly ackBoundKeeper: Pick<AckBoundKeeper, 'noteLocalWrite'>;
-  readonly quotas: Pick<QuotaKeeper, 'reached'>;
-  readonly fillRules: FillRules;
+  readonly isSupported: (kind: 'orderedIds' | 'redisCalls') => boolean;
 }
 
 type RoleSettling = Pick<WriteRouter, 'isPrimaryChanging' | 'untilRoleSettled'>;
@@ -113,12 +112,25 @@ export class WriteService implements Writes {
   readonly #role: RoleSettling;
   readonly #reads: Pick<ReadService, 'appliedEngine'>;
   readonly #turnTaking: TurnTaking;
+  readonly #redisCalls: RedisCalls;
 
   constructor(host: WriteHost, role: RoleSettling, reads: Pick<ReadService, 'appliedEngine' | 'read'>) {
     this.#host = host;
     this.#role = role;
     this.#reads = reads;
-    this.#turnTaking = new TurnTaking(host, reads);
+    const { clock, logger, metrics, isInStep } = host;
+    const turns = new Turns(host);
+    this.#turnTaking = new TurnTaking(host, reads, turns);
+    this.#redisCalls = new RedisCalls({
+      clock,
+      logger,
+      metrics,
+      isInStep,
+      turns,
+      writable: (operations) => this.#writable(operations, undefined),
+      admit: (durability) => void this.#admitSynced(durability),
+      isOpenFor: ({ durability }) => this.#runsRedisAt(durability),
+    });
   }
 
   execute(write: WriteRequest): void {
@@ -136,9 +148,16 @@ export class WriteService implements Writes {
         return void this.#executeSingle(write).then(write.onResult, write.onFailed);
       case 'batch':
         return void this.#executeInTurn(write).then(write.onResult, write.onFailed);
+      case 'redis':
+        return void this.#executeRedis(write).then(write.onResult, write.onFailed);
       default:
         return unreachable(write);
     }
+  }
+
+  /** Ends the threads that run Redis commands. */
+  close(): Promise<void> {
+    return this.#redisCalls.stop();
   }
 
   syncTimesOf(lsn: number, sinceMs: number): SyncTimes | undefined {
@@ -347,6 +366,39 @@ export class WriteService implements Writes {
       await this.#acknowledged(engine.visibleLsn, level, durability, false);
     }
     throw error;
+  }
+
+  async #executeRedis(write: RedisWrite): Promise<RedisResult> {
+    const { durability, request } = write;
+    if (this.#role.isPrimaryChanging) await this.#role.untilRoleSettled();
+    const { engine } = this.#writable([], request);
+    const level = this.#levelOf(durability);
+    let outcome;
+    try {
+      outcome = await this.#redisCalls.execute(write);
+    } catch (error) {
+      return this.#failBatch(error, engine, level, durability);
+    }
+    const { lsn, isRecorded } = outcome;
+    if (typeof lsn !== 'number')
+      return { ...outcome, ack: lsn === 'fill' ? 'memory' : 'local', position: null };
+    const ack = await this.#acknowledged(lsn, level, durability, isRecorded);
+    return { ...outcome, ack, position: engine.history.positionOf(lsn) };
+  }
+
+  /**
+   * A gateway does better by itself if writes need no sync. So it does if they are refused, because it can still answer
+   * the commands that turn out to write nothing.
+   */
+  #runsRedisAt(durability: WriteDurability): boolean {
+    const { settings, isSupported, ackPolicy } = this.#host;
+    if (settings().runsRedisCommands === false || !isSupported('redisCalls')) return false;
+    try {
+      return ackPolicy.admit(durability.ack, settings()) !== 'memory';
+    } catch (error) {
+      if (isShiplogError(error)) return false;
+      throw error;
+    }
   }
 
   async *deleteKeys(range: KeyRange, durability: WriteDurability = {}): AsyncGenerator<KeyRemoval, void> {

@@ -15,8 +15,3 @@ export const COMMAND_LIMITS = {
   scriptBytesMax: MIB,
   cachedScriptBytesMax: 16 * MIB,
 } as const;
-
-export interface ScriptLimits {
-  readonly stepsMax: number;
-  readonly msMax: number;
-}

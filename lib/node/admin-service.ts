@@ -5,9 +5,8 @@ import { ShiplogError } from '../base/errors.ts';
 import { type Writes, executeBatch } from '../data/write-api.ts';
 import { randomId } from '../env/random.ts';
 import type { FailoverPauseOutcome } from '../protocol/failover-document.ts';
-import { upgradeRequest } from '../protocol/format-gate.ts';
+import { NEWEST_FORMAT, upgradeRequest } from '../protocol/format-gate.ts';
 import type { PromoteEvent, PromoteOptions } from '../protocol/promotion-document.ts';
-import { NEWEST_WRITE_KIND } from '../protocol/write-level.ts';
 import type { DataDirectory } from '../storage/directory/data-directory.ts';
 import { Promotion } from '../cluster/failover/promotion.ts';
 import type { Member, MemberList } from '../cluster/membership/member-list.ts';
@@ -135,7 +134,7 @@ export class AdminService implements AdminApi {
     if (role.state !== 'primary' || generation.downstream === undefined) {
       throw new ShiplogError('not-primary', 'only the primary can finish an upgrade');
     }
-    generation.downstream.knownWrites.admit(NEWEST_WRITE_KIND);
+    generation.downstream.knownWrites.admit(NEWEST_FORMAT);
     const request = upgradeRequest(randomId(node.environment.random));
     await executeBatch(writes, [NO_CHANGE], {}, { request, awaitsSync: true });
   }

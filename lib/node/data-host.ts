@@ -36,11 +36,12 @@ export interface DataHostParts {
 export function dataHostOf(parts: DataHostParts): DataHost {
   const { node, clientTransport, live, directory, members, acknowledgements } = parts;
   const { role, generation, upstream, upstreamAddress, readGate, step } = parts;
-  const { environment, logger, advertiseUrl, replicaWrites } = node;
+  const { environment, logger, metrics, advertiseUrl, replicaWrites } = node;
   return {
     clock: environment.clock,
     random: environment.random,
     logger,
+    metrics,
     clientTransport,
     peerTransport: environment.transport,
     ownUrl: advertiseUrl,

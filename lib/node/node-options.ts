@@ -55,6 +55,8 @@ export interface LiveNodeOptions {
   readonly ackDefault: AckLevel;
   /** The lowest ack level allowed. A write that asks for a lower level gets this level instead. */
   readonly ackMinimum: AckLevel;
+  /** If false, this node leaves all Redis commands to the gateways. Default: true. */
+  readonly runsRedisCommands?: boolean;
   /** The quotas of the access tokens. Default: none. */
   readonly quotas?: readonly Quota[];
   /** The prefixes under which the primary evicts keys. Default: none. */

@@ -458,6 +458,7 @@ export class Node implements NodeApi {
       () => this.#cluster.replacement.stop(),
       () => this.#cluster.upstream.stop(),
       () => this.#data.routing.close(),
+      () => this.#data.writes.close(),
       // Close the log before the snapshots. Closing the snapshots can be slow, and the process may be killed
       // before it is done.
       () => this.#cluster.generation.close('the node is stopping'),

@@ -9,10 +9,14 @@
  */
 import type { EpochHistory } from './epoch-history.ts';
 import type { IdempotentRequest } from './idempotency-record.ts';
-import { FIRST_WRITE_LEVEL, OWN_WRITE_LEVEL, WRITE_KINDS, type WriteKind } from './write-level.ts';
+import { FIRST_WRITE_LEVEL, WRITE_KINDS, type WriteKind } from './write-level.ts';
 
 /** The level of each of these formats must be a format of the table too: see `allowGatedFormats`. */
 const GATED_FORMATS = ['renewals', 'pages'] as const satisfies readonly WriteKind[];
+
+/** The permissions name this kind's level. Later levels change no format. */
+export const NEWEST_FORMAT = GATED_FORMATS.at(-1)!;
+const FORMAT_LEVEL = WRITE_KINDS[NEWEST_FORMAT].level;
 
 export type GatedFormat = (typeof GATED_FORMATS)[number];
 
@@ -40,11 +44,11 @@ export function upgradeRequest(randomId: string): IdempotentRequest {
 }
 
 export function markedWithOwnLevel(randomId: string): string {
-  return randomId.slice(0, RANDOM_DIGITS) + MARK + OWN_WRITE_LEVEL.toString(16).padStart(2, '0');
+  return randomId.slice(0, RANDOM_DIGITS) + MARK + FORMAT_LEVEL.toString(16).padStart(2, '0');
 }
 
 /** Returns the write level in an id, as far as this release knows it. An id without the mark has the first. */
 export function markedLevelOf(id: string): number {
   if (!id.startsWith(MARK, RANDOM_DIGITS)) return FIRST_WRITE_LEVEL;
-  return Math.min(Number.parseInt(id.slice(-2), 16), OWN_WRITE_LEVEL);
+  return Math.min(Number.parseInt(id.slice(-2), 16), FORMAT_LEVEL);
 }

@@ -16,6 +16,7 @@
  *   {"written":"101","counts":{"2":"5"}}
  *                               A batch was written. `written` has one digit per operation, which is 1 if
  *                               that operation was written. `counts` has each increment's result by index.
+ *   {"results":[[1]]}           The answer to `POST /redis`, as redis-document.ts defines it.
  */
 import type { IdempotencyOperation } from './operation.ts';
 

@@ -68,6 +68,8 @@ export interface SlowCall extends Caller {
   readonly phases: CallPhases;
   /** The host and process id of the gateway for which the write has waited. */
   readonly gateway?: string;
+  /** The reason for which the primary has left the call's Redis transactions to their gateway. */
+  readonly declined?: string;
 }
 
 /** Says where the time of a call went. A phase that the call can't have is absent. */
@@ -76,6 +78,8 @@ export interface CallPhases {
   readonly uploadMs?: number;
   /** The call waited for its turn, for SQLite to catch up, or for data that is fresh enough. */
   readonly queueMs: number;
+  /** The primary was evaluating the call's Redis transactions. */
+  readonly evaluationMs?: number;
   /** The write waited until a gateway had dropped its copy of a key. */
   readonly recallMs?: number;
   /** The log was being synced, or a row came from the disk. */

@@ -1,5 +1,4 @@
 /** How a batch asks for a turn, and how a `412` grants one. lib/write/turns/README.md has the rules. */
-import { POSITION_ZERO, type Position } from './position.ts';
 import type { ValueDocument } from './value.ts';
 
 export const TURN_HEADER = 'shiplog-turn';
@@ -8,9 +7,6 @@ export const TURN_HEADER = 'shiplog-turn';
 export const TURN_MS_MAX = 1_000;
 /** This is enough for a round trip and a quick computation, also on a busy machine. */
 const TURN_MS_MIN = 50;
-
-/** A condition confirms only a row's position, so a guessed deadline has to be nearly right by itself. */
-export const GUESSED_DEADLINE_ERROR_MS_MAX = 50;
 
 export interface TurnRequest {
   /** The caller needs at most this long from the answer to its next batch. With 0, it gives its turn back. */
@@ -35,15 +31,6 @@ export type TurnRow = { readonly key: string } & (
 /** Returns the time to ask for, if the caller's last computation took `workedMs`. The next one may be larger. */
 export function turnLengthFor(workedMs: number): number {
   return Math.min(TURN_MS_MAX, TURN_MS_MIN * Math.ceil((1 + 4 * workedMs) / TURN_MS_MIN));
-}
-
-/** Returns a position for a row that is not synced yet. It lies in epoch 0, which no write has. @param chance from 0 to 1. */
-export function provisionalPosition(chance: number): Position {
-  return { ...POSITION_ZERO, lsn: 1 + Math.floor(chance * 2 ** 48) };
-}
-
-export function isProvisional(position: string): boolean {
-  return position.startsWith('0.');
 }
 
 export function formatTurnRequest({ lengthMs, id }: TurnRequest): string {

@@ -30,6 +30,11 @@ export const WRITE_KINDS = {
   renewals: { level: 7, what: 'renewals without their values' },
   /** Puts of pages (see pages.ts). An older release would list them, and delete them from under their head. */
   pages: { level: 8, what: 'large collections in pages' },
+  /**
+   * Redis transactions that the primary evaluates. An older release can store their effects and their records, so no
+   * format changes. But as the primary, it could not answer a retry.
+   */
+  redisCalls: { level: 9, what: 'Redis commands on the primary' },
 } as const satisfies Readonly<Record<string, { readonly level: number; readonly what: string }>>;
 
 export type WriteKind = keyof typeof WRITE_KINDS;
@@ -40,9 +45,6 @@ export type WriteKind = keyof typeof WRITE_KINDS;
  */
 export const FIRST_WRITE_LEVEL = 1;
 export const OWN_WRITE_LEVEL: number = Math.max(...Object.values(WRITE_KINDS).map(({ level }) => level));
-export const NEWEST_WRITE_KIND = (Object.keys(WRITE_KINDS) as WriteKind[]).find(
-  (kind) => WRITE_KINDS[kind].level === OWN_WRITE_LEVEL,
-)!;
 
 /**
  * Names the features that a node at level `known` lacks, compared with level `needed`.

@@ -28,7 +28,7 @@ import { KeyScans } from './store/key-scans.ts';
 import { PageCache } from './store/page-cache.ts';
 import { ScanCursors } from './store/scan-cursors.ts';
 import { CommandClock } from '../evaluator/run/command-clock.ts';
-import type { GroupParts } from './transactions/optimistic-run.ts';
+import type { GroupParts } from './transactions/group-parts.ts';
 import { TransactionQueue } from './transactions/transaction-queue.ts';
 import { WholeReads } from './transactions/whole-reads.ts';
 
@@ -195,6 +195,7 @@ export class Gateway {
       cluster,
       leafBytes,
       scans: new KeyScans(cursors),
+      scripts: new ScriptCache(),
       pageCache: new PageCache(cacheBytesMax),
       // These warnings name keys, so they have their own allowance, and can't crowd out the others.
       sizeWatch: new SizeWatch(collectionBytesMax, stats, throttledWarnings(clock, log)),
@@ -217,7 +218,6 @@ export class Gateway {
       queue: new TransactionQueue(groupParts),
       commands: COMMANDS,
       decodeCache: new DecodeCache(() => DECODED_SHARE * cacheBytesMax()),
-      scripts: new ScriptCache(),
       census: new KeyspaceCensus(clock, databases),
       budget,
       password: () => this.#password && bytesOfText(this.#password),

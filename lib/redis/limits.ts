@@ -26,7 +26,7 @@ export const GATEWAY_LIMITS = {
   /** These limits apply to a script that reads much. It runs in a second thread. */
   longScript: { stepsMax: 200_000_000, msMax: 10_000 },
   /** The thread of whole reads runs no Lua, and the size of a collection bounds its work. */
-  wholeRead: { stepsMax: 10_000_000, msMax: 600_000 },
+  wholeRead: { msMax: 600_000 },
   /** A transaction is tried at most this often while others change its keys. */
   attemptsMax: 200,
 } as const;

@@ -215,5 +215,13 @@ function peerTokensIn(tokens: readonly AccessToken[] = []): readonly string[] {
 function liveOptions(config: Config): LiveNodeOptions {
   const { readyLagMs, forwardTimeoutMs, queueBytesMax, ackDefault, ackMinimum } = config;
   const bounds = boundsIn(config.evict);
-  return { readyLagMs, forwardTimeoutMs, queueBytesMax, ackDefault, ackMinimum, bounds };
+  return {
+    readyLagMs,
+    forwardTimeoutMs,
+    queueBytesMax,
+    ackDefault,
+    ackMinimum,
+    bounds,
+    runsRedisCommands: config.runRedisCommands,
+  };
 }

@@ -81,6 +81,11 @@ export interface Commit extends ResultCallbacks<CommitOutcome> {
    */
   readonly request?: AliasedRequest | undefined;
   /**
+   * Set instead of `request` if several requests share these operations. If one of them has a record already, nothing is
+   * written, and the outcome is `precondition-failed` at the index -1.
+   */
+  readonly sharedBy?: readonly SharingRequest[];
+  /**
    * Set if the client's quota was used up when the write arrived. The write is then refused if it adds data.
    * The queue decides that last, so a retry still gets the outcome of its first attempt.
    */
@@ -92,6 +97,12 @@ export interface Commit extends ResultCallbacks<CommitOutcome> {
   readonly failsForGood?: ((index: number) => boolean) | undefined;
   /** If the queue takes the request for a fill, it reports `accepted` at once, as if `awaitsSync` were false. */
   readonly fill?: Fill | undefined;
+}
+
+export interface SharingRequest {
+  readonly request: AliasedRequest;
+  /** If all conditions hold, this text goes into the request's record, in the frame of the operations. */
+  readonly outcome: string | undefined;
 }
 
 /** Describes a request that only puts evictable keys: see fills/README.md. */

@@ -12,20 +12,23 @@ import {
   outcomeOf,
 } from '../protocol/idempotency-record.ts';
 import type { IdempotencyOperation } from '../protocol/operation.ts';
-import type { Commit, FinalOutcome } from './commit-request.ts';
+import type { Commit, FinalOutcome, SharingRequest } from './commit-request.ts';
 
 type StorableOutcome = Exclude<FinalOutcome, { readonly outcome: 'not-counted' }>;
 
+const NO_RECORDS: readonly IdempotencyOperation[] = [];
+
 /**
- * Returns the record to log behind a request's writes. A refused increment has none, so its retry is decided again.
+ * Returns the records to log behind a request's writes. A refused increment has none, so its retry is decided again.
  * @throws ShiplogError `batch-too-large` if the results of the increments don't fit the record.
  */
-export function recordOf(
-  { request, isBatch, failsForGood }: Commit,
+export function recordsOf(
+  { request, sharedBy, isBatch, failsForGood }: Commit,
   outcome: FinalOutcome,
-): IdempotencyOperation | undefined {
-  if (request === undefined || outcome.outcome === 'not-counted') return undefined;
-  if (outcome.outcome === 'precondition-failed' && failsForGood?.(outcome.index) === true) return undefined;
+): readonly IdempotencyOperation[] {
+  if (sharedBy !== undefined && outcome.outcome === 'written') return sharedBy.flatMap(sharedRecordsOf);
+  if (request === undefined || outcome.outcome === 'not-counted') return NO_RECORDS;
+  if (outcome.outcome === 'precondition-failed' && failsForGood?.(outcome.index) === true) return NO_RECORDS;
   const record = idempotencyOperationOf(request, isBatch ? batchFormOf(outcome) : singleFormOf(outcome));
   if (record.outcome.length > LIMITS.answerOutcomeBytesMax) {
     throw new ShiplogError(
@@ -34,7 +37,14 @@ export function recordOf(
         'under one idempotency key: send fewer increments in one batch',
     );
   }
-  return record;
+  return [record];
+}
+
+function sharedRecordsOf({
+  request: { requestId, fingerprint },
+  outcome,
+}: SharingRequest): IdempotencyOperation[] {
+  return outcome === undefined ? [] : [{ kind: 'answer', requestId, fingerprint, outcome }];
 }
 
 function batchFormOf(outcome: StorableOutcome): RequestOutcome {
@@ -54,14 +64,8 @@ function singleFormOf(outcome: StorableOutcome): RequestOutcome {
  * @param first the idempotency record that the first attempt stored, in either form.
  * @throws ShiplogError `idempotency-key-reused` if the record belongs to a different request.
  */
-export function replayedOutcome({ fingerprint }: IdempotentRequest, first: IdempotencyRecord): FinalOutcome {
-  if (fingerprint !== first.fingerprint) {
-    throw expectedError(
-      'idempotency-key-reused',
-      'another request came under this idempotency key before: nothing is done; ' +
-        'give each request a key of its own',
-    );
-  }
+export function replayedOutcome(request: IdempotentRequest, first: IdempotencyRecord): FinalOutcome {
+  checkIsRetry(request, first);
   const stored = outcomeOf(first);
   if (stored.failed !== undefined) {
     const { failed: currentLsn, index = 0 } = stored;
@@ -80,4 +84,15 @@ export function replayedOutcome({ fingerprint }: IdempotentRequest, first: Idemp
     }),
     isReplayed: true,
   };
+}
+
+/** @throws ShiplogError `idempotency-key-reused` if the record belongs to a different request. */
+export function checkIsRetry({ fingerprint }: IdempotentRequest, first: IdempotencyRecord): void {
+  if (fingerprint !== first.fingerprint) {
+    throw expectedError(
+      'idempotency-key-reused',
+      'another request came under this idempotency key before: nothing is done; ' +
+        'give each request a key of its own',
+    );
+  }
 }

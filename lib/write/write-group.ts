@@ -13,11 +13,11 @@ import type { AliasedRequest } from '../protocol/requested-operation.ts';
 import { type KeyedRow, rowOf } from '../protocol/row.ts';
 import type { VisibleTable } from '../storage/table/visible-table.ts';
 import { isLargeFrame } from '../storage/wal/frame.ts';
-import type { Commit, CommitOutcome, FinalOutcome } from './commit-request.ts';
+import type { Commit, CommitOutcome, FinalOutcome, SharingRequest } from './commit-request.ts';
 import type { PageKeeper } from './pages/page-keeper.ts';
 import { PagedChange } from './pages/paged-change.ts';
 import type { Renewer } from './renewer.ts';
-import { recordOf, replayedOutcome } from './stored-outcome.ts';
+import { recordsOf, replayedOutcome } from './stored-outcome.ts';
 
 /** A request in the queue. */
 export interface QueueEntry {
@@ -126,11 +126,12 @@ export class WriteGroup {
       this.#answerWhenDurable(commit, first, first.lsn);
       return true;
     }
+    if (commit.sharedBy !== undefined && this.#failIfRepeated(commit, commit.sharedBy)) return true;
     if (this.#refusalOfPuts !== undefined && !entry.onlyDeletes) throw this.#refusalOfPuts;
 
     const decision = this.#keepPages(commit, entry.decide(this));
-    const record = recordOf(commit, decision.outcome);
-    const recordPayload = record && encodeOperations([record]);
+    const records = recordsOf(commit, decision.outcome);
+    const recordPayload = records.length > 0 ? encodeOperations(records) : undefined;
     const bytes = decision.payload.length + (recordPayload?.length ?? 0);
     if (!this.#hasRoom(bytes)) return false;
     commit.reachedQuota?.admit(this.#changeOf(decision).growth());
@@ -138,10 +139,9 @@ export class WriteGroup {
 
     let { outcome } = decision;
     if (!commit.awaitsSync) this.#answerEarly(commit, outcome);
-    this.#append(commit, decision, recordPayload);
-    if (record !== undefined) {
-      const { requestId, fingerprint } = record;
-      this.#records.set(requestId, { fingerprint, outcome: record.outcome, lsn: this.#endLsn });
+    this.#append(commit, decision, recordPayload, records.length);
+    for (const { requestId, fingerprint, outcome: stored } of records) {
+      this.#records.set(requestId, { fingerprint, outcome: stored, lsn: this.#endLsn });
       // A request that changes no key rests on its record, because its retry must get the same answer.
       if (decision.operationCount === 0) outcome = { ...outcome, endLsn: this.#endLsn };
     }
@@ -194,6 +194,21 @@ export class WriteGroup {
     });
   }
 
+  /** Returns true if one of the requests has a record. The answer then waits until reads show that record. */
+  #failIfRepeated(commit: Commit, requests: readonly SharingRequest[]): boolean {
+    for (const { request } of requests) {
+      const endLsn = this.#firstAttemptOf(request)?.lsn;
+      if (endLsn === undefined) continue;
+      this.#answerWhenDurable(
+        commit,
+        { outcome: 'precondition-failed', index: -1, currentLsn: null, endLsn },
+        endLsn,
+      );
+      return true;
+    }
+    return false;
+  }
+
   #firstAttemptOf({ requestId, aliasIds = [] }: AliasedRequest): IdempotencyRecord | undefined {
     for (const id of [requestId, ...aliasIds]) {
       const record = this.#records.get(id) ?? this.#options.table.idempotencyRecordOf(id);
@@ -213,8 +228,13 @@ export class WriteGroup {
     else answer(commit, result);
   }
 
-  #append({ isBatch }: Commit, decision: Decision, recordPayload: Buffer | undefined): void {
-    const operationCount = decision.operationCount + (recordPayload === undefined ? 0 : 1);
+  #append(
+    { isBatch }: Commit,
+    decision: Decision,
+    recordPayload: Buffer | undefined,
+    recordCount: number,
+  ): void {
+    const operationCount = decision.operationCount + recordCount;
     if (operationCount === 0) return;
     const frame = this.#frameFor(isBatch, operationCount);
     frame.payloads.push(decision.payload);

@@ -245,7 +245,7 @@ function readOrder(): Order | undefined {
       ...(values.seeds !== undefined && !isForMutants && { renewingClients: 1, slowStarts: 0.2 }),
       ...(values.seeds !== undefined &&
         !isForMutants &&
-        values.failover === true && { borrowers: 2, turnTakers: 3, fills: 'may-be-lost' }),
+        values.failover === true && { borrowers: 2, turnTakers: 3, primaryShare: 0.6, fills: 'may-be-lost' }),
       ...(values.archive === true && { archive: {} }),
       ...(JSON.parse(values.plan ?? '{}') as Partial<SimulationPlan>),
     },

@@ -142,6 +142,8 @@ export interface SimulationPlan {
   readonly turnTakers?: number;
   /** No batch of those gateways may take longer. Only a world without faults can promise that. */
   readonly turnWaitMsMax?: number;
+  /** The gateways let the primary evaluate this share of their transactions. By default, they run all themselves. */
+  readonly primaryShare?: number;
   /** If set, two gateways fill a cache under an `async` bound. Only a world without faults never loses a fill. */
   readonly fills?: 'may-be-lost' | 'never-lost';
   /** The share of starts in which each step takes long: see `SlowStarts`. */

@@ -10,6 +10,7 @@ export function noMetrics(): Metrics & { gauges: () => NodeGauges } {
       () => ignored,
     ),
     callSeconds: () => ignored,
+    redisDeclined: () => ignored,
     gauges: (): NodeGauges => {
       throw new Error('no node has named its gauges');
     },

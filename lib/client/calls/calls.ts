@@ -47,6 +47,15 @@ export interface CallRequest extends HttpRequest {
   readonly idempotencyKey?: string;
   /** Lists the keys that a write changes. A write without this function takes no part in `UnsettledWrites`. */
   readonly writtenKeys?: (() => readonly string[]) | undefined;
+  /** Set this if the write may change any key under a prefix, beside its `writtenKeys`. */
+  readonly anyKeyUnder?: string | undefined;
+  /** Set this if a proxy or a replica may refuse the route for good. The call then fails at once. */
+  readonly mayLackRoute?: true;
+  /**
+   * Set this if a node may answer the write without a record, so that another attempt could still be executed. The
+   * function returns the headers that demand a record, or undefined if this result has one.
+   */
+  readonly headersForRecord?: (result: unknown) => Readonly<Record<string, string>> | undefined;
   /** A write settles earlier writes at its own ack level. */
   readonly ack?: WriteOptions['ack'];
 }

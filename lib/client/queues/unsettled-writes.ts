@@ -3,29 +3,49 @@
  *
  * An attempt of such a write may still wait in a proxy, a replica or a frozen primary. So the later write first
  * settles it: afterwards, the earlier write has either happened or never will.
+ *
+ * A script may change any key under a prefix. So it is ordered with all writes there that may have been given up.
  */
 import type { AckLevel } from '../../protocol/ack-level.ts';
 import type { Settlement } from '../calls/settlement.ts';
 import type { Deadline } from '../time/deadline.ts';
+import { RUNTIME_TIMERS } from '../time/timers.ts';
 import { KeyIndex, type KeySelection } from './key-index.ts';
 
 type SendSettlement = (settlement: Settlement, deadline: Deadline) => Promise<void>;
 
-interface GivenUpWrite {
-  readonly idempotencyKey: string;
+/** The keys that a write may change. */
+interface WriteScope {
   readonly keys: readonly string[];
+  readonly anyKeyUnder: string | undefined;
+}
+
+interface SentWrite extends WriteScope {
+  readonly sentMs: number;
+  readonly signal: AbortSignal | undefined;
+  /** This exists only once another write waits for this one. */
+  ending?: PromiseWithResolvers<void>;
+}
+
+interface GivenUpWrite extends WriteScope {
+  readonly idempotencyKey: string;
   /** Resolves when the settlement that is under way has ended, with or without success. */
   settling?: Promise<void> | undefined;
 }
 
 /** Above this many keys, every new write first settles the oldest writes. That bounds the memory. */
 const KEYS_MAX = 50_000;
+/** The caller of a request that has been out for this long may have given up, without saying so yet. */
+const LATE_MS = 100;
 
 export class UnsettledWrites {
   readonly #send: SendSettlement;
   readonly #oldestFirst = new Set<GivenUpWrite>();
   readonly #givenUp = new KeyIndex<GivenUpWrite>();
   readonly #running = new KeyIndex<Promise<unknown>>();
+  readonly #givenUpScripts = new Set<GivenUpWrite>();
+  readonly #sent = new Set<SentWrite>();
+  #sentScriptCount = 0;
   #keyCount = 0;
 
   constructor(send: SendSettlement) {
@@ -33,16 +53,30 @@ export class UnsettledWrites {
   }
 
   get isEmpty(): boolean {
-    return this.#givenUp.isEmpty && this.#running.isEmpty;
+    return this.#oldestFirst.size === 0 && this.#running.isEmpty && this.#sent.size === 0;
   }
 
   /** Remembers a request that has ended while one of its attempts may still be executed. */
-  noteGivenUp(keys: readonly string[], idempotencyKey: string): void {
-    if (keys.length === 0) return;
-    const write = { idempotencyKey, keys };
+  noteGivenUp(keys: readonly string[], idempotencyKey: string, anyKeyUnder?: string): void {
+    if (keys.length === 0 && anyKeyUnder === undefined) return;
+    const write = { idempotencyKey, keys: keys.length > 0 ? keys : [anyKeyUnder!], anyKeyUnder };
     this.#oldestFirst.add(write);
-    this.#givenUp.add(keys, write);
-    this.#keyCount += keys.length;
+    this.#givenUp.add(write.keys, write);
+    if (anyKeyUnder !== undefined) this.#givenUpScripts.add(write);
+    this.#keyCount += write.keys.length;
+  }
+
+  /** Remembers a request that is leaving. Call the returned function when it has ended. */
+  noteSent({ keys, anyKeyUnder }: WriteScope, signal: AbortSignal | undefined): () => void {
+    const write: SentWrite = { keys, anyKeyUnder, signal, sentMs: RUNTIME_TIMERS.monotonicMs() };
+    const scriptCount = anyKeyUnder === undefined ? 0 : 1;
+    this.#sent.add(write);
+    this.#sentScriptCount += scriptCount;
+    return () => {
+      this.#sent.delete(write);
+      this.#sentScriptCount -= scriptCount;
+      write.ending?.resolve();
+    };
   }
 
   /**
@@ -56,20 +90,46 @@ export class UnsettledWrites {
   }
 
   /** Returns true if a write of these keys has to call `settle` first. */
-  delays(keys: readonly string[]): boolean {
-    return this.#keyCount > KEYS_MAX || this.#running.hasAny(keys) || this.#givenUp.hasAny(keys);
+  delays(keys: readonly string[], anyKeyUnder?: string): boolean {
+    if (this.#keyCount > KEYS_MAX || this.#running.hasAny(keys)) return true;
+    const widest = anyKeyUnder === undefined ? keys : { prefix: anyKeyUnder };
+    return (
+      this.#lateWrites(widest).length > 0 || (this.#keyCount > 0 && this.#givenUpWrites(widest).size > 0)
+    );
   }
 
   /** Resolves when no write of these keys that has been given up so far can happen any more. */
-  async settle(keys: KeySelection, ack: AckLevel | undefined, deadline: Deadline): Promise<void> {
+  async settle(
+    keys: KeySelection,
+    ack: AckLevel | undefined,
+    deadline: Deadline,
+    anyKeyUnder?: string,
+  ): Promise<void> {
+    const widest = anyKeyUnder === undefined ? keys : { prefix: anyKeyUnder };
     // The lookup happens once, so a request waits only for older requests, and never for itself.
-    const running = this.#running.find(keys);
-    if (running.size > 0) await waitFor(Promise.all(running.keys()), deadline);
-    const due = new Map([...this.#excess(), ...this.#givenUp.find(keys)]);
+    const late = this.#lateWrites(widest).map((write) => (write.ending ??= Promise.withResolvers()).promise);
+    const running = [...this.#running.find(keys).keys(), ...late];
+    if (running.length > 0) await waitFor(Promise.all(running), deadline);
+    const due = new Map([...this.#excess(), ...this.#givenUpWrites(widest)]);
     // All settlements have to end before a failure is reported, because the caller then stops the deadline.
     const settlements = Array.from(due, ([write, key]) => this.#settleOne(write, key, ack, deadline));
     await Promise.allSettled(settlements);
     await Promise.all(settlements);
+  }
+
+  /** Returns the requests that may have been given up, and that only a script could meet on these keys. */
+  #lateWrites(selection: KeySelection): SentWrite[] {
+    if (this.#sentScriptCount === 0 && !('prefix' in selection)) return [];
+    const lateMs = RUNTIME_TIMERS.monotonicMs() - LATE_MS;
+    const isLate = ({ sentMs, signal }: SentWrite): boolean => sentMs < lateMs || signal?.aborted === true;
+    return [...this.#sent].filter((write) => isLate(write) && mayMeet(write, selection));
+  }
+
+  /** Returns the writes that have to be settled before one of these keys, each with a key of its own. */
+  #givenUpWrites(selection: KeySelection): Map<GivenUpWrite, string> {
+    const found = this.#givenUp.find(selection);
+    for (const write of this.#givenUpScripts) if (mayMeet(write, selection)) found.set(write, write.keys[0]!);
+    return found;
   }
 
   /** Yields the oldest writes, each with one of its keys, until the rest is within the limit. */
@@ -99,9 +159,17 @@ export class UnsettledWrites {
 
   #forget(write: GivenUpWrite): void {
     this.#oldestFirst.delete(write);
+    this.#givenUpScripts.delete(write);
     this.#givenUp.delete(write.keys, write);
     this.#keyCount -= write.keys.length;
   }
+}
+
+/** Returns whether a write may change a selected key, if either side stands for a whole prefix. */
+function mayMeet({ keys, anyKeyUnder }: WriteScope, selection: KeySelection): boolean {
+  if (!('prefix' in selection))
+    return anyKeyUnder !== undefined && selection.some((key) => key.startsWith(anyKeyUnder));
+  return (anyKeyUnder === undefined ? keys : [anyKeyUnder]).some((key) => key.startsWith(selection.prefix));
 }
 
 /** Waits for a promise that never rejects, and fails if the deadline ends first. */

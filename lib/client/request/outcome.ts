@@ -54,6 +54,11 @@ export class WriteOutcome {
     this.#uncertain.add(attempt);
   }
 
+  noteAnswer(attempt: Attempt): void {
+    this.#unanswered.delete(attempt);
+    this.#uncertain.delete(attempt);
+  }
+
   noteFailure(attempt: Attempt, error: unknown): void {
     if (mayHaveExecuted(error)) return;
     this.#unanswered.delete(attempt);

@@ -15,6 +15,7 @@ export interface StatusFacts {
   readonly timeMs?: number;
   readonly failover?: { readonly isPaused: boolean } | null;
   readonly allowedFormats?: readonly string[];
+  readonly hasRedisRoute?: boolean;
 }
 
 interface Sample extends StatusFacts {
@@ -59,6 +60,10 @@ export class ClusterFacts {
 
   async allowsFormat(name: string): Promise<boolean> {
     return (await this.#recent()).allowedFormats?.includes(name) === true;
+  }
+
+  async hasRedisRoute(): Promise<boolean> {
+    return (await this.#recent()).hasRedisRoute === true;
   }
 
   /** Drops the facts, also those that are on their way, because they may be another cluster's. */

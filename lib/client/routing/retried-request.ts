@@ -71,7 +71,7 @@ export class RetriedRequest<Result> {
   readonly #deadline: Deadline;
   readonly #read: ReadResponse<Result>;
   readonly #nextAttempt: Countdown;
-  readonly #outcome = new WriteOutcome();
+  readonly #outcome: WriteOutcome;
   readonly #running = new Set<Attempt>();
   readonly #skippedUrls = new Set<string>();
   #abortGrace: Countdown | undefined;
@@ -88,7 +88,9 @@ export class RetriedRequest<Result> {
     request: GracefulRequest,
     deadline: Deadline,
     read: ReadResponse<Result>,
+    outcome = new WriteOutcome(),
   ) {
+    this.#outcome = outcome;
     this.#context = context;
     this.#request = request;
     this.#isWrite = request.isWrite === true;
@@ -97,9 +99,15 @@ export class RetriedRequest<Result> {
     this.#nextAttempt = new Countdown(context.channel.timers, () => void this.#onWaitOver());
   }
 
-  /** Whether a node may yet execute this write, although `run` has failed. */
+  /** Whether a node may yet execute an attempt of this write, although `run` has ended. */
   get mayStillHappen(): boolean {
     return this.#outcome.mayStillHappen;
+  }
+
+  /** Returns a request that goes on with further headers, and knows the attempts so far. */
+  repeatedWith(headers: Readonly<Record<string, string>>): RetriedRequest<Result> {
+    const request = { ...this.#request, headers: { ...this.#request.headers, ...headers } };
+    return new RetriedRequest(this.#context, request, this.#deadline, this.#read, this.#outcome);
   }
 
   /**
@@ -177,6 +185,7 @@ export class RetriedRequest<Result> {
       const result = await this.#read(exchange);
       if (!this.#running.delete(attempt)) return;
       selector.confirm(url);
+      this.#outcome.noteAnswer(attempt);
       if (this.#isWrite && exchange.url !== url) selector.notePrimary(exchange.url);
       else if (this.#isWrite) selector.noteTakesWrites(url);
       this.#noteWinner(attempt);
@@ -250,7 +259,12 @@ export class RetriedRequest<Result> {
     const decision =
       isUnauthorized && tokens.current() !== attempt.token
         ? 'retry'
-        : decideRetry({ error, isWrite: this.#isWrite, isUrlConfirmed: selector.isConfirmed(url) });
+        : decideRetry({
+            error,
+            isWrite: this.#isWrite,
+            isUrlConfirmed: selector.isConfirmed(url),
+            mayLackRoute: this.#request.mayLackRoute,
+          });
     const reported = reportedErrorOf(error, decision);
     if (decision === 'fail') return this.#fail(reported);
     selector.leave(url, this.#isWrite);

@@ -18,6 +18,8 @@ export interface FailedAttempt {
   readonly isWrite: boolean;
   /** Whether a node has ever responded at the attempt's URL. */
   readonly isUrlConfirmed: boolean;
+  /** True if the caller has another way, should the request's route be closed. */
+  readonly mayLackRoute?: boolean | undefined;
 }
 
 /** These connection failures can result from a wrong URL or CA. Each has a hint for the error message. */
@@ -28,7 +30,7 @@ const ADVICE: Partial<Record<ConnectionFailure, string>> = {
   'unknown-host': 'check the name of the host',
 };
 
-export function decideRetry({ error, isWrite, isUrlConfirmed }: FailedAttempt): RetryDecision {
+export function decideRetry({ error, isWrite, isUrlConfirmed, mayLackRoute }: FailedAttempt): RetryDecision {
   if (error instanceof TransportError) {
     const failure = connectionFailureOf(error);
     // The name of a container may vanish from DNS while the container restarts.
@@ -37,6 +39,8 @@ export function decideRetry({ error, isWrite, isUrlConfirmed }: FailedAttempt): 
   }
   if (!isShiplogError(error)) return 'fail';
   if (error.code === 'bad-config') return 'skip-url';
+  if (mayLackRoute === true && (httpStatusOf(error) === 404 || error.code === 'read-only-replica'))
+    return 'skip-url';
   if (error.code === 'peer-protocol') return decideForForeignResponse(error, isUrlConfirmed);
   // A write that a failover discarded has left no trace, so a repeat can't apply it twice.
   if (error.code === 'position-lost') return isWrite ? 'retry' : 'fail';

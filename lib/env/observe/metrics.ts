@@ -34,6 +34,8 @@ export interface Metrics extends Instruments {
    * start of a request until its response is ready.
    */
   callSeconds(call: string): BulkHistogram;
+  /** Returns the counter of the gateways' requests that this node has declined for one reason. */
+  redisDeclined(reason: string): Counter;
   /** Sets the function that supplies the gauges on each scrape. */
   readGaugesFrom(read: () => NodeGauges): void;
   /** Returns all metrics in Prometheus' text format. */
@@ -67,6 +69,10 @@ const COUNTERS = {
   ],
   recallWaits: ['shiplog_recall_waits_total', 'Writes that waited until a gateway had dropped its copy.'],
   fills: ['shiplog_fills_total', 'Writes under an async bound that were answered before their sync.'],
+  redisTransactions: [
+    'shiplog_redis_transactions_total',
+    'Redis transactions that this node has run for gateways.',
+  ],
   rowsEvicted: [
     'shiplog_cache_evictions_total',
     'Rows that left the read cache to make room. They stay in the table.',
@@ -94,6 +100,11 @@ const HISTOGRAMS = {
   syncSeconds: [
     'shiplog_log_sync_seconds',
     'Seconds for one write to the log and its sync.',
+    SHORT_BUCKETS_S,
+  ],
+  redisEvaluationSeconds: [
+    'shiplog_redis_evaluation_seconds',
+    'Seconds for evaluating the Redis transactions that share a view, with the wait for a thread.',
     SHORT_BUCKETS_S,
   ],
   applySeconds: ['shiplog_store_apply_seconds', 'Seconds for one transaction of the store.', SHORT_BUCKETS_S],

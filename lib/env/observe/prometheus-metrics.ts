@@ -64,8 +64,20 @@ export function createMetrics({ clock, defaultMetrics }: PrometheusMetricsOption
     SHORT_BUCKETS_S,
   );
 
+  const declinedCounts = new Map<string, number>();
+  addSource('declined', () => [
+    [
+      'shiplog_redis_declined_total',
+      'Requests whose Redis transactions this node has left to their gateway.',
+      Array.from(declinedCounts, ([reason, count]) => [{ reason }, count] as const),
+    ],
+  ]);
+
   return {
     ...instruments,
+    redisDeclined: (reason) => ({
+      increment: (count = 1) => void declinedCounts.set(reason, (declinedCounts.get(reason) ?? 0) + count),
+    }),
     callSeconds: (call) => callSeconds({ call }),
     readGaugesFrom: (read) => addSource('node', () => nodeReadings(read())),
     readRequestsFrom: (read) => addSource('requests', () => requestReadings(read())),

@@ -12,46 +12,66 @@ export function onlyCompiled(source: Bytes): Bytes {
   return `do return end ${source}`;
 }
 
+/** Returns true for an EVAL or EVAL_RO, whose first argument is a script. */
+export function isEval(words: Words): boolean {
+  const name = nameOf(words);
+  return name === 'eval' || name === 'eval_ro';
+}
+
 /** Keeps scripts by their SHA-1. It drops those that were unused longest; clients then send them again. */
 export class ScriptCache {
+  /** The sources, each under its owner and its SHA-1. */
   readonly #sources = new Map<string, Bytes>();
+  /** The SHA-1 of each of those sources. */
+  readonly #shas = new Map<Bytes, string>();
   #bytes = 0;
 
-  /** Returns the script's SHA-1. */
-  add(source: Bytes): string {
+  /**
+   * Returns the script's SHA-1.
+   * @param owner keeps the scripts of several tokens apart, because SHA-1 has known collisions.
+   */
+  add(source: Bytes, owner = ''): string {
     if (source.length > COMMAND_LIMITS.scriptBytesMax) {
       throw new ReplyError(`ERR the script has more than ${COMMAND_LIMITS.scriptBytesMax} bytes`);
     }
-    const bytes = Buffer.from(source, 'latin1');
-    const sha = hash('sha1', bytes);
-    if (this.get(sha) !== undefined) return sha;
+    const sha = this.shaOf(source);
+    if (this.get(sha, owner) !== undefined) return sha;
     // The copy does not keep the connection's input alive, of which `source` is a slice.
-    this.#sources.set(sha, bytes.toString('latin1'));
+    const copy = Buffer.from(source, 'latin1').toString('latin1');
+    this.#sources.set(owner + sha, copy);
+    this.#shas.set(copy, sha);
     this.#bytes += source.length + ENTRY_BYTES;
-    for (const [oldestSha, oldest] of this.#sources) {
+    for (const [name, oldest] of this.#sources) {
       if (this.#bytes <= COMMAND_LIMITS.cachedScriptBytesMax) break;
-      this.#sources.delete(oldestSha);
+      this.#sources.delete(name);
+      this.#shas.delete(oldest);
       this.#bytes -= oldest.length + ENTRY_BYTES;
     }
     return sha;
   }
 
-  get(givenSha: string): Bytes | undefined {
-    const sha = givenSha.toLowerCase();
-    const source = this.#sources.get(sha);
-    if (this.#sources.delete(sha)) this.#sources.set(sha, source!);
+  /** Hashes only a script that the cache lacks. */
+  shaOf(source: Bytes): string {
+    return this.#shas.get(source) ?? hash('sha1', Buffer.from(source, 'latin1'));
+  }
+
+  get(sha: string, owner = ''): Bytes | undefined {
+    const name = owner + sha.toLowerCase();
+    const source = this.#sources.get(name);
+    if (this.#sources.delete(name)) this.#sources.set(name, source!);
     return source;
   }
 
   clear(): void {
     this.#sources.clear();
+    this.#shas.clear();
     this.#bytes = 0;
   }
 
   /** Remembers the script of an EVAL, and turns the EVALSHA of a known script into an EVAL. */
   resolve(words: Words): Words {
+    if (isEval(words)) this.add(words[1]!);
     const name = nameOf(words);
-    if (name === 'eval' || name === 'eval_ro') this.add(words[1]!);
     const source = name === 'evalsha' || name === 'evalsha_ro' ? this.get(words[1]!) : undefined;
     return source === undefined ? words : [name.replace('sha', ''), source, ...words.slice(2)];
   }

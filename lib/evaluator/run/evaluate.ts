@@ -1,10 +1,10 @@
 /** Works out what transactions reply and write. This module is pure, so it can run in any thread, and again. */
 import { COMMAND_LIMITS } from '../limits.ts';
 import type { Words } from '../resp/words.ts';
-import { SplitAndRetry } from '../resp/split-and-retry.ts';
 import { type Bytes, type Reply, type RespVersion, sizeOfReply } from '../resp/reply.ts';
 import { runCommand } from '../commands/data-commands.ts';
-import { type Interpreter, type Rows, View } from '../view/view.ts';
+import { type Counts, type Interpreter, type Rows, View } from '../view/view.ts';
+import { type ResultBounds, checkBounds } from './result-bounds.ts';
 
 export interface Transaction {
   readonly commands: readonly Words[];
@@ -23,23 +23,35 @@ export type TransactionResult = Reply[] | undefined;
 
 export interface Evaluation extends Pick<
   View,
-  'reads' | 'writes' | 'removals' | 'needsValues' | 'missingListings' | 'missingPages' | 'warnings' | 'counts'
+  'reads' | 'writes' | 'removals' | 'needsValues' | 'missingListings' | 'missingPages' | 'warnings'
 > {
   readonly results: readonly TransactionResult[];
+  /** The hits and misses of each transaction. */
+  readonly counts: readonly Counts[];
   /** True if a row, a value or a listing was missing. */
   readonly isVoid: boolean;
   readonly hasWholeRead: boolean;
   readonly usesTime: boolean;
 }
 
+export interface EvaluationParts {
+  /** Transactions with scripts need this. */
+  readonly interpreter?: Interpreter | undefined;
+  readonly bounds?: ResultBounds | undefined;
+  /** Is called after each command. It may throw to end the evaluation. */
+  readonly afterCommand?: () => void;
+}
+
+const WIDEST_BOUNDS: ResultBounds = { replyBytesMax: COMMAND_LIMITS.replyBytesMax };
+
 /**
  * Runs the transactions one after another, so that each sees the writes of those before it.
- * @throws SplitAndRetry if the replies are too large.
+ * @throws SplitAndRetry if the result exceeds its bounds.
  */
 export function evaluate(
   transactions: readonly Transaction[],
   rows: Rows,
-  interpreter?: Interpreter,
+  { interpreter, bounds = WIDEST_BOUNDS, afterCommand }: EvaluationParts = {},
 ): Evaluation {
   const view = new View(rows, interpreter);
   let replyBytes = 0;
@@ -47,15 +59,20 @@ export function evaluate(
     const reply = runCommand(view, words);
     view.nowUs += 1;
     replyBytes += sizeOfReply(reply);
-    if (replyBytes <= COMMAND_LIMITS.replyBytesMax) return reply;
-    throw new SplitAndRetry(`ERR the replies have more than ${COMMAND_LIMITS.replyBytesMax} bytes`);
+    checkBounds(view, replyBytes, bounds);
+    afterCommand?.();
+    return reply;
   };
+  const counts: Counts[] = [];
   const results = transactions.map(({ commands, watched = [], seed = 0 }) => {
     view.seed = seed;
+    view.counts = { hits: 0, misses: 0 };
+    counts.push(view.counts);
     return [...watched].every(([key, position]) => view.isAt(key, position)) ? commands.map(run) : undefined;
   });
   view.encodeCollections();
-  const { reads, writes, removals, needsValues, missingListings, missingPages, warnings, counts } = view;
+  checkBounds(view, replyBytes, bounds);
+  const { reads, writes, removals, needsValues, missingListings, missingPages, warnings } = view;
   const { unread, hasWholeRead, usesTime } = view;
   return {
     results,

@@ -2,16 +2,19 @@
 import type { Bytes } from '../resp/reply.ts';
 import type { Evaluation, Transaction } from './evaluate.ts';
 import type { ListingResult, Rows } from '../view/view.ts';
+import type { ResultBounds } from './result-bounds.ts';
 
 export interface WorkerData {
   /** The main thread sets this cell to 1 when it has answered a miss. */
   readonly isAnswered: Int32Array;
-  readonly stepsMax: number;
+  /** Without this limit, the worker loads no Lua. */
+  readonly stepsMax: number | undefined;
 }
 
 export interface ScriptRequest {
   readonly transactions: readonly Transaction[];
   readonly rows: Rows & { readonly pages?: ReadonlyMap<string, Bytes> };
+  readonly bounds: ResultBounds | undefined;
   /** If true, the worker sends a `Miss` for what `rows` lacks, and sleeps until it gets the answer. */
   readonly waitsForRows: boolean;
 }
@@ -31,4 +34,10 @@ export interface Fetched {
 
 export type Fetch = (miss: Miss) => Promise<Fetched>;
 
-export type WorkerMessage = { readonly miss: Miss } | { readonly evaluation: Evaluation };
+export type WorkerMessage =
+  | { readonly miss: Miss }
+  | { readonly evaluation: Evaluation }
+  /** The result has exceeded its bounds. */
+  | { readonly refusal: string }
+  /** The interpreter may be damaged. The worker loads a new one, and then says again that it is ready. */
+  | { readonly crash: string };

@@ -1,110 +1,184 @@
 /**
- * Evaluates transactions with scripts in a thread, one call at a time. A script can catch the error of its step
- * limit, so only the end of its thread is sure to stop it. Other commands go on meanwhile. Whole reads use such a thread too.
+ * Evaluates transactions with scripts in a thread, one call at a time. One step of Lua can take any time, so only the
+ * end of its thread is sure to stop a script. Other commands go on meanwhile. Heavy commands use such a thread too.
  */
 import { once } from 'node:events';
 import { extname, join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { messageOf } from '../../base/errors.ts';
-import type { Clock } from '../../env/time/clock.ts';
-import type { ScriptLimits } from '../limits.ts';
-import type { Evaluation, Transaction } from './evaluate.ts';
+import type { Clock, Timer } from '../../env/time/clock.ts';
 import { SplitAndRetry } from '../resp/split-and-retry.ts';
+import type { Evaluation, Transaction } from './evaluate.ts';
+import type { ResultBounds } from './result-bounds.ts';
 import { setScriptDeadline } from './script-deadline.ts';
 import type { Fetch, Fetched, ScriptRequest, WorkerData, WorkerMessage } from './script-messages.ts';
 
+export interface ThreadSettings {
+  /** A thread without this limit loads no Lua. */
+  readonly stepsMax?: number;
+  /** This time starts anew with each row that a script has waited for, unless `countsWaits` is set. */
+  readonly msMax: number;
+  readonly countsWaits?: boolean;
+  /** This bounds the memory outside Lua, which has 64 MiB. */
+  readonly heapMibMax?: number;
+  /** If true, a second thread stands by, so that the next call need not wait for a start after a thread was ended. */
+  readonly keepsSpare?: boolean;
+}
+
 export interface EvaluationOptions {
   readonly signal?: AbortSignal | undefined;
-  /** With this function, a script waits for a row that it misses. Its time limit starts anew with each such row. */
+  /** With this function, a script waits for a row that it misses. */
   readonly fetch?: Fetch;
+  readonly bounds?: ResultBounds;
+}
+
+/** Says that a script has used up its steps, its memory or its time. */
+export class ScriptEnded extends SplitAndRetry {
+  constructor(cause: unknown) {
+    super(`ERR the script was ended, and nothing was written: ${messageOf(cause)}`, { cause });
+  }
 }
 
 export class ScriptThread {
   readonly #clock: Clock;
-  readonly #limits: ScriptLimits;
+  readonly #settings: ThreadSettings;
   readonly #isAnswered = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
-  #worker: Worker | undefined;
+  /** The first of these runs the calls, and a second is the spare. */
+  readonly #workers: Promise<Worker>[] = [];
+  /** Is set while the working thread loads a new interpreter. */
+  #reloading: Promise<unknown> | undefined;
   #lastCall: Promise<unknown> = Promise.resolve();
 
-  constructor(clock: Clock, limits: ScriptLimits) {
+  constructor(clock: Clock, settings: ThreadSettings) {
     this.#clock = clock;
-    this.#limits = limits;
+    this.#settings = settings;
   }
 
   /**
-   * @throws SplitAndRetry if a script has exceeded a limit; the errors of `fetch`; the signal's reason if it aborts
-   * before the call's turn.
+   * @throws ScriptEnded; SplitAndRetry if the result exceeds its bounds; the errors of `fetch`; the signal's reason if
+   * it aborts before the call's turn.
    */
   evaluate(
     transactions: readonly Transaction[],
     rows: ScriptRequest['rows'],
-    { signal, fetch }: EvaluationOptions = {},
+    { signal, fetch, bounds }: EvaluationOptions = {},
   ): Promise<Evaluation> {
     const call = this.#lastCall.then(() => {
       signal?.throwIfAborted();
-      return this.#call({ transactions, rows, waitsForRows: fetch !== undefined }, fetch);
+      return this.#call({ transactions, rows, bounds, waitsForRows: fetch !== undefined }, fetch);
     });
     // The caller handles the error. The next call only waits for its turn.
     this.#lastCall = call.catch(() => {});
     return call;
   }
 
-  /** Ends the thread. The next call starts another. */
+  /** Ends the threads. The next call starts another. */
   async stop(): Promise<void> {
-    const worker = this.#worker;
-    this.#worker = undefined;
-    await worker?.terminate();
+    this.#reloading = undefined;
+    await Promise.all(this.#workers.splice(0).map(terminate));
   }
 
   async #call(request: ScriptRequest, fetch: Fetch | undefined): Promise<Evaluation> {
-    const worker = (this.#worker ??= await startWorker({
-      isAnswered: this.#isAnswered,
-      stepsMax: this.#limits.stepsMax,
-    }));
+    const worker = await this.#readyWorker();
+    const late = Promise.withResolvers<never>();
+    // The time may run out while the script waits for a row.
+    late.promise.catch(() => {});
+    let deadline = this.#startDeadline(late.reject);
     let failure: { readonly error: unknown } | undefined;
-    worker.postMessage(request);
-    for (;;) {
-      const message = await this.#nextMessage(worker);
-      if ('evaluation' in message) {
-        if (failure !== undefined) throw failure.error;
-        return message.evaluation;
+    try {
+      worker.postMessage(request);
+      for (;;) {
+        const message = await this.#nextMessage(worker, late.promise);
+        if (!('miss' in message)) return this.#evaluationIn(message, worker, failure);
+        if (this.#settings.countsWaits !== true) deadline.cancel();
+        // After a failure the script ends as a void run does, which is cheaper than a new thread.
+        const answer = await fetch!(message.miss).catch((error: unknown): Fetched => {
+          failure = { error };
+          return {};
+        });
+        if (this.#settings.countsWaits !== true) deadline = this.#startDeadline(late.reject);
+        worker.postMessage(answer);
+        Atomics.store(this.#isAnswered, 0, 1);
+        Atomics.notify(this.#isAnswered, 0);
       }
-      // After a failure the script ends as a void run does, which is cheaper than a new thread.
-      const answer = await fetch!(message.miss).catch((error: unknown): Fetched => {
-        failure = { error };
-        return {};
-      });
-      worker.postMessage(answer);
-      Atomics.store(this.#isAnswered, 0, 1);
-      Atomics.notify(this.#isAnswered, 0);
+    } finally {
+      deadline.cancel();
     }
   }
 
-  async #nextMessage(worker: Worker): Promise<WorkerMessage> {
-    const late = Promise.withResolvers<never>();
+  async #readyWorker(): Promise<Worker> {
+    if (this.#reloading !== undefined) await this.#reloading.catch(() => this.#endWorker());
+    this.#reloading = undefined;
+    if (this.#workers.length === 0) this.#addWorker();
+    const worker = await this.#workers[0]!.catch((error: unknown) => {
+      this.#endWorker();
+      throw error;
+    });
+    if (this.#settings.keepsSpare === true && this.#workers.length === 1) this.#addWorker();
+    return worker;
+  }
+
+  #addWorker(): void {
+    const { stepsMax, heapMibMax } = this.#settings;
+    const starting = startWorker({ isAnswered: this.#isAnswered, stepsMax }, heapMibMax);
+    // The call that needs this thread reports a failed start.
+    starting.catch(() => {});
+    this.#workers.push(starting);
+  }
+
+  #endWorker(): void {
+    const worker = this.#workers.shift();
+    if (worker !== undefined) void terminate(worker);
+  }
+
+  #startDeadline(onLate: (error: Error) => void): Timer {
+    const { msMax } = this.#settings;
     // After a stall of this process, an answer that is already there gets its turn first.
-    const timer = setScriptDeadline(this.#clock, this.#limits.msMax, () =>
-      this.#clock.defer(() => late.reject(new Error(`it ran for more than ${this.#limits.msMax} ms`))),
+    return setScriptDeadline(this.#clock, msMax, () =>
+      this.#clock.defer(() => onLate(new Error(`it ran for more than ${msMax} ms`))),
     );
+  }
+
+  async #nextMessage(worker: Worker, late: Promise<never>): Promise<WorkerMessage> {
     try {
-      const [message] = (await Promise.race([once(worker, 'message'), late.promise])) as [WorkerMessage];
+      const [message] = (await Promise.race([once(worker, 'message'), late])) as [WorkerMessage];
       return message;
     } catch (cause) {
-      await this.stop();
-      throw new SplitAndRetry(`ERR the script was ended, and nothing was written: ${messageOf(cause)}`, {
-        cause,
-      });
-    } finally {
-      timer.cancel();
+      this.#endWorker();
+      throw new ScriptEnded(cause);
     }
+  }
+
+  #evaluationIn(
+    message: Exclude<WorkerMessage, { readonly miss: unknown }>,
+    worker: Worker,
+    failure: { readonly error: unknown } | undefined,
+  ): Evaluation {
+    if ('crash' in message) {
+      this.#reloading = once(worker, 'message');
+      this.#reloading.catch(() => {});
+    }
+    if (failure !== undefined) throw failure.error;
+    if ('crash' in message) throw new ScriptEnded(new Error(message.crash));
+    if ('refusal' in message) throw new SplitAndRetry(message.refusal);
+    return message.evaluation;
   }
 }
 
-async function startWorker(workerData: WorkerData): Promise<Worker> {
+async function startWorker(workerData: WorkerData, heapMibMax: number | undefined): Promise<Worker> {
   const worker = new Worker(join(import.meta.dirname, `script-worker${extname(import.meta.filename)}`), {
     execArgv: [],
     workerData,
+    ...(heapMibMax !== undefined && { resourceLimits: { maxOldGenerationSizeMb: heapMibMax } }),
   });
+  // A thread that fails while no call waits for it must not end the process. The next call runs into its deadline.
+  worker.on('error', () => {});
   await once(worker, 'message');
+  worker.unref();
   return worker;
+}
+
+async function terminate(starting: Promise<Worker>): Promise<void> {
+  const worker = await starting.catch(() => undefined);
+  await worker?.terminate();
 }

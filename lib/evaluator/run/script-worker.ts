@@ -1,10 +1,11 @@
-/** The thread of `ScriptThread`. Any error ends it, because the interpreter may be damaged then. */
+/** The thread of `ScriptThread`. */
 import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';
+import { messageOf } from '../../base/errors.ts';
 import { KIB } from '../../base/limits.ts';
 import { type Reply, type RespVersion, encodeReply, isErrorReply, sizeOfReply } from '../resp/reply.ts';
 import { evaluate } from './evaluate.ts';
-import type { Rows } from '../view/view.ts';
-import { loadInterpreter } from '../lua/interpreter.ts';
+import { SplitAndRetry } from '../resp/split-and-retry.ts';
+import type { Interpreter, Rows } from '../view/view.ts';
 import type { Fetched, Miss, ScriptRequest, WorkerData, WorkerMessage } from './script-messages.ts';
 
 const SMALL_REPLY_BYTES_MAX = 16 * KIB;
@@ -22,16 +23,37 @@ class FetchingMap<Value> extends Map<string, Value> {
   }
 }
 
-void loadInterpreter(stepsMax).then((interpreter) => {
-  port.on('message', ({ transactions, rows, waitsForRows }: ScriptRequest) => {
-    const evaluation = evaluate(transactions, waitsForRows ? fetching(rows) : rows, interpreter);
+void prepare();
+
+async function prepare(): Promise<void> {
+  const interpreter =
+    stepsMax === undefined
+      ? undefined
+      : await (await import('../lua/interpreter.ts')).loadInterpreter(stepsMax);
+  port.on('message', function onRequest(request: ScriptRequest): void {
+    const message = answerTo(request, interpreter);
+    send(message);
+    if (!('crash' in message)) return;
+    port.off('message', onRequest);
+    void prepare();
+  });
+  port.postMessage('ready');
+}
+
+function answerTo(
+  { transactions, rows, bounds, waitsForRows }: ScriptRequest,
+  interpreter: Interpreter | undefined,
+): WorkerMessage {
+  try {
+    const evaluation = evaluate(transactions, waitsForRows ? fetching(rows) : rows, { interpreter, bounds });
     const results = evaluation.results.map((replies, index) =>
       replies?.map((reply) => encodedIfLarge(reply, transactions[index]!.version)),
     );
-    send({ evaluation: { ...evaluation, results } });
-  });
-  port.postMessage('ready');
-});
+    return { evaluation: { ...evaluation, results } };
+  } catch (error) {
+    return error instanceof SplitAndRetry ? { refusal: error.message } : { crash: messageOf(error) };
+  }
+}
 
 /** The main thread would take long to receive and encode a reply of many items, but not to pass on one string. */
 function encodedIfLarge(reply: Reply, version: RespVersion | undefined): Reply {

@@ -46,12 +46,12 @@ export class KeyLayout {
     return pageKeyOf(this.storedKey(key), id);
   }
 
-  storedValue(key: Bytes, value: Bytes): string | Uint8Array {
+  storedValue(key: Bytes, value: Bytes): string | Buffer {
     return sendable(this.isOrdinary(key) ? value : `${JSON.stringify(key)}\n${value}`);
   }
 
-  valueIn(key: Bytes, stored: Uint8Array): Bytes {
-    const bytes = latin1Of(stored);
+  valueIn(key: Bytes, stored: string | Uint8Array): Bytes {
+    const bytes = bytesOfValue(stored);
     return this.isOrdinary(key) ? bytes : bytes.slice(bytes.indexOf('\n') + 1);
   }
 
@@ -72,8 +72,14 @@ export function isDatabasePrefix(prefix: string): boolean {
 }
 
 /** Returns bytes in a form that Shiplog's client stores unchanged. */
-export function sendable(bytes: Bytes): string | Uint8Array {
+export function sendable(bytes: Bytes): string | Buffer {
   return NOT_ASCII.test(bytes) ? Buffer.from(bytes, 'latin1') : bytes;
+}
+
+/** Returns the bytes of a value that a node holds as text, or as bytes. */
+export function bytesOfValue(value: string | Uint8Array): Bytes {
+  if (typeof value !== 'string') return latin1Of(value);
+  return Buffer.byteLength(value) === value.length ? value : Buffer.from(value).toString('latin1');
 }
 
 export function latin1Of(bytes: Uint8Array): Bytes {

@@ -78,6 +78,12 @@ export interface Rows {
   readonly paging?: Paging;
 }
 
+/** Counts the keys that reading commands have found and missed. */
+export interface Counts {
+  hits: number;
+  misses: number;
+}
+
 export interface ScriptCall {
   readonly source: Bytes;
   readonly keys: Words;
@@ -114,7 +120,10 @@ export class View {
   readonly removals = new Set<Bytes>();
   /** What the gateway should log, such as a script's call of a command that it lacks. */
   readonly warnings = new Set<Bytes>();
-  readonly counts = { hits: 0, misses: 0 };
+  /** Each transaction has counts of its own. */
+  counts: Counts = { hits: 0, misses: 0 };
+  /** The size of all values and pages that were written, also of those that a later command has replaced. */
+  writtenBytes = 0;
   readonly nowMs: number;
   /** What TIME replies. It stands still within a script, and advances after each command of a client. */
   nowUs: number;
@@ -211,6 +220,8 @@ export class View {
         mayHavePages(key, paging),
       );
       this.writes.set(key, { ...this.writes.get(key)!, ...written });
+      this.writtenBytes += written.value.length;
+      written.pages.forEach((page) => (this.writtenBytes += page.length));
     }
   }
 
@@ -228,6 +239,7 @@ export class View {
   /** A deadline that has passed deletes the key. */
   set(key: Bytes, { value, deadlineMs }: Item): void {
     this.#forgetCollection(key);
+    this.writtenBytes += value.length;
     this.#write(key, { value, deadlineMs, keepsValue: false });
   }
 

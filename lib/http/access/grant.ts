@@ -43,6 +43,10 @@ export class Grant {
     return this.prefixes !== undefined;
   }
 
+  covers(key: string): boolean {
+    return this.#hasText(key);
+  }
+
   /** @throws ShiplogError `prefix-required` unless the key begins with one of the prefixes. */
   checkKey(key: string | ByteRange): void {
     if (typeof key === 'string' ? this.#hasText(key) : this.#hasBytes(key)) return;

@@ -40,6 +40,7 @@ export const PREFIX_RULES: Readonly<Record<string, PrefixRule>> = {
 
   'POST /mget': keysInBody,
   'POST /batch': keysInBody,
+  'POST /redis': keysInBody,
   'POST /import': keysInBody,
   'POST /borrow': keysInBody,
 

@@ -31,6 +31,7 @@ export const ROUTE_SCOPES: Readonly<Record<string, Scope | 'open'>> = {
   'POST /touch/': 'client-write',
   'POST /incr/': 'client-write',
   'POST /batch': 'client-write',
+  'POST /redis': 'client-write',
   'DELETE /keys': 'client-write',
   'POST /import': 'client-write',
   'GET /import': 'client-write',

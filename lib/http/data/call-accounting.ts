@@ -58,6 +58,7 @@ export class CallAccounting {
       durationMs: Math.round(durationMs),
       phases: this.#phasesOf(request, answer, nowMs, recall?.waitedMs),
       ...(recall !== undefined && { gateway: recall.borrowerName }),
+      ...(request.redis?.declined !== undefined && { declined: request.redis.declined }),
     });
   }
 
@@ -69,9 +70,11 @@ export class CallAccounting {
   ): CallPhases {
     const uploadMs = request.upload?.durationMs ?? 0;
     const receivedMs = request.beganMs + uploadMs;
+    const evaluationMs = request.redis?.evaluationMs;
     const waits = {
       ...(recallMs !== undefined && { recallMs: Math.round(recallMs) }),
-      ...this.#waitsOf(request, answer, receivedMs + (recallMs ?? 0), nowMs),
+      ...(evaluationMs !== undefined && { evaluationMs: Math.round(evaluationMs) }),
+      ...this.#waitsOf(request, answer, receivedMs + (recallMs ?? 0) + (evaluationMs ?? 0), nowMs),
     };
     const explainedMs = Object.values(waits).reduce((sum, ms) => sum + ms, 0);
     return {

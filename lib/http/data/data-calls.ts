@@ -4,7 +4,7 @@
  *
  *   node:http ─▶ Koa ─▶ routes/data ─┐               ┌─▶ get, mget, keys ─▶ node.reads
  *                                    ├─▶ DataCalls ──┤
- *   socket ─▶ fast-connection ───────┘               └─▶ set, touch, del, incr, batch ─▶ write-call
+ *   socket ─▶ fast-connection ───────┘               └─▶ set, touch, del, incr, batch, redis ─▶ write-call
  *
  * On the primary, write-call.ts executes the write. On a replica, it forwards the write to the primary.
  */
@@ -30,6 +30,7 @@ import { admitIncrement, incr } from './incr.ts';
 import { KEYS_PARAMETERS, keys } from './keys.ts';
 import { mget } from './mget.ts';
 import { admitWrite } from './one-key.ts';
+import { admitRedis, redis } from './redis.ts';
 import { isPlainSet, set } from './set.ts';
 import { admitTouch, touch } from './touch.ts';
 import { routeAtOnce } from './write-route.ts';
@@ -86,6 +87,7 @@ export const DATA_CALLS: readonly DataCall[] = [
     parameters: KEYS_PARAMETERS,
   },
   { route: '/batch', methods: ['POST'], bodies: 'of writes', admit: admitBatch, answer: batch },
+  { route: '/redis', methods: ['POST'], bodies: 'of writes', admit: admitRedis, answer: redis },
 ];
 
 export interface DataCallsOptions {

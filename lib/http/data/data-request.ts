@@ -131,6 +131,8 @@ export class DataRequest implements WaitingRequest {
   upload: { readonly bytes: number; readonly durationMs: number } | undefined;
   /** How long a read has waited for rows from the disk. */
   diskMs = 0;
+  /** What the primary has done with the Redis transactions of this request. */
+  redis: { readonly evaluationMs: number; readonly declined: string | undefined } | undefined;
   /** The monotonic time at which this node forwarded the write to the primary. */
   forwardedMs: number | undefined;
   /** A finished response waits here until the connection has sent all earlier responses. */

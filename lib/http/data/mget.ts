@@ -95,6 +95,7 @@ function factMembers(node: DataNode): string {
     timeMs,
     failover: failover && { isPaused: failover.isPaused },
     allowedFormats: node.report.allowedFormats(),
+    hasRedisRoute: true,
     ...(bounds?.some(({ isAsync }) => isAsync) === true && { hasFills: true }),
   };
   return `${JSON.stringify(facts).slice(1, -1)},`;

@@ -77,6 +77,7 @@ const DATA_ROUTES: ReadonlySet<string> = new Set([
 /** The routes that handle many keys in one request. */
 const BULK_ROUTES: ReadonlySet<string> = new Set([
   '/batch',
+  '/redis',
   '/mget',
   '/keys',
   '/import',

@@ -65,6 +65,11 @@ export class GatewayStats {
   };
   readonly commands = new Map<string, CommandStats>();
 
+  noteReads({ hits = 0, misses = 0 }: Partial<Pick<GatewayCounts, 'hits' | 'misses'>>): void {
+    this.counts.hits += hits;
+    this.counts.misses += misses;
+  }
+
   /** `name` has to be that of a known command, which bounds the series. */
   noteCall(name: string, durationMs: number, hasFailed: boolean): void {
     let stats = this.commands.get(name);

@@ -157,7 +157,6 @@ function repliesFrom(
   const rows = { items, nowMs: 0, pages: context.pageCache, isMainThread: true, decoder };
   const { results, missingPages, counts } = evaluate([{ commands }], rows);
   if (missingPages.size > 0) return undefined;
-  context.stats.counts.hits += counts.hits;
-  context.stats.counts.misses += counts.misses;
+  context.stats.noteReads(counts[0]!);
   return results[0];
 }

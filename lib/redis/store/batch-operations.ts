@@ -2,8 +2,9 @@
 import type { BatchWritten } from '../../client/index.ts';
 import type { BlindWrite } from '../../evaluator/commands/blind-writes.ts';
 import { type Bytes, OK, type Reply } from '../../evaluator/resp/reply.ts';
+import { type Effect, effectOn } from '../../evaluator/run/effects.ts';
 import type { Evaluation } from '../../evaluator/run/evaluate.ts';
-import type { Dependency, Item, Rows, StoredItem, WrittenItem } from '../../evaluator/view/view.ts';
+import type { Dependency, Rows, StoredItem } from '../../evaluator/view/view.ts';
 import type { Operation } from './cluster.ts';
 import type { KeyLayout } from '../../evaluator/stored/key-layout.ts';
 
@@ -33,15 +34,31 @@ export function blindReply(writes: readonly BlindWrite[], results: BatchWritten[
 export function conditionalOperations(
   layout: KeyLayout,
   keys: readonly Bytes[],
-  { items, nowMs }: Rows,
-  { reads, writes }: Evaluation,
+  rows: Rows,
+  evaluation: Evaluation,
 ): Operation[] {
   return keys.map((key) => {
-    const condition = conditionOf(reads.get(key), items.get(key));
-    if (!writes.has(key)) return { check: layout.storedKey(key), ...condition };
-    const before = reads.get(key) === 'row' ? items.get(key) : undefined;
-    return { ...blindOperation(layout, writeOf(key, writes.get(key), before, nowMs)), ...condition };
+    const effect = effectOn(key, rows, evaluation);
+    return { ...operationOf(layout, key, effect), ...conditionOf(effect.dependency, rows.items.get(key)) };
   });
+}
+
+function operationOf(layout: KeyLayout, key: Bytes, effect: Effect): Operation {
+  const storedKey = layout.storedKey(key);
+  switch (effect.kind) {
+    case 'check':
+      return { check: storedKey };
+    case 'del':
+      return { del: storedKey };
+    case 'touch':
+      return { touch: storedKey, ttl: ttlOf(effect.ttlMs) ?? 'never' };
+    case 'set':
+      return { set: storedKey, value: layout.storedValue(key, effect.value), ttl: ttlOf(effect.ttlMs) };
+  }
+}
+
+function ttlOf(ttlMs: number | 'keep' | undefined): string | undefined {
+  return typeof ttlMs === 'number' ? `${ttlMs}ms` : ttlMs;
 }
 
 function conditionOf(
@@ -51,19 +68,4 @@ function conditionOf(
   if (dependency === undefined) return {};
   if (item === undefined) return { ifAbsent: true };
   return { ifMatch: dependency === 'row' ? item.position : '*' };
-}
-
-/** A deadline goes as a lifetime, so that a key never gets less time than its client has asked for. */
-function writeOf(
-  key: Bytes,
-  item: WrittenItem | undefined,
-  before: Item | undefined,
-  nowMs: number,
-): BlindWrite {
-  if (item === undefined) return { kind: 'del', key };
-  const { value, deadlineMs, keepsValue } = item;
-  const ttl = deadlineMs === undefined ? undefined : `${deadlineMs - nowMs}ms`;
-  if (keepsValue) return { kind: 'touch', key, ttl: ttl ?? 'never' };
-  const keepsDeadline = deadlineMs !== undefined && deadlineMs === before?.deadlineMs;
-  return { kind: 'set', key, value, ttl: keepsDeadline ? 'keep' : ttl };
 }

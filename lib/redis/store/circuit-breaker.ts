@@ -52,6 +52,11 @@ export class CircuitBreaker {
     return this.#outage === undefined;
   }
 
+  /** True from a failed call until one is served. */
+  get isInDoubt(): boolean {
+    return this.#doubtSinceMs !== undefined;
+  }
+
   /** @throws ReplyError during an outage, without making the call; the call's errors. */
   run<Result>(call: () => Promise<Result>): Promise<Result> {
     return this.isAvailable ? this.#observe(call) : this.check().then(() => this.#observe(call));

@@ -12,9 +12,9 @@ import {
 } from '../../client/index.ts';
 import type { NearCache } from '../near-cache/near-cache.ts';
 import { type BreakerParts, CircuitBreaker } from './circuit-breaker.ts';
-import { Guesses } from './guesses.ts';
 import { KeyClaims } from './key-claims.ts';
 import { KeyLayout } from '../../evaluator/stored/key-layout.ts';
+import { PrimaryRoute } from './primary-route.ts';
 import { checkKeyCount, rethrowForSplit } from './request-limits.ts';
 
 export type Operation = BatchOperation<string | Uint8Array> | BatchCheck;
@@ -32,7 +32,7 @@ export class Cluster {
   readonly writes: CircuitBreaker;
   /** This is undefined if the near cache is turned off. */
   readonly nearCache: NearCache | undefined;
-  readonly guesses = new Guesses();
+  readonly primaryRoute: PrimaryRoute;
   readonly claims = new KeyClaims();
   readonly #client: BorrowingClient;
   /** The gateway never stores this key, so a check for its absence passes. */
@@ -54,6 +54,7 @@ export class Cluster {
     const check = { check: probeKey, ifAbsent: true } as const;
     this.reads = new CircuitBreaker('reads', () => client.getBytes(probeKey, options), parts);
     this.writes = new CircuitBreaker('writes', () => client.batch([check], options), parts);
+    this.primaryRoute = new PrimaryRoute(client, this.writes, parts.clock);
     this.#probeWhileIdle();
   }
 
@@ -74,7 +75,7 @@ export class Cluster {
     return this.#client.now();
   }
 
-  /** Call this right after `nowMs`, which has fetched the answer. */
+  /** Call this right after `nowMs` or `primaryRoute.isOpen`, which has fetched the answer. */
   allowsPages(): Promise<boolean> {
     return this.#client.allowsFormat('pages');
   }

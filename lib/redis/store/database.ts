@@ -1,9 +1,7 @@
 /** Reads and writes the rows of one numbered database. */
 import { LIMITS } from '../../base/limits.ts';
-import type { GrantedTurn } from '../../client/borrowing-client.ts';
 import type { CallOptions, KeysDocument, KeysOptions, ReadValue } from '../../client/index.ts';
 import { pageIdOf } from '../../evaluator/stored/page-refs.ts';
-import type { BlindWrite } from '../../evaluator/commands/blind-writes.ts';
 import type { Row } from '../near-cache/copies.ts';
 import type { Words } from '../../evaluator/resp/words.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
@@ -17,8 +15,6 @@ export interface ReadRequest {
   readonly needsValues: boolean;
   /** If this is at most `LIMITS.readKeysMax`, keys that one request can't read are refused. */
   readonly keysMax: number;
-  /** True if the rows only serve to prepare a conditional batch. */
-  readonly mayGuess?: boolean;
   /** Hears how many bytes have been read so far. */
   readonly hold?: (bytes: number) => void;
 }
@@ -26,8 +22,6 @@ export interface ReadRequest {
 export interface FetchedRows extends Rows {
   /** True if one request has read all rows, so that they are of one position. */
   readonly isSnapshot: boolean;
-  /** True if the rows may be out of date. Only a batch with conditions can confirm them. */
-  readonly isGuess: boolean;
 }
 
 type Entry = Omit<ReadValue, 'value'> & { readonly value?: Uint8Array };
@@ -64,16 +58,16 @@ export class Database {
   async get(key: Bytes): Promise<StoredItem | undefined> {
     const storedKey = this.layout.storedKey(key);
     const item = this.#itemOf(key, await this.cluster.read((client) => client.entryBytes(storedKey)));
-    this.#noteRead(storedKey, { item, hasValue: true });
+    this.cluster.nearCache?.noteRead(storedKey, { item, hasValue: true });
     return item;
   }
 
   /**
-   * Takes all rows from the near cache, or else all from the guesses, or else all from a node.
+   * Takes all rows from the near cache, or else all from a node.
    * @throws SplitAndRetry if the keys or their values are too many.
    */
   async read(request: ReadRequest, options: CallOptions): Promise<FetchedRows> {
-    const { keys, needsValues, keysMax, mayGuess = false, hold } = request;
+    const { keys, needsValues, keysMax, hold } = request;
     checkKeyCount(keys.length, keysMax);
     const items = new Map<Bytes, StoredItem | undefined>();
     let partCount = 0;
@@ -91,40 +85,16 @@ export class Database {
     };
     const storedKeys = keys.map((key) => this.layout.storedKey(key));
     const copies = keys.length > 0 ? this.cluster.nearCache?.read(storedKeys, needsValues) : undefined;
-    const guesses =
-      mayGuess && keys.length > 0 && copies === undefined
-        ? this.cluster.guesses.of(storedKeys, await this.cluster.nowMs())
-        : undefined;
-    const known = copies ?? guesses;
-    if (known === undefined) await this.#readFromNode(request, storedKeys, options, take);
+    if (copies === undefined) await this.#readFromNode(request, storedKeys, options, take);
     else {
       take(
         0,
-        known.map(({ item }) => (needsValues ? item : item && { ...item, value: '' })),
+        copies.map(({ item }) => (needsValues ? item : item && { ...item, value: '' })),
       );
     }
     // Each of these keys was alive when it was read, so the transaction takes place before its deadline.
     const nowMs = Math.min(await this.cluster.nowMs(), earliestDeadlineMs - 1);
-    return { items, nowMs, isSnapshot: partCount <= 1, isGuess: guesses !== undefined };
-  }
-
-  /** Only a delete, and a set without a lifetime, tell the whole row. */
-  noteBlindWrite(write: BlindWrite, position: string | null): void {
-    const { guesses } = this.cluster;
-    const storedKey = this.layout.storedKey(write.key);
-    if (write.kind === 'del') guesses.note(storedKey, undefined);
-    else if (write.kind === 'set' && write.ttl === undefined) {
-      guesses.noteWritten(storedKey, write, position, 0);
-    } else guesses.forget(storedKey);
-  }
-
-  /** Takes the rows that have come with a turn for the next guesses. */
-  noteTurn(keys: Iterable<Bytes>, { rows }: GrantedTurn): void {
-    for (const key of keys) {
-      const storedKey = this.layout.storedKey(key);
-      if (rows.has(storedKey)) this.cluster.guesses.note(storedKey, this.#itemOf(key, rows.get(storedKey)));
-      else this.cluster.guesses.forget(storedKey);
-    }
+    return { items, nowMs, isSnapshot: partCount <= 1 };
   }
 
   /** Reads pages of a key, and passes on those that exist and match their ids. */
@@ -159,12 +129,6 @@ export class Database {
     return this.cluster.read((client) => client.count({ prefix: this.layout.prefix, ...options }));
   }
 
-  #noteRead(storedKey: string, row: Row): void {
-    const { nearCache, guesses } = this.cluster;
-    nearCache?.noteRead(storedKey, row);
-    if (row.hasValue) guesses.note(storedKey, row.item);
-  }
-
   #readFromNode(
     { keys, needsValues, keysMax }: ReadRequest,
     storedKeys: readonly string[],
@@ -176,7 +140,7 @@ export class Database {
       const items = entries.map((entry, index) => this.#itemOf(keys[start + index]!, entry));
       for (const [index, item] of items.entries()) {
         const hasValue = needsValues || item === undefined;
-        this.#noteRead(storedKeys[start + index]!, { item, hasValue });
+        this.cluster.nearCache?.noteRead(storedKeys[start + index]!, { item, hasValue });
       }
       take(start, items);
     });

@@ -1,4 +1,4 @@
-/** Runs jobs as one batch: at once if all their writes are blind, and otherwise through an `OptimisticRun`. */
+/** Runs jobs as one batch: at once if all their writes are blind, and otherwise on the primary or in an `OptimisticRun`. */
 import { LIMITS } from '../../base/limits.ts';
 import { type CallOptions, isShiplogError } from '../../client/index.ts';
 import { brokenOff, optionsUntil } from '../caller.ts';
@@ -9,7 +9,9 @@ import { blindOperation } from '../store/batch-operations.ts';
 import type { Operation } from '../store/cluster.ts';
 import { SplitAndRetry } from '../../evaluator/resp/split-and-retry.ts';
 import { type Job, isAwaited, mayFill, sendFor } from './job.ts';
-import { type GroupParts, OptimisticRun } from './optimistic-run.ts';
+import type { GroupParts } from './group-parts.ts';
+import { OptimisticRun } from './optimistic-run.ts';
+import { runOnPrimary } from './primary-run.ts';
 
 /** Commands that need not be atomic are split after this many conflicts. */
 const DIVISIBLE_ATTEMPTS_MAX = 5;
@@ -41,6 +43,7 @@ export class JobGroup {
    */
   async tryTogether(): Promise<boolean> {
     try {
+      if (await runOnPrimary(this.#jobs, this.#parts, this.#options)) return true;
       await new OptimisticRun(this.#jobs, this.#parts, this.#options, { attemptsMax: 1 }).run();
     } catch (error) {
       if (mayBeOneJobsFault(error)) return false;
@@ -60,7 +63,7 @@ export class JobGroup {
     if (jobs.length === 0) return;
     try {
       const isBlind = jobs.every((job) => job.blindWrites !== undefined);
-      await (isBlind ? this.#runBlindly(jobs) : this.#runOptimistically(jobs, given === this.#jobs));
+      await (isBlind ? this.#runBlindly(jobs) : this.#runOnView(jobs, given === this.#jobs));
     } catch (error) {
       if (jobs.length > 1 && mayBeOneJobsFault(error)) {
         await this.#runInHalves(jobs.slice(0, jobs.length >> 1));
@@ -84,10 +87,7 @@ export class JobGroup {
     try {
       // A node refuses an oversized set in the middle of its upload, which could look like a lost connection.
       if (operations.length === 1 && 'set' in first && first.value.length <= LIMITS.valueBytesMax) {
-        const { position } = await sendFor(jobs, () =>
-          cluster.set(first.set, first.value, first.ttl, this.#options),
-        );
-        jobs[0]!.database.noteBlindWrite(jobs[0]!.blindWrites![0]![0]!, position);
+        await sendFor(jobs, () => cluster.set(first.set, first.value, first.ttl, this.#options));
         return jobs[0]!.result.resolve([OK]);
       }
       const { results } = await sendFor(jobs, () =>
@@ -97,17 +97,13 @@ export class JobGroup {
       for (const job of jobs) {
         const replies = job.blindWrites!.map((own) => {
           end += own.length;
-          const ownResults = results.slice(end - own.length, end);
-          for (const [index, result] of ownResults.entries()) {
-            job.database.noteBlindWrite(own[index]!, result.outcome === 'written' ? result.position : null);
-          }
-          return blindReply(own, ownResults);
+          return blindReply(own, results.slice(end - own.length, end));
         });
         job.result.resolve(replies);
       }
     } catch (error) {
       if (jobs.length > 1 || !maySucceedOnView(jobs[0]!, error)) throw error;
-      await this.#runOptimistically(jobs, false);
+      await this.#runOnView(jobs, false);
     }
   }
 
@@ -115,7 +111,8 @@ export class JobGroup {
    * Only the whole group can grow, because a follower must not overtake the jobs of a later half. A group that all its
    * callers have left sends no further request, so it takes no follower either.
    */
-  #runOptimistically(jobs: Job[], isWholeGroup: boolean): Promise<void> {
+  async #runOnView(jobs: Job[], isWholeGroup: boolean): Promise<void> {
+    if (jobs[0]!.mayWrite && (await runOnPrimary(jobs, this.#parts, this.#options))) return;
     const admitFollowers = (): void => {
       if (isWholeGroup && !this.#stopping.signal.aborted) jobs.push(...this.#admitFollowers());
     };

@@ -80,8 +80,8 @@ export class ReadSet {
     return isLone && !mayWrite && !hasScript && transaction.isDivisible !== true;
   }
 
-  /** Reads or guesses all rows anew, and reads each listing once. @throws SplitAndRetry. */
-  async read(mayGuess: boolean): Promise<FetchedRows> {
+  /** Reads all rows anew, and reads each listing once. @throws SplitAndRetry. */
+  async read(): Promise<FetchedRows> {
     const { transaction, hasScript } = this.#jobs[0]!;
     for (const [name, request] of this.#missingListings) await this.#list(name, request);
     this.#pageMissCount = 0;
@@ -96,7 +96,6 @@ export class ReadSet {
     const kept = await this.#read(this.#keys, {
       needsValues: this.#needsValues,
       keysMax: this.isBulkRead ? GATEWAY_LIMITS.bulkKeysMax : keysMax,
-      mayGuess: mayGuess && !removed,
     });
     const rows = { ...kept, listings: this.#listings, lacksValues: !this.#needsValues };
     if (removed === false) return rows;

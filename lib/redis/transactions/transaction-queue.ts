@@ -14,7 +14,7 @@ import type { Transaction, TransactionResult } from '../../evaluator/run/evaluat
 import { JobGroup } from './job-group.ts';
 import { Job } from './job.ts';
 import { type KeyClaim, KeyQueues } from './key-queues.ts';
-import type { GroupParts } from './optimistic-run.ts';
+import type { GroupParts } from './group-parts.ts';
 import { SEED_COUNT } from '../../evaluator/view/view.ts';
 
 /** A batch of blind writes takes no further jobs beyond this size. */

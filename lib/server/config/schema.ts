@@ -172,6 +172,15 @@ export const OPTIONS = {
       'that expire within that time instead of 5m, and ",async" to answer the creation of such keys before ' +
       'its fsync; may be repeated (default: no eviction)',
   }),
+  runRedisCommands: option({
+    type: flag(),
+    fallback: true,
+    group: 'node',
+    live: true,
+    description:
+      'run the Redis commands and Lua scripts of gateways on the primary; without this, each gateway runs ' +
+      'its own, which is slower for keys that several gateways change',
+  }),
   logLevel: option({
     type: oneOf('error', 'warn', 'info', 'debug'),
     fallback: 'info',

@@ -1,6 +1,7 @@
 /**
  * Stands in front of the write queue. A write of a lent key waits here, as if it had not arrived, until no borrower
- * can use a copy of its keys any more. Later writes of its keys wait behind it.
+ * can use a copy of its keys any more. Later writes of its keys wait behind it. They also wait behind a
+ * reservation, which is the place of a write that is still being worked out.
  */
 import { ShiplogError } from '../../base/errors.ts';
 import type { Metrics } from '../../env/observe/metrics.ts';
@@ -33,10 +34,20 @@ export interface RecallGateOptions {
   readonly recall: (keys: readonly string[]) => OpenRecall | undefined;
 }
 
+export interface Reservation {
+  /** Resolves when reads show all earlier writes of the keys. */
+  readonly ready: Promise<void>;
+  /** Puts the write in the reservation's place. Without a write, it gives the place up. Only the first call counts. */
+  end(write?: CommitRequest): void;
+}
+
 interface HeldWrite {
-  readonly write: CommitRequest;
-  readonly keys: readonly string[];
-  readonly bytes: number;
+  /** A reservation has no write yet. */
+  write: CommitRequest | undefined;
+  /** A reservation has this callback until it waits for nothing. */
+  onFree?: (() => void) | undefined;
+  keys: readonly string[];
+  bytes: number;
   readonly sinceMs: number;
   /** The borrower that this write has waited for last. */
   borrowerName: string;
@@ -47,6 +58,8 @@ interface PastWait extends RecallWait, Pick<HeldWrite, 'sinceMs'> {
 }
 
 const PAST_WAITS_MAX = 256;
+/** This stands for the name of a borrower while a write waits only for a reservation. */
+const NO_BORROWER = '';
 
 export class RecallGate {
   readonly #options: RecallGateOptions;
@@ -88,6 +101,24 @@ export class RecallGate {
     this.#hold({ write: detached(write), keys, bytes, sinceMs: clock.monotonicMs(), borrowerName });
   }
 
+  /** Keeps later writes of these keys waiting, so that they can't overtake a write that depends on them. */
+  reserve(keys: readonly string[]): Reservation {
+    const { clock, groupCommit } = this.#options;
+    const { promise: ready, resolve } = Promise.withResolvers<void>();
+    const onFree = (): void => groupCommit.whenFlushed(resolve);
+    const sinceMs = clock.monotonicMs();
+    const place: HeldWrite = { write: undefined, onFree, keys, bytes: 0, sinceMs, borrowerName: NO_BORROWER };
+    this.#held.push(place);
+    this.review();
+    const end = (write?: CommitRequest): void => {
+      if (place.write !== undefined || !this.#held.includes(place)) return;
+      if (write === undefined) this.#held = this.#held.filter((held) => held !== place);
+      else Object.assign(place, { write, keys: [...keys, ...keysOf(write)], bytes: bytesOf(write) });
+      this.#reviewAll();
+    };
+    return { ready, end };
+  }
+
   /** Works like `GroupCommit.whenFlushed`, and also waits for the writes that are held now. */
   whenFlushed(callback: () => void): void {
     const { groupCommit, clock } = this.#options;
@@ -97,15 +128,22 @@ export class RecallGate {
 
   /** Queues the writes that need wait no longer. It also spoils the offers of the keys that stay held. */
   review(): void {
-    if (!this.holdsWrites) return;
+    if (this.holdsWrites) this.#reviewAll();
+  }
+
+  #reviewAll(): void {
     const reviewed = this.#held;
     this.#held = [];
     this.#heldBytes = 0;
     this.#heldKeys.clear();
     for (const held of reviewed) {
       const borrowerName = this.#obstacleOf(held.keys);
-      if (borrowerName === undefined) this.#release(held);
-      else this.#hold(Object.assign(held, { borrowerName }));
+      if (borrowerName !== undefined) this.#hold(Object.assign(held, { borrowerName }));
+      else if (held.write !== undefined) this.#release(held.write, held);
+      else {
+        held.onFree?.();
+        this.#hold(Object.assign(held, { borrowerName: NO_BORROWER, onFree: undefined }));
+      }
     }
     const oldestMs = this.#held[0]?.sinceMs ?? Infinity;
     for (const waiter of this.#flushWaiters.splice(0)) {
@@ -136,8 +174,9 @@ export class RecallGate {
     for (const key of held.keys) this.#heldKeys.set(key, held);
   }
 
-  #release({ write, keys, sinceMs, borrowerName }: HeldWrite): void {
+  #release(write: CommitRequest, { keys, sinceMs, borrowerName }: HeldWrite): void {
     const { clock, metrics, groupCommit } = this.#options;
+    if (borrowerName === NO_BORROWER) return groupCommit.execute(write);
     metrics.recallWaits.increment();
     const waitedMs = clock.monotonicMs() - sinceMs;
     this.#pastWaits.push({ firstKey: firstKeyOf(write, keys), sinceMs, waitedMs, borrowerName });

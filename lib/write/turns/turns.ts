@@ -46,6 +46,11 @@ export class Turns {
     return turn;
   }
 
+  /** Returns true if a caller has or awaits the turn of this key. */
+  isTaken(key: string): boolean {
+    return this.#queues.has(key);
+  }
+
   /** Waits for all these keys at once. Resolves with undefined if the wait is too long, or too many callers wait. */
   async take(keys: readonly string[]): Promise<Turn | undefined> {
     if (this.#count >= TURNS_MAX) return undefined;

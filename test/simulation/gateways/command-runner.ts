@@ -4,6 +4,7 @@ import { Caller } from '../../../lib/redis/caller.ts';
 import { SizeWatch } from '../../../lib/redis/transactions/size-watch.ts';
 import { GATEWAY_LIMITS } from '../../../lib/redis/limits.ts';
 import { COMMAND_LIMITS } from '../../../lib/evaluator/limits.ts';
+import { ScriptCache } from '../../../lib/evaluator/lua/script-cache.ts';
 import { ScriptThread } from '../../../lib/evaluator/run/script-thread.ts';
 import { GatewayStats } from '../../../lib/redis/observe/gateway-stats.ts';
 import { ReplyError } from '../../../lib/evaluator/resp/reply.ts';
@@ -53,6 +54,7 @@ export class CommandRunner implements Disposable {
       scans: new KeyScans(new ScanCursors(prefix, { cluster, clock, warn })),
       pageCache: new PageCache(() => 0),
       sizeWatch: new SizeWatch(undefined, stats, warn),
+      scripts: new ScriptCache(),
       scriptThread: thread,
       longScriptThread: thread,
       wholeReads: new WholeReads(clock, thread, () => true),

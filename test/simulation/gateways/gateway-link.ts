@@ -6,9 +6,11 @@ import { ShiplogError } from '../../../lib/base/errors.ts';
 import type { BatchTerms } from '../../../lib/client/borrowing-client.ts';
 import type { BatchWritten, ReadValue } from '../../../lib/client/call-types.ts';
 import { type Call, askingForFill, batch, getManyBytes } from '../../../lib/client/calls/calls.ts';
+import { type RedisTerms, redisCall } from '../../../lib/client/calls/redis-call.ts';
 import { askingForTurn, turnIn } from '../../../lib/client/calls/turn.ts';
 import { PreconditionFailed, outcomeUnknown, refusalOf } from '../../../lib/client/errors.ts';
 import { SEES_FILLS_HEADER } from '../../../lib/protocol/eviction-bound.ts';
+import type { RedisResponse } from '../../../lib/protocol/redis-document.ts';
 import type { Operation } from '../../../lib/redis/store/cluster.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
 import { Connection } from '../connection.ts';
@@ -43,6 +45,16 @@ export class GatewayLink {
   /** The judges allow for a batch that lands late. */
   settle(): Promise<void> {
     return Promise.resolve();
+  }
+
+  /** Each transaction draws its way, so that both ways meet on the same keys. */
+  runsRedisCommands(): Promise<boolean> {
+    const { primaryShare } = this.#world.plan;
+    return Promise.resolve(primaryShare !== undefined && this.#random.chance(primaryShare));
+  }
+
+  runRedis(body: string, terms: RedisTerms): Promise<RedisResponse> {
+    return this.#send(redisCall(body, terms));
   }
 
   versions(keys: readonly string[]): Promise<readonly Entry[]> {

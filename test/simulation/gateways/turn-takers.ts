@@ -1,5 +1,5 @@
 /**
- * Gateways that count on two shared keys, through the product's `TransactionQueue` with its guesses and turns. No
+ * Gateways that count on two shared keys, through the product's `TransactionQueue` with its turns and its way to the primary. No
  * reply may be behind one that was given before its command began, and no two increments may give the same count.
  */
 import type { SeededRandom } from '../../support/seeded-random.ts';
@@ -20,7 +20,7 @@ const STEP = '1000000';
 /** Unlike INCR, this command reads before it writes. */
 const add = (key: string): Command => ['incrbyfloat', key, STEP];
 
-/** GETEX could write, so it runs on a guess. Without options it then writes nothing. */
+/** GETEX could write, so it goes the way of a write. Without options it then writes nothing. */
 const TRANSACTIONS: readonly (readonly Command[])[] = [
   [add('one')],
   [add('one'), add('other')],
@@ -77,7 +77,7 @@ export class TurnTakers {
     this.#floors.set(key, Math.max(this.#floors.get(key) ?? 0, count));
     // A forced promotion may lose counts.
     if (world.hasForced) return;
-    if (!(count >= floor)) world.violate('stale-guess', `${said}, after ${floor} was known`);
+    if (!(count >= floor)) world.violate('stale-count', `${said}, after ${floor} was known`);
     if (command === 'getex') return;
     if (this.#increments.has(`${key} ${count}`)) {
       world.violate('wrong-count', `${said}, as an earlier one did`);

@@ -1,24 +1,10 @@
-/** Takes away the rules under which gateways guess and take turns: see lib/write/turns/README.md. */
+/** Takes away the rules under which callers take turns: see lib/write/turns/README.md. */
 import type { Mutant } from './mutant.ts';
 import { TAKING_TURNS } from './plans.ts';
 
 const TURNS = 'write/turns/turns.ts';
 
 export const TURN_MUTANTS: readonly Mutant[] = [
-  {
-    name: 'guess-answered-unconfirmed',
-    bug: 'B44',
-    story: 'S1: a command that writes nothing is answered from a guess',
-    edits: [
-      {
-        file: 'redis/transactions/optimistic-run.ts',
-        from: "if (rows.isGuess && !needsBatch) return 'doubtful';",
-        to: '',
-      },
-    ],
-    plan: TAKING_TURNS,
-    caughtAt: 1,
-  },
   {
     name: 'turn-never-lapses',
     bug: 'B38',

@@ -1,0 +1,38 @@
+/** Describes the request with which a gateway lets the primary evaluate its transactions. */
+import { RECORD_HEADER, REDIS_ROUTE, type RedisResponse } from '../../protocol/redis-document.ts';
+import { unexpected } from '../errors.ts';
+import { type Call, askingForFill, document } from './calls.ts';
+
+export interface RedisTerms {
+  /** The stored keys that the commands name. */
+  readonly keys: readonly string[];
+  /** A script may change any key of its database, which has this prefix. */
+  readonly anyKeyUnder: string | undefined;
+  readonly mayFill: boolean;
+}
+
+export interface RedisResult extends RedisResponse {
+  readonly isFill: boolean;
+}
+
+export function redisCall(body: string, { keys, anyKeyUnder, mayFill }: RedisTerms): Call<RedisResult> {
+  const plain = document<Partial<RedisResponse> | null>(REDIS_ROUTE);
+  const call: Call<RedisResult> = {
+    method: 'POST',
+    target: REDIS_ROUTE,
+    headers: { 'content-type': 'application/json' },
+    body,
+    isWrite: true,
+    writtenKeys: () => keys,
+    anyKeyUnder,
+    mayLackRoute: true,
+    headersForRecord: (result) =>
+      (result as RedisResponse).isRecorded ? undefined : { [RECORD_HEADER]: 'true' },
+    read: (bytes, headers) => {
+      const { answer, isRecorded = false } = plain.read(bytes, headers) ?? {};
+      if (answer === undefined) unexpected('other JSON', 'an answer to Redis commands');
+      return { answer, isRecorded, isFill: headers.get('shiplog-ack') === 'memory' };
+    },
+  };
+  return mayFill ? askingForFill(call) : call;
+}

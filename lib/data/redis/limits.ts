@@ -1,0 +1,20 @@
+import { KIB, MIB } from '../../base/limits.ts';
+
+/** The limits of one round. The primary splits a round that exceeds one, and declines a single call. */
+export const REDIS_LIMITS = {
+  callsMax: 64,
+  scriptsMax: 256,
+  /** A round is evaluated at most this often while others change its keys. */
+  attemptsMax: 5,
+  /** This bounds the rows and pages that a round reads. */
+  readBytesMax: 4 * MIB,
+  /** The replies go into the idempotency records, and those of one frame have to fit beside its operations. */
+  replyBytesMax: 128 * KIB,
+  writtenBytesMax: 4 * MIB,
+  keysMax: 2_048,
+  /** A round that goes beyond one of these limits moves from the main thread to another. */
+  mainThread: { commandBytesMax: 64 * KIB, readBytesMax: 128 * KIB, msMax: 5 },
+  scriptThread: { stepsMax: 1_000_000, msMax: 100, countsWaits: true, heapMibMax: 128, keepsSpare: true },
+  /** This thread runs no Lua, and the limits above bound its work. */
+  commandThread: { msMax: 1_000, countsWaits: true, heapMibMax: 128 },
+} as const;

@@ -1,0 +1,138 @@
+/** Gives calls their outcomes: from the write queue, or from the records of their earlier attempts. */
+import { ShiplogError } from '../../base/errors.ts';
+import type { Metrics } from '../../env/observe/metrics.ts';
+import type { Clock } from '../../env/time/clock.ts';
+import type { DeclineReason } from '../../protocol/redis-document.ts';
+import type { RequestedOperation } from '../../protocol/requested-operation.ts';
+import type { Engine } from '../../storage/engine.ts';
+import type { CommitOutcome, OperationsCommit } from '../../write/commit-request.ts';
+import type { Reservation } from '../../write/loans/recall-gate.ts';
+import { checkIsRetry } from '../../write/stored-outcome.ts';
+import type { WriteDurability } from '../write-api.ts';
+import type { WriteTarget } from '../write-target.ts';
+import { Declined, type RedisCall } from './redis-call.ts';
+import { ReplyBudget } from './reply-budget.ts';
+import { type RoundPlan, noChange } from './round-plan.ts';
+
+export interface CommitHost {
+  readonly clock: Clock;
+  readonly metrics: Pick<Metrics, 'redisDeclined'>;
+  /** @throws ShiplogError `not-primary`, or `outdated-member` unless all members know these operations. */
+  readonly writable: (operations: readonly RequestedOperation[]) => WriteTarget;
+  /** Announces a write. @throws ShiplogError if the cluster has too few replicas for it. */
+  readonly admit: (durability: WriteDurability) => void;
+  /** Returns true if no other node can have taken over yet. */
+  readonly isInStep: () => boolean;
+}
+
+export class RoundCommits {
+  readonly #host: CommitHost;
+  readonly #replyBudget: ReplyBudget;
+
+  constructor(host: CommitHost) {
+    this.#host = host;
+    this.#replyBudget = new ReplyBudget(host.clock);
+  }
+
+  /** @throws ShiplogError `not-primary`. */
+  target(): WriteTarget {
+    return this.#host.writable([]);
+  }
+
+  /**
+   * Answers a call from the record of its earlier attempt. Returns false if reads show no such record.
+   * @throws ShiplogError `not-primary`.
+   */
+  replay({ write: { request }, outcome }: RedisCall): boolean {
+    const { table } = this.target().engine;
+    for (const id of [request.requestId, ...(request.aliasIds ?? [])]) {
+      const record = table.idempotencyRecordOf(id);
+      if (record === undefined) continue;
+      try {
+        checkIsRetry(request, record);
+        outcome.resolve({ text: record.outcome, isRecorded: true, lsn: record.lsn });
+      } catch (error) {
+        outcome.reject(error);
+      }
+      return true;
+    }
+    return false;
+  }
+
+  /**
+   * Sends a round's operations and records through the write queue, and answers its calls.
+   * @param engine the engine from which the round has read.
+   * @returns undefined, or else the keys that have changed since. Nothing was written then.
+   * @throws Declined; the errors of `Writes.execute`.
+   */
+  async commit(
+    calls: readonly RedisCall[],
+    { operations, texts, writtenKeys }: RoundPlan,
+    engine: Engine,
+    reservation?: Reservation,
+    declined?: DeclineReason,
+  ): Promise<readonly string[] | undefined> {
+    const { grant, durability, request } = calls[0]!.write;
+    for (const key of writtenKeys) grant.checkKey(key);
+    const target = this.#host.writable(operations.map(({ operation }) => operation));
+    if (target.engine !== engine)
+      throw new ShiplogError('not-primary', 'this node has replaced its data meanwhile');
+    // A primary that may have been replaced lets a replica confirm even an answer that writes nothing.
+    const recordsAll = writtenKeys.length > 0 || !this.#host.isInStep();
+    const sharedBy = calls.map(({ write }, index) => ({
+      request: write.request,
+      outcome: recordsAll || write.needsRecord ? texts[index] : undefined,
+    }));
+    if (!this.#replyBudget.take(sharedBy.flatMap(({ outcome }) => outcome ?? [])))
+      throw new Declined('reply-budget');
+    this.#host.admit(durability);
+    const mayFill = calls.length === 1 && durability.mayFill === true;
+    const result = await new Promise<CommitOutcome>((onResult, onFailed) => {
+      const write: OperationsCommit = {
+        kind: 'operations',
+        operations,
+        sharedBy,
+        isBatch: true,
+        awaitsSync: true,
+        reachedQuota: target.quotas.reached(grant.quotaName),
+        fill: mayFill ? target.fillRules.fillOf(operations, request) : undefined,
+        onResult,
+        onFailed,
+      };
+      if (reservation === undefined) target.gate.execute(write);
+      else reservation.end(write);
+    });
+    if (result.outcome === 'precondition-failed')
+      return result.index < 0 ? [] : [operations[result.index]!.operation.key];
+    const lsn = result.outcome === 'accepted' ? 'fill' : result.endLsn;
+    for (const [index, { outcome }] of calls.entries()) {
+      outcome.resolve({
+        text: texts[index]!,
+        isRecorded: sharedBy[index]!.outcome !== undefined,
+        lsn,
+        declined,
+      });
+    }
+    return undefined;
+  }
+
+  /** Tells a call's gateway to run the commands itself, unless an earlier attempt has run them. Never rejects. */
+  async decline(call: RedisCall, reason: DeclineReason): Promise<void> {
+    const text = JSON.stringify({ declined: reason });
+    const plan = { operations: noChange(call.layout), texts: [text], writtenKeys: [] };
+    try {
+      if (this.replay(call)) return;
+      this.#host.metrics.redisDeclined(reason).increment();
+      if (!call.write.needsRecord) {
+        return call.outcome.resolve({ text, isRecorded: false, lsn: undefined, declined: reason });
+      }
+      // Only the record of another attempt can make this commit fail.
+      const isRepeated =
+        (await this.commit([call], plan, this.target().engine, undefined, reason)) !== undefined;
+      if (isRepeated && !this.replay(call))
+        throw new ShiplogError('overloaded', 'the request has a twin; try again');
+    } catch (error) {
+      call.outcome.reject(error);
+    }
+  }
+}

@@ -1,0 +1,117 @@
+/** Turns an evaluated round into operations for the write queue, and an answer for each call. This module is pure. */
+import { type Reply, type RespVersion, encodeReply, isErrorReply } from '../../evaluator/resp/reply.ts';
+import { type Effect, effectOn } from '../../evaluator/run/effects.ts';
+import { type KeyLayout, sendable } from '../../evaluator/stored/key-layout.ts';
+import { checkSizes } from '../../evaluator/view/size-limit.ts';
+import type { RedisReply, RedisResults } from '../../protocol/redis-document.ts';
+import type { RequestedOperation } from '../../protocol/requested-operation.ts';
+import { type Value, valueOf } from '../../protocol/value.ts';
+import type { CommitCondition, ConditionalOperation } from '../../write/commit-request.ts';
+import { REDIS_LIMITS } from './limits.ts';
+import { Declined, type RedisCall } from './redis-call.ts';
+import type { EvaluatedRound } from './round-evaluator.ts';
+
+export interface RoundPlan {
+  /** There is at least one operation. Each row that the commands have looked at has a condition. */
+  readonly operations: readonly ConditionalOperation[];
+  /** The JSON of each call's answer. */
+  readonly texts: readonly string[];
+  /** The stored keys that the round changes, without pages. */
+  readonly writtenKeys: readonly string[];
+}
+
+/** @throws Declined; CollectionTooLarge. */
+export function planRound(calls: readonly RedisCall[], round: EvaluatedRound): RoundPlan {
+  const { layout } = calls[0]!;
+  const texts = answersOf(calls, round).map((answer) => JSON.stringify(answer));
+  const operations = operationsOf(layout, round);
+  const textBytes = texts.reduce((bytes, text) => bytes + Buffer.byteLength(text), 0);
+  if (textBytes > REDIS_LIMITS.replyBytesMax || operations.length > 2 * REDIS_LIMITS.keysMax) {
+    throw new Declined('too-large');
+  }
+  const writtenKeys = Array.from(round.evaluation.writes.keys(), (key) => layout.storedKey(key));
+  return { operations: operations.length > 0 ? operations : noChange(layout), texts, writtenKeys };
+}
+
+export function noChange({ prefix }: KeyLayout): readonly ConditionalOperation[] {
+  return [{ operation: { kind: 'check', key: prefix } }];
+}
+
+/** The warnings concern the whole round, so only the first call gets them. */
+function answersOf(calls: readonly RedisCall[], { evaluation, rows }: EvaluatedRound): RedisResults[] {
+  const { results, counts, warnings, writes } = evaluation;
+  const sizeWarnings = checkSizes(rows, writes, calls[0]!.write.document.collectionBytesMax);
+  let end = 0;
+  return calls.map(({ transactions }, callIndex) => {
+    const start = end;
+    end += transactions.length;
+    const hits = counts.slice(start, end).reduce((sum, each) => sum + each.hits, 0);
+    const misses = counts.slice(start, end).reduce((sum, each) => sum + each.misses, 0);
+    return {
+      results: transactions.map(
+        ({ version }, index) => results[start + index]?.map((reply) => replyOf(reply, version!)) ?? null,
+      ),
+      ...(hits > 0 && { hits }),
+      ...(misses > 0 && { misses }),
+      ...(callIndex === 0 && warnings.size > 0 && { warnings: [...warnings] }),
+      ...(callIndex === 0 && sizeWarnings.length > 0 && { sizeWarnings }),
+    };
+  });
+}
+
+function replyOf(reply: Reply, version: RespVersion): RedisReply {
+  if (isErrorReply(reply) || (typeof reply === 'number' && Number.isSafeInteger(reply))) return reply;
+  return { encoded: encodeReply(reply, version) };
+}
+
+/** New pages come before their heads, and the deletes of replaced pages after them. */
+function operationsOf(layout: KeyLayout, { evaluation, rows, lsns }: EvaluatedRound): ConditionalOperation[] {
+  const { reads, writes } = evaluation;
+  const pagePuts: ConditionalOperation[] = [];
+  const heads: ConditionalOperation[] = [];
+  const pageDeletes: ConditionalOperation[] = [];
+  for (const key of new Set([...reads.keys(), ...writes.keys()])) {
+    const effect = effectOn(key, rows, evaluation);
+    heads.push({
+      operation: operationOf(layout, key, effect),
+      condition: conditionOf(effect, lsns.get(key) ?? null),
+    });
+    const item = writes.get(key);
+    item?.pages?.forEach((page, id) =>
+      pagePuts.push({
+        operation: { kind: 'put', key: layout.pageKey(key, id), value: storable(sendable(page)) },
+      }),
+    );
+    item?.replacedIds?.forEach((id) =>
+      pageDeletes.push({ operation: { kind: 'delete', key: layout.pageKey(key, id) } }),
+    );
+  }
+  return [...pagePuts, ...heads, ...pageDeletes];
+}
+
+function operationOf(layout: KeyLayout, name: string, effect: Effect): RequestedOperation {
+  const key = layout.storedKey(name);
+  switch (effect.kind) {
+    case 'check':
+      return { kind: 'check', key };
+    case 'del':
+      return { kind: 'delete', key };
+    case 'touch':
+      return { kind: 'touch', key, expiry: effect.ttlMs === undefined ? undefined : { ttlMs: effect.ttlMs } };
+    case 'set': {
+      const { ttlMs } = effect;
+      const value = storable(layout.storedValue(name, effect.value));
+      if (ttlMs === undefined) return { kind: 'put', key, value };
+      return { kind: 'timed-put', key, value, expiry: ttlMs === 'keep' ? ttlMs : { ttlMs } };
+    }
+  }
+}
+
+function conditionOf({ dependency }: Effect, readLsn: number | null): CommitCondition | undefined {
+  if (dependency === 'existence') return (lsn) => (lsn === null) === (readLsn === null);
+  return dependency && ((lsn) => lsn === readLsn);
+}
+
+function storable(value: string | Buffer): Value {
+  return typeof value === 'string' ? value : valueOf(value);
+}

@@ -1,0 +1,132 @@
+/** Runs one round: it evaluates the calls ahead of the write queue, which checks their rows. README.md has the rules. */
+import { type ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
+import type { Logger } from '../../env/observe/logger.ts';
+import type { Metrics } from '../../env/observe/metrics.ts';
+import type { Clock } from '../../env/time/clock.ts';
+import { SplitAndRetry } from '../../evaluator/resp/split-and-retry.ts';
+import { ScriptEnded } from '../../evaluator/run/script-thread.ts';
+import type { DeclineReason } from '../../protocol/redis-document.ts';
+import type { Engine } from '../../storage/engine.ts';
+import type { Reservation } from '../../write/loans/recall-gate.ts';
+import type { Turns } from '../../write/turns/turns.ts';
+import { REDIS_LIMITS } from './limits.ts';
+import type { PrimaryScripts } from './primary-scripts.ts';
+import { Declined, type RedisCall } from './redis-call.ts';
+import type { RoundCommits } from './round-commits.ts';
+import type { RoundEvaluator } from './round-evaluator.ts';
+import { type RoundPlan, planRound } from './round-plan.ts';
+import { RowChanged } from './table-rows.ts';
+
+export interface RoundParts {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly metrics: Pick<Metrics, 'redisEvaluationSeconds'>;
+  readonly turns: Turns;
+  readonly scripts: PrimaryScripts;
+  readonly evaluator: RoundEvaluator;
+  readonly commits: RoundCommits;
+}
+
+export class Round {
+  readonly #parts: RoundParts;
+  /** The calls that have no answer yet. */
+  #calls: readonly RedisCall[];
+  /** The stored keys whose turn the round takes. */
+  readonly #turnKeys: Set<string>;
+  /** Other writes have spoiled an attempt on these stored keys, so they wait during the next. */
+  readonly #reservedKeys = new Set<string>();
+
+  constructor(calls: readonly RedisCall[], parts: RoundParts) {
+    this.#parts = parts;
+    this.#calls = calls;
+    this.#turnKeys = new Set(calls.flatMap(({ storedKeys }) => storedKeys));
+  }
+
+  /** Gives each call its outcome or its error. Never rejects. */
+  async run(): Promise<void> {
+    try {
+      for (let attemptCount = 0; attemptCount < REDIS_LIMITS.attemptsMax; attemptCount += 1) {
+        this.#calls = this.#calls.filter((call) => !this.#parts.commits.replay(call));
+        if (this.#calls.length === 0 || (await this.#attempt())) return;
+      }
+      throw new Declined('contended');
+    } catch (error) {
+      await this.#recover(error);
+    }
+  }
+
+  /** Returns false if the round has to start over. */
+  async #attempt(): Promise<boolean> {
+    const { turns, commits } = this.#parts;
+    // The turn comes first, because a reservation could hold up the batch of the turn's holder.
+    const turn = await turns.take([...this.#turnKeys]);
+    let reservation: Reservation | undefined;
+    try {
+      const target = commits.target();
+      if (this.#reservedKeys.size > 0) reservation = target.gate.reserve([...this.#reservedKeys]);
+      if (reservation !== undefined) await reservation.ready;
+      const plan = await this.#plan(target.engine);
+      const undeclared = plan.writtenKeys.filter((key) => !this.#turnKeys.has(key));
+      for (const key of undeclared) this.#turnKeys.add(key);
+      if (undeclared.some((key) => turns.isTaken(key))) return false;
+      const changedKeys = await commits.commit(this.#calls, plan, target.engine, reservation);
+      if (changedKeys === undefined) return true;
+      for (const key of [...changedKeys, ...plan.writtenKeys]) this.#reservedKeys.add(key);
+    } catch (error) {
+      if (!(error instanceof RowChanged)) throw error;
+      this.#reservedKeys.add(error.key);
+    } finally {
+      reservation?.end();
+      if (turn !== undefined) turns.end(turn);
+    }
+    return false;
+  }
+
+  async #plan(engine: Engine): Promise<RoundPlan> {
+    const { clock, metrics, scripts, evaluator } = this.#parts;
+    for (const { write } of this.#calls) scripts.checkBans(write);
+    const startMs = clock.monotonicMs();
+    try {
+      return planRound(this.#calls, await evaluator.evaluate(this.#calls, engine));
+    } finally {
+      const durationMs = clock.monotonicMs() - startMs;
+      metrics.redisEvaluationSeconds.observe(durationMs / 1_000);
+      for (const call of this.#calls) call.evaluationMs += durationMs;
+    }
+  }
+
+  /** A round that fails is halved, so that only the call at fault is declined or refused. */
+  async #recover(error: unknown): Promise<void> {
+    const calls = this.#calls;
+    if (isShiplogError(error) && !mayBeOneCallsFault(error)) {
+      for (const call of calls) call.outcome.reject(error);
+    } else if (calls.length > 1 && !(error instanceof ScriptEnded)) {
+      await new Round(calls.slice(0, calls.length >> 1), this.#parts).run();
+      await new Round(calls.slice(calls.length >> 1), this.#parts).run();
+    } else if (isShiplogError(error)) calls[0]!.outcome.reject(error);
+    else {
+      const reason = this.#reasonFor(error);
+      await Promise.all(calls.map((call) => this.#parts.commits.decline(call, reason)));
+    }
+  }
+
+  #reasonFor(error: unknown): DeclineReason {
+    const { logger, scripts } = this.#parts;
+    if (error instanceof Declined) return error.reason;
+    if (error instanceof ScriptEnded && this.#calls.some(({ scriptCount }) => scriptCount > 0)) {
+      const shas = scripts.ban(this.#calls.map(({ write }) => write));
+      const fields = { scripts: shas.slice(0, 5).join(), reason: messageOf(error.cause) };
+      logger.info('a script has hit a limit of the primary, so gateways run it for a while', fields);
+      return 'script-limit';
+    }
+    if (error instanceof SplitAndRetry) return 'too-large';
+    logger.warn('Redis commands have failed on the primary, so their gateway runs them', {
+      error: messageOf(error),
+    });
+    return 'failed';
+  }
+}
+
+function mayBeOneCallsFault({ status }: ShiplogError): boolean {
+  return [400, 403, 409, 413, 507].includes(status);
+}

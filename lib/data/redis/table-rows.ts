@@ -1,0 +1,80 @@
+/** The rows that one evaluation has read from the table. The write queue later checks that they are unchanged. */
+import type { Bytes } from '../../evaluator/resp/reply.ts';
+import { type KeyLayout, bytesOfValue } from '../../evaluator/stored/key-layout.ts';
+import { pageIdOf } from '../../evaluator/stored/page-refs.ts';
+import type { StoredItem } from '../../evaluator/view/view.ts';
+import { formatPosition } from '../../protocol/position.ts';
+import type { StoredRow } from '../../protocol/row.ts';
+import type { Engine } from '../../storage/engine.ts';
+import type { RedisWrite } from '../write-api.ts';
+import { REDIS_LIMITS } from './limits.ts';
+import { Declined } from './redis-call.ts';
+
+/** Says that the row of this stored key has changed since it was read. */
+export class RowChanged extends Error {
+  readonly key: string;
+
+  constructor(key: string) {
+    super('a row has changed');
+    this.key = key;
+  }
+}
+
+export class TableRows {
+  readonly items = new Map<Bytes, StoredItem | undefined>();
+  readonly pages = new Map<string, Bytes>();
+  /** The LSN of each item, or null for a missing key. */
+  readonly lsns = new Map<Bytes, number | null>();
+  bytes = 0;
+  readonly #engine: Engine;
+  readonly #layout: KeyLayout;
+  readonly #grant: RedisWrite['grant'];
+
+  constructor(engine: Engine, layout: KeyLayout, grant: RedisWrite['grant']) {
+    this.#engine = engine;
+    this.#layout = layout;
+    this.#grant = grant;
+  }
+
+  /** @throws Declined; ShiplogError `prefix-required`. */
+  read(key: Bytes): StoredItem | undefined {
+    if (this.items.has(key)) return this.items.get(key);
+    if (this.items.size >= REDIS_LIMITS.keysMax) throw new Declined('too-large');
+    const { history, timeOfDay } = this.#engine;
+    const row = this.#rowOf(this.#layout.storedKey(key));
+    const item = row && {
+      value: this.#layout.valueIn(key, row.value),
+      position: formatPosition(history.positionOf(row.lsn)),
+      deadlineMs: timeOfDay.shownDeadline(row.expiresAtMs) ?? undefined,
+    };
+    this.items.set(key, item);
+    this.lsns.set(key, row?.lsn ?? null);
+    return item;
+  }
+
+  /** @throws RowChanged if a page is gone, because another write has replaced its head; the errors of `read`. */
+  readPages(key: Bytes, ids: readonly string[]): void {
+    for (const id of ids.filter((each) => !this.pages.has(each))) {
+      const row = this.#rowOf(this.#layout.pageKey(key, id));
+      const page = row && bytesOfValue(row.value);
+      if (page === undefined || pageIdOf(page) !== id) throw new RowChanged(this.#layout.storedKey(key));
+      this.pages.set(id, page);
+    }
+  }
+
+  /** Returns a promise only if these rows or pages have to come from the disk. */
+  prefetch(key: Bytes, pageIds?: readonly string[]): Promise<void> | undefined {
+    const layout = this.#layout;
+    return this.#engine.prefetchFromDisk(
+      pageIds?.map((id) => layout.pageKey(key, id)) ?? [layout.storedKey(key)],
+    );
+  }
+
+  #rowOf(storedKey: string): StoredRow | undefined {
+    this.#grant.checkKey(storedKey);
+    const row = this.#engine.table.get(storedKey);
+    this.bytes += row?.value.length ?? 0;
+    if (this.bytes > REDIS_LIMITS.readBytesMax) throw new Declined('too-large');
+    return row;
+  }
+}

@@ -1,0 +1,16 @@
+import type { Engine } from '../storage/engine.ts';
+import type { AckBoundKeeper } from '../write/ack-bound-keeper.ts';
+import type { FillRules } from '../write/fills/fill-rules.ts';
+import type { QuotaKeeper } from '../write/jobs/quota-keeper.ts';
+import type { RecallGate } from '../write/loans/recall-gate.ts';
+import type { PageKeeper } from '../write/pages/page-keeper.ts';
+
+/** The parts of a node's open data through which a write passes. */
+export interface WriteTarget {
+  readonly engine: Engine;
+  readonly gate: Pick<RecallGate, 'execute' | 'reserve' | 'holdsWrites' | 'waitOf' | 'whenFlushed'>;
+  readonly pageKeeper: Pick<PageKeeper, 'hold'>;
+  readonly ackBoundKeeper: Pick<AckBoundKeeper, 'noteLocalWrite'>;
+  readonly quotas: Pick<QuotaKeeper, 'reached'>;
+  readonly fillRules: FillRules;
+}

@@ -1,0 +1,51 @@
+/** `POST /redis` lets the primary evaluate a gateway's transactions. protocol/redis-document.ts has its messages. */
+import { ShiplogError } from '../../base/errors.ts';
+import type { ByteRange } from '../../protocol/operation-codec.ts';
+import { RECORD_HEADER, REDIS_BODY_BYTES_MAX } from '../../protocol/redis-document.ts';
+import { UsualAnswer, writtenKind } from '../answer/data-answer.ts';
+import { rangeOf } from '../answer/json-value.ts';
+import { redisRequestIn } from '../request/redis-request.ts';
+import { admitBatch } from './batch.ts';
+import type { CallContext, DataRequest } from './data-request.ts';
+import { boundsOf } from './many-keys.ts';
+import { type ParsedWrite, WriteCall } from './write-call.ts';
+
+const BOUNDS = boundsOf(REDIS_BODY_BYTES_MAX);
+
+export function redis(request: DataRequest, calls: CallContext): void {
+  new WriteCall(request, calls).begin(parse, BOUNDS);
+}
+
+/** @throws ShiplogError */
+export function admitRedis(request: DataRequest): void {
+  admitBatch(request);
+  if (request.idempotencyKey === undefined) {
+    throw new ShiplogError('bad-request', 'the request has no Idempotency-Key, which a gateway always sends');
+  }
+}
+
+function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
+  const { request } = call;
+  const { head, grant } = request;
+  // A body that has arrived with its head has passed no bound yet.
+  if (body!.end - body!.start > BOUNDS.bytesMax) throw BOUNDS.tooLarge(`${body!.end - body!.start} bytes`);
+  const document = redisRequestIn(body!);
+  return () => ({
+    kind: 'redis',
+    document,
+    grant,
+    durability: head.writing.durability,
+    request: call.idempotentRequestOf([body!])!,
+    // A replica may repeat a forwarded request, and the gateway would not know of that attempt.
+    needsRecord: head.isForwarded || head.headers[RECORD_HEADER] !== undefined,
+    noteKey: (key) => call.noteKey(key),
+    onResult: ({ text, isRecorded, ack, position, evaluationMs, declined }) => {
+      request.redis = { evaluationMs, declined };
+      const response = rangeOf(`{"isRecorded":${isRecorded},"answer":${text}}\n`);
+      call.respond(
+        new UsualAnswer(writtenKind(ack, 'json'), position ?? call.visiblePosition(), undefined, response),
+      );
+    },
+    onFailed: (error) => call.onFailed(error),
+  });
+}

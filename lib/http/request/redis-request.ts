@@ -1,0 +1,73 @@
+/** Validates the body of `POST /redis`. Every transaction of a gateway comes through here, so the checks are plain code. */
+import { ShiplogError } from '../../base/errors.ts';
+import { KIB, LIMITS } from '../../base/limits.ts';
+import { type DocumentShape, type JsonObject, parseJsonObject } from '../../protocol/json-document.ts';
+import type { ByteRange } from '../../protocol/operation-codec.ts';
+import { PAGE_MARK } from '../../protocol/pages.ts';
+import { REDIS_BODY_BYTES_MAX, type RedisRequest } from '../../protocol/redis-document.ts';
+
+const SHAPE: DocumentShape = { depthMax: 5, entriesMax: REDIS_BODY_BYTES_MAX / 2 };
+const NOT_BYTES = /[\u0100-\uffff]/;
+/** The stored form of a long key needs room behind the prefix. */
+const PREFIX_BYTES_MAX = LIMITS.keyBytesMax - 128;
+const LEAF_BYTES_MAX = 16 * KIB;
+
+/** @throws ShiplogError `bad-request`, or the errors of `parseJsonObject`. */
+export function redisRequestIn({ bytes, start, end }: ByteRange): RedisRequest {
+  const body = parseJsonObject(bytes.subarray(start, end), 'the body', SHAPE);
+  if (!isRequest(body)) throw new ShiplogError('bad-request', "the body is not a gateway's request");
+  return body as unknown as RedisRequest;
+}
+
+function isRequest(body: JsonObject): boolean {
+  const {
+    version,
+    prefix,
+    allowsPages,
+    leafBytes,
+    collectionBytesMax = 1,
+    transactions,
+    scripts = [],
+  } = body;
+  return (
+    isIntegerIn(version, 1, Number.MAX_SAFE_INTEGER) &&
+    isPrefix(prefix) &&
+    typeof allowsPages === 'boolean' &&
+    isIntegerIn(leafBytes, 1, LEAF_BYTES_MAX) &&
+    isIntegerIn(collectionBytesMax, 1, 4 * LIMITS.valueBytesMax) &&
+    isListOf(transactions, isTransaction) &&
+    isListOf(scripts, isBytes)
+  );
+}
+
+function isTransaction(value: unknown): boolean {
+  const { commands, watched, seed, respVersion } = (value ?? {}) as JsonObject;
+  return (
+    isListOf(commands, (words) => isListOf(words, isBytes) && words.length > 0) &&
+    isListOf(watched, isWatch) &&
+    isIntegerIn(seed, 0, 2 ** 31) &&
+    (respVersion === 2 || respVersion === 3)
+  );
+}
+
+function isWatch(value: unknown): boolean {
+  return Array.isArray(value) && isBytes(value[0]) && (value[1] === null || isBytes(value[1]));
+}
+
+/** A prefix ends with a slash, so no key can complete it to the mark of a page. */
+function isPrefix(value: unknown): boolean {
+  if (typeof value !== 'string' || !value.endsWith('/') || value.includes(PAGE_MARK)) return false;
+  return value.isWellFormed() && Buffer.byteLength(value) <= PREFIX_BYTES_MAX;
+}
+
+function isBytes(value: unknown): boolean {
+  return typeof value === 'string' && !NOT_BYTES.test(value);
+}
+
+function isIntegerIn(value: unknown, min: number, max: number): boolean {
+  return typeof value === 'number' && Number.isInteger(value) && value >= min && value <= max;
+}
+
+function isListOf(value: unknown, isItem: (item: unknown) => boolean): value is readonly unknown[] {
+  return Array.isArray(value) && value.every(isItem);
+}

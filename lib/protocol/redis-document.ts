@@ -1,0 +1,72 @@
+/**
+ * The messages of `POST /redis`, with which a gateway lets the primary evaluate Redis transactions. This is an inner
+ * protocol: lib/data/redis/README.md has its rules. Each character of a word, a key or a script stands for one byte.
+ */
+import { MIB } from '../base/limits.ts';
+
+export const REDIS_ROUTE = '/redis';
+
+/** Raise this number whenever a command is added or changes, so that gateway and primary never disagree on one. */
+export const EVALUATOR_VERSION = 1;
+
+/** A gateway runs larger work itself. */
+export const REDIS_BODY_BYTES_MAX = MIB;
+
+/** With this header, the primary logs its answer even if it has written nothing. */
+export const RECORD_HEADER = 'shiplog-record';
+
+export interface RedisRequest {
+  readonly version: number;
+  /** The prefix of the database. */
+  readonly prefix: string;
+  readonly allowsPages: boolean;
+  readonly leafBytes: number;
+  readonly collectionBytesMax?: number | undefined;
+  readonly transactions: readonly RedisTransaction[];
+  /** The sources of the scripts come only after the primary has asked for them. */
+  readonly scripts?: readonly string[] | undefined;
+}
+
+export interface RedisTransaction {
+  /** An EVAL has the SHA-1 of its script in place of the source. */
+  readonly commands: readonly (readonly string[])[];
+  /** Each watched key comes with its position, or with null if it was missing. */
+  readonly watched: readonly (readonly [key: string, position: string | null])[];
+  readonly seed: number;
+  readonly respVersion: 2 | 3;
+}
+
+export interface RedisResponse {
+  /** True if each attempt of the request gets this answer. Otherwise the request has written nothing so far. */
+  readonly isRecorded: boolean;
+  readonly answer: RedisResults | { readonly declined: DeclineReason };
+}
+
+export interface RedisResults {
+  /** Each transaction has a reply for each command, or null if a watched key has changed. */
+  readonly results: readonly (readonly RedisReply[] | null)[];
+  /** These count the keys that reading commands have found and missed. */
+  readonly hits?: number;
+  readonly misses?: number;
+  /** The gateway logs these. */
+  readonly warnings?: readonly string[];
+  readonly sizeWarnings?: readonly string[];
+}
+
+/** The gateway adds up numbers and counts errors. It passes any other reply on as it is encoded. */
+export type RedisReply = number | { readonly error: string } | { readonly encoded: string };
+
+/** The gateway runs a request itself if the primary declines it. docs/monitoring.md explains the reasons. */
+export const DECLINE_REASONS = [
+  'closed',
+  'unknown-script',
+  'script-limit',
+  'too-large',
+  'reply-budget',
+  'listing',
+  'token',
+  'contended',
+  'failed',
+] as const;
+
+export type DeclineReason = (typeof DECLINE_REASONS)[number];

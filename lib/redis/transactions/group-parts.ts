@@ -1,0 +1,24 @@
+import type { Environment } from '../../env/environment.ts';
+import type { ScriptCache } from '../../evaluator/lua/script-cache.ts';
+import type { CommandClock } from '../../evaluator/run/command-clock.ts';
+import type { ScriptThread } from '../../evaluator/run/script-thread.ts';
+import type { GatewayStats } from '../observe/gateway-stats.ts';
+import type { Cluster } from '../store/cluster.ts';
+import type { ReadSources } from './read-set.ts';
+import type { SizeWatch } from './size-watch.ts';
+import type { WholeReads } from './whole-reads.ts';
+
+/** The parts of a gateway that run a group of jobs. */
+export interface GroupParts extends Pick<Environment, 'clock' | 'random'>, ReadSources {
+  readonly cluster: Cluster;
+  readonly scripts: ScriptCache;
+  readonly scriptThread: ScriptThread;
+  /** Scripts that read much, or wait for their rows, have a thread of their own, so that they hold up no others. */
+  readonly longScriptThread: ScriptThread;
+  readonly wholeReads: WholeReads;
+  readonly commandClock: CommandClock;
+  readonly sizeWatch: SizeWatch;
+  readonly leafBytes: number;
+  readonly stats: GatewayStats;
+  readonly warn: (message: string) => void;
+}

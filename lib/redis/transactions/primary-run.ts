@@ -1,0 +1,91 @@
+/** Sends jobs that may write to the primary, which evaluates them. lib/data/redis/README.md has the rules. */
+import type { CallOptions } from '../../client/index.ts';
+import { type ScriptCache, isEval } from '../../evaluator/lua/script-cache.ts';
+import type { Bytes, Reply } from '../../evaluator/resp/reply.ts';
+import type { Words } from '../../evaluator/resp/words.ts';
+import {
+  EVALUATOR_VERSION,
+  type RedisRequest,
+  type RedisResults,
+  type RedisTransaction,
+} from '../../protocol/redis-document.ts';
+import type { GroupParts } from './group-parts.ts';
+import { type Job, isAwaited, mayFill, sendFor } from './job.ts';
+
+/**
+ * Gives each job its result. Returns false if nothing was written, and the gateway has to run the jobs itself.
+ * All jobs have to use one database.
+ * @throws the errors of Shiplog's client.
+ */
+export async function runOnPrimary(
+  given: readonly Job[],
+  parts: GroupParts,
+  options: CallOptions,
+): Promise<boolean> {
+  const { cluster } = parts;
+  if (!(await cluster.primaryRoute.isOpen())) return false;
+  const allowsPages = await cluster.allowsPages();
+  for (let sendsScripts = false; ; sendsScripts = true) {
+    const jobs = given.filter(isAwaited);
+    if (jobs.length === 0) return true;
+    const { layout } = jobs[0]!.database;
+    const keys = jobs.flatMap((job) => job.keys.map((key) => layout.storedKey(key)));
+    const terms = {
+      keys,
+      anyKeyUnder: jobs.some((job) => job.hasScript || job.keys.length === 0) ? layout.prefix : undefined,
+      mayFill: mayFill(jobs),
+    };
+    const request = requestOf(jobs, parts, { allowsPages, sendsScripts });
+    const { answer, isRecorded } = await sendFor(jobs, () =>
+      cluster.primaryRoute.send(request, terms, options),
+    );
+    if ('results' in answer) {
+      if (isRecorded) for (const key of keys) cluster.nearCache?.noteWrite(key);
+      finish(jobs, answer, parts);
+      return true;
+    }
+    for (const job of jobs) job.mayHaveWritten = false;
+    if (answer.declined !== 'unknown-script' || sendsScripts) return false;
+  }
+}
+
+function requestOf(
+  jobs: readonly Job[],
+  { leafBytes, sizeWatch, scripts }: GroupParts,
+  { allowsPages, sendsScripts }: { readonly allowsPages: boolean; readonly sendsScripts: boolean },
+): RedisRequest {
+  return {
+    version: EVALUATOR_VERSION,
+    prefix: jobs[0]!.database.layout.prefix,
+    allowsPages,
+    leafBytes,
+    collectionBytesMax: sizeWatch.bytesMax,
+    transactions: jobs.map((job) => transactionOf(job, scripts)),
+    scripts: sendsScripts ? sourcesOf(jobs) : undefined,
+  };
+}
+
+function transactionOf({ transaction }: Job, scripts: ScriptCache): RedisTransaction {
+  const { commands, watched = [], seed = 0, version = 2 } = transaction;
+  const withSha = (words: Words): Words => (isEval(words) ? words.with(1, scripts.shaOf(words[1]!)) : words);
+  return {
+    commands: commands.map(withSha),
+    watched: Array.from(watched, ([key, position]) => [key, position ?? null]),
+    seed,
+    respVersion: version,
+  };
+}
+
+function sourcesOf(jobs: readonly Job[]): Bytes[] {
+  const evals = jobs.flatMap(({ transaction }) => transaction.commands.filter(isEval));
+  return [...new Set(evals.map(([, source]) => source!))];
+}
+
+function finish(jobs: readonly Job[], answer: RedisResults, { stats, sizeWatch, warn }: GroupParts): void {
+  const { results, warnings = [], sizeWarnings = [] } = answer;
+  stats.noteReads(answer);
+  sizeWatch.noteWritten(sizeWarnings);
+  for (const warning of warnings) warn(warning);
+  for (const [index, job] of jobs.entries())
+    job.result.resolve((results[index] as Reply[] | null) ?? undefined);
+}
