@@ -1262,6 +1262,7 @@ components:
           required: [isPaused]
           properties:
             isPaused: { type: boolean }
+        hasRedisRoute: { type: boolean, description: 'With `facts=true`, it is present if the node has the inner route for the commands of Redis gateways.' }
         hasFills: { type: boolean, description: 'With `facts=true`, it is present if a bound of the node has `,async`.' }
         allowedFormats:
           description: With `facts=true`, the stored formats that the cluster allows and that all members know.
@@ -1629,12 +1630,14 @@ components:
               status: { type: [integer, 'null'] }
               durationMs: { type: integer }
               gateway: { type: string }
+              declined: { type: string, description: Why the primary has left the call's Redis transactions to their gateway. }
               phases:
                 type: object
                 required: [queueMs]
                 properties:
                   uploadMs: { type: integer }
                   recallMs: { type: integer }
+                  evaluationMs: { type: integer }
                   queueMs: { type: integer }
                   diskMs: { type: integer }
                   replicaMs: { type: integer }

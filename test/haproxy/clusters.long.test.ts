@@ -85,6 +85,7 @@ describe('HAProxy with config/haproxy-clusters.cfg', function () {
     ['POST', '/mget', '{"keys":["order/1"]}'],
     ['POST', '/batch', '{"operations":[{"del":"order/1"}]}'],
     ['POST', '/borrow', '{}'],
+    ['POST', '/redis', '{}'],
     ['POST', '/import', '{"del":"order/1"}'],
   ] as const) {
     it(`refuses ${method} ${target} at the shared address`, async () => {
@@ -110,11 +111,16 @@ describe('HAProxy with config/haproxy-clusters.cfg', function () {
     expect(await connect(sessionsUrl).get('order/2')).to.equal(undefined);
   });
 
-  it("passes a gateway's poll for its near cache at a cluster's own address", async () => {
-    const viaProxy = await fetch(`${shopUrl}/borrow`, { method: 'POST', body: '{}' });
-    const direct = await shop[0].request('POST', '/borrow', { body: '{}' });
-    expect([viaProxy.status, await viaProxy.text()]).to.deep.equal([direct.status, direct.body]);
-  });
+  for (const [what, route] of [
+    ['poll for its near cache', '/borrow'],
+    ['transactions', '/redis'],
+  ] as const) {
+    it(`passes a gateway's ${what} at a cluster's own address`, async () => {
+      const viaProxy = await fetch(shopUrl + route, { method: 'POST', body: '{}' });
+      const direct = await shop[0].request('POST', route, { body: '{}' });
+      expect([viaProxy.status, await viaProxy.text()]).to.deep.equal([direct.status, direct.body]);
+    });
+  }
 
   it('lets a replica answer reads', async () => {
     await shop[0].set('order/3', 'value');

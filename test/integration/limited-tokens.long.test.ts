@@ -1,8 +1,14 @@
 /** Two teams share a real primary and replica. To the shop's token, the bank's keys are foreign. */
+import { randomUUID } from 'node:crypto';
 import { rename, writeFile } from 'node:fs/promises';
 import { expect } from 'chai';
 import { connect } from '../../lib/client/index.ts';
 import { ROUTE_SCOPES } from '../../lib/http/access/route-scopes.ts';
+import {
+  EVALUATOR_VERSION,
+  type RedisRequest,
+  type RedisResponse,
+} from '../../lib/protocol/redis-document.ts';
 import { type Answer, type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 
 const secretOf = (word: string): string => word.padEnd(40, '0');
@@ -105,6 +111,9 @@ const TOO_WIDE: Readonly<Record<string, readonly Attempt[]>> = {
 /** These routes take no keys, and answer a limited token. Each has a test of its own below. */
 const KEYLESS = ['GET /', 'GET /status', 'GET /import'];
 
+/** This route leaves foreign work to the gateway instead of refusing it. It has a test of its own below. */
+const DECLINING = 'POST /redis';
+
 /** The fast path leaves a request with this header to Koa. */
 const BEHIND_KOA = { 'proxy-connection': 'keep-alive' };
 
@@ -195,12 +204,40 @@ describe('an access token that is limited to prefixes', () => {
 
     for (const [route, scope] of Object.entries(ROUTE_SCOPES)) {
       if (scope === 'open' || route in foreign || route in TOO_WIDE || KEYLESS.includes(route)) continue;
+      if (route === DECLINING) continue;
       expect(scope, `this test has no attempt for ${route}`).to.be.oneOf(['admin', 'replication']);
       await tryEverywhere({ [route]: [[route.split(' ')[1]!]] }, ({ status }, what) => {
         expect(status, what).to.equal(403);
       });
     }
     expect((await primary.status()).positions.appended).to.equal(position);
+  });
+
+  it('has Redis commands run on its own keys only', async () => {
+    for (const node of [primary, replica]) {
+      for (const headers of [{}, BEHIND_KOA]) {
+        const answerTo = async (prefix: string): Promise<RedisResponse['answer']> => {
+          const transactions = [
+            { commands: [['getdel', 'b']], watched: [], seed: 0, respVersion: 2 },
+          ] as const;
+          const request: RedisRequest = {
+            version: EVALUATOR_VERSION,
+            prefix,
+            allowsPages: false,
+            leafBytes: 4_096,
+            transactions,
+          };
+          const { body } = await ask(node, SHOP, 'POST', ['/redis', json(request)], {
+            ...headers,
+            'idempotency-key': randomUUID(),
+          });
+          return (JSON.parse(body) as RedisResponse).answer;
+        };
+        expect(await answerTo('bank/')).to.deep.equal({ declined: 'token' });
+        expect(await answerTo('shop/')).to.have.property('results');
+      }
+    }
+    expect(await primary.get('bank/b')).to.equal('secret');
   });
 
   it('makes the same calls on its own keys, and they leave the others alone', async () => {

@@ -51,7 +51,7 @@ describe('the OpenAPI description', () => {
   });
 
   it('has every route for clients, with the scope that it needs', () => {
-    const forOwnPrograms = ['GET /console/', 'POST /borrow'];
+    const forOwnPrograms = ['GET /console/', 'POST /borrow', 'POST /redis'];
     const served = Object.entries(ROUTE_SCOPES).filter(
       ([route, scope]) => scope !== 'admin' && scope !== 'replication' && !forOwnPrograms.includes(route),
     );
