@@ -3,6 +3,7 @@ import { type IncomingMessage, type ServerResponse, createServer, request } from
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { eventually } from '../support/cluster.ts';
+import type { WritePath } from './write-paths.ts';
 
 export interface CannedAnswer {
   readonly status: number;
@@ -31,17 +32,20 @@ export class FaultyLink implements AsyncDisposable {
   /** Requests that match stay under way until `deliver`, even if their sender gives up. */
   holds: RegExp | undefined;
   readonly #nodeUrl: string;
+  readonly #path: WritePath;
   readonly #server = createServer(
     (incoming, response) => void this.#serve(incoming, response).catch(() => response.destroy()),
   );
   readonly #held: HeldRequest[] = [];
 
-  private constructor(nodeUrl: string) {
+  private constructor(nodeUrl: string, path: WritePath) {
+    this.#path = path;
     this.#nodeUrl = nodeUrl;
   }
 
-  static async to({ url }: { readonly url: string }): Promise<FaultyLink> {
-    const link = new FaultyLink(url);
+  /** For the optimistic path, the link hides that the node has `POST /redis`, so a gateway never asks there. */
+  static async to({ url }: { readonly url: string }, path: WritePath = 'primary'): Promise<FaultyLink> {
+    const link = new FaultyLink(url, path);
     await once(link.#server.listen(0, '127.0.0.1'), 'listening');
     return link;
   }
@@ -87,9 +91,17 @@ export class FaultyLink implements AsyncDisposable {
       const forwarded = request(this.#nodeUrl + url!, { method, headers }).end(body);
       const [answer] = (await once(forwarded, 'response')) as [IncomingMessage];
       const answerBody = await buffer(answer);
+      if (this.#path === 'optimistic' && url!.includes('facts=true')) hideRedisRoute(answerBody);
       response.writeHead(answer.statusCode!, answer.headers).end(answerBody);
     };
     if (this.holds?.test(text) === true) this.#held.push({ response, send });
     else await send();
   }
+}
+
+/** Overwrites the fact with spaces, so that the answer keeps its length. */
+function hideRedisRoute(facts: Buffer): void {
+  const member = ',"hasRedisRoute":true';
+  const start = facts.indexOf(member);
+  if (start >= 0) facts.fill(' ', start, start + member.length);
 }

@@ -25,6 +25,7 @@ describe('three gateways on a pair', () => {
 
       const figures = await servers.figures();
       console.log(`${roundCount} rounds: ${JSON.stringify(figures)}`);
+      for (const figure of variant.absentFigures) expect(figures[figure], figure).to.equal(0);
       // A single round need not use every feature.
       if (REPLAYED_SEED !== undefined) return;
       for (const figure of variant.figures) expect(figures[figure], figure).to.be.above(0);

@@ -5,15 +5,16 @@ import { spawnGateway } from '../gateway-process.ts';
 import { RECORDED_SCRIPTS } from '../lua/recorded-scripts.ts';
 import { Wire } from '../wire.ts';
 import { spawnValkey } from './valkey-process.ts';
+import { NODE_FLAGS, describeOnBothPaths } from '../write-paths.ts';
 
-describe('the gateway beside Valkey', () => {
+describeOnBothPaths('the gateway beside Valkey', (path) => {
   let cluster: TestCluster | undefined;
   after(() => cluster?.dispose());
 
   it('gives the recorded replies to scripts, and so does Valkey', async function () {
     requires(this, 'valkey-server');
     cluster = await TestCluster.create();
-    await using gateway = await spawnGateway([await cluster.start('node')]);
+    await using gateway = await spawnGateway([await cluster.start('node', NODE_FLAGS[path])]);
     await using valkey = await spawnValkey(cluster.directory);
     for (const { port } of [valkey, gateway]) {
       using wire = new Wire(port);

@@ -1,38 +1,76 @@
 import type { Flags } from '../../support/cluster.ts';
+import { NODE_FLAGS } from '../write-paths.ts';
 
 /** These figures show that a feature has really been at work. */
-export type Figure = 'nearCacheHits' | 'pagedCollections' | 'fills';
+export type Figure =
+  | 'nearCacheHits'
+  | 'pagedCollections'
+  | 'fills'
+  | 'primaryTransactions'
+  | 'closedDeclines'
+  | 'proxyRefusals';
 
 export interface Variant {
   readonly title: string;
   readonly nodeFlags?: Flags;
   /** Returns the flags of the gateway with this index. */
   readonly gatewayFlags?: (index: number) => readonly string[];
+  /** The gateway with this index reaches the nodes through proxies that answer `POST /redis` with 404. */
+  readonly refusedGateway?: number;
   /** Each of these has to be above zero after the rounds. */
   readonly figures: readonly Figure[];
+  /** Each of these has to stay zero. */
+  readonly absentFigures: readonly Figure[];
   /** The number of rounds in a run that has no time set. All variants together need one for each command. */
   readonly roundCount: number;
 }
 
+const ALL_ASYNC = { evict: 'redis/=1GiB,all,async' };
+
 export const VARIANTS: readonly Variant[] = [
-  { title: 'with the default settings', figures: ['nearCacheHits'], roundCount: 40 },
+  {
+    title: 'with the default settings',
+    figures: ['nearCacheHits', 'primaryTransactions'],
+    absentFigures: ['closedDeclines'],
+    roundCount: 25,
+  },
   {
     title: 'with a page for each member',
     gatewayFlags: () => ['--page-size', '1'],
-    figures: ['nearCacheHits', 'pagedCollections'],
-    roundCount: 25,
+    figures: ['nearCacheHits', 'pagedCollections', 'primaryTransactions'],
+    absentFigures: ['closedDeclines'],
+    roundCount: 15,
   },
   {
     title: 'under an async bound',
     nodeFlags: { evict: 'redis/0/=1GiB,async' },
-    figures: ['nearCacheHits', 'fills'],
-    roundCount: 25,
+    figures: ['nearCacheHits', 'fills', 'primaryTransactions'],
+    absentFigures: ['closedDeclines'],
+    roundCount: 15,
   },
   {
-    title: 'under an async bound on all keys, with small pages and one gateway without a near cache',
-    nodeFlags: { evict: 'redis/=1GiB,all,async' },
+    title: 'with optimistic runs',
+    nodeFlags: NODE_FLAGS.optimistic,
+    figures: ['nearCacheHits', 'closedDeclines'],
+    absentFigures: ['primaryTransactions'],
+    roundCount: 20,
+  },
+  {
+    title: 'with optimistic runs under an async bound on all keys, and a page for each member',
+    nodeFlags: { ...NODE_FLAGS.optimistic, ...ALL_ASYNC },
+    gatewayFlags: () => ['--page-size', '1'],
+    figures: ['nearCacheHits', 'pagedCollections', 'fills', 'closedDeclines'],
+    absentFigures: ['primaryTransactions'],
+    roundCount: 15,
+  },
+  {
+    title:
+      'on both paths under an async bound on all keys, with small pages and one gateway without a near cache',
+    nodeFlags: ALL_ASYNC,
     gatewayFlags: (index) => ['--page-size', '32', ...(index === 0 ? ['--no-near-cache'] : [])],
-    figures: ['nearCacheHits', 'pagedCollections', 'fills'],
+    refusedGateway: 2,
+    figures: ['nearCacheHits', 'pagedCollections', 'fills', 'primaryTransactions', 'proxyRefusals'],
+    absentFigures: ['closedDeclines'],
     roundCount: 25,
   },
 ];
