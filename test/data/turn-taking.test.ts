@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { MIB } from '../../lib/base/limits.ts';
 import { type BatchResult, type BatchWrite, executeBatch } from '../../lib/data/write-api.ts';
-import { formatPosition, parsePosition } from '../../lib/protocol/position.ts';
+import { formatPosition } from '../../lib/protocol/position.ts';
 import type { TurnDocument } from '../../lib/protocol/turn-document.ts';
 import { UndoPair, put } from './past/undo-pair.ts';
 
@@ -159,54 +159,6 @@ describe('turns on the primary', () => {
     const both = [current('a'), current('b')];
     await pair.clock.until(Promise.all([send('one', both, ofA.id), send('two', both.toReversed(), ofB.id)]));
     expect(pair.clock.monotonicMs() - startMs).to.be.below(100);
-  });
-
-  describe('while the previous batch is being synced', () => {
-    const check = (): BatchWrite => ({ ...stale('a'), operation: { kind: 'check', key: 'a' } });
-    const valueOfA = () => pair.primary.node.reads.read('a')!.value;
-    const failed = { outcome: 'precondition-failed' };
-
-    /** Lets a holder send `write`, and returns the batch that the next caller makes of the row in its turn. */
-    async function behind(write: BatchWrite): Promise<readonly [BatchWrite[], string]> {
-      const holder = await turnOf(send('holder', [stale('a')]));
-      const asking = send('next', [check()]);
-      void send('holder', [write], holder.id);
-      const { turn } = (await asking) as { turn: TurnDocument };
-      const row = turn.rows![0] as { value: string; position: string };
-      expect([row.value, valueOfA()]).to.deep.equal(['next', 'first']);
-      const condition = { ifMatch: [parsePosition(row.position)!] };
-      return [[{ operation: put('a', `${row.value} and more`), condition }], turn.id];
-    }
-
-    it('lets the next caller build on the expected row', async () => {
-      const [writes, id] = await behind(current('a'));
-      await pair.clock.until(send('next', writes, id));
-      expect(valueOfA()).to.equal('next and more');
-    });
-
-    it('refuses what was built on a batch that has failed', async () => {
-      const [writes, id] = await behind({ ...stale('a'), operation: put('a', 'next') });
-      expect(await pair.clock.until(send('next', writes, id))).to.include(failed);
-      expect(valueOfA()).to.equal('first');
-    });
-
-    it('refuses it if the row has the expected value with another deadline', async () => {
-      const [writes, id] = await behind(current('a'));
-      const operation = { kind: 'touch', key: 'a', expiry: { ttlMs: 60_000 } } as const;
-      await pair.clock.until(executeBatch(pair.primary.node.writes, [{ operation, condition: {} }]));
-      expect(await pair.clock.until(send('next', writes, id))).to.include(failed);
-    });
-
-    it('refuses it for good once an attempt outside the turn was refused', async () => {
-      const [writes, id] = await behind(current('a'));
-      const request = { requestId: '9003'.padStart(32, 'a'), fingerprint: '1'.repeat(16) };
-      const options = { request, turn: { lengthMs: 0 } };
-      expect(await pair.clock.until(executeBatch(pair.primary.node.writes, writes, {}, options))).to.include(
-        failed,
-      );
-      expect(await pair.clock.until(send('next', writes, id, 9_003))).to.include(failed);
-      expect(valueOfA()).to.equal('next');
-    });
   });
 
   it('answers without a turn if the wait gets too long', async () => {

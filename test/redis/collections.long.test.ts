@@ -5,6 +5,7 @@ import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts
 import { type GatewayProcess, spawnGateway } from './gateway-process.ts';
 import { startLocalGateway } from './local-gateway.ts';
 import { Wire, itemsOf } from './wire.ts';
+import { NODE_FLAGS, describeOnBothPaths } from './write-paths.ts';
 
 const LIMIT_BYTES = 32_768;
 const FORMAT_CASES = {
@@ -22,7 +23,7 @@ const FORMAT_CASES = {
   string: { write: ['set', 'key', headOf('set')], read: ['mget', 'key'], items: [headOf('set')] },
 };
 
-describe('collections in the gateway', () => {
+describeOnBothPaths('collections in the gateway', (path) => {
   let cluster: TestCluster;
   let node: NodeProcess;
   let gateway: GatewayProcess;
@@ -30,7 +31,7 @@ describe('collections in the gateway', () => {
 
   before(async () => {
     cluster = await TestCluster.create();
-    node = await cluster.start('node');
+    node = await cluster.start('node', NODE_FLAGS[path]);
     gateway = await spawnGateway([node], '--collection-size', '32KiB');
     wire = new Wire(gateway.port);
   });

@@ -2,8 +2,9 @@
 import { expect } from 'chai';
 import { type NodeProcess, TestCluster } from '../support/cluster.ts';
 import { GatewayRig } from './gateway-rig.ts';
+import { describeOnBothPaths } from './write-paths.ts';
 
-describe('a cache under an async bound', () => {
+describeOnBothPaths('a cache under an async bound', (path) => {
   let cluster: TestCluster;
   let node: NodeProcess;
   let replica: NodeProcess;
@@ -15,9 +16,9 @@ describe('a cache under an async bound', () => {
   before(async () => {
     cluster = await TestCluster.create();
     [node, replica] = await cluster.startPair({ evict: 'fills/0/=1GiB,all,async' });
-    rig = await GatewayRig.start(node, { prefix: 'fills/' });
-    other = await GatewayRig.start(node, { prefix: 'fills/' });
-    distant = await GatewayRig.start(replica, { prefix: 'fills/' });
+    rig = await GatewayRig.start(node, { path, prefix: 'fills/' });
+    other = await GatewayRig.start(node, { path, prefix: 'fills/' });
+    distant = await GatewayRig.start(replica, { path, prefix: 'fills/' });
   });
   after(async () => {
     await Promise.all([rig, other, distant].map((each) => each[Symbol.asyncDispose]()));

@@ -6,9 +6,15 @@ import { FakeClock } from '../support/fake-clock.ts';
 import { FaultyLink } from './faulty-link.ts';
 import { type LocalGateway, startLocalGateway } from './local-gateway.ts';
 import { Wire } from './wire.ts';
+import type { WritePath } from './write-paths.ts';
 
-export const WRITES = /^POST \/(batch|set\/)/;
+export const WRITES = /^POST \/(batch|redis|set\/)/;
 export const READS = /^(GET \/get|POST \/mget)/;
+
+export interface RigOptions extends Partial<GatewayOptions> {
+  /** Default: `primary`. */
+  readonly path?: WritePath;
+}
 
 let rigCount = 0;
 
@@ -35,9 +41,9 @@ export class GatewayRig implements AsyncDisposable {
     this.wire = this.connect();
   }
 
-  static async start(node: NodeProcess, options: Partial<GatewayOptions> = {}): Promise<GatewayRig> {
+  static async start(node: NodeProcess, { path, ...options }: RigOptions = {}): Promise<GatewayRig> {
     const clock = FakeClock.withRealTurns();
-    const link = await FaultyLink.to(node);
+    const link = await FaultyLink.to(node, path);
     rigCount += 1;
     const prefix = options.prefix ?? `rig${rigCount}/`;
     const environment = { clock, random: createRealEnvironment().random };

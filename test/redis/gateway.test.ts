@@ -3,8 +3,9 @@ import { connect } from '../../lib/client/index.ts';
 import { type NodeProcess, TestCluster } from '../support/cluster.ts';
 import { problem } from './faulty-link.ts';
 import { GatewayRig, WRITES } from './gateway-rig.ts';
+import { describeOnBothPaths } from './write-paths.ts';
 
-describe('the gateway', () => {
+describeOnBothPaths('the gateway', (path) => {
   let cluster: TestCluster;
   let node: NodeProcess;
   let rig: GatewayRig;
@@ -14,7 +15,7 @@ describe('the gateway', () => {
     node = await cluster.start('node');
   });
   after(() => cluster.dispose());
-  beforeEach(async () => (rig = await GatewayRig.start(node)));
+  beforeEach(async () => (rig = await GatewayRig.start(node, { path })));
   afterEach(() => rig[Symbol.asyncDispose]());
 
   function storedKeyCount(): Promise<number> {
@@ -46,14 +47,14 @@ describe('the gateway', () => {
     });
 
     it('flushes those that another gateway has filled, and asks for no unused one', async () => {
-      await using other = await GatewayRig.start(node, { prefix: rig.prefix });
+      await using other = await GatewayRig.start(node, { path, prefix: rig.prefix });
       expect(await other.wire.call('flushall')).to.equal('+OK');
       expect(await storedKeyCount()).to.equal(0);
       expect(other.link.requests).to.have.length.below(12);
     });
 
     it("spares a gateway whose prefix is a database above 15, unless that is the client's own", async () => {
-      await using neighbour = await GatewayRig.start(node, { prefix: `${rig.prefix}17/` });
+      await using neighbour = await GatewayRig.start(node, { path, prefix: `${rig.prefix}17/` });
       await neighbour.wire.call('set', 'login', 'ann');
       await rig.wire.pipeline([['select', '0'], ['set', '0/page', 'v'], ['flushall']]);
       expect(await neighbour.wire.call('get', 'login')).to.equal('$3 ann');
@@ -93,7 +94,7 @@ describe('the gateway', () => {
     }
 
     it('lets another gateway continue, and leaves no cursor behind a FLUSHALL', async () => {
-      await using other = await GatewayRig.start(node, { prefix: rig.prefix });
+      await using other = await GatewayRig.start(node, { path, prefix: rig.prefix });
       const { cursor } = await scan(rig, '0');
       expect(await scan(other, cursor)).to.include({ firstKey: 'k1000' });
       await rig.wire.call('flushall');

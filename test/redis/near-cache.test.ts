@@ -13,12 +13,13 @@ import { FakeClock } from '../support/fake-clock.ts';
 import { FaultyLink, problem } from './faulty-link.ts';
 import { type LocalGateway, startLocalGateway } from './local-gateway.ts';
 import { Wire } from './wire.ts';
+import { describeOnBothPaths } from './write-paths.ts';
 
 const [ADMIN, READER, WRITER] = ['admin', 'reader', 'writer'].map((name) => name.padEnd(32, '0'));
 const TOKENS = `admin ${ADMIN}\nclient-read ${READER}\nclient-write prefix=redis/ ${WRITER}\n`;
 const POLLS = /^POST \/borrow/;
 
-describe('the near cache', () => {
+describeOnBothPaths('the near cache', (path) => {
   let cluster: TestCluster;
   let node: NodeProcess;
   let link: FaultyLink;
@@ -44,7 +45,7 @@ describe('the near cache', () => {
   async function start(options: Partial<GatewayOptions> = {}): Promise<void> {
     testCount += 1;
     prefix = `redis/test${testCount}/0/`;
-    link = await FaultyLink.to(node);
+    link = await FaultyLink.to(node, path);
     const access = { token: WRITER };
     local = await startLocalGateway([link], { prefix: `redis/test${testCount}/`, access, ...options });
     wire = new Wire(local.port);

@@ -5,6 +5,7 @@ import { Redis } from 'ioredis';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 import { FaultyLink } from './faulty-link.ts';
 import { type LocalGateway, startLocalGateway } from './local-gateway.ts';
+import { describeOnBothPaths } from './write-paths.ts';
 
 const FLUSH_GROUP = `
   local cursor, count = '0', 0
@@ -15,7 +16,7 @@ const FLUSH_GROUP = `
   until cursor == 0
   return count`;
 
-describe('a gateway, with what real sites send', () => {
+describeOnBothPaths('a gateway, with what real sites send', (path) => {
   let cluster: TestCluster;
   let node: NodeProcess;
   let link: FaultyLink;
@@ -28,7 +29,7 @@ describe('a gateway, with what real sites send', () => {
   });
   after(() => cluster.dispose());
   beforeEach(async () => {
-    link = await FaultyLink.to(node);
+    link = await FaultyLink.to(node, path);
     local = await startLocalGateway([link]);
     redis = new Redis(local.port, '127.0.0.1');
     await redis.flushall();

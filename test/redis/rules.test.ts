@@ -2,10 +2,16 @@
 import { expect } from 'chai';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 import { GatewayRig, READS, WRITES } from './gateway-rig.ts';
+import { describeOnBothPaths } from './write-paths.ts';
 
 const SET_UNDECLARED = `eval "redis.call('set', 'k', 'old')"`;
 
-describe("the gateway's rules", () => {
+/** Resolves when a write of another key, which was sent after all commands so far, has been answered. */
+async function expectUnrelatedWriteToPass(rig: GatewayRig): Promise<void> {
+  expect(await rig.connect().call('set', 'unrelated', 'new')).to.equal('+OK');
+}
+
+describeOnBothPaths("the gateway's rules", (path) => {
   let cluster: TestCluster;
   let node: NodeProcess;
   let rig: GatewayRig;
@@ -15,34 +21,8 @@ describe("the gateway's rules", () => {
     node = await cluster.start('node');
   });
   after(() => cluster.dispose());
-  beforeEach(async () => (rig = await GatewayRig.start(node)));
+  beforeEach(async () => (rig = await GatewayRig.start(node, { path })));
   afterEach(() => rig[Symbol.asyncDispose]());
-
-  /** Resolves when a write of another key, which was sent after all commands so far, has been answered. */
-  async function expectUnrelatedWriteToPass(): Promise<void> {
-    expect(await rig.connect().call('set', 'unrelated', 'new')).to.equal('+OK');
-  }
-
-  describe('G1, commit conditions', () => {
-    async function overtake(commands: string, key: string): Promise<void> {
-      const sender = await rig.sendAndHold(commands);
-      await node.set(`${rig.prefix}0/${key}`, 'other');
-      await rig.link.deliver();
-      await rig.halfClose(sender);
-      await rig.clock.stepUntil(sender.closed, 1);
-    }
-
-    it('starts over if another writer has changed the key', async () => {
-      await rig.wire.call('set', 'k', 'first');
-      await overtake('append k !\r\n', 'k');
-      expect(await rig.stored('k')).to.equal('other!');
-    });
-
-    it('starts over if another writer has created a key that was only read', async () => {
-      await overtake('multi\r\nexists source\r\ncopy source k\r\nset done 1\r\nexec\r\n', 'source');
-      expect(await rig.stored('k')).to.equal('other');
-    });
-  });
 
   describe('G2, fresh reads', () => {
     it('asks again if a node says that its answer may be old', async () => {
@@ -89,18 +69,6 @@ describe("the gateway's rules", () => {
       });
     }
 
-    it('holds up no other key behind a script that declares its keys', async () => {
-      await rig.halfClose(await rig.sendAndHold(`${SET_UNDECLARED} 1 k\r\n`, /old/));
-      await expectUnrelatedWriteToPass();
-    });
-
-    it('runs the scripts of half-closed clients side by side', async () => {
-      rig.link.holds = WRITES;
-      await rig.halfClose(await rig.send(`${SET_UNDECLARED} 0\r\n`));
-      await rig.halfClose(await rig.send(`eval "redis.call('set', 'other', 'old')" 0\r\n`));
-      await eventually(() => rig.countRequests(/other/) > 0);
-    });
-
     it('ends the reservation of a half-closed client that goes on reading', async () => {
       const commands = ['set first 1', 'set second 1', 'set third 1', 'flushdb'];
       await rig.halfClose(
@@ -111,7 +79,7 @@ describe("the gateway's rules", () => {
         await rig.link.deliver(next);
         await rig.link.untilHolding();
       }
-      await expectUnrelatedWriteToPass();
+      await expectUnrelatedWriteToPass(rig);
     });
   });
 
@@ -152,16 +120,6 @@ describe("the gateway's rules", () => {
   });
 
   describe('G6, batches in order', () => {
-    it('sends a write only after an earlier batch that has its key without declaring it', async () => {
-      await rig.sendAndHold(`${SET_UNDECLARED} 0\r\n`, /old/);
-      const later = rig.wire.call('set', 'k', 'new');
-      await expectUnrelatedWriteToPass();
-      await expectUnrelatedWriteToPass();
-      await rig.link.deliver();
-      await later;
-      expect(await rig.stored('k')).to.equal('new');
-    });
-
     for (const [abandoned, later, expected] of [
       ['set k old', 'set k new', 'new'],
       ['set k old', 'getdel k', undefined],
@@ -193,6 +151,84 @@ describe("the gateway's rules", () => {
       ];
       const times = replies.map((reply) => Number(/\n00 (\d+)/.exec(reply)![1]));
       expect(times).to.deep.equal([...new Set(times)].sort((one, other) => one - other));
+    });
+  });
+
+  describe('G9, a stop ends', () => {
+    it('fails a WAIT that would go on for ever', async () => {
+      const waiting = await rig.send('wait 1 0\r\n');
+      await rig.clock.stepUntil(rig.local.gateway.close());
+      expect(await waiting.closed).to.match(/^-ERR the gateway is stopping/);
+    });
+
+    it('lets a transaction finish', async () => {
+      await rig.wire.call('multi');
+      const closing = rig.local.gateway.close();
+      await rig.wire.call('incr', 'k');
+      rig.clock.advanceSync(2_000);
+      await eventually(async () => (await rig.wire.call('echo', 'still')) === '+QUEUED');
+      expect(await rig.wire.call('exec')).to.equal('*2 :1 $5 still');
+      await rig.clock.stepUntil(closing);
+    });
+  });
+});
+
+describe('the rules of the optimistic run', () => {
+  let cluster: TestCluster;
+  let node: NodeProcess;
+  let rig: GatewayRig;
+
+  before(async () => {
+    cluster = await TestCluster.create();
+    node = await cluster.start('node');
+  });
+  after(() => cluster.dispose());
+  beforeEach(async () => (rig = await GatewayRig.start(node, { path: 'optimistic' })));
+  afterEach(() => rig[Symbol.asyncDispose]());
+
+  describe('G1, commit conditions', () => {
+    async function overtake(commands: string, key: string): Promise<void> {
+      const sender = await rig.sendAndHold(commands);
+      await node.set(`${rig.prefix}0/${key}`, 'other');
+      await rig.link.deliver();
+      await rig.halfClose(sender);
+      await rig.clock.stepUntil(sender.closed, 1);
+    }
+
+    it('starts over if another writer has changed the key', async () => {
+      await rig.wire.call('set', 'k', 'first');
+      await overtake('append k !\r\n', 'k');
+      expect(await rig.stored('k')).to.equal('other!');
+    });
+
+    it('starts over if another writer has created a key that was only read', async () => {
+      await overtake('multi\r\nexists source\r\ncopy source k\r\nset done 1\r\nexec\r\n', 'source');
+      expect(await rig.stored('k')).to.equal('other');
+    });
+  });
+
+  // On the primary's path, a script that stays unanswered holds up every write of its database (P13).
+  describe('G4 and G6, for the known keys of a script', () => {
+    it('holds up no other key behind a script that declares its keys', async () => {
+      await rig.halfClose(await rig.sendAndHold(`${SET_UNDECLARED} 1 k\r\n`, /old/));
+      await expectUnrelatedWriteToPass(rig);
+    });
+
+    it('runs the scripts of half-closed clients side by side', async () => {
+      rig.link.holds = WRITES;
+      await rig.halfClose(await rig.send(`${SET_UNDECLARED} 0\r\n`));
+      await rig.halfClose(await rig.send(`eval "redis.call('set', 'other', 'old')" 0\r\n`));
+      await eventually(() => rig.countRequests(/other/) > 0);
+    });
+
+    it('sends a write only after an earlier batch that has its key without declaring it', async () => {
+      await rig.sendAndHold(`${SET_UNDECLARED} 0\r\n`, /old/);
+      const later = rig.wire.call('set', 'k', 'new');
+      await expectUnrelatedWriteToPass(rig);
+      await expectUnrelatedWriteToPass(rig);
+      await rig.link.deliver();
+      await later;
+      expect(await rig.stored('k')).to.equal('new');
     });
   });
 
@@ -230,24 +266,6 @@ describe("the gateway's rules", () => {
       await node.set(`${rig.prefix}0/step20`, 'nowhere');
       await rig.link.deliver();
       expect(await walk).to.equal(':22');
-    });
-  });
-
-  describe('G9, a stop ends', () => {
-    it('fails a WAIT that would go on for ever', async () => {
-      const waiting = await rig.send('wait 1 0\r\n');
-      await rig.clock.stepUntil(rig.local.gateway.close());
-      expect(await waiting.closed).to.match(/^-ERR the gateway is stopping/);
-    });
-
-    it('lets a transaction finish', async () => {
-      await rig.wire.call('multi');
-      const closing = rig.local.gateway.close();
-      await rig.wire.call('incr', 'k');
-      rig.clock.advanceSync(2_000);
-      await eventually(async () => (await rig.wire.call('echo', 'still')) === '+QUEUED');
-      expect(await rig.wire.call('exec')).to.equal('*2 :1 $5 still');
-      await rig.clock.stepUntil(closing);
     });
   });
 

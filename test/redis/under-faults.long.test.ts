@@ -6,8 +6,9 @@ import { FaultyLink, problem } from './faulty-link.ts';
 import { WRITES } from './gateway-rig.ts';
 import { type LocalGateway, startLocalGateway } from './local-gateway.ts';
 import { Wire } from './wire.ts';
+import { describeOnBothPaths } from './write-paths.ts';
 
-describe('a gateway under faults', () => {
+describeOnBothPaths('a gateway under faults', (path) => {
   let cluster: TestCluster;
   let node: NodeProcess;
   let link: FaultyLink;
@@ -26,7 +27,7 @@ describe('a gateway under faults', () => {
   });
 
   async function start(options: Partial<GatewayOptions> = {}): Promise<void> {
-    link = await FaultyLink.to(node);
+    link = await FaultyLink.to(node, path);
     local = await startLocalGateway([link], options);
     wire = new Wire(local.port);
     await eventually(async () => (await wire.call('flushdb')) === '+OK');

@@ -6,12 +6,13 @@ import { type NodeProcess, TestCluster } from '../../support/cluster.ts';
 import { damageRow } from '../../support/damage-row.ts';
 import { GatewayRig, WRITES } from '../gateway-rig.ts';
 import { itemsOf } from '../wire.ts';
+import { describeOnBothPaths } from '../write-paths.ts';
 
 const LEAF_BYTES = 100;
 const NAMES = Array.from({ length: 100 }, (_, index) => `member${index}`);
 const PAGE_READS = /^(GET|POST \/mget).*-page-/;
 
-describe('large collections in the gateway', () => {
+describeOnBothPaths('large collections in the gateway', (path) => {
   let cluster: TestCluster;
   let node: NodeProcess;
   let db: Client;
@@ -26,8 +27,8 @@ describe('large collections in the gateway', () => {
   });
   after(() => cluster.dispose());
   beforeEach(async () => {
-    rig = await GatewayRig.start(node, { leafBytes: LEAF_BYTES });
-    other = await GatewayRig.start(node, { leafBytes: LEAF_BYTES, prefix: rig.prefix });
+    rig = await GatewayRig.start(node, { path, leafBytes: LEAF_BYTES });
+    other = await GatewayRig.start(node, { path, leafBytes: LEAF_BYTES, prefix: rig.prefix });
     await rig.wire.call('sadd', 'k', ...NAMES);
   });
   afterEach(() => Promise.all([rig[Symbol.asyncDispose](), other[Symbol.asyncDispose]()]));
@@ -133,7 +134,11 @@ describe('large collections in the gateway', () => {
     expect(await first).to.have.members(many);
     expect(await second).to.match(/^~600 /);
     const readCount = other.countRequests(pattern);
-    await using cold = await GatewayRig.start(node, { leafBytes: LEAF_BYTES, prefix: rig.prefix });
+    await using cold = await GatewayRig.start(node, {
+      path: 'optimistic',
+      leafBytes: LEAF_BYTES,
+      prefix: rig.prefix,
+    });
     expect(await cold.wire.call('rename', 'many', 'moved')).to.equal('+OK');
     expect(readCount, 'the second reader finds the pages of the first').to.equal(cold.countRequests(pattern));
     expect(await membersOf('moved')).to.have.members(many);
@@ -165,7 +170,7 @@ describe('large collections in the gateway', () => {
   });
 
   it('begins no pages until the cluster allows them, and then says what to do at the old limit', async () => {
-    await using waiting = await GatewayRig.start(node, { leafBytes: LEAF_BYTES, prefix: rig.prefix });
+    await using waiting = await GatewayRig.start(node, { path, leafBytes: LEAF_BYTES, prefix: rig.prefix });
     const body = JSON.stringify({ values: [], timeMs: Date.now() });
     waiting.link.answers = (request) => (request.includes('facts=true') ? { status: 200, body } : undefined);
     await waiting.wire.call('sadd', 'new', ...NAMES);
@@ -178,6 +183,7 @@ describe('large collections in the gateway', () => {
 
   it('refuses a write beyond the limit whole, and counts one from half of it on', async () => {
     await using small = await GatewayRig.start(node, {
+      path,
       leafBytes: LEAF_BYTES,
       prefix: rig.prefix,
       collectionBytesMax: 2_000,
@@ -205,12 +211,19 @@ describe('large collections in the gateway', () => {
     expect(await other.wire.call('sismember', 'large', long[0]!)).to.equal(':1');
   });
 
-  it('asks for a turn if the pages of its guess are gone', async () => {
-    await other.wire.call('scard', 'k');
+  it('asks for a turn if a page is replaced while an optimistic run reads it', async () => {
+    await using slow = await GatewayRig.start(node, {
+      path: 'optimistic',
+      leafBytes: LEAF_BYTES,
+      prefix: rig.prefix,
+    });
+    slow.link.holds = PAGE_READS;
+    const reply = slow.wire.call('sadd', 'k', 'member99');
+    await slow.link.untilHolding();
     await rig.wire.call('srem', 'k', ...NAMES.slice(50));
-    other.link.requests.length = 0;
-    expect(await other.wire.call('sadd', 'k', 'member99')).to.equal(':1');
-    const [question, write] = other.link.requests.filter((request) => WRITES.test(request));
+    await slow.link.deliver();
+    expect(await reply).to.equal(':1');
+    const [question, write] = slow.link.requests.filter((request) => WRITES.test(request));
     expect(question).to.match(/"operations":\[\{"check":[^}]*\}\]/);
     expect(write).to.include('"set"');
   });

@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import { type NodeProcess, TestCluster } from '../../support/cluster.ts';
 import { problem } from '../faulty-link.ts';
 import { GatewayRig } from '../gateway-rig.ts';
+import { describeOnBothPaths } from '../write-paths.ts';
 
 /** This is more than a batch takes. */
 const NAMES = Array.from({ length: 17_000 }, (_, index) => `entry${index}`);
@@ -11,7 +12,7 @@ const FLUSH_TAG = `
   redis.call('del', KEYS[1])`;
 const GUARDED_BATCH = /"del":"[^"]*\/tag"/;
 
-describe('a script that deletes more keys than a batch takes', () => {
+describeOnBothPaths('a script that deletes more keys than a batch takes', (path) => {
   let cluster: TestCluster;
   let node: NodeProcess;
   let rig: GatewayRig;
@@ -22,7 +23,7 @@ describe('a script that deletes more keys than a batch takes', () => {
   });
   after(() => cluster.dispose());
   beforeEach(async () => {
-    rig = await GatewayRig.start(node);
+    rig = await GatewayRig.start(node, { path });
     await rig.wire.call('sadd', 'tag', ...NAMES);
     for (const part of [NAMES.slice(0, 9_000), NAMES.slice(9_000)]) {
       await rig.wire.call('mset', ...part.flatMap((name) => [name, 'old']));
