@@ -2,14 +2,15 @@
 import { expect } from 'chai';
 import * as fc from 'fast-check';
 
+import { documentOf } from '../data/redis/redis-request.ts';
 import { TestServer } from '../http/test-server.ts';
 import { hotRequest, oddRequest } from '../http/connection/request-arbitraries.ts';
 import { type FuzzTarget, alwaysInTheEnd } from './fuzz-target.ts';
 import { type Json, spoiledBytes, spoiledJson } from './spoiled.ts';
 
-function post(path: string, body: string): Buffer {
+function post(path: string, body: string, headers = ''): Buffer {
   return Buffer.from(
-    `POST ${path} HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\nContent-Length: ` +
+    `POST ${path} HTTP/1.1\r\nHost: localhost\r\n${headers}Content-Type: application/json\r\nContent-Length: ` +
       `${Buffer.byteLength(body)}\r\n\r\n${body}`,
   );
 }
@@ -27,6 +28,7 @@ const LINE: Json = { key: 'a', value: 'b' };
 const SAMPLES = [
   post('/batch', JSON.stringify(BATCH)),
   post('/mget', JSON.stringify(KEYS)),
+  post('/redis', JSON.stringify(documentOf(['append a b'])), 'Idempotency-Key: one\r\n'),
   Buffer.from(
     'POST /import HTTP/1.1\r\nHost: localhost\r\nTransfer-Encoding: ' +
       'chunked\r\n\r\n18\r\n{"key":"a","value":"b"}\n\r\n0\r\n\r\n',

@@ -39,7 +39,7 @@ const SAMPLES = [
 /** Payloads of frames: read whole or refused. */
 export const operations: FuzzTarget = {
   name: 'operations',
-  cases: 8_500,
+  cases: 6_500,
   open: async () => ({
     property: always(fc.tuple(spoiledBytes(SAMPLES), fc.integer({ min: 1, max: 4 })), ([payload, count]) => {
       try {

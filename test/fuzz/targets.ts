@@ -4,6 +4,7 @@ import type { FuzzTarget } from './fuzz-target.ts';
 import { http } from './http-bytes.ts';
 import { log, operations } from './log-bytes.ts';
 import { peers } from './peer-requests.ts';
+import { redis } from './redis-requests.ts';
 import { stream } from './stream-bytes.ts';
 import { upstream } from './upstream.ts';
 
@@ -15,6 +16,7 @@ export const FUZZ_TARGETS: readonly FuzzTarget[] = [
   upstream,
   peers,
   http,
+  redis,
   configuration,
   commandLine,
 ];

@@ -1,20 +1,28 @@
-/** Knows the scripts that gateways have sent, and those that have to stay in the gateways for a while. */
+/** Knows the scripts that gateways have sent, those that have ended well, and those that have to stay in the gateways for a while. */
 import type { Clock } from '../../env/time/clock.ts';
 import { ScriptCache, isEval } from '../../evaluator/lua/script-cache.ts';
 import type { Words } from '../../evaluator/resp/words.ts';
 import type { RedisWrite } from '../write-api.ts';
 import { Declined } from './redis-call.ts';
 
-const BAN_MS = 60_000;
-/** Of several scripts in one round, only one may be at fault. */
-const SHARED_BAN_MS = 5_000;
-const BANS_MAX = 4_096;
+interface Conduct {
+  /** The length of the script's last ban. It is 0 once the script has ended well. */
+  readonly banMs: number;
+  readonly banEndsMs: number;
+}
+
+const PROVEN: Conduct = { banMs: 0, banEndsMs: -Infinity };
+/** A first ban is short, because a stall of the machine or another script of the round may have been at fault. */
+const BAN_MS_MIN = 2_000;
+const BAN_MS_MAX = 600_000;
+const BAN_GROWTH = 8;
+const CONDUCTS_MAX = 4_096;
 
 export class PrimaryScripts {
   readonly #clock: Clock;
   readonly #cache = new ScriptCache();
-  /** The end of each ban, under the token's namespace and the script's SHA-1. The oldest ban comes first. */
-  readonly #bans = new Map<string, number>();
+  /** Each script that has run stands here under its token's namespace and its SHA-1. The oldest entry comes first. */
+  readonly #conducts = new Map<string, Conduct>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -32,31 +40,45 @@ export class PrimaryScripts {
     return words.with(1, source);
   }
 
-  /** @throws Declined if a script of the request has hit a limit lately. */
-  checkBans(write: RedisWrite): void {
-    if (this.#bans.size === 0) return;
+  /** @throws Declined if one of the scripts has hit a limit lately. */
+  checkBans(writes: readonly RedisWrite[]): void {
     const nowMs = this.#clock.monotonicMs();
-    const isBanned = (sha: string): boolean =>
-      nowMs < (this.#bans.get(write.grant.namespace + sha) ?? -Infinity);
-    if (shasOf(write).some(isBanned)) throw new Declined('script-limit');
+    const isBanned = (name: string): boolean => nowMs < (this.#conducts.get(name) ?? PROVEN).banEndsMs;
+    if (namesOf(writes).some(isBanned)) throw new Declined('script-limit');
+  }
+
+  areProven(writes: readonly RedisWrite[]): boolean {
+    return namesOf(writes).every((name) => this.#conducts.get(name) === PROVEN);
+  }
+
+  noteSuccess(writes: readonly RedisWrite[]): void {
+    for (const name of namesOf(writes)) this.#note(name, PROVEN);
   }
 
   /** Bans the scripts of a round that has hit a limit, and returns their SHA-1s. */
   ban(writes: readonly RedisWrite[]): readonly string[] {
-    const shas = new Set(writes.flatMap(shasOf));
-    const endMs = this.#clock.monotonicMs() + (shas.size === 1 ? BAN_MS : SHARED_BAN_MS);
-    for (const sha of shas) {
-      const name = writes[0]!.grant.namespace + sha;
-      this.#bans.delete(name);
-      this.#bans.set(name, endMs);
-      if (this.#bans.size > BANS_MAX) this.#bans.delete(this.#bans.keys().next().value!);
+    const names = namesOf(writes);
+    for (const name of names) {
+      const grownMs = BAN_GROWTH * (this.#conducts.get(name)?.banMs ?? 0);
+      const banMs = Math.min(BAN_MS_MAX, Math.max(BAN_MS_MIN, grownMs));
+      this.#note(name, { banMs, banEndsMs: this.#clock.monotonicMs() + banMs });
     }
-    return [...shas];
+    return names.map((name) => name.slice(writes[0]!.grant.namespace.length));
+  }
+
+  #note(name: string, conduct: Conduct): void {
+    this.#conducts.delete(name);
+    this.#conducts.set(name, conduct);
+    if (this.#conducts.size > CONDUCTS_MAX) this.#conducts.delete(this.#conducts.keys().next().value!);
   }
 }
 
-function shasOf({ document }: RedisWrite): string[] {
-  return document.transactions.flatMap(({ commands }) =>
-    commands.filter(isEval).map(([, sha]) => sha!.toLowerCase()),
-  );
+function namesOf(writes: readonly RedisWrite[]): string[] {
+  const names = new Set<string>();
+  for (const { grant, document } of writes) {
+    for (const words of document.transactions.flatMap(({ commands }) => commands.filter(isEval))) {
+      names.add(grant.namespace + words[1]!.toLowerCase());
+    }
+  }
+  return [...names];
 }

@@ -74,7 +74,7 @@ export class RedisCalls {
       document.transactions.every(({ commands }) => commands.every(isCommand));
     if (!isKnown || !this.#host.isOpenFor(write)) throw new Declined('closed');
     const { scripts } = this.#parts;
-    scripts.checkBans(write);
+    scripts.checkBans([write]);
     scripts.learn(write);
     const transactions = document.transactions.map(
       ({ commands, watched, seed, respVersion }): Transaction => ({

@@ -4,12 +4,13 @@ import { nameOf } from '../../evaluator/commands/command.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
 import { CommandClock } from '../../evaluator/run/command-clock.ts';
 import { type Evaluation, type Transaction, evaluate } from '../../evaluator/run/evaluate.ts';
-import type { Fetch } from '../../evaluator/run/script-messages.ts';
+import type { Fetch, ScriptRequest } from '../../evaluator/run/script-messages.ts';
 import { ScriptThread } from '../../evaluator/run/script-thread.ts';
 import type { Rows, StoredItem } from '../../evaluator/view/view.ts';
 import type { Engine } from '../../storage/engine.ts';
 import { REDIS_LIMITS } from './limits.ts';
 import { Declined, type RedisCall } from './redis-call.ts';
+import { ScriptThreads } from './script-threads.ts';
 import { TableRows } from './table-rows.ts';
 
 export interface EvaluatedRound {
@@ -18,8 +19,14 @@ export interface EvaluatedRound {
   readonly lsns: TableRows['lsns'];
 }
 
-/** What an evaluation needs beside its rows. */
-type Setting = Pick<Rows, 'nowMs' | 'nowUs' | 'paging'>;
+interface Work {
+  readonly calls: readonly RedisCall[];
+  readonly transactions: readonly Transaction[];
+  readonly commandCount: number;
+  readonly table: TableRows;
+  /** These rows grow with those that `table` reads. */
+  readonly rows: ScriptRequest['rows'];
+}
 
 /** Ends an evaluation in the main thread. */
 class TooHeavy extends Error {}
@@ -34,58 +41,56 @@ const RUNS_MAX = 3;
 export class RoundEvaluator {
   readonly #clock: Clock;
   readonly #commandClock: CommandClock;
-  readonly #scriptThread: ScriptThread;
+  readonly #scriptThreads: ScriptThreads;
   readonly #commandThread: ScriptThread;
 
   /** The threads start with the first work for them. */
   constructor(clock: Clock) {
     this.#clock = clock;
     this.#commandClock = new CommandClock(clock);
-    this.#scriptThread = new ScriptThread(clock, REDIS_LIMITS.scriptThread);
+    this.#scriptThreads = new ScriptThreads(clock);
     this.#commandThread = new ScriptThread(clock, REDIS_LIMITS.commandThread);
   }
 
-  /** @throws the errors of `TableRows` and of `ScriptThread.evaluate`. */
-  async evaluate(calls: readonly RedisCall[], engine: Engine): Promise<EvaluatedRound> {
-    const { layout, write } = calls[0]!;
+  /**
+   * @param isOnTrial true if one of the scripts has never ended well on this primary.
+   * @throws the errors of `TableRows` and of `ScriptThread.evaluate`.
+   */
+  async evaluate(calls: readonly RedisCall[], engine: Engine, isOnTrial: boolean): Promise<EvaluatedRound> {
     const prefetching = engine.prefetchFromDisk(calls.flatMap(({ storedKeys }) => storedKeys));
     if (prefetching !== undefined) await prefetching;
-    const transactions = calls.flatMap((call) => call.transactions);
-    const setting = this.#settingOf(transactions, engine, write.document);
-    const table = new TableRows(engine, layout, write.grant);
-    const hasScript = calls.some(({ scriptCount }) => scriptCount > 0);
-    let evaluation =
-      hasScript || isHeavy(calls) ? undefined : this.#evaluateHere(transactions, table, setting);
-    if (evaluation === undefined) {
-      // A thread has to ask for each further row, and most commands read the keys that they name.
-      for (const { keys } of calls) keys.forEach((key) => table.read(key));
-      const thread = hasScript ? this.#scriptThread : this.#commandThread;
-      evaluation = await evaluateIn(thread, transactions, table, setting);
-    }
-    return { evaluation, rows: { ...setting, items: table.items }, lsns: table.lsns };
+    // The rows are read only once a thread is free, so that they have the least time to change.
+    const inThread = (thread: ScriptThread): Promise<EvaluatedRound> =>
+      evaluateIn(thread, this.#workOf(calls, engine));
+    if (calls.some(({ scriptCount }) => scriptCount > 0)) return this.#scriptThreads.use(isOnTrial, inThread);
+    const evaluated = isHeavy(calls) ? undefined : this.#evaluateHere(this.#workOf(calls, engine));
+    return evaluated ?? inThread(this.#commandThread);
   }
 
   async stop(): Promise<void> {
-    await Promise.all([this.#scriptThread.stop(), this.#commandThread.stop()]);
+    await Promise.all([this.#scriptThreads.stop(), this.#commandThread.stop()]);
   }
 
-  #settingOf(
-    transactions: readonly Transaction[],
-    { table, timeOfDay }: Engine,
-    { prefix, allowsPages, leafBytes }: RedisCall['write']['document'],
-  ): Setting {
-    const nowMs = timeOfDay.shownDeadline(table.nowMs())!;
+  #workOf(calls: readonly RedisCall[], engine: Engine): Work {
+    const { layout, write } = calls[0]!;
+    const { prefix, allowsPages, leafBytes } = write.document;
+    const transactions = calls.flatMap((call) => call.transactions);
     const commandCount = transactions.reduce((count, { commands }) => count + commands.length, 0);
+    const nowMs = engine.timeOfDay.shownDeadline(engine.table.nowMs())!;
     const nowUs = this.#commandClock.reserve(nowMs, commandCount);
-    return { nowMs, nowUs, paging: { isAllowed: allowsPages, leafBytes, prefix } };
+    const table = new TableRows(engine, layout, write.grant);
+    const paging = { isAllowed: allowsPages, leafBytes, prefix };
+    return {
+      calls,
+      transactions,
+      commandCount,
+      table,
+      rows: { items: table.items, pages: table.pages, nowMs, nowUs, paging },
+    };
   }
 
   /** Returns undefined if the work turns out to be too heavy for the main thread. */
-  #evaluateHere(
-    transactions: readonly Transaction[],
-    table: TableRows,
-    setting: Setting,
-  ): Evaluation | undefined {
+  #evaluateHere({ transactions, commandCount, table, rows }: Work): EvaluatedRound | undefined {
     const { readBytesMax, msMax } = REDIS_LIMITS.mainThread;
     const endMs = this.#clock.monotonicMs() + msMax;
     const checkSize = (): void => {
@@ -97,21 +102,24 @@ export class RoundEvaluator {
       return item;
     });
     const awaitPages = (key: Bytes, ids: readonly string[]): void => {
-      const isWholeRead = ids.length * setting.paging!.leafBytes > readBytesMax;
+      const isWholeRead = ids.length * rows.paging!.leafBytes > readBytesMax;
       if (isWholeRead || table.prefetch(key, ids) !== undefined) throw new TooHeavy();
       table.readPages(key, ids);
       checkSize();
     };
-    let leftCount = transactions.reduce((count, { commands }) => count + commands.length, 0);
+    let leftCount = commandCount;
     const afterCommand = (): void => {
       leftCount -= 1;
       if (leftCount > 0 && this.#clock.monotonicMs() > endMs) throw new TooHeavy();
     };
     try {
-      const rows = { ...setting, items, pages: table.pages, awaitPages };
-      const evaluation = evaluate(transactions, rows, { bounds: BOUNDS, afterCommand });
+      const evaluation = evaluate(
+        transactions,
+        { ...rows, items, awaitPages },
+        { bounds: BOUNDS, afterCommand },
+      );
       if (evaluation.missingListings.size > 0) throw new Declined('listing');
-      return evaluation;
+      return { evaluation, rows, lsns: table.lsns };
     } catch (error) {
       if (error instanceof TooHeavy) return undefined;
       throw error;
@@ -145,10 +153,10 @@ function isHeavy(calls: readonly RedisCall[]): boolean {
 
 async function evaluateIn(
   thread: ScriptThread,
-  transactions: readonly Transaction[],
-  table: TableRows,
-  setting: Setting,
-): Promise<Evaluation> {
+  { calls, transactions, table, rows }: Work,
+): Promise<EvaluatedRound> {
+  // The thread has to ask for each further row, and most commands read the keys that they name.
+  for (const { keys } of calls) keys.forEach((key) => table.read(key));
   const fetch: Fetch = async (miss) => {
     if ('listing' in miss) throw new Declined('listing');
     const pageIds = 'pageIds' in miss ? miss.pageIds : undefined;
@@ -157,10 +165,10 @@ async function evaluateIn(
     table.readPages(miss.key, pageIds);
     return { pages: new Map(pageIds.map((id) => [id, table.pages.get(id)!])) };
   };
-  const rows = { ...setting, items: table.items, pages: table.pages };
   for (let runCount = 0; runCount < RUNS_MAX; runCount += 1) {
     const evaluation = await thread.evaluate(transactions, rows, { fetch, bounds: BOUNDS });
-    if (!evaluation.isVoid && evaluation.missingPages.size === 0) return evaluation;
+    if (!evaluation.isVoid && evaluation.missingPages.size === 0)
+      return { evaluation, rows, lsns: table.lsns };
     for (const key of evaluation.reads.keys()) table.read(key);
   }
   throw new Declined('too-large');

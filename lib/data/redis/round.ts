@@ -9,6 +9,7 @@ import type { DeclineReason } from '../../protocol/redis-document.ts';
 import type { Engine } from '../../storage/engine.ts';
 import type { Reservation } from '../../write/loans/recall-gate.ts';
 import type { Turns } from '../../write/turns/turns.ts';
+import type { RedisWrite } from '../write-api.ts';
 import { REDIS_LIMITS } from './limits.ts';
 import type { PrimaryScripts } from './primary-scripts.ts';
 import { Declined, type RedisCall } from './redis-call.ts';
@@ -55,6 +56,10 @@ export class Round {
     }
   }
 
+  get #scriptedWrites(): RedisWrite[] {
+    return this.#calls.filter(({ scriptCount }) => scriptCount > 0).map(({ write }) => write);
+  }
+
   /** Returns false if the round has to start over. */
   async #attempt(): Promise<boolean> {
     const { turns, commits } = this.#parts;
@@ -84,10 +89,14 @@ export class Round {
 
   async #plan(engine: Engine): Promise<RoundPlan> {
     const { clock, metrics, scripts, evaluator } = this.#parts;
-    for (const { write } of this.#calls) scripts.checkBans(write);
+    const scripted = this.#scriptedWrites;
+    scripts.checkBans(scripted);
+    const isOnTrial = !scripts.areProven(scripted);
     const startMs = clock.monotonicMs();
     try {
-      return planRound(this.#calls, await evaluator.evaluate(this.#calls, engine));
+      const evaluated = await evaluator.evaluate(this.#calls, engine, isOnTrial);
+      if (isOnTrial) scripts.noteSuccess(scripted);
+      return planRound(this.#calls, evaluated);
     } finally {
       const durationMs = clock.monotonicMs() - startMs;
       metrics.redisEvaluationSeconds.observe(durationMs / 1_000);
@@ -113,8 +122,8 @@ export class Round {
   #reasonFor(error: unknown): DeclineReason {
     const { logger, scripts } = this.#parts;
     if (error instanceof Declined) return error.reason;
-    if (error instanceof ScriptEnded && this.#calls.some(({ scriptCount }) => scriptCount > 0)) {
-      const shas = scripts.ban(this.#calls.map(({ write }) => write));
+    if (error instanceof ScriptEnded && this.#scriptedWrites.length > 0) {
+      const shas = scripts.ban(this.#scriptedWrites);
       const fields = { scripts: shas.slice(0, 5).join(), reason: messageOf(error.cause) };
       logger.info('a script has hit a limit of the primary, so gateways run it for a while', fields);
       return 'script-limit';

@@ -21,8 +21,6 @@ export interface ThreadSettings {
   readonly countsWaits?: boolean;
   /** This bounds the memory outside Lua, which has 64 MiB. */
   readonly heapMibMax?: number;
-  /** If true, a second thread stands by, so that the next call need not wait for a start after a thread was ended. */
-  readonly keepsSpare?: boolean;
 }
 
 export interface EvaluationOptions {
@@ -43,10 +41,9 @@ export class ScriptThread {
   readonly #clock: Clock;
   readonly #settings: ThreadSettings;
   readonly #isAnswered = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
-  /** The first of these runs the calls, and a second is the spare. */
-  readonly #workers: Promise<Worker>[] = [];
-  /** Is set while the working thread loads a new interpreter. */
-  #reloading: Promise<unknown> | undefined;
+  #worker: Worker | undefined;
+  /** Resolves when the thread has started, or has loaded a new interpreter. */
+  #ready: Promise<unknown> | undefined;
   #lastCall: Promise<unknown> = Promise.resolve();
 
   constructor(clock: Clock, settings: ThreadSettings) {
@@ -72,14 +69,27 @@ export class ScriptThread {
     return call;
   }
 
-  /** Ends the threads. The next call starts another. */
+  /** Starts the thread if none runs, and resolves when it can take a call. */
+  async untilReady(): Promise<Worker> {
+    const worker = (this.#worker ??= this.#start());
+    try {
+      await this.#ready;
+    } catch (error) {
+      if (worker === this.#worker) await this.stop();
+      throw error;
+    }
+    return worker;
+  }
+
+  /** Ends the thread. The next call starts another. */
   async stop(): Promise<void> {
-    this.#reloading = undefined;
-    await Promise.all(this.#workers.splice(0).map(terminate));
+    const worker = this.#worker;
+    this.#worker = undefined;
+    await worker?.terminate();
   }
 
   async #call(request: ScriptRequest, fetch: Fetch | undefined): Promise<Evaluation> {
-    const worker = await this.#readyWorker();
+    const worker = await this.untilReady();
     const late = Promise.withResolvers<never>();
     // The time may run out while the script waits for a row.
     late.promise.catch(() => {});
@@ -106,29 +116,30 @@ export class ScriptThread {
     }
   }
 
-  async #readyWorker(): Promise<Worker> {
-    if (this.#reloading !== undefined) await this.#reloading.catch(() => this.#endWorker());
-    this.#reloading = undefined;
-    if (this.#workers.length === 0) this.#addWorker();
-    const worker = await this.#workers[0]!.catch((error: unknown) => {
-      this.#endWorker();
-      throw error;
+  #start(): Worker {
+    const { stepsMax, heapMibMax } = this.#settings;
+    const worker = new Worker(join(import.meta.dirname, `script-worker${extname(import.meta.filename)}`), {
+      execArgv: [],
+      workerData: { isAnswered: this.#isAnswered, stepsMax } satisfies WorkerData,
+      ...(heapMibMax !== undefined && { resourceLimits: { maxOldGenerationSizeMb: heapMibMax } }),
     });
-    if (this.#settings.keepsSpare === true && this.#workers.length === 1) this.#addWorker();
+    // A thread that fails while no call waits for it must not end the process. The next call runs into its deadline.
+    worker.on('error', () => {}).unref();
+    this.#expectReady(worker);
     return worker;
   }
 
-  #addWorker(): void {
-    const { stepsMax, heapMibMax } = this.#settings;
-    const starting = startWorker({ isAnswered: this.#isAnswered, stepsMax }, heapMibMax);
-    // The call that needs this thread reports a failed start.
-    starting.catch(() => {});
-    this.#workers.push(starting);
-  }
-
-  #endWorker(): void {
-    const worker = this.#workers.shift();
-    if (worker !== undefined) void terminate(worker);
+  #expectReady(worker: Worker): void {
+    this.#ready = new Promise<void>((resolve, reject) => {
+      const onExit = (): void => reject(new Error('the thread has ended before it was ready'));
+      worker.once('error', reject).once('exit', onExit);
+      worker.once('message', () => {
+        worker.off('error', reject).off('exit', onExit);
+        resolve();
+      });
+    });
+    // The call that needs this thread reports the failure.
+    this.#ready.catch(() => {});
   }
 
   #startDeadline(onLate: (error: Error) => void): Timer {
@@ -144,7 +155,7 @@ export class ScriptThread {
       const [message] = (await Promise.race([once(worker, 'message'), late])) as [WorkerMessage];
       return message;
     } catch (cause) {
-      this.#endWorker();
+      await this.stop();
       throw new ScriptEnded(cause);
     }
   }
@@ -154,31 +165,10 @@ export class ScriptThread {
     worker: Worker,
     failure: { readonly error: unknown } | undefined,
   ): Evaluation {
-    if ('crash' in message) {
-      this.#reloading = once(worker, 'message');
-      this.#reloading.catch(() => {});
-    }
+    if ('crash' in message) this.#expectReady(worker);
     if (failure !== undefined) throw failure.error;
     if ('crash' in message) throw new ScriptEnded(new Error(message.crash));
     if ('refusal' in message) throw new SplitAndRetry(message.refusal);
     return message.evaluation;
   }
-}
-
-async function startWorker(workerData: WorkerData, heapMibMax: number | undefined): Promise<Worker> {
-  const worker = new Worker(join(import.meta.dirname, `script-worker${extname(import.meta.filename)}`), {
-    execArgv: [],
-    workerData,
-    ...(heapMibMax !== undefined && { resourceLimits: { maxOldGenerationSizeMb: heapMibMax } }),
-  });
-  // A thread that fails while no call waits for it must not end the process. The next call runs into its deadline.
-  worker.on('error', () => {});
-  await once(worker, 'message');
-  worker.unref();
-  return worker;
-}
-
-async function terminate(starting: Promise<Worker>): Promise<void> {
-  const worker = await starting.catch(() => undefined);
-  await worker?.terminate();
 }

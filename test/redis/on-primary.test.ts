@@ -1,0 +1,231 @@
+/** The primary's rules for Redis commands, as a gateway's clients meet them. lib/data/redis/README.md lists them. */
+import { writeFile } from 'node:fs/promises';
+import { expect } from 'chai';
+import type { GatewayOptions } from '../../lib/redis/gateway.ts';
+import { type NodeProcess, TestCluster, eventually, pause } from '../support/cluster.ts';
+import { type CannedAnswer, problem } from './faulty-link.ts';
+import { GatewayRig } from './gateway-rig.ts';
+
+const [ADMIN, READER, NARROW, TENANT] = ['admin', 'reader', 'narrow', 'tenant'].map((name) =>
+  name.padEnd(32, '0'),
+);
+const TOKENS = [
+  `admin ${ADMIN}`,
+  `client-read ${READER}`,
+  `client-write prefix=narrow/0/mine ${NARROW}`,
+  `client-write name=tenant prefix=tenant/ quota=1MiB ${TENANT}`,
+];
+const ROUTE = /^POST \/redis/;
+const APPEND = "return redis.call('APPEND', KEYS[1], 'x')";
+
+describe('a gateway whose primary decides', () => {
+  let cluster: TestCluster;
+  let node: NodeProcess;
+  let rigs: GatewayRig[];
+  let rig: GatewayRig;
+
+  before(async () => {
+    cluster = await TestCluster.create();
+    await writeFile(`${cluster.directory}/tokens`, `${TOKENS.join('\n')}\n`);
+    node = await cluster.start('node', { 'token-file': `${cluster.directory}/tokens` });
+    node.accessToken = ADMIN;
+  });
+  after(() => cluster.dispose());
+  beforeEach(async () => {
+    rigs = [];
+    rig = await start();
+  });
+  afterEach(() => Promise.all(rigs.map((each) => each[Symbol.asyncDispose]())));
+
+  async function start(options: Partial<GatewayOptions> = {}): Promise<GatewayRig> {
+    rigs.push(await GatewayRig.start(node, { access: { token: ADMIN }, ...options }));
+    return rigs.at(-1)!;
+  }
+
+  async function metric(name: string): Promise<number> {
+    const response = await fetch(`${node.url}/metrics`, { headers: { authorization: `Bearer ${ADMIN}` } });
+    const line = (await response.text())
+      .split('\n')
+      .find((each) => each.startsWith(`shiplog_redis_${name} `));
+    return Number(line?.split(' ')[1] ?? 0);
+  }
+
+  it('sends a command in one request, and a script only once', async () => {
+    const countBefore = await metric('transactions_total');
+    const script = `${APPEND} -- sent once`;
+    await rig.wire.call('eval', script, '1', 'k');
+    rig.link.requests.length = 0;
+    expect([
+      await rig.wire.call('hset', 'h', 'a', '1'),
+      await rig.wire.call('eval', script, '1', 'k'),
+    ]).to.deep.equal([':1', ':2']);
+    const requests = rig.link.requests.filter((request) => !request.includes('facts'));
+    expect(requests.map((request) => ROUTE.test(request) && !request.includes('APPEND'))).to.deep.equal([
+      true,
+      true,
+    ]);
+    expect(await metric('transactions_total')).to.equal(countBefore + 3);
+  });
+
+  it('P1, P2: gets the reply of a script from a restarted primary, which has lost the source', async () => {
+    await rig.wire.call('eval', APPEND, '1', 'k');
+    const wire = await rig.sendAndHold(`eval "${APPEND}" 1 k\r\n`, ROUTE);
+    rig.link.cut();
+    await rig.link.deliver(ROUTE);
+    await node.kill();
+    await node.restart();
+    await rig.link.deliver();
+    expect([await wire.call('ping'), await rig.stored('k')]).to.deep.equal([':2', 'xx']);
+  });
+
+  it('P4: lets no late attempt take a value, after a retry has found none', async () => {
+    const wire = await rig.sendAndHold('getdel k\r\n', ROUTE);
+    rig.link.cut();
+    expect(await wire.call('ping')).to.equal('$-1');
+    await node.set(`${rig.prefix}0/k`, 'job');
+    await rig.link.deliver();
+    expect(await rig.stored('k')).to.equal('job');
+  });
+
+  describe('P5 and P6, a script beyond the limits of the primary', () => {
+    const SCRIPTS: Readonly<Record<string, readonly [script: string, reply: RegExp]>> = {
+      'its steps': [`for i = 1, 3e6 do end ${APPEND}`, /^:1$/],
+      'its time': [`string.find(string.rep('a', 18), string.rep('.-', 10) .. 'b') ${APPEND}`, /^:1$/],
+      'its memory': ["return string.rep('a', 1e8)", /^-ERR the script was ended/],
+    };
+    for (const [name, [script, reply]] of Object.entries(SCRIPTS)) {
+      it(`runs in the gateway after it has used up ${name} there (slow)`, async () => {
+        const declinedBefore = await metric('declined_total{reason="script-limit"}');
+        expect(await rig.wire.call('eval', script, '1', 'k')).to.match(reply);
+        expect(await metric('declined_total{reason="script-limit"}')).to.equal(declinedBefore + 1);
+        expect(await rig.wire.call('eval', APPEND, '1', 'other')).to.equal(':1');
+      });
+    }
+
+    it('is like commands that write much', async () => {
+      const declinedBefore = await metric('declined_total{reason="too-large"}');
+      const replies = await rig.wire.pipeline(
+        ['a', 'b', 'c'].map((key) => ['setrange', key, '1500000', 'x']),
+      );
+      expect(replies).to.deep.equal(Array(3).fill(':1500001\r\n'));
+      expect(await metric('declined_total{reason="too-large"}')).to.equal(declinedBefore + 1);
+    });
+
+    it("can't change what the next script finds", async () => {
+      for (const name of ['setfenv', 'getfenv', 'debug', 'newproxy']) {
+        expect(await rig.wire.call('eval', `return type(${name})`, '0')).to.include('nonexistent global');
+      }
+      expect(await rig.wire.call('eval', "rawset(redis, 'call', type)", '0')).to.include('readonly');
+    });
+  });
+
+  describe('P7, the token', () => {
+    for (const command of [
+      "'GET', 'secret'",
+      "'SET', 'secret', 'theirs'",
+      "'DEL', 'secret'",
+      "'COPY', 'secret', 'mine2'",
+    ]) {
+      it(`is checked for the undeclared key of ${command}`, async () => {
+        await node.set('narrow/0/secret', 'hidden');
+        const { wire, link } = await start({ prefix: 'narrow/', access: { token: NARROW } });
+        expect(await wire.call('eval', `return redis.pcall(${command})`, '1', 'mine')).to.match(
+          /^-ERR prefix-required/,
+        );
+        expect(
+          link.requests.filter((request) => request.includes('secret') && !ROUTE.test(request)),
+        ).to.deep.equal([]);
+        expect(await node.get('narrow/0/secret')).to.equal('hidden');
+      });
+    }
+
+    it('may only read, and still runs a script that writes nothing', async () => {
+      await rig.wire.call('set', 'k', 'v');
+      const { wire } = await start({ prefix: rig.prefix, access: { token: READER } });
+      expect(await wire.call('eval', "return redis.call('GET', KEYS[1])", '1', 'k')).to.equal('$1 v');
+      expect(await wire.call('eval', APPEND, '1', 'k')).to.match(/^-ERR scope-required/);
+    });
+
+    it('has a quota, which refuses growth and allows a removal', async () => {
+      const { wire } = await start({ prefix: 'tenant/', access: { token: TENANT } });
+      await wire.call('hset', 'h', 'a', '1', 'b', '2');
+      await wire.call('set', 'large', 'x'.repeat(2 << 20));
+      await eventually(async () => (await wire.call('append', 'k', 'x')).includes('quota-exceeded'));
+      expect(await wire.call('hdel', 'h', 'a')).to.equal(':1');
+    });
+  });
+
+  it('P8: runs a script that makes its key from the time in one request', async () => {
+    const script = "local t = redis.call('TIME') return redis.call('INCR', t[1] .. t[2])";
+    await rig.wire.call('eval', script, '0');
+    rig.link.requests.length = 0;
+    expect([
+      await rig.wire.call('eval', script, '0'),
+      rig.countRequests(/^POST \/(redis|batch)/),
+    ]).to.deep.equal([':1', 1]);
+  });
+
+  it('P9: recalls a key that a script has not declared', async () => {
+    const reader = await start({ prefix: rig.prefix });
+    await rig.wire.call('set', 'k', 'old');
+    await eventually(async () => {
+      await reader.wire.call('get', 'k');
+      return reader.local.gateway.figures().nearCache.hits > 0;
+    });
+    await rig.wire.call('eval', "redis.call('SET', 'k', 'new')", '0');
+    expect(await reader.wire.call('get', 'k')).to.equal('$3 new');
+  });
+
+  describe('P13, the order of a script and a write of a key that it has not declared', () => {
+    const script = (value: string): string => `eval "redis.call('set', 'k', '${value}')" 1 declared`;
+    const call = async (line: string): Promise<string> => (await rig.send(`${line}\r\n`)).call('ping');
+    for (const [name, earlier, later] of [
+      ['a script before a SET', script('old'), 'set k new'],
+      ['a SET before a script', 'set k old', script('new')],
+    ] as const) {
+      it(`settles ${name}, if its client has given up`, async () => {
+        await call(script('old'));
+        await call(script('new'));
+        await rig.giveUp(await rig.sendAndHold(`${earlier}\r\n`, /old|^POST \/redis/));
+        rig.link.cut();
+        await call(later);
+        await rig.link.deliver();
+        expect(await rig.stored('k')).to.equal('new');
+      });
+
+      it(`awaits ${name}, if it has been out for so long that its client may have given up`, async () => {
+        await call(script('old'));
+        await call(script('new'));
+        await rig.sendAndHold(`${earlier}\r\n`, /old|^POST \/redis/);
+        rig.link.holds = undefined;
+        // The pauses are lower bounds: the first makes the request late, and the second lets a wrong write leave.
+        await pause(150);
+        const calling = call(later);
+        await pause(100);
+        await rig.link.deliver();
+        await calling;
+        expect(await rig.stored('k')).to.equal('new');
+      });
+    }
+  });
+
+  const CLOSED: Readonly<Record<string, CannedAnswer>> = {
+    'an older node': problem(404, 'no-such-route'),
+    'a proxy that does not know the route': { status: 404, body: '<html>Not Found</html>' },
+    'a proxy that forbids it': { status: 403, body: '<html>Forbidden</html>' },
+    'a replica that rejects writes': problem(503, 'read-only-replica'),
+  };
+  for (const [name, answer] of Object.entries(CLOSED)) {
+    it(`P14: runs commands itself behind ${name}, and tries again after 10 s`, async () => {
+      rig.link.answers = (request) => (ROUTE.test(request) ? answer : undefined);
+      expect([
+        await rig.wire.call('append', 'k', 'x'),
+        await rig.wire.call('append', 'k', 'x'),
+      ]).to.deep.equal([':1', ':2']);
+      expect(rig.countRequests(ROUTE)).to.equal(1);
+      rig.link.answers = () => undefined;
+      rig.clock.advanceSync(10_000);
+      expect([await rig.wire.call('append', 'k', 'x'), rig.countRequests(ROUTE)]).to.deep.equal([':3', 2]);
+    });
+  }
+});
