@@ -187,8 +187,9 @@ export class Nodes {
     const readResponse = needsStep ? this.#unlessStale(read) : read;
     if (writtenKeys !== undefined && !this.unsettled.isEmpty) {
       const keys = writtenKeys();
-      if (this.unsettled.delays(keys, anyKeyUnder))
+      if (this.unsettled.delays(keys, anyKeyUnder)) {
         await this.unsettled.settle(keys, request.ack, deadline, anyKeyUnder);
+      }
     }
     if (!lane.tryAcquire() && !(await lane.acquire(deadline))) {
       throw deadline.errorOf(`the call was not sent: it waited ${deadline.timeoutMs} ms for earlier calls`);

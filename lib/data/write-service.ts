@@ -380,8 +380,9 @@ export class WriteService implements Writes {
       return this.#failBatch(error, engine, level, durability);
     }
     const { lsn, isRecorded } = outcome;
-    if (typeof lsn !== 'number')
+    if (typeof lsn !== 'number') {
       return { ...outcome, ack: lsn === 'fill' ? 'memory' : 'local', position: null };
+    }
     const ack = await this.#acknowledged(lsn, level, durability, isRecorded);
     return { ...outcome, ack, position: engine.history.positionOf(lsn) };
   }

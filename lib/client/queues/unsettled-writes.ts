@@ -167,8 +167,9 @@ export class UnsettledWrites {
 
 /** Returns whether a write may change a selected key, if either side stands for a whole prefix. */
 function mayMeet({ keys, anyKeyUnder }: WriteScope, selection: KeySelection): boolean {
-  if (!('prefix' in selection))
+  if (!('prefix' in selection)) {
     return anyKeyUnder !== undefined && selection.some((key) => key.startsWith(anyKeyUnder));
+  }
   return (anyKeyUnder === undefined ? keys : [anyKeyUnder]).some((key) => key.startsWith(selection.prefix));
 }
 

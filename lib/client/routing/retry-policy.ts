@@ -39,8 +39,9 @@ export function decideRetry({ error, isWrite, isUrlConfirmed, mayLackRoute }: Fa
   }
   if (!isShiplogError(error)) return 'fail';
   if (error.code === 'bad-config') return 'skip-url';
-  if (mayLackRoute === true && (httpStatusOf(error) === 404 || error.code === 'read-only-replica'))
+  if (mayLackRoute === true && (httpStatusOf(error) === 404 || error.code === 'read-only-replica')) {
     return 'skip-url';
+  }
   if (error.code === 'peer-protocol') return decideForForeignResponse(error, isUrlConfirmed);
   // A write that a failover discarded has left no trace, so a repeat can't apply it twice.
   if (error.code === 'position-lost') return isWrite ? 'retry' : 'fail';

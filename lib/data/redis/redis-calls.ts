@@ -57,8 +57,9 @@ export class RedisCalls {
       void this.#parts.commits.decline(call, error.reason);
     }
     const outcome = await call.outcome.promise;
-    if (outcome.declined === undefined)
+    if (outcome.declined === undefined) {
       this.#host.metrics.redisTransactions.increment(call.transactions.length);
+    }
     return { ...outcome, evaluationMs: call.evaluationMs };
   }
 

@@ -75,16 +75,18 @@ export class RoundCommits {
     const { grant, durability, request } = calls[0]!.write;
     for (const key of writtenKeys) grant.checkKey(key);
     const target = this.#host.writable(operations.map(({ operation }) => operation));
-    if (target.engine !== engine)
+    if (target.engine !== engine) {
       throw new ShiplogError('not-primary', 'this node has replaced its data meanwhile');
+    }
     // A primary that may have been replaced lets a replica confirm even an answer that writes nothing.
     const recordsAll = writtenKeys.length > 0 || !this.#host.isInStep();
     const sharedBy = calls.map(({ write }, index) => ({
       request: write.request,
       outcome: recordsAll || write.needsRecord ? texts[index] : undefined,
     }));
-    if (!this.#replyBudget.take(sharedBy.flatMap(({ outcome }) => outcome ?? [])))
+    if (!this.#replyBudget.take(sharedBy.flatMap(({ outcome }) => outcome ?? []))) {
       throw new Declined('reply-budget');
+    }
     this.#host.admit(durability);
     const mayFill = calls.length === 1 && durability.mayFill === true;
     const result = await new Promise<CommitOutcome>((onResult, onFailed) => {
@@ -102,8 +104,9 @@ export class RoundCommits {
       if (reservation === undefined) target.gate.execute(write);
       else reservation.end(write);
     });
-    if (result.outcome === 'precondition-failed')
+    if (result.outcome === 'precondition-failed') {
       return result.index < 0 ? [] : [operations[result.index]!.operation.key];
+    }
     const lsn = result.outcome === 'accepted' ? 'fill' : result.endLsn;
     for (const [index, { outcome }] of calls.entries()) {
       outcome.resolve({
@@ -129,8 +132,9 @@ export class RoundCommits {
       // Only the record of another attempt can make this commit fail.
       const isRepeated =
         (await this.commit([call], plan, this.target().engine, undefined, reason)) !== undefined;
-      if (isRepeated && !this.replay(call))
+      if (isRepeated && !this.replay(call)) {
         throw new ShiplogError('overloaded', 'the request has a twin; try again');
+      }
     } catch (error) {
       call.outcome.reject(error);
     }

@@ -167,8 +167,9 @@ async function evaluateIn(
   };
   for (let runCount = 0; runCount < RUNS_MAX; runCount += 1) {
     const evaluation = await thread.evaluate(transactions, rows, { fetch, bounds: BOUNDS });
-    if (!evaluation.isVoid && evaluation.missingPages.size === 0)
+    if (!evaluation.isVoid && evaluation.missingPages.size === 0) {
       return { evaluation, rows, lsns: table.lsns };
+    }
     for (const key of evaluation.reads.keys()) table.read(key);
   }
   throw new Declined('too-large');

@@ -36,8 +36,9 @@ export class ScriptThreads {
       this.#assign();
     });
     try {
-      if (this.#state === 'stopped')
+      if (this.#state === 'stopped') {
         throw new ShiplogError('stopping', 'this node is stopping; ask another one');
+      }
       return await work(thread);
     } finally {
       this.#freeWhenReady(thread);

@@ -66,8 +66,9 @@ function keysNamedBy(words: Words, commands: ReadonlyMap<string, Command>): Repl
   const command = commands.get(nameOf(words));
   if (command === undefined) throw new ReplyError('ERR Invalid command specified');
   if (command.keys === NO_KEYS) throw new ReplyError('ERR The command has no key arguments');
-  if (!fitsArity(command, words))
+  if (!fitsArity(command, words)) {
     throw new ReplyError('ERR Invalid number of arguments specified for command');
+  }
   return [...keysOf(command, words)];
 }
 

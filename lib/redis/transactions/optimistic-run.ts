@@ -120,9 +120,9 @@ export class OptimisticRun {
       const evaluation = await this.#evaluate(jobs, { ...rows, nowUs });
       // A time after the read is best, because no row is newer. But a key that is made from it would never be found.
       if (evaluation.usesTime && nowUs !== firstUs && readSet.fallsShortOf(evaluation)) nowUs = firstUs;
-      else if (readSet.growFor(evaluation))
+      else if (readSet.growFor(evaluation)) {
         return readSet.isBulkRead && !this.#isWholeRead ? 'whole-read' : 'void';
-      else if (evaluation.hasWholeRead) return 'whole-read';
+      } else if (evaluation.hasWholeRead) return 'whole-read';
       else if (evaluation.missingPages.size > 0) await readSet.fetchPages(rows, evaluation);
       else {
         const outcome = await this.#commit(jobs, rows, evaluation);
@@ -172,8 +172,9 @@ export class OptimisticRun {
       for (const batch of pagesAhead) await cluster.write(batch, this.#options);
       await this.#removeInParts(jobs[0]!, removalsBefore);
       if (!jobs.every(isAwaited)) return undefined;
-      if (guarded.length > 0)
+      if (guarded.length > 0) {
         await sendFor(writes.size > 0 ? jobs : [], () => this.#turn.send(guarded, rows));
+      }
       await this.#removeInParts(jobs[0]!, removalsAfter);
     }
     sizeWatch.noteWritten(sizeWarnings);

@@ -86,6 +86,7 @@ function finish(jobs: readonly Job[], answer: RedisResults, { stats, sizeWatch, 
   stats.noteReads(answer);
   sizeWatch.noteWritten(sizeWarnings);
   for (const warning of warnings) warn(warning);
-  for (const [index, job] of jobs.entries())
+  for (const [index, job] of jobs.entries()) {
     job.result.resolve((results[index] as Reply[] | null) ?? undefined);
+  }
 }
