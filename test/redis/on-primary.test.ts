@@ -67,6 +67,19 @@ describe('a gateway whose primary decides', () => {
     expect(await metric('transactions_total')).to.equal(countBefore + 3);
   });
 
+  it('answers commands that keep writing nothing from the near cache, and sends the first that writes', async () => {
+    await rig.wire.call('hset', 'h', 'a', '1');
+    await eventually(async () => {
+      expect(await rig.wire.call('hsetnx', 'h', 'a', '2')).to.equal(':0');
+      return rig.local.gateway.figures().nearCache.hits > 0;
+    });
+    rig.link.requests.length = 0;
+    expect(await rig.wire.call('hsetnx', 'h', 'a', '2')).to.equal(':0');
+    expect(await rig.wire.call('hsetnx', 'h', 'b', '2')).to.equal(':1');
+    const requests = rig.link.requests.filter((request) => !/facts|borrow/.test(request));
+    expect(requests.map((request) => ROUTE.test(request))).to.deep.equal([true]);
+  });
+
   it('P1, P2: gets the reply of a script from a restarted primary, which has lost the source', async () => {
     await rig.wire.call('eval', APPEND, '1', 'k');
     const wire = await rig.sendAndHold(`eval "${APPEND}" 1 k\r\n`, ROUTE);

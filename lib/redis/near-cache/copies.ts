@@ -72,6 +72,11 @@ export class Copies {
     return copy.row;
   }
 
+  /** Returns true for a copy that is lent, and also for one that is only offered. */
+  has(key: string): boolean {
+    return this.#copies.has(key);
+  }
+
   /** Returns whether there is a copy of this version of the row. One that lacks its value gets it. */
   complete(key: string, row: Row): boolean {
     const copy = this.#copies.get(key);

@@ -113,6 +113,16 @@ export class NearCache {
     if (this.#phase === 'idle') void this.#pollWhileUsed();
   }
 
+  /** Takes note that the primary has run commands on this key, which have written nothing. */
+  noteReadOnPrimary(key: string): void {
+    this.#readCounts.noteWithoutRow(key);
+  }
+
+  /** Returns true if the cache has this key, or would take it at its next read. */
+  wants(key: string): boolean {
+    return this.#copies.has(key) || this.#readCounts.isDue(key);
+  }
+
   /** Takes note that this gateway has written a key that it had read. */
   noteWrite(key: string): void {
     this.#readCounts.reset(key);

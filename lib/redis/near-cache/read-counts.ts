@@ -25,11 +25,22 @@ export class ReadCounts {
     const slot = this.#claim(key);
     const positionHash = mixText(0, position);
     if (this.#positionHashes[slot] !== positionHash) this.#noteWrite(slot);
-    const reads = this.#reads[slot]! + 1;
-    const isWorthLoan = reads >= READS_BEFORE_OFFER[this.#vainLoans[slot]!]!;
+    const isWorthLoan = this.#isDue(slot);
     this.#positionHashes[slot] = positionHash;
-    this.#reads[slot] = isWorthLoan ? 0 : reads;
+    this.#reads[slot] = isWorthLoan ? 0 : this.#reads[slot]! + 1;
     return isWorthLoan;
+  }
+
+  /** Counts a read that has brought no row. Only a read with a row can lead to an offer, so the count stops before that. */
+  noteWithoutRow(key: string): void {
+    const slot = this.#claim(key);
+    if (!this.#isDue(slot)) this.#reads[slot] = this.#reads[slot]! + 1;
+  }
+
+  /** Returns true if the next read of this key makes it worth a loan, unless it has changed. */
+  isDue(key: string): boolean {
+    const slot = this.#slotOf(key);
+    return slot !== undefined && this.#isDue(slot);
   }
 
   /** Takes note that a copy was recalled or evicted. If it had no hit, its loan was in vain. */
@@ -43,9 +54,18 @@ export class ReadCounts {
 
   /** A missing key has no position. Without this call, a lock would seem unchanged from one taking to the next. */
   reset(key: string): void {
+    const slot = this.#slotOf(key);
+    if (slot !== undefined) this.#noteWrite(slot);
+  }
+
+  #isDue(slot: number): boolean {
+    return this.#reads[slot]! + 1 >= READS_BEFORE_OFFER[this.#vainLoans[slot]!]!;
+  }
+
+  #slotOf(key: string): number | undefined {
     const keyHash = hashOf(key);
     const slot = this.#slotFor(keyHash, bucketOf(key, keyHash));
-    if (slot !== undefined && this.#keyHashes[slot] === keyHash) this.#noteWrite(slot);
+    return slot !== undefined && this.#keyHashes[slot] === keyHash ? slot : undefined;
   }
 
   /** Forgives a loan in vain if a loan of the old value would have paid. Otherwise bad luck could bar a key for ever. */

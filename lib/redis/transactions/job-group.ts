@@ -43,7 +43,7 @@ export class JobGroup {
    */
   async tryTogether(): Promise<boolean> {
     try {
-      if (await runOnPrimary(this.#jobs, this.#parts, this.#options)) return true;
+      if (await this.#tryPrimary(this.#jobs)) return true;
       await new OptimisticRun(this.#jobs, this.#parts, this.#options, { attemptsMax: 1 }).run();
     } catch (error) {
       if (mayBeOneJobsFault(error)) return false;
@@ -108,15 +108,32 @@ export class JobGroup {
   }
 
   /**
+   * Lets the primary decide jobs that may write. If their keys are read often and seldom written, the jobs probably
+   * write nothing, as a SET NX of an existing key does, so they first try the near cache.
+   * @returns false if the gateway has to commit the jobs itself.
+   */
+  async #tryPrimary(jobs: readonly Job[]): Promise<boolean> {
+    const { nearCache, primaryRoute } = this.#parts.cluster;
+    if (!(await primaryRoute.isOpen())) return false;
+    const isQuiet = ({ keys, database }: Job): boolean =>
+      keys.length > 0 && keys.every((key) => nearCache?.wants(database.layout.storedKey(key)) === true);
+    if (jobs.every(isQuiet)) {
+      const contention = { attemptsMax: GATEWAY_LIMITS.attemptsMax, onlyReads: true };
+      if (await new OptimisticRun(jobs, this.#parts, this.#options, contention).run()) return true;
+    }
+    return runOnPrimary(jobs, this.#parts, this.#options);
+  }
+
+  /**
    * Only the whole group can grow, because a follower must not overtake the jobs of a later half. A group that all its
    * callers have left sends no further request, so it takes no follower either.
    */
   async #runOnView(jobs: Job[], isWholeGroup: boolean): Promise<void> {
-    if (jobs[0]!.mayWrite && (await runOnPrimary(jobs, this.#parts, this.#options))) return;
+    if (jobs[0]!.mayWrite && (await this.#tryPrimary(jobs))) return;
     const admitFollowers = (): void => {
       if (isWholeGroup && !this.#stopping.signal.aborted) jobs.push(...this.#admitFollowers());
     };
-    return new OptimisticRun(jobs, this.#parts, this.#options, {
+    await new OptimisticRun(jobs, this.#parts, this.#options, {
       attemptsMax: attemptsMaxOf(jobs),
       admitFollowers,
     }).run();

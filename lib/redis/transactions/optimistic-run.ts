@@ -26,10 +26,12 @@ export interface Contention {
    * because a single busy key would delay all its jobs.
    */
   readonly admitFollowers?: (() => void) | undefined;
+  /** If this is true, the run gives up once it sees that the jobs write. */
+  readonly onlyReads?: boolean | undefined;
 }
 
 /** A `void` attempt has missed rows, or has waited. */
-type Outcome = 'done' | 'void' | 'conflict' | 'whole-read';
+type Outcome = 'done' | 'given-up' | 'whole-read' | 'void' | 'conflict';
 
 const PAUSE_MS_MAX = 10;
 
@@ -64,23 +66,23 @@ export class OptimisticRun {
     });
   }
 
-  /** Gives each job its result. @throws SplitAndRetry; the errors of Shiplog's client. */
-  async run(): Promise<void> {
+  /** Gives each job its result. Returns false if it has given up. @throws SplitAndRetry; the errors of Shiplog's client. */
+  async run(): Promise<boolean> {
     const outcome = await this.#runAttempts().finally(() => this.#turn.giveBack());
-    if (outcome === 'done') return;
+    if (outcome !== 'whole-read') return outcome === 'done';
     this.#isWholeRead = true;
     return this.#parts.wholeReads.run(this.#jobs, this.#options.signal!, () => this.run());
   }
 
-  async #runAttempts(): Promise<'done' | 'whole-read'> {
+  async #runAttempts(): Promise<Outcome> {
     const { clock, random } = this.#parts;
     const { attemptsMax, admitFollowers } = this.#contention;
     for (let conflictCount = 0; this.#jobs.some(isAwaited);) {
       this.#turn.noteAttempt();
       const rows = await this.#read();
       const outcome = await this.#attempt(rows).catch((error: unknown) => this.#conflictOf(error, rows));
-      if (outcome === 'done' || outcome === 'whole-read') return outcome;
       if (outcome === 'void') continue;
+      if (outcome !== 'conflict') return outcome;
       this.#firstUs = undefined;
       conflictCount += 1;
       if (conflictCount === attemptsMax) {
@@ -124,6 +126,7 @@ export class OptimisticRun {
         return readSet.isBulkRead && !this.#isWholeRead ? 'whole-read' : 'void';
       } else if (evaluation.hasWholeRead) return 'whole-read';
       else if (evaluation.missingPages.size > 0) await readSet.fetchPages(rows, evaluation);
+      else if (evaluation.writes.size > 0 && this.#contention.onlyReads === true) return 'given-up';
       else {
         const outcome = await this.#commit(jobs, rows, evaluation);
         if (outcome !== undefined) return outcome;

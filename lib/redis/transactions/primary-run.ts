@@ -23,7 +23,6 @@ export async function runOnPrimary(
   options: CallOptions,
 ): Promise<boolean> {
   const { cluster } = parts;
-  if (!(await cluster.primaryRoute.isOpen())) return false;
   const allowsPages = await cluster.allowsPages();
   for (let sendsScripts = false; ; sendsScripts = true) {
     const jobs = given.filter(isAwaited);
@@ -40,7 +39,10 @@ export async function runOnPrimary(
       cluster.primaryRoute.send(request, terms, options),
     );
     if ('results' in answer) {
-      if (isRecorded) for (const key of keys) cluster.nearCache?.noteWrite(key);
+      for (const key of keys) {
+        if (isRecorded) cluster.nearCache?.noteWrite(key);
+        else cluster.nearCache?.noteReadOnPrimary(key);
+      }
       finish(jobs, answer, parts);
       return true;
     }

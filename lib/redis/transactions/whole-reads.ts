@@ -25,7 +25,7 @@ export class WholeReads {
   }
 
   /** Starts the work after that of earlier groups, or as soon as the signal aborts. */
-  async run(jobs: readonly Job[], signal: AbortSignal, work: () => Promise<void>): Promise<void> {
+  async run<Result>(jobs: readonly Job[], signal: AbortSignal, work: () => Promise<Result>): Promise<Result> {
     const earlier = this.#last;
     const ended = Promise.withResolvers<void>();
     this.#last = earlier.then(() => ended.promise);
@@ -39,11 +39,12 @@ export class WholeReads {
       ) {
         await sleep(this.#clock, POLL_MS);
       }
-      await work();
+      const result = await work();
       // The timeout is for a cluster that fails, and not for a queue that moves.
       if (!signal.aborted) {
         for (const job of [...this.#queued].flat().filter(isAwaited)) job.caller.noteProgress();
       }
+      return result;
     } finally {
       this.#queued.delete(jobs);
       ended.resolve();
