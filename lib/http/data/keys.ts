@@ -19,7 +19,7 @@ const PAGE_PARAMETERS = ['after', 'reverse', 'limit', 'delimiter', 'values'] as 
 export const KEYS_PARAMETERS = [...RANGE_PARAMETERS, ...PAGE_PARAMETERS, 'count', 'pages', BYTES_PARAMETER];
 
 export async function keys(request: DataRequest, { node, largeAnswers }: CallContext): Promise<DataAnswer> {
-  const { query: asked, format } = request.head;
+  const { reading, query: asked, format } = request.head;
   const wanted = pageOf(asked, format);
   const hasBase64 = acceptsBase64(asked);
   const isCount = asked.flag('count');
@@ -33,7 +33,7 @@ export async function keys(request: DataRequest, { node, largeAnswers }: CallCon
   if (asked.flag('values') && format !== 'json') {
     throw new ShiplogError('bad-request', 'values come as JSON only: send Accept: application/json');
   }
-  await untilPrefixShown(request, node, wanted.prefix ?? '');
+  await untilPrefixShown(request, node, wanted.prefix ?? '', reading);
   const answer = (position: Position, lines: () => string, document: () => object): DataAnswer =>
     documentAnswer(
       format,

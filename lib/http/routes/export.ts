@@ -22,10 +22,10 @@ export function addExportRoute(router: Router<HttpState>, options: RouteOptions)
   router.get('/export', async (ctx: HttpContext): Promise<void> => {
     ctx.set(DATA_HEADERS);
     const request = stampedRequestOf(ctx, node, ['prefix', PROGRESS_PARAMETER]);
-    const { query } = request.head;
+    const { query, reading } = request.head;
     const prefix = query.get('prefix') ?? '';
     const readsOutcome = wantsProgress(query);
-    await untilPrefixShown(request, node, prefix);
+    await untilPrefixShown(request, node, prefix, reading);
     ctx.set('Content-Type', NDJSON_TYPE);
     if (ctx.method === 'HEAD') {
       verifyStep(request, node);

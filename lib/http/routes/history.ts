@@ -32,13 +32,13 @@ export function addHistoryRoute(router: Router<HttpState>, options: RouteOptions
   router.get('/history/', async (ctx: HttpContext): Promise<void> => {
     ctx.set(DATA_HEADERS);
     const request = stampedRequestOf(ctx, node, ['limit', 'until', BYTES_PARAMETER, PROGRESS_PARAMETER]);
-    const { query } = request.head;
+    const { query, reading } = request.head;
     const rawKey = Buffer.from(ctx.state.target.rawKey ?? '', 'latin1');
     const key = textOf(decodeKey({ bytes: rawKey, start: 0, end: rawKey.length }));
     const asked = { key, limit: limitIn(query), until: momentIn(query, 'until') };
     const hasBase64 = acceptsBase64(query);
     const hasProgress = wantsProgress(query);
-    await untilPrefixShown(request, node, key);
+    await untilPrefixShown(request, node, key, reading);
     const position = node.reads.visiblePosition();
     await untilEverywhere(request, node, position.lsn, key);
     ctx.set(POSITION_HEADER, formatPosition(position));
