@@ -42,7 +42,11 @@ class CountingGateway {
 
   async stop(): Promise<void> {
     this.#isCounting = false;
-    await Promise.all(this.#callers).finally(() => this.#server?.kill());
+    try {
+      await Promise.all(this.#callers);
+    } finally {
+      await this.#server?.kill();
+    }
   }
 }
 

@@ -78,7 +78,7 @@ async function run(rig: Rig): Promise<RowReport> {
         '',
         ...table(['', 'gateways', 'calls/s', '× one gateway', 'least share', 'longest wait'], rows),
         '',
-        "Each turn of a gateway costs one fsync, and carries only that gateway's callers. So the rate falls when the same callers are spread over more gateways.",
+        "The primary runs the commands of all gateways together, so they share an fsync. More gateways send more and smaller requests, and need more of the shared cores.",
       ],
     };
   } finally {
