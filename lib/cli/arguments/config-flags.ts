@@ -49,6 +49,7 @@ const PLACEHOLDERS: Partial<Record<OptionName, string>> = {
   allowedHosts: 'host,host',
   replicaWrites: 'what',
   evict: 'prefix=size',
+  runRedisCommands: 'true|false',
   logLevel: 'level',
   logFormat: 'format',
 };
