@@ -4,35 +4,38 @@
  */
 import { ShiplogError } from '../../base/errors.ts';
 import type { Clock } from '../../env/time/clock.ts';
-import { ScriptThread } from '../../evaluator/run/script-thread.ts';
+import { ScriptEnded, ScriptThread } from '../../evaluator/run/script-thread.ts';
 import { REDIS_LIMITS } from './limits.ts';
+import { Declined } from './redis-call.ts';
 
 interface Waiter {
   readonly isOnTrial: boolean;
   readonly begin: (thread: ScriptThread) => void;
+  readonly decline: (error: Declined) => void;
 }
 
 export class ScriptThreads {
   readonly #threads: readonly ScriptThread[];
   /** The thread that has worked last comes last. It has the warmest caches. */
   readonly #free: ScriptThread[] = [];
-  readonly #waiters: Waiter[] = [];
+  #waiters: Waiter[] = [];
   /** This thread runs a script on trial, or recovers from one. */
   #trialThread: ScriptThread | undefined;
+  #isTrialThreadRecovering = false;
   #state: 'unused' | 'running' | 'stopped' = 'unused';
 
   constructor(clock: Clock) {
     this.#threads = [0, 1].map(() => new ScriptThread(clock, REDIS_LIMITS.scriptThread));
   }
 
-  /** Gives `work` a thread of its own. The first call starts both threads. */
+  /** Gives `work` a thread of its own. The first call starts both threads. @throws Declined. */
   async use<Result>(isOnTrial: boolean, work: (thread: ScriptThread) => Promise<Result>): Promise<Result> {
     if (this.#state === 'unused') {
       this.#state = 'running';
       for (const thread of this.#threads) this.#freeWhenReady(thread);
     }
-    const thread = await new Promise<ScriptThread>((begin) => {
-      this.#waiters.push({ isOnTrial, begin });
+    const thread = await new Promise<ScriptThread>((begin, decline) => {
+      this.#waiters.push({ isOnTrial, begin, decline });
       this.#assign();
     });
     try {
@@ -40,6 +43,12 @@ export class ScriptThreads {
         throw new ShiplogError('stopping', 'this node is stopping; ask another one');
       }
       return await work(thread);
+    } catch (error) {
+      if (isOnTrial && error instanceof ScriptEnded) {
+        this.#isTrialThreadRecovering = true;
+        this.#assign();
+      }
+      throw error;
     } finally {
       this.#freeWhenReady(thread);
     }
@@ -56,13 +65,23 @@ export class ScriptThreads {
   #freeWhenReady(thread: ScriptThread): void {
     const starting = this.#state === 'stopped' ? [] : [thread.untilReady()];
     void Promise.allSettled(starting).then(() => {
-      if (this.#trialThread === thread) this.#trialThread = undefined;
+      if (this.#trialThread === thread) {
+        this.#trialThread = undefined;
+        this.#isTrialThreadRecovering = false;
+      }
       this.#free.push(thread);
       this.#assign();
     });
   }
 
   #assign(): void {
+    // A script that waited for the new thread would hold up its gateway's other writes, as rule P13 demands.
+    if (this.#isTrialThreadRecovering) {
+      for (const { isOnTrial, decline } of this.#waiters) {
+        if (isOnTrial) decline(new Declined('script-limit'));
+      }
+      this.#waiters = this.#waiters.filter(({ isOnTrial }) => !isOnTrial);
+    }
     while (this.#free.length > 0) {
       const index = this.#waiters.findIndex(({ isOnTrial }) => !isOnTrial || this.#trialThread === undefined);
       if (index === -1) return;

@@ -78,7 +78,7 @@ async function run(rig: Rig): Promise<RowReport> {
         '',
         ...table(['', 'gateways', 'calls/s', '× one gateway', 'least share', 'longest wait'], rows),
         '',
-        "The primary runs the commands of all gateways together, so they share an fsync. More gateways send more and smaller requests, and need more of the shared cores.",
+        'The primary runs the commands of all gateways together, so they share an fsync. More gateways send more and smaller requests, and need more of the shared cores.',
       ],
     };
   } finally {

@@ -5,6 +5,7 @@ import { ScriptThreads } from '../../../lib/data/redis/script-threads.ts';
 import type { RedisWrite } from '../../../lib/data/write-api.ts';
 import { RealClock } from '../../../lib/env/time/real-clock.ts';
 import { ScriptCache } from '../../../lib/evaluator/lua/script-cache.ts';
+import { ScriptEnded } from '../../../lib/evaluator/run/script-thread.ts';
 import { Grant } from '../../../lib/http/access/grant.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { documentOf } from './redis-request.ts';
@@ -58,5 +59,15 @@ describe("the primary's scripts", () => {
     trialsEnd.resolve();
     await Promise.all(trials);
     await threads.stop();
+  });
+
+  it('do not wait on trial behind a runaway (slow)', async () => {
+    const threads = new ScriptThreads(new RealClock());
+    const [, behind] = await Promise.allSettled([
+      threads.use(true, () => Promise.reject(new ScriptEnded('too slow'))),
+      threads.use(true, () => Promise.resolve()),
+    ]);
+    await threads.stop();
+    expect(behind).to.have.nested.property('reason.reason', 'script-limit');
   });
 });
