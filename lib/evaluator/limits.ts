@@ -9,6 +9,9 @@ export const COMMAND_LIMITS = {
   /** The same for a collection that can't have pages, of which each change logs the whole value. */
   unpagedCollectionBytes: MIB,
   collectionMembersMax: 1_000_000,
+  /** The limits of a list or stream that may have pages. No command has to read one whole. */
+  sequenceBytesMax: 1_024 * MIB,
+  sequenceMembersMax: 10_000_000,
   /** The size that a page of members may reach. A collection of up to twice this size stays one value. */
   leafBytes: 16 * KIB,
   patternBytesMax: KIB,

@@ -1,17 +1,47 @@
-/** The mark of a hash, set or sorted set of the Redis gateway. lib/evaluator/stored/FORMAT.md describes the value. */
+/** The mark of a collection of the Redis gateway. lib/evaluator/stored/FORMAT.md describes the value. */
+import { beginsLikeHead, validIndexIn } from './pages.ts';
 
+/** These types find a member by its name. */
 export const COLLECTION_TYPES = ['hash', 'set', 'zset'] as const;
 export type CollectionType = (typeof COLLECTION_TYPES)[number];
+
+/** These types find a member by its place. */
+export const SEQUENCE_TYPES = ['list', 'stream'] as const;
+export type SequenceType = (typeof SEQUENCE_TYPES)[number];
+
+export type MarkedType = CollectionType | SequenceType;
 
 /** The random digits keep any other value from beginning like this by accident. */
 export const COLLECTION_MARK = '{"~shiplog-c7f3e19a/';
 
+const MARKED_TYPES: readonly MarkedType[] = [...COLLECTION_TYPES, ...SEQUENCE_TYPES];
+
 /** Returns the text with which a stored value of this type begins. */
-export function headOf(type: CollectionType | 'string'): string {
+export function headOf(type: MarkedType | 'string'): string {
   return `${COLLECTION_MARK}${type}":`;
 }
 
 /** Returns the type that a stored value claims, or undefined if the value is no collection. */
+export function markedTypeOf(stored: string): MarkedType | undefined {
+  return MARKED_TYPES.find((type) => stored.startsWith(headOf(type)));
+}
+
+/** Works like `markedTypeOf`, but returns undefined for a list or a stream. */
 export function collectionTypeOf(stored: string): CollectionType | undefined {
   return COLLECTION_TYPES.find((type) => stored.startsWith(headOf(type)));
+}
+
+export function isSequenceType(type: string | undefined): type is SequenceType {
+  return type === 'list' || type === 'stream';
+}
+
+/** Counts the members of a stored collection without decoding them: those in its own lines, and those in its pages. */
+export function countMembers(stored: string): number {
+  const index = beginsLikeHead(stored) ? validIndexIn(stored) : undefined;
+  let count = index?.entries.reduce((sum, [, , members]) => sum + Number(members), 0) ?? 0;
+  const start = stored.indexOf('[\n');
+  if (start === -1) return count;
+  // Each member begins a line, and so does the closing bracket.
+  for (let at = start + 1; at !== -1; at = stored.indexOf('\n', at + 1)) count += 1;
+  return count - 1;
 }

@@ -7,7 +7,7 @@ import { MIB } from '../base/limits.ts';
 export const REDIS_ROUTE = '/redis';
 
 /** Raise this number whenever a command is added or changes, so that gateway and primary never disagree on one. */
-export const EVALUATOR_VERSION = 1;
+export const EVALUATOR_VERSION = 2;
 
 /** A gateway runs larger work itself. */
 export const REDIS_BODY_BYTES_MAX = MIB;

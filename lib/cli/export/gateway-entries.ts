@@ -5,11 +5,11 @@
  * pages tell which of them count, and those may come last. So the pages of one head stay in memory until its last.
  */
 import { ShiplogError } from '../../base/errors.ts';
-import type { CollectionType } from '../../protocol/collection-mark.ts';
+import { type CollectionType, isSequenceType } from '../../protocol/collection-mark.ts';
 import { isAmongPages, isPageKey, splitPageKey } from '../../protocol/pages.ts';
 import type { RowDocument } from '../../protocol/row.ts';
 import { isHead, pageIdOf } from '../../evaluator/stored/page-refs.ts';
-import { PageTree } from '../../evaluator/stored/page-tree.ts';
+import { memberTreeOf } from '../../evaluator/stored/member-map.ts';
 import { type Members, decodeString, typeOf } from '../../evaluator/stored/stored-value.ts';
 import { type Bytes, ReplyError, bytesOfText } from '../../evaluator/resp/reply.ts';
 import { KeyLayout, latin1Of } from '../../evaluator/stored/key-layout.ts';
@@ -84,6 +84,9 @@ function entryOf(stored: StoredEntry): GatewayEntry {
   const { key, value, expiresAtMs } = stored;
   const type = typeOf(value);
   if (type === 'string') return { key, expiresAtMs, type, value: decodeString(value) };
+  if (isSequenceType(type)) {
+    throw new ShiplogError('export-incomplete', `a ${type} can't be exported to Redis`);
+  }
   return { key, expiresAtMs, type, leaves: leavesOf(type, stored) };
 }
 
@@ -94,7 +97,7 @@ function* leavesOf(type: CollectionType, { storedKey, key, value, pages }: Store
     throw damaged(storedKey, `its page ${id} is ${page === undefined ? 'missing' : 'altered'}`);
   };
   try {
-    const tree = new PageTree(key, type, value, (ids) => ids.map(pageOf));
+    const tree = memberTreeOf(key, type, value, (ids) => ids.map(pageOf));
     yield* tree.read(tree.leaves((level) => level));
   } catch (error) {
     throw error instanceof ReplyError ? damaged(storedKey, `it is no valid ${type}`, error) : error;

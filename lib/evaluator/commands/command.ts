@@ -1,4 +1,5 @@
 /** What defines a command, and the parsers of common arguments. */
+import type { MarkedType } from '../../protocol/collection-mark.ts';
 import type { Words } from '../resp/words.ts';
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
 import type { View } from '../view/view.ts';
@@ -11,6 +12,8 @@ export type CommandFlag =
   | 'script_runner'
   /** Outside a transaction, the command may run in parts, each on some of its keys. */
   | 'divisible'
+  /** Outside MULTI and Lua, the command waits while it finds nothing. */
+  | 'blocking'
   | 'noscript'
   | 'no_multi'
   /** After MULTI, the command runs at once. */
@@ -43,6 +46,27 @@ export interface DataCommand extends CommandSpec {
   readonly readsOneValue?: true;
   /** Returns writes that do the same as `run` without a read, if these arguments allow that. */
   readonly blind?: (args: Arguments) => readonly BlindWrite[] | undefined;
+  /** Says how a blocking command waits. It returns undefined if these arguments ask for no wait. @throws ReplyError. */
+  readonly blocks?: (args: Arguments) => Blocking | undefined;
+}
+
+/** What a gateway has to know of a command that may wait. The command's own `run` never waits, and replies nil. */
+export interface Blocking {
+  /** The command waits for a member of this type in one of these keys. */
+  readonly type: MarkedType;
+  readonly keys: Words;
+  /** This is Infinity for a command that waits for ever. */
+  readonly timeoutMs: number;
+  /** A command that takes a member has this. It gets the strings of the reply, and returns a command that undoes it. */
+  readonly undo?: (taken: Words) => Words;
+  /** A command whose arguments refer to the moment of its arrival has this. */
+  readonly pinning?: Pinning;
+}
+
+export interface Pinning {
+  readonly reads: readonly Words[];
+  /** Returns the arguments for all later attempts, from the replies of `reads`. */
+  readonly pin: (replies: readonly Reply[]) => Words;
 }
 
 export type DataCommands = Readonly<Record<string, DataCommand>>;
@@ -108,6 +132,29 @@ export function isInt64(value: bigint): boolean {
 export function parseInteger(text: Bytes, message = 'ERR value is not an integer or out of range'): bigint {
   if (/^(?:0|-?[1-9]\d{0,18})$/.test(text) && isInt64(BigInt(text))) return BigInt(text);
   throw new ReplyError(message);
+}
+
+export function parseCount(text: Bytes, message = 'ERR value is out of range, must be positive'): number {
+  const count = Number(parseInteger(text, message));
+  if (count < 0) throw new ReplyError(message);
+  return count;
+}
+
+/**
+ * Parses the first and the last place of a range, which count from the end if they are negative.
+ * @returns a function that fits the range to a size. Its `end` is behind the range. An empty range is at place 0.
+ */
+export function parsePlaces(
+  firstText: Bytes,
+  lastText: Bytes,
+): (size: number) => { readonly start: number; readonly end: number } {
+  const first = Number(parseInteger(firstText));
+  const last = Number(parseInteger(lastText));
+  return (size) => {
+    const start = Math.max(0, first < 0 ? size + first : first);
+    const end = Math.min(size, (last < 0 ? size + last : last) + 1);
+    return start < end ? { start, end } : { start: 0, end: 0 };
+  };
 }
 
 export function invalidExpireTime(name: string): ReplyError {

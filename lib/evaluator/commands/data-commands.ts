@@ -1,7 +1,10 @@
 /** The commands that run on a view. Each serves a lone call, MULTI and Lua alike. */
 import { HASH_COMMANDS } from './hashes.ts';
+import { LIST_COMMANDS } from './lists.ts';
+import { POP_COMMANDS } from './pops.ts';
 import { SET_COMMANDS } from './sets.ts';
 import { SORTED_SET_COMMANDS } from './sorted-sets.ts';
+import { STREAM_COMMANDS } from './streams.ts';
 import type { Words } from '../resp/words.ts';
 import { type Bytes, OK, type Reply, ReplyError } from '../resp/reply.ts';
 import {
@@ -40,6 +43,9 @@ export const DATA_COMMANDS: ReadonlyMap<string, DataCommand> = new Map(
     ...STRING_COMMANDS,
     ...COUNTER_COMMANDS,
     ...COLLECTION_COMMANDS,
+    ...LIST_COMMANDS,
+    ...POP_COMMANDS,
+    ...STREAM_COMMANDS,
     ...KEY_COMMANDS,
     ...LISTING_COMMANDS,
     ping: PING,

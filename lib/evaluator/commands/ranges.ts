@@ -1,5 +1,5 @@
 /** The order of a sorted set, and its ranges by rank and by score. */
-import { parseInteger, syntaxError } from './command.ts';
+import { parseInteger, parsePlaces, syntaxError } from './command.ts';
 import type { Words } from '../resp/words.ts';
 import { type Bytes, ReplyError } from '../resp/reply.ts';
 import type { MemberMap } from '../stored/member-map.ts';
@@ -23,38 +23,49 @@ export function compare([name, score]: Scored, [otherName, otherScore]: Scored):
   return name < otherName ? -1 : Number(name > otherName);
 }
 
-export function parseScore(text: Bytes): number {
+export function parseScore(text: Bytes, message = 'ERR value is not a valid float'): number {
   const score = numberOf(text);
   const hasOverflowed = !Number.isFinite(score) && !INFINITE.test(text);
   const hasUnderflowed = score === 0 && /^[^e]*[1-9]/i.test(text);
   if (Number.isNaN(score) || hasOverflowed || hasUnderflowed) {
-    throw new ReplyError('ERR value is not a valid float');
+    throw new ReplyError(message);
   }
   return score;
 }
 
-/** Both ranks belong to the range. A negative rank counts from the end. */
-export function rankRange(startText: Bytes, stopText: Bytes, order = compare): Range {
-  const start = Number(parseInteger(startText));
-  const stop = Number(parseInteger(stopText));
-  return (members) =>
-    members
-      .entries()
-      .sort(order)
-      .slice(start, stop === -1 ? undefined : stop + 1);
+/** Both ranks belong to the range. A negative rank counts from the end. Only the nearer end of the set is read. */
+export function rankRange(startText: Bytes, stopText: Bytes, isReversed = false): Range {
+  const places = parsePlaces(startText, stopText);
+  return (members) => {
+    const { size } = members;
+    const { start, end } = places(size);
+    if (end <= size - start) return membersAtEnd(members, end, isReversed).slice(start);
+    return membersAtEnd(members, size - start, !isReversed)
+      .slice(size - end)
+      .reverse();
+  };
 }
 
-/** A bound that begins with `(` does not belong to the range. */
-export function scoreRange(minText: Bytes, maxText: Bytes, order = compare): Range {
+/** Returns the lowest members in rising order, or if `isReversed` the highest in falling order. */
+export function membersAtEnd(members: MemberMap<'zset'>, count: number, isReversed: boolean): Scored[] {
+  if (count === 0) return [];
+  const candidates = members.entriesAtEnd(isReversed ? 'highest' : 'lowest', count, -Infinity, Infinity);
+  return firstOf(candidates, count, isReversed);
+}
+
+/** A bound that begins with `(` does not belong to the range. The range has at most `count` members. */
+export function scoreRange(minText: Bytes, maxText: Bytes, isReversed = false, count = Infinity): Range {
   const min = parseBound(minText);
   const max = parseBound(maxText);
   const reachesMin = (score: number): boolean => (min.isOpen ? score > min.score : score >= min.score);
   const keepsMax = (score: number): boolean => (max.isOpen ? score < max.score : score <= max.score);
-  return (members) =>
-    members
-      .entriesAround(min.score, max.score)
-      .filter(([, score]) => reachesMin(score) && keepsMax(score))
-      .sort(order);
+  return (members) => {
+    if (count === 0) return [];
+    const candidates = members
+      .entriesAtEnd(isReversed ? 'highest' : 'lowest', count, min.score, max.score)
+      .filter(([, score]) => reachesMin(score) && keepsMax(score));
+    return firstOf(candidates, count, isReversed);
+  };
 }
 
 /**
@@ -88,16 +99,13 @@ export function parseRangeQuery(
     );
   }
   const [min, max] = isReversed ? [stop!, start!] : [start!, stop!];
-  const order = isReversed ? (one: Scored, other: Scored) => compare(other, one) : compare;
-  const range = isByScore
-    ? limited(scoreRange(min, max, order), offset, count)
-    : rankRange(start!, stop!, order);
-  return { range, hasScores };
+  if (!isByScore) return { range: rankRange(start!, stop!, isReversed), hasScores };
+  const range = scoreRange(min, max, isReversed, count < 0 ? Infinity : offset + count);
+  return { range: (members) => (offset < 0 ? [] : range(members).slice(offset)), hasScores };
 }
 
-function limited(range: Range, offset: number, count: number): Range {
-  return (members) =>
-    offset < 0 ? [] : range(members).slice(offset, count < 0 ? undefined : offset + count);
+function firstOf(candidates: Scored[], count: number, isReversed: boolean): Scored[] {
+  return candidates.sort(isReversed ? (one, other) => compare(other, one) : compare).slice(0, count);
 }
 
 function parseBound(text: Bytes): { readonly score: number; readonly isOpen: boolean } {

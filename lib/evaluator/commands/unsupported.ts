@@ -11,8 +11,7 @@ export const SESSION_COMMAND_NAMES: ReadonlySet<string> = new Set([
 ]);
 
 const FAMILIES: Readonly<Record<string, RegExp>> = {
-  'lists or queues': /^(b?[lr]m?(push|pop)|b?zm?pop|b?lmove|l(range|len|index|insert|rem|set|trim|pos))/,
-  streams: /^x/,
+  'consumer groups': /^x(group|readgroup|ack|pending|(auto)?claim)$/,
   'pub/sub': /^(s?publish|pubsub|[ps]?(un)?subscribe)$/,
 };
 

@@ -26,6 +26,7 @@ export function toLua(reply: Reply, version: RespVersion): ReplyValue {
   if ('double' in reply) return version === 3 ? reply : bufferOf(formatDouble(reply.double));
   if ('set' in reply) return version === 3 ? { set: reply.set.map(convert) } : reply.set.map(convert);
   if ('pairs' in reply) return convert(version === 3 ? reply.pairs : reply.pairs.flat());
+  if ('keyed' in reply) return convert(version === 3 ? { map: reply.keyed } : reply.keyed);
   if (version === 2) return reply.map.flat().map(convert);
   return { map: reply.map.map(([key, item]) => [convert(key), convert(item)]) };
 }

@@ -21,6 +21,8 @@ export type Reply =
   | { readonly set: Reply[] }
   /** RESP3 has an array for each of these pairs, and RESP2 one flat array. */
   | { readonly pairs: [Reply, Reply][] }
+  /** RESP3 has a map of these pairs, and RESP2 an array for each. */
+  | { readonly keyed: [Reply, Reply][] }
   | { readonly isNullArray: true }
   /** A thread has already encoded this reply for its client. */
   | { readonly encoded: Bytes };
@@ -55,6 +57,7 @@ export function sizeOfReply(reply: Reply): number {
   if (Array.isArray(reply)) return reply.reduce<number>((bytes, item) => bytes + sizeOfReply(item), 0);
   if ('map' in reply) return sizeOfReply(flatten(reply.map));
   if ('pairs' in reply) return sizeOfReply(reply.pairs);
+  if ('keyed' in reply) return sizeOfReply(reply.keyed);
   if ('verbatim' in reply) return reply.verbatim.length;
   if ('bigNumber' in reply) return reply.bigNumber.length;
   return 'set' in reply ? sizeOfReply(reply.set) : 1;
@@ -85,6 +88,7 @@ export function encodeReply(reply: Reply, version: RespVersion): Bytes {
   }
   if ('set' in reply) return `${isResp3 ? '~' : '*'}${reply.set.length}\r\n${encodeAll(reply.set, version)}`;
   if ('pairs' in reply) return encodeReply(isResp3 ? reply.pairs : flatten(reply.pairs), version);
+  if ('keyed' in reply) return encodeReply(isResp3 ? { map: reply.keyed } : reply.keyed, version);
   const items = flatten(reply.map);
   return isResp3 ? `%${reply.map.length}\r\n${encodeAll(items, version)}` : encodeReply(items, version);
 }

@@ -1,7 +1,7 @@
 import type { CollectionType } from '../../protocol/collection-mark.ts';
 import type { Bytes } from '../resp/reply.ts';
 import { type Index, decodeIndex } from './page-refs.ts';
-import type { Decoder } from './page-tree.ts';
+import type { Decoder } from './member-map.ts';
 import { type Members, decodeMembers, typeOf } from './stored-value.ts';
 
 /** A decoded value, each of its members and each entry of an index cost about this much on top of their text. */

@@ -1,17 +1,55 @@
 /** The members of a collection, as commands see them. Each method opens only the pages that it needs. */
 import type { CollectionType } from '../../protocol/collection-mark.ts';
 import type { Bytes } from '../resp/reply.ts';
-import { checksumOf } from './page-refs.ts';
-import { type Branch, type PageTree, indexFor } from './page-tree.ts';
-import type { Contents, Members } from './stored-value.ts';
+import { type Index, checksumOf, decodeIndex, isHead } from './page-refs.ts';
+import { type Branch as AnyBranch, type PageSource, PageTree, decodingOf, indexFor } from './page-tree.ts';
+import { type Contents, type Members, decodeMembers } from './stored-value.ts';
 
+export type MemberTree = PageTree<Members, CollectionType>;
+type Branch = AnyBranch<Members>;
 type Member<Type extends CollectionType> = [name: Bytes, content: Contents[Type]];
 
-export class MemberMap<Type extends CollectionType = CollectionType> {
-  readonly tree: PageTree;
+/** Both methods throw a SyntaxError for a damaged value. */
+export interface Decoder {
+  decodeMembers(type: CollectionType, stored: Bytes): Members;
+  decodeIndex(stored: Bytes): Index;
+}
 
-  constructor(tree: PageTree) {
+const PLAIN_DECODER: Decoder = { decodeMembers, decodeIndex };
+
+/** Opens a stored value, or makes a tree of new members. @throws ReplyError if the value is damaged. */
+export function memberTreeOf(
+  key: Bytes,
+  type: CollectionType,
+  content: Bytes | Members,
+  source: PageSource,
+  decoder = PLAIN_DECODER,
+): MemberTree {
+  const parts = {
+    key,
+    type,
+    source,
+    decodeLeaf: (stored: Bytes) => decoder.decodeMembers(type, stored),
+    decodeIndex: (stored: Bytes) => decoder.decodeIndex(stored),
+  };
+  return decodingOf(key, type, () => {
+    if (typeof content === 'string' && isHead(content)) {
+      return new PageTree(parts, parts.decodeIndex(content));
+    }
+    const members = typeof content === 'string' ? parts.decodeLeaf(content) : content;
+    return new PageTree(parts, { members, count: members.size });
+  });
+}
+
+export class MemberMap<Type extends CollectionType = CollectionType> {
+  readonly tree: MemberTree;
+
+  constructor(tree: MemberTree) {
     this.tree = tree;
+  }
+
+  get type(): CollectionType {
+    return this.tree.type;
   }
 
   get size(): number {
@@ -55,6 +93,28 @@ export class MemberMap<Type extends CollectionType = CollectionType> {
     );
   }
 
+  /**
+   * Works like `entriesAround`, but may leave out all but the `count` lowest members between the bounds, or the highest.
+   * Each unchanged branch has a member with its lowest score. So once `count` branches begin within the bounds, no
+   * branch that begins after them is needed.
+   */
+  entriesAtEnd(end: 'lowest' | 'highest', count: number, minScore: number, maxScore: number): Member<Type>[] {
+    // The highest scores are the lowest of their negatives.
+    const spanOf = (span: { minScore: number; maxScore: number }): [number, number] =>
+      end === 'lowest' ? [span.minScore, span.maxScore] : [-span.maxScore, -span.minScore];
+    const [from, through] = spanOf({ minScore, maxScore });
+    return this.#entriesOf((level) => {
+      const spans = level.map(({ ref, isChanged }) => (isChanged ? undefined : spanOf(ref!)));
+      // A score that equals a bound is no witness, because the bound may be open.
+      const witnesses = spans.flatMap((span) => (span && span[0] > from && span[0] < through ? span[0] : []));
+      const last = Float64Array.from(witnesses).sort()[count - 1] ?? through;
+      return level.filter((_, index) => {
+        const span = spans[index];
+        return span === undefined || (span[0] <= last && span[1] >= from);
+      });
+    });
+  }
+
   /** Returns more than `count` of the members from this checksum on, or else all of them. Others may come too. */
   entriesFrom(checksum: number, count: number): Member<Type>[] {
     return this.#entriesOf((level) => {
@@ -84,7 +144,7 @@ export class MemberMap<Type extends CollectionType = CollectionType> {
     });
   }
 
-  #entriesOf(select: Parameters<PageTree['leaves']>[0]): Member<Type>[] {
+  #entriesOf(select: Parameters<MemberTree['leaves']>[0]): Member<Type>[] {
     const entries: Member<Type>[] = [];
     for (const members of this.tree.read(this.tree.leaves(select))) {
       for (const entry of members as Members<Type>) entries.push(entry);

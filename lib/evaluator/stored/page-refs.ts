@@ -1,6 +1,12 @@
 /** Converts between the indexes of a large collection and their stored form, as FORMAT.md describes. */
 import { crc32 } from 'node:zlib';
-import { type CollectionType, headOf } from '../../protocol/collection-mark.ts';
+import {
+  type CollectionType,
+  type MarkedType,
+  countMembers,
+  headOf,
+  isSequenceType,
+} from '../../protocol/collection-mark.ts';
 import { pageIdOf as idOfValue } from '../../protocol/page-walk.ts';
 import { type PageIndex, formatPageIndex, pageIndexIn } from '../../protocol/pages.ts';
 import type { Bytes } from '../resp/reply.ts';
@@ -8,6 +14,7 @@ import { decodeScore, expectForm, scoreInJson, typeOf } from './stored-value.ts'
 
 /** What a parent knows of the members under a page. */
 export interface Summary {
+  /** This is 0 in a list or stream. */
   readonly firstChecksum: number;
   readonly count: number;
   /** The size of the leaves. */
@@ -43,7 +50,12 @@ export function isHead(stored: Bytes): boolean {
 
 /** Returns the size of a stored collection, with the number of its members if it has pages. */
 export function measure(stored: Bytes): { readonly bytes: number; readonly count?: number } {
-  return isHead(stored) ? summarize(decodeIndex(stored).refs) : { bytes: stored.length };
+  if (!isHead(stored)) return { bytes: stored.length };
+  const pages = summarize(decodeIndex(stored).refs);
+  // The head of a list or stream also holds both ends.
+  return isSequenceType(typeOf(stored))
+    ? { bytes: pages.bytes + stored.length, count: countMembers(stored) }
+    : pages;
 }
 
 export function summarize(parts: readonly Summary[]): Summary {
@@ -67,7 +79,7 @@ export function encodeHead(type: CollectionType, index: Index): Bytes {
   return `${headOf(type)}\n${encodeIndex(type, index)}\n}`;
 }
 
-export function encodeIndex(type: CollectionType, { height, refs }: Index): Bytes {
+export function encodeIndex(type: MarkedType, { height, refs }: Index): Bytes {
   const entries = refs.map(
     ({ id, firstChecksum, count, bytes, minScore, maxScore }): PageIndex['entries'][number] =>
       type === 'zset'

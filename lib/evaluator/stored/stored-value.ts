@@ -3,8 +3,9 @@ import { isUtf8 } from 'node:buffer';
 import {
   COLLECTION_MARK,
   type CollectionType,
-  collectionTypeOf,
+  type MarkedType,
   headOf,
+  markedTypeOf,
 } from '../../protocol/collection-mark.ts';
 import { type Bytes, ReplyError, bytesOfText } from '../resp/reply.ts';
 
@@ -36,8 +37,8 @@ export function quotedKey(key: Bytes): string {
   return `'${key.slice(0, SHOWN_KEY_BYTES_MAX).replaceAll(/[^ -~]/g, escape)}'`;
 }
 
-export function typeOf(stored: Bytes): CollectionType | 'string' {
-  return stored.startsWith(COLLECTION_MARK) ? (collectionTypeOf(stored) ?? 'string') : 'string';
+export function typeOf(stored: Bytes): MarkedType | 'string' {
+  return stored.startsWith(COLLECTION_MARK) ? (markedTypeOf(stored) ?? 'string') : 'string';
 }
 
 export function encodeString(value: Bytes): Bytes {
@@ -84,7 +85,7 @@ export function damageMessage(key: Bytes, type: string): string {
 }
 
 /** JSON leaves the bytes above 127 as they are, so UTF-8 stays UTF-8. */
-function encodeBytes(bytes: Bytes): Bytes {
+export function encodeBytes(bytes: Bytes): Bytes {
   if (!NOT_ASCII.test(bytes)) return JSON.stringify(bytes);
   const buffer = Buffer.from(bytes, 'latin1');
   return JSON.stringify(isUtf8(buffer) ? bytes : { base64: buffer.toString('base64') });
@@ -95,7 +96,7 @@ export function scoreInJson(score: number): number | string {
   return score > 0 ? 'inf' : '-inf';
 }
 
-function textOf(stored: Bytes): string {
+export function textOf(stored: Bytes): string {
   if (!NOT_ASCII.test(stored)) return stored;
   const buffer = Buffer.from(stored, 'latin1');
   expectForm(isUtf8(buffer));
@@ -108,7 +109,7 @@ function decodeEntry(type: CollectionType, entry: unknown): [Bytes, Contents[Col
   return [decodeBytes(entry[0]), type === 'hash' ? decodeBytes(entry[1]) : decodeScore(entry[1])];
 }
 
-function decodeBytes(encoded: unknown): Bytes {
+export function decodeBytes(encoded: unknown): Bytes {
   if (typeof encoded === 'string') return NOT_ASCII.test(encoded) ? bytesOfText(encoded) : encoded;
   const base64 = (encoded as { readonly base64?: unknown } | null)?.base64;
   expectForm(typeof base64 === 'string');

@@ -2,22 +2,13 @@
  * Works out the stored form of a changed collection. Pages never change, so a change writes a new leaf, and a new
  * page for each index above it. A page that has grown too large is split, and one that has shrunk joins a neighbour.
  */
-import { KIB, LIMITS } from '../../base/limits.ts';
+import { isSequenceType } from '../../protocol/collection-mark.ts';
 import type { Bytes } from '../resp/reply.ts';
-import {
-  type PageRef,
-  type Summary,
-  checksumOf,
-  encodeHead,
-  encodeIndex,
-  pageIdOf,
-  summarize,
-} from './page-refs.ts';
+import { type Index, type PageRef, type Summary, encodeIndex, pageIdOf, summarize } from './page-refs.ts';
 import { type Branch, type PageTree, branchesOf } from './page-tree.ts';
-import { type Members, encodeCollection, encodeMember, joinMembers } from './stored-value.ts';
 
 export interface WrittenCollection {
-  /** The whole collection in format 1, or its head. */
+  /** The whole collection, or its head. */
   readonly value: Bytes;
   /** The new pages, by their ids. */
   readonly pages: ReadonlyMap<string, Bytes>;
@@ -26,16 +17,30 @@ export interface WrittenCollection {
 }
 
 /** A member on its way into a leaf. */
-interface Line extends Summary {
+export interface Line extends Summary {
   readonly text: Bytes;
 }
 
+/** Says how the pages of one type look. */
+export interface TreeFormat<Leaf> {
+  /** The size that a leaf may reach, unless it has only one member. */
+  readonly leafBytes: number;
+  /** These bound the entries of an index page, and of the head. */
+  readonly entriesMax: number;
+  readonly headEntriesMax: number;
+  /** Returns the members of a leaf in their stored order. */
+  readonly linesOf: (leaf: Leaf) => readonly Line[];
+  readonly encodeLeaf: (texts: readonly Bytes[]) => Bytes;
+}
+
 /** Says how the items of one height fill pages. */
-interface Level<Item extends Summary> {
-  /** Returns the items of an opened branch, in the order of their checksums. */
-  readonly itemsOf: (branch: Branch) => readonly Item[];
+interface Level<Item extends Summary, Leaf = never> {
+  /** Returns the items of an opened branch, in their stored order. */
+  readonly itemsOf: (branch: Branch<Leaf>) => readonly Item[];
   readonly weightOf: (item: Item) => number;
   readonly weightMax: number;
+  /** True if a lookup goes by checksum. It goes to only one page, so items with one checksum have to share it. */
+  readonly hasChecksums: boolean;
   readonly write: (items: readonly Item[]) => PageRef;
 }
 
@@ -46,63 +51,60 @@ const ENTRIES_MAX_MIN = 4;
 const FILL_MIN = 0.25;
 const NO_PAGES: ReadonlyMap<string, Bytes> = new Map();
 
-/**
- * @param leafBytes the size that a leaf may reach, unless it has only one member.
- * @param mayBeginPaging false if a collection without pages has to stay one value.
- */
-export function writeTree(tree: PageTree, leafBytes: number, mayBeginPaging: boolean): WrittenCollection {
-  const { members } = tree.root;
-  if (members !== undefined) {
-    const value = encodeCollection({ type: tree.type, members });
-    if (!mayBeginPaging || staysOneValue(value, members, leafBytes)) {
-      return { value, pages: NO_PAGES, replacedIds: [] };
-    }
-  }
-  return new TreeWriter(tree, leafBytes).write();
+export function entriesMaxFor(leafBytes: number): number {
+  return Math.max(ENTRIES_MAX_MIN, Math.floor(leafBytes / LEAF_BYTES_PER_ENTRY));
 }
 
-/** A session, or a cache entry with a few long fields, is read whole. Pages would only add round trips. */
-function staysOneValue(value: Bytes, members: Members, leafBytes: number): boolean {
-  const hasFewMembers = members.size <= leafBytes / KIB;
-  return value.length <= (hasFewMembers ? LIMITS.valueBytesMax - 64 * KIB : 2 * leafBytes);
+export function withoutPages(value: Bytes): WrittenCollection {
+  return { value, pages: NO_PAGES, replacedIds: [] };
 }
 
-class TreeWriter {
-  readonly #tree: PageTree;
-  readonly #leaves: Level<Line>;
-  readonly #entriesMax: number;
+export class TreeWriter<Leaf> {
+  readonly #tree: PageTree<Leaf>;
+  readonly #format: TreeFormat<Leaf>;
+  readonly #leaves: Level<Line, Leaf>;
   readonly #pages = new Map<string, Bytes>();
   /** The entries of each index page in `#pages`. */
   readonly #newIndexes = new Map<string, readonly PageRef[]>();
   readonly #replacedIds = new Set<string>();
 
-  constructor(tree: PageTree, leafBytes: number) {
+  constructor(tree: PageTree<Leaf>, format: TreeFormat<Leaf>) {
     this.#tree = tree;
-    this.#entriesMax = Math.max(ENTRIES_MAX_MIN, Math.floor(leafBytes / LEAF_BYTES_PER_ENTRY));
+    this.#format = format;
     this.#leaves = {
-      itemsOf: ({ members }) => linesOf(members!),
+      itemsOf: ({ members }) => format.linesOf(members!),
       weightOf: ({ bytes }) => bytes,
-      weightMax: leafBytes,
-      write: (lines) =>
-        this.#addPage(
-          joinMembers(
-            tree.type,
-            lines.map(({ text }) => text),
-          ),
-          lines,
-        ),
+      weightMax: format.leafBytes,
+      hasChecksums: !isSequenceType(tree.type),
+      write: (lines) => this.#addPage(format.encodeLeaf(lines.map(({ text }) => text)), lines),
     };
   }
 
-  write(): WrittenCollection {
-    const { root, type } = this.#tree;
+  /** Writes the changed pages, and returns the index for the head. */
+  writeIndex(): Index {
+    const { root } = this.#tree;
+    const { headEntriesMax } = this.#format;
     let height = Math.max(1, root.height);
-    let refs = root.height === 0 ? pack(linesOf(root.members!), this.#leaves) : this.#rewrite(root);
-    for (; refs.length > this.#entriesMax; height += 1) refs = pack(refs, this.#indexLevel(height));
-    for (; refs.length === 1 && height > 1; height -= 1) refs = this.#dissolveIndex(refs[0]!, height - 1);
-    // A single leaf is a value of format 1, and needs no head.
-    const value = refs.length === 1 ? this.#dissolveLeaf(refs[0]!) : encodeHead(type, { height, refs });
+    let refs = root.height === 0 ? pack(this.#leaves.itemsOf(root), this.#leaves) : this.#rewrite(root);
+    // A head that is smaller than a page may have a lone entry, and keeps it until the page below has changed.
+    for (; refs.length === 1 && height > 1 && this.#fitsHead(refs[0]!); height -= 1) {
+      refs = this.#dissolveIndex(refs[0]!, height - 1);
+    }
+    for (; refs.length > headEntriesMax; height += 1) refs = pack(refs, this.#indexLevel(height));
+    return { height, refs };
+  }
 
+  /** Takes a leaf out of the tree, and returns its value. */
+  dissolveLeaf(ref: PageRef): Bytes {
+    const value = this.#pages.get(ref.id);
+    if (this.#pages.delete(ref.id)) return value!;
+    const { members } = this.#dissolveStored(ref, 0);
+    const lines = members === undefined ? [] : this.#format.linesOf(members);
+    return this.#format.encodeLeaf(lines.map(({ text }) => text));
+  }
+
+  /** @param value the new value of the collection's own key. */
+  finish(value: Bytes): WrittenCollection {
     // A change may have left a page as it was.
     for (const id of this.#replacedIds) {
       if (this.#pages.delete(id)) this.#replacedIds.delete(id);
@@ -111,23 +113,26 @@ class TreeWriter {
   }
 
   /** Returns the new entries of an opened index. */
-  #rewrite({ height, children }: Branch): readonly PageRef[] {
+  #rewrite({ height, children }: Branch<Leaf>): readonly PageRef[] {
     return height === 1
       ? this.#rewriteSiblings(children!, this.#leaves)
       : this.#rewriteSiblings(children!, this.#indexLevel(height - 1));
   }
 
   /** Packs each run of changed siblings anew. */
-  #rewriteSiblings<Item extends Summary>(siblings: readonly Branch[], level: Level<Item>): PageRef[] {
+  #rewriteSiblings<Item extends Summary>(
+    siblings: readonly Branch<Leaf>[],
+    level: Level<Item, Leaf>,
+  ): PageRef[] {
     const refs: PageRef[] = [];
-    const itemsOf = (branch: Branch): readonly Item[] => {
-      this.#replacedIds.add(branch.ref!.id);
+    const itemsOf = (branch: Branch<Leaf>): readonly Item[] => {
+      if (branch.ref !== undefined) this.#replacedIds.add(branch.ref.id);
       return this.#tree.open([branch]) ? level.itemsOf(branch) : [];
     };
     const isSparse = (items: readonly Item[]): boolean =>
       items.length > 0 && weigh(items, level) <= FILL_MIN * level.weightMax;
     let run: Item[] = [];
-    let lastKept: Branch | undefined;
+    let lastKept: Branch<Leaf> | undefined;
     for (const sibling of siblings) {
       if (sibling.isChanged || isSparse(run)) {
         for (const item of itemsOf(sibling)) run.push(item);
@@ -144,11 +149,12 @@ class TreeWriter {
     return refs.concat(pack(run, level));
   }
 
-  #indexLevel(height: number): Level<PageRef> {
+  #indexLevel(height: number): Level<PageRef, Leaf> {
     return {
       itemsOf: (branch) => this.#rewrite(branch),
       weightOf: () => 1,
-      weightMax: this.#entriesMax,
+      weightMax: this.#format.entriesMax,
+      hasChecksums: this.#leaves.hasChecksums,
       write: (refs) => {
         const ref = this.#addPage(encodeIndex(this.#tree.type, { height, refs }), refs);
         this.#newIndexes.set(ref.id, refs);
@@ -163,43 +169,23 @@ class TreeWriter {
     return { ...summarize(items), id };
   }
 
+  #fitsHead({ id }: PageRef): boolean {
+    const { entriesMax, headEntriesMax } = this.#format;
+    return (this.#newIndexes.get(id)?.length ?? entriesMax) <= headEntriesMax;
+  }
+
   /** Takes an index page out of the tree, and returns its entries. */
   #dissolveIndex(ref: PageRef, height: number): readonly PageRef[] {
     if (this.#pages.delete(ref.id)) return this.#newIndexes.get(ref.id)!;
     return this.#dissolveStored(ref, height).children?.map((child) => child.ref!) ?? [];
   }
 
-  #dissolveLeaf(ref: PageRef): Bytes {
-    const value = this.#pages.get(ref.id);
-    if (this.#pages.delete(ref.id)) return value!;
-    const { members = new Map() } = this.#dissolveStored(ref, 0);
-    return encodeCollection({ type: this.#tree.type, members });
-  }
-
-  #dissolveStored(ref: PageRef, height: number): Branch {
-    const branches = branchesOf([ref], height);
+  #dissolveStored(ref: PageRef, height: number): Branch<Leaf> {
+    const branches = branchesOf<Leaf>([ref], height);
     this.#replacedIds.add(ref.id);
     this.#tree.open(branches);
     return branches[0]!;
   }
-}
-
-function linesOf(members: Members): Line[] {
-  const lines: Line[] = [];
-  for (const [name, content] of members) {
-    const text = encodeMember(name, content);
-    const score = typeof content === 'number' ? content : 0;
-    // A comma and a line break follow each member.
-    lines.push({
-      text,
-      firstChecksum: checksumOf(name),
-      count: 1,
-      bytes: text.length + 2,
-      minScore: score,
-      maxScore: score,
-    });
-  }
-  return lines.sort((one, other) => one.firstChecksum - other.firstChecksum);
 }
 
 /** Writes the items into as few pages as hold them, each about as full as the others. */
@@ -211,8 +197,8 @@ function pack<Item extends Summary>(items: readonly Item[], level: Level<Item>):
   let weight = 0;
   for (const [index, item] of items.entries()) {
     const isFull = weight >= targetWeight || weight + level.weightOf(item) > level.weightMax;
-    // Members with one checksum share a leaf, because a lookup goes to only one.
-    if (isFull && index > start && item.firstChecksum !== items[index - 1]!.firstChecksum) {
+    const isTied = level.hasChecksums && item.firstChecksum === items[index - 1]?.firstChecksum;
+    if (isFull && index > start && !isTied) {
       refs.push(level.write(items.slice(start, index)));
       start = index;
       weight = 0;

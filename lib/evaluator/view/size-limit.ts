@@ -1,5 +1,6 @@
 /** Bounds collections, because some commands read or write one whole. These functions are pure. */
 import { LIMITS } from '../../base/limits.ts';
+import { isSequenceType } from '../../protocol/collection-mark.ts';
 import { COMMAND_LIMITS } from '../limits.ts';
 import type { Bytes } from '../resp/reply.ts';
 import { SplitAndRetry } from '../resp/split-and-retry.ts';
@@ -59,32 +60,36 @@ function* usagesOf(
   writes: View['writes'],
   givenBytesMax: number | undefined,
 ): Generator<Usage, void> {
-  const { collectionBytes, unpagedCollectionBytes, collectionMembersMax } = COMMAND_LIMITS;
   for (const [key, item] of writes) {
     if (item === undefined || item.keepsValue || typeOf(item.value) === 'string') continue;
     const { value } = item;
     const { bytes, count = 0 } = measure(value);
-    const isPageable = isHead(value) || mayHavePages(key, paging);
-    const bytesMax = isPageable
-      ? (givenBytesMax ?? collectionBytes)
-      : Math.min(givenBytesMax ?? unpagedCollectionBytes, LIMITS.valueBytesMax);
-    if (count / collectionMembersMax > bytes / bytesMax) {
-      yield {
-        key,
-        value,
-        share: count / collectionMembersMax,
-        limit: `the limit of ${collectionMembersMax} members`,
-      };
-    } else {
-      const remedy = isPageable ? '' : whyUnpaged(paging);
-      yield {
-        key,
-        value,
-        share: bytes / bytesMax,
-        limit: `the limit of ${bytesMax} bytes (--collection-size)${remedy}`,
-      };
-    }
+    const { bytesMax, countMax, remedy } = limitsOf(key, value, paging, givenBytesMax);
+    yield count / countMax > bytes / bytesMax
+      ? { key, value, share: count / countMax, limit: `the limit of ${countMax} members` }
+      : { key, value, share: bytes / bytesMax, limit: `the limit of ${bytesMax} bytes${remedy}` };
   }
+}
+
+function limitsOf(
+  key: Bytes,
+  value: Bytes,
+  paging: Rows['paging'],
+  givenBytesMax: number | undefined,
+): { readonly bytesMax: number; readonly countMax: number; readonly remedy: string } {
+  const { collectionBytes, unpagedCollectionBytes, collectionMembersMax: countMax } = COMMAND_LIMITS;
+  if (!isHead(value) && !mayHavePages(key, paging)) {
+    const bytesMax = Math.min(givenBytesMax ?? unpagedCollectionBytes, LIMITS.valueBytesMax);
+    return { bytesMax, countMax, remedy: ` (--collection-size)${whyUnpaged(paging)}` };
+  }
+  if (isSequenceType(typeOf(value))) {
+    return {
+      bytesMax: COMMAND_LIMITS.sequenceBytesMax,
+      countMax: COMMAND_LIMITS.sequenceMembersMax,
+      remedy: '',
+    };
+  }
+  return { bytesMax: givenBytesMax ?? collectionBytes, countMax, remedy: ' (--collection-size)' };
 }
 
 function whyUnpaged(paging: Rows['paging']): string {

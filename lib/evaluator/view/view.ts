@@ -5,12 +5,18 @@
  * commands have asked for, so that the caller can fetch it and start over.
  */
 import { hash } from 'node:crypto';
-import type { CollectionType } from '../../protocol/collection-mark.ts';
-import { MemberMap } from '../stored/member-map.ts';
+import {
+  type CollectionType,
+  type MarkedType,
+  type SequenceType,
+  isSequenceType,
+} from '../../protocol/collection-mark.ts';
+import { type Decoder, MemberMap, memberTreeOf } from '../stored/member-map.ts';
+import { writeMembers } from '../stored/member-writer.ts';
 import { isHead } from '../stored/page-refs.ts';
-import { type Decoder, PageTree } from '../stored/page-tree.ts';
+import { Sequence } from '../stored/sequence.ts';
 import { type Members, decodeString, encodeString, typeOf, wrongType } from '../stored/stored-value.ts';
-import { type WrittenCollection, writeTree } from '../stored/tree-writer.ts';
+import type { WrittenCollection } from '../stored/tree-writer.ts';
 import type { Words } from '../resp/words.ts';
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
 import { KeyLayout } from '../stored/key-layout.ts';
@@ -136,7 +142,7 @@ export class View {
   pageMissCount = 0;
   seed = 0;
   /** Each collection is decoded once, however many commands use it. */
-  readonly #collections = new Map<Bytes, MemberMap>();
+  readonly #collections = new Map<Bytes, MemberMap | Sequence>();
   /** The keys whose changed collections have no value in `writes` yet. */
   readonly #unencoded = new Set<Bytes>();
   readonly #rows: Rows;
@@ -160,9 +166,9 @@ export class View {
     return [Math.floor(this.nowUs / 1_000_000), this.nowUs % 1_000_000].map(String);
   }
 
-  typeOf(key: Bytes): CollectionType | 'string' | 'none' {
+  typeOf(key: Bytes): MarkedType | 'string' | 'none' {
     const opened = this.#collections.get(key);
-    if (opened !== undefined) return opened.tree.type;
+    if (opened !== undefined) return opened.type;
     const item = this.#get(key);
     return item === undefined ? 'none' : typeOf(item.value);
   }
@@ -186,8 +192,19 @@ export class View {
     return this.#collections.get(key) as MemberMap<Type>;
   }
 
-  /** Writes a collection that `members` has returned, and keeps the deadline. One without members is deleted. */
-  saveMembers(key: Bytes, members: MemberMap): void {
+  /** Works like `members`, for a list or a stream. */
+  sequence(key: Bytes, type: SequenceType): Sequence {
+    const found = this.typeOf(key);
+    if (found === 'none') return this.#openSequence(key, type, undefined);
+    if (found !== type) throw wrongType();
+    if (!this.#collections.has(key)) {
+      this.#collections.set(key, this.#openSequence(key, type, this.#get(key)!.value));
+    }
+    return this.#collections.get(key) as Sequence;
+  }
+
+  /** Writes what `members` or `sequence` has returned, and keeps the deadline. Only a stream may stay empty. */
+  saveMembers(key: Bytes, members: MemberMap | Sequence): void {
     this.#setCollection(key, members, this.deadlineMsOf(key));
   }
 
@@ -201,12 +218,7 @@ export class View {
     const item = this.#get(from)!;
     if (!this.#unencoded.has(from) && !isHead(item.value)) return this.set(to, item);
     // Pages belong to the key of their head, so the copy needs pages of its own.
-    const type = this.typeOf(from) as CollectionType;
-    this.#setCollection(
-      to,
-      this.#open(to, type, new Map(this.members(from, type).entries())),
-      item.deadlineMs,
-    );
+    this.#setCollection(to, this.#copyOfMembers(from, to), item.deadlineMs);
   }
 
   /** Completes `writes`. Call this after the last command. */
@@ -214,11 +226,11 @@ export class View {
     const { paging } = this.#rows;
     for (const key of this.#unencoded) {
       if (this.missingPages.size > 0) return;
-      const written = writeTree(
-        this.#collections.get(key)!.tree,
-        paging!.leafBytes,
-        mayHavePages(key, paging),
-      );
+      const members = this.#collections.get(key)!;
+      const written =
+        members instanceof Sequence
+          ? members.write(paging!.leafBytes, mayHavePages(key, paging))
+          : writeMembers(members.tree, paging!.leafBytes, mayHavePages(key, paging));
       this.writes.set(key, { ...this.writes.get(key)!, ...written });
       this.writtenBytes += written.value.length;
       written.pages.forEach((page) => (this.writtenBytes += page.length));
@@ -316,8 +328,22 @@ export class View {
 
   #open<Type extends CollectionType>(key: Bytes, type: Type, content: Bytes | Members): MemberMap<Type> {
     return new MemberMap(
-      new PageTree(key, type, content, (ids) => this.#pagesOf(key, ids), this.#rows.decoder),
+      memberTreeOf(key, type, content, (ids) => this.#pagesOf(key, ids), this.#rows.decoder),
     );
+  }
+
+  #openSequence(key: Bytes, type: SequenceType, stored: Bytes | undefined): Sequence {
+    return new Sequence(key, type, stored, (ids) => this.#pagesOf(key, ids));
+  }
+
+  #copyOfMembers(from: Bytes, to: Bytes): MemberMap | Sequence {
+    const type = this.typeOf(from) as MarkedType;
+    if (!isSequenceType(type)) return this.#open(to, type, new Map(this.members(from, type).entries()));
+    const original = this.sequence(from, type);
+    const copy = this.#openSequence(to, type, undefined);
+    copy.insert(0, original.slice(0, original.size));
+    copy.lastId = original.lastId;
+    return copy;
   }
 
   #pagesOf(key: Bytes, ids: readonly string[]): Bytes[] | undefined {
@@ -333,8 +359,8 @@ export class View {
     return undefined;
   }
 
-  #setCollection(key: Bytes, members: MemberMap, deadlineMs: number | undefined): void {
-    if (members.size === 0) {
+  #setCollection(key: Bytes, members: MemberMap | Sequence, deadlineMs: number | undefined): void {
+    if (members.size === 0 && members.type !== 'stream') {
       this.delete(key);
       return;
     }

@@ -2,9 +2,10 @@
 import { KIB, LIMITS, MIB } from '../../../base/limits.ts';
 import type { CollectionType } from '../../../protocol/collection-mark.ts';
 import { measure } from '../../../evaluator/stored/page-refs.ts';
-import { PageTree } from '../../../evaluator/stored/page-tree.ts';
+import { memberTreeOf } from '../../../evaluator/stored/member-map.ts';
+import { writeMembers } from '../../../evaluator/stored/member-writer.ts';
 import type { Members } from '../../../evaluator/stored/stored-value.ts';
-import { type WrittenCollection, writeTree } from '../../../evaluator/stored/tree-writer.ts';
+import type { WrittenCollection } from '../../../evaluator/stored/tree-writer.ts';
 import { COMMAND_LIMITS } from '../../../evaluator/limits.ts';
 import { KeyLayout, latin1Of } from '../../../evaluator/stored/key-layout.ts';
 import { type RedisCommand, type RedisConnection, RedisRefusal } from './redis-connection.ts';
@@ -118,8 +119,8 @@ export function storedCollection(
   { bytesMax, mayHavePages }: CollectionLimit,
 ): WrittenCollection | undefined {
   if (members.size > COMMAND_LIMITS.collectionMembersMax) return undefined;
-  const tree = new PageTree('', type, members, () => undefined);
-  const written = writeTree(tree, COMMAND_LIMITS.leafBytes, mayHavePages);
+  const tree = memberTreeOf('', type, members, () => undefined);
+  const written = writeMembers(tree, COMMAND_LIMITS.leafBytes, mayHavePages);
   // A single member can be too large for a page.
   const fitsRows = [written.value, ...written.pages.values()].every(
     (row) => row.length <= LIMITS.valueBytesMax,

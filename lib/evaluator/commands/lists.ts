@@ -1,0 +1,199 @@
+/** The commands of lists. Those that take an element from an end are in pops.ts. */
+import { type Bytes, OK, type Reply, ReplyError } from '../resp/reply.ts';
+import type { Words } from '../resp/words.ts';
+import { decodeElement, encodeElement } from '../stored/sequence-format.ts';
+import type { Sequence } from '../stored/sequence.ts';
+import type { View } from '../view/view.ts';
+import {
+  type Arguments,
+  type DataCommand,
+  type DataCommands,
+  READ,
+  WRITE,
+  parseCount,
+  parseInteger,
+  parsePlaces,
+  syntaxError,
+} from './command.ts';
+
+export type ListEnd = 'left' | 'right';
+
+/** A search reads this many elements first, and then four times as many in each step. */
+const FIRST_SEARCH_COUNT = 8;
+
+export const LIST_COMMANDS: DataCommands = {
+  lpush: pushing('left', { createsList: true }),
+  rpush: pushing('right', { createsList: true }),
+  lpushx: pushing('left', { createsList: false }),
+  rpushx: pushing('right', { createsList: false }),
+  llen: { arity: 2, flags: READ, readsOneValue: true, run: (view, [key]) => view.sequence(key, 'list').size },
+  lindex: { arity: 3, flags: READ, readsOneValue: true, run: elementAt },
+  lrange: { arity: 4, flags: READ, readsOneValue: true, run: range },
+  lpos: { arity: -3, flags: READ, readsOneValue: true, run: positions },
+  lset: { arity: 4, flags: WRITE, run: replace },
+  linsert: { arity: 5, flags: WRITE, run: insert },
+  lrem: { arity: 4, flags: WRITE, run: remove },
+  ltrim: { arity: 4, flags: WRITE, run: trim },
+};
+
+/** Adds the elements one after another, and returns the list's new length. */
+export function push(view: View, key: Bytes, end: ListEnd, elements: Words): number {
+  const list = view.sequence(key, 'list');
+  const lines = elements.map(encodeElement);
+  if (end === 'left') list.insert(0, lines.reverse());
+  else list.insert(list.size, lines);
+  view.saveMembers(key, list);
+  return list.size;
+}
+
+/** Returns the elements from `start` to before `end`. */
+export function elementsOf(list: Sequence, start: number, end: number): Bytes[] {
+  return list.decoding(() => list.slice(start, end).map(decodeElement));
+}
+
+function pushing(end: ListEnd, { createsList }: { readonly createsList: boolean }): DataCommand {
+  return {
+    arity: -3,
+    flags: WRITE,
+    run: (view, [key, ...elements]) =>
+      createsList || view.sequence(key, 'list').size > 0 ? push(view, key, end, elements) : 0,
+  };
+}
+
+function elementAt(view: View, [key, index]: Arguments): Reply {
+  const list = view.sequence(key, 'list');
+  const place = list.size === 0 ? undefined : placeIn(list, index);
+  return place === undefined ? null : (elementsOf(list, place, place + 1)[0] ?? null);
+}
+
+/** Returns undefined for an index outside the list. */
+function placeIn({ size }: Sequence, text: Bytes): number | undefined {
+  const index = Number(parseInteger(text));
+  if (index >= size || index < -size) return undefined;
+  return index < 0 ? size + index : index;
+}
+
+function range(view: View, [key, first, last]: Arguments): Reply {
+  const places = parsePlaces(first, last);
+  const list = view.sequence(key, 'list');
+  const { start, end } = places(list.size);
+  return elementsOf(list, start, end);
+}
+
+/** LPOS key element [RANK rank] [COUNT count] [MAXLEN length] */
+function positions(view: View, [key, element, ...options]: Arguments): Reply {
+  let rank = 1;
+  let count: number | undefined;
+  let length = 0;
+  for (let index = 0; index < options.length; index += 2) {
+    const [name, value] = [options[index]!.toUpperCase(), options[index + 1]];
+    if (value === undefined) throw syntaxError();
+    if (name === 'RANK') rank = parseRank(value);
+    else if (name === 'COUNT') count = parseCount(value, "ERR COUNT can't be negative");
+    else if (name === 'MAXLEN') length = parseCount(value, "ERR MAXLEN can't be negative");
+    else throw syntaxError();
+  }
+  const skippedCount = Math.abs(rank) - 1;
+  const places = search(view, view.sequence(key, 'list'), element, {
+    from: rank > 0 ? 'left' : 'right',
+    matchesMax: count === 0 ? Infinity : skippedCount + (count ?? 1),
+    lengthMax: length === 0 ? Infinity : length,
+  }).slice(skippedCount);
+  return count === undefined ? (places[0] ?? null) : places;
+}
+
+function parseRank(text: Bytes): number {
+  const rank = parseSymmetric(text);
+  if (rank !== 0) return rank;
+  throw new ReplyError(
+    "ERR RANK can't be zero: use 1 to start from the first match, 2 from the second ... " +
+      'or use negative to start from the end of the list',
+  );
+}
+
+/** Parses an integer whose negative also has 64 bits. */
+function parseSymmetric(text: Bytes): number {
+  const highest = 2n ** 63n - 1n;
+  const value = parseInteger(text);
+  if (value >= -highest) return Number(value);
+  throw new ReplyError(`ERR value is out of range, value must between ${-highest} and ${highest}`);
+}
+
+function replace(view: View, [key, index, element]: Arguments): Reply {
+  const list = view.sequence(key, 'list');
+  if (list.size === 0) throw new ReplyError('ERR no such key');
+  const place = placeIn(list, index);
+  if (place === undefined) throw new ReplyError('ERR index out of range');
+  list.remove(place, place + 1);
+  list.insert(place, [encodeElement(element)]);
+  view.saveMembers(key, list);
+  return OK;
+}
+
+/** LINSERT key BEFORE | AFTER pivot element */
+function insert(view: View, [key, side, pivot, element]: Arguments): Reply {
+  const offset = ['BEFORE', 'AFTER'].indexOf(side.toUpperCase());
+  if (offset < 0) throw syntaxError();
+  const list = view.sequence(key, 'list');
+  if (list.size === 0) return 0;
+  const [place] = search(view, list, pivot, { from: 'left', matchesMax: 1, lengthMax: Infinity });
+  if (place === undefined) return -1;
+  list.insert(place + offset, [encodeElement(element!)]);
+  view.saveMembers(key, list);
+  return list.size;
+}
+
+/** LREM key count element. A negative count searches from the right, and 0 removes all matches. */
+function remove(view: View, [key, countText, element]: Arguments): Reply {
+  const count = parseSymmetric(countText);
+  const list = view.sequence(key, 'list');
+  const places = search(view, list, element, {
+    from: count < 0 ? 'right' : 'left',
+    matchesMax: count === 0 ? Infinity : Math.abs(count),
+    lengthMax: Infinity,
+  });
+  // The last match goes first, so that the places of the others stay.
+  for (const place of count < 0 ? places : places.toReversed()) list.remove(place, place + 1);
+  if (places.length > 0) view.saveMembers(key, list);
+  return places.length;
+}
+
+function trim(view: View, [key, first, last]: Arguments): Reply {
+  const places = parsePlaces(first, last);
+  const list = view.sequence(key, 'list');
+  const { start, end } = places(list.size);
+  if (end - start === list.size) return OK;
+  list.remove(end, list.size);
+  list.remove(0, start);
+  view.saveMembers(key, list);
+  return OK;
+}
+
+interface Search {
+  readonly from: ListEnd;
+  readonly matchesMax: number;
+  /** The search looks at no more elements than this. */
+  readonly lengthMax: number;
+}
+
+/** Returns the places of an element, in the order of the search. A match near the first end reads only that end. */
+function search(
+  view: View,
+  list: Sequence,
+  element: Bytes,
+  { from, matchesMax, lengthMax }: Search,
+): number[] {
+  const wanted = encodeElement(element);
+  const length = Math.min(list.size, lengthMax);
+  const places: number[] = [];
+  for (let seenCount = 0; seenCount < length && places.length < matchesMax && view.pageMissCount === 0;) {
+    const count = Math.min(length - seenCount, FIRST_SEARCH_COUNT + 3 * seenCount);
+    const start = from === 'left' ? seenCount : list.size - seenCount - count;
+    const found = list
+      .slice(start, start + count)
+      .flatMap((line, index) => (line === wanted ? start + index : []));
+    for (const place of from === 'left' ? found : found.reverse()) places.push(place);
+    seenCount += count;
+  }
+  return places.slice(0, matchesMax);
+}

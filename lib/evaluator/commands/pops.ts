@@ -1,0 +1,201 @@
+/**
+ * The commands that take members from an end of a list or sorted set. A blocking form never waits here, as in MULTI and
+ * Lua. Its `blocks` tells the gateway what to wait for, and how to undo a pop whose client has left.
+ */
+import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
+import type { Words } from '../resp/words.ts';
+import type { View } from '../view/view.ts';
+import {
+  type Arguments,
+  type CommandFlag,
+  type DataCommand,
+  type DataCommands,
+  type KeyRange,
+  TWO_KEYS,
+  WRITE,
+  parseCount,
+  syntaxError,
+  wrongArity,
+} from './command.ts';
+import { type ListEnd, elementsOf, push } from './lists.ts';
+import { removeMembers } from './members.ts';
+import { type Scored, membersAtEnd, parseScore } from './ranges.ts';
+
+interface Move {
+  readonly source: Bytes;
+  readonly destination: Bytes;
+  readonly from: ListEnd;
+  readonly to: ListEnd;
+}
+
+const NULL_ARRAY: Reply = { isNullArray: true };
+const BLOCKING_WRITE: readonly CommandFlag[] = ['write', 'blocking'];
+const KEYS_BEFORE_TIMEOUT: KeyRange = { first: 1, last: -2, step: 1 };
+const PUSH_AT = { left: 'lpush', right: 'rpush' } as const;
+/** Moves an element back, unless another client has taken it from the destination meanwhile. */
+const UNDO_MOVE = `if redis.call('lrem', KEYS[2], ARGV[2], ARGV[3]) == 1 then redis.call(ARGV[1], KEYS[1], ARGV[3]) end`;
+
+export const POP_COMMANDS: DataCommands = {
+  lpop: popping('left'),
+  rpop: popping('right'),
+  blpop: blockingPop('left'),
+  brpop: blockingPop('right'),
+  lmove: { arity: 5, flags: WRITE, keys: TWO_KEYS, run: (view, args) => move(view, parseMove(args)) },
+  rpoplpush: { arity: 3, flags: WRITE, keys: TWO_KEYS, run: (view, args) => move(view, rightToLeft(args)) },
+  blmove: blockingMove(6, parseMove),
+  brpoplpush: blockingMove(4, rightToLeft),
+  zpopmin: poppingScored({ isHighest: false }),
+  zpopmax: poppingScored({ isHighest: true }),
+  bzpopmin: blockingPopScored({ isHighest: false }),
+  bzpopmax: blockingPopScored({ isHighest: true }),
+};
+
+/** LPOP key [count] */
+function popping(end: ListEnd): DataCommand {
+  return {
+    arity: -2,
+    flags: WRITE,
+    run(view, [key, ...counts], name) {
+      if (counts.length > 1) throw wrongArity(name);
+      if (counts.length < 1) return pop(view, key, end, 1)[0] ?? null;
+      const count = parseCount(counts[0]);
+      return view.sequence(key, 'list').size === 0 ? NULL_ARRAY : pop(view, key, end, count);
+    },
+  };
+}
+
+function pop(view: View, key: Bytes, end: ListEnd, countMax: number): Bytes[] {
+  const list = view.sequence(key, 'list');
+  const count = Math.min(countMax, list.size);
+  if (count === 0) return [];
+  const start = end === 'left' ? 0 : list.size - count;
+  const elements = elementsOf(list, start, start + count);
+  list.remove(start, start + count);
+  view.saveMembers(key, list);
+  return end === 'left' ? elements : elements.reverse();
+}
+
+/** BLPOP key [key ...] timeout */
+function blockingPop(end: ListEnd): DataCommand {
+  return {
+    arity: -3,
+    flags: BLOCKING_WRITE,
+    keys: KEYS_BEFORE_TIMEOUT,
+    run: (view, args) => fromFirstKey(args, (key) => pop(view, key, end, 1)),
+    blocks: (args) => ({
+      type: 'list',
+      keys: args.slice(0, -1),
+      timeoutMs: parseTimeoutMs(args),
+      undo: (keyAndElement) => [PUSH_AT[end], ...keyAndElement],
+    }),
+  };
+}
+
+/** Replies with the first key from which `take` gets something, followed by that. */
+function fromFirstKey(args: Words, take: (key: Bytes) => readonly Reply[]): Reply {
+  parseTimeoutMs(args);
+  for (const key of args.slice(0, -1)) {
+    const taken = take(key);
+    if (taken.length > 0) return [key, ...taken];
+  }
+  return NULL_ARRAY;
+}
+
+/** The last argument is the timeout, in seconds. */
+function parseTimeoutMs(args: Words): number {
+  const timeoutMs = Math.ceil(1_000 * parseScore(args.at(-1)!, 'ERR timeout is not a float or out of range'));
+  if (timeoutMs < 0) throw new ReplyError('ERR timeout is negative');
+  if (timeoutMs >= 2 ** 63) throw new ReplyError('ERR timeout is out of range');
+  return timeoutMs === 0 ? Infinity : timeoutMs;
+}
+
+/** source destination LEFT | RIGHT LEFT | RIGHT */
+function parseMove([source, destination, from, to]: Arguments): Move {
+  return { source, destination, from: parseEnd(from), to: parseEnd(to!) };
+}
+
+function parseEnd(text: Bytes): ListEnd {
+  const end = text.toLowerCase();
+  if (end !== 'left' && end !== 'right') throw syntaxError();
+  return end;
+}
+
+function rightToLeft([source, destination]: Arguments): Move {
+  return { source, destination, from: 'right', to: 'left' };
+}
+
+function move(view: View, { source, destination, from, to }: Move): Reply {
+  if (view.sequence(source, 'list').size === 0) return null;
+  // A destination of another type has to fail before the pop.
+  view.sequence(destination, 'list');
+  const deadlineMs = view.deadlineMsOf(destination);
+  const [element] = pop(view, source, from, 1);
+  if (element === undefined) return null;
+  push(view, destination, to, [element]);
+  // A list that rotates keeps its deadline, even if the pop has emptied it.
+  if (source === destination) view.replaceDeadline(destination, deadlineMs);
+  return element;
+}
+
+function blockingMove(arity: number, parse: (args: Arguments) => Move): DataCommand {
+  return {
+    arity,
+    flags: BLOCKING_WRITE,
+    keys: TWO_KEYS,
+    run(view, args) {
+      const parsed = parse(args);
+      parseTimeoutMs(args);
+      return move(view, parsed);
+    },
+    blocks(args) {
+      const { source, destination, from, to } = parse(args);
+      const count = to === 'left' ? '1' : '-1';
+      return {
+        type: 'list',
+        keys: [source],
+        timeoutMs: parseTimeoutMs(args),
+        undo: ([element]) => ['eval', UNDO_MOVE, '2', source, destination, PUSH_AT[from], count, element!],
+      };
+    },
+  };
+}
+
+/** ZPOPMIN key [count] */
+function poppingScored({ isHighest }: { readonly isHighest: boolean }): DataCommand {
+  return {
+    arity: -2,
+    flags: WRITE,
+    run(view, [key, ...counts]) {
+      if (counts.length > 1) throw syntaxError();
+      if (counts.length < 1) return popScored(view, key, isHighest, 1).flatMap(scoredReply);
+      return { pairs: popScored(view, key, isHighest, parseCount(counts[0])).map(scoredReply) };
+    },
+  };
+}
+
+function popScored(view: View, key: Bytes, isHighest: boolean, count: number): Scored[] {
+  const taken = membersAtEnd(view.members(key, 'zset'), count, isHighest);
+  const names = taken.map(([name]) => name);
+  removeMembers(view, key, 'zset', names);
+  return taken;
+}
+
+function scoredReply([name, score]: Scored): [Reply, Reply] {
+  return [name, { double: score }];
+}
+
+/** BZPOPMIN key [key ...] timeout */
+function blockingPopScored({ isHighest }: { readonly isHighest: boolean }): DataCommand {
+  return {
+    arity: -3,
+    flags: BLOCKING_WRITE,
+    keys: KEYS_BEFORE_TIMEOUT,
+    run: (view, args) => fromFirstKey(args, (key) => popScored(view, key, isHighest, 1).flatMap(scoredReply)),
+    blocks: (args) => ({
+      type: 'zset',
+      keys: args.slice(0, -1),
+      timeoutMs: parseTimeoutMs(args),
+      undo: ([key, name, score]) => ['zadd', key!, 'NX', score!, name!],
+    }),
+  };
+}

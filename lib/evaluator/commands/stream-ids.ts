@@ -1,0 +1,74 @@
+/** The ids of a stream's entries. An id `MS-SEQUENCE` is one number here, with the milliseconds in its upper 64 bits. */
+import { type Bytes, ReplyError } from '../resp/reply.ts';
+import { decodeEntry } from '../stored/sequence-format.ts';
+import type { Sequence } from '../stored/sequence.ts';
+
+export type StreamId = bigint;
+
+const PART_BITS = 64n;
+const PART_MAX = (1n << PART_BITS) - 1n;
+export const ID_MAX: StreamId = idOf(PART_MAX, PART_MAX);
+
+export function idOf(ms: bigint, sequence = 0n): StreamId {
+  return (ms << PART_BITS) | sequence;
+}
+
+export function msOf(id: StreamId): bigint {
+  return id >> PART_BITS;
+}
+
+export function formatId(id: StreamId): Bytes {
+  return `${msOf(id)}-${id & PART_MAX}`;
+}
+
+/** Parses `MS-SEQUENCE`, or `MS` alone. */
+export function parseId(text: Bytes, missingSequence = 0n): StreamId {
+  const [, ms, sequence = missingSequence] = /^\+?(\d{1,60})(?:-\+?(\d{1,60}))?$/.exec(text) ?? [];
+  if (ms === undefined || BigInt(ms) > PART_MAX || BigInt(sequence) > PART_MAX) {
+    throw new ReplyError('ERR Invalid stream ID specified as stream command argument');
+  }
+  return idOf(BigInt(ms), BigInt(sequence));
+}
+
+/** Returns the first or last id of a range. Its bound may be `-` or `+`, or begin with `(` to leave its id out. */
+export function parseBound(text: Bytes, side: 'start' | 'end'): StreamId {
+  if (text === '-') return 0n;
+  if (text === '+') return ID_MAX;
+  const isOpen = text.startsWith('(');
+  const id = parseId(isOpen ? text.slice(1) : text, side === 'start' ? 0n : PART_MAX);
+  if (!isOpen) return id;
+  if (id === (side === 'start' ? ID_MAX : 0n)) {
+    throw new ReplyError(`ERR invalid ${side} ID for the interval`);
+  }
+  return side === 'start' ? id + 1n : id - 1n;
+}
+
+export function lastIdOf({ lastId }: Sequence): StreamId {
+  return lastId === undefined ? 0n : parseId(lastId);
+}
+
+/** Returns undefined behind the last entry, and for an entry whose page is missing. */
+export function idAt(stream: Sequence, place: number): StreamId | undefined {
+  const [line] = stream.slice(place, place + 1);
+  return line === undefined ? undefined : parseId(stream.decoding(() => decodeEntry(line)).id);
+}
+
+/**
+ * Returns how many entries have a lower id. The search begins at one end, and doubles its steps until it has passed the
+ * id. So an id near that end reads only that end.
+ */
+export function placeOf(stream: Sequence, id: StreamId, near: 'oldest' | 'newest'): number {
+  if (id <= 1n) return 0;
+  if (id > lastIdOf(stream)) return stream.size;
+  let [low, high] = [0, stream.size];
+  for (let step = 1; low < high; step *= 2) {
+    const middle = (low + high) >> 1;
+    const place = near === 'oldest' ? Math.min(low + step - 1, middle) : Math.max(high - step, middle);
+    const found = idAt(stream, place);
+    // After a missing page the evaluation is void, and further guesses would only fetch useless pages.
+    if (found === undefined) return near === 'oldest' ? 0 : stream.size;
+    if (found < id) low = place + 1;
+    else high = place;
+  }
+  return low;
+}

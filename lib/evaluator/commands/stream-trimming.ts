@@ -1,0 +1,95 @@
+/** The options with which XADD and XTRIM remove the oldest entries of a stream. */
+import { ReplyError } from '../resp/reply.ts';
+import type { Words } from '../resp/words.ts';
+import type { Sequence } from '../stored/sequence.ts';
+import { parseInteger, syntaxError } from './command.ts';
+import { parseId, placeOf } from './stream-ids.ts';
+
+export interface Trimming {
+  /** Returns how many of the oldest entries are too many, or too old. */
+  readonly excessOf: (stream: Sequence) => number;
+  /** With `~`, some of those may stay. */
+  readonly isApproximate: boolean;
+  readonly countMax: number;
+}
+
+/** An approximate trim of a small stream removes a multiple of this, as Redis does. */
+const BLOCK_ENTRIES = 100;
+/** An approximate trim without LIMIT removes at most this many entries. */
+const DEFAULT_LIMIT = 10_000;
+
+/** [NOMKSTREAM] [MAXLEN | MINID [= | ~] threshold] [LIMIT count]. For XADD, `rest` begins with the id. */
+export function parseTrimming(
+  words: Words,
+  command: 'xadd' | 'xtrim',
+): { readonly trimming: Trimming | undefined; readonly createsStream: boolean; readonly rest: Words } {
+  let excessOf: Trimming['excessOf'] | undefined;
+  let isApproximate = false;
+  let limit: number | undefined;
+  let createsStream = true;
+  let index = 0;
+  for (; index < words.length; index += 1) {
+    const name = words[index]!.toUpperCase();
+    const hasValue = index + 1 < words.length;
+    if ((name === 'MAXLEN' || name === 'MINID') && hasValue) {
+      if (excessOf !== undefined) {
+        throw new ReplyError(
+          'ERR syntax error, MAXLEN and MINID options at the same time are not compatible',
+        );
+      }
+      const hasSign = index + 2 < words.length && ['~', '='].includes(words[index + 1]!);
+      isApproximate = hasSign && words[index + 1] === '~';
+      index += hasSign ? 2 : 1;
+      excessOf = name === 'MAXLEN' ? beyondLength(words[index]!) : beforeId(words[index]!);
+    } else if (name === 'LIMIT' && hasValue) {
+      index += 1;
+      limit = parseSize(words[index]!, name);
+    } else if (command === 'xtrim') throw syntaxError();
+    else if (name === 'NOMKSTREAM') createsStream = false;
+    else {
+      if (name !== '*') parseId(name.replace(/^(\d+)-\*$/, '$1'));
+      break;
+    }
+  }
+  if (excessOf === undefined && (limit ?? 0) > 0) {
+    throw new ReplyError('ERR syntax error, LIMIT cannot be used without specifying a trimming strategy');
+  }
+  if (excessOf === undefined && command === 'xtrim') {
+    throw new ReplyError('ERR syntax error, XTRIM must be called with a trimming strategy');
+  }
+  if (limit !== undefined && !isApproximate) {
+    throw new ReplyError('ERR syntax error, LIMIT cannot be used without the special ~ option');
+  }
+  const countMax = isApproximate && limit !== 0 ? (limit ?? DEFAULT_LIMIT) : Infinity;
+  return {
+    trimming: excessOf && { excessOf, isApproximate, countMax },
+    createsStream,
+    rest: words.slice(index),
+  };
+}
+
+/** Returns how many entries it has removed. An approximate trim removes only whole pages, so it reads none. */
+export function trim(stream: Sequence, { excessOf, isApproximate, countMax }: Trimming): number {
+  let count = Math.min(excessOf(stream), countMax);
+  if (isApproximate && count > 0 && count < stream.size) {
+    count = stream.boundaryBefore(count) ?? count - (count % BLOCK_ENTRIES);
+  }
+  stream.remove(0, count);
+  return count;
+}
+
+function beyondLength(text: string): Trimming['excessOf'] {
+  const length = parseSize(text, 'MAXLEN');
+  return ({ size }) => Math.max(0, size - length);
+}
+
+function beforeId(text: string): Trimming['excessOf'] {
+  const id = parseId(text);
+  return (stream) => placeOf(stream, id, 'oldest');
+}
+
+function parseSize(text: string, option: string): number {
+  const size = Number(parseInteger(text));
+  if (size < 0) throw new ReplyError(`ERR The ${option} argument must be >= 0.`);
+  return size;
+}

@@ -1,0 +1,113 @@
+/**
+ * Converts between lists and streams and their stored form, as FORMAT.md describes. A member stays a *line*, which is
+ * its JSON, until a command looks at it. So a push or a pop decodes no other member.
+ */
+import { type SequenceType, headOf } from '../../protocol/collection-mark.ts';
+import type { Bytes } from '../resp/reply.ts';
+import { type Index, decodeIndex, encodeIndex, isHead } from './page-refs.ts';
+import { decodeBytes, encodeBytes, expectForm, textOf } from './stored-value.ts';
+
+/** What a sequence keeps under its own key. Without an index, all lines are in `back`. */
+export interface SequenceHead {
+  readonly index: Index | undefined;
+  readonly front: readonly Bytes[];
+  readonly back: readonly Bytes[];
+  /** The number of the next leaf. It keeps two leaves with equal members from sharing a page. */
+  readonly serial: number;
+  /** The highest id that a stream has ever had. */
+  readonly lastId: Bytes | undefined;
+}
+
+export const EMPTY_HEAD: SequenceHead = {
+  index: undefined,
+  front: [],
+  back: [],
+  serial: 0,
+  lastId: undefined,
+};
+
+const SEPARATOR = ',\n';
+const ENDS_FIELD = '\n,"ends":';
+const STREAM_ID = /^\d{1,20}-\d{1,20}$/;
+
+export function encodeSequenceHead(type: SequenceType, head: SequenceHead): Bytes {
+  const { index, front, back, serial, lastId } = head;
+  if (index === undefined) return headOf(type) + encodeLines(back, { lastId });
+  const ends = encodeLines([...front, ...back], { frontCount: front.length, serial, lastId });
+  return `${headOf(type)}\n${encodeIndex(type, index)}${ENDS_FIELD}${ends}`;
+}
+
+/** @throws SyntaxError. */
+export function decodeSequenceHead(type: SequenceType, stored: Bytes): SequenceHead {
+  const index = isHead(stored) ? decodeIndex(stored) : undefined;
+  const start = index === undefined ? headOf(type).length : stored.indexOf(ENDS_FIELD) + ENDS_FIELD.length;
+  const { lines, fields } = decodeLines(stored, start);
+  const { frontCount, serial, lastId } =
+    index === undefined ? { ...fields, frontCount: 0, serial: 0 } : fields;
+  expectForm(isCount(frontCount) && frontCount <= lines.length && isCount(serial));
+  if (type === 'stream') expectForm(typeof lastId === 'string' && STREAM_ID.test(lastId));
+  else expectForm(lastId === undefined && (index !== undefined || lines.length > 0));
+  return { index, front: lines.slice(0, frontCount), back: lines.slice(frontCount), serial, lastId };
+}
+
+export function encodeSequenceLeaf(type: SequenceType, lines: readonly Bytes[], serial: number): Bytes {
+  return headOf(type) + encodeLines(lines, { serial });
+}
+
+/** @throws SyntaxError. */
+export function decodeSequenceLeaf(type: SequenceType, stored: Bytes): Bytes[] {
+  expectForm(stored.startsWith(headOf(type)));
+  return decodeLines(stored, headOf(type).length).lines;
+}
+
+/** Returns the line of a list's element. Equal elements have equal lines. */
+export function encodeElement(element: Bytes): Bytes {
+  return encodeBytes(element);
+}
+
+/** @throws SyntaxError. */
+export function decodeElement(line: Bytes): Bytes {
+  return decodeBytes(JSON.parse(textOf(line)));
+}
+
+export interface StreamEntry {
+  readonly id: Bytes;
+  /** Each field's name is followed by its value. */
+  readonly fields: readonly Bytes[];
+}
+
+export function encodeEntry({ id, fields }: StreamEntry): Bytes {
+  return `[${[id, ...fields].map(encodeBytes).join()}]`;
+}
+
+/** @throws SyntaxError. */
+export function decodeEntry(line: Bytes): StreamEntry {
+  const words: unknown = JSON.parse(textOf(line));
+  expectForm(Array.isArray(words) && words.length >= 3 && words.length % 2 === 1);
+  const [id, ...fields] = words.map(decodeBytes);
+  expectForm(STREAM_ID.test(id!));
+  return { id: id!, fields };
+}
+
+/** Returns the size that these lines take in a value. */
+export function sizeOfLines(lines: readonly Bytes[]): number {
+  return lines.reduce((bytes, line) => bytes + line.length + SEPARATOR.length, 0);
+}
+
+/** The fields follow the array on its last line, and close the document. */
+function encodeLines(lines: readonly Bytes[], fields: Readonly<Record<string, unknown>>): Bytes {
+  const array = lines.length === 0 ? '[\n]' : `[\n${lines.join(SEPARATOR)}\n]`;
+  const closing = JSON.stringify(fields).slice(1);
+  return closing === '}' ? array + closing : `${array},${closing}`;
+}
+
+function decodeLines(stored: Bytes, start: number): { lines: Bytes[]; fields: Record<string, unknown> } {
+  const end = stored.lastIndexOf('\n]');
+  expectForm(stored.startsWith('[\n', start) && end > start);
+  const fields = JSON.parse(`{${stored.slice(end + 2).replace(/^,/, '')}`) as Record<string, unknown>;
+  return { lines: end === start + 1 ? [] : stored.slice(start + 2, end).split(SEPARATOR), fields };
+}
+
+function isCount(value: unknown): value is number {
+  return Number.isSafeInteger(value) && (value as number) >= 0;
+}

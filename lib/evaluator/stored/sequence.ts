@@ -1,0 +1,166 @@
+/**
+ * A list or a stream, as commands see it: lines in order, found by their places.
+ *
+ *     front        middle               back
+ *     in the head  in a tree of pages   in the head
+ *
+ * Most pushes and pops change only the head. An end that outgrows a leaf *spills* into the middle, and an end that has
+ * run out takes the next leaf. So the work at an end does not depend on the length.
+ */
+import type { SequenceType } from '../../protocol/collection-mark.ts';
+import type { Bytes } from '../resp/reply.ts';
+import { LineTree } from './line-tree.ts';
+import { decodeIndex } from './page-refs.ts';
+import { type PageSource, PageTree, decodingOf } from './page-tree.ts';
+import {
+  EMPTY_HEAD,
+  decodeSequenceHead,
+  decodeSequenceLeaf,
+  encodeSequenceHead,
+  encodeSequenceLeaf,
+  sizeOfLines,
+} from './sequence-format.ts';
+import { type Line, TreeWriter, type WrittenCollection, entriesMaxFor } from './tree-writer.ts';
+
+/** Each write logs the whole head, so its ends and its index are this much smaller than the pages of other types. */
+const HEAD_SHARE = 1 / 4;
+const HEAD_ENTRIES_MIN = 2;
+
+export class Sequence {
+  readonly type: SequenceType;
+  /** The highest id that a stream has ever had. A list has none, and neither has a stream that does not exist. */
+  lastId: Bytes | undefined;
+  readonly #key: Bytes;
+  readonly #middle: LineTree;
+  #front: readonly Bytes[];
+  #back: readonly Bytes[];
+  #serial: number;
+
+  /**
+   * @param stored the value of the key, or undefined for a new sequence.
+   * @throws ReplyError if the stored value is damaged. So do the methods, for a page.
+   */
+  constructor(key: Bytes, type: SequenceType, stored: Bytes | undefined, source: PageSource) {
+    this.type = type;
+    this.#key = key;
+    const head = stored === undefined ? EMPTY_HEAD : this.decoding(() => decodeSequenceHead(type, stored));
+    const decodeLeaf = (value: Bytes): readonly Bytes[] => decodeSequenceLeaf(type, value);
+    const parts = { key, type, source, decodeLeaf, decodeIndex };
+    this.#middle = new LineTree(new PageTree(parts, head.index ?? { height: 1, refs: [] }));
+    this.#front = head.front;
+    this.#back = head.back;
+    this.#serial = head.serial;
+    this.lastId = head.lastId;
+  }
+
+  get size(): number {
+    return this.#front.length + this.#middle.size + this.#back.length;
+  }
+
+  /** Turns the SyntaxError of a damaged line into the ReplyError that names the key. */
+  decoding<Result>(decode: () => Result): Result {
+    return decodingOf(this.#key, this.type, decode);
+  }
+
+  /** Returns the lines from `start` to before `end`. It leaves out those of a missing page, which voids the evaluation. */
+  slice(start: number, end: number): Bytes[] {
+    const middleStart = this.#front.length;
+    const backStart = middleStart + this.#middle.size;
+    return [
+      ...this.#front.slice(start, end),
+      ...this.#middle.slice(start - middleStart, end - middleStart),
+      ...this.#back.slice(Math.max(0, start - backStart), Math.max(0, end - backStart)),
+    ];
+  }
+
+  /** Returns the start of the end or leaf with this place, or undefined without pages. A removal up to there reads no leaf. */
+  boundaryBefore(place: number): number | undefined {
+    const middleStart = this.#front.length;
+    if (this.#middle.size === 0) return undefined;
+    if (place < middleStart) return 0;
+    if (place >= middleStart + this.#middle.size) return place;
+    return middleStart + this.#middle.leafAround(place - middleStart).start;
+  }
+
+  /** Puts lines before the one at this place, or at the end if the place is `size`. */
+  insert(place: number, lines: readonly Bytes[]): void {
+    const middleStart = this.#front.length;
+    const backStart = middleStart + this.#middle.size;
+    if (place >= backStart && place > 0) this.#back = inserted(this.#back, place - backStart, lines);
+    else if (place <= middleStart) this.#front = inserted(this.#front, place, lines);
+    else this.#middle.insert(place - middleStart, lines);
+  }
+
+  /** Removes the lines from `start` to before `end`. */
+  remove(start: number, end: number): void {
+    if (start >= end) return;
+    const middle = this.#middle;
+    const middleStart = this.#front.length;
+    const backStart = middleStart + middle.size;
+    const [reachesFront, reachesBack] = [start === 0, end >= this.size];
+    this.#front = this.#front.toSpliced(start, end - start);
+    const backFrom = Math.max(0, start - backStart);
+    this.#back = this.#back.toSpliced(backFrom, end - backStart - backFrom);
+    let from = Math.max(0, start - middleStart);
+    let before = Math.min(middle.size, end - middleStart);
+    if (from >= before) return;
+    // The rest of a leaf that is cut at an end of the sequence moves into the head, where the next pops find it.
+    if (reachesFront) {
+      const leafEnd = middle.leafAround(before - 1).end;
+      this.#front = middle.slice(before, leafEnd);
+      before = leafEnd;
+    } else if (reachesBack) {
+      const leafStart = middle.leafAround(from).start;
+      this.#back = middle.slice(leafStart, from);
+      from = leafStart;
+    }
+    middle.remove(from, before);
+  }
+
+  /**
+   * Returns the stored form. The sequence is of no further use afterwards.
+   * @param pageBytes the size of a leaf of the other types.
+   * @param mayBeginPaging false if a sequence without pages has to stay one value.
+   */
+  write(pageBytes: number, mayBeginPaging: boolean): WrittenCollection {
+    const leafBytes = Math.ceil(pageBytes * HEAD_SHARE);
+    const isSmall = (): boolean => sizeOfLines(this.#front) + sizeOfLines(this.#back) <= 2 * leafBytes;
+    if (this.#middle.size > 0 || (mayBeginPaging && !isSmall())) this.#spill(leafBytes);
+    const entriesMax = entriesMaxFor(pageBytes);
+    const writer = new TreeWriter(this.#middle.tree, {
+      leafBytes,
+      entriesMax,
+      headEntriesMax: Math.max(HEAD_ENTRIES_MIN, entriesMax * HEAD_SHARE),
+      linesOf: (lines) => lines.map(lineOf),
+      encodeLeaf: (lines) => encodeSequenceLeaf(this.type, lines, (this.#serial += 1) - 1),
+    });
+    const index = writer.writeIndex();
+    const [front, back] = [this.#front, this.#back];
+    const content = index.refs.length > 0 ? { index, front, back } : { back: [...front, ...back] };
+    const head = { ...EMPTY_HEAD, ...content, serial: this.#serial, lastId: this.lastId };
+    return writer.finish(encodeSequenceHead(this.type, head));
+  }
+
+  /** The outermost line stays in the head unless it is large, so that a full end just fits into one leaf. */
+  #spill(leafBytes: number): void {
+    const keptCount = (outermost: Bytes): number => (outermost.length < leafBytes / 2 ? 1 : 0);
+    if (sizeOfLines(this.#front) > leafBytes) {
+      const count = keptCount(this.#front[0]!);
+      this.#middle.insert(0, this.#front.slice(count));
+      this.#front = this.#front.slice(0, count);
+    }
+    if (sizeOfLines(this.#back) > leafBytes) {
+      const count = this.#back.length - keptCount(this.#back.at(-1)!);
+      this.#middle.insert(this.#middle.size, this.#back.slice(0, count));
+      this.#back = this.#back.slice(count);
+    }
+  }
+}
+
+function inserted(lines: readonly Bytes[], place: number, added: readonly Bytes[]): readonly Bytes[] {
+  return [...lines.slice(0, place), ...added, ...lines.slice(place)];
+}
+
+function lineOf(text: Bytes): Line {
+  return { text, firstChecksum: 0, count: 1, bytes: sizeOfLines([text]), minScore: 0, maxScore: 0 };
+}
