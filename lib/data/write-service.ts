@@ -46,7 +46,7 @@ import type { RecallWait } from '../write/loans/recall-gate.ts';
 import type { PageHold } from '../write/pages/page-keeper.ts';
 import type { Environment } from '../env/environment.ts';
 import { Turns } from '../write/turns/turns.ts';
-import { RedisCalls, type RedisHost } from './redis/redis-calls.ts';
+import type { RedisCalls, RedisHost } from './redis/redis-calls.ts';
 import type { EngineSource } from './engine-source.ts';
 import { listedOf } from './keys/key-listing.ts';
 import { deleteKeys } from './keys/key-removal.ts';
@@ -112,25 +112,15 @@ export class WriteService implements Writes {
   readonly #role: RoleSettling;
   readonly #reads: Pick<ReadService, 'appliedEngine'>;
   readonly #turnTaking: TurnTaking;
-  readonly #redisCalls: RedisCalls;
+  readonly #turns: Turns;
+  #redisCalls: Promise<RedisCalls> | undefined;
 
   constructor(host: WriteHost, role: RoleSettling, reads: Pick<ReadService, 'appliedEngine' | 'read'>) {
     this.#host = host;
     this.#role = role;
     this.#reads = reads;
-    const { clock, logger, metrics, isInStep } = host;
-    const turns = new Turns(host);
-    this.#turnTaking = new TurnTaking(host, reads, turns);
-    this.#redisCalls = new RedisCalls({
-      clock,
-      logger,
-      metrics,
-      isInStep,
-      turns,
-      writable: (operations) => this.#writable(operations, undefined),
-      admit: (durability) => void this.#admitSynced(durability),
-      isOpenFor: ({ durability }) => this.#runsRedisAt(durability),
-    });
+    this.#turns = new Turns(host);
+    this.#turnTaking = new TurnTaking(host, reads, this.#turns);
   }
 
   execute(write: WriteRequest): void {
@@ -156,8 +146,9 @@ export class WriteService implements Writes {
   }
 
   /** Ends the threads that run Redis commands. */
-  close(): Promise<void> {
-    return this.#redisCalls.stop();
+  async close(): Promise<void> {
+    const redisCalls = await this.#redisCalls?.catch(() => undefined);
+    await redisCalls?.stop();
   }
 
   syncTimesOf(lsn: number, sinceMs: number): SyncTimes | undefined {
@@ -370,12 +361,13 @@ export class WriteService implements Writes {
 
   async #executeRedis(write: RedisWrite): Promise<RedisResult> {
     const { durability, request } = write;
+    const redisCalls = await (this.#redisCalls ??= this.#loadRedisCalls());
     if (this.#role.isPrimaryChanging) await this.#role.untilRoleSettled();
     const { engine } = this.#writable([], request);
     const level = this.#levelOf(durability);
     let outcome;
     try {
-      outcome = await this.#redisCalls.execute(write);
+      outcome = await redisCalls.execute(write);
     } catch (error) {
       return this.#failBatch(error, engine, level, durability);
     }
@@ -385,6 +377,22 @@ export class WriteService implements Writes {
     }
     const ack = await this.#acknowledged(lsn, level, durability, isRecorded);
     return { ...outcome, ack, position: engine.history.positionOf(lsn) };
+  }
+
+  /** The evaluator loads on demand, so that a node without gateways spends no memory on it. */
+  async #loadRedisCalls(): Promise<RedisCalls> {
+    const { RedisCalls } = await import('./redis/redis-calls.ts');
+    const { clock, logger, metrics, isInStep } = this.#host;
+    return new RedisCalls({
+      clock,
+      logger,
+      metrics,
+      isInStep,
+      turns: this.#turns,
+      writable: (operations) => this.#writable(operations, undefined),
+      admit: (durability) => void this.#admitSynced(durability),
+      isOpenFor: ({ durability }) => this.#runsRedisAt(durability),
+    });
   }
 
   /**

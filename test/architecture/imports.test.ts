@@ -168,6 +168,19 @@ describe('the architecture', () => {
     expect(wrong.map(shown)).to.deep.equal([]);
   });
 
+  it('P14: starts a node without the code that runs Redis commands', () => {
+    const entries = [
+      'cli/main',
+      'cli/commands/serve',
+      'server/start-served-node',
+      'server/embedded/embedded-node',
+    ];
+    const loaded = filesLoadedBy(entries.map((entry) => join(LIB, `${entry}.ts`)));
+    expect(loaded).to.include(join(LIB, 'data/write-service.ts'));
+    const wrong = loaded.filter((file) => isIn(file, ['evaluator', 'data/redis', 'redis']));
+    expect(wrong.map((file) => relative(LIB, file))).to.deep.equal([]);
+  });
+
   it("loads AWS's packages only on demand", () => {
     const wrong = IMPORTS.filter(({ specifier }) => /^@(aws-sdk|smithy)\//.test(specifier));
     expect(wrong.map(shown)).to.deep.equal([]);
@@ -264,6 +277,17 @@ function folderOf(path: string): string | undefined {
 function isIn(file: string, folders: readonly string[]): boolean {
   const path = relative(LIB, file);
   return folders.some((folder) => path.startsWith(`${folder}/`) || folder === `${dirname(path)}/*`);
+}
+
+/** Returns the entries, and all files that Node.js loads with them. */
+function filesLoadedBy(entries: readonly string[]): string[] {
+  const loaded = new Set(entries);
+  for (const file of loaded) {
+    for (const { specifier, isTypeOnly } of IMPORTS.filter((each) => each.file === file)) {
+      if (!isTypeOnly && specifier.startsWith('.')) loaded.add(resolve(dirname(file), specifier));
+    }
+  }
+  return [...loaded];
 }
 
 /** Returns the files of one circle of imports, or nothing if there is none. Imports of types count. */

@@ -1,4 +1,7 @@
 /** Sends Redis commands to a node as a gateway would, without HTTP. */
+// The primary's first call would otherwise load this module from the disk, for which a fake clock does not wait.
+// oxlint-disable-next-line import/no-unassigned-import
+import '../../../lib/data/redis/redis-calls.ts';
 import type { RedisResult, RedisWrite, Writes } from '../../../lib/data/write-api.ts';
 import { Grant } from '../../../lib/http/access/grant.ts';
 import { EVALUATOR_VERSION, type RedisRequest } from '../../../lib/protocol/redis-document.ts';

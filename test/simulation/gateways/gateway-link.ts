@@ -9,6 +9,9 @@ import { type Call, askingForFill, batch, getManyBytes } from '../../../lib/clie
 import { type RedisTerms, redisCall } from '../../../lib/client/calls/redis-call.ts';
 import { askingForTurn, turnIn } from '../../../lib/client/calls/turn.ts';
 import { PreconditionFailed, outcomeUnknown, refusalOf } from '../../../lib/client/errors.ts';
+// The primary's first call would otherwise load this module from the disk, for which simulated time does not wait.
+// oxlint-disable-next-line import/no-unassigned-import
+import '../../../lib/data/redis/redis-calls.ts';
 import { SEES_FILLS_HEADER } from '../../../lib/protocol/eviction-bound.ts';
 import type { RedisResponse } from '../../../lib/protocol/redis-document.ts';
 import type { Operation } from '../../../lib/redis/store/cluster.ts';
