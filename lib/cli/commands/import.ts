@@ -100,7 +100,7 @@ export function addImportCommand(program: Command, context: CommandContext): voi
         .conflicts('prefix'),
     )
     .option('--add-prefix <prefix>', 'add this prefix to each key that is copied from Redis', parseText)
-    .option('--collections', 'also copy hashes, sets and sorted sets, for the Redis gateway')
+    .option('--collections', 'also copy hashes, sets, sorted sets, lists and streams, for the Redis gateway')
     .option(
       '--collection-size <size>',
       'skip hashes, sets and sorted sets above this size (default: ' +
@@ -123,9 +123,9 @@ If the import is interrupted, the error message says how many lines from the sta
 the command that resumes the import. Importing a line twice is harmless, unless another client has written
 the key in between.
 
-Keys from Redis keep their bytes and TTLs. The import changes nothing in Redis, and lists what it skipped,
-such as lists and streams. rediss:// uses TLS. Other users of this machine can see a password in the URL, so
-put the password in REDISCLI_AUTH instead.
+Keys from Redis keep their bytes and TTLs. The import changes nothing in Redis, and lists what it skipped.
+rediss:// uses TLS. Other users of this machine can see a password in the URL, so put the password in
+REDISCLI_AUTH instead.
 
 Examples:
   $ shiplog import all.ndjson

@@ -63,10 +63,10 @@ export class ImportNotices {
     return [...notices, ...this.#hints];
   }
 
-  add(notice: string, example: string): void {
+  add(notice: string, example: string, examplesMax = EXAMPLES_MAX): void {
     const entry = this.#notices.get(notice) ?? { count: 0, examples: [] };
     entry.count += 1;
-    if (entry.examples.length < EXAMPLES_MAX) entry.examples.push(example);
+    if (entry.examples.length < examplesMax) entry.examples.push(example);
     this.#notices.set(notice, entry);
   }
 
