@@ -1,6 +1,6 @@
 /** Compares two values line by line: JSON indented, other text as it is, and binary values in hex. */
 import { diffArrays } from 'diff/lib/diff/array.js';
-import { collectionTypeOf } from '../protocol/collection-mark.ts';
+import { markedTypeOf } from '../protocol/collection-mark.ts';
 import { bytesOf } from '../client/calls/bytes.ts';
 import { amount, digits } from './formats.ts';
 import { hexDump } from './hex-dump.ts';
@@ -58,7 +58,7 @@ function textsOf(before: string, after: string): Texts {
   if (texts.every((text) => text === '' || (text.length <= SHOWN_LENGTH_MAX && isJsonDocument(text)))) {
     // A collection of the Redis gateway already has one line for each member.
     const indented = texts.map((text) =>
-      text === '' || collectionTypeOf(text) !== undefined ? text : indentJson(text),
+      text === '' || markedTypeOf(text) !== undefined ? text : indentJson(text),
     );
     // Indenting must not hide a difference that is only in the white space.
     if (before === after || indented[0] !== indented[1]) return { texts: indented, remark: '' };

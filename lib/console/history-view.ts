@@ -1,5 +1,6 @@
 import { readableBytes } from '../base/readable-units.ts';
 import { PreconditionFailed } from '../client/index.ts';
+import { isSequenceType, markedTypeOf } from '../protocol/collection-mark.ts';
 import type { Access } from './access.ts';
 import { type DifferenceLine, differenceOf } from './difference.ts';
 import { localTime } from './formats.ts';
@@ -10,6 +11,8 @@ import { TaskDialog } from './task-dialog.ts';
 
 const VERBS = { set: 'set', delete: 'deleted', expire: 'expired' } as const;
 const LINE_TAGS = { same: 'div', skipped: 'small', removed: 'del', added: 'ins' } as const;
+const QUEUE_WARNING =
+  'If it is a job queue, stop the workers first: finished jobs run again, and newer ones vanish.';
 
 /** Lists the writes of a key, compares two of them, and puts an old value back. */
 export class HistoryView {
@@ -127,7 +130,8 @@ export class HistoryView {
   async #putBack({ key, current }: KeyPast, write: PastWrite): Promise<void> {
     const note = byId('p', 'put-back-note');
     const { options, explanation } = deadlineFor(write, current);
-    if (!(await ask(`Put this value of ${visible(key)} back? ${explanation}`, 'Put back'))) return;
+    const warning = isQueue(write) || isQueue(current) ? `${QUEUE_WARNING} ` : '';
+    if (!(await ask(`Put this value of ${visible(key)} back? ${warning}${explanation}`, 'Put back'))) return;
     byId('button', 'put-back').hidden = true;
     say(note, 'Writing …');
     try {
@@ -144,6 +148,10 @@ export class HistoryView {
       );
     }
   }
+}
+
+function isQueue(write: PastWrite | null): boolean {
+  return typeof write?.value === 'string' && isSequenceType(markedTypeOf(write.value));
 }
 
 /** An old deadline never goes onto a key that exists, because it could delete that key at once. */

@@ -1,6 +1,13 @@
-import { collectionTypeOf, headOf } from '../protocol/collection-mark.ts';
+import {
+  collectionTypeOf,
+  countMembers,
+  headOf,
+  isSequenceType,
+  markedTypeOf,
+} from '../protocol/collection-mark.ts';
 import { collectionPreview } from '../protocol/collection-preview.ts';
 import { beginsLikeHead } from '../protocol/pages.ts';
+import { amount } from './formats.ts';
 import { hexDump } from './hex-dump.ts';
 import { JSON_TOKEN, compactJson, indentJson, isJsonDocument } from './json-text.ts';
 import { byId, element } from './page.ts';
@@ -121,6 +128,11 @@ function obstacleOf(value: StoredValue): string {
       : 'This value is not text.';
   }
   if (beginsLikeHead(value)) return `${collectionPreview(value)}. To change it, use a Redis client.`;
+  // In a list or stream, even a change of white space is damage.
+  const type = markedTypeOf(value);
+  if (isSequenceType(type)) {
+    return `A ${type} of ${amount(countMembers(value), 'member')}. To change it, use a Redis client.`;
+  }
   const advice = 'To change this value, use shiplog edit.';
   if (value.length > SHOWN_LENGTH_MAX) return `Only the beginning is shown. ${advice}`;
   return value.includes('\r') ? `A browser would drop its carriage returns. ${advice}` : '';

@@ -1,6 +1,6 @@
 import { counted } from '../base/counted.ts';
 import { readableBytes } from '../base/readable-units.ts';
-import { collectionTypeOf, headOf } from './collection-mark.ts';
+import { countMembers, headOf, isSequenceType, markedTypeOf } from './collection-mark.ts';
 import { beginsLikeHead, validIndexIn } from './pages.ts';
 
 /**
@@ -8,7 +8,7 @@ import { beginsLikeHead, validIndexIn } from './pages.ts';
  * Returns undefined for any other text.
  */
 export function collectionPreview(stored: string): string | undefined {
-  const type = collectionTypeOf(stored);
+  const type = markedTypeOf(stored);
   if (type === undefined) return undefined;
   if (beginsLikeHead(stored)) return `(${type}) ${describeHead(stored)}`;
   const lines = stored
@@ -17,7 +17,8 @@ export function collectionPreview(stored: string): string | undefined {
     .map((line) => line.trim())
     .filter((line) => line !== '');
   if (lines[0] === '[') lines.shift();
-  if (lines.at(-1) === ']}') lines.pop();
+  const lastId = /"lastId":"([\d-]+)"/.exec(lines.at(-1)?.startsWith(']') ? lines.pop()! : '')?.[1];
+  if (lines.length === 0 && lastId !== undefined) return `(${type}) empty, last id ${lastId}`;
   return `(${type}) ${lines.join(' ')}`;
 }
 
@@ -32,7 +33,10 @@ export function measureHead(
     total.members += Number(members);
     total.bytes += Number(bytes);
   }
-  return total;
+  if (!isSequenceType(markedTypeOf(stored))) return total;
+  // The head of a list or stream also holds both ends.
+  if (!stored.includes('\n]')) return undefined;
+  return { members: countMembers(stored), bytes: total.bytes + new TextEncoder().encode(stored).length };
 }
 
 /** A head that is cut off tells no size. */

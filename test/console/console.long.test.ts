@@ -303,6 +303,23 @@ describe('the console', () => {
     expect(await db.get('json/hash')).to.equal(edited);
   });
 
+  it('names a list, lets nobody edit it, and warns before an old one is put back', async () => {
+    await db.set('json/list', '{"~shiplog-c7f3e19a/list":[\n"done"\n]}');
+    const stored = '{"~shiplog-c7f3e19a/list":[\n"a",\n"b"\n]}';
+    await db.set('json/list', stored);
+    await visit(primary, {}, '#key=json/list');
+    await sees('A list of 2 members');
+    expect([await field('Text').inputValue(), await field('Text').isEditable()]).to.deep.equal([
+      stored,
+      false,
+    ]);
+    await button('History').click();
+    await page.locator('#writes-list button').nth(1).click();
+    await button('Put this back').click();
+    await sees('finished jobs run again');
+    await button('Cancel').click();
+  });
+
   it('shows bytes in hex, downloads them, and keeps them when their deadline changes', async () => {
     const bytes = Uint8Array.from({ length: 5_000 }, (_, index) => index % 256);
     await db.set('bytes/all.bin', bytes);

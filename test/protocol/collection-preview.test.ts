@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { headOf } from '../../lib/protocol/collection-mark.ts';
 import { collectionPreview } from '../../lib/protocol/collection-preview.ts';
+import { formatPageIndex } from '../../lib/protocol/pages.ts';
 import { collectionOf } from '../support/paged-collection.ts';
 
 describe('the preview of a collection', () => {
@@ -16,6 +17,25 @@ describe('the preview of a collection', () => {
 
   it('needs only the beginning of the value', () => {
     expect(collectionPreview(`${headOf('zset')}[\n["a",1],\n["b`)).to.equal('(zset) ["a",1], ["b');
+  });
+
+  it('shows a list or stream without its closing line, and the last id of an empty stream', () => {
+    expect(collectionPreview(`${headOf('list')}[\n"a",\n"b"\n]}`)).to.equal('(list) "a", "b"');
+    expect(collectionPreview(`${headOf('stream')}[\n["1-1","a","1"]\n],"lastId":"2-0"}`)).to.equal(
+      '(stream) ["1-1","a","1"]',
+    );
+    expect(collectionPreview(`${headOf('stream')}[\n],"lastId":"2-0"}`)).to.equal(
+      '(stream) empty, last id 2-0',
+    );
+  });
+
+  it('counts both ends of a large list, and tells no size if they are cut off', () => {
+    const index = formatPageIndex({ height: 1, entries: [['0'.repeat(32), 0, 5, 100]] });
+    const head = `${headOf('list')}\n${index}\n,"ends":[\n"a",\n"b"\n],"frontCount":1,"serial":1}`;
+    expect(collectionPreview(head)).to.equal(
+      `(list) a large collection of 7 members, ${100 + head.length} B`,
+    );
+    expect(collectionPreview(head.slice(0, head.indexOf('"b"')))).to.equal('(list) a large collection');
   });
 
   it('is undefined for a string', () => {

@@ -6,6 +6,7 @@ import { extname, join } from 'node:path';
 import type { Command } from 'commander';
 import type { AckLevel } from '../../protocol/ack-level.ts';
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
+import { isSequenceType, markedTypeOf } from '../../protocol/collection-mark.ts';
 import { beginsLikeHead, isPageKey } from '../../protocol/pages.ts';
 import { isBinary, valueOf } from '../../protocol/value.ts';
 import type { CommandContext } from '../command-context.ts';
@@ -45,13 +46,11 @@ message names the file that holds your text.`,
       const found = await readValue(client, key);
       const before = found?.value ?? '';
       if (isBinary(before)) throw notEditable(key);
+      const type = markedTypeOf(before);
       if (beginsLikeHead(before) || isPageKey(key)) {
-        throw new ShiplogError(
-          'bad-request',
-          `${JSON.stringify(key)} belongs to a large collection, which an editor would damage: ` +
-            'change it through the Redis gateway',
-        );
+        throw onlyForGateway(key, 'belongs to a large collection');
       }
+      if (isSequenceType(type)) throw onlyForGateway(key, `is a ${type}`);
       const directory = await mkdtemp(join(tmpdir(), 'shiplog-edit-'));
       const file = join(directory, `value${extensionOf(key)}`);
       await writeFile(file, before, { mode: 0o600 });
@@ -93,6 +92,13 @@ function notEditable(key: string): ShiplogError {
     'binary-value',
     `the value of ${JSON.stringify(key)} is not UTF-8 text: save it with \`${get} > FILE\`, ` +
       `and write it back with \`${set} < FILE\``,
+  );
+}
+
+function onlyForGateway(key: string, description: string): ShiplogError {
+  return new ShiplogError(
+    'bad-request',
+    `${JSON.stringify(key)} ${description}, which an editor would damage: change it through the Redis gateway`,
   );
 }
 

@@ -5,31 +5,46 @@
  * pages tell which of them count, and those may come last. So the pages of one head stay in memory until its last.
  */
 import { ShiplogError } from '../../base/errors.ts';
-import { type CollectionType, isSequenceType } from '../../protocol/collection-mark.ts';
+import { type CollectionType, type MarkedType, isSequenceType } from '../../protocol/collection-mark.ts';
 import { isAmongPages, isPageKey, splitPageKey } from '../../protocol/pages.ts';
 import type { RowDocument } from '../../protocol/row.ts';
 import { isHead, pageIdOf } from '../../evaluator/stored/page-refs.ts';
 import { memberTreeOf } from '../../evaluator/stored/member-map.ts';
-import { type Members, decodeString, typeOf } from '../../evaluator/stored/stored-value.ts';
+import type { PageSource } from '../../evaluator/stored/page-tree.ts';
+import { decodeElement, decodeEntry } from '../../evaluator/stored/sequence-format.ts';
+import { Sequence } from '../../evaluator/stored/sequence.ts';
+import { decodeString, scoreInJson, typeOf } from '../../evaluator/stored/stored-value.ts';
 import { type Bytes, ReplyError, bytesOfText } from '../../evaluator/resp/reply.ts';
 import { KeyLayout, latin1Of } from '../../evaluator/stored/key-layout.ts';
 
+/** The arguments with which Redis' command for adding takes one member, such as a field and its value. */
+export type MemberWords = readonly Bytes[];
+
 export type GatewayEntry = { readonly key: Bytes; readonly expiresAtMs: number | undefined } & (
   | { readonly type: 'string'; readonly value: Bytes }
-  /** `leaves` decodes the members as it goes, and throws a ShiplogError if the collection is damaged. */
-  | { readonly type: CollectionType; readonly leaves: Iterable<Members> }
+  | CollectionContent
 );
+
+export interface CollectionContent {
+  readonly type: MarkedType;
+  /** This decodes the members as it goes, and throws a ShiplogError if the collection is damaged. */
+  readonly members: Iterable<MemberWords>;
+  /** Only a stream has a last id. */
+  readonly lastId?: Bytes | undefined;
+}
 
 interface StoredEntry {
   readonly storedKey: string;
   readonly key: Bytes;
   readonly value: Bytes;
   readonly expiresAtMs: number | undefined;
-  /** The pages that have come so far, by their ids. */
-  readonly pages: Map<string, Bytes>;
+  /** The pages that have come so far, by their ids. As Buffers, they don't count towards the limit of the heap. */
+  readonly pages: Map<string, Buffer>;
 }
 
 const KEY_HASH = /^[0-9a-f]{64}$/;
+/** A slice spans several leaves, because a sequence keeps a leaf in memory that was read alone. */
+const SLICE_MEMBERS = 2_048;
 
 /**
  * @param rows are in the order of their keys, which all begin with `prefix`.
@@ -46,7 +61,7 @@ export async function* gatewayEntries(
     while (heads.length > 0 && !isAmongPages(row.key, heads.at(-1)!.storedKey)) yield entryOf(heads.pop()!);
     if (isPageKey(row.key)) {
       const { headKey, id } = splitPageKey(row.key);
-      heads.find(({ storedKey }) => storedKey === headKey)?.pages.set(id, latin1Of(bytesIn(row)));
+      heads.find(({ storedKey }) => storedKey === headKey)?.pages.set(id, bytesIn(row));
       continue;
     }
     const stored = storedEntryOf(row, layout);
@@ -84,24 +99,66 @@ function entryOf(stored: StoredEntry): GatewayEntry {
   const { key, value, expiresAtMs } = stored;
   const type = typeOf(value);
   if (type === 'string') return { key, expiresAtMs, type, value: decodeString(value) };
-  if (isSequenceType(type)) {
-    throw new ShiplogError('export-incomplete', `a ${type} can't be exported to Redis`);
+  if (!isSequenceType(type)) {
+    return { key, expiresAtMs, type, members: checked(stored, membersOf(type, stored)) };
   }
-  return { key, expiresAtMs, type, leaves: leavesOf(type, stored) };
+  try {
+    const sequence = new Sequence(key, type, value, pageSourceOf(stored));
+    return {
+      key,
+      expiresAtMs,
+      type,
+      members: checked(stored, membersInOrder(sequence)),
+      lastId: sequence.lastId,
+    };
+  } catch (error) {
+    throw explained(stored, error);
+  }
 }
 
-function* leavesOf(type: CollectionType, { storedKey, key, value, pages }: StoredEntry): Generator<Members> {
+function* membersOf(type: CollectionType, stored: StoredEntry): Generator<MemberWords, void> {
+  const tree = memberTreeOf(stored.key, type, stored.value, pageSourceOf(stored));
+  for (const members of tree.read(tree.leaves((level) => level))) {
+    for (const [name, content] of members) {
+      if (content === true) yield [name];
+      else yield typeof content === 'string' ? [name, content] : [String(scoreInJson(content)), name];
+    }
+  }
+}
+
+function* membersInOrder(sequence: Sequence): Generator<MemberWords, void> {
+  const wordsOf = (line: Bytes): MemberWords => {
+    if (sequence.type === 'list') return [decodeElement(line)];
+    const { id, fields } = decodeEntry(line);
+    return [id, ...fields];
+  };
+  for (let start = 0; start < sequence.size; start += SLICE_MEMBERS) {
+    for (const line of sequence.slice(start, start + SLICE_MEMBERS)) {
+      yield sequence.decoding(() => wordsOf(line));
+    }
+  }
+}
+
+function pageSourceOf({ storedKey, pages }: StoredEntry): PageSource {
   const pageOf = (id: string): Bytes => {
-    const page = pages.get(id);
+    const page = pages.get(id)?.toString('latin1');
     if (page !== undefined && pageIdOf(page) === id) return page;
     throw damaged(storedKey, `its page ${id} is ${page === undefined ? 'missing' : 'altered'}`);
   };
+  return (ids) => ids.map(pageOf);
+}
+
+function* checked(stored: StoredEntry, members: Iterable<MemberWords>): Generator<MemberWords, void> {
   try {
-    const tree = memberTreeOf(key, type, value, (ids) => ids.map(pageOf));
-    yield* tree.read(tree.leaves((level) => level));
+    yield* members;
   } catch (error) {
-    throw error instanceof ReplyError ? damaged(storedKey, `it is no valid ${type}`, error) : error;
+    throw explained(stored, error);
   }
+}
+
+/** Turns the codec's error for a damaged value into that of the export. */
+function explained({ storedKey, value }: StoredEntry, error: unknown): unknown {
+  return error instanceof ReplyError ? damaged(storedKey, `it is no valid ${typeOf(value)}`, error) : error;
 }
 
 function damaged(storedKey: string, reason: string, cause?: unknown): ShiplogError {

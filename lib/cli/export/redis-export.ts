@@ -82,6 +82,7 @@ export async function exportRedis(
       address.usesTls ? { credentials, host: address.host } : undefined,
     );
     await checkTarget(redis, address);
+    await warnOfOldKeys(context, redis, address);
     writer = new RedisWriter(redis, randomId(context.environment.random));
     for await (const entry of gatewayEntries(rows(), stripped)) {
       if (!entry.key.startsWith(keptPart)) continue;
@@ -150,6 +151,19 @@ async function checkTarget(redis: RedisConnection, address: RedisAddress): Promi
     'failed',
     `${nameOf(address)} is part of a Redis Cluster: export to a single server, ` +
       'and move its keys with `redis-cli --cluster import`',
+  );
+}
+
+async function warnOfOldKeys(
+  { terminal }: CommandContext,
+  redis: RedisConnection,
+  address: RedisAddress,
+): Promise<void> {
+  const count = await redis.tryCall(['DBSIZE']);
+  if (typeof count !== 'number' || count === 0) return;
+  terminal.warn(
+    `${nameOf(address)} already has ${counted(count, 'key')}, and the export deletes none: ` +
+      'if an old job queue is among them, its jobs may run again',
   );
 }
 

@@ -5,14 +5,16 @@
  * temporary name, and a transaction renames it.
  */
 import { KIB } from '../../base/limits.ts';
-import type { CollectionType } from '../../protocol/collection-mark.ts';
-import { type Members, quotedKey, scoreInJson } from '../../evaluator/stored/stored-value.ts';
+import type { MarkedType } from '../../protocol/collection-mark.ts';
+import { quotedKey } from '../../evaluator/stored/stored-value.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
 import { type RedisConnection, RedisError, type RedisWrite } from '../import/redis/redis-connection.ts';
-import type { GatewayEntry } from './gateway-entries.ts';
+import type { CollectionContent, GatewayEntry, MemberWords } from './gateway-entries.ts';
 
-const ADD_COMMANDS = { hash: 'HSET', set: 'SADD', zset: 'ZADD' } as const;
-const COUNT_COMMANDS = { hash: 'HLEN', set: 'SCARD', zset: 'ZCARD' } as const;
+const ADD_COMMANDS = { hash: 'HSET', set: 'SADD', zset: 'ZADD', list: 'RPUSH' } as const;
+const COUNT_COMMANDS = { hash: 'HLEN', set: 'SCARD', zset: 'ZCARD', list: 'LLEN', stream: 'XLEN' } as const;
+/** XADD makes an empty stream from these arguments. */
+const VANISHING_ENTRY = ['MAXLEN', '0', '0-1', '', ''];
 /** A command or a transaction ends when it has reached this size, since Redis serves no other client during it. */
 const STEP_BYTES = 256 * KIB;
 /** Each argument counts as this much larger, which bounds their number too. */
@@ -43,7 +45,7 @@ export class RedisWriter {
     const commands: RedisWrite[] =
       entry.type === 'string'
         ? [command('SET', [key, entry.value])]
-        : await this.#prepareCollection(key, entry.type, entry.leaves);
+        : await this.#prepareCollection(key, entry);
     if (expiresAtMs !== undefined) commands.push(command('PEXPIREAT', [key, String(expiresAtMs)]));
     this.#pending.commands.push(...commands);
     this.#pending.keyCount += 1;
@@ -61,38 +63,32 @@ export class RedisWriter {
   }
 
   /** Returns the commands that replace the key. For a large collection, it first fills the temporary key. */
-  async #prepareCollection(
-    key: Bytes,
-    type: CollectionType,
-    leaves: Iterable<Members>,
-  ): Promise<RedisWrite[]> {
+  async #prepareCollection(key: Bytes, { type, members, lastId }: CollectionContent): Promise<RedisWrite[]> {
     const temporary = key + this.#temporarySuffix;
-    let words: Bytes[] = [];
+    const ending = lastId === undefined ? [] : [command('XSETID', [key, lastId])];
+    let step: MemberWords[] = [];
     let bytes = 0;
     let memberCount = 0;
     let isLarge = false;
     try {
-      for (const members of leaves) {
-        for (const [name, content] of members) {
-          if (bytes >= STEP_BYTES) {
-            isLarge = true;
-            await this.#add(temporary, type, words);
-            words = [];
-            bytes = 0;
-          }
-          const added = wordsOf(name, content);
-          words.push(...added);
-          bytes += sizeOf(added);
-          memberCount += 1;
+      for (const words of members) {
+        if (bytes >= STEP_BYTES) {
+          isLarge = true;
+          await this.#add(temporary, type, step);
+          step = [];
+          bytes = 0;
         }
+        step.push(words);
+        bytes += sizeOf(words);
+        memberCount += 1;
       }
-      if (!isLarge) return [command('UNLINK', [key]), command(ADD_COMMANDS[type], [key, ...words])];
+      if (!isLarge) return [command('UNLINK', [key]), ...addCommands(key, type, step), ...ending];
       // A Redis that is short of memory may have evicted the temporary key between two steps.
-      if ((await this.#add(temporary, type, words)) !== memberCount) {
+      if ((await this.#add(temporary, type, step)) !== memberCount) {
         const message = `Redis has lost members of ${quotedKey(key)} during the export: raise its maxmemory`;
         throw new RedisError('failed', message);
       }
-      return [command('RENAME', [temporary, key]), command('PERSIST', [key])];
+      return [command('RENAME', [temporary, key]), command('PERSIST', [key]), ...ending];
     } catch (error) {
       // The first error says more than one of this call, and the key has a deadline.
       if (isLarge) await this.#connection.tryCall(command('UNLINK', [temporary])).catch(() => {});
@@ -101,9 +97,9 @@ export class RedisWriter {
   }
 
   /** Returns the number of members that the temporary key has now. */
-  async #add(temporary: Bytes, type: CollectionType, words: readonly Bytes[]): Promise<unknown> {
+  async #add(temporary: Bytes, type: MarkedType, members: readonly MemberWords[]): Promise<unknown> {
     const replies = await this.#connection.transact([
-      command(ADD_COMMANDS[type], [temporary, ...words]),
+      ...addCommands(temporary, type, members),
       command('EXPIRE', [temporary, TEMPORARY_SECONDS]),
       command(COUNT_COMMANDS[type], [temporary]),
     ]);
@@ -111,13 +107,13 @@ export class RedisWriter {
   }
 }
 
-function command(name: RedisWrite[0], words: readonly Bytes[]): RedisWrite {
-  return [name, ...words.map((word) => Buffer.from(word, 'latin1'))];
+function addCommands(key: Bytes, type: MarkedType, members: readonly MemberWords[]): RedisWrite[] {
+  if (type !== 'stream') return [command(ADD_COMMANDS[type], [key, ...members.flat()])];
+  return (members.length > 0 ? members : [VANISHING_ENTRY]).map((words) => command('XADD', [key, ...words]));
 }
 
-function wordsOf(name: Bytes, content: Bytes | true | number): readonly Bytes[] {
-  if (content === true) return [name];
-  return typeof content === 'string' ? [name, content] : [String(scoreInJson(content)), name];
+function command(name: RedisWrite[0], words: readonly Bytes[]): RedisWrite {
+  return [name, ...words.map((word) => Buffer.from(word, 'latin1'))];
 }
 
 function sizeOf(words: readonly (Bytes | Buffer)[]): number {

@@ -2,6 +2,7 @@ import { mkdtemp, readFile, readdir, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
+import { headOf } from '../../../lib/protocol/collection-mark.ts';
 import { type FakeNode, answerProblem, startFakeNode, tableRoute } from '../../client/admin/fake-node.ts';
 import { collectionOf } from '../../support/paged-collection.ts';
 import { type Finished, shiplog } from '../shiplog-process.ts';
@@ -59,6 +60,12 @@ describe('shiplog edit (slow)', () => {
     table.set('big', collectionOf('big', ['a']).head.value);
     const { stderr } = await edit('big', 'echo text >"$1"');
     expect(stderr).to.include('"big" belongs to a large collection');
+    expect(conditions).to.deep.equal([]);
+  });
+
+  it('refuses a small list', async () => {
+    table.set('jobs', `${headOf('list')}[\n"a"\n]}`);
+    expect((await edit('jobs', 'echo text >"$1"')).stderr).to.include('"jobs" is a list');
     expect(conditions).to.deep.equal([]);
   });
 

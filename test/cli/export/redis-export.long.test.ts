@@ -4,6 +4,8 @@ import { headOf } from '../../../lib/protocol/collection-mark.ts';
 import { pageKeyOf } from '../../../lib/protocol/pages.ts';
 import { decodeIndex, pageIdOf } from '../../../lib/evaluator/stored/page-refs.ts';
 import { KeyLayout } from '../../../lib/evaluator/stored/key-layout.ts';
+import { startLocalGateway } from '../../redis/local-gateway.ts';
+import { Wire } from '../../redis/wire.ts';
 import { type NodeProcess, TestCluster } from '../../support/cluster.ts';
 import { damageRow } from '../../support/damage-row.ts';
 import { freePort } from '../../support/free-port.ts';
@@ -102,6 +104,84 @@ describe('shiplog export redis://…', () => {
     for (const key of ['Zoë', 'hash', 'large zset']) {
       expect(await client.pexpiretime(key)).to.equal(DEADLINE_MS);
     }
+  });
+
+  it('brings back lists and streams in order, with their ids, last ids and deadlines', async () => {
+    const { client } = redis;
+    const binary = Buffer.of(0xff, 0, 10);
+    const highestId = `${2n ** 64n - 1n}-${2n ** 64n - 1n}`;
+    const filling = client
+      .pipeline()
+      .rpush('list', 'a', '', binary, 'a')
+      .rpush(Buffer.of(0xfe), 'hashed')
+      .rpush('large list', ...names(12_000), binary)
+      .xadd('stream', '1-1', binary, binary, 'a', '1', 'a', '2')
+      .xadd('emptied', 'MAXLEN', 0, '5-3', 'a', '1')
+      .xgroup('CREATE', 'unused', 'group', '$', 'MKSTREAM');
+    for (const [index, name] of names(3_000).entries()) {
+      filling.xadd('large stream', `${index}-7`, 'job', name);
+    }
+    for (let index = 1; index < 100; index += 1) filling.xadd('exhausted', `${index}-0`, 'a', '1');
+    filling.xadd('exhausted', highestId, 'a', '1').xdel('large stream', '2999-7');
+    const timedKeys = ['list', 'large list', 'emptied', 'large stream'];
+    for (const key of timedKeys) filling.pexpireat(key, DEADLINE_MS);
+    await filling.exec();
+    const digest = await client.call('DEBUG', 'DIGEST');
+    expect(JSON.parse((await runImport()).stdout)).to.include({ keys: 8, leftOut: 0 });
+
+    await using gateway = await startLocalGateway([node]);
+    using ofGateway = new Wire(gateway.port);
+    using ofRedis = new Wire(redis.port);
+    const reads = [
+      ['lrange', 'large list', '0', '-1'],
+      ['lrange', '\xfe', '0', '-1'],
+      ['xrange', 'large stream', '-', '+'],
+      ['type', 'unused'],
+    ];
+    expect(await ofGateway.pipeline(reads)).to.deep.equal(await ofRedis.pipeline(reads));
+
+    await client.pipeline().flushall().rpush('list', 'old').xadd('stream', '9-9', 'old', '1').exec();
+    const { code, stderr } = await runExport();
+    expect(code, stderr).to.equal(0);
+    expect(stderr).to.include('already has 2 keys');
+    expect(await client.call('DEBUG', 'DIGEST')).to.equal(digest);
+    for (const key of timedKeys) expect(await client.pexpiretime(key)).to.equal(DEADLINE_MS);
+    const lastIds = {
+      stream: '1-1',
+      emptied: '5-3',
+      unused: '0-0',
+      'large stream': '2999-7',
+      exhausted: highestId,
+    };
+    for (const [key, lastId] of Object.entries(lastIds)) {
+      const info = (await client.xinfo('STREAM', key)) as unknown[];
+      expect(info[info.indexOf('last-generated-id') + 1], key).to.equal(lastId);
+    }
+  });
+
+  it('keeps a large list through an export to a file, and names it once it lacks a page', async () => {
+    await redis.client.rpush('jobs', ...names(500));
+    await runImport();
+    const file = `${cluster.directory}/list.ndjson`;
+    await run('export', file);
+    const other = await cluster.start('other');
+    expect((await shiplog(['import', file, '--url', other.url])).code).to.equal(0);
+    await redis.client.flushall();
+    await shiplog(['export', redis.url, '--prefix', PREFIX, '--url', other.url]);
+    await other.stop();
+    expect(await redis.client.lrange('jobs', 0, -1)).to.deep.equal(names(500));
+    expect((await run('history', `${PREFIX}jobs`)).stdout).to.include(
+      '(list) a large collection of 500 members',
+    );
+
+    const head = (await node.get(`${PREFIX}jobs`))!;
+    await damageRow(node, pageKeyOf(`${PREFIX}jobs`, decodeIndex(head).refs[0]!.id), undefined);
+    expect((await runExport()).stderr).to.include('"redis/0/jobs" is damaged');
+    expect(await redis.client.llen('jobs')).to.equal(500);
+    await node.stop();
+    const { code, stderr } = await shiplog(['verify', node.dataDirectory]);
+    await node.restart();
+    expect([code, stderr.includes('"redis/0/jobs"')]).to.deep.equal([5, true]);
   });
 
   it('brings back the names that the import has to hash', async () => {

@@ -1,6 +1,6 @@
-/** Measures the hashes, sets and sorted sets of a Redis server, and converts them to the gateway's stored form. */
+/** Measures the collections of a Redis server, and converts hashes, sets and sorted sets to the gateway's stored form. */
 import { KIB, LIMITS, MIB } from '../../../base/limits.ts';
-import type { CollectionType } from '../../../protocol/collection-mark.ts';
+import { type CollectionType, type MarkedType, isSequenceType } from '../../../protocol/collection-mark.ts';
 import { measure } from '../../../evaluator/stored/page-refs.ts';
 import { memberTreeOf } from '../../../evaluator/stored/member-map.ts';
 import { writeMembers } from '../../../evaluator/stored/member-writer.ts';
@@ -14,17 +14,20 @@ export interface CollectionRules {
   /** The value of --collection-size. */
   readonly bytesMax: number | undefined;
   readonly allowsPages: boolean;
+  /** The prefixes of the bounds that evict keys without a deadline too. */
+  readonly evictedPrefixes?: readonly string[];
 }
 
 /** What the gateway would allow one collection. */
 export interface CollectionLimit {
   readonly bytesMax: number;
+  readonly membersMax: number;
   readonly mayHavePages: boolean;
 }
 
-export interface CountedCollection {
+export interface CountedCollection<Type extends MarkedType = MarkedType> {
   readonly key: Buffer;
-  readonly type: CollectionType;
+  readonly type: Type;
   readonly memberCount: number;
   readonly limit: CollectionLimit;
 }
@@ -40,15 +43,20 @@ const MEMORY_OVERHEAD = { factor: 2, memberBytes: 256, keyBytes: 64 * KIB };
 
 export function limitOf(
   key: Buffer,
+  type: MarkedType,
   addedPrefix: string,
   { bytesMax, allowsPages }: CollectionRules,
 ): CollectionLimit {
-  const { collectionBytes, unpagedCollectionBytes } = COMMAND_LIMITS;
+  const { collectionBytes, unpagedCollectionBytes, collectionMembersMax: membersMax } = COMMAND_LIMITS;
+  const { sequenceBytesMax, sequenceMembersMax } = COMMAND_LIMITS;
   if (allowsPages && new KeyLayout(addedPrefix).hasRoomForPages(latin1Of(key))) {
-    return { bytesMax: bytesMax ?? collectionBytes, mayHavePages: true };
+    return isSequenceType(type)
+      ? { bytesMax: sequenceBytesMax, membersMax: sequenceMembersMax, mayHavePages: true }
+      : { bytesMax: bytesMax ?? collectionBytes, membersMax, mayHavePages: true };
   }
   return {
     bytesMax: Math.min(bytesMax ?? unpagedCollectionBytes, LIMITS.valueBytesMax),
+    membersMax,
     mayHavePages: false,
   };
 }
@@ -58,24 +66,29 @@ export function limitOf(
  *
  * Redis tells only the memory that a collection takes, which can be many times its stored size. If that leaves
  * a doubt, or the server refuses to tell, the members are read in steps until they pass the bound.
+ * A stream is always read in steps, because no single command returns both its entries and its last id.
  */
 export async function planReads(
   connection: RedisConnection,
   collections: readonly CountedCollection[],
 ): Promise<readonly (number | 'in-steps' | 'too-large')[]> {
   // `SAMPLES 0` looks at every member. A sample could miss the one that is huge.
-  const short = collections.filter(({ memberCount }) => memberCount <= WHOLE.membersMax);
+  const short = collections.filter(
+    ({ type, memberCount }) => type !== 'stream' && memberCount <= WHOLE.membersMax,
+  );
   const replies = await connection.pipeline(short.map(({ key }) => ['MEMORY', 'USAGE', key, 'SAMPLES', '0']));
   const usages = new Map(short.map((collection, index) => [collection, replies[index]]));
   const plans: (number | 'in-steps' | 'too-large')[] = [];
   for (const collection of collections) {
+    const { key, type } = collection;
     const usage = usages.get(collection);
     const wholeBytesMax = Math.min(collection.limit.bytesMax, WHOLE.bytesMax);
     if (cannotFit(collection, usage)) plans.push('too-large');
     else if (usage === undefined) plans.push('in-steps');
     else if (typeof usage === 'number' && usage <= wholeBytesMax) plans.push(usage);
+    else if (isSequenceType(type)) plans.push('in-steps');
     else {
-      const { sizeBytes } = await readInSteps(connection, collection, wholeBytesMax);
+      const { sizeBytes } = await readInSteps(connection, { key, type }, wholeBytesMax);
       if (sizeBytes <= wholeBytesMax) plans.push(sizeBytes);
       else plans.push(sizeBytes > collection.limit.bytesMax ? 'too-large' : 'in-steps');
     }
@@ -86,7 +99,7 @@ export async function planReads(
 /** Reads members until `sizeBytes`, a lower bound of their stored size, passes `bytesMax`. */
 export async function readInSteps(
   connection: RedisConnection,
-  { key, type }: CountedCollection,
+  { key, type }: Pick<CountedCollection<CollectionType>, 'key' | 'type'>,
   bytesMax: number,
 ): Promise<{ readonly members: Members; readonly sizeBytes: number }> {
   const members: Members = new Map();
@@ -116,9 +129,9 @@ export async function readInSteps(
 export function storedCollection(
   type: CollectionType,
   members: Members,
-  { bytesMax, mayHavePages }: CollectionLimit,
+  { bytesMax, membersMax, mayHavePages }: CollectionLimit,
 ): WrittenCollection | undefined {
-  if (members.size > COMMAND_LIMITS.collectionMembersMax) return undefined;
+  if (members.size > membersMax) return undefined;
   const tree = memberTreeOf('', type, members, () => undefined);
   const written = writeMembers(tree, COMMAND_LIMITS.leafBytes, mayHavePages);
   // A single member can be too large for a page.
@@ -141,8 +154,11 @@ export function membersOf(type: CollectionType, reply: readonly Buffer[]): Membe
 }
 
 /** @param usage is the reply of MEMORY USAGE, if there is one. */
-function cannotFit({ memberCount, limit: { bytesMax } }: CountedCollection, usage: unknown): boolean {
-  if (memberCount > Math.min(bytesMax / MEMBER_BYTES_MIN, COMMAND_LIMITS.collectionMembersMax)) return true;
+function cannotFit(
+  { memberCount, limit: { bytesMax, membersMax } }: CountedCollection,
+  usage: unknown,
+): boolean {
+  if (memberCount > Math.min(bytesMax / MEMBER_BYTES_MIN, membersMax)) return true;
   const { factor, memberBytes, keyBytes } = MEMORY_OVERHEAD;
   return typeof usage === 'number' && usage > factor * bytesMax + memberBytes * memberCount + keyBytes;
 }

@@ -16,6 +16,9 @@ export type RedisCommand =
   | readonly ['HSCAN' | 'SSCAN' | 'ZSCAN', key: Buffer, ...string[]]
   | readonly ['TYPE' | 'STRLEN' | 'GET' | 'PEXPIRETIME' | 'PTTL', key: Buffer]
   | readonly ['HLEN' | 'SCARD' | 'ZCARD' | 'HGETALL' | 'SMEMBERS', key: Buffer]
+  | readonly ['LLEN' | 'XLEN', key: Buffer]
+  | readonly ['LRANGE' | 'XRANGE', key: Buffer, ...string[]]
+  | readonly ['XINFO', 'STREAM', key: Buffer]
   | readonly ['ZRANGE', key: Buffer, '0', '-1', 'WITHSCORES']
   | readonly ['MEMORY', 'USAGE', key: Buffer, 'SAMPLES', '0']
   | readonly ['DBSIZE']
@@ -27,6 +30,7 @@ export type RedisCommand =
 /** Only the export sends these commands. Its keys and values may be any bytes. */
 export type RedisWrite =
   | readonly ['SET' | 'HSET' | 'SADD' | 'ZADD' | 'HLEN' | 'SCARD' | 'ZCARD', ...Buffer[]]
+  | readonly ['RPUSH' | 'XADD' | 'XSETID' | 'LLEN' | 'XLEN', ...Buffer[]]
   | readonly ['UNLINK' | 'RENAME' | 'EXPIRE' | 'PEXPIREAT' | 'PERSIST' | 'MULTI' | 'EXEC', ...Buffer[]];
 
 export interface RedisTls {

@@ -90,8 +90,12 @@ async function collectionRulesOf(
   { collections, collectionSize, url }: RedisImportOptions,
 ): Promise<CollectionRules | undefined> {
   if (collections === true) {
-    const { formats } = await new ShiplogClient(connectionOf(context, url)).status();
-    return { bytesMax: collectionSize, allowsPages: formats?.allowed.includes('pages') === true };
+    const { formats, bounds = [] } = await new ShiplogClient(connectionOf(context, url)).status();
+    return {
+      bytesMax: collectionSize,
+      allowsPages: formats?.allowed.includes('pages') === true,
+      evictedPrefixes: bounds.filter(({ evictsAll }) => evictsAll).map(({ prefix }) => prefix),
+    };
   }
   if (collectionSize !== undefined) {
     throw new ShiplogError('bad-flag', '--collection-size needs --collections');

@@ -7,7 +7,7 @@
 import { unlessAborted } from '../../../base/async/unless-aborted.ts';
 import { KIB, LIMITS } from '../../../base/limits.ts';
 import type { Clock } from '../../../env/time/clock.ts';
-import { pageKeyOf } from '../../../protocol/pages.ts';
+import { isPageKey, pageKeyOf } from '../../../protocol/pages.ts';
 import { valueDocumentOf, valueOf } from '../../../protocol/value.ts';
 import type { RedisEntry } from './redis-scan.ts';
 
@@ -62,6 +62,7 @@ export class RedisLines {
     let text = '';
     for (const entry of group) {
       this.#lineCount += 1;
+      if (isPageKey(entry.key)) this.#otherLines.push(this.#lineCount);
       text += lineOf(entry);
       for (const [id, page] of entry.pages ?? []) {
         if (text.length >= CHUNK_LENGTH) {

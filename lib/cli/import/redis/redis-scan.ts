@@ -3,8 +3,9 @@
  *
  *   SCAN ─▶ TYPE ─▶ STRLEN ─▶ GET and PEXPIRETIME, for a few megabytes at a time
  *
- * A hash, set or sorted set takes the same steps with the commands of its type, and is also measured. A large one is
- * read alone, with the SCAN of its type.
+ * A collection takes the same steps with the commands of its type, and is also measured. A large one is
+ * read alone, with the SCAN of its type. A large list, and any stream, is read alone and in order, and its leaves go
+ * to the cluster ahead of its head.
  * Each step is one round trip, and drops the keys that Shiplog can't store. So Redis never has to send a value
  * that is too large. Other clients may change or delete a key between any two steps.
  */
@@ -12,7 +13,15 @@ import { isUtf8 } from 'node:buffer';
 import { LIMITS, MIB } from '../../../base/limits.ts';
 import { readableBytes } from '../../../base/readable-units.ts';
 import type { Clock } from '../../../env/time/clock.ts';
-import { COLLECTION_MARK, COLLECTION_TYPES, type CollectionType } from '../../../protocol/collection-mark.ts';
+import {
+  COLLECTION_MARK,
+  COLLECTION_TYPES,
+  type CollectionType,
+  type MarkedType,
+  type SequenceType,
+  isSequenceType,
+} from '../../../protocol/collection-mark.ts';
+import { pageKeyOf } from '../../../protocol/pages.ts';
 import { type Members, encodeString } from '../../../evaluator/stored/stored-value.ts';
 import { COMMAND_LIMITS } from '../../../evaluator/limits.ts';
 import type { Bytes } from '../../../evaluator/resp/reply.ts';
@@ -29,9 +38,11 @@ import {
   storedCollection,
 } from './redis-collections.ts';
 import { type RedisCommand, type RedisConnection, RedisRefusal } from './redis-connection.ts';
+import { KeyRefused, type SequenceEnd, ask, linesOfList, readerOf, stepsOf } from './redis-sequences.ts';
+import { type Pages, SequenceBuilder } from './sequence-builder.ts';
 
 export interface RedisEntry {
-  /** The key as Shiplog will store it. */
+  /** The key as Shiplog will store it. It is the key of a page if that page goes ahead of its head. */
   readonly key: string;
   readonly value: Buffer;
   readonly expiresAtMs: number | undefined;
@@ -50,11 +61,12 @@ export interface RedisScanOptions {
   readonly clock: Clock;
 }
 
-type KeyType = CollectionType | 'string';
+/** One command can read a small key of these types. */
+type KeyType = CollectionType | 'list' | 'string';
 
-interface TypedKey {
+interface TypedKey<Type = KeyType> {
   readonly key: Buffer;
-  readonly type: KeyType;
+  readonly type: Type;
 }
 
 interface SizedKey extends TypedKey {
@@ -84,13 +96,24 @@ const NO_DEADLINE = -1;
 const NO_KEY = -2;
 
 /** These commands count the bytes of a string, and the members of a collection. */
-const LENGTH_COMMANDS = { string: 'STRLEN', hash: 'HLEN', set: 'SCARD', zset: 'ZCARD' } as const;
+const LENGTH_COMMANDS = {
+  string: 'STRLEN',
+  hash: 'HLEN',
+  set: 'SCARD',
+  zset: 'ZCARD',
+  list: 'LLEN',
+  stream: 'XLEN',
+} as const;
 const READ_COMMANDS = { string: 'GET', hash: 'HGETALL', set: 'SMEMBERS' } as const;
 
-const COLLECTIONS_HINT = 'To copy hashes, sets and sorted sets for the Redis gateway, add --collections.';
+const COLLECTIONS_HINT =
+  'To copy hashes, sets, sorted sets, lists and streams for the Redis gateway, add --collections.';
 const SIZE_HINT = 'To copy larger collections, raise --collection-size, both here and for the gateway.';
 const UPGRADE_HINT =
   'Larger collections need pages, which this cluster allows after `shiplog upgrade finish`.';
+const CHANGED_LIST_HINT =
+  'A list that has changed may repeat or miss elements: stop the clients of Redis, and import again.';
+const CHANGED = 'changed while it was read in steps';
 const VANISHED = 'expired or deleted during the import';
 const KEY_TOO_LONG = `key longer than ${LIMITS.keyBytesMax} bytes`;
 const VALUE_TOO_LARGE = `value larger than ${readableBytes(LIMITS.valueBytesMax)}`;
@@ -123,7 +146,10 @@ export class RedisScan {
       const wanted = await this.#wantedAmong(this.#validKeysAmong(names));
       const { small, large } = await this.#fittingAmong(wanted);
       for (const keys of groupedBySize(small)) yield await this.#read(keys);
-      for (const collection of large) yield await this.#readLarge(collection);
+      for (const { key, type, ...rest } of large) {
+        if (isSequenceType(type)) yield* this.#readSequence({ key, type, ...rest });
+        else yield await this.#readLarge({ key, type, ...rest });
+      }
     } while (cursor !== '0');
   }
 
@@ -150,9 +176,9 @@ export class RedisScan {
     return keys;
   }
 
-  async #wantedAmong(keys: readonly Buffer[]): Promise<readonly TypedKey[]> {
+  async #wantedAmong(keys: readonly Buffer[]): Promise<readonly TypedKey<MarkedType | 'string'>[]> {
     const types = await this.#connection.pipeline(keys.map((key) => ['TYPE', key]));
-    const wanted: TypedKey[] = [];
+    const wanted: TypedKey<MarkedType | 'string'>[] = [];
     for (const [index, key] of keys.entries()) {
       const reply = types[index] as Buffer | RedisRefusal;
       if (reply instanceof RedisRefusal) {
@@ -160,18 +186,25 @@ export class RedisScan {
         continue;
       }
       const type = reply.toString();
-      if (type === 'string' || (isCollectionType(type) && this.#options.collections !== undefined)) {
+      if (isSequenceType(type) && this.#wouldBeEvicted(key)) {
+        this.#leaveOut(key, `${type} under a bound of --evict with ",all", which would evict it`);
+      } else if (type === 'string' || (isMarkedType(type) && this.#options.collections !== undefined)) {
         wanted.push({ key, type });
-        continue;
+      } else {
+        this.#leaveOut(key, type === 'none' ? VANISHED : `type ${type}`);
+        if (isMarkedType(type)) this.#options.notices.addHint(COLLECTIONS_HINT);
       }
-      this.#leaveOut(key, type === 'none' ? VANISHED : `type ${type}`);
-      if (isCollectionType(type)) this.#options.notices.addHint(COLLECTIONS_HINT);
     }
     return wanted;
   }
 
+  #wouldBeEvicted(key: Buffer): boolean {
+    const { evictedPrefixes = [] } = this.#options.collections ?? {};
+    return evictedPrefixes.some((prefix) => this.#storedKey(key).startsWith(prefix));
+  }
+
   async #fittingAmong(
-    keys: readonly TypedKey[],
+    keys: readonly TypedKey<MarkedType | 'string'>[],
   ): Promise<{ readonly small: readonly SizedKey[]; readonly large: readonly CountedCollection[] }> {
     const commands = keys.map(({ key, type }): RedisCommand => [LENGTH_COMMANDS[type], key]);
     const lengths = await this.#connection.pipeline(commands);
@@ -181,7 +214,7 @@ export class RedisScan {
       const length = lengths[index] as number | RedisRefusal;
       if (length instanceof RedisRefusal) this.#leaveOutRefused(commands[index]!, key, length);
       else if (type !== 'string') {
-        collections.push({ key, type, memberCount: length, limit: this.#limitOf(key) });
+        collections.push({ key, type, memberCount: length, limit: this.#limitOf(key, type) });
       } else if (length > LIMITS.valueBytesMax) this.#leaveOut(key, VALUE_TOO_LARGE);
       else small.push({ key, type, sizeBytes: length });
     }
@@ -190,7 +223,7 @@ export class RedisScan {
       const collection = collections[index]!;
       const { key, type, memberCount } = collection;
       if (plan === 'too-large') this.#leaveOutTooLarge(key, type, memberCount);
-      else if (plan === 'in-steps') large.push(collection);
+      else if (plan === 'in-steps' || type === 'stream') large.push(collection);
       else small.push({ key, type, sizeBytes: plan });
     }
     return { small, large };
@@ -220,10 +253,7 @@ export class RedisScan {
       } else if (rereadsLeft > 0 && !this.#isSameDeadline(timeBefore, time)) {
         changedKeys.push({ key, type });
       } else {
-        const stored =
-          type === 'string'
-            ? this.#storedString(key, content as Buffer)
-            : this.#storedCollection(key, type, membersOf(type, content as Buffer[]));
+        const stored = this.#storedWhole({ key, type }, content);
         if (stored !== undefined) entries.push(this.#entryOf(key, stored, time, askedAtMs));
       }
     }
@@ -232,7 +262,7 @@ export class RedisScan {
   }
 
   /** Other clients may write between the steps. Each member that exists during all of them is read. */
-  async #readLarge(collection: CountedCollection): Promise<readonly RedisEntry[]> {
+  async #readLarge(collection: CountedCollection<CollectionType>): Promise<readonly RedisEntry[]> {
     const { key, type, limit } = collection;
     const { members, sizeBytes } = await readInSteps(this.#connection, collection, limit.bytesMax);
     const askedAtMs = this.#options.clock.wallMs();
@@ -247,12 +277,66 @@ export class RedisScan {
     else {
       const stored = this.#storedCollection(key, type, members);
       if (stored === undefined) return [];
-      if (length !== members.size) {
-        this.#options.notices.add('changed while it was read in steps', shownKey(key));
-      }
+      if (length !== members.size) this.#options.notices.add(CHANGED, shownKey(key));
       return [this.#entryOf(key, stored, time, askedAtMs)];
     }
     return [];
+  }
+
+  /** If the sequence is left out after all, the primary sweeps the leaves that went ahead. */
+  async *#readSequence({
+    key,
+    type,
+    limit,
+  }: CountedCollection<SequenceType>): AsyncGenerator<readonly RedisEntry[], void> {
+    const reader = readerOf(this.#connection, key, type);
+    const builder = new SequenceBuilder(type, limit);
+    try {
+      for await (const lines of stepsOf(reader)) {
+        const leaves = builder.append(lines, reader.lastId);
+        if (builder.exceedsLimit) return this.#leaveOutSequence(key, type, builder);
+        yield this.#entriesOfPages(key, leaves);
+      }
+      const end = await reader.end();
+      const askedAtMs = this.#options.clock.wallMs();
+      const time = (await ask(this.#connection, [this.#deadlineCommand, key])) as number;
+      if (end === undefined || time === NO_KEY) return this.#leaveOut(key, VANISHED);
+      const leaves = builder.append([], end.lastId);
+      const stored = this.#rowOf(key, builder.stored);
+      if (stored === undefined) return;
+      this.#noteLosses(key, type, end);
+      yield [...this.#entriesOfPages(key, leaves), this.#entryOf(key, stored, time, askedAtMs)];
+    } catch (error) {
+      if (!(error instanceof KeyRefused)) throw error;
+      this.#leaveOutRefused(error.command, key, error.refusal);
+    }
+  }
+
+  #entriesOfPages(key: Buffer, pages: Pages): readonly RedisEntry[] {
+    return [...pages].map(([id, page]) => ({
+      key: pageKeyOf(this.#storedKey(key), id),
+      value: Buffer.from(page, 'latin1'),
+      expiresAtMs: undefined,
+    }));
+  }
+
+  #noteLosses(key: Buffer, type: SequenceType, { hasChanged, hasGroups }: SequenceEnd): void {
+    const { notices } = this.#options;
+    if (hasChanged) notices.add(CHANGED, shownKey(key));
+    if (hasChanged && type === 'list') notices.addHint(CHANGED_LIST_HINT);
+    if (hasGroups === true) notices.add('copied without their consumer groups', shownKey(key), Infinity);
+  }
+
+  /** Takes the reply of `readCommand`. Returns undefined for a key that is left out. */
+  #storedWhole({ key, type }: TypedKey, content: Buffer | Buffer[]): StoredContent | undefined {
+    if (type === 'string') return this.#storedString(key, content as Buffer);
+    if (type !== 'list') return this.#storedCollection(key, type, membersOf(type, content as Buffer[]));
+    const builder = new SequenceBuilder(type, this.#limitOf(key, type));
+    // The first append returns no leaf.
+    builder.append(linesOfList(content as Buffer[]));
+    if (!builder.exceedsLimit) return this.#rowOf(key, builder.stored);
+    this.#leaveOutSequence(key, type, builder);
+    return undefined;
   }
 
   /** Returns undefined for a string that is left out. */
@@ -265,7 +349,7 @@ export class RedisScan {
 
   /** Returns undefined for a collection that is left out. */
   #storedCollection(key: Buffer, type: CollectionType, members: Members): StoredContent | undefined {
-    const written = storedCollection(type, members, this.#limitOf(key));
+    const written = storedCollection(type, members, this.#limitOf(key, type));
     if (written !== undefined) {
       return this.#rowOf(key, { value: Buffer.from(written.value, 'latin1'), pages: written.pages });
     }
@@ -287,14 +371,18 @@ export class RedisScan {
 
   #entryOf(key: Buffer, stored: StoredContent, time: number, askedAtMs: number): RedisEntry {
     return {
-      key: this.#layout?.storedKey(latin1Of(key)) ?? this.#options.addedPrefix + key.toString(),
+      key: this.#storedKey(key),
       ...stored,
       expiresAtMs: this.#deadlineOf(key, time, askedAtMs),
     };
   }
 
-  #limitOf(key: Buffer): CollectionLimit {
-    return limitOf(key, this.#options.addedPrefix, this.#options.collections!);
+  #storedKey(key: Buffer): string {
+    return this.#layout?.storedKey(latin1Of(key)) ?? this.#options.addedPrefix + key.toString();
+  }
+
+  #limitOf(key: Buffer, type: MarkedType): CollectionLimit {
+    return limitOf(key, type, this.#options.addedPrefix, this.#options.collections!);
   }
 
   #isSameDeadline(before: number | RedisRefusal, after: number): boolean {
@@ -322,13 +410,16 @@ export class RedisScan {
     }
   }
 
-  #leaveOutTooLarge(key: Buffer, type: CollectionType, memberCount: number): void {
+  #leaveOutSequence(key: Buffer, type: SequenceType, builder: SequenceBuilder): void {
+    if (builder.hasOversizedMember) this.#leaveOut(key, `${type} with a ${VALUE_TOO_LARGE}`);
+    else this.#leaveOutTooLarge(key, type, builder.memberCount);
+  }
+
+  #leaveOutTooLarge(key: Buffer, type: MarkedType, memberCount: number): void {
     const { notices, collections } = this.#options;
-    const { collectionBytes, collectionMembersMax } = COMMAND_LIMITS;
-    if (memberCount > collectionMembersMax) {
-      return this.#leaveOut(key, `${type} with more than ${collectionMembersMax} members`);
-    }
-    const { bytesMax, mayHavePages } = this.#limitOf(key);
+    const { collectionBytes } = COMMAND_LIMITS;
+    const { bytesMax, membersMax, mayHavePages } = this.#limitOf(key, type);
+    if (memberCount > membersMax) return this.#leaveOut(key, `${type} with more than ${membersMax} members`);
     const detail = collections!.allowsPages && !mayHavePages ? ' under a key too long for pages' : '';
     this.#leaveOut(key, `${type} larger than ${readableBytes(bytesMax)}${detail}`);
     if (!collections!.allowsPages) notices.addHint(UPGRADE_HINT);
@@ -340,12 +431,13 @@ export class RedisScan {
   }
 }
 
-function isCollectionType(type: string): type is CollectionType {
-  return COLLECTION_TYPES.some((known) => known === type);
+function isMarkedType(type: string): type is MarkedType {
+  return isSequenceType(type) || COLLECTION_TYPES.some((known) => known === type);
 }
 
 /** One command reads a whole collection, so that its members belong to one moment. */
 function readCommand(key: Buffer, type: KeyType): RedisCommand {
+  if (type === 'list') return ['LRANGE', key, '0', '-1'];
   return type === 'zset' ? ['ZRANGE', key, '0', '-1', 'WITHSCORES'] : [READ_COMMANDS[type], key];
 }
 

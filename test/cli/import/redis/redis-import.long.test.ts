@@ -113,7 +113,7 @@ describe('shiplog import redis://…', () => {
       'left out, value larger than 16.0 MiB: "huge"',
       'made permanent, deadline after the year 9999: "far"',
       'other databases were not read; to import one, end the URL with its number: /2 (1 key)',
-      'To copy hashes, sets and sorted sets for the Redis gateway, add --collections.',
+      'To copy hashes, sets, sorted sets, lists and streams for the Redis gateway, add --collections.',
       `✓ 2 keys are in the cluster, at ${after}; 6 left out`,
       `To take it back: shiplog undo --all --to ${before} --until ${after} --url ${node.url}`,
     ]);
@@ -321,7 +321,7 @@ describe('shiplog import redis://…', () => {
     const members = (count: number, length: number): string[] =>
       Array.from({ length: count }, (_, index) => String(index).padStart(length, 'x'));
 
-    it('copies hashes, sets and sorted sets with their bytes and deadlines', async () => {
+    it('copies each type with its bytes and deadline', async () => {
       const expiresAtMs = Date.now() + HOUR_MS;
       await redis.client
         .pipeline()
@@ -330,16 +330,36 @@ describe('shiplog import redis://…', () => {
         .sadd('set', '')
         .zadd('zset', '-inf', 'a', 0.1, 'b', 'inf', 'c')
         .rpush('list', 'job')
+        .xadd('stream', '1-1', 'a', '1')
         .exec();
       await redis.client.acl('SETUSER', 'copier', 'on', '>word', '~*', '+@read');
       const { stderr } = await runImport([redis.url.replace('//', '//copier:word@'), '--collections']);
-      expect(stderr).to.include('left out, type list: "list"').and.not.include('--collections');
+      expect(stderr).not.to.include('left out');
       const rows = [...(await storedRows()).values()];
       expect(rows.map((row) => [String(row.value), row.expiresAtMs])).to.deep.equal([
         [`${headOf('hash')}[\n["name","Zoë"],\n["token",{"base64":"/wA="}]\n]}`, expiresAtMs],
+        [`${headOf('list')}[\n"job"\n]}`, undefined],
         [`${headOf('set')}[\n""\n]}`, undefined],
+        [`${headOf('stream')}[\n["1-1","a","1"]\n],"lastId":"1-1"}`, undefined],
         [`${headOf('zset')}[\n["a","-inf"],\n["b",0.1],\n["c","inf"]\n]}`, undefined],
       ]);
+    });
+
+    it('names each stream whose groups it drops', async () => {
+      const keys = members(7, 2);
+      for (const key of keys) await redis.client.xgroup('CREATE', key, 'group', '$', 'MKSTREAM');
+      await redis.client.xadd('plain', '*', 'a', '1');
+      const { stderr } = await runImport([redis.url, '--collections']);
+      const named = /copied without their consumer groups: (.*)/.exec(stderr)![1]!;
+      expect(JSON.parse(`[${named}]`)).to.have.members(keys);
+    });
+
+    it('leaves out a list that a bound would evict', async () => {
+      const bounded = await cluster.start('bounded', { evict: 'cache/=1GiB,all' });
+      await redis.client.pipeline().rpush('cache/jobs', 'a').sadd('cache/set', 'a').rpush('jobs', 'a').exec();
+      const { stderr } = await shiplog(['import', redis.url, '--collections', '--url', bounded.url]);
+      await bounded.stop();
+      expect(stderr).to.include('which would evict it: "cache/jobs"\n').and.include('2 keys are');
     });
 
     it('leaves out large ones, and does not make Redis send them', async () => {

@@ -114,6 +114,46 @@ describe('a scan of Redis, while another client writes', () => {
     });
   });
 
+  describe('a list or stream that is read in steps', () => {
+    const rules = { bytesMax: undefined, allowsPages: true };
+    const elements = Array.from({ length: 10_001 }, (_, index) => String(index));
+    const fills = {
+      LRANGE: () =>
+        redis.client
+          .multi()
+          .del('k')
+          .rpush('k', ...elements)
+          .exec(),
+      XRANGE: () => redis.client.multi().del('k').xadd('k', '*', 'a', '1').exec(),
+    };
+
+    for (const [command, notice, change] of [
+      ['LRANGE', 'left out, expired or deleted during the import', () => redis.client.del('k')],
+      ['XRANGE', 'left out, expired or deleted during the import', () => redis.client.del('k')],
+      ['LRANGE', 'left out, changed to another type during the import', () => redis.client.set('k', 'text')],
+      ['XRANGE', 'left out, changed to another type during the import', () => redis.client.set('k', 'text')],
+      ['LRANGE', 'changed while it was read in steps', () => redis.client.rpoplpush('k', 'k')],
+      ['XRANGE', 'changed while it was read in steps', () => redis.client.xadd('k', '*', 'a', '2')],
+    ] as const) {
+      it(`is reported after ${command}: ${notice}`, async () => {
+        await fills[command]();
+        const { entries, notices } = await scanWith(command, change, 'after', rules);
+        expect(notices[0]).to.equal(`${notice}: "k"`);
+        expect(entries.some(({ key }) => key === 'k')).to.equal(!notice.startsWith('left out'));
+      });
+    }
+
+    it('is left out if it needs pages before an upgrade is finished', async () => {
+      await redis.client
+        .multi()
+        .del('k')
+        .rpush('k', 'a', 'x'.repeat(LIMITS.valueBytesMax / 8))
+        .exec();
+      const { notices } = await scanWith('none', async () => {}, 'after', { ...rules, allowsPages: false });
+      expect(notices.join()).to.include('list larger than 1.0 MiB').and.include('upgrade finish');
+    });
+  });
+
   it('leaves out a value that grows too large after it was measured', async () => {
     expect(await scanWith('GET', () => redis.client.setrange('k', LIMITS.valueBytesMax, 'x'))).to.deep.equal({
       entries: [],
