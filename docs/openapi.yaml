@@ -1525,6 +1525,10 @@ components:
           description: Only in `done`. A few keys of each outcome except `unchanged`.
           type: array
           items: { $ref: '#/components/schemas/UndoSample' }
+        warnings:
+          description: Only in `done`, if a list or stream changes. Sentences to show to the user.
+          type: array
+          items: { type: string }
         lastChanges:
           description: Only in `done`, if there is nothing to change. The last changes of the range, newest first.
           type: array
@@ -1823,6 +1827,7 @@ components:
         | 408 | `head-timeout`, `body-timeout` | The request came too slowly. Retry. |
         | 409 | `not-a-number`, `out-of-range` | The node can not add to this value. |
         | 409 | `damages-collection` | The write of `key` would leave a large collection without one of its pages. |
+        | 409 | `evictable-queue` | The batch would create the list or stream `key` under a bound with `,all`. |
         | 409 | `quota-exceeded` | The write adds data, and the token has used up its quota. Do not repeat it. |
         | 410 | `position-lost` | A failover lost this position. |
         | 410 | `position-compacted` | The log no longer reaches back so far. Watch with `initial=true`. |

@@ -58,6 +58,7 @@ export const ERROR_KINDS = {
   // No client repeats a 409. One that has gathered calls sends them apart, so that its deletes still succeed.
   'quota-exceeded': { status: 409, title: 'The access token has used up its quota', retryable: false },
   'damages-collection': { status: 409, title: 'The write would damage a large collection', retryable: false },
+  'evictable-queue': { status: 409, title: 'A bound would evict the jobs of this queue', retryable: false },
   'promotion-refused': { status: 409, title: 'The promotion was refused', retryable: false },
   'promotion-under-way': {
     status: 409,

@@ -117,6 +117,9 @@ export class UndoView {
         this.#dialog.note,
         `This goes back to ${target}. An undo can't tell good writes from wrong ones, so check the counts.`,
       );
+      for (const warning of preview.warnings ?? []) {
+        this.#dialog.note.append(' ', element('strong', { className: 'bad' }, `Warning: ${warning}.`));
+      }
       // The preview's positions replace the typed moments, so a key that is written after the preview stays.
       this.#offer(`Change ${amount(count, 'key')}`, 'main', () => this.#carryOut(preview));
     }, 'Reading the log …');

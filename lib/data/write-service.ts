@@ -317,6 +317,7 @@ export class WriteService implements Writes {
         awaitsSync: level !== 'memory',
         request,
         reachedQuota,
+        tightQuota: quotas.tight(quotaName),
         fill,
         failsForGood: turn && ((index: number) => failsForGood(writes[index]!.condition)),
         onResult,

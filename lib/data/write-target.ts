@@ -11,6 +11,6 @@ export interface WriteTarget {
   readonly gate: Pick<RecallGate, 'execute' | 'reserve' | 'holdsWrites' | 'waitOf' | 'whenFlushed'>;
   readonly pageKeeper: Pick<PageKeeper, 'hold'>;
   readonly ackBoundKeeper: Pick<AckBoundKeeper, 'noteLocalWrite'>;
-  readonly quotas: Pick<QuotaKeeper, 'reached'>;
+  readonly quotas: Pick<QuotaKeeper, 'reached' | 'tight'>;
   readonly fillRules: FillRules;
 }

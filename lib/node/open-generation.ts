@@ -29,6 +29,7 @@ import { upkeepQueue } from '../write/jobs/upkeep-queue.ts';
 import { Lender, type LendingTerms } from '../write/loans/lender.ts';
 import type { RecallGate } from '../write/loans/recall-gate.ts';
 import { PageKeeper } from '../write/pages/page-keeper.ts';
+import { BoundGuard } from '../write/queues/bound-guard.ts';
 import { missingArchiveCheck } from './archive-standby.ts';
 import { Archiving, type ArchivingOptions } from './archiving.ts';
 import type { LiveNodeOptions, NodeOptions } from './node-options.ts';
@@ -100,6 +101,7 @@ export class OpenGeneration {
   /** This is undefined if the node has no archive. */
   readonly archiving: Archiving | undefined;
   readonly #options: OpenGenerationOptions;
+  readonly #boundGuard = new BoundGuard();
   readonly #jobs: readonly BackgroundJob[];
   #downstream: Downstream | undefined;
 
@@ -115,6 +117,7 @@ export class OpenGeneration {
       committer: engine.committer,
       table: engine.table,
       pageKeeper: this.pageKeeper,
+      boundGuard: this.#boundGuard,
       clock: environment.clock,
       metrics,
       logger,
@@ -158,7 +161,12 @@ export class OpenGeneration {
       expired: metrics.keysExpired,
       onSecond: options.clocks.onSecond,
     });
-    const sweeper = new PageSweeper({ ...parts, committer: engine.committer, swept: metrics.pagesSwept });
+    const sweeper = new PageSweeper({
+      ...parts,
+      committer: engine.committer,
+      tidyHeadsAt: (lastLsn) => this.groupCommit.tidyHeadsAt(lastLsn),
+      swept: metrics.pagesSwept,
+    });
     const meters = new MeteredPrefixes(parts);
     this.quotas = new QuotaKeeper({ ...parts, meters });
     this.quotas.apply(live().quotas ?? []);
@@ -207,6 +215,7 @@ export class OpenGeneration {
   applyBounds(bounds: readonly EvictionBound[]): void {
     this.evictor.apply(bounds);
     this.fillRules.apply(bounds);
+    this.#boundGuard.apply(bounds);
   }
 
   checks(): readonly Check[] {

@@ -93,6 +93,8 @@ export interface UndoDone extends UndoReport {
   readonly samples: readonly UndoSample[];
   /** If there is nothing to change, these are the last changes that were found in the range, newest first. */
   readonly lastChanges?: readonly RangeChange[];
+  /** Sentences for the user, such as one about job queues that change. It is absent if there are none. */
+  readonly warnings?: readonly string[];
 }
 
 /** The counted writes stay in place. After `ack-timeout` or `outcome-unknown`, one more batch may, too. */

@@ -67,6 +67,8 @@ export interface ApplyPlan {
   /** The keys of the pages of each chosen head. */
   readonly pages: ReadonlyMap<string, ReadonlySet<string>>;
   readonly lackingPages: readonly string[];
+  /** The chosen keys that are lists or streams. */
+  readonly sequenceKeys: readonly string[];
 }
 
 /**
@@ -78,6 +80,7 @@ export async function planApply(comparison: SalvageComparison, rules: ApplyRules
   const chosen = new Map<string, string | null>();
   const pages = new Map<string, ReadonlySet<string>>();
   const lackingPages: string[] = [];
+  const sequenceKeys: string[] = [];
   let chosenPuts = 0;
   for await (const batch of comparison.classified()) {
     for (const classified of batch) {
@@ -91,10 +94,12 @@ export async function planApply(comparison: SalvageComparison, rules: ApplyRules
       }
       if (needed.size > 0) pages.set(key, needed);
       chosen.set(key, classified.current);
+      if (classified.isSequence) sequenceKeys.push(key);
       if (classified.write.kind === 'put') chosenPuts += 1;
     }
   }
-  return { counts, chosen, chosenPuts, chosenDeletes: chosen.size - chosenPuts, pages, lackingPages };
+  const chosenDeletes = chosen.size - chosenPuts;
+  return { counts, chosen, chosenPuts, chosenDeletes, pages, lackingPages, sequenceKeys };
 }
 
 function isChosen(classified: ClassifiedWrite, { absent, overwrite }: ApplyRules): boolean {

@@ -11,6 +11,7 @@
 import type { EpochHistory } from '../protocol/epoch-history.ts';
 import { isPageKey } from '../protocol/pages.ts';
 import { parsePosition } from '../protocol/position.ts';
+import { isSequence } from '../protocol/queue-warning.ts';
 import { type Value, isSameValue, valueInDocument } from '../protocol/value.ts';
 import { readValue } from '../client/admin/read-value.ts';
 import type { ShiplogClient } from '../client/admin/shiplog-client.ts';
@@ -29,6 +30,8 @@ export interface ClassifiedWrite {
   readonly class: OperationClass;
   /** The position of the key's last write in the cluster, or null if the cluster has no such key. */
   readonly current: string | null;
+  /** True if the key is a list or stream, in the file or in the cluster. */
+  readonly isSequence: boolean;
 }
 
 /**
@@ -152,7 +155,12 @@ export function classifyBatch(
   return Promise.all(
     batch.map(async (write) => {
       const current = await readValue(client, write.key);
-      return { write, class: classifyWrite(write, current, abandoned), current: current?.position ?? null };
+      return {
+        write,
+        class: classifyWrite(write, current, abandoned),
+        current: current?.position ?? null,
+        isSequence: isSequence(current?.value) || (write.kind === 'put' && isSequence(write.value)),
+      };
     }),
   );
 }

@@ -4,6 +4,7 @@ import type { CountRefusal } from '../protocol/increment.ts';
 import type { DataOperation } from '../protocol/operation.ts';
 import type { ByteRange, EncodedPuts, ValueRange } from '../protocol/operation-codec.ts';
 import type { AliasedRequest, RequestedOperation } from '../protocol/requested-operation.ts';
+import type { Growth, PagedChange } from './pages/paged-change.ts';
 
 export type CommitRequest = PlainSetCommit | PutsCommit | OperationsCommit;
 
@@ -50,15 +51,20 @@ export interface ResultCallbacks<Result> {
 
 /** A quota that is used up. */
 export interface ReachedQuota {
-  /** @throws ShiplogError `quota-exceeded` unless the quota allows this growth. */
-  admit(growth: Growth): void;
+  /**
+   * @param isTake true if the request takes jobs from a queue, which may exceed the quota a little.
+   * @throws ShiplogError `quota-exceeded` unless the quota allows this growth.
+   */
+  admit(growth: Growth, isTake?: boolean): void;
 }
 
-export interface Growth {
-  /** True if the keys and values take more bytes after the request than before. */
-  readonly addsData: boolean;
-  /** The size of the pages that come ahead of a collection's next head. They count when that head follows. */
-  readonly aheadBytes: number;
+/** A quota that is used up, or nearly so. It keeps its last part for the workers of job queues: see queues/README.md. */
+export interface TightQuota {
+  /**
+   * Returns true if the request takes jobs.
+   * @throws ShiplogError `quota-exceeded` for a push that the quota has no room for.
+   */
+  review(change: PagedChange): boolean;
 }
 
 /** A request whose operations are written atomically, with consecutive LSNs. */
@@ -90,6 +96,8 @@ export interface Commit extends ResultCallbacks<CommitOutcome> {
    * The queue decides that last, so a retry still gets the outcome of its first attempt.
    */
   readonly reachedQuota?: ReachedQuota | undefined;
+  /** Only batches need this, because gateways and imports write lists in no other way. */
+  readonly tightQuota?: TightQuota | undefined;
   /**
    * Returns true if the condition at this index can never hold again once it has failed. Such a failure needs no
    * idempotency record, because each further attempt fails too.

@@ -112,7 +112,7 @@ export class GroupCommit {
    * Queues a write. The result is reported once the write is synced, or earlier if there is nothing to write.
    * This method does not throw. It passes a ShiplogError to `onFailed` instead:
    * - `overloaded`, `stopping`, `not-primary`, `disk-full`, `batch-too-large`, `quota-exceeded`,
-   *   `outdated-member`, `damages-collection`: nothing was written.
+   *   `outdated-member`, `damages-collection`, `evictable-queue`: nothing was written.
    * - `outcome-unknown`: the write may or may not survive.
    */
   execute(write: CommitRequest): void {
@@ -344,6 +344,11 @@ export class GroupCommit {
     this.#queueBytes = 0;
     this.#queueOperations = 0;
     for (const { commit } of queue) commit.onFailed(error);
+  }
+
+  /** Tells a listener of the committer which heads have left no orphan in the frame that ends at this LSN. */
+  tidyHeadsAt(lastLsn: number): ReadonlySet<string> | undefined {
+    return this.#committing?.tidyHeads.get(lastLsn);
   }
 
   /** Returns true if a fill among these keys, or any fill, has its answer and is not visible yet. */

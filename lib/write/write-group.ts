@@ -16,6 +16,8 @@ import { isLargeFrame } from '../storage/wal/frame.ts';
 import type { Commit, CommitOutcome, FinalOutcome, SharingRequest } from './commit-request.ts';
 import type { PageKeeper } from './pages/page-keeper.ts';
 import { PagedChange } from './pages/paged-change.ts';
+import type { BoundGuard } from './queues/bound-guard.ts';
+import { mayConcernQueues } from './queues/queue-flow.ts';
 import type { Renewer } from './renewer.ts';
 import { recordsOf, replayedOutcome } from './stored-outcome.ts';
 
@@ -39,11 +41,14 @@ export interface Decision {
   readonly operationCount: number;
   /** The same operations as objects, if the entry has them. Otherwise the group decodes them on demand. */
   readonly operations?: readonly DataOperation[];
+  /** The heads whose change leaves no orphan. */
+  readonly tidyHeads?: ReadonlySet<string>;
 }
 
 export interface WriteGroupOptions {
   readonly table: VisibleTable;
   readonly pageKeeper: PageKeeper;
+  readonly boundGuard: BoundGuard;
   /** @throws ShiplogError `outdated-member` unless every reader of the log knows large frames. */
   readonly admitLargeFrame: () => void;
   /** Without a renewer, every touch is logged with its value. */
@@ -59,6 +64,8 @@ interface Frame {
 
 export class WriteGroup {
   readonly frames: Frame[] = [];
+  /** The heads whose change leaves no orphan, by the last LSN of their batch's frame. */
+  readonly tidyHeads = new Map<number, ReadonlySet<string>>();
   /** The end of the log before this group. */
   readonly afterLsn: number;
   readonly #options: WriteGroupOptions;
@@ -134,7 +141,7 @@ export class WriteGroup {
     const recordPayload = records.length > 0 ? encodeOperations(records) : undefined;
     const bytes = decision.payload.length + (recordPayload?.length ?? 0);
     if (!this.#hasRoom(bytes)) return false;
-    commit.reachedQuota?.admit(this.#changeOf(decision).growth());
+    this.#keepLimits(commit, decision);
     if (isLargeFrame(bytes)) this.#options.admitLargeFrame();
 
     let { outcome } = decision;
@@ -168,11 +175,9 @@ export class WriteGroup {
     const { outcome, payload } = decision;
     if (outcome.outcome !== 'written' || !concernsPages(payload)) return decision;
     const all = operationsOf(decision);
-    const skipped = this.#options.pageKeeper.review(
-      this.#changeOf({ ...decision, operations: all }),
-      'guard' in commit,
-    );
-    if (skipped.size === 0) return { ...decision, operations: all };
+    const change = this.#changeOf({ ...decision, operations: all });
+    const skipped = this.#options.pageKeeper.review(change, 'guard' in commit);
+    if (skipped.size === 0) return { ...decision, operations: all, tidyHeads: change.tidyHeads() };
     const operations = all.filter(({ key }) => !skipped.has(key));
     let endLsn = this.#endLsn;
     const isKept = (lsn: number | null): boolean =>
@@ -184,6 +189,18 @@ export class WriteGroup {
       operationCount: operations.length,
       operations,
     };
+  }
+
+  /** @throws ShiplogError `evictable-queue` or `quota-exceeded`. */
+  #keepLimits({ isBatch, reachedQuota, tightQuota }: Commit, decision: Decision): void {
+    const { boundGuard } = this.#options;
+    const guardsQueues =
+      isBatch && (boundGuard.hasBounds || tightQuota !== undefined) && mayConcernQueues(decision.payload);
+    if (!guardsQueues && reachedQuota === undefined) return;
+    const change = this.#changeOf(decision);
+    if (guardsQueues) boundGuard.review(change);
+    const isTake = guardsQueues && tightQuota?.review(change);
+    reachedQuota?.admit(change.growth(), isTake);
   }
 
   #changeOf(decision: Decision): PagedChange {
@@ -243,6 +260,7 @@ export class WriteGroup {
     this.#unindexed.push({ decision, afterLsn: this.#endLsn });
     this.#bytes += decision.payload.length + (recordPayload?.length ?? 0);
     this.#endLsn += operationCount;
+    if (isBatch && decision.tidyHeads !== undefined) this.tidyHeads.set(this.#endLsn, decision.tidyHeads);
   }
 
   #frameFor(isBatch: boolean, operationCount: number): Frame {

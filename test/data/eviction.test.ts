@@ -4,6 +4,7 @@ import { remarksOnChecks } from '../../lib/cli/status/check-remarks.ts';
 import { SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
 import type { LiveNodeOptions } from '../../lib/node/node-options.ts';
 import type { Check } from '../../lib/protocol/check-document.ts';
+import { headOf } from '../../lib/protocol/collection-mark.ts';
 import { pageIdOf } from '../../lib/protocol/page-walk.ts';
 import { formatPageIndex, pageKeyOf } from '../../lib/protocol/pages.ts';
 import type { RequestedOperation } from '../../lib/protocol/requested-operation.ts';
@@ -62,6 +63,17 @@ describe('eviction', () => {
     pair = await UndoPair.start({ node: { live: LIVE } });
   });
   afterEach(() => pair.stopAll());
+
+  it('Q10: spares a list or stream without a deadline that is older than its bound with ,all', async () => {
+    const valueOf = (type: 'list' | 'stream' | 'set'): string => `${headOf(type)}[\n"job"\n]}`;
+    await pair.write(
+      ...(['list', 'stream', 'set'] as const).map((type) => put(`k/${type}`, valueOf(type))),
+      put('k/timed', valueOf('list'), pair.clock.wallMs() + 3_600_000),
+    );
+    await fill(30);
+    await bind('k/=2KiB,all');
+    expect(present(['k/list', 'k/stream', 'k/set', 'k/timed'])).to.deep.equal(['k/list', 'k/stream']);
+  });
 
   it('takes the oldest writes down to 95 %, once, and nothing outside the prefix', async () => {
     await pair.write(entry('k'), entry('k0'));

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { ShiplogError } from '../../lib/base/errors.ts';
 import { executeBatch } from '../../lib/data/write-api.ts';
+import { headOf } from '../../lib/protocol/collection-mark.ts';
 import { boundsIn } from '../../lib/server/config/eviction-option.ts';
 import { put } from '../support/log-writer.ts';
 import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
@@ -26,8 +27,8 @@ describe('a write that could be a fill', () => {
   afterEach(() => cluster.stopAll());
 
   /** Returns the ack level of the write, or the code of its refusal. */
-  function answerTo(key: string, quotaName?: string): Promise<unknown> {
-    const writes = [{ operation: put(key, 'v'.repeat(20)), condition: {} }];
+  function answerTo(key: string, quotaName?: string, value = 'v'.repeat(20)): Promise<unknown> {
+    const writes = [{ operation: put(key, value), condition: {} }];
     return cluster.clock.until(
       executeBatch(primary.node.writes, writes, { mayFill: true }, { quotaName }).then(
         (result) => (result.outcome === 'written' ? result.ack : result.outcome),
@@ -40,6 +41,10 @@ describe('a write that could be a fill', () => {
     expect(await answerTo('cache/a', 'team')).to.equal('memory');
     await cluster.clock.advance(2_000);
     expect(await answerTo('cache/b', 'team')).to.equal('quota-exceeded');
+  });
+
+  it('Q10: is refused, and not acknowledged early, if it creates a list', async () => {
+    expect(await answerTo('cache/a', undefined, `${headOf('list')}[\n"job"\n]}`)).to.equal('evictable-queue');
   });
 
   it('is refused, and not acknowledged early, once the primary knows that its disk is full', async () => {

@@ -12,6 +12,9 @@ import {
 } from '../cluster/failover/three-nodes.ts';
 import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
 import { executeBatch } from '../../lib/data/write-api.ts';
+import { engineOf } from '../data/past/undo-pair.ts';
+import { executeRedis, newRequest } from '../data/redis/redis-request.ts';
+import type { DiskCall, DiskFault } from '../support/memory-disk.ts';
 
 /** Clients whose batches share a group: a frame for each. */
 async function putTogether(cluster: MemoryCluster, machine: Machine, round: number): Promise<void> {
@@ -22,6 +25,38 @@ async function putTogether(cluster: MemoryCluster, machine: Machine, round: numb
   );
   await cluster.clock.until(Promise.all(batches));
 }
+
+describe('a primary whose disk fills during a Redis call', () => {
+  for (const where of ['the log', 'the reserve'] as const) {
+    it(`takes no job and keeps no record if ${where} refuses, and runs the retry once`, async () => {
+      const cluster = new MemoryCluster();
+      let isFull = false;
+      const intercept = ({ name }: DiskCall): DiskFault | undefined =>
+        isFull && where === 'the log' && name === 'writeAt' ? { kind: 'error', code: 'ENOSPC' } : undefined;
+      const machine = cluster.machine('primary', {}, { intercept });
+      await machine.start();
+      const refusal = new ShiplogError('disk-full', 'the rest of the disk is left for deletes');
+      engineOf(machine).diskReserve.refusal = () =>
+        isFull && where === 'the reserve' ? Promise.resolve(refusal) : undefined;
+      const run = async (command: string, request = newRequest()): Promise<string> =>
+        (await cluster.clock.until(executeRedis(machine.node.writes, [command], { request }))).text;
+      await run('rpush jobs first second third');
+
+      const request = newRequest();
+      isFull = true;
+      expect(await rejectionOf(run('lpop jobs', request))).to.include({ code: 'disk-full' });
+      expect(await run('llen jobs')).to.include('[[3]]');
+      isFull = false;
+      await cluster.clock.advance(5_000);
+      expect(await run('lpop jobs', request)).to.include('first');
+      await machine.stop();
+      await machine.start();
+      expect(await run('lpop jobs', request)).to.include('first');
+      expect(await run('lpop jobs')).to.include('second');
+      await machine.stop();
+    });
+  }
+});
 
 describe('a node whose table finds no disk space', () => {
   let cluster: MemoryCluster;

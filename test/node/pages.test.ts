@@ -3,6 +3,7 @@ import { expect } from 'chai';
 import { spy, stub } from 'sinon';
 import { DiskFullError } from '../../lib/base/errors.ts';
 import { KeySelection } from '../../lib/data/watch/key-selection.ts';
+import { executeBatch } from '../../lib/data/write-api.ts';
 import { headOf } from '../../lib/protocol/collection-mark.ts';
 import { formatPageIndex, isPageKey, pageKeyOf } from '../../lib/protocol/pages.ts';
 import type { RequestedOperation } from '../../lib/protocol/requested-operation.ts';
@@ -12,7 +13,12 @@ import { UndoPair, del, engineOf, put } from '../data/past/undo-pair.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { commitSingle } from '../support/execute.ts';
 import { MemoryCluster, handlerOf } from '../support/memory-cluster.ts';
-import { withoutPageKeeper } from '../support/paged-collection.ts';
+import {
+  type PagedCollection,
+  changeOf,
+  collectionOf,
+  withoutPageKeeper,
+} from '../support/paged-collection.ts';
 
 const SWEPT_MS = 18_000;
 
@@ -137,6 +143,44 @@ describe('pages on a node', () => {
     await cluster.write(put('other', 'v'));
     await cluster.clock.advance(SWEPT_MS);
     expect(listing.callCount).to.equal(0);
+  });
+
+  describe('that a batch replaces', () => {
+    const stateOf = (step: number): PagedCollection => collectionOf('k', ['a', `b${step}`]);
+    const batch = (operations: readonly RequestedOperation[]): Promise<unknown> => {
+      const writes = operations.map((operation) => ({ operation, condition: {} }));
+      return cluster.clock.until(executeBatch(cluster.primary.node.writes, writes, {}));
+    };
+    async function keepChanging(fromStep: number, toStep: number): Promise<void> {
+      for (let step = fromStep; step < toStep; step += 1) {
+        await batch(changeOf(stateOf(step), stateOf(step + 1)));
+        await cluster.clock.advance(300);
+      }
+    }
+
+    beforeEach(() => batch([...stateOf(0).pages, stateOf(0).head]));
+
+    it('and deletes cost the sweeper no listing, even if their head never rests', async () => {
+      await keepChanging(0, 70);
+      const listing = spy(engineOf(cluster.primary).store, 'keyPage');
+      await keepChanging(70, 110);
+      expect(listing.callCount).to.equal(0);
+      await cluster.write(del('k'));
+      expect(await pageCountAfter(SWEPT_MS)).to.equal(0);
+    });
+
+    for (const [what, operations] of [
+      ['does not delete', changeOf(stateOf(0), stateOf(1)).slice(0, -1)],
+      ['adds in vain', [page('unnamed'), ...changeOf(stateOf(0), stateOf(1))]],
+    ] as const) {
+      it(`leave the sweeper one that it ${what}`, async () => {
+        await cluster.clock.advance(SWEPT_MS);
+        await batch(operations);
+        expect(await pageCountAfter(0)).to.equal(4);
+        await keepChanging(1, 60);
+        expect(await pageCountAfter(0)).to.equal(3);
+      });
+    }
   });
 
   it('are swept while the disk has no room for puts or for the table', async () => {

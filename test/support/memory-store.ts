@@ -48,6 +48,7 @@ import {
 } from '../../lib/storage/table/eviction-slice.ts';
 import { type KeyBounds, boundsOf } from '../../lib/protocol/key-range.ts';
 import { isPageKey } from '../../lib/protocol/pages.ts';
+import { isSequence } from '../../lib/protocol/queue-warning.ts';
 
 /** One state of the table. Never changed: each transaction makes the next one. */
 interface TableState {
@@ -366,7 +367,8 @@ export class MemoryStore implements Store {
     const { rows } = this.#newest;
     const aged = keysWithin(rows, { bounds: request.bounds, nowMs: undefined }).map((key) => {
       const { value, lsn, expiresAtMs } = rows.get(key)!;
-      return [key, Buffer.byteLength(key) + Buffer.byteLength(value), lsn, expiresAtMs] as const;
+      const isQueue = Number(expiresAtMs === null && isSequence(value));
+      return [key, Buffer.byteLength(key) + Buffer.byteLength(value), lsn, expiresAtMs, isQueue] as const;
     });
     return evictionSliceOf(aged, (key) => rows.get(key)?.value, request);
   }

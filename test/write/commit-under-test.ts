@@ -9,6 +9,7 @@ import { Committer } from '../../lib/storage/committer.ts';
 import { GroupCommit, type GroupCommitOptions } from '../../lib/write/group-commit.ts';
 import type { CommitCondition, CommitOutcome } from '../../lib/write/commit-request.ts';
 import { PageKeeper } from '../../lib/write/pages/page-keeper.ts';
+import { BoundGuard } from '../../lib/write/queues/bound-guard.ts';
 import { ClusterTime } from '../../lib/storage/table/cluster-time.ts';
 import { VisibleTable } from '../../lib/storage/table/visible-table.ts';
 import { type Logger, SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
@@ -161,6 +162,7 @@ export class CommitUnderTest {
     });
     this.groupCommit = new GroupCommit({
       pageKeeper: new PageKeeper(),
+      boundGuard: new BoundGuard(),
       committer: this.committer,
       table: this.table,
       clock,

@@ -1,5 +1,6 @@
 import type { Command } from 'commander';
 import type { Catalog } from '../../archive/catalog.ts';
+import { queueWarningOf } from '../../archive/find-queue.ts';
 import { findCatalog } from '../../archive/load-catalog.ts';
 import type { ObjectStore } from '../../archive/object-store.ts';
 import { type RestorePlan, ambiguityOf, planRestore } from '../../archive/restore-plan.ts';
@@ -104,8 +105,9 @@ async function showPlan({ terminal, environment: { disk } }: CommandContext, job
   if (entries.length > 0 && !entries.includes(RESTORE_MARK_FILE)) {
     terminal.warn(`${job.path} is not empty: restore into an empty or missing directory`);
   }
-  const ambiguity = ambiguityOf(job.catalog, plan);
-  if (ambiguity !== undefined) terminal.warn(ambiguity);
+  for (const warning of [ambiguityOf(job.catalog, plan), await queueWarningOf(job, plan)]) {
+    if (warning !== undefined) terminal.warn(warning);
+  }
   if (job.asJson) return terminal.json({ isDryRun: true, ...source });
   terminal.note(
     `This restores cluster ${source.fromClusterId} as of ${localTime(wallMs)} (position ${source.position}).`,
@@ -119,6 +121,8 @@ async function showPlan({ terminal, environment: { disk } }: CommandContext, job
 async function restore({ terminal, environment }: CommandContext, job: RestoreJob): Promise<void> {
   const { catalog, path } = job;
   const plan = planRestore(catalog, await translateMoment(job));
+  const ofQueues = await queueWarningOf(job, plan);
+  if (ofQueues !== undefined) terminal.warn(ofQueues);
   const bar = terminal.progress('restore');
   const { clusterId, position, wallMs, rowCount, warnings } = await withDirectoryOwner(path, () =>
     restoreArchive({

@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import { findCatalog, loadCatalogs } from '../../archive/load-catalog.ts';
 import { countKeys, describeKeys } from '../../archive/count-keys.ts';
+import { queueWarningOf } from '../../archive/find-queue.ts';
 import type { ObjectStore } from '../../archive/object-store.ts';
 import { ambiguityOf, spanOf } from '../../archive/restore-plan.ts';
 import { resolveMoment } from '../../archive/restore/resolve-moment.ts';
@@ -131,7 +132,8 @@ async function chooseSource(
   const catalog = await findCatalog(store, { cluster, moment, signal });
   const resolved = await resolveMoment({ store, catalog, moment, signal });
   const position = formatPosition(resolved.position);
-  for (const warning of [rivalryOf(summarize(catalog)), ambiguityOf(catalog, resolved.plan)]) {
+  const ofQueues = await queueWarningOf({ store, catalog, signal }, resolved.plan);
+  for (const warning of [rivalryOf(summarize(catalog)), ambiguityOf(catalog, resolved.plan), ofQueues]) {
     if (warning !== undefined) terminal.warn(warning);
   }
   const keys = describeKeys(await countKeys({ store, catalog, signal }, resolved.position));

@@ -1,6 +1,7 @@
 /** `shiplog salvage apply` writes operations back, and reports what became of each key. */
 import type { Command } from 'commander';
 import { SYNCED_ACK_EXPECTED, type SyncedAck } from '../../protocol/ack-level.ts';
+import { queueWarning } from '../../protocol/queue-warning.ts';
 import { counted } from '../../base/counted.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { CommandContext } from '../command-context.ts';
@@ -104,6 +105,8 @@ async function applyFile(
   };
   const comparison = await openComparison(context, file, options, { needsPrimary: true });
   const plan = await planApply(comparison, rules);
+  const { sequenceKeys } = plan;
+  if (sequenceKeys.length > 0) terminal.warn(queueWarning(sequenceKeys.length, sequenceKeys[0]!));
   if (options.dryRun === true) {
     report(context, file, comparison, untouched(comparison, plan, rules), undefined, options);
     return;

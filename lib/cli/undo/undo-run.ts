@@ -83,6 +83,7 @@ export class UndoRun {
     else if (this.#options.asJson) this.#printJson(outcome);
     else if (changedCount(outcome.counts) === 0) this.#showNothingToDo(outcome);
     else this.#showDone(outcome);
+    if (outcome.type === 'done' && total === undefined) this.#showWarnings(outcome);
   }
 
   /** Sends a request, shows its progress, and returns its last report. */
@@ -110,6 +111,7 @@ export class UndoRun {
     );
     this.#showCounts(preview);
     if (!this.#options.asJson) terminal.table(SAMPLE_HEADING, sampleRows(preview.samples));
+    this.#showWarnings(preview);
   }
 
   #showNothingToDo(report: UndoDone): void {
@@ -165,7 +167,14 @@ export class UndoRun {
     for (const line of countLines(report)) this.#context.terminal.note(line);
   }
 
-  #printJson(report: UndoReport & Partial<Pick<UndoDone, 'samples' | 'lastChanges'>>, error?: string): void {
+  #showWarnings({ warnings = [] }: UndoDone): void {
+    for (const warning of warnings) this.#context.terminal.warn(printable(warning));
+  }
+
+  #printJson(
+    report: UndoReport & Partial<Pick<UndoDone, 'samples' | 'lastChanges' | 'warnings'>>,
+    error?: string,
+  ): void {
     const { isDryRun, to, toTime, until, positionBefore, position, counts, samples } = report;
     this.#context.terminal.json({
       isDryRun,
@@ -178,6 +187,7 @@ export class UndoRun {
       locksKept: report.locksKept,
       samples,
       lastChanges: report.lastChanges,
+      warnings: report.warnings,
       error,
     });
   }

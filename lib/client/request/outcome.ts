@@ -25,6 +25,7 @@ const REFUSALS_AFTER_LOOKUP: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   'out-of-range',
   'quota-exceeded',
   'damages-collection',
+  'evictable-queue',
 ]);
 
 /** One attempt to send a write. */

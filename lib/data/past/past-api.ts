@@ -47,6 +47,7 @@ export interface RunningUndo extends Pick<UndoProgress, 'phase' | 'operationsRea
   readonly position: Position;
   readonly counts: UndoCounts;
   readonly locksKept: number;
+  readonly warnings: readonly string[];
   readonly samples: readonly UndoSample[];
   readonly lastChanges: readonly RangeChange[];
 }

@@ -89,6 +89,7 @@ export class RoundCommits {
     }
     this.#host.admit(durability);
     const mayFill = calls.length === 1 && durability.mayFill === true;
+    const isMerged = calls.length > 1 || calls[0]!.transactions.length > 1;
     const result = await new Promise<CommitOutcome>((onResult, onFailed) => {
       const write: OperationsCommit = {
         kind: 'operations',
@@ -97,6 +98,7 @@ export class RoundCommits {
         isBatch: true,
         awaitsSync: true,
         reachedQuota: target.quotas.reached(grant.quotaName),
+        tightQuota: target.quotas.tight(grant.quotaName, isMerged),
         fill: mayFill ? target.fillRules.fillOf(operations, request) : undefined,
         onResult,
         onFailed,

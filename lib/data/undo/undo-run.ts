@@ -111,6 +111,10 @@ export class UndoRun implements RunningUndo {
     return this.#writer.tally.locksKept;
   }
 
+  get warnings(): readonly string[] {
+    return this.#writer.tally.warnings;
+  }
+
   get samples(): readonly UndoSample[] {
     return this.#writer.tally.samples;
   }

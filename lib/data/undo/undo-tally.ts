@@ -1,5 +1,6 @@
 /** Counts the outcomes of an undo, and keeps a few keys of each as samples. */
 import { type ClockCorrections, withShownDeadline } from '../../protocol/clock-correction.ts';
+import { isSequence, queueWarning } from '../../protocol/queue-warning.ts';
 import { type StoredRow, formatDeadline } from '../../protocol/row.ts';
 import {
   type SampledValue,
@@ -10,6 +11,7 @@ import {
 import { type Value, isBinary, valueDocumentOf } from '../../protocol/value.ts';
 import type { KeyFacts, KeyOutcome } from './undo-decision.ts';
 
+const CHANGING_OUTCOMES: ReadonlySet<KeyOutcome> = new Set(['restored', 'reverted', 'deleted']);
 const SAMPLES_PER_OUTCOME = 5;
 const SAMPLE_CHARACTERS_MAX = 200;
 /** So many bytes take 200 characters as base64. */
@@ -20,6 +22,8 @@ export class UndoTally {
   readonly #samples: UndoSample[] = [];
   readonly #corrections: ClockCorrections;
   #locksKept = 0;
+  /** The lists and streams that change: how many, and the first of them. */
+  #sequences: { count: number; readonly key: string } | undefined;
 
   constructor(corrections: ClockCorrections) {
     this.#corrections = corrections;
@@ -27,6 +31,10 @@ export class UndoTally {
 
   get locksKept(): number {
     return this.#locksKept;
+  }
+
+  get warnings(): readonly string[] {
+    return this.#sequences === undefined ? [] : [queueWarning(this.#sequences.count, this.#sequences.key)];
   }
 
   get counts(): UndoCounts {
@@ -41,6 +49,9 @@ export class UndoTally {
     if (decided === 'lock') this.#locksKept += 1;
     const outcome = decided === 'lock' ? 'kept' : decided;
     this.#counts[outcome] += 1;
+    if (CHANGING_OUTCOMES.has(outcome) && (isSequence(current?.value) || isSequence(old?.value))) {
+      (this.#sequences ??= { count: 0, key }).count += 1;
+    }
     if (outcome === 'unchanged' || this.#counts[outcome] > SAMPLES_PER_OUTCOME) return;
     const shown = (row: StoredRow): SampledValue => sampled(withShownDeadline(this.#corrections, row));
     this.#samples.push({ key, outcome, current: current && shown(current), old: old && shown(old) });

@@ -70,12 +70,13 @@ export function addUndoRoute(router: Router<HttpState>, options: RouteOptions): 
     if (!asked.isDryRun) logger.info('an undo is done', logFields());
     // The undo has succeeded, so a sample that the client can't read is no reason for an error.
     const samples = hasBase64 ? undo!.samples : undo!.samples.filter(hasOnlyText);
-    const { lastChanges } = undo!;
+    const { lastChanges, warnings } = undo!;
     await progress.end({
       type: 'done',
       ...report(),
       samples,
       ...(lastChanges.length > 0 && { lastChanges }),
+      ...(warnings.length > 0 && { warnings }),
     });
   });
 }

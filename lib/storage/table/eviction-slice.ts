@@ -2,6 +2,7 @@
  * Judges a short run of rows for eviction: which may go, what they weigh, and how old they are.
  *
  * A large collection is judged by its head alone, and weighs as much as the head and the pages that it names.
+ * A list or stream without a deadline is probably a job queue, so no bound evicts it.
  * Orphan pages and expired keys weigh nothing, because they are about to be deleted anyway.
  */
 import { MIB } from '../../base/limits.ts';
@@ -48,13 +49,21 @@ export interface EvictionSlice {
   readonly next: string | undefined;
 }
 
-export type AgedRow = readonly [key: string, bytes: number, lsn: number, expiresAtMs: number | null];
+/** `isQueue` is 1 for a list or stream without a deadline. Only a request with `evictsAll` needs it. */
+export type AgedRow = readonly [
+  key: string,
+  bytes: number,
+  lsn: number,
+  expiresAtMs: number | null,
+  isQueue?: number,
+];
 
 /** A key with its pages. */
 interface Entry {
   readonly key: string;
   readonly lsn: number;
   readonly expiresAtMs: number | null;
+  readonly isQueue: boolean;
   readonly pageKeys: string[];
   bytes: number;
   /** The keys of the pages that the value names. They are looked up when the first page turns up. */
@@ -80,13 +89,13 @@ export function evictionSliceOf(
   let rowsRead = 0;
   let bytesRead = 0;
   let lastKey: string | undefined;
-  for (const [key, bytes, lsn, expiresAtMs] of rows) {
+  for (const [key, bytes, lsn, expiresAtMs, isQueue] of rows) {
     const isPage = isPageKey(key);
     const head = isPage ? entries.get(splitPageKey(key).headKey) : undefined;
     if (head === undefined && (rowsRead >= SLICE_ROWS || bytesRead >= SLICE_BYTES)) {
       return { ...judge(entries.values(), request), next: lastKey };
     }
-    if (!isPage) entries.set(key, { key, lsn, expiresAtMs, bytes, pageKeys: [] });
+    if (!isPage) entries.set(key, { key, lsn, expiresAtMs, isQueue: isQueue === 1, bytes, pageKeys: [] });
     if (head !== undefined && (head.named ??= pagesOf(head.key, valueOf(head.key), valueOf).keys).has(key)) {
       head.pageKeys.push(key);
       head.bytes += bytes;
@@ -105,9 +114,9 @@ function judge(entries: Iterable<Entry>, request: EvictionSliceRequest): Omit<Ev
   let evictableBytes = 0;
   let sparedBytes = 0;
   let shortLivedBytes = 0;
-  for (const { key, lsn, expiresAtMs, bytes, pageKeys } of entries) {
+  for (const { key, lsn, expiresAtMs, isQueue, bytes, pageKeys } of entries) {
     if (expiresAtMs !== null && expiresAtMs <= nowMs) continue;
-    if (!isEvictable(request, key, expiresAtMs === null ? undefined : expiresAtMs - nowMs)) {
+    if (isQueue || !isEvictable(request, key, expiresAtMs === null ? undefined : expiresAtMs - nowMs)) {
       sparedBytes += bytes;
       if (expiresAtMs !== null && !key.startsWith(LOCK_PREFIX)) shortLivedBytes += bytes;
       continue;

@@ -2,6 +2,7 @@
 import type { EvictionBound } from '../../protocol/eviction-bound.ts';
 import { isEvictable } from '../../protocol/eviction-bound.ts';
 import { beginsLikeHead, isPageKey } from '../../protocol/pages.ts';
+import { isSequence } from '../../protocol/queue-warning.ts';
 import type { AliasedRequest, RequestedOperation } from '../../protocol/requested-operation.ts';
 import type { VisibleTable } from '../../storage/table/visible-table.ts';
 import type { AckPolicy, AckSettings } from '../ack-policy.ts';
@@ -58,14 +59,13 @@ export class FillRules {
     return { keys, isAllowed };
   }
 
-  /** The keeper of pages may still refuse a head or a page, so neither is answered early. */
+  /** The keeper of pages may still refuse a head or a page, so neither is answered early. Nor is a job. */
   #putsEvictable(operation: RequestedOperation): boolean {
     if (operation.kind !== 'put' && operation.kind !== 'timed-put') return false;
     const { key, value } = operation;
     const bound = this.boundOf(key);
-    if (bound === undefined || isPageKey(key) || (typeof value === 'string' && beginsLikeHead(value))) {
-      return false;
-    }
+    if (bound === undefined || isPageKey(key) || isSequence(value)) return false;
+    if (typeof value === 'string' && beginsLikeHead(value)) return false;
     if (operation.kind === 'timed-put') {
       return operation.expiry !== 'keep' && isEvictable(bound, key, operation.expiry.ttlMs);
     }

@@ -216,7 +216,9 @@ function crowdingOf(bound: EvictionBound, { sparedBytes, shortLivedBytes }: Spar
         'give cache entries a longer TTL, raise the bound, or spare less: add ",spare=10s" if no lock there lives longer',
     };
   }
-  if (evictsAll) return { cause: `${cause}: most of those keys are locks`, remedy: 'raise the bound' };
+  if (evictsAll) {
+    return { cause: `${cause}: most of those keys are locks, lists or streams`, remedy: 'raise the bound' };
+  }
   return {
     cause: `${cause}: most of those keys have no deadline`,
     remedy: 'raise the bound, or add ",all" if keys without a deadline may go',

@@ -1,12 +1,12 @@
 /**
  * Deletes orphans on the primary: the pages that their head does not reach (see protocol/pages.ts).
  *
- * A new primary scans the index of pages once. After that, a pass looks only at heads that have changed. It spares
- * pages that were written since the previous pass, because a writer may send pages ahead of their head.
+ * A new primary scans the index of pages once. After that, a pass looks only at heads whose change may have left
+ * orphans. It spares pages that were written since the previous pass, because a writer may send pages ahead of their head.
  * A head may name a page again before its delete is committed. The `PageKeeper` then skips that delete.
  */
 import { type KeyBounds, boundsOf } from '../../protocol/key-range.ts';
-import { type NamedPages, pagesOf } from '../../protocol/page-walk.ts';
+import { type NamedPages, hasIndex, pagesOf } from '../../protocol/page-walk.ts';
 import { PAGE_MARK, splitPageKey } from '../../protocol/pages.ts';
 import type { Value } from '../../protocol/value.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
@@ -23,9 +23,10 @@ import { PagedHeads } from './paged-heads.ts';
 
 export interface PageSweeperOptions {
   readonly store: Pick<Store, 'hasHadPages' | 'keyPage'>;
-  readonly table: Pick<VisibleTable, 'visible' | 'applied' | 'storedRow'>;
+  readonly table: Pick<VisibleTable, 'visible' | 'applied' | 'storedRow' | 'hasChanged'>;
   readonly committer: Pick<Committer, 'onCommitted'>;
   readonly groupCommit: Pick<GroupCommit, 'execute'>;
+  readonly tidyHeadsAt: GroupCommit['tidyHeadsAt'];
   readonly clock: Clock;
   readonly logger: Logger;
   readonly swept: Counter;
@@ -40,6 +41,12 @@ interface Pass {
   /** The orphans that wait for the next batch, each with the LSN of its write. */
   readonly orphans: Map<string, number>;
   restedMs: number;
+}
+
+/** The pages that a head names at `lsn`. */
+interface Tree extends NamedPages {
+  readonly head: string;
+  readonly lsn: number;
 }
 
 /** A page may come this long before its head. An orphan goes within two intervals. */
@@ -91,9 +98,12 @@ export class PageSweeper extends BackgroundJob {
 
   #followLog(): PagedHeads {
     if (this.#following === undefined) {
-      const { table, committer } = this.#options;
+      const { table, committer, tidyHeadsAt } = this.#options;
       const heads = new PagedHeads(table.visible.lsn);
-      this.#following = { heads, stop: committer.onCommitted((batches) => heads.noteCommitted(batches)) };
+      const stop = committer.onCommitted((batches) => {
+        for (const batch of batches) heads.noteCommitted(batch, tidyHeadsAt(batch.lastLsn));
+      });
+      this.#following = { heads, stop };
       this.#unscanned = undefined;
     }
     return this.#following.heads;
@@ -121,10 +131,11 @@ export class PageSweeper extends BackgroundJob {
 
   /** Collects the orphans behind a head. The head stays a suspect until a pass finds none, young or old. */
   async #inspect(pass: Pass, head: string): Promise<void> {
+    const { table } = this.#options;
     const prefix = head + PAGE_MARK;
     let bounds = boundsOf({ prefix });
     let first: KeyPage | undefined;
-    let tree: (NamedPages & { readonly head: string }) | undefined;
+    let tree: Tree | undefined;
     let hasOrphan = false;
     while (this.#mayGoOn) {
       const listing = await this.#listPages(bounds);
@@ -136,13 +147,16 @@ export class PageSweeper extends BackgroundJob {
         if (headKey !== head && headKey !== tree?.head) pass.heads.suspect(headKey, listing.lsn);
         if (headKey !== tree?.head) tree = this.#treeOf(headKey);
         if (!tree.isComplete || tree.keys.has(key)) continue;
+        // The listing and the tree are of different moments. A change between them has named its own suspects.
+        if (lsn! > tree.lsn || table.hasChanged(key, listing.lsn)) continue;
         hasOrphan = true;
         if (lsn! <= pass.throughLsn) pass.orphans.set(key, lsn!);
         if (pass.orphans.size === PAGES_PER_BATCH) await this.#deleteOrphans(pass);
       }
       await this.#rest(pass);
       if (listing.isLast) {
-        if (!hasOrphan) pass.heads.clear(head, first.lsn, first.entries.length > 0);
+        const hasPages = first.entries.length > 0 || hasIndex(table.storedRow(head)?.value);
+        if (!hasOrphan) pass.heads.clear(head, first.lsn, hasPages);
         return;
       }
       bounds = boundsOf({ prefix, after: listing.entries.at(-1)!.key });
@@ -164,10 +178,10 @@ export class PageSweeper extends BackgroundJob {
   }
 
   /** An expired head keeps its pages until the expirer has deleted it. */
-  #treeOf(head: string): NamedPages & { readonly head: string } {
+  #treeOf(head: string): Tree {
     const valueOf = (key: string): Value | undefined => this.#options.table.storedRow(key)?.value;
     const { keys, isComplete } = pagesOf(head, valueOf(head), valueOf);
-    return { head, keys, isComplete };
+    return { head, lsn: this.#options.table.visible.lsn, keys, isComplete };
   }
 
   /** A page that has been written again is young, and stays. */

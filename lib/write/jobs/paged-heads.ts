@@ -1,6 +1,7 @@
 /**
  * Follows the log to learn which heads may have orphans, so that the sweeper can skip all others. A page becomes
- * an orphan only when it is written, or when its head is written or deleted.
+ * an orphan only when it is written, or when its head is written or deleted. Most such changes are *tidy*: they
+ * delete the pages that they free. So a busy collection of any size usually costs the sweeper nothing.
  */
 import type { Batch } from '../../protocol/operation.ts';
 import { OperationCursor } from '../../protocol/operation-codec.ts';
@@ -31,15 +32,16 @@ export class PagedHeads {
     return true;
   }
 
-  noteCommitted(batches: readonly Batch[]): void {
-    for (const { payload, lastLsn } of batches) {
-      const operation = new OperationCursor(payload);
-      while (operation.next()) {
-        if (!operation.isData || (this.#known.size === 0 && !operation.isPagePut)) continue;
-        const key = payload.toString('utf8', operation.keyStart, operation.valueStart);
-        if (operation.isPagePut) this.suspect(splitPageKey(key).headKey, lastLsn);
-        if (this.#known.has(key)) this.suspect(key, lastLsn);
+  noteCommitted({ payload, lastLsn }: Batch, tidyHeads: ReadonlySet<string> | undefined): void {
+    const operation = new OperationCursor(payload);
+    while (operation.next()) {
+      if (!operation.isData || (this.#known.size === 0 && !operation.isPagePut)) continue;
+      const key = payload.toString('utf8', operation.keyStart, operation.valueStart);
+      if (operation.isPagePut) {
+        const { headKey } = splitPageKey(key);
+        if (!this.#known.has(headKey) || tidyHeads?.has(headKey) !== true) this.suspect(headKey, lastLsn);
       }
+      if (this.#known.has(key) && tidyHeads?.has(key) !== true) this.suspect(key, lastLsn);
     }
   }
 

@@ -8,7 +8,10 @@ import { readableBytes } from '../../base/readable-units.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import type { Quota, QuotaStatus } from '../../protocol/quota.ts';
-import type { Growth, ReachedQuota } from '../commit-request.ts';
+import type { ReachedQuota, TightQuota } from '../commit-request.ts';
+import type { Growth, PagedChange } from '../pages/paged-change.ts';
+import { DueJobs } from '../queues/due-jobs.ts';
+import { flowOf, isTake } from '../queues/queue-flow.ts';
 import type { MeteredPrefixes } from './metered-prefixes.ts';
 
 export interface QuotaKeeperOptions {
@@ -23,12 +26,30 @@ interface QuotaState extends Quota {
   nextWarningMs: number;
   /** The pages that have come ahead of their heads in the period that ends at `untilMs`. */
   ahead: { readonly untilMs: number; bytes: number };
+  readonly dueJobs: DueJobs;
 }
 
 const WARNING_INTERVAL_MS = 60_000;
 /** A removal may rewrite a whole collection. The sweeper deletes unused pages within one period. */
 const AHEAD_BYTES_PER_PERIOD = 128 * MIB;
 const AHEAD_PERIOD_MS = 20_000;
+/** From this share of a quota on, the keeper follows due jobs, so that it knows them when pushes begin to fail. */
+const TIGHT_SHARE = 0.8;
+const PUSH_SHARE = 0.9;
+const TAKE_EXCESS_SHARE = 0.1;
+/** The meters lag, so producers can overrun a small quota by more than its share. */
+const TAKE_EXCESS_BYTES_MIN = 64 * MIB;
+
+const FULL = {
+  warning: 'a token has reached its quota, and may add no data',
+  advice: 'delete keys, or have the quota raised',
+};
+const FULL_FOR_PUSHES = {
+  warning: 'a token has reached nine tenths of its quota, and may push to no list',
+  advice:
+    'pushes to lists fail from nine tenths of a quota, so that workers have room to take jobs; ' +
+    `let the workers catch up, ${FULL.advice}`,
+};
 
 export class QuotaKeeper {
   readonly #options: QuotaKeeperOptions;
@@ -44,6 +65,7 @@ export class QuotaKeeper {
       refusals: 0,
       nextWarningMs: -Infinity,
       ahead: { untilMs: -Infinity, bytes: 0 },
+      dueJobs: new DueJobs(),
       ...this.#states.get(quota.name),
       ...quota,
     });
@@ -59,7 +81,20 @@ export class QuotaKeeper {
     const usedBytes = this.#usedBytes(state);
     return usedBytes < state.quotaBytes
       ? undefined
-      : { admit: (growth) => this.#admit(state, usedBytes, growth) };
+      : { admit: (growth, takesJobs) => this.#admit(state, usedBytes, growth, takesJobs) };
+  }
+
+  /**
+   * Returns the quota of this name if it is used up, or nearly so.
+   * @param isMerged true if the request is known to merge several transactions, which its sender can send apart.
+   */
+  tight(name: string | undefined, isMerged = false): TightQuota | undefined {
+    const state = name === undefined ? undefined : this.#states.get(name);
+    if (state === undefined) return undefined;
+    const usedBytes = this.#usedBytes(state);
+    return usedBytes < TIGHT_SHARE * state.quotaBytes
+      ? undefined
+      : { review: (change) => this.#review(state, usedBytes, change, isMerged) };
   }
 
   status(): readonly QuotaStatus[] {
@@ -82,31 +117,44 @@ export class QuotaKeeper {
     return bytes;
   }
 
-  #admit(state: QuotaState, usedBytes: number, { addsData, aheadBytes }: Growth): void {
+  #review(state: QuotaState, usedBytes: number, change: PagedChange, isMerged: boolean): boolean {
+    const flow = flowOf(change);
+    state.dueJobs.noteRemoved(change, flow);
+    if (usedBytes < PUSH_SHARE * state.quotaBytes || flow.listKeys.length === 0) return false;
+    // In a merged request, each pop could hide a push, and a take could carry any other write.
+    if (isMerged) {
+      if (flow.listGain < 0) return false;
+    } else {
+      if (isTake(flow)) return true;
+      if (flow.listGain <= 0) return false;
+      if (state.dueJobs.redeem(change, flow)) return true;
+    }
+    throw this.#refuse(state, usedBytes, FULL_FOR_PUSHES);
+  }
+
+  #admit(state: QuotaState, usedBytes: number, { addsData, aheadBytes }: Growth, takesJobs = false): void {
+    const excessBytesMax = Math.max(TAKE_EXCESS_SHARE * state.quotaBytes, TAKE_EXCESS_BYTES_MIN);
+    const mayAdd = takesJobs && usedBytes < state.quotaBytes + excessBytesMax;
     const nowMs = this.#options.clock.monotonicMs();
     if (nowMs >= state.ahead.untilMs) state.ahead = { untilMs: nowMs + AHEAD_PERIOD_MS, bytes: 0 };
-    if (addsData || state.ahead.bytes + aheadBytes > AHEAD_BYTES_PER_PERIOD) {
-      throw this.#refuse(state, usedBytes);
+    if ((addsData && !mayAdd) || state.ahead.bytes + aheadBytes > AHEAD_BYTES_PER_PERIOD) {
+      throw this.#refuse(state, usedBytes, FULL);
     }
     state.ahead.bytes += Math.max(0, aheadBytes);
   }
 
-  #refuse(state: QuotaState, usedBytes: number): ShiplogError {
+  #refuse(state: QuotaState, usedBytes: number, { warning, advice }: typeof FULL): ShiplogError {
     const { clock, logger } = this.#options;
     const { name, quotaBytes } = state;
     state.refusals += 1;
     if (clock.monotonicMs() >= state.nextWarningMs) {
       state.nextWarningMs = clock.monotonicMs() + WARNING_INTERVAL_MS;
-      logger.warn('a token has reached its quota, and may add no data', {
-        token: name,
-        usedBytes,
-        quotaBytes,
-      });
+      logger.warn(warning, { token: name, usedBytes, quotaBytes });
     }
     return new ShiplogError(
       'quota-exceeded',
       `the keys of the token ${name} take ${readableBytes(usedBytes)}, and its quota is ` +
-        `${readableBytes(quotaBytes)}; delete keys, or have the quota raised`,
+        `${readableBytes(quotaBytes)}; ${advice}`,
     );
   }
 }

@@ -3,7 +3,13 @@ import type { DataOperation } from '../../protocol/operation.ts';
 import { type NamedPages, compareHeads, hasIndex, pagesOf } from '../../protocol/page-walk.ts';
 import { isPageKey, splitPageKey } from '../../protocol/pages.ts';
 import type { Value } from '../../protocol/value.ts';
-import type { Growth } from '../commit-request.ts';
+
+export interface Growth {
+  /** True if the keys and values take more bytes after the request than before. */
+  readonly addsData: boolean;
+  /** The size of the pages that come ahead of a collection's next head. They count when that head follows. */
+  readonly aheadBytes: number;
+}
 
 interface Row {
   readonly value: Value;
@@ -25,6 +31,11 @@ export class PagedChange {
   /** The request is atomic, so only its last write of each key counts. */
   get lastWrites(): Iterable<DataOperation> {
     return this.#lastWrites.values();
+  }
+
+  /** The keys that the request writes, without pages. */
+  get writtenKeys(): Iterable<string> {
+    return this.#lastWrites.keys().filter((key) => !isPageKey(key));
   }
 
   rowAfter(key: string): Row | undefined {
@@ -53,6 +64,22 @@ export class PagedChange {
       this.#pagesAfter.set(headKey, pages);
     }
     return pages;
+  }
+
+  /** Returns the written heads that leave no orphan: the request deletes all pages that they free, and puts no other. */
+  tidyHeads(): ReadonlySet<string> {
+    const heads = new Set<string>();
+    for (const key of this.writtenKeys) {
+      if (!hasIndex(this.rowAfter(key)?.value)) continue;
+      const { keys, isComplete } = this.treeOf(key).removed;
+      if (isComplete && keys.values().every((page) => this.rowAfter(page) === undefined)) heads.add(key);
+    }
+    for (const { key, kind } of this.lastWrites) {
+      if (kind !== 'put' || !isPageKey(key)) continue;
+      const { headKey } = splitPageKey(key);
+      if (heads.has(headKey) && !this.treeOf(headKey).added.keys.has(key)) heads.delete(headKey);
+    }
+    return heads;
   }
 
   /** A page counts with the write of the head that names or frees it, whenever the page itself comes or goes. */

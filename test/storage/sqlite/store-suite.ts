@@ -3,6 +3,7 @@ import { deepStrictEqual } from 'node:assert';
 import { expect } from 'chai';
 import * as fc from 'fast-check';
 import { isShiplogError } from '../../../lib/base/errors.ts';
+import { headOf } from '../../../lib/protocol/collection-mark.ts';
 import { type KeyDetail, boundsOf, foldedKey } from '../../../lib/protocol/key-range.ts';
 import type { KeyedRow, StoredRow } from '../../../lib/protocol/row.ts';
 import { WRITE_KINDS } from '../../../lib/protocol/write-level.ts';
@@ -52,6 +53,14 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
       expect(store.applied.history.epochs).to.deep.equal([]);
       expect(store.get('key')).to.equal(undefined);
       expect(await store.countRows()).to.equal(0);
+    });
+
+    it('Q10: offers no list or stream without a deadline for eviction', async () => {
+      const puts = (['list', 'set', 'stream'] as const).map((type) => put(type, `${headOf(type)}[\n"a"\n]}`));
+      await store.apply([log.beginEpoch(1), log.write(...puts)]);
+      const terms = { nowMs: 0, evictsAll: true, sparedTtlMs: 0, victimsThroughLsn: 9 };
+      const { victims } = await store.evictionSlice({ bounds: boundsOf({}), ...terms });
+      expect(victims.map(({ key }) => key)).to.deep.equal(['set']);
     });
 
     it('shows what was applied, with the LSN of the last write', async () => {

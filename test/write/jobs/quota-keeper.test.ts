@@ -26,4 +26,24 @@ describe('a quota that is used up', () => {
     admit(128 * MIB);
     expect(keeper.status()[0]).to.include({ refusals: 1 });
   });
+
+  for (const [quotaMib, ceilingMib] of [
+    [1_000, 1_100],
+    [10, 74],
+  ] as const) {
+    it(`Q11: of ${quotaMib} MiB lets takes add data up to ${ceilingMib} MiB`, () => {
+      let bytes = ceilingMib * MIB - 1;
+      const keeper = new QuotaKeeper({
+        meters: { choose: () => {}, sizeOf: () => ({ bytes, isCounting: false }) },
+        clock: new FakeClock(),
+        logger: SILENT_LOGGER,
+      });
+      keeper.apply([{ name: 'team', prefixes: ['a/'], quotaBytes: quotaMib * MIB }]);
+      const take = (): void => keeper.reached('team')!.admit({ addsData: true, aheadBytes: 0 }, true);
+
+      take();
+      bytes += 1;
+      expect(take).to.throw().with.property('code', 'quota-exceeded');
+    });
+  }
 });

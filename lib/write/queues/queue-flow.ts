@@ -1,0 +1,73 @@
+/** Tells from the values before and after a request what it does to job queues. This module is pure. */
+import { COLLECTION_MARK, countMembers, headOf } from '../../protocol/collection-mark.ts';
+import { OperationCursor } from '../../protocol/operation-codec.ts';
+import type { Value } from '../../protocol/value.ts';
+import type { PagedChange } from '../pages/paged-change.ts';
+
+export interface QueueFlow {
+  /** The keys of the lists that the request creates, changes or deletes. */
+  readonly listKeys: readonly string[];
+  /** How many more elements those lists have in sum. It is negative if they have fewer. */
+  readonly listGain: number;
+  readonly shortensList: boolean;
+  /** The keys of the sorted sets that lose members. */
+  readonly shrunkKeys: readonly string[];
+  /** How many members those sorted sets lose. */
+  readonly sortedLoss: number;
+}
+
+const MARK_BYTES = Buffer.from(COLLECTION_MARK);
+/** Laravel pushes a job to one list, and a notice of it to another. */
+const ELEMENTS_PER_JOB_MAX = 2;
+
+/** Returns false if the operations only put plain values. It decodes nothing. */
+export function mayConcernQueues(payload: Buffer): boolean {
+  const operation = new OperationCursor(payload);
+  while (operation.next()) {
+    const { valueStart, end } = operation;
+    if (valueStart === end) return true;
+    const markEnd = Math.min(end, valueStart + MARK_BYTES.length);
+    if (payload[valueStart + 2] === MARK_BYTES[2] && MARK_BYTES.compare(payload, valueStart, markEnd) === 0) {
+      return true;
+    }
+  }
+  return false;
+}
+
+export function flowOf(change: PagedChange): QueueFlow {
+  const listKeys: string[] = [];
+  const shrunkKeys: string[] = [];
+  let listGain = 0;
+  let shortensList = false;
+  let sortedLoss = 0;
+  for (const key of change.writtenKeys) {
+    const [before, after] = [change.rowBefore(key)?.value, change.rowAfter(key)?.value];
+    if (before === after) continue;
+    if (hasType(before, 'list') || hasType(after, 'list')) {
+      const gain = countOf(after, 'list') - countOf(before, 'list');
+      listKeys.push(key);
+      listGain += gain;
+      shortensList ||= gain < 0;
+    }
+    const loss = hasType(before, 'zset') ? countOf(before, 'zset') - countOf(after, 'zset') : 0;
+    if (loss > 0) {
+      shrunkKeys.push(key);
+      sortedLoss += loss;
+    }
+  }
+  return { listKeys, listGain, shortensList, shrunkKeys, sortedLoss };
+}
+
+/** Returns true if the request takes jobs from lists or moves jobs into them, and brings no new ones. */
+export function isTake({ listKeys, listGain, shortensList, sortedLoss }: QueueFlow): boolean {
+  const hasSource = shortensList || sortedLoss > 0;
+  return listKeys.length > 0 && hasSource && listGain <= ELEMENTS_PER_JOB_MAX * sortedLoss;
+}
+
+function hasType(value: Value | undefined, type: 'list' | 'zset'): value is string {
+  return typeof value === 'string' && value.startsWith(headOf(type));
+}
+
+function countOf(value: Value | undefined, type: 'list' | 'zset'): number {
+  return hasType(value, type) ? countMembers(value) : 0;
+}

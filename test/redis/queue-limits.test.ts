@@ -1,0 +1,159 @@
+/** Job queues under bounds and quotas. lib/write/queues/README.md lists the rules. */
+import { writeFile } from 'node:fs/promises';
+import { expect } from 'chai';
+import { KIB } from '../../lib/base/limits.ts';
+import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
+import { GatewayRig } from './gateway-rig.ts';
+import { type WritePath, describeOnBothPaths } from './write-paths.ts';
+
+const QUOTA_BYTES = 1_024 * KIB;
+const TENANTS = ['primary', 'optimistic'].flatMap((path) => [`${path}-nearly`, `${path}-full`]);
+const tokenOf = (name: string): string => name.padEnd(32, '0');
+const PUSH_REFUSED = /^-ERR quota-exceeded: .* pushes to lists fail from nine tenths/;
+
+/** Like Laravel's pop, this adds more data than it frees. */
+const RESERVE = `local job = redis.call('LPOP', KEYS[1])
+  redis.call('ZADD', KEYS[2], 1, job .. string.rep(' ', 200)) return job`;
+const MOVE_DUE = `local job = redis.call('ZPOPMIN', KEYS[1])[1]
+  redis.call('RPUSH', KEYS[2], job) return redis.call('RPUSH', KEYS[3], string.rep('n', 200))`;
+
+describe('job queues', () => {
+  let cluster: TestCluster;
+  let node: NodeProcess;
+
+  before(async () => {
+    cluster = await TestCluster.create();
+    const tokens = TENANTS.map(
+      (name) => `client-write name=${name} prefix=${name}/ quota=1MiB ${tokenOf(name)}`,
+    );
+    await writeFile(`${cluster.directory}/tokens`, `admin ${tokenOf('admin')}\n${tokens.join('\n')}\n`);
+    node = await cluster.start('node', {
+      'token-file': `${cluster.directory}/tokens`,
+      evict: 'cache/=1GiB,all',
+    });
+    node.accessToken = tokenOf('admin');
+  });
+  after(() => cluster.dispose());
+
+  const start = (path: WritePath, prefix: string, name = 'admin'): Promise<GatewayRig> =>
+    GatewayRig.start(node, { path, prefix, access: { token: tokenOf(name) } });
+
+  async function fillQuota(name: string, share: number): Promise<void> {
+    const bytes = Math.ceil(share * QUOTA_BYTES);
+    await node.set(`${name}/ballast`, 'b'.repeat(bytes));
+    await eventually(
+      async () => (await node.status()).quotas.find((each) => each.name === name)!.usedBytes > bytes,
+    );
+  }
+
+  describeOnBothPaths('Q10, under a bound with ,all', (path) => {
+    it('are not created, and the error names the remedy', async () => {
+      await using rig = await start(path, `cache/${path}/`);
+      const commands = [
+        ['rpush', 'small', 'job'],
+        ['rpush', 'large', ...Array.from({ length: 200 }, () => 'j'.repeat(1_000))],
+        ['xadd', 'events', '*', 'a', 'b'],
+        ['eval', "redis.call('SET', 'beside', 1) redis.call('LPUSH', 'scripted', 1)", '0'],
+      ];
+      for (const command of commands) {
+        expect(await rig.wire.call(...command)).to.match(
+          /evictable-queue: .* another Redis database, or remove ",all"/,
+        );
+      }
+      expect([await rig.wire.call('sadd', 'tags', 'a'), await rig.wire.call('dbsize')]).to.deep.equal([
+        ':1',
+        ':1',
+      ]);
+    });
+
+    it('can be drained if they are older than the bound', async () => {
+      await using outside = await start(path, `outside/${path}/`);
+      await using rig = await start(path, `cache/${path}-old/`);
+      await outside.wire.call('rpush', 'wait', 'a');
+      await node.set(`${rig.prefix}0/wait`, (await outside.stored('wait'))!);
+      expect(await rig.wire.call('rpush', 'wait', 'b')).to.equal(':2');
+      expect(await rig.wire.call('lmove', 'wait', 'active', 'left', 'left')).to.equal('$1 a');
+      expect(await rig.wire.call('lpop', 'wait')).to.equal('$1 b');
+      expect(await rig.wire.call('rpush', 'wait', 'c')).to.include('evictable-queue');
+    });
+  });
+
+  it('Q10: are not imported under a bound with ,all', async () => {
+    await using outside = await start('primary', 'exported/');
+    await outside.wire.call('rpush', 'wait', 'a');
+    const body = `${JSON.stringify({ key: 'cache/imported', value: await outside.stored('wait') })}\n`;
+    const answer = await node.request('POST', '/import', {
+      headers: { 'content-type': 'application/x-ndjson' },
+      body,
+    });
+    expect([answer.body.includes('evictable-queue'), await node.get('cache/imported')]).to.deep.equal([
+      true,
+      undefined,
+    ]);
+  });
+
+  describeOnBothPaths('Q11, at nine tenths of a quota', (path) => {
+    const name = `${path}-nearly`;
+    const sidekiqJob = (jid: string, more = {}): string => JSON.stringify({ class: 'Mail', jid, ...more });
+    let rig: GatewayRig;
+
+    before(async () => {
+      rig = await start(path, `${name}/`, name);
+      await rig.wire.call(
+        'rpush',
+        'wait',
+        ...Array.from({ length: 200 }, (_, index) => String(index).padEnd(300)),
+      );
+      await rig.wire.call('zadd', 'schedule', '1', sidekiqJob('due'), '2', sidekiqJob('later'));
+      await fillQuota(name, 0.9);
+    });
+    after(() => rig[Symbol.asyncDispose]());
+
+    it('take no push, while other writes go on', async () => {
+      expect(await rig.wire.call('rpush', 'wait', 'job')).to.match(PUSH_REFUSED);
+      expect(await rig.wire.call('lpush', 'new', 'job')).to.match(PUSH_REFUSED);
+      expect(await rig.wire.call('hset', 'hash', 'a', 'b')).to.equal(':1');
+      expect(await rig.wire.call('xadd', 'events', '1-1', 'a', 'b')).to.equal('$3 1-1');
+    });
+
+    it("take the job that Sidekiq's scheduler has just removed, once, and no other", async () => {
+      expect(await rig.wire.call('zrem', 'schedule', sidekiqJob('due'))).to.equal(':1');
+      const push = (jid: string): Promise<string> =>
+        rig.wire.call('lpush', 'mail', sidekiqJob(jid, { at: 1 }));
+      expect(await push('later')).to.match(PUSH_REFUSED);
+      expect(await push('due')).to.equal(':1');
+      await rig.wire.call('rpop', 'mail');
+      expect(await push('due')).to.match(PUSH_REFUSED);
+    });
+
+    if (path === 'optimistic') return;
+    it('shrink while as many pushes as pops share their rounds', async () => {
+      const wires = Array.from({ length: 16 }, () => rig.connect());
+      const replies = await Promise.all(
+        wires.map((wire, index) =>
+          index % 2 === 0 ? wire.call('lpop', 'wait') : wire.call('rpush', 'wait', 'job'),
+        ),
+      );
+      expect(replies.filter((reply) => reply.startsWith('$300'))).to.have.length(8);
+      expect(replies.filter((reply) => PUSH_REFUSED.test(reply)).length).to.be.above(4);
+    });
+  });
+
+  describeOnBothPaths('Q11, at a full quota', (path) => {
+    it('let workers take and move jobs, although that adds data', async () => {
+      const name = `${path}-full`;
+      await using rig = await start(path, `${name}/`, name);
+      const { wire } = rig;
+      await wire.call('rpush', 'wait', 'a', 'b');
+      await wire.call('zadd', 'delayed', '1', 'c');
+      await fillQuota(name, 1.2);
+      expect(await wire.call('eval', RESERVE, '2', 'wait', 'reserved')).to.equal('$1 a');
+      expect(await wire.call('eval', MOVE_DUE, '3', 'delayed', 'wait', 'notify')).to.equal(':1');
+      expect(await wire.call('lmove', 'wait', 'active', 'left', 'left')).to.equal('$1 b');
+      expect(await wire.call('rpush', 'wait', 'd')).to.match(PUSH_REFUSED);
+      expect(await wire.call('xadd', 'events', '*', 'a', 'b')).to.include('quota-exceeded');
+      const addsMore = "redis.call('ZPOPMIN', KEYS[1]) redis.call('RPUSH', KEYS[2], 1, 2, 3)";
+      expect(await wire.call('eval', addsMore, '2', 'reserved', 'wait')).to.match(PUSH_REFUSED);
+    });
+  });
+});
