@@ -18,7 +18,9 @@ import {
   wrongArity,
 } from './command.ts';
 import type { View } from '../view/view.ts';
+import { BIT_FIELD_COMMANDS } from './bit-fields.ts';
 import { COUNTER_COMMANDS } from './counters.ts';
+import { HYPERLOGLOG_COMMANDS } from './hyperloglogs.ts';
 import { KEY_COMMANDS } from './keys.ts';
 import { LISTING_COMMANDS } from './listings.ts';
 import { STRING_COMMANDS } from './strings.ts';
@@ -42,6 +44,8 @@ export const DATA_COMMANDS: ReadonlyMap<string, DataCommand> = new Map(
   Object.entries<DataCommand>({
     ...STRING_COMMANDS,
     ...COUNTER_COMMANDS,
+    ...BIT_FIELD_COMMANDS,
+    ...HYPERLOGLOG_COMMANDS,
     ...COLLECTION_COMMANDS,
     ...LIST_COMMANDS,
     ...POP_COMMANDS,

@@ -189,6 +189,6 @@ function setRange(view: View, [key, offsetText, part]: Arguments): Reply {
   return value.length;
 }
 
-function checkLength(bytes: number): void {
+export function checkLength(bytes: number): void {
   if (bytes > LIMITS.valueBytesMax) throw new ReplyError('ERR string exceeds maximum allowed size');
 }

@@ -1,7 +1,7 @@
 /** A round is all that a client sends between two flushes. It depends on its seed alone. */
 import { type Call, Repertoire, callOf, readsOf } from './calls.ts';
 import { COMMANDS_BY_KIND, GENERATORS } from './commands/catalog.ts';
-import { KINDS, type Key, Scene } from './scene.ts';
+import { KINDS, type Key, type Kind, Scene } from './scene.ts';
 import { type Exchange, FEATURING_FORMS, FORMS, type FormName, GATEWAY_COUNT, type Visit } from './steps.ts';
 
 export interface Step {
@@ -16,20 +16,23 @@ export interface Round {
   readonly steps: readonly Step[];
 }
 
-const NAMES = Object.keys(GENERATORS);
-const RANDOM_STEPS_PER_FEATURE = 4;
+/** Two commands of one kind, which a round sends in each of the `FEATURING_FORMS`. */
+interface Feature {
+  readonly kind: Kind | undefined;
+  readonly names: readonly string[];
+}
+
+const FEATURES = [...KINDS, undefined].flatMap(featuresOf);
+const STEPS_PER_FEATURING_FORM = 5;
 const FILLERS = Array.from({ length: 20 }, (_, index) => `filler${index}`);
 const WEIGHTED_FORMS = Object.entries(FORMS).flatMap(([name, { weight }]) =>
   Array.from({ length: weight }, () => name as FormName),
 );
 
 export function roundOf(seed: number): Round {
-  // Consecutive seeds feature one command after another, so that the seeds of CI miss none in any form.
-  const featuredName = NAMES[seed % NAMES.length]!;
-  const scene = new Scene(
-    seed,
-    KINDS.find((kind) => featuredName in COMMANDS_BY_KIND[kind]),
-  );
+  // Consecutive seeds feature all commands in turn, so that the seeds of CI miss none in any form.
+  const feature = FEATURES[seed % FEATURES.length]!;
+  const scene = new Scene(seed, feature.kind);
   const { random, keys } = scene;
   const repertoire = new Repertoire(scene);
   const atAnyGateway = (calls: readonly Call[]): Exchange => ({
@@ -46,14 +49,30 @@ export function roundOf(seed: number): Round {
     steps.push({ form, exchanges: FORMS[form].draw({ scene, repertoire, gateway, ...focus }) });
   };
   for (const form of FEATURING_FORMS) {
-    for (let count = 0; count < RANDOM_STEPS_PER_FEATURE; count += 1) {
+    for (let count = feature.names.length; count < STEPS_PER_FEATURING_FORM; count += 1) {
       addStep(random.pick(WEIGHTED_FORMS), { subject: random.pick(keys) });
     }
-    addStep(form, { subject: keys[0]!, featured: repertoire.drawNamed(featuredName, keys[0]!) });
+    for (const name of feature.names) {
+      addStep(form, { subject: keys[0]!, featured: repertoire.drawNamed(name, keys[0]!) });
+    }
   }
-  const lastReads = [...keys.map(readsOf), [callOf('get', scene.floatKey), callOf('keys', '*')]];
+  const registers = scene.hyperLogLogKeys.map((key) => callOf('getrange', key, '16', '-1'));
+  const lastReads = [
+    ...keys.map(readsOf),
+    [callOf('get', scene.floatKey), ...registers, callOf('keys', '*')],
+  ];
   steps.push({ form: 'closing', exchanges: lastReads.map(atAnyGateway) });
   return { seed, protocol: random.pick(['2', '3'] as const), keys, steps };
+}
+
+/** The commands without a kind suit any key. */
+function featuresOf(kind: Kind | undefined): Feature[] {
+  const names = Object.keys(GENERATORS).filter(
+    (name) => KINDS.find((each) => name in COMMANDS_BY_KIND[each]) === kind,
+  );
+  return names.flatMap((_, index) =>
+    index % 2 === 0 ? [{ kind, names: names.slice(index, index + 2) }] : [],
+  );
 }
 
 /** With this many members and tiny pages, a collection is a tree of several levels. */

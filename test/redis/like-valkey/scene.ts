@@ -21,6 +21,8 @@ export class Scene {
   readonly keys: readonly Key[];
   /** Only INCRBYFLOAT writes this key, because the gateway rounds large numbers differently. */
   readonly floatKey: string;
+  /** Only PFADD and PFMERGE write these keys. */
+  readonly hyperLogLogKeys: readonly string[];
   readonly #mistakeRate: number;
   #lifetimeCount = 0;
 
@@ -40,6 +42,7 @@ export class Scene {
       kind: letter === 'a' || hasOneKind ? kindOfA : random.pick(KINDS),
     }));
     this.floatKey = `float:${seed}`;
+    this.hyperLogLogKeys = [`hll1:${seed}`, `hll2:${seed}`];
     this.#mistakeRate = random.pick([0, 0.03, 0.25]);
   }
 

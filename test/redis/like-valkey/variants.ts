@@ -21,7 +21,7 @@ export interface Variant {
   readonly figures: readonly Figure[];
   /** Each of these has to stay zero. */
   readonly absentFigures: readonly Figure[];
-  /** The number of rounds in a run that has no time set. All variants together need one for each command. */
+  /** The number of rounds in a run that has no time set. All variants together need one for every two commands. */
   readonly roundCount: number;
 }
 

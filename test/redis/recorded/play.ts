@@ -68,7 +68,10 @@ function replyInMulti([, queued, executed]: readonly string[]): string {
 function textOf(reply: string, isUnordered: boolean): string {
   const type = reply[0]!;
   if (/^[$=]\d/.test(reply)) {
-    const text = JSON.stringify(reply.slice(reply.indexOf('\r\n') + 2, -2));
+    const text = JSON.stringify(reply.slice(reply.indexOf('\r\n') + 2, -2)).replaceAll(
+      /[\x7f-\x9f]/g,
+      (control) => `\\u00${control.charCodeAt(0).toString(16)}`,
+    );
     return type === '$' ? text : `=${text}`;
   }
   if (!isAggregate(reply)) return reply.slice(0, -2);

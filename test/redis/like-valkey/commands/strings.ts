@@ -1,5 +1,6 @@
 import {
   type Generators,
+  type Part,
   all,
   anyKey,
   each,
@@ -34,6 +35,23 @@ const setOptions = oneOf(
 const offset = mostly(oneOf('0', '1', '3', '30'), oneOf('-1', '-2', '-30', '-40'), 'x');
 const index = oneOf(offset, oneOf('-1', '-2', '-30', '-40'));
 
+const bitField = all(
+  mostly(oneOf('u1', 'i3', 'u8', 'u16', oneOf('i33', 'u63', 'i64')), 'u64', 'i0', 'x'),
+  mostly(oneOf('0', '5', '#1', '#3', '61'), '-1', '#x', '4294967296'),
+);
+const readBits = all('GET', bitField);
+/** Valkey's test for an overflow overflows itself if SET gets the lowest integer. */
+const writeBits = oneOf(
+  all('SET', bitField, mostly(oneOf('0', '1', '-1', '200', '-70000', '9223372036854775807'), 'x')),
+  all('incrby', bitField, integer),
+);
+const overflow = all('OVERFLOW', mostly(oneOf('WRAP', 'SAT', 'fail'), 'what'));
+
+/** Valkey hides its cached count in the value, and notices damage later. So other commands stay off these keys. */
+const hyperLogLog: Part = ({ random, hyperLogLogKeys }) => [random.pick(hyperLogLogKeys)];
+const visitors: Part = ({ random }) =>
+  Array.from({ length: random.pick([0, 1, 3, 40]) }, () => `visitor ${random.below(100)}`);
+
 const WHOLE_VALUES: Generators = {
   ...each('get getdel strlen', key),
   ...each('setnx getset', key, value),
@@ -50,6 +68,9 @@ export const TEXT_COMMANDS: Generators = {
   append: all(key, value),
   getrange: all(key, index, index),
   setrange: all(key, offset, value),
+  // The first write never fails, because Valkey's WATCH misses the padding by a BITFIELD whose writes all fail.
+  bitfield: all(key, oneOf(some(readBits), all(writeBits, some(oneOf(readBits, all(overflow, writeBits)))))),
+  bitfield_ro: all(key, some(mostly(readBits, writeBits, overflow))),
 };
 
 export const COUNTER_COMMANDS: Generators = {
@@ -57,4 +78,6 @@ export const COUNTER_COMMANDS: Generators = {
   ...each('incr decr', key),
   ...each('incrby decrby', key, integer),
   incrbyfloat: all(({ floatKey }) => [floatKey], fraction),
+  ...each('pfcount pfmerge', hyperLogLog, maybe(some(mostly(hyperLogLog, anyKey)))),
+  pfadd: all(hyperLogLog, visitors),
 };

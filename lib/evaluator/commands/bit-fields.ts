@@ -1,0 +1,141 @@
+/** Reads and writes integers of any width inside a string. Bit 0 is the highest bit of the first byte. */
+import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
+import type { Words } from '../resp/words.ts';
+import type { View } from '../view/view.ts';
+import { type Arguments, type DataCommands, READ, WRITE, parseInteger, syntaxError } from './command.ts';
+import { checkLength } from './strings.ts';
+
+interface Field {
+  readonly isSigned: boolean;
+  readonly widthBits: number;
+  readonly offsetBits: number;
+}
+
+interface Change {
+  readonly name: 'SET' | 'INCRBY';
+  readonly field: Field;
+  readonly operand: bigint;
+  readonly overflow: Overflow;
+}
+
+type Operation = Change | { readonly name: 'GET'; readonly field: Field };
+type Overflow = (typeof OVERFLOWS)[number];
+
+const OVERFLOWS = ['WRAP', 'SAT', 'FAIL'] as const;
+/** Redis takes offsets within 512 MiB. Only a write has to stay within the size of a value. */
+const OFFSET_BITS_MAX = 2 ** 32 - 1;
+const BAD_OFFSET = 'ERR bit offset is not an integer or out of range';
+
+export const BIT_FIELD_COMMANDS: DataCommands = {
+  bitfield: { arity: -2, flags: WRITE, run: runOperations },
+  bitfield_ro: { arity: -2, flags: READ, readsOneValue: true, run: runOperations },
+};
+
+/** A change pads the string with zeros up to its field, even if it then fails by overflow. */
+function runOperations(view: View, [key, ...words]: Arguments, commandName: string): Reply {
+  const operations = parseOperations(words);
+  const changes = operations.filter(({ name }) => name !== 'GET');
+  if (changes.length > 0 && commandName === 'bitfield_ro') {
+    throw new ReplyError('ERR BITFIELD_RO only supports the GET subcommand');
+  }
+  const before = view.getString(key) ?? '';
+  const length = changes.reduce((longest, { field }) => Math.max(longest, spanOf(field).end), before.length);
+  checkLength(length);
+  const bytes = Buffer.alloc(length);
+  bytes.write(before, 'latin1');
+  const replies = operations.map((each) =>
+    each.name === 'GET' ? read(bytes, each.field) : apply(bytes, each),
+  );
+  const after = changes.length > 0 ? bytes.toString('latin1') : before;
+  if (after !== before) view.replaceString(key, after);
+  return replies;
+}
+
+/** [GET type offset | SET type offset value | INCRBY type offset amount | OVERFLOW WRAP|SAT|FAIL] ... */
+function parseOperations(words: Words): Operation[] {
+  const operations: Operation[] = [];
+  let overflow: Overflow = 'WRAP';
+  for (let index = 0; index < words.length;) {
+    const name = words[index]!.toUpperCase();
+    const [first, second, third] = words.slice(index + 1, index + 4);
+    if (name === 'OVERFLOW' && first !== undefined) {
+      overflow = parseOverflow(first);
+      index += 2;
+    } else if (name === 'GET' && second !== undefined) {
+      operations.push({ name, field: parseField(first!, second) });
+      index += 3;
+    } else if ((name === 'SET' || name === 'INCRBY') && third !== undefined) {
+      operations.push({ name, field: parseField(first!, second!), operand: parseInteger(third), overflow });
+      index += 4;
+    } else throw syntaxError();
+  }
+  return operations;
+}
+
+function parseOverflow(text: Bytes): Overflow {
+  const overflow = OVERFLOWS.find((name) => name === text.toUpperCase());
+  if (overflow === undefined) throw new ReplyError('ERR Invalid OVERFLOW type specified');
+  return overflow;
+}
+
+/** An offset that begins with `#` counts fields of this type instead of bits. */
+function parseField(type: Bytes, offset: Bytes): Field {
+  const isSigned = type.startsWith('i');
+  const widthBits = Number(type.slice(1));
+  if (!/^[iu][1-9]\d?$/.test(type) || widthBits > (isSigned ? 64 : 63)) {
+    throw new ReplyError(
+      'ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.',
+    );
+  }
+  const unitBits = offset.startsWith('#') ? widthBits : 1;
+  const offsetBits = unitBits * Number(parseInteger(offset.replace(/^#/, ''), BAD_OFFSET));
+  if (offsetBits < 0 || offsetBits > OFFSET_BITS_MAX) throw new ReplyError(BAD_OFFSET);
+  return { isSigned, widthBits, offsetBits };
+}
+
+/** SET returns the old number, and INCRBY the new one. */
+function apply(bytes: Buffer, { name, field, operand, overflow }: Change): Reply {
+  const before = read(bytes, field);
+  // Redis takes a negative value for an unsigned field as a very large one.
+  const given = field.isSigned ? operand : BigInt.asUintN(64, operand);
+  const after = fitted(name === 'SET' ? given : before + operand, field, overflow);
+  if (after === undefined) return null;
+  write(bytes, field, after);
+  return name === 'SET' ? before : after;
+}
+
+/** Returns undefined if the number does not fit, and the overflow is FAIL. */
+function fitted(number: bigint, field: Field, overflow: Overflow): bigint | undefined {
+  const wrapped = wrap(number, field);
+  if (wrapped === number || overflow === 'WRAP') return wrapped;
+  if (overflow === 'FAIL') return undefined;
+  const lowest = field.isSigned ? -(1n << BigInt(field.widthBits - 1)) : 0n;
+  return number < 0 ? lowest : wrap(lowest - 1n, field);
+}
+
+function wrap(number: bigint, { isSigned, widthBits }: Field): bigint {
+  return isSigned ? BigInt.asIntN(widthBits, number) : BigInt.asUintN(widthBits, number);
+}
+
+/** The bytes beyond the string's end are zeros. */
+function read(bytes: Buffer, field: Field): bigint {
+  const { start, end, spareBits } = spanOf(field);
+  let number = 0n;
+  for (let index = start; index < end; index += 1) number = (number << 8n) | BigInt(bytes[index] ?? 0);
+  return wrap(number >> spareBits, field);
+}
+
+function write(bytes: Buffer, field: Field, number: bigint): void {
+  const { start, end, spareBits } = spanOf(field);
+  let flippedBits = BigInt.asUintN(field.widthBits, read(bytes, field) ^ number) << spareBits;
+  for (let index = end - 1; index >= start; index -= 1) {
+    bytes[index]! ^= Number(flippedBits & 0xffn);
+    flippedBits >>= 8n;
+  }
+}
+
+/** Returns the bytes that hold a field, without `end`, and the number of bits that follow it in its last byte. */
+function spanOf({ offsetBits, widthBits }: Field): { start: number; end: number; spareBits: bigint } {
+  const end = Math.ceil((offsetBits + widthBits) / 8);
+  return { start: Math.floor(offsetBits / 8), end, spareBits: BigInt(8 * end - offsetBits - widthBits) };
+}
