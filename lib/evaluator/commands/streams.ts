@@ -141,7 +141,11 @@ function parseRead(args: Words): ReadQuery {
     if (name === 'STREAMS') return { ...keysAndIds(args.slice(index + 1)), count, timeoutMs };
     if (name === 'COUNT') count = parseInteger(value) > 0 ? Number(value) : Infinity;
     else if (name === 'BLOCK') timeoutMs = parseTimeoutMs(value);
-    else break;
+    else if (name === 'NOACK' || (name === 'GROUP' && index + 2 < args.length)) {
+      throw new ReplyError(
+        `ERR The ${name} option is only supported by XREADGROUP. You called XREAD instead.`,
+      );
+    } else break;
   }
   throw syntaxError();
 }
@@ -158,6 +162,7 @@ function keysAndIds(words: Words): Pick<ReadQuery, 'keys' | 'ids'> {
 function parseTimeoutMs(text: Bytes): number {
   const timeoutMs = Number(parseInteger(text, 'ERR timeout is not an integer or out of range'));
   if (timeoutMs < 0) throw new ReplyError('ERR timeout is negative');
+  if (timeoutMs >= 2 ** 63) throw new ReplyError('ERR timeout is out of range');
   return timeoutMs === 0 ? Infinity : timeoutMs;
 }
 
@@ -178,6 +183,11 @@ function read(view: View, args: Arguments): Reply {
     const stream = view.sequence(key, 'stream');
     const id = ids[index]!;
     if (id === '$') continue;
+    if (id === '>') {
+      throw new ReplyError(
+        'ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.',
+      );
+    }
     const start = id === '+' ? Math.max(0, stream.size - 1) : placeOf(stream, parseId(id) + 1n, 'newest');
     const entries = entriesOf(stream, start, Math.min(stream.size, start + count));
     if (entries.length > 0) found.push([key, entries]);
