@@ -44,7 +44,7 @@ export function comparisonFor(call: Call, hasPages: boolean): Comparison {
   const name = nameOf(call);
   const compare = comparisonOfContent(call, hasPages);
   if (name.startsWith('eval')) return (own, valkeys) => compare(saturated(own), saturated(valkeys));
-  if (name.startsWith('z')) return (own, valkeys) => compare(withShortScores(own), withShortScores(valkeys));
+  if (/^b?z/.test(name)) return (own, valkeys) => compare(withShortScores(own), withShortScores(valkeys));
   return compare;
 }
 

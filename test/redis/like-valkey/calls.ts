@@ -30,6 +30,8 @@ const STAPLES: Readonly<Record<Kind, readonly string[]>> = {
   hash: ['hset', 'hset', 'hincrby', 'hgetall'],
   set: ['sadd', 'sadd', 'srem', 'smembers'],
   zset: ['zadd', 'zincrby', 'zrem', 'zrange'],
+  list: ['lpush', 'rpush', 'rpop', 'lrange'],
+  stream: ['xadd', 'xadd', 'xdel', 'xrange'],
 };
 
 /** These commands build on a key's value, so their results show whether a gateway has used an old one. */
@@ -39,11 +41,14 @@ const UPDATES: Readonly<Record<Kind, readonly string[]>> = {
   hash: ['hset', 'hincrby'],
   set: ['sadd'],
   zset: ['zincrby', 'zadd'],
+  list: ['lpush', 'rpush'],
+  stream: ['xadd'],
 };
 
 /** A round uses only a few of the commands, because most faults need the same ones to meet again and again. */
 export class Repertoire {
   readonly #scene: Scene;
+  readonly #allNames: readonly string[];
   readonly #namesByKey: ReadonlyMap<Key, readonly string[]>;
 
   constructor(scene: Scene) {
@@ -57,13 +62,15 @@ export class Repertoire {
       ...sample(COMMANDS_BY_KIND[kind], 5),
       ...sample(COMMANDS_FOR_ALL_KINDS, 4),
     ];
+    const groups = [...scene.kinds.map((kind) => COMMANDS_BY_KIND[kind]), COMMANDS_FOR_ALL_KINDS];
     this.#scene = scene;
+    this.#allNames = [...new Set(groups.flatMap((group) => Object.keys(group)))];
     this.#namesByKey = new Map(keys.map((key) => [key, namesFor(key)]));
   }
 
   draw(filter: Filter = () => true, subject = this.#scene.random.pick(this.#scene.keys)): Call {
     const scene = this.#scene;
-    const names = scene.makesMistake() ? Object.keys(GENERATORS) : this.#namesByKey.get(subject)!;
+    const names = scene.makesMistake() ? this.#allNames : this.#namesByKey.get(subject)!;
     return this.drawNamed(scene.random.pick(names.filter(filter)), subject);
   }
 
@@ -93,7 +100,12 @@ export function nameOf({ words }: Call): string {
 /** Returns reads that show all of a key, whichever type it has by now. */
 export function readsOf({ name }: Key): Call[] {
   const reads = ['get', 'hgetall', 'smembers', 'pttl'].map((command) => callOf(command, name));
-  return [...reads, callOf('zrange', name, '0', '-1', 'WITHSCORES')];
+  return [
+    ...reads,
+    callOf('zrange', name, '0', '-1', 'WITHSCORES'),
+    callOf('lrange', name, '0', '-1'),
+    callOf('xrange', name, '-', '+'),
+  ];
 }
 
 export interface ScriptOptions {

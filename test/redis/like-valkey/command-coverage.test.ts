@@ -10,7 +10,9 @@ import { VARIANTS } from './variants.ts';
 describe('the rounds that are compared with Valkey', () => {
   let steps: readonly Step[];
   before(() => {
-    steps = VARIANTS.flatMap(fixedSeedsFor).flatMap((seed) => roundOf(seed).steps);
+    steps = VARIANTS.flatMap((variant) =>
+      fixedSeedsFor(variant).flatMap((seed) => roundOf(seed, variant).steps),
+    );
   });
 
   it('generate or excuse each command of the table, and no other', () => {

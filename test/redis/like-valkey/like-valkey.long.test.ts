@@ -18,7 +18,7 @@ describe('three gateways on a pair', () => {
       await using servers = await TwinServers.start(variant);
       let roundCount = 0;
       for (const seed of seedsFor(variant)) {
-        const story = await playRound(servers, roundOf(seed));
+        const story = await playRound(servers, roundOf(seed, variant));
         if (story !== undefined) expect.fail(story);
         roundCount += 1;
       }

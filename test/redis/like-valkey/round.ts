@@ -1,8 +1,9 @@
-/** A round is all that a client sends between two flushes. It depends on its seed alone. */
+/** A round is all that a client sends between two flushes. It depends only on its seed, and on whether queues are allowed. */
 import { type Call, Repertoire, callOf, readsOf } from './calls.ts';
 import { COMMANDS_BY_KIND, GENERATORS } from './commands/catalog.ts';
-import { KINDS, type Key, type Kind, Scene } from './scene.ts';
+import { KINDS, type Key, type Kind, QUEUE_KINDS, Scene } from './scene.ts';
 import { type Exchange, FEATURING_FORMS, FORMS, type FormName, GATEWAY_COUNT, type Visit } from './steps.ts';
+import type { Variant } from './variants.ts';
 
 export interface Step {
   readonly form: FormName | 'opening' | 'closing';
@@ -25,14 +26,20 @@ interface Feature {
 const FEATURES = [...KINDS, undefined].flatMap(featuresOf);
 const STEPS_PER_FEATURING_FORM = 5;
 const FILLERS = Array.from({ length: 20 }, (_, index) => `filler${index}`);
+const FILL_STREAM = "for ms = 1, ARGV[1] do redis.call('xadd', KEYS[1], ms .. '-1', 'filler', ms) end";
 const WEIGHTED_FORMS = Object.entries(FORMS).flatMap(([name, { weight }]) =>
   Array.from({ length: weight }, () => name as FormName),
 );
 
-export function roundOf(seed: number): Round {
+export function roundOf(seed: number, { nodeFlags }: Variant): Round {
+  // A bound on all keys would evict jobs, so no list or stream can be created under one.
+  const refusedKinds: readonly unknown[] = String(nodeFlags?.['evict']).includes(',all') ? QUEUE_KINDS : [];
+  const kinds = KINDS.filter((kind) => !refusedKinds.includes(kind));
   // Consecutive seeds feature all commands in turn, so that the seeds of CI miss none in any form.
-  const feature = FEATURES[seed % FEATURES.length]!;
-  const scene = new Scene(seed, feature.kind);
+  const inTurn = FEATURES[seed % FEATURES.length]!;
+  const allowed = FEATURES.filter(({ kind }) => !refusedKinds.includes(kind));
+  const feature = allowed.includes(inTurn) ? inTurn : allowed[seed % allowed.length]!;
+  const scene = new Scene(seed, kinds, feature.kind);
   const { random, keys } = scene;
   const repertoire = new Repertoire(scene);
   const atAnyGateway = (calls: readonly Call[]): Exchange => ({
@@ -40,7 +47,7 @@ export function roundOf(seed: number): Round {
     calls,
   });
 
-  const fillers = random.chance(0.5) ? keys.flatMap(fillersOf) : [];
+  const fillers = random.chance(0.5) ? keys.flatMap((key) => fillersOf(scene, key)) : [];
   const steps: Step[] = [{ form: 'opening', exchanges: [atAnyGateway([callOf('flushall'), ...fillers])] }];
   let gateway = 0;
   const addStep = (form: FormName, focus: Pick<Visit, 'subject' | 'featured'>): void => {
@@ -75,10 +82,25 @@ function featuresOf(kind: Kind | undefined): Feature[] {
   );
 }
 
-/** With this many members and tiny pages, a collection is a tree of several levels. */
-function fillersOf({ name, kind }: Key): Call[] {
-  if (kind === 'hash') return [callOf('hset', name, ...FILLERS.flatMap((filler) => [filler, '1']))];
-  if (kind === 'set') return [callOf('sadd', name, ...FILLERS.slice(name.startsWith('a') ? 0 : 10))];
-  if (kind !== 'zset') return [];
-  return [callOf('zadd', name, ...FILLERS.flatMap((filler, index) => [String(index / 4 - 2), filler]))];
+/** With these members and tiny pages, a collection is a tree of several levels. */
+function fillersOf({ random }: Scene, { name, kind }: Key): Call[] {
+  const longCount = random.pick([20, 200]);
+  switch (kind) {
+    case 'hash':
+      return [callOf('hset', name, ...FILLERS.flatMap((filler) => [filler, '1']))];
+    case 'set':
+      return [callOf('sadd', name, ...FILLERS.slice(name.startsWith('a') ? 0 : 10))];
+    case 'zset': {
+      // With few scores, the members at an end have equals in other pages.
+      const scoreCount = random.pick([1, 3, FILLERS.length]);
+      const scored = FILLERS.flatMap((filler, index) => [String((index % scoreCount) / 4 - 2), filler]);
+      return [callOf('zadd', name, ...scored)];
+    }
+    case 'list':
+      return [callOf('rpush', name, ...Array.from({ length: longCount }, () => random.pick(FILLERS)))];
+    case 'stream':
+      return [callOf('eval', FILL_STREAM, '1', name, String(longCount))];
+    default:
+      return [];
+  }
 }

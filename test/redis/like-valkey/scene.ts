@@ -1,6 +1,8 @@
 import { SeededRandom } from '../../support/seeded-random.ts';
 
-export const KINDS = ['text', 'counter', 'hash', 'set', 'zset'] as const;
+export const QUEUE_KINDS = ['list', 'stream'] as const;
+/** The queues come first, so that the variants which allow them get the seeds that feature them. */
+export const KINDS = [...QUEUE_KINDS, 'text', 'counter', 'hash', 'set', 'zset'] as const;
 export type Kind = (typeof KINDS)[number];
 
 /** A key mostly gets the commands of its kind. */
@@ -18,6 +20,8 @@ const LIFETIME_COUNT = 10_007;
 /** Holds what the commands of one round share: the source of chance, a few keys, and the rate of mistakes. */
 export class Scene {
   readonly random: SeededRandom;
+  /** The round sends no command of any other kind. */
+  readonly kinds: readonly Kind[];
   readonly keys: readonly Key[];
   /** Only INCRBYFLOAT writes this key, because the gateway rounds large numbers differently. */
   readonly floatKey: string;
@@ -25,11 +29,12 @@ export class Scene {
   readonly hyperLogLogKeys: readonly string[];
   readonly #mistakeRate: number;
   #lifetimeCount = 0;
+  #streamMs = 1_000;
 
   /** @param firstKind the kind of the first key, unless chance is to choose it. */
-  constructor(seed: number, firstKind: Kind | undefined) {
+  constructor(seed: number, kinds: readonly Kind[], firstKind: Kind | undefined) {
     const random = new SeededRandom(seed);
-    const kindOfA = firstKind ?? random.pick(KINDS);
+    const kindOfA = firstKind ?? random.pick(kinds);
     const hasOneKind = random.chance(0.4);
     // The seed is a part of each name, because a near cache stops borrowing a key that has often been written.
     const nameOf = (letter: string): string => {
@@ -37,9 +42,10 @@ export class Scene {
       return letter === 'a' && random.chance(0.4) ? '' : `${random.pick(ODD_NAMES)}${letter}:${seed}`;
     };
     this.random = random;
+    this.kinds = kinds;
     this.keys = (random.chance(0.7) ? ['a', 'b'] : ['a', 'b', 'c']).map((letter) => ({
       name: nameOf(letter),
-      kind: letter === 'a' || hasOneKind ? kindOfA : random.pick(KINDS),
+      kind: letter === 'a' || hasOneKind ? kindOfA : random.pick(kinds),
     }));
     this.floatKey = `float:${seed}`;
     this.hyperLogLogKeys = [`hll1:${seed}`, `hll2:${seed}`];
@@ -49,6 +55,12 @@ export class Scene {
   /** Returns true if the next choice should be a wrong or an extreme one. */
   makesMistake(): boolean {
     return this.random.chance(this.#mistakeRate);
+  }
+
+  /** Returns the first part of a stream's next id. It often repeats, and is above those of the fillers. */
+  nextStreamMs(): number {
+    this.#streamMs += this.random.below(2);
+    return this.#streamMs;
   }
 
   /** No lifetime ends during a test. No two are close, because the clock would then decide about GT and LT. */

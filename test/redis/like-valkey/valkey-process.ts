@@ -15,6 +15,8 @@ export async function spawnValkey(directory: string): Promise<ValkeyProcess> {
     dir: directory,
     databases: GATEWAY_LIMITS.databaseCount,
     save: '',
+    // Valkey notices the timeout of a blocked command only this often in a second.
+    hz: 500,
   };
   const server = await ServerProcess.start({
     command: [

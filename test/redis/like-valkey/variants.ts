@@ -49,9 +49,10 @@ export const VARIANTS: readonly Variant[] = [
     roundCount: 15,
   },
   {
-    title: 'with optimistic runs',
+    title: 'with optimistic runs and small pages',
     nodeFlags: NODE_FLAGS.optimistic,
-    figures: ['nearCacheHits', 'closedDeclines'],
+    gatewayFlags: () => ['--page-size', '64'],
+    figures: ['nearCacheHits', 'pagedCollections', 'closedDeclines'],
     absentFigures: ['primaryTransactions'],
     roundCount: 20,
   },

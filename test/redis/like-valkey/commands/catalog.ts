@@ -2,12 +2,16 @@
 import type { Kind } from '../scene.ts';
 import { HASH_COMMANDS, SET_COMMANDS, SORTED_SET_COMMANDS } from './collections.ts';
 import { KEY_COMMANDS } from './keys.ts';
+import { LIST_COMMANDS } from './lists.ts';
 import type { Generators } from './parts.ts';
 import { SCRIPT_COMMANDS } from './scripts.ts';
 import { SERVER_COMMANDS } from './server.ts';
+import { STREAM_COMMANDS } from './streams.ts';
 import { COUNTER_COMMANDS, TEXT_COMMANDS } from './strings.ts';
 
 export const COMMANDS_BY_KIND: Readonly<Record<Kind, Generators>> = {
+  list: LIST_COMMANDS,
+  stream: STREAM_COMMANDS,
   text: TEXT_COMMANDS,
   counter: COUNTER_COMMANDS,
   hash: HASH_COMMANDS,

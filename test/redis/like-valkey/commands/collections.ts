@@ -11,6 +11,7 @@ import {
   nothing,
   oneOf,
   some,
+  timeout,
   value,
 } from './parts.ts';
 
@@ -69,6 +70,8 @@ export const SORTED_SET_COMMANDS: Generators = {
     mostly(all(withScores, maybe(limit)), anyRangeOptions),
   ),
   ...each('zcount zremrangebyscore', key, bounds),
+  ...each('zpopmin zpopmax', key, mostly(maybe(oneOf('0', '1', '3', '30')), '-1', 'x', ranks)),
+  ...each('bzpopmin bzpopmax', some(keyOfSameKind), timeout),
   zadd: all(key, oneOf(some(all(score, member)), all(some(addOption), score, member))),
   zincrby: all(key, score, member),
   zscore: all(key, mostly(member, members)),

@@ -19,7 +19,7 @@ import {
 const condition = oneOf('NX', 'xx', 'GT', 'LT');
 const conditions = mostly(oneOf(nothing, nothing, condition), some(oneOf(condition, condition, 'what')));
 const pattern = oneOf('*', '*', 'a:*', oneOf('[^a]*', '[a-a]*', 'l*g?:*', '\\b*', '\xff?*', '~*', '?', ''));
-const type = oneOf('string', 'hash', 'set', 'ZSET');
+const type = oneOf('string', 'hash', 'set', 'ZSET', 'list', 'stream');
 
 /** These commands suit a key of any kind. */
 export const KEY_COMMANDS: Generators = {

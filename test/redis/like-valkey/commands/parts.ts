@@ -57,6 +57,9 @@ export const value: Part = (scene, subject) =>
 /** A binary fraction has the same sums in decimal arithmetic as in Valkey's. */
 export const fraction = mostly(oneOf('1', '-0.25', '.5', '2e2', '1.'), 'x', '', '1e');
 
+/** Nothing wakes a blocked command during a round, so it waits only for a moment. */
+export const timeout = mostly(oneOf('0.002', '1e-2'), '-1', 'x');
+
 const FAR_UNIX_SECONDS = 4_000_000_000;
 
 function time(fromSeconds: number, unitsPerSecond: number, ...mistakes: readonly string[]): Part {

@@ -1,0 +1,38 @@
+import {
+  type Generators,
+  type Part,
+  all,
+  each,
+  key,
+  keyOfSameKind,
+  maybe,
+  mostly,
+  oneOf,
+  some,
+  timeout,
+} from './parts.ts';
+
+/** A few of these elements fill a page of the default size. */
+const large = 'large'.repeat(1_000);
+const element = oneOf('m', 'm', 'n', 'filler3', oneOf('', '\xc3\xa4"\\\n', '\xff\0', large));
+const anyPlace: Part = ({ random }) => [String(random.below(400) - 200)];
+const place = mostly(oneOf('0', '1', '-1', '-2', oneOf('9', '-9'), anyPlace), 'x', '-9223372036854775808');
+const count = mostly(oneOf('0', '1', '2', '7', '70'), '-1', 'x');
+const end = mostly(oneOf('LEFT', 'right'), 'up');
+const searchOption = mostly(oneOf(all('RANK', place), all('count', count), all('MAXLEN', count)), 'RANK');
+
+export const LIST_COMMANDS: Generators = {
+  ...each('lpush rpush lpushx rpushx', key, some(element)),
+  ...each('lpop rpop', key, mostly(maybe(count), some(count))),
+  ...each('blpop brpop', some(keyOfSameKind), timeout),
+  ...each('lrange ltrim', key, oneOf(all(place, place), all(oneOf('0', '3'), oneOf('-1', '-4')))),
+  ...each('lset lrem', key, place, element),
+  llen: key,
+  lindex: all(key, place),
+  linsert: all(key, mostly(oneOf('BEFORE', 'after'), 'beside'), element, element),
+  lpos: all(key, element, maybe(some(searchOption))),
+  lmove: all(key, keyOfSameKind, end, end),
+  blmove: all(key, keyOfSameKind, end, end, timeout),
+  rpoplpush: all(key, keyOfSameKind),
+  brpoplpush: all(key, keyOfSameKind, timeout),
+};
