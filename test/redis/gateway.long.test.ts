@@ -88,13 +88,15 @@ describe('shiplog redis', () => {
     expect((await wire.pipeline(copies)).join('')).to.equal('+OK\r\n'.repeat(5));
   });
 
-  it('says that it has no other types, and logs each such command once', async () => {
+  it('names a command that it lacks, and logs it once', async () => {
     for (const key of ['a', 'b']) {
-      expect(await wire.call('LPUSH', key, 'v')).to.match(/^-ERR .*has no lists/);
+      expect(await wire.call('GEOPOS', key, 'v')).to.match(/^-ERR unknown command 'geopos'/);
     }
-    expect(await wire.call('eval', "return redis.call('xadd', 'z', 1, 1)", '0')).to.contain('no streams');
-    await eventually(async () => gateway.server.output.includes("'xadd'"));
-    expect(gateway.server.output.match(/'lpush'/g)).to.have.length(1);
+    expect(await wire.call('eval', "return redis.call('xack', 'z', 1, 1)", '0')).to.contain(
+      'unknown command',
+    );
+    await eventually(async () => gateway.server.output.includes("'xack'"));
+    expect(gateway.server.output.match(/'geopos'/g)).to.have.length(1);
   });
 
   for (const script of [
