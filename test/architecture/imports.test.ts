@@ -27,9 +27,15 @@ const STACKS: Readonly<Record<string, readonly string[]>> = {
   "the evaluator's folders": ['resp', 'stored', 'view', 'commands', 'lua', 'run'].map(
     (name) => `evaluator/${name}`,
   ),
-  "the gateway's folders": ['near-cache', 'observe', 'store', 'transactions', 'session', 'connection'].map(
-    (name) => `redis/${name}`,
-  ),
+  "the gateway's folders": [
+    'near-cache',
+    'observe',
+    'store',
+    'messages',
+    'transactions',
+    'session',
+    'connection',
+  ].map((name) => `redis/${name}`),
 };
 
 /** Homes of libraries and of node: modules that reach the outside world. */

@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { type IncomingMessage, type ServerResponse, createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { pipeline } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { eventually } from '../support/cluster.ts';
 import type { WritePath } from './write-paths.ts';
@@ -90,6 +91,9 @@ export class FaultyLink implements AsyncDisposable {
       const { method, headers, url } = incoming;
       const forwarded = request(this.#nodeUrl + url!, { method, headers }).end(body);
       const [answer] = (await once(forwarded, 'response')) as [IncomingMessage];
+      if (url!.startsWith('/watch')) {
+        return void pipeline(answer, response.writeHead(answer.statusCode!, answer.headers), () => {});
+      }
       const answerBody = await buffer(answer);
       if (this.#path === 'optimistic' && url!.includes('facts=true')) hideRedisRoute(answerBody);
       response.writeHead(answer.statusCode!, answer.headers).end(answerBody);

@@ -24,6 +24,17 @@ export interface GatewayCounts {
   /** The writes that have left a collection above half of its limit. */
   largeCollectionWrites: number;
   refusedCollectionWrites: number;
+  /** Each subscriber that gets a message counts. */
+  deliveredMessages: number;
+  /** The subscribers that were closed because the gateway's watch could not resume. */
+  lostSubscribers: number;
+}
+
+export interface SubscriptionFigures {
+  /** The connections that have a subscription. */
+  readonly subscribers: number;
+  readonly channels: number;
+  readonly patterns: number;
 }
 
 export interface GatewayFigures extends Readonly<GatewayCounts> {
@@ -35,6 +46,7 @@ export interface GatewayFigures extends Readonly<GatewayCounts> {
   readonly canWrite: boolean;
   readonly commands: ReadonlyMap<string, Readonly<CommandStats>>;
   readonly nearCache: NearCacheFigures;
+  readonly subscriptions: SubscriptionFigures;
 }
 
 export const NO_NEAR_CACHE: NearCacheFigures = {
@@ -62,6 +74,8 @@ export class GatewayStats {
     outages: 0,
     largeCollectionWrites: 0,
     refusedCollectionWrites: 0,
+    deliveredMessages: 0,
+    lostSubscribers: 0,
   };
   readonly commands = new Map<string, CommandStats>();
 

@@ -35,12 +35,12 @@ export class TransactionQueue {
 
   /** @throws SplitAndRetry; the errors of `Caller.wait` and of the client. */
   execute(
-    { commands, watched, isDivisible, version }: Transaction,
+    { commands, watched, isDivisible, version, audience }: Transaction,
     caller: Caller,
     database: Database,
   ): Promise<TransactionResult> {
     const seed = Math.floor(this.#parts.random.uniform() * SEED_COUNT);
-    const job = new Job({ commands, watched, isDivisible, version, seed }, caller, database);
+    const job = new Job({ commands, watched, isDivisible, version, audience, seed }, caller, database);
     return caller.wait(
       () => this.#add(job),
       () => this.#abandon(job),
