@@ -44,7 +44,7 @@ export class BareCaller implements Caller {
     this.#wire = new Wire(port);
   }
 
-  async send(commands: Commands): Promise<Outcome[]> {
+  async send(commands: Commands, timeoutMs = this.timeoutMs): Promise<Outcome[]> {
     let hasHungUp = false;
     const hangUp = (): void => {
       hasHungUp = true;
@@ -52,7 +52,7 @@ export class BareCaller implements Caller {
       if (this.#impatience?.hangUp === 'RST' && !socket.connecting) socket.resetAndDestroy();
       else socket.destroy();
     };
-    const timer = this.#impatience && setTimeout(hangUp, this.#impatience.timeoutMs);
+    const timer = this.#impatience && setTimeout(hangUp, timeoutMs);
     try {
       const replies = await this.#wire.pipeline(commands);
       this.damageReply ??= replies.find(tellsOfDamage);

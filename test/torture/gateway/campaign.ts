@@ -121,7 +121,8 @@ async function disturb(
     appendFileSync(workbench.path('faults.log'), `${new Date().toISOString()} ${line}\n`);
   await load.untilProgress(0);
   const { strikeMs, mendMs } = await turns.take(async () => {
-    load.startCrowds();
+    const timeoutsMs = await load.startCrowds();
+    log(`the crowds give their first attempts ${timeoutsMs.join(' and ')} ms`);
     await sleep(BASELINE_MS);
     const primary = await untilHealed(cluster);
     const startMs = performance.now();

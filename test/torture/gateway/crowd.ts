@@ -2,11 +2,14 @@
  * The workers of a web site, which give the gateway 0.1 s and then hang up. Each serves one request a second. From
  * the fault on, a worker that has hung up connects again and repeats its call at once. So a gateway that falls behind
  * gets more calls, and recovers only if it drops the work of the clients that have left.
+ *
+ * On a slow machine, a healthy gateway takes longer than 0.1 s. So the crowd measures that time before the fault, and
+ * allows it for the first attempt of each request.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import type { SeededRandom } from '../../support/seeded-random.ts';
-import { BareCaller, type Caller } from './callers.ts';
+import { BareCaller } from './callers.ts';
 import type { Outcome, Write } from './key-check.ts';
 import type { Answer } from './recovery-check.ts';
 
@@ -15,6 +18,10 @@ const TIMEOUT_MS = 100;
 const REQUEST_INTERVAL_MS = 1_000;
 /** Without this bound, the new connections alone could overload a busy machine, whatever the gateway does. */
 const ATTEMPTS_MAX = 4;
+/** All attempts of a request still fit into its second, so the retries press as hard as on a fast machine. */
+const FIRST_TIMEOUT_MS_MAX = REQUEST_INTERVAL_MS - (ATTEMPTS_MAX - 1) * TIMEOUT_MS;
+/** The first timeout is long enough for this share of the calls that the crowd has measured. */
+const TIMELY_SHARE = 0.9;
 /** The limiter's period outlasts the campaign, so that its counters can be judged. */
 const LIMITER =
   "local n = redis.call('incr', KEYS[1]) if n == 1 then redis.call('expire', KEYS[1], 86400) end return n";
@@ -35,15 +42,24 @@ export const CROWD_JOBS: readonly CrowdJob[] = [
   { name: 'hot counter', keyOf: () => 'views', commandFor: (key) => ['INCR', key] },
 ];
 
+/** Returns the timeout of first attempts, given how long the calls to a healthy gateway have taken. */
+export function firstTimeoutMsFor(durationsMs: readonly number[]): number {
+  const sorted = durationsMs.toSorted((one, other) => one - other);
+  const usualMs = sorted[Math.floor(TIMELY_SHARE * sorted.length)] ?? Infinity;
+  return Math.ceil(Math.min(Math.max(usualMs, TIMEOUT_MS), FIRST_TIMEOUT_MS_MAX));
+}
+
 export class Crowd {
   readonly name: string;
-  readonly callers: readonly Caller[];
+  readonly callers: readonly BareCaller[];
   readonly writes: Write[] = [];
   readonly answers: Answer[] = [];
   readonly #job: CrowdJob;
   readonly #prefix: string;
   readonly #random: SeededRandom;
+  readonly #durationsMs: number[] = [];
   #attemptsMax = 1;
+  #firstTimeoutMs = FIRST_TIMEOUT_MS_MAX;
 
   constructor(job: CrowdJob, ports: readonly number[], prefix: string, random: SeededRandom) {
     this.name = job.name;
@@ -66,26 +82,35 @@ export class Crowd {
     );
   }
 
+  /** Measures a call of each worker, and then fixes the timeout of first attempts for good. Returns that timeout. */
+  async calibrate(): Promise<number> {
+    await sleep(REQUEST_INTERVAL_MS + FIRST_TIMEOUT_MS_MAX);
+    this.#firstTimeoutMs = firstTimeoutMsFor(this.#durationsMs);
+    return this.#firstTimeoutMs;
+  }
+
   /** Retries begin late, so that a slow moment of the machine can't spoil the rate before the fault. */
   startRetrying(): void {
     this.#attemptsMax = ATTEMPTS_MAX;
   }
 
-  async #work(caller: Caller, key: string, signal: AbortSignal): Promise<void> {
+  async #work(caller: BareCaller, key: string, signal: AbortSignal): Promise<void> {
     await sleep(this.#random.below(REQUEST_INTERVAL_MS));
     while (!signal.aborted) {
       const startMs = performance.now();
       for (let attempt = 1; attempt <= this.#attemptsMax && !signal.aborted; attempt += 1) {
-        if ((await this.#call(caller, key)) !== 'abandoned') break;
+        const timeoutMs = attempt === 1 ? this.#firstTimeoutMs : TIMEOUT_MS;
+        if ((await this.#call(caller, key, timeoutMs)) !== 'abandoned') break;
       }
       await sleep(Math.max(0, startMs + REQUEST_INTERVAL_MS - performance.now()));
     }
   }
 
-  async #call(caller: Caller, key: string): Promise<Outcome> {
+  async #call(caller: BareCaller, key: string, timeoutMs: number): Promise<Outcome> {
     const detail = `${this.name}, ${new Date().toISOString()}`;
     const sentMs = performance.now();
-    const outcome = (await caller.send([this.#job.commandFor(key)]))[0]!;
+    const outcome = (await caller.send([this.#job.commandFor(key)], timeoutMs))[0]!;
+    this.#durationsMs.push(performance.now() - sentMs);
     this.writes.push({ command: ['INCR', key], outcome, detail });
     if (outcome === 'acknowledged') this.answers.push({ sentMs, answeredMs: performance.now() });
     return outcome;

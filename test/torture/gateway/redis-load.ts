@@ -64,8 +64,10 @@ export class RedisLoad implements Disposable {
     );
   }
 
-  startCrowds(): void {
+  /** Resolves when the crowds have fixed their timeouts, and returns those. */
+  startCrowds(): Promise<number[]> {
     this.#runs.push(...this.#crowds.map((crowd) => crowd.run(this.#stoppingCrowds.signal)));
+    return Promise.all(this.#crowds.map((crowd) => crowd.calibrate()));
   }
 
   startRetrying(): void {
