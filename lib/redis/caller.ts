@@ -1,6 +1,6 @@
 /** The Redis client of one connection, as the work for its commands sees it: it waits for a limited time, and may leave. */
 import { messageOf } from '../base/errors.ts';
-import type { CallOptions } from '../client/index.ts';
+import { type CallOptions, OutcomeUnknown } from '../client/index.ts';
 import type { Clock, Timer } from '../env/time/clock.ts';
 import { ReplyError, bytesOfText } from '../evaluator/resp/reply.ts';
 
@@ -12,6 +12,10 @@ export class UnknownOutcome extends ReplyError {
   constructor(reason: string) {
     super(`ERR outcome-unknown: ${reason}`);
   }
+}
+
+export function isUnknownOutcome(error: unknown): boolean {
+  return error instanceof OutcomeUnknown || error instanceof UnknownOutcome;
 }
 
 /** Returns the error of a deletion that has failed after some of its parts. */

@@ -9,6 +9,8 @@ import type { Environment } from '../env/environment.ts';
 import { randomId } from '../env/random.ts';
 import { nextTurn } from '../env/time/clock.ts';
 import { DecodeCache } from '../evaluator/stored/decode-cache.ts';
+import { FollowedCalls } from './blocking/followed-calls.ts';
+import { WaitingRoom } from './blocking/waiting-room.ts';
 import { SizeWatch } from './transactions/size-watch.ts';
 import { COMMANDS } from './session/command-table.ts';
 import { Connection, type ConnectionParts } from './connection/connection.ts';
@@ -145,6 +147,7 @@ export class Gateway {
       commands: stats.commands,
       uptimeMs: clock.monotonicMs() - this.#startedMs,
       connections: this.#connections.size,
+      blockedClients: this.#parts.waitingRoom.size,
       bufferedBytes: budget.totalBytes,
       bufferedBytesMax: budget.bytesMax,
       canRead: cluster.reads.isAvailable,
@@ -169,6 +172,8 @@ export class Gateway {
       await Promise.all(connections.map(({ ended }) => ended));
       for (const timer of timers) timer.cancel();
     }
+    this.#parts.waitingRoom.close();
+    await this.#parts.followedCalls.close(timeoutMs);
     this.#closed.abort();
     const threads = [scriptThread, longScriptThread, wholeReads.thread];
     await Promise.all([cluster.nearCache?.close(), ...threads.map((thread) => thread.stop())]);
@@ -223,6 +228,7 @@ export class Gateway {
     };
     const subscriptions = new Subscriptions({ clock, stats, bytesMax: MESSAGE_SHARE * budget.bytesMax });
     const watchParts = { clock, watchClient: this.#watchClient, cluster, warn, closed };
+    const queue = new TransactionQueue(groupParts);
     let turnEnd: Promise<void> | undefined;
     return {
       ...groupParts,
@@ -230,7 +236,9 @@ export class Gateway {
       timeoutMs,
       databases,
       cursors,
-      queue: new TransactionQueue(groupParts),
+      queue,
+      waitingRoom: new WaitingRoom({ clock, warn, watch: (options) => this.#client.watch(options) }),
+      followedCalls: new FollowedCalls({ clock, queue, stats, warn }),
       commands: COMMANDS,
       subscriptions,
       feed: new MessageFeed({ ...watchParts, subscriptions }),

@@ -5,6 +5,8 @@ import { COMMAND_LIMITS } from '../evaluator/limits.ts';
 export const GATEWAY_LIMITS = {
   databaseCount: 1_024,
   connectionsMax: 10_000,
+  /** This bounds the different keys that all blocked commands wait for. */
+  blockedKeysMax: 10_000,
   lineBytesMax: 64 * KIB,
   /** This bounds one command, and all that a connection has queued with MULTI. */
   commandBytesMax: 64 * MIB,

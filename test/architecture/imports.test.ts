@@ -33,6 +33,7 @@ const STACKS: Readonly<Record<string, readonly string[]>> = {
     'store',
     'messages',
     'transactions',
+    'blocking',
     'session',
     'connection',
   ].map((name) => `redis/${name}`),

@@ -50,6 +50,29 @@ export function isErrorReply(reply: Reply): reply is { readonly error: Bytes } {
   return typeof reply === 'object' && reply !== null && 'error' in reply;
 }
 
+/** Returns true for a null or a null array, also if it is already encoded. */
+export function isNil(reply: Reply): boolean {
+  if (typeof reply !== 'object' || reply === null) return reply === null;
+  return 'isNullArray' in reply || ('encoded' in reply && /^(_|[$*]-1)\r/.test(reply.encoded));
+}
+
+/** Takes a string or a flat array of strings and doubles, which may already be encoded. Returns their texts. */
+export function stringsOf(reply: Reply): Bytes[] {
+  const encoded = encodeReply(reply, 2);
+  const strings: Bytes[] = [];
+  for (let start = 0; start < encoded.length;) {
+    const kind = encoded[start];
+    const lineEnd = encoded.indexOf('\r\n', start);
+    const line = encoded.slice(start + 1, lineEnd);
+    start = lineEnd + 2;
+    if (kind === ',') strings.push(line);
+    if (kind !== '$') continue;
+    strings.push(encoded.slice(start, start + Number(line)));
+    start += Number(line) + 2;
+  }
+  return strings;
+}
+
 /** Returns about how many bytes a reply holds. */
 export function sizeOfReply(reply: Reply): number {
   if (typeof reply === 'string') return reply.length;

@@ -46,6 +46,7 @@ export class Connection implements ConnectionControl, MemoryHolder {
   readonly #outbox: ReplyOutbox;
   readonly #relieved = new Broadcast();
   readonly #ended = Promise.withResolvers<void>();
+  readonly #interruption = new AbortController();
   #phase: Phase = 'open';
   #isServing = false;
   #running: readonly Words[] = [];
@@ -92,6 +93,14 @@ export class Connection implements ConnectionControl, MemoryHolder {
 
   get isEnding(): boolean {
     return !startsCommands(this.#phase);
+  }
+
+  get isDraining(): boolean {
+    return this.#phase === 'draining';
+  }
+
+  get interrupted(): AbortSignal {
+    return this.#interruption.signal;
   }
 
   get hasMoreInput(): boolean {
@@ -161,6 +170,7 @@ export class Connection implements ConnectionControl, MemoryHolder {
   #apply(event: PhaseEvent): void {
     const before = this.#phase;
     this.#phase = nextPhase(before, event);
+    if (before === 'open') this.#interruption.abort(event);
     if (this.#phase === before || (this.#phase !== 'abandoned' && this.#phase !== 'closed')) return;
     this.#session.caller.hangUp();
     this.#parts.queue.release(this.#session.caller);

@@ -24,6 +24,10 @@ export interface GatewayCounts {
   /** The writes that have left a collection above half of its limit. */
   largeCollectionWrites: number;
   refusedCollectionWrites: number;
+  /** The elements that went back to their queues, because their clients had stopped waiting. */
+  returnedElements: number;
+  /** The pops and returns of blocked commands whose element may have reached neither a client nor its queue. */
+  lostElements: number;
   /** Each subscriber that gets a message counts. */
   deliveredMessages: number;
   /** The subscribers that were closed because the gateway's watch could not resume. */
@@ -40,6 +44,7 @@ export interface SubscriptionFigures {
 export interface GatewayFigures extends Readonly<GatewayCounts> {
   readonly uptimeMs: number;
   readonly connections: number;
+  readonly blockedClients: number;
   readonly bufferedBytes: number;
   readonly bufferedBytesMax: number;
   readonly canRead: boolean;
@@ -74,6 +79,8 @@ export class GatewayStats {
     outages: 0,
     largeCollectionWrites: 0,
     refusedCollectionWrites: 0,
+    returnedElements: 0,
+    lostElements: 0,
     deliveredMessages: 0,
     lostSubscribers: 0,
   };

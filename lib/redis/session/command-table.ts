@@ -1,5 +1,6 @@
 /** All commands of the gateway. Their arity, flags and keys drive dispatch, MULTI, Lua and COMMAND. */
 import { DATA_COMMANDS } from '../../evaluator/commands/data-commands.ts';
+import { BLOCKING_COMMANDS } from './blocking-commands.ts';
 import { DATABASE_COMMANDS } from './database-commands.ts';
 import { HANDSHAKE_COMMANDS } from './handshake-commands.ts';
 import { SERVER_COMMANDS } from './server-commands.ts';
@@ -10,6 +11,7 @@ import { TRANSACTION_COMMANDS } from './transaction-commands.ts';
 /** A later entry replaces a data command only to add `serve` to it. */
 export const COMMANDS: ReadonlyMap<string, Command> = new Map<string, Command>([
   ...DATA_COMMANDS,
+  ...Object.entries(BLOCKING_COMMANDS),
   ...Object.entries(DATABASE_COMMANDS),
   ...Object.entries(HANDSHAKE_COMMANDS),
   ...Object.entries(SERVER_COMMANDS),

@@ -1,5 +1,5 @@
-import { OutcomeUnknown, isShiplogError } from '../../client/index.ts';
-import { UnknownOutcome } from '../caller.ts';
+import { isShiplogError } from '../../client/index.ts';
+import { isUnknownOutcome } from '../caller.ts';
 import { CollectionTooLarge } from '../../evaluator/view/size-limit.ts';
 import { type Reply, ReplyError, bytesOfText } from '../../evaluator/resp/reply.ts';
 import type { Session } from './session.ts';
@@ -12,8 +12,4 @@ export function errorReply({ context }: Session, error: unknown): Reply {
   if (!isShiplogError(error)) throw error;
   context.warn(`a command has failed with the error ${error.code}`);
   return { error: bytesOfText(`ERR ${error.code}: ${error.message}`) };
-}
-
-export function isUnknownOutcome(error: unknown): boolean {
-  return error instanceof OutcomeUnknown || error instanceof UnknownOutcome;
 }

@@ -25,8 +25,9 @@ const SECTIONS: Readonly<Record<string, Section>> = {
     uptime_in_seconds: Math.floor(uptimeMs / 1_000),
     uptime_in_days: Math.floor(uptimeMs / 86_400_000),
   }),
-  Clients: ({ connections }) => ({
+  Clients: ({ connections, blockedClients }) => ({
     connected_clients: connections,
+    blocked_clients: blockedClients,
     maxclients: GATEWAY_LIMITS.connectionsMax,
   }),
   Memory: memory,

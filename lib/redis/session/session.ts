@@ -1,4 +1,4 @@
-import type { Clock } from '../../env/time/clock.ts';
+import type { BlockingParts } from '../blocking/blocked-command.ts';
 import type { Caller } from '../caller.ts';
 import type { DecodeCache } from '../../evaluator/stored/decode-cache.ts';
 import type { SizeWatch } from '../transactions/size-watch.ts';
@@ -30,8 +30,7 @@ import type { TransactionQueue } from '../transactions/transaction-queue.ts';
 import type { Listing, ListingRequest } from '../../evaluator/view/view.ts';
 
 /** What all sessions of a gateway share. */
-export interface GatewayContext {
-  readonly clock: Clock;
+export interface GatewayContext extends BlockingParts {
   readonly version: string;
   readonly commands: ReadonlyMap<string, Command>;
   readonly cluster: Cluster;
@@ -79,6 +78,10 @@ export function keylessCommand(arity: number, serve: Serve): Command {
 export interface ConnectionControl extends Outlet {
   /** True if the connection ends after the commands that are running. */
   readonly isEnding: boolean;
+  /** True if the gateway is stopping, and waits for a quiet moment to end the connection. */
+  readonly isDraining: boolean;
+  /** Aborts when the client closes its side, or the gateway begins to end the connection. */
+  readonly interrupted: AbortSignal;
   /** True if the client has sent more than the commands that are running. */
   readonly hasMoreInput: boolean;
   /** The client's and the gateway's end of the connection, each as `host:port`. */

@@ -34,17 +34,23 @@ export class TransactionQueue {
   }
 
   /** @throws SplitAndRetry; the errors of `Caller.wait` and of the client. */
-  execute(
+  execute(transaction: Transaction, caller: Caller, database: Database): Promise<TransactionResult> {
+    return this.start(transaction, caller, database).result;
+  }
+
+  /** Works like `execute`, and also shows how far the job has come. */
+  start(
     { commands, watched, isDivisible, version, audience }: Transaction,
     caller: Caller,
     database: Database,
-  ): Promise<TransactionResult> {
+  ): { readonly result: Promise<TransactionResult>; readonly job: Readonly<Job> } {
     const seed = Math.floor(this.#parts.random.uniform() * SEED_COUNT);
     const job = new Job({ commands, watched, isDivisible, version, audience, seed }, caller, database);
-    return caller.wait(
+    const result = caller.wait(
       () => this.#add(job),
       () => this.#abandon(job),
     );
+    return { result, job };
   }
 
   /** Makes the later writes of other callers wait for this caller's, until `release`. */

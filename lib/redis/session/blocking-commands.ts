@@ -1,0 +1,34 @@
+/** Lets the blocking commands wait when a client sends them outside MULTI. */
+import { type Arguments, type DataCommand } from '../../evaluator/commands/command.ts';
+import { DATA_COMMANDS } from '../../evaluator/commands/data-commands.ts';
+import type { Reply } from '../../evaluator/resp/reply.ts';
+import { BlockedCommand } from '../blocking/blocked-command.ts';
+import type { Commands, Session } from './session.ts';
+
+const NO_REPLY: Reply = { encoded: '' };
+
+export const BLOCKING_COMMANDS: Commands = Object.fromEntries(
+  [...DATA_COMMANDS]
+    .filter(([, command]) => command.blocks !== undefined)
+    .map(([name, command]) => [
+      name,
+      { ...command, serve: (session: Session, args: Arguments) => serve(session, command, name, args) },
+    ]),
+);
+
+async function serve(session: Session, command: DataCommand, name: string, args: Arguments): Promise<Reply> {
+  const { context, connection, caller, database, version } = session;
+  const words = [name, ...args];
+  const blocking = command.blocks!(args);
+  if (blocking === undefined) return (await session.execute({ commands: [words] }))![0]!;
+  const client = { database, version, interrupted: connection.interrupted };
+  // The wait does not count against the timeout of the commands behind this one.
+  const reply = await new BlockedCommand(words, blocking, client, context)
+    .run()
+    .finally(() => caller.noteProgress());
+  if (reply !== undefined) return reply;
+  if (!connection.isDraining) return { isNullArray: true };
+  // A client that waits for ever expects no nil. As when Redis stops, it loses its connection, and asks again.
+  connection.quit();
+  return NO_REPLY;
+}
