@@ -32,7 +32,14 @@ interface Work {
 class TooHeavy extends Error {}
 
 /** One of these commands can take long on a small key. */
-const HEAVY_COMMANDS: ReadonlySet<string> = new Set(['hscan', 'sscan', 'zscan', 'srandmember', 'setrange']);
+const HEAVY_COMMANDS: ReadonlySet<string> = new Set([
+  'hscan',
+  'sscan',
+  'zscan',
+  'srandmember',
+  'setrange',
+  'bitfield',
+]);
 const { replyBytesMax, writtenBytesMax, keysMax } = REDIS_LIMITS;
 const BOUNDS = { replyBytesMax, writtenBytesMax, keysMax };
 /** A thread does not wait for the rows that its commands only delete, so it may need a further run. */

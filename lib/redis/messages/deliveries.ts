@@ -41,9 +41,9 @@ export class Deliveries {
     const encodings: Partial<Record<RespVersion, Bytes | SharedMessage>> = {};
     for (const subscriber of subscribers) {
       const encoded = (encodings[subscriber.version] ??= this.#encode(items, subscriber.version));
-      if (typeof encoded === 'string')
-        {this.#pending.set(subscriber, (this.#pending.get(subscriber) ?? '') + encoded);}
-      else this.#sendShared(subscriber, encoded);
+      if (typeof encoded === 'string') {
+        this.#pending.set(subscriber, (this.#pending.get(subscriber) ?? '') + encoded);
+      } else this.#sendShared(subscriber, encoded);
     }
     if (this.#isFlushDue) return;
     this.#isFlushDue = true;
