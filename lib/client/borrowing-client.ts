@@ -3,24 +3,17 @@
  * because each program that exits with a lease would stall writers.
  */
 import type { LoanAnswer, LoanPoll } from '../protocol/loan-document.ts';
+import type { RedisResponse } from '../protocol/redis-document.ts';
 import type { TurnRequest } from '../protocol/turn-document.ts';
 import type { BatchWritten, CallOptions, ReadValue, Written } from './call-types.ts';
-import {
-  type Call,
-  askingForFill,
-  batch,
-  document,
-  getManyBytes,
-  keysWrittenBy,
-  set,
-} from './calls/calls.ts';
-import { type RedisResult, type RedisTerms, redisCall } from './calls/redis-call.ts';
+import { type Call, askingForFill, batch, document, getManyBytes, set } from './calls/calls.ts';
+import { type RedisTerms, redisCall } from './calls/redis-call.ts';
 import { askingForTurn } from './calls/turn.ts';
 import { Client, type ConnectOptions } from './client.ts';
 import { OutcomeUnknown } from './errors.ts';
 import { Nodes } from './nodes.ts';
 
-export type { RedisResult, RedisTerms };
+export type { RedisTerms };
 export { type GrantedTurn, turnIn } from './calls/turn.ts';
 
 /** The lease has ended long before this time. */
@@ -31,8 +24,6 @@ export interface BatchTerms {
   readonly turn?: TurnRequest | undefined;
   /** Lets the primary answer at `ack=memory`, if the batch is a fill. */
   readonly mayFill?: boolean;
-  /** Under this prefix, the batch is ordered like a script: it waits only for writes that may have been given up. */
-  readonly anyKeyUnder?: string | undefined;
 }
 
 export class BorrowingClient extends Client {
@@ -56,14 +47,10 @@ export class BorrowingClient extends Client {
   /** Works like `batch`, with the terms that only a gateway sets. */
   async batchOnTerms(
     operations: Parameters<typeof batch>[0],
-    { turn, mayFill = false, anyKeyUnder }: BatchTerms,
+    { turn, mayFill = false }: BatchTerms,
     options: CallOptions,
   ): Promise<BatchWritten> {
-    let plain = batch(operations, {});
-    if (anyKeyUnder !== undefined) {
-      const keys = keysWrittenBy(operations).filter((key) => !key.startsWith(anyKeyUnder));
-      plain = { ...plain, anyKeyUnder, writtenKeys: () => keys };
-    }
+    const plain = batch(operations, {});
     const call = mayFill ? askingForFill(plain) : plain;
     return this.#noteFill(
       await this.session.run(turn === undefined ? call : askingForTurn(call, turn), options),
@@ -76,7 +63,7 @@ export class BorrowingClient extends Client {
   }
 
   /** Sends a `RedisRequest`. It is ordered and settled like a batch. */
-  async runRedis(body: string, terms: RedisTerms, options: CallOptions): Promise<RedisResult> {
+  async runRedis(body: string, terms: RedisTerms, options: CallOptions): Promise<RedisResponse> {
     const result = await this.session.run(redisCall(body, terms), options);
     if (result.isFill) this.session.nodes.readAtWriter();
     return result;

@@ -31,7 +31,6 @@ const STACKS: Readonly<Record<string, readonly string[]>> = {
     'near-cache',
     'observe',
     'store',
-    'messages',
     'transactions',
     'blocking',
     'session',

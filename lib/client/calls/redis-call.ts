@@ -13,7 +13,6 @@ export interface RedisTerms {
 
 export interface RedisResult extends RedisResponse {
   readonly isFill: boolean;
-  readonly position: string | null;
 }
 
 export function redisCall(body: string, { keys, anyKeyUnder, mayFill }: RedisTerms): Call<RedisResult> {
@@ -32,8 +31,7 @@ export function redisCall(body: string, { keys, anyKeyUnder, mayFill }: RedisTer
     read: (bytes, headers) => {
       const { answer, isRecorded = false } = plain.read(bytes, headers) ?? {};
       if (answer === undefined) unexpected('other JSON', 'an answer to Redis commands');
-      const position = headers.get('shiplog-position') ?? null;
-      return { answer, isRecorded, isFill: headers.get('shiplog-ack') === 'memory', position };
+      return { answer, isRecorded, isFill: headers.get('shiplog-ack') === 'memory' };
     },
   };
   return mayFill ? askingForFill(call) : call;
