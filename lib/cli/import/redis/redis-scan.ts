@@ -105,6 +105,7 @@ const LENGTH_COMMANDS = {
   stream: 'XLEN',
 } as const;
 const READ_COMMANDS = { string: 'GET', hash: 'HGETALL', set: 'SMEMBERS' } as const;
+const SEQUENCE_COMMANDS: ReadonlySet<string> = new Set(['LLEN', 'LRANGE', 'XLEN', 'XRANGE', 'XINFO']);
 
 const COLLECTIONS_HINT =
   'To copy hashes, sets, sorted sets, lists and streams for the Redis gateway, add --collections.';
@@ -403,7 +404,7 @@ export class RedisScan {
   #leaveOutRefused(command: RedisCommand, key: Buffer, refusal: RedisRefusal): void {
     if (refusal.message.startsWith('WRONGTYPE')) {
       this.#leaveOut(key, 'changed to another type during the import');
-    } else if (/^NOPERM .*permissions to access/.test(refusal.message)) {
+    } else if (isForbiddenKey(command, refusal)) {
       this.#leaveOut(key, 'no permission in Redis');
     } else {
       throw this.#connection.errorOf(command, refusal);
@@ -429,6 +430,13 @@ export class RedisScan {
   #leaveOut(key: Buffer, reason: string): void {
     this.#options.notices.addLeftOut(reason, shownKey(key));
   }
+}
+
+/** A user who may not read lists or streams can still import all other keys. */
+function isForbiddenKey([name]: RedisCommand, { message }: RedisRefusal): boolean {
+  return SEQUENCE_COMMANDS.has(name)
+    ? message.startsWith('NOPERM')
+    : /^NOPERM .*permissions to access/.test(message);
 }
 
 function isMarkedType(type: string): type is MarkedType {

@@ -392,6 +392,29 @@ describe('shiplog import redis://…', () => {
       });
     }
 
+    for (const [permissions, keys] of [
+      [['-@list', '-@stream'], ['tags']],
+      [['-lrange', '-xrange'], ['tags']],
+      [['-xinfo'], ['jobs', 'tags']],
+    ] as const) {
+      it(`copies the other keys for a user with ${permissions.join(' ')}`, async () => {
+        await redis.client
+          .pipeline()
+          .sadd('tags', 'a')
+          .rpush('jobs', 'a')
+          .xadd('events', '1-1', 'f', 'v')
+          .exec();
+        await redis.client.acl('SETUSER', 'narrow', 'reset', 'on', '>word', '~*', '+@read', ...permissions);
+        const { code, stderr } = await runImport([
+          redis.url.replace('//', '//narrow:word@'),
+          '--collections',
+        ]);
+        expect(code, stderr).to.equal(0);
+        expect(stderr).to.match(/left out, no permission in Redis: .*"events"/);
+        expect(await storedKeys()).to.deep.equal(keys);
+      });
+    }
+
     it('refuses --collection-size alone', async () => {
       expect(await runImport([redis.url, '--collection-size', '2MiB'])).to.include({
         code: 2,
