@@ -105,9 +105,9 @@ export class MemberMap<Type extends CollectionType = CollectionType> {
     const [from, through] = spanOf({ minScore, maxScore });
     return this.#entriesOf((level) => {
       const spans = level.map(({ ref, isChanged }) => (isChanged ? undefined : spanOf(ref!)));
-      // A score that equals a bound is no witness, because the bound may be open.
-      const witnesses = spans.flatMap((span) => (span && span[0] > from && span[0] < through ? span[0] : []));
-      const last = Float64Array.from(witnesses).sort()[count - 1] ?? through;
+      // A branch that begins exactly at a bound does not count, because the bound may be open.
+      const starts = spans.flatMap((span) => (span && span[0] > from && span[0] < through ? span[0] : []));
+      const last = Float64Array.from(starts).sort()[count - 1] ?? through;
       return level.filter((_, index) => {
         const span = spans[index];
         return span === undefined || (span[0] <= last && span[1] >= from);

@@ -1,7 +1,8 @@
-/** Runs one blocking command: it looks at its keys, and sleeps until one changes, until it gets something or its wait ends. */
+/** Runs one blocking command. It looks at its keys after each change, until it gets a member or its wait ends. */
 import { isShiplogError } from '../../client/index.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
-import type { Blocking } from '../../evaluator/commands/command.ts';
+import { type Blocking, keysOf } from '../../evaluator/commands/command.ts';
+import { dataCommandOf } from '../../evaluator/commands/data-commands.ts';
 import {
   type Reply,
   ReplyError,
@@ -108,7 +109,7 @@ export class BlockedCommand implements Waiter {
         continue;
       }
       const reply = look.replies[0]!;
-      if (!isNil(reply) && !this.#outwaits(reply)) return reply;
+      if (!isNil(reply) && !this.#ignoresError(reply)) return reply;
       if (isNil(reply) && this.takes) waitingRoom.noteEmpty(place);
       if (this.#pinning !== undefined) {
         this.#words = [this.#words[0]!, ...this.#pinning.pin(look.replies.slice(1))];
@@ -171,9 +172,9 @@ export class BlockedCommand implements Waiter {
     });
   }
 
-  /** As in Redis, a command that already waits goes on waiting if its key gets another type. */
-  #outwaits(reply: Reply): boolean {
-    const hasOneKey = this.#words.length === 3;
+  /** As in Redis, a command that already waits goes on waiting if its only key gets another type. */
+  #ignoresError(reply: Reply): boolean {
+    const hasOneKey = keysOf(dataCommandOf(this.#words), this.#words).length === 1;
     return this.#hasWaited && hasOneKey && isErrorReply(reply) && reply.error.startsWith('WRONGTYPE');
   }
 

@@ -11,7 +11,7 @@ import { GATEWAY_LIMITS } from '../limits.ts';
 import { KeyWatches, type WatchParts } from './key-watches.ts';
 
 export interface Waiter {
-  /** A change of a key's type must not wake only a command that can't take from it. */
+  /** Each type has a line of its own, so that a change wakes a command that can use the key. */
   readonly type: string;
   readonly takes: boolean;
   /** Ends the waiter's sleep. */
@@ -35,14 +35,14 @@ interface Line {
   changeCount: number;
   /** True if a look has found the key missing, and the watch has reported no change since that look began. */
   isEmpty: boolean;
-  /** True if the last change has woken nobody, and no look has begun since. */
+  /** True if the last change has woken no waiter, and no look has begun since. */
   isUnseen: boolean;
   /** How many commands a change wakes. It doubles while they all get something, so that a burst wakes many soon. */
   wakeCount: number;
   wasUsed: boolean;
 }
 
-/** A key stays watched between this time and twice as long after its last waiter, who usually comes back. */
+/** A worker usually sends its command again, so a key stays watched for at least this long after its last waiter. */
 const LINGER_MS = 5_000;
 const WAKE_COUNT_MAX = 256;
 
