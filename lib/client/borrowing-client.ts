@@ -3,17 +3,24 @@
  * because each program that exits with a lease would stall writers.
  */
 import type { LoanAnswer, LoanPoll } from '../protocol/loan-document.ts';
-import type { RedisResponse } from '../protocol/redis-document.ts';
 import type { TurnRequest } from '../protocol/turn-document.ts';
 import type { BatchWritten, CallOptions, ReadValue, Written } from './call-types.ts';
-import { type Call, askingForFill, batch, document, getManyBytes, set } from './calls/calls.ts';
-import { type RedisTerms, redisCall } from './calls/redis-call.ts';
+import {
+  type Call,
+  askingForFill,
+  batch,
+  document,
+  getManyBytes,
+  keysWrittenBy,
+  set,
+} from './calls/calls.ts';
+import { type RedisResult, type RedisTerms, redisCall } from './calls/redis-call.ts';
 import { askingForTurn } from './calls/turn.ts';
 import { Client, type ConnectOptions } from './client.ts';
 import { OutcomeUnknown } from './errors.ts';
 import { Nodes } from './nodes.ts';
 
-export type { RedisTerms };
+export type { RedisResult, RedisTerms };
 export { type GrantedTurn, turnIn } from './calls/turn.ts';
 
 /** The lease has ended long before this time. */
@@ -24,6 +31,8 @@ export interface BatchTerms {
   readonly turn?: TurnRequest | undefined;
   /** Lets the primary answer at `ack=memory`, if the batch is a fill. */
   readonly mayFill?: boolean;
+  /** Under this prefix, the batch is ordered like a script: it waits only for writes that may have been given up. */
+  readonly anyKeyUnder?: string | undefined;
 }
 
 export class BorrowingClient extends Client {
@@ -47,10 +56,14 @@ export class BorrowingClient extends Client {
   /** Works like `batch`, with the terms that only a gateway sets. */
   async batchOnTerms(
     operations: Parameters<typeof batch>[0],
-    { turn, mayFill = false }: BatchTerms,
+    { turn, mayFill = false, anyKeyUnder }: BatchTerms,
     options: CallOptions,
   ): Promise<BatchWritten> {
-    const plain = batch(operations, {});
+    let plain = batch(operations, {});
+    if (anyKeyUnder !== undefined) {
+      const keys = keysWrittenBy(operations).filter((key) => !key.startsWith(anyKeyUnder));
+      plain = { ...plain, anyKeyUnder, writtenKeys: () => keys };
+    }
     const call = mayFill ? askingForFill(plain) : plain;
     return this.#noteFill(
       await this.session.run(turn === undefined ? call : askingForTurn(call, turn), options),
@@ -63,7 +76,7 @@ export class BorrowingClient extends Client {
   }
 
   /** Sends a `RedisRequest`. It is ordered and settled like a batch. */
-  async runRedis(body: string, terms: RedisTerms, options: CallOptions): Promise<RedisResponse> {
+  async runRedis(body: string, terms: RedisTerms, options: CallOptions): Promise<RedisResult> {
     const result = await this.session.run(redisCall(body, terms), options);
     if (result.isFill) this.session.nodes.readAtWriter();
     return result;

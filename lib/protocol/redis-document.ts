@@ -19,6 +19,8 @@ export interface RedisRequest {
   readonly version: number;
   /** The prefix of the database. */
   readonly prefix: string;
+  /** The prefix of the gateway's channels. */
+  readonly channelPrefix: string;
   readonly allowsPages: boolean;
   readonly leafBytes: number;
   readonly collectionBytesMax?: number | undefined;
@@ -34,6 +36,14 @@ export interface RedisTransaction {
   readonly watched: readonly (readonly [key: string, position: string | null])[];
   readonly seed: number;
   readonly respVersion: 2 | 3;
+  readonly audience?: RedisAudience | undefined;
+}
+
+/** The gateway's subscribers, which a script's PUBLISH counts, or else the error with which PUBLISH fails. */
+export interface RedisAudience {
+  readonly channels: readonly (readonly [name: string, count: number])[];
+  readonly patterns: readonly (readonly [name: string, count: number])[];
+  readonly refusal?: string | undefined;
 }
 
 export interface RedisResponse {
@@ -48,6 +58,8 @@ export interface RedisResults {
   /** These count the keys that reading commands have found and missed. */
   readonly hits?: number;
   readonly misses?: number;
+  /** True if the frame of this answer has messages. */
+  readonly hasMessages?: true;
   /** The gateway logs these. */
   readonly warnings?: readonly string[];
   readonly sizeWarnings?: readonly string[];

@@ -4,7 +4,7 @@
  */
 import type { Socket } from 'node:net';
 import { BorrowingClient } from '../client/borrowing-client.ts';
-import type { ConnectOptions } from '../client/index.ts';
+import { type Client, type ConnectOptions, connect } from '../client/index.ts';
 import type { Environment } from '../env/environment.ts';
 import { randomId } from '../env/random.ts';
 import { nextTurn } from '../env/time/clock.ts';
@@ -19,6 +19,8 @@ import { GATEWAY_LIMITS } from './limits.ts';
 import { COMMAND_LIMITS } from '../evaluator/limits.ts';
 import { ScriptCache } from '../evaluator/lua/script-cache.ts';
 import { ScriptThread } from '../evaluator/run/script-thread.ts';
+import { MessageFeed } from './messages/message-feed.ts';
+import { Subscriptions } from './messages/subscriptions.ts';
 import { NearCache } from './near-cache/near-cache.ts';
 import { type GatewayLog, throttledWarnings } from './observe/gateway-log.ts';
 import { type GatewayFigures, GatewayStats, NO_NEAR_CACHE } from './observe/gateway-stats.ts';
@@ -69,9 +71,12 @@ const ABORT_GRACE = '1s';
 const CACHE_SHARE = 0.25;
 /** The decoded form of collections in the near cache may take this much, compared with the near cache itself. */
 const DECODED_SHARE = 0.25;
+/** Unread messages may take this share of the memory, so that slow subscribers never make commands wait. */
+const MESSAGE_SHARE = 0.75;
 
 export class Gateway {
   readonly #client: BorrowingClient;
+  readonly #watchClient: Client;
   readonly #parts: ConnectionParts & GroupParts;
   readonly #connections = new Set<Connection>();
   readonly #closed = new AbortController();
@@ -89,6 +94,7 @@ export class Gateway {
       abortGrace: ABORT_GRACE,
       nodeSockets: true,
     });
+    this.#watchClient = connect(urls, { ...access, timeout: `${timeoutMs}ms`, nodeSockets: true });
     this.#urls = urls;
     this.#password = password;
     this.#startedMs = environment.clock.monotonicMs();
@@ -118,7 +124,13 @@ export class Gateway {
   /** Closes no connection. @throws ShiplogError `bad-config`, with nothing changed. */
   reconfigure({ urls, access = {}, password }: GatewaySettings): void {
     this.#client.reconfigure(urls, access);
-    if (urls.join() !== this.#urls.join()) this.#parts.cluster.nearCache?.noteMove();
+    this.#watchClient.reconfigure(urls, access);
+    const { cluster, feed } = this.#parts;
+    if (urls.join() !== this.#urls.join()) {
+      cluster.nearCache?.noteMove();
+      cluster.channels.forgetPosition();
+    }
+    feed.reconnect();
     this.#urls = urls;
     this.#password = password;
   }
@@ -129,7 +141,7 @@ export class Gateway {
   }
 
   figures(): GatewayFigures {
-    const { clock, stats, budget, cluster } = this.#parts;
+    const { clock, stats, budget, cluster, subscriptions } = this.#parts;
     return {
       ...stats.counts,
       commands: stats.commands,
@@ -141,6 +153,7 @@ export class Gateway {
       canRead: cluster.reads.isAvailable,
       canWrite: cluster.writes.isAvailable,
       nearCache: cluster.nearCache?.figures() ?? NO_NEAR_CACHE,
+      subscriptions: subscriptions.figures(),
     };
   }
 
@@ -189,7 +202,7 @@ export class Gateway {
       ? new NearCache({ clock, borrowerId: randomId(random), name, send, bytesMax: cacheBytesMax, warn })
       : undefined;
     const breakerParts = { clock, log, stats, timeoutMs, closed };
-    const cluster = new Cluster(this.#client, nearCache, `${prefix}0/`, breakerParts);
+    const cluster = new Cluster(this.#client, nearCache, prefix, breakerParts);
     const cursors = new ScanCursors(prefix, { cluster, clock, warn });
     const databases = new Databases(cluster, prefix);
     const groupParts: GroupParts = {
@@ -213,6 +226,8 @@ export class Gateway {
       ),
       commandClock: new CommandClock(clock),
     };
+    const subscriptions = new Subscriptions({ clock, stats, bytesMax: MESSAGE_SHARE * budget.bytesMax });
+    const watchParts = { clock, watchClient: this.#watchClient, cluster, warn, closed };
     const queue = new TransactionQueue(groupParts);
     let turnEnd: Promise<void> | undefined;
     return {
@@ -225,6 +240,8 @@ export class Gateway {
       waitingRoom: new WaitingRoom({ clock, warn, watch: (options) => this.#client.watch(options) }),
       followedCalls: new FollowedCalls({ clock, queue, stats, warn }),
       commands: COMMANDS,
+      subscriptions,
+      feed: new MessageFeed({ ...watchParts, subscriptions }),
       decodeCache: new DecodeCache(() => DECODED_SHARE * cacheBytesMax()),
       census: new KeyspaceCensus(clock, databases),
       budget,

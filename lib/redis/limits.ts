@@ -13,6 +13,10 @@ export const GATEWAY_LIMITS = {
   commandBytesBeforeAuthMax: 16 * KIB,
   /** A connection is closed if more replies than this wait for its client. */
   outputBytesMax: COMMAND_LIMITS.replyBytesMax,
+  /** A subscriber is closed if more messages than this wait for it. */
+  unreadBytesMax: 32 * MIB,
+  /** A script that may publish is told the subscribers of all channels while those are at most this many. */
+  audienceChannelsMax: 256,
   /** While a command runs, a connection reads this far ahead. It can't see a hang-up behind more than that. */
   readAheadBytes: 8 * MIB,
   /** This bounds the values that one transaction reads. */

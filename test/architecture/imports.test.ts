@@ -31,6 +31,7 @@ const STACKS: Readonly<Record<string, readonly string[]>> = {
     'near-cache',
     'observe',
     'store',
+    'messages',
     'transactions',
     'blocking',
     'session',

@@ -223,6 +223,7 @@ describe('an access token that is limited to prefixes', () => {
           const request: RedisRequest = {
             version: EVALUATOR_VERSION,
             prefix,
+            channelPrefix: `${prefix}channels/`,
             allowsPages: false,
             leafBytes: 4_096,
             transactions,

@@ -26,8 +26,13 @@ export class Wire implements Disposable {
 
   async pipeline(commands: readonly (readonly string[])[]): Promise<string[]> {
     this.socket.write(commands.map(encodeCommand).join(''), 'latin1');
+    return this.take(commands.length);
+  }
+
+  /** Returns the next replies or messages. */
+  async take(count: number): Promise<string[]> {
     const replies = [];
-    while (replies.length < commands.length) {
+    while (replies.length < count) {
       const end = endOfReply(this.#input, 0);
       if (end > this.#input.length) {
         if (this.socket.destroyed) throw new Error('the connection is closed');
@@ -61,7 +66,7 @@ function endOfReply(input: string, start: number): number {
   const count = Number(input.slice(start + 1, lineEnd));
   let end = lineEnd + 2;
   if (input[start] === '$' || input[start] === '=') return count < 0 ? end : end + count + 2;
-  const itemCount = { '*': count, '~': count, '%': 2 * count }[input[start]!] ?? 0;
+  const itemCount = { '*': count, '~': count, '>': count, '%': 2 * count }[input[start]!] ?? 0;
   for (let index = 0; index < itemCount; index += 1) end = endOfReply(input, end);
   return end;
 }

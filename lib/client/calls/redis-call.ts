@@ -13,6 +13,7 @@ export interface RedisTerms {
 
 export interface RedisResult extends RedisResponse {
   readonly isFill: boolean;
+  readonly position: string | null;
 }
 
 export function redisCall(body: string, { keys, anyKeyUnder, mayFill }: RedisTerms): Call<RedisResult> {
@@ -31,7 +32,8 @@ export function redisCall(body: string, { keys, anyKeyUnder, mayFill }: RedisTer
     read: (bytes, headers) => {
       const { answer, isRecorded = false } = plain.read(bytes, headers) ?? {};
       if (answer === undefined) unexpected('other JSON', 'an answer to Redis commands');
-      return { answer, isRecorded, isFill: headers.get('shiplog-ack') === 'memory' };
+      const position = headers.get('shiplog-position') ?? null;
+      return { answer, isRecorded, isFill: headers.get('shiplog-ack') === 'memory', position };
     },
   };
   return mayFill ? askingForFill(call) : call;

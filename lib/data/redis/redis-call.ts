@@ -73,6 +73,7 @@ export class RedisCall implements RoundMember {
       request.requestId !== other.request.requestId &&
       durability.ack === other.durability.ack &&
       document.prefix === other.document.prefix &&
+      document.channelPrefix === other.document.channelPrefix &&
       document.allowsPages === other.document.allowsPages &&
       document.leafBytes === other.document.leafBytes &&
       document.collectionBytesMax === other.document.collectionBytesMax

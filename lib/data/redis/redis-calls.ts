@@ -78,11 +78,12 @@ export class RedisCalls {
     scripts.checkBans([write]);
     scripts.learn(write);
     const transactions = document.transactions.map(
-      ({ commands, watched, seed, respVersion }): Transaction => ({
+      ({ commands, watched, seed, respVersion, audience }): Transaction => ({
         commands: commands.map((words) => scripts.resolve(words, write)),
         watched: new Map(watched.map(([key, position]) => [key, position ?? undefined])),
         seed,
         version: respVersion,
+        audience,
       }),
     );
     const call = new RedisCall(write, transactions);

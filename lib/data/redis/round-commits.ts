@@ -67,19 +67,19 @@ export class RoundCommits {
    */
   async commit(
     calls: readonly RedisCall[],
-    { operations, texts, writtenKeys }: RoundPlan,
+    { operations, texts, writtenKeys, messageKeys }: RoundPlan,
     engine: Engine,
     reservation?: Reservation,
     declined?: DeclineReason,
   ): Promise<readonly string[] | undefined> {
     const { grant, durability, request } = calls[0]!.write;
-    for (const key of writtenKeys) grant.checkKey(key);
+    for (const key of [...writtenKeys, ...messageKeys]) grant.checkKey(key);
     const target = this.#host.writable(operations.map(({ operation }) => operation));
     if (target.engine !== engine) {
       throw new ShiplogError('not-primary', 'this node has replaced its data meanwhile');
     }
     // A primary that may have been replaced lets a replica confirm even an answer that writes nothing.
-    const recordsAll = writtenKeys.length > 0 || !this.#host.isInStep();
+    const recordsAll = writtenKeys.length + messageKeys.length > 0 || !this.#host.isInStep();
     const sharedBy = calls.map(({ write }, index) => ({
       request: write.request,
       outcome: recordsAll || write.needsRecord ? texts[index] : undefined,
@@ -124,7 +124,7 @@ export class RoundCommits {
   /** Tells a call's gateway to run the commands itself, unless an earlier attempt has run them. Never rejects. */
   async decline(call: RedisCall, reason: DeclineReason): Promise<void> {
     const text = JSON.stringify({ declined: reason });
-    const plan = { operations: noChange(call.layout), texts: [text], writtenKeys: [] };
+    const plan = { operations: noChange(call.layout), texts: [text], writtenKeys: [], messageKeys: [] };
     try {
       if (this.replay(call)) return;
       this.#host.metrics.redisDeclined(reason).increment();

@@ -1,6 +1,7 @@
 /** Turns an evaluated round into operations for the write queue, and an answer for each call. This module is pure. */
 import { type Reply, type RespVersion, encodeReply, isErrorReply } from '../../evaluator/resp/reply.ts';
 import { type Effect, effectOn } from '../../evaluator/run/effects.ts';
+import { ChannelLayout } from '../../evaluator/stored/channel-layout.ts';
 import { type KeyLayout, sendable } from '../../evaluator/stored/key-layout.ts';
 import { checkSizes } from '../../evaluator/view/size-limit.ts';
 import type { RedisReply, RedisResults } from '../../protocol/redis-document.ts';
@@ -18,19 +19,35 @@ export interface RoundPlan {
   readonly texts: readonly string[];
   /** The stored keys that the round changes, without pages. */
   readonly writtenKeys: readonly string[];
+  /** The stored keys of the round's messages. They have no rows, so they need no turn. */
+  readonly messageKeys: readonly string[];
 }
 
 /** @throws Declined; CollectionTooLarge. */
 export function planRound(calls: readonly RedisCall[], round: EvaluatedRound): RoundPlan {
-  const { layout } = calls[0]!;
+  const { layout, write } = calls[0]!;
   const texts = answersOf(calls, round).map((answer) => JSON.stringify(answer));
   const operations = operationsOf(layout, round);
+  const channels = new ChannelLayout(write.document.channelPrefix);
+  const messages = round.evaluation.messages.map((message) => channels.stored(message));
+  for (const { key, value } of messages) {
+    operations.push(
+      { operation: { kind: 'put', key, value: storable(value) } },
+      { operation: { kind: 'delete', key } },
+    );
+  }
   const textBytes = texts.reduce((bytes, text) => bytes + Buffer.byteLength(text), 0);
   if (textBytes > REDIS_LIMITS.replyBytesMax || operations.length > 2 * REDIS_LIMITS.keysMax) {
     throw new Declined('too-large');
   }
   const writtenKeys = Array.from(round.evaluation.writes.keys(), (key) => layout.storedKey(key));
-  return { operations: operations.length > 0 ? operations : noChange(layout), texts, writtenKeys };
+  const messageKeys = messages.map(({ key }) => key);
+  return {
+    operations: operations.length > 0 ? operations : noChange(layout),
+    texts,
+    writtenKeys,
+    messageKeys,
+  };
 }
 
 export function noChange({ prefix }: KeyLayout): readonly ConditionalOperation[] {
@@ -39,7 +56,7 @@ export function noChange({ prefix }: KeyLayout): readonly ConditionalOperation[]
 
 /** The warnings concern the whole round, so only the first call gets them. */
 function answersOf(calls: readonly RedisCall[], { evaluation, rows }: EvaluatedRound): RedisResults[] {
-  const { results, counts, warnings, writes } = evaluation;
+  const { results, counts, warnings, writes, messages } = evaluation;
   const sizeWarnings = checkSizes(rows, writes, calls[0]!.write.document.collectionBytesMax);
   let end = 0;
   return calls.map(({ transactions }, callIndex) => {
@@ -53,6 +70,7 @@ function answersOf(calls: readonly RedisCall[], { evaluation, rows }: EvaluatedR
       ),
       ...(hits > 0 && { hits }),
       ...(misses > 0 && { misses }),
+      ...(messages.length > 0 && { hasMessages: true }),
       ...(callIndex === 0 && warnings.size > 0 && { warnings: [...warnings] }),
       ...(callIndex === 0 && sizeWarnings.length > 0 && { sizeWarnings }),
     };

@@ -10,6 +10,8 @@ export type BlindWrite = { readonly key: Bytes } & (
   | { readonly kind: 'del' }
   | { readonly kind: 'touch'; readonly ttl: string }
   | { readonly kind: 'incr'; readonly by: string }
+  /** The key is the name of a channel. */
+  | { readonly kind: 'publish'; readonly value: Bytes }
 );
 
 const LIFETIME = /^[1-9]\d{0,8}$/;

@@ -23,6 +23,7 @@ import { COUNTER_COMMANDS } from './counters.ts';
 import { HYPERLOGLOG_COMMANDS } from './hyperloglogs.ts';
 import { KEY_COMMANDS } from './keys.ts';
 import { LISTING_COMMANDS } from './listings.ts';
+import { MESSAGE_COMMANDS } from './messages.ts';
 import { STRING_COMMANDS } from './strings.ts';
 
 export const PING: DataCommand = { arity: -1, flags: [], keys: NO_KEYS, run: (_view, args) => ping(args) };
@@ -52,6 +53,7 @@ export const DATA_COMMANDS: ReadonlyMap<string, DataCommand> = new Map(
     ...STREAM_COMMANDS,
     ...KEY_COMMANDS,
     ...LISTING_COMMANDS,
+    ...MESSAGE_COMMANDS,
     ping: PING,
     echo: { arity: 2, flags: [], keys: NO_KEYS, run: (_view, [text]) => text },
     time: { arity: 1, flags: [], keys: NO_KEYS, run: (view) => view.time() },

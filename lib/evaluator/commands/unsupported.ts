@@ -8,11 +8,12 @@ export const SESSION_COMMAND_NAMES: ReadonlySet<string> = new Set([
   ...['hello', 'auth', 'select', 'client', 'readonly', 'readwrite', 'quit'],
   ...['multi', 'exec', 'discard', 'watch'],
   ...['dbsize', 'flushdb', 'flushall', 'script', 'info', 'config', 'command', 'wait'],
+  ...['subscribe', 'psubscribe', 'unsubscribe', 'punsubscribe', 'reset'],
 ]);
 
 const FAMILIES: Readonly<Record<string, RegExp>> = {
   'consumer groups': /^x(group|readgroup|ack|pending|(auto)?claim)$/,
-  'pub/sub': /^(s?publish|pubsub|[ps]?(un)?subscribe)$/,
+  'sharded channels': /^s(publish|(un)?subscribe)$/,
 };
 
 const FEATURE_PROBES = [

@@ -3,7 +3,7 @@ import { COMMAND_LIMITS } from '../limits.ts';
 import type { Words } from '../resp/words.ts';
 import { type Bytes, type Reply, type RespVersion, sizeOfReply } from '../resp/reply.ts';
 import { runCommand } from '../commands/data-commands.ts';
-import { type Counts, type Interpreter, type Rows, View } from '../view/view.ts';
+import { type Audience, type Counts, type Interpreter, type Rows, View } from '../view/view.ts';
 import { type ResultBounds, checkBounds } from './result-bounds.ts';
 
 export interface Transaction {
@@ -16,6 +16,7 @@ export interface Transaction {
   readonly seed?: number;
   /** The protocol of the client, in which a thread encodes large replies. */
   readonly version?: RespVersion | undefined;
+  readonly audience?: Audience | undefined;
 }
 
 /** One reply for each command, or undefined if a watched key has changed. */
@@ -23,7 +24,14 @@ export type TransactionResult = Reply[] | undefined;
 
 export interface Evaluation extends Pick<
   View,
-  'reads' | 'writes' | 'removals' | 'needsValues' | 'missingListings' | 'missingPages' | 'warnings'
+  | 'reads'
+  | 'writes'
+  | 'removals'
+  | 'needsValues'
+  | 'missingListings'
+  | 'missingPages'
+  | 'warnings'
+  | 'messages'
 > {
   readonly results: readonly TransactionResult[];
   /** The hits and misses of each transaction. */
@@ -64,7 +72,8 @@ export function evaluate(
     return reply;
   };
   const counts: Counts[] = [];
-  const results = transactions.map(({ commands, watched = [], seed = 0 }) => {
+  const results = transactions.map(({ commands, watched = [], seed = 0, audience }) => {
+    view.audience = audience;
     view.seed = seed;
     view.counts = { hits: 0, misses: 0 };
     counts.push(view.counts);
@@ -83,6 +92,7 @@ export function evaluate(
     missingListings,
     missingPages,
     warnings,
+    messages: view.messages,
     counts,
     isVoid: unread.size > 0,
     hasWholeRead,

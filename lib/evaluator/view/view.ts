@@ -19,6 +19,7 @@ import { type Members, decodeString, encodeString, typeOf, wrongType } from '../
 import type { WrittenCollection } from '../stored/tree-writer.ts';
 import type { Words } from '../resp/words.ts';
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
+import type { Message } from '../stored/channel-layout.ts';
 import { KeyLayout } from '../stored/key-layout.ts';
 
 export interface Item {
@@ -90,6 +91,14 @@ export interface Counts {
   misses: number;
 }
 
+/** The subscribers of a transaction's gateway, which a script's PUBLISH counts. Each name comes with their number. */
+export interface Audience {
+  readonly channels: readonly (readonly [Bytes, number])[];
+  readonly patterns: readonly (readonly [Bytes, number])[];
+  /** PUBLISH fails with this error if the gateway may not use the channels. */
+  readonly refusal?: Bytes | undefined;
+}
+
 export interface ScriptCall {
   readonly source: Bytes;
   readonly keys: Words;
@@ -126,6 +135,8 @@ export class View {
   readonly removals = new Set<Bytes>();
   /** What the gateway should log, such as a script's call of a command that it lacks. */
   readonly warnings = new Set<Bytes>();
+  readonly messages: Message[] = [];
+  audience: Audience | undefined;
   /** Each transaction has counts of its own. */
   counts: Counts = { hits: 0, misses: 0 };
   /** The size of all values and pages that were written, also of those that a later command has replaced. */

@@ -6,7 +6,7 @@ import type { ByteRange } from '../../protocol/operation-codec.ts';
 import { PAGE_MARK } from '../../protocol/pages.ts';
 import { REDIS_BODY_BYTES_MAX, type RedisRequest } from '../../protocol/redis-document.ts';
 
-const SHAPE: DocumentShape = { depthMax: 5, entriesMax: REDIS_BODY_BYTES_MAX / 2 };
+const SHAPE: DocumentShape = { depthMax: 6, entriesMax: REDIS_BODY_BYTES_MAX / 2 };
 const NOT_BYTES = /[\u0100-\uffff]/;
 /** The stored form of a long key needs room behind the prefix. */
 const PREFIX_BYTES_MAX = LIMITS.keyBytesMax - 128;
@@ -23,6 +23,7 @@ function isRequest(body: JsonObject): boolean {
   const {
     version,
     prefix,
+    channelPrefix,
     allowsPages,
     leafBytes,
     collectionBytesMax = 1,
@@ -32,6 +33,7 @@ function isRequest(body: JsonObject): boolean {
   return (
     isIntegerIn(version, 1, Number.MAX_SAFE_INTEGER) &&
     isPrefix(prefix) &&
+    isPrefix(channelPrefix) &&
     typeof allowsPages === 'boolean' &&
     isIntegerIn(leafBytes, 1, LEAF_BYTES_MAX) &&
     isIntegerIn(collectionBytesMax, 1, 4 * LIMITS.valueBytesMax) &&
@@ -41,13 +43,21 @@ function isRequest(body: JsonObject): boolean {
 }
 
 function isTransaction(value: unknown): boolean {
-  const { commands, watched, seed, respVersion } = (value ?? {}) as JsonObject;
+  const { commands, watched, seed, respVersion, audience } = (value ?? {}) as JsonObject;
   return (
     isListOf(commands, (words) => isListOf(words, isBytes) && words.length > 0) &&
     isListOf(watched, isWatch) &&
     isIntegerIn(seed, 0, 2 ** 31) &&
-    (respVersion === 2 || respVersion === 3)
+    (respVersion === 2 || respVersion === 3) &&
+    (audience === undefined || isAudience(audience))
   );
+}
+
+function isAudience(value: unknown): boolean {
+  const { channels, patterns, refusal = '' } = (value ?? {}) as JsonObject;
+  const isCount = (each: unknown): boolean =>
+    Array.isArray(each) && isBytes(each[0]) && isIntegerIn(each[1], 0, 2 ** 31);
+  return isListOf(channels, isCount) && isListOf(patterns, isCount) && isBytes(refusal);
 }
 
 function isWatch(value: unknown): boolean {

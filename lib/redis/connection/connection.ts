@@ -8,7 +8,7 @@ import { Caller } from '../caller.ts';
 import { nameOf } from '../../evaluator/commands/command.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import { type Words, sizeOfWords } from '../../evaluator/resp/words.ts';
-import { type Reply, encodeReply, isErrorReply } from '../../evaluator/resp/reply.ts';
+import { type Bytes, type Reply, encodeReply, isErrorReply } from '../../evaluator/resp/reply.ts';
 import { executeCommand, executePipeline, joinsPipeline } from '../session/dispatch.ts';
 import { type ConnectionControl, Session, type GatewayContext } from '../session/session.ts';
 import { CommandInbox } from './command-inbox.ts';
@@ -107,6 +107,20 @@ export class Connection implements ConnectionControl, MemoryHolder {
     return this.#inbox.heldBytes > 0;
   }
 
+  get unsentBytes(): number {
+    return this.#outbox.heldBytes;
+  }
+
+  push(encoded: Bytes): void {
+    this.#send([{ encoded }]);
+  }
+
+  pushShared(encoded: Buffer, onSent: () => void): void {
+    if (!this.#socket.writable) return onSent();
+    this.#parts.stats.counts.sentBytes += encoded.length;
+    this.#outbox.sendShared(encoded, onSent);
+  }
+
   /** Ends the connection at a quiet moment, so that a pool sees the end before it uses the connection again. */
   drain(): void {
     this.#apply('drain');
@@ -162,6 +176,7 @@ export class Connection implements ConnectionControl, MemoryHolder {
     this.#parts.queue.release(this.#session.caller);
     if (this.#phase !== 'closed') return;
     assert(!this.#isServing, 'a connection closes after its last command');
+    this.#parts.subscriptions.forget(this.#session.subscriber);
     this.#parts.budget.remove(this);
     this.#ended.resolve();
   }
@@ -293,7 +308,7 @@ export class Connection implements ConnectionControl, MemoryHolder {
     }
     const encoded = replies.map((reply) => encodeReply(reply, this.#session.version)).join('');
     this.#parts.stats.counts.sentBytes += encoded.length;
-    this.#outbox.send(encoded);
+    if (encoded !== '') this.#outbox.send(encoded);
     if (this.#phase === 'half-closed') this.#releaseKeysIfRead();
     this.#account();
   }

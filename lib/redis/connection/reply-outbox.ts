@@ -7,6 +7,8 @@ export class ReplyOutbox {
   readonly #socket: Socket;
   readonly #backlog: Bytes[] = [];
   #backlogBytes = 0;
+  /** The size of the shared buffers in the socket. Their owner counts each once for all connections. */
+  #sharedBytes = 0;
 
   constructor(socket: Socket) {
     this.#socket = socket;
@@ -19,13 +21,23 @@ export class ReplyOutbox {
   }
 
   get heldBytes(): number {
-    return this.#backlogBytes + this.#socket.writableLength;
+    return this.#backlogBytes + Math.max(0, this.#socket.writableLength - this.#sharedBytes);
   }
 
   send(encoded: Bytes): void {
     this.#backlog.push(encoded);
     this.#backlogBytes += sizeOfWords([encoded]);
     if (!this.#socket.writableNeedDrain) this.flush();
+  }
+
+  /** Sends a buffer without a copy. Calls `onSent` when the socket needs it no longer. */
+  sendShared(encoded: Buffer, onSent: () => void): void {
+    this.flush();
+    this.#sharedBytes += encoded.length;
+    this.#socket.write(encoded, () => {
+      this.#sharedBytes -= encoded.length;
+      onSent();
+    });
   }
 
   /** Hands the backlog to the socket, or drops it if the client has gone. */

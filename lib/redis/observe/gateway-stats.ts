@@ -28,6 +28,17 @@ export interface GatewayCounts {
   returnedElements: number;
   /** The pops and returns of blocked commands whose element may have reached neither a client nor its queue. */
   lostElements: number;
+  /** Each subscriber that gets a message counts. */
+  deliveredMessages: number;
+  /** The subscribers that were closed because the gateway's watch could not resume. */
+  lostSubscribers: number;
+}
+
+export interface SubscriptionFigures {
+  /** The connections that have a subscription. */
+  readonly subscribers: number;
+  readonly channels: number;
+  readonly patterns: number;
 }
 
 export interface GatewayFigures extends Readonly<GatewayCounts> {
@@ -40,6 +51,7 @@ export interface GatewayFigures extends Readonly<GatewayCounts> {
   readonly canWrite: boolean;
   readonly commands: ReadonlyMap<string, Readonly<CommandStats>>;
   readonly nearCache: NearCacheFigures;
+  readonly subscriptions: SubscriptionFigures;
 }
 
 export const NO_NEAR_CACHE: NearCacheFigures = {
@@ -69,6 +81,8 @@ export class GatewayStats {
     refusedCollectionWrites: 0,
     returnedElements: 0,
     lostElements: 0,
+    deliveredMessages: 0,
+    lostSubscribers: 0,
   };
   readonly commands = new Map<string, CommandStats>();
 

@@ -5,6 +5,7 @@ import { DATABASE_COMMANDS } from './database-commands.ts';
 import { HANDSHAKE_COMMANDS } from './handshake-commands.ts';
 import { SERVER_COMMANDS } from './server-commands.ts';
 import type { Command } from './session.ts';
+import { SUBSCRIBER_COMMANDS } from './subscriber-commands.ts';
 import { TRANSACTION_COMMANDS } from './transaction-commands.ts';
 
 /** A later entry replaces a data command only to add `serve` to it. */
@@ -14,5 +15,6 @@ export const COMMANDS: ReadonlyMap<string, Command> = new Map<string, Command>([
   ...Object.entries(DATABASE_COMMANDS),
   ...Object.entries(HANDSHAKE_COMMANDS),
   ...Object.entries(SERVER_COMMANDS),
+  ...Object.entries(SUBSCRIBER_COMMANDS),
   ...Object.entries(TRANSACTION_COMMANDS),
 ]);

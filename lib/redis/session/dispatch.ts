@@ -13,6 +13,7 @@ import type { Rows, StoredItem } from '../../evaluator/view/view.ts';
 import { executeInParts } from './bulk-commands.ts';
 import { errorReply } from './error-reply.ts';
 import type { Session } from './session.ts';
+import { checkListening } from './subscriber-commands.ts';
 import { addToMulti } from './transaction-commands.ts';
 
 /** Every error but a programming error becomes a reply. After a closed connection, clients would send again. */
@@ -27,7 +28,7 @@ export async function executeCommand(session: Session, words: Words): Promise<Re
 
 /** Returns whether a command may run in one transaction with its neighbours in a pipeline. */
 export function joinsPipeline(session: Session, words: Words): boolean {
-  if (!session.isAuthenticated || session.multi !== undefined) return false;
+  if (!session.isAuthenticated || session.multi !== undefined || session.onlyListens) return false;
   const command = session.context.commands.get(nameOf(words));
   return command !== undefined && command.serve === undefined && fitsArity(command, words);
 }
@@ -71,6 +72,7 @@ function dispatch(session: Session, words: Words): Reply | Promise<Reply> {
       : session.refusal(unknownCommand(name));
   }
   if (!fitsArity(command, words)) throw wrongArity(name);
+  checkListening(session, words);
   if (multi !== undefined && !command.flags.includes('ends_multi')) {
     if (command.flags.includes('no_multi')) {
       throw session.refusal(`ERR Command '${name}' not allowed inside a transaction`);

@@ -7,6 +7,7 @@ import { type Arguments, parseInteger, syntaxError, wrongArity } from '../../eva
 import { PING, ping } from '../../evaluator/commands/data-commands.ts';
 import { REDIS_VERSION } from './info.ts';
 import { type Commands, type Session, keylessCommand, sessionCommand } from './session.ts';
+import { endTransaction } from './transaction-commands.ts';
 
 export const HANDSHAKE_COMMANDS: Commands = {
   hello: sessionCommand(-1, hello, 'no_auth'),
@@ -16,7 +17,8 @@ export const HANDSHAKE_COMMANDS: Commands = {
   // These two choose between a replica and the primary, which the gateway does by itself.
   readonly: sessionCommand(1, () => OK),
   readwrite: sessionCommand(1, () => OK),
-  ping: { ...PING, serve: ({ context }, args) => context.cluster.reads.check().then(() => ping(args)) },
+  ping: { ...PING, serve: servePing },
+  reset: sessionCommand(1, reset, 'no_auth', 'ends_multi'),
   quit: sessionCommand(-1, quit, 'no_auth', 'ends_multi'),
 };
 
@@ -112,7 +114,25 @@ function describeClient({ id, connection, name, databaseIndex, watched, version 
   return `${identity} ${state} ${buffers} events=r cmd=client|info user=default redir=-1 resp=${version}\n`;
 }
 
+/** A subscriber's PING works in an outage too, because its client would drop the connection after an error. */
+async function servePing(session: Session, args: Words): Promise<Reply> {
+  if (session.subscriber.count === 0) await session.context.cluster.reads.check();
+  const reply = ping(args);
+  return session.onlyListens ? ['pong', args[0] ?? ''] : reply;
+}
+
+function reset(session: Session): Reply {
+  session.context.subscriptions.clear(session.subscriber);
+  endTransaction(session);
+  session.version = 2;
+  session.databaseIndex = 0;
+  session.name = '';
+  session.isAuthenticated = session.context.password() === undefined;
+  return { status: 'RESET' };
+}
+
 function quit(session: Session): Reply {
+  session.context.subscriptions.clear(session.subscriber);
   session.connection.quit();
   return OK;
 }

@@ -11,6 +11,10 @@ import {
 import { isFeatureProbe } from '../../evaluator/commands/unsupported.ts';
 import type { ScriptCache } from '../../evaluator/lua/script-cache.ts';
 import type { ScriptThread } from '../../evaluator/run/script-thread.ts';
+import type { MessageFeed } from '../messages/message-feed.ts';
+import { type Outlet, Subscriber } from '../messages/subscriber.ts';
+import type { Subscriptions } from '../messages/subscriptions.ts';
+import { executePublishing, mayPublish } from './publishing.ts';
 import type { GatewayFigures, GatewayStats } from '../observe/gateway-stats.ts';
 import type { KeyspaceCensus } from '../store/keyspace-census.ts';
 import type { Words } from '../../evaluator/resp/words.ts';
@@ -39,6 +43,8 @@ export interface GatewayContext extends BlockingParts {
   readonly scripts: ScriptCache;
   readonly scriptThread: ScriptThread;
   readonly sizeWatch: SizeWatch;
+  readonly subscriptions: Subscriptions;
+  readonly feed: MessageFeed;
   readonly stats: GatewayStats;
   readonly census: KeyspaceCensus;
   readonly figures: () => GatewayFigures;
@@ -69,7 +75,7 @@ export function keylessCommand(arity: number, serve: Serve): Command {
 }
 
 /** What a command may know of its connection, and ask of it. */
-export interface ConnectionControl {
+export interface ConnectionControl extends Outlet {
   /** True if the connection ends after the commands that are running. */
   readonly isEnding: boolean;
   /** True if the gateway is stopping, and waits for a quiet moment to end the connection. */
@@ -101,6 +107,7 @@ export class Session {
   readonly id: number;
   readonly caller: Caller;
   readonly connection: ConnectionControl;
+  readonly subscriber: Subscriber;
   version: RespVersion = 2;
   databaseIndex = 0;
   name: Bytes = '';
@@ -118,6 +125,7 @@ export class Session {
     this.id = id;
     this.caller = caller;
     this.connection = connection;
+    this.subscriber = new Subscriber(connection, this);
     this.isAuthenticated = context.password() === undefined;
   }
 
@@ -129,12 +137,22 @@ export class Session {
     return this.multi !== undefined || this.watched.size > 0;
   }
 
+  /** RESP2 can't tell a message from a reply, so a subscriber may send only a few commands there. */
+  get onlyListens(): boolean {
+    return this.version === 2 && this.subscriber.count > 0;
+  }
+
   get heldBytes(): number {
-    return (this.multi?.bytes ?? 0) + this.watchedBytes + this.replyBytes + this.name.length;
+    const ownBytes = this.watchedBytes + this.replyBytes + this.name.length + this.subscriber.heldBytes;
+    return (this.multi?.bytes ?? 0) + ownBytes;
   }
 
   execute(transaction: Transaction): Promise<TransactionResult> {
-    return this.context.queue.execute({ ...transaction, version: this.version }, this.caller, this.database);
+    const run = (each: Transaction): Promise<TransactionResult> =>
+      this.context.queue.execute({ ...each, version: this.version }, this.caller, this.database);
+    return transaction.commands.some(mayPublish)
+      ? executePublishing(this, transaction, run)
+      : run(transaction);
   }
 
   list(request: ListingRequest): Promise<Listing> {

@@ -14,7 +14,7 @@ export const TRANSACTION_COMMANDS: Commands = {
   exec: sessionCommand(1, execute, 'ends_multi'),
   discard: sessionCommand(1, discard, 'ends_multi'),
   watch: { ...sessionCommand(-2, watch), keys: ALL_KEYS },
-  unwatch: { ...UNWATCH, serve: reset },
+  unwatch: { ...UNWATCH, serve: endTransaction },
 };
 
 function begin(session: Session): Reply {
@@ -36,7 +36,7 @@ export function addToMulti(multi: Multi, words: Words, wordBytes: number): Reply
 async function execute(session: Session): Promise<Reply> {
   const { multi, watched } = session;
   if (multi === undefined) throw new ReplyError('ERR EXEC without MULTI');
-  reset(session);
+  endTransaction(session);
   if (multi.isSpoiled) throw new ReplyError('EXECABORT Transaction discarded because of previous errors.');
   try {
     return (await runQueued(session, multi.commands, watched)) ?? { isNullArray: true };
@@ -73,7 +73,7 @@ async function runQueued(
 
 function discard(session: Session): Reply {
   if (session.multi === undefined) throw new ReplyError('ERR DISCARD without MULTI');
-  return reset(session);
+  return endTransaction(session);
 }
 
 async function watch(session: Session, keys: Words): Promise<Reply> {
@@ -90,7 +90,7 @@ async function watch(session: Session, keys: Words): Promise<Reply> {
   return OK;
 }
 
-function reset(session: Session): Reply {
+export function endTransaction(session: Session): Reply {
   session.multi = undefined;
   session.watched = new Map();
   session.watchedBytes = 0;

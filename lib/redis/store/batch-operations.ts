@@ -8,7 +8,10 @@ import type { Dependency, Rows, StoredItem } from '../../evaluator/view/view.ts'
 import type { Operation } from './cluster.ts';
 import type { KeyLayout } from '../../evaluator/stored/key-layout.ts';
 
-export function blindOperation(layout: KeyLayout, write: BlindWrite): Operation {
+export function blindOperation(
+  layout: KeyLayout,
+  write: Exclude<BlindWrite, { kind: 'publish' }>,
+): Operation {
   const storedKey = layout.storedKey(write.key);
   switch (write.kind) {
     case 'set':

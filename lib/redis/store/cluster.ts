@@ -11,6 +11,7 @@ import {
   isShiplogError,
 } from '../../client/index.ts';
 import type { NearCache } from '../near-cache/near-cache.ts';
+import { Channels } from './channels.ts';
 import { type BreakerParts, CircuitBreaker } from './circuit-breaker.ts';
 import { KeyClaims } from './key-claims.ts';
 import { KeyLayout } from '../../evaluator/stored/key-layout.ts';
@@ -33,19 +34,22 @@ export class Cluster {
   /** This is undefined if the near cache is turned off. */
   readonly nearCache: NearCache | undefined;
   readonly primaryRoute: PrimaryRoute;
+  readonly channels: Channels;
   readonly claims = new KeyClaims();
   readonly #client: BorrowingClient;
   /** The gateway never stores this key, so a check for its absence passes. */
   readonly #absentKey: string;
   readonly #parts: BreakerParts;
 
-  /** @param probeKey the prefix of a database, which the token may use. Probes never change that key. */
   constructor(
     client: BorrowingClient,
     nearCache: NearCache | undefined,
-    probeKey: string,
+    gatewayPrefix: string,
     parts: BreakerParts,
   ) {
+    // The token has to cover database 0. Probes never change this key.
+    const probeKey = `${gatewayPrefix}0/`;
+    this.channels = new Channels(gatewayPrefix);
     this.#client = client;
     this.nearCache = nearCache;
     this.#absentKey = new KeyLayout(probeKey).hashedPrefix;
@@ -90,9 +94,13 @@ export class Cluster {
     terms: BatchTerms = {},
   ): Promise<BatchWritten> {
     checkKeyCount(operations.length, LIMITS.batchOperationsMax);
-    return this.writes
-      .run(() => this.#client.batchOnTerms(operations, terms, options))
+    // Batches on one channel do not wait for each other, so that they can share a sync.
+    const anyKeyUnder = this.channels.hasMessages(operations) ? this.channels.layout.prefix : undefined;
+    const written = await this.writes
+      .run(() => this.#client.batchOnTerms(operations, { ...terms, anyKeyUnder }, options))
       .catch(rethrowForSplit);
+    if (anyKeyUnder !== undefined) this.channels.notePublished(written.position);
+    return written;
   }
 
   /** Ends a turn with a batch that writes nothing. Its answer does not matter, because the turn lapses anyway. */

@@ -1,12 +1,11 @@
 /** The way by which the primary evaluates this gateway's transactions. It rests while the cluster does not offer it. */
-import type { BorrowingClient, RedisTerms } from '../../client/borrowing-client.ts';
+import type { BorrowingClient, RedisResult, RedisTerms } from '../../client/borrowing-client.ts';
 import { type CallOptions, OutcomeUnknown, isShiplogError } from '../../client/index.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import {
   type DeclineReason,
   REDIS_BODY_BYTES_MAX,
   type RedisRequest,
-  type RedisResponse,
 } from '../../protocol/redis-document.ts';
 import type { CircuitBreaker } from './circuit-breaker.ts';
 
@@ -38,7 +37,7 @@ export class PrimaryRoute {
   }
 
   /** Sends a request. If the answer says `declined`, no attempt has written anything. @throws the client's errors. */
-  async send(request: RedisRequest, terms: RedisTerms, options: CallOptions): Promise<RedisResponse> {
+  async send(request: RedisRequest, terms: RedisTerms, options: CallOptions): Promise<RedisResult> {
     const body = JSON.stringify(request);
     if (Buffer.byteLength(body) > REDIS_BODY_BYTES_MAX) return declined('too-large');
     const response = await this.#writes
@@ -56,6 +55,6 @@ export class PrimaryRoute {
   }
 }
 
-function declined(reason: DeclineReason): RedisResponse {
-  return { isRecorded: false, answer: { declined: reason } };
+function declined(reason: DeclineReason): RedisResult {
+  return { isRecorded: false, isFill: false, position: null, answer: { declined: reason } };
 }

@@ -6,6 +6,7 @@ import { blindReply } from '../store/batch-operations.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import { OK } from '../../evaluator/resp/reply.ts';
 import { blindOperation } from '../store/batch-operations.ts';
+import type { Message } from '../../evaluator/stored/channel-layout.ts';
 import type { Operation } from '../store/cluster.ts';
 import { SplitAndRetry } from '../../evaluator/resp/split-and-retry.ts';
 import { type Job, isAwaited, mayFill, sendFor } from './job.ts';
@@ -77,12 +78,17 @@ export class JobGroup {
   async #runBlindly(jobs: Job[]): Promise<void> {
     // These loops cost a fraction of `flat`, and every SET comes through here.
     const operations: Operation[] = [];
+    const messages: Message[] = [];
     for (const { blindWrites, database } of jobs) {
       for (const own of blindWrites!) {
-        own.forEach((write) => operations.push(blindOperation(database.layout, write)));
+        for (const write of own) {
+          if (write.kind === 'publish') messages.push({ channel: write.key, payload: write.value });
+          else operations.push(blindOperation(database.layout, write));
+        }
       }
     }
     const { cluster } = this.#parts;
+    for (const operation of cluster.channels.operationsOf(messages)) operations.push(operation);
     const first = operations[0]!;
     try {
       // A node refuses an oversized set in the middle of its upload, which could look like a lost connection.
@@ -96,6 +102,7 @@ export class JobGroup {
       let end = 0;
       for (const job of jobs) {
         const replies = job.blindWrites!.map((own) => {
+          if (own[0]!.kind === 'publish') return 0;
           end += own.length;
           return blindReply(own, results.slice(end - own.length, end));
         });

@@ -54,6 +54,11 @@ export class Job implements QueuedJob {
     this.blindWrites = this.mayWrite && !watched?.size ? blindWritesOf(commands, layout) : undefined;
   }
 
+  /** True if the job has a PUBLISH outside its scripts. */
+  get publishes(): boolean {
+    return this.transaction.commands.some((words) => nameOf(words) === 'publish');
+  }
+
   /** True if the job writes one collection and nothing else, as the update of a session does. */
   get writesOneCollection(): boolean {
     if (!this.mayWrite || this.hasScript || this.keys.length !== 1) return false;

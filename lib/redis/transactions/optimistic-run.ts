@@ -126,7 +126,7 @@ export class OptimisticRun {
         return readSet.isBulkRead && !this.#isWholeRead ? 'whole-read' : 'void';
       } else if (evaluation.hasWholeRead) return 'whole-read';
       else if (evaluation.missingPages.size > 0) await readSet.fetchPages(rows, evaluation);
-      else if (evaluation.writes.size > 0 && this.#contention.onlyReads === true) return 'given-up';
+      else if (changesLog(evaluation) && this.#contention.onlyReads === true) return 'given-up';
       else {
         const outcome = await this.#commit(jobs, rows, evaluation);
         if (outcome !== undefined) return outcome;
@@ -156,12 +156,12 @@ export class OptimisticRun {
   ): Promise<Outcome | undefined> {
     const { cluster, sizeWatch } = this.#parts;
     const { layout } = this.#database;
-    const { reads, writes } = evaluation;
+    const { reads, writes, messages } = evaluation;
     assert(!evaluation.isVoid, 'a void evaluation is never committed');
     if (!jobs.every(isAwaited)) return undefined;
     const sizeWarnings = checkSizes(rows, writes, sizeWatch.bytesMax);
     // A batch of checks confirms rows of several moments.
-    if (writes.size > 0 || (reads.size > 0 && !rows.isSnapshot && !this.#readSet.isBulkRead)) {
+    if (changesLog(evaluation) || (reads.size > 0 && !rows.isSnapshot && !this.#readSet.isBulkRead)) {
       const isLoneScript = jobs.length === 1 && jobs[0]!.hasScript;
       const { pagesAhead, removalsBefore, guarded, removalsAfter } = planCommit(
         layout,
@@ -175,8 +175,9 @@ export class OptimisticRun {
       for (const batch of pagesAhead) await cluster.write(batch, this.#options);
       await this.#removeInParts(jobs[0]!, removalsBefore);
       if (!jobs.every(isAwaited)) return undefined;
-      if (guarded.length > 0) {
-        await sendFor(writes.size > 0 ? jobs : [], () => this.#turn.send(guarded, rows));
+      const operations = [...guarded, ...cluster.channels.operationsOf(messages)];
+      if (operations.length > 0) {
+        await sendFor(changesLog(evaluation) ? jobs : [], () => this.#turn.send(operations, rows));
       }
       await this.#removeInParts(jobs[0]!, removalsAfter);
     }
@@ -204,4 +205,8 @@ export class OptimisticRun {
     for (const warning of warnings) warn(warning);
     for (const [index, job] of jobs.entries()) job.result.resolve(results[index]);
   }
+}
+
+function changesLog({ writes, messages }: Evaluation): boolean {
+  return writes.size > 0 || messages.length > 0;
 }

@@ -31,11 +31,11 @@ export async function runOnPrimary(
     const keys = jobs.flatMap((job) => job.keys.map((key) => layout.storedKey(key)));
     const terms = {
       keys,
-      anyKeyUnder: jobs.some((job) => job.hasScript || job.keys.length === 0) ? layout.prefix : undefined,
+      anyKeyUnder: undeclaredPrefixOf(jobs),
       mayFill: mayFill(jobs),
     };
     const request = requestOf(jobs, parts, { allowsPages, sendsScripts });
-    const { answer, isRecorded } = await sendFor(jobs, () =>
+    const { answer, isRecorded, position } = await sendFor(jobs, () =>
       cluster.primaryRoute.send(request, terms, options),
     );
     if ('results' in answer) {
@@ -43,6 +43,7 @@ export async function runOnPrimary(
         if (isRecorded) cluster.nearCache?.noteWrite(key);
         else cluster.nearCache?.noteReadOnPrimary(key);
       }
+      if (answer.hasMessages === true) cluster.channels.notePublished(position);
       finish(jobs, answer, parts);
       return true;
     }
@@ -51,14 +52,22 @@ export async function runOnPrimary(
   }
 }
 
+/** Returns the prefix under which the jobs may write keys that they don't name. */
+function undeclaredPrefixOf(jobs: readonly Job[]): string | undefined {
+  const { layout, cluster } = jobs[0]!.database;
+  if (jobs.some((job) => job.hasScript || job.keys.length === 0)) return layout.prefix;
+  return jobs.some((job) => job.publishes) ? cluster.channels.layout.prefix : undefined;
+}
+
 function requestOf(
   jobs: readonly Job[],
-  { leafBytes, sizeWatch, scripts }: GroupParts,
+  { cluster, leafBytes, sizeWatch, scripts }: GroupParts,
   { allowsPages, sendsScripts }: { readonly allowsPages: boolean; readonly sendsScripts: boolean },
 ): RedisRequest {
   return {
     version: EVALUATOR_VERSION,
     prefix: jobs[0]!.database.layout.prefix,
+    channelPrefix: cluster.channels.layout.prefix,
     allowsPages,
     leafBytes,
     collectionBytesMax: sizeWatch.bytesMax,
@@ -68,13 +77,14 @@ function requestOf(
 }
 
 function transactionOf({ transaction }: Job, scripts: ScriptCache): RedisTransaction {
-  const { commands, watched = [], seed = 0, version = 2 } = transaction;
+  const { commands, watched = [], seed = 0, version = 2, audience } = transaction;
   const withSha = (words: Words): Words => (isEval(words) ? words.with(1, scripts.shaOf(words[1]!)) : words);
   return {
     commands: commands.map(withSha),
     watched: Array.from(watched, ([key, position]) => [key, position ?? null]),
     seed,
     respVersion: version,
+    audience,
   };
 }
 

@@ -40,12 +40,12 @@ export class TransactionQueue {
 
   /** Works like `execute`, and also shows how far the job has come. */
   start(
-    { commands, watched, isDivisible, version }: Transaction,
+    { commands, watched, isDivisible, version, audience }: Transaction,
     caller: Caller,
     database: Database,
   ): { readonly result: Promise<TransactionResult>; readonly job: Readonly<Job> } {
     const seed = Math.floor(this.#parts.random.uniform() * SEED_COUNT);
-    const job = new Job({ commands, watched, isDivisible, version, seed }, caller, database);
+    const job = new Job({ commands, watched, isDivisible, version, audience, seed }, caller, database);
     const result = caller.wait(
       () => this.#add(job),
       () => this.#abandon(job),

@@ -28,6 +28,7 @@ export function documentOf(commands: readonly string[]): RedisRequest {
   return {
     version: EVALUATOR_VERSION,
     prefix: 'db/',
+    channelPrefix: 'redis/channels/',
     allowsPages: true,
     leafBytes: 16_384,
     transactions: [transaction],

@@ -1,0 +1,31 @@
+/** PUBLISH. The commands that subscribe need a connection, so the gateway serves those. */
+import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
+import type { Audience, View } from '../view/view.ts';
+import { type Arguments, type DataCommands, NO_KEYS, WRITE } from './command.ts';
+import { Glob } from './glob.ts';
+
+export const MESSAGE_COMMANDS: DataCommands = {
+  publish: {
+    arity: 3,
+    flags: WRITE,
+    keys: NO_KEYS,
+    run: publish,
+    blind: ([channel, payload]) => [{ kind: 'publish', key: channel, value: payload }],
+  },
+};
+
+function publish(view: View, [channel, payload]: Arguments): Reply {
+  const { audience } = view;
+  if (audience?.refusal !== undefined) throw new ReplyError(audience.refusal);
+  view.messages.push({ channel, payload });
+  view.writtenBytes += channel.length + payload.length;
+  return audience === undefined ? 0 : countReceivers(audience, channel);
+}
+
+function countReceivers({ channels, patterns }: Audience, channel: Bytes): number {
+  let count = channels.find(([name]) => name === channel)?.[1] ?? 0;
+  for (const [pattern, subscriberCount] of patterns) {
+    if (new Glob(pattern).matches(channel)) count += subscriberCount;
+  }
+  return count;
+}

@@ -1,0 +1,122 @@
+/**
+ * Writes messages to their subscribers. Small messages of one turn of the event loop share a write, and all
+ * subscribers share one buffer of a large message. Nothing waits for a subscriber: one that falls too far behind is closed.
+ */
+import { KIB } from '../../base/limits.ts';
+import type { Clock } from '../../env/time/clock.ts';
+import type { Bytes, RespVersion } from '../../evaluator/resp/reply.ts';
+import { GATEWAY_LIMITS } from '../limits.ts';
+import { type Subscriber, encodePush } from './subscriber.ts';
+
+export interface DeliveryParts {
+  readonly clock: Clock;
+  /** The limit for the unread messages of all subscribers together. */
+  readonly bytesMax: number;
+  /** Has to end all subscriptions of a subscriber that was closed. */
+  readonly onEvicted: (subscriber: Subscriber) => void;
+}
+
+/** A large message, and the subscribers whose sockets still need it. */
+interface SharedMessage {
+  readonly bytes: Buffer;
+  readonly holders: Set<Subscriber>;
+}
+
+const SHARED_BYTES_MIN = 16 * KIB;
+
+export class Deliveries {
+  readonly #parts: DeliveryParts;
+  /** The small messages that the end of this turn writes. */
+  readonly #pending = new Map<Subscriber, Bytes>();
+  /** The subscribers whose sockets did not take all of their last write. */
+  readonly #lagging = new Set<Subscriber>();
+  readonly #shared = new Set<SharedMessage>();
+  #isFlushDue = false;
+
+  constructor(parts: DeliveryParts) {
+    this.#parts = parts;
+  }
+
+  send(subscribers: Iterable<Subscriber>, items: Bytes[]): void {
+    const encodings: Partial<Record<RespVersion, Bytes | SharedMessage>> = {};
+    for (const subscriber of subscribers) {
+      const encoded = (encodings[subscriber.version] ??= this.#encode(items, subscriber.version));
+      if (typeof encoded === 'string') {
+        this.#pending.set(subscriber, (this.#pending.get(subscriber) ?? '') + encoded);
+      } else this.#sendShared(subscriber, encoded);
+    }
+    if (this.#isFlushDue) return;
+    this.#isFlushDue = true;
+    this.#parts.clock.defer(() => this.flush());
+  }
+
+  /** Sends these bytes at once, behind the subscriber's earlier messages. */
+  sendNow(subscriber: Subscriber, encoded: Bytes): void {
+    const text = (this.#pending.get(subscriber) ?? '') + encoded;
+    this.#pending.delete(subscriber);
+    if (text === '') return;
+    subscriber.outlet.push(text);
+    if (subscriber.outlet.unsentBytes > 0) this.#lagging.add(subscriber);
+  }
+
+  flush(): void {
+    this.#isFlushDue = false;
+    for (const subscriber of this.#pending.keys()) this.sendNow(subscriber, '');
+    if (this.#lagging.size > 0 || this.#shared.size > 0) this.#evictSlowest();
+  }
+
+  /** Drops what a subscriber has not got yet. Its connection has to end. */
+  forget(subscriber: Subscriber): void {
+    this.#pending.delete(subscriber);
+    this.#lagging.delete(subscriber);
+    for (const message of this.#shared) this.#release(subscriber, message);
+  }
+
+  #encode(items: Bytes[], version: RespVersion): Bytes | SharedMessage {
+    const encoded = encodePush(items, version);
+    if (encoded.length < SHARED_BYTES_MIN) return encoded;
+    return { bytes: Buffer.from(encoded, 'latin1'), holders: new Set() };
+  }
+
+  #sendShared(subscriber: Subscriber, message: SharedMessage): void {
+    this.sendNow(subscriber, '');
+    this.#shared.add(message);
+    message.holders.add(subscriber);
+    subscriber.outlet.pushShared(message.bytes, () => this.#release(subscriber, message));
+  }
+
+  #release(subscriber: Subscriber, message: SharedMessage): void {
+    message.holders.delete(subscriber);
+    if (message.holders.size === 0) this.#shared.delete(message);
+  }
+
+  #evictSlowest(): void {
+    const { bytesMax, onEvicted } = this.#parts;
+    const { unreadBytesMax } = GATEWAY_LIMITS;
+    let ownBytes = 0;
+    for (const subscriber of this.#lagging) {
+      ownBytes += subscriber.outlet.unsentBytes;
+      if (subscriber.outlet.unsentBytes === 0) this.#lagging.delete(subscriber);
+    }
+    if (ownBytes + this.#sharedBytes() <= Math.min(bytesMax, unreadBytesMax)) return;
+    for (const [subscriber, unreadBytes] of this.#slowestFirst()) {
+      if (unreadBytes <= unreadBytesMax && ownBytes + this.#sharedBytes() <= bytesMax) return;
+      ownBytes -= subscriber.outlet.unsentBytes;
+      onEvicted(subscriber);
+      subscriber.outlet.evict('it had subscribed, and did not read its messages fast enough');
+    }
+  }
+
+  #sharedBytes(): number {
+    return this.#shared.values().reduce((sum, { bytes }) => sum + bytes.length, 0);
+  }
+
+  /** Returns the subscribers that are behind, each with the bytes that it has not read. */
+  #slowestFirst(): [Subscriber, number][] {
+    const unread = new Map(this.#lagging.values().map((each) => [each, each.outlet.unsentBytes]));
+    for (const { bytes, holders } of this.#shared) {
+      for (const holder of holders) unread.set(holder, (unread.get(holder) ?? 0) + bytes.length);
+    }
+    return [...unread].sort(([, one], [, other]) => other - one);
+  }
+}

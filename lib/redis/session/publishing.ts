@@ -1,0 +1,68 @@
+/** Runs a transaction that may publish. Only its gateway knows the subscribers that PUBLISH counts and waits for. */
+import { isShiplogError } from '../../client/index.ts';
+import { nameOf } from '../../evaluator/commands/command.ts';
+import { isEval } from '../../evaluator/lua/script-cache.ts';
+import { type Bytes, ReplyError, bytesOfText } from '../../evaluator/resp/reply.ts';
+import type { Words } from '../../evaluator/resp/words.ts';
+import type { Transaction, TransactionResult } from '../../evaluator/run/evaluate.ts';
+import type { Clock } from '../../env/time/clock.ts';
+import type { Caller } from '../caller.ts';
+import type { MessageFeed } from '../messages/message-feed.ts';
+import type { Subscriptions } from '../messages/subscriptions.ts';
+import type { Cluster } from '../store/cluster.ts';
+
+interface PublishingParts {
+  readonly clock: Clock;
+  readonly cluster: Cluster;
+  readonly feed: MessageFeed;
+  readonly subscriptions: Subscriptions;
+  readonly warn: (message: string) => void;
+}
+
+type Run = (transaction: Transaction) => Promise<TransactionResult>;
+
+const PUBLISH = /publish/i;
+
+export function mayPublish(words: Words): boolean {
+  return isPublish(words) || (isEval(words) && words.some((word) => PUBLISH.test(word)));
+}
+
+export async function executePublishing(
+  { context, caller }: { readonly context: PublishingParts; readonly caller: Caller },
+  transaction: Transaction,
+  run: Run,
+): Promise<TransactionResult> {
+  const { clock, feed, subscriptions } = context;
+  const { commands } = transaction;
+  const scriptWords = commands.filter(isEval).flat();
+  const hasAudience = scriptWords.length > 0 && !subscriptions.isEmpty;
+  const audience = hasAudience ? subscriptions.audienceFor(scriptWords) : undefined;
+  // The count comes first, because a subscriber may leave as soon as it has the message.
+  const counts = commands.map((words) => (isPublish(words) ? subscriptions.countReceivers(words[1]!) : 0));
+  const replies = await run({ ...transaction, audience }).catch((error: unknown) => {
+    const refusal = channelRefusalOf(context, error);
+    if (refusal === undefined) throw error;
+    context.warn(refusal);
+    if (commands.some(isPublish)) throw new ReplyError(refusal);
+    // Nothing was written. In its second run, the script gets the error from PUBLISH, and may catch it.
+    return run({ ...transaction, audience: { channels: [], patterns: [], refusal } });
+  });
+  if (hasAudience || counts.some((count) => count > 0)) {
+    await feed.untilDelivered(caller.deadlineMs - clock.monotonicMs());
+    caller.noteProgress();
+  }
+  return replies?.map((reply, index) => (reply === 0 ? counts[index]! : reply));
+}
+
+/** Returns the error for Redis clients if a node has refused a token that does not cover the channels. */
+export function channelRefusalOf({ cluster }: PublishingParts, error: unknown): Bytes | undefined {
+  if (!isShiplogError(error, 'prefix-required')) return undefined;
+  const { prefix } = cluster.channels.layout;
+  const covered = error.extra['prefixes'];
+  if (Array.isArray(covered) && covered.some((each) => prefix.startsWith(String(each)))) return undefined;
+  return bytesOfText(`NOPERM pub/sub needs a gateway whose access token covers the prefix ${prefix}`);
+}
+
+function isPublish(words: Words): boolean {
+  return nameOf(words) === 'publish';
+}

@@ -1,0 +1,51 @@
+/** The commands that subscribe and unsubscribe. */
+import { nameOf } from '../../evaluator/commands/command.ts';
+import { isFeatureProbe } from '../../evaluator/commands/unsupported.ts';
+import { type Reply, ReplyError } from '../../evaluator/resp/reply.ts';
+import type { Words } from '../../evaluator/resp/words.ts';
+import type { SubscriptionKind } from '../messages/subscriber.ts';
+import { channelRefusalOf } from './publishing.ts';
+import { type Commands, type Session, sessionCommand } from './session.ts';
+
+export const SUBSCRIBER_COMMANDS: Commands = {
+  subscribe: sessionCommand(-2, (session, names) => subscribe(session, 'channel', names)),
+  psubscribe: sessionCommand(-2, (session, names) => subscribe(session, 'pattern', names)),
+  unsubscribe: sessionCommand(-1, (session, names) => unsubscribe(session, 'channel', names)),
+  punsubscribe: sessionCommand(-1, (session, names) => unsubscribe(session, 'pattern', names)),
+};
+
+/** The confirmations go the way of the messages, so that the two keep their order. */
+const CONFIRMED: Reply = { encoded: '' };
+/** A new subscriber waits this long for the watch to pass the messages that its gateway has published before. */
+const EARLIER_MESSAGES_MS = 1_000;
+const ALLOWED_WHILE_LISTENING = new Set([...Object.keys(SUBSCRIBER_COMMANDS), 'ping', 'quit', 'reset']);
+
+/** @throws ReplyError if the session only listens, and the command is not for that. */
+export function checkListening(session: Session, words: Words): void {
+  if (!session.onlyListens || ALLOWED_WHILE_LISTENING.has(nameOf(words))) return;
+  throw new ReplyError(
+    `ERR Can't execute '${nameOf(words)}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context`,
+  );
+}
+
+async function subscribe(session: Session, kind: SubscriptionKind, names: Words): Promise<Reply> {
+  const { context, caller, subscriber } = session;
+  const { feed, subscriptions } = context;
+  try {
+    do {
+      await caller.wait(() => feed.start());
+      await feed.untilDelivered(EARLIER_MESSAGES_MS);
+    } while (!feed.isRunning);
+  } catch (error) {
+    const refusal = channelRefusalOf(context, error);
+    if (refusal === undefined) throw error;
+    throw isFeatureProbe(['subscribe', ...names]) ? new ReplyError(refusal) : session.refusal(refusal);
+  }
+  subscriptions.subscribe(subscriber, kind, names);
+  return CONFIRMED;
+}
+
+function unsubscribe({ context, subscriber }: Session, kind: SubscriptionKind, names: Words): Reply {
+  context.subscriptions.unsubscribe(subscriber, kind, names);
+  return CONFIRMED;
+}
