@@ -13,6 +13,7 @@ import { FollowedCalls } from './blocking/followed-calls.ts';
 import { WaitingRoom } from './blocking/waiting-room.ts';
 import { SizeWatch } from './transactions/size-watch.ts';
 import { COMMANDS } from './session/command-table.ts';
+import { answerSurvey } from './session/survey-commands.ts';
 import { Connection, type ConnectionParts } from './connection/connection.ts';
 import { MemoryBudget } from './connection/memory-budget.ts';
 import { GATEWAY_LIMITS } from './limits.ts';
@@ -21,6 +22,7 @@ import { ScriptCache } from '../evaluator/lua/script-cache.ts';
 import { ScriptThread } from '../evaluator/run/script-thread.ts';
 import { MessageFeed } from './messages/message-feed.ts';
 import { Subscriptions } from './messages/subscriptions.ts';
+import { Surveys } from './messages/surveys.ts';
 import { NearCache } from './near-cache/near-cache.ts';
 import { type GatewayLog, throttledWarnings } from './observe/gateway-log.ts';
 import { type GatewayFigures, GatewayStats, NO_NEAR_CACHE } from './observe/gateway-stats.ts';
@@ -48,7 +50,7 @@ export interface GatewayOptions extends GatewaySettings {
   /** Database N has its keys under this prefix, followed by `N/`. */
   readonly prefix: string;
   readonly version: string;
-  /** Names this gateway in the primary's log. */
+  /** Names this gateway in the primary's log, and in CLIENT LIST. */
   readonly name: string;
   /** If this is false, every read asks a node. */
   readonly hasNearCache: boolean;
@@ -108,6 +110,11 @@ export class Gateway {
     await cluster.nowMs();
   }
 
+  /** Lets PUBSUB and CLIENT LIST on other gateways cover this one. */
+  joinSurveys(): void {
+    this.#parts.surveys.join();
+  }
+
   /** The socket has to allow half-open connections. */
   accept(socket: Socket): void {
     const { counts } = this.#parts.stats;
@@ -125,12 +132,13 @@ export class Gateway {
   reconfigure({ urls, access = {}, password }: GatewaySettings): void {
     this.#client.reconfigure(urls, access);
     this.#watchClient.reconfigure(urls, access);
-    const { cluster, feed } = this.#parts;
+    const { cluster, feed, surveys } = this.#parts;
     if (urls.join() !== this.#urls.join()) {
       cluster.nearCache?.noteMove();
       cluster.channels.forgetPosition();
     }
     feed.reconnect();
+    surveys.rejoin();
     this.#urls = urls;
     this.#password = password;
   }
@@ -233,6 +241,7 @@ export class Gateway {
     return {
       ...groupParts,
       version,
+      name,
       timeoutMs,
       databases,
       cursors,
@@ -242,6 +251,12 @@ export class Gateway {
       commands: COMMANDS,
       subscriptions,
       feed: new MessageFeed({ ...watchParts, subscriptions }),
+      surveys: new Surveys({
+        ...watchParts,
+        random,
+        answer: (question) => answerSurvey(this.#parts, question),
+      }),
+      sessions: () => Array.from(this.#connections, ({ session }) => session),
       decodeCache: new DecodeCache(() => DECODED_SHARE * cacheBytesMax()),
       census: new KeyspaceCensus(clock, databases),
       budget,

@@ -42,6 +42,13 @@ export function gatewayMetrics(figures: GatewayFigures): readonly MetricReading[
     ['blocked_clients', 'Clients that wait in a blocking command.', figures.blockedClients],
     ['returned_elements_total', 'Elements put back because their client had left.', figures.returnedElements],
     ['lost_elements_total', 'Elements of blocked commands that may be lost.', figures.lostElements],
+    ['subscribers', 'Connections that have a subscription.', figures.subscriptions.subscribers],
+    ['delivered_messages_total', 'Messages, counted for each subscriber.', figures.deliveredMessages],
+    [
+      'lost_subscribers_total',
+      'Subscribers closed because they would miss messages.',
+      figures.lostSubscribers,
+    ],
     ['connections', 'Open connections.', figures.connections],
     ['accepted_connections_total', 'Connections accepted.', figures.acceptedConnections],
     ['rejected_connections_total', 'Connections beyond the limit.', figures.rejectedConnections],

@@ -61,6 +61,7 @@ export class GatewayServer {
         if ('localhostPort' in address) await server.#serveLocalhost(address, options.settings);
         else await server.#serveRedis(address, options.settings);
       }
+      server.#gateway.joinSurveys();
       // Probes use this port, so it opens last.
       if (metricsAddress !== undefined) await server.#serveMetrics(metricsAddress);
       return server;

@@ -13,6 +13,7 @@ import {
   deadlineOf,
   parseInteger,
   syntaxError,
+  wrongArity,
 } from './command.ts';
 import type { View } from '../view/view.ts';
 
@@ -45,6 +46,7 @@ export const KEY_COMMANDS: DataCommands = {
     run: (view, keys) => keys.filter((key) => view.has(key)).length,
   },
   type: { arity: 2, flags: READ, run: (view, [key]) => ({ status: view.typeOf(key) }) },
+  memory: { arity: -2, flags: READ, keys: keysOfMemory, run: memoryUsage },
   rename: { arity: 3, flags: WRITE, keys: TWO_KEYS, run: rename },
   renamenx: { arity: 3, flags: WRITE, keys: TWO_KEYS, run: renameIfNew },
   copy: { arity: -3, flags: WRITE, keys: TWO_KEYS, run: copy },
@@ -58,6 +60,29 @@ export const KEY_COMMANDS: DataCommands = {
   expiretime: { arity: 2, flags: READ, run: (view, [key]) => timeToDeadline(view, key, 0, 1_000) },
   pexpiretime: { arity: 2, flags: READ, run: (view, [key]) => timeToDeadline(view, key, 0, 1) },
 };
+
+function keysOfMemory([subcommand, ...args]: Words): Words {
+  return /^usage$/i.test(subcommand!) ? args.slice(0, 1) : [];
+}
+
+/** MEMORY USAGE key [SAMPLES count] replies with the size of the key and its value, as the nodes store them. */
+function memoryUsage(view: View, [subcommand, ...args]: Arguments): Reply {
+  if (!/^usage$/i.test(subcommand)) {
+    throw new ReplyError(
+      `ERR unknown subcommand '${subcommand.slice(0, 64)}': Shiplog's gateway lacks it for MEMORY`,
+    );
+  }
+  const [key, ...options] = args as Words;
+  if (key === undefined) throw wrongArity('memory|usage');
+  for (let index = 0; index < options.length; index += 2) {
+    const count = options[index + 1];
+    if (!/^samples$/i.test(options[index]!) || count === undefined || parseInteger(count) < 0n) {
+      throw syntaxError();
+    }
+  }
+  const valueBytes = view.storedBytesOf(key);
+  return valueBytes === undefined ? null : key.length + valueBytes;
+}
 
 function rename(view: View, [from, to]: Arguments): Reply {
   if (view.typeOf(from) === 'none') throw new ReplyError('ERR no such key');

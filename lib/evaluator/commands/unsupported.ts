@@ -8,7 +8,7 @@ export const SESSION_COMMAND_NAMES: ReadonlySet<string> = new Set([
   ...['hello', 'auth', 'select', 'client', 'readonly', 'readwrite', 'quit'],
   ...['multi', 'exec', 'discard', 'watch'],
   ...['dbsize', 'flushdb', 'flushall', 'script', 'info', 'config', 'command', 'wait'],
-  ...['subscribe', 'psubscribe', 'unsubscribe', 'punsubscribe', 'reset'],
+  ...['subscribe', 'psubscribe', 'unsubscribe', 'punsubscribe', 'pubsub', 'reset'],
 ]);
 
 const FAMILIES: Readonly<Record<string, RegExp>> = {
@@ -17,7 +17,7 @@ const FAMILIES: Readonly<Record<string, RegExp>> = {
 };
 
 const FEATURE_PROBES = [
-  /^client (maint_notifications|capa|list)$/i,
+  /^client (maint_notifications|capa)$/i,
   /^(cluster|sentinel|module|slowlog|latency) /i,
   /^subscribe __Booksleeve_MasterChanged$/i,
 ];

@@ -13,9 +13,16 @@ import {
 } from '../../protocol/collection-mark.ts';
 import { type Decoder, MemberMap, memberTreeOf } from '../stored/member-map.ts';
 import { writeMembers } from '../stored/member-writer.ts';
-import { isHead } from '../stored/page-refs.ts';
+import { isHead, measure } from '../stored/page-refs.ts';
 import { Sequence } from '../stored/sequence.ts';
-import { type Members, decodeString, encodeString, typeOf, wrongType } from '../stored/stored-value.ts';
+import {
+  type Members,
+  damageMessage,
+  decodeString,
+  encodeString,
+  typeOf,
+  wrongType,
+} from '../stored/stored-value.ts';
 import type { WrittenCollection } from '../stored/tree-writer.ts';
 import type { Words } from '../resp/words.ts';
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
@@ -182,6 +189,18 @@ export class View {
     if (opened !== undefined) return opened.type;
     const item = this.#get(key);
     return item === undefined ? 'none' : typeOf(item.value);
+  }
+
+  /** Returns the size of a value with its pages. A collection that this view has changed counts as it was read. */
+  storedBytesOf(key: Bytes): number | undefined {
+    const item = this.#get(key);
+    if (item === undefined) return undefined;
+    const stored = this.#unencoded.has(key) ? (this.#rows.items.get(key)?.value ?? '') : item.value;
+    try {
+      return measure(stored).bytes;
+    } catch (error) {
+      throw error instanceof SyntaxError ? new ReplyError(damageMessage(key, typeOf(stored))) : error;
+    }
   }
 
   /** @throws ReplyError if the key has another type. */

@@ -81,6 +81,10 @@ export class Connection implements ConnectionControl, MemoryHolder {
     socket.on('error', () => {});
   }
 
+  get session(): Session {
+    return this.#session;
+  }
+
   get addresses(): ConnectionControl['addresses'] {
     const { remoteAddress, remotePort, localAddress, localPort } = this.#socket;
     return { remote: addressOf(remoteAddress, remotePort), local: addressOf(localAddress, localPort) };
@@ -286,6 +290,9 @@ export class Connection implements ConnectionControl, MemoryHolder {
     // Many clients send a whole pipeline before they read, so a full socket alone must not stop the commands.
     while (budget.isFull && this.#socket.writableNeedDrain) await this.#relieved.next();
     const startMs = clock.monotonicMs();
+    const lastName = nameOf(commands.at(-1)!);
+    session.lastCommand = this.#parts.commands.has(lastName) ? lastName : 'NULL';
+    session.lastCommandMs = startMs;
     const replies =
       commands.length === 1
         ? [await executeCommand(session, commands[0]!)]

@@ -76,7 +76,7 @@ export class MessageFeed {
     this.#watch = new MessageWatch({
       client: watchClient,
       clock,
-      prefix: layout.prefix,
+      selection: { prefix: layout.prefix },
       after,
       onMessage: (key, value) => {
         const message = layout.messageIn(key, value);

@@ -1,4 +1,4 @@
-/** Follows the messages under a prefix, each once and in the order of the log, through failovers and outages. */
+/** Follows the messages of some keys, each once and in the order of the log, through failovers and outages. */
 import { Broadcast } from '../../base/async/broadcast.ts';
 import {
   type Change,
@@ -13,11 +13,11 @@ import { type Clock, sleep } from '../../env/time/clock.ts';
 export interface MessageWatchOptions {
   readonly client: Client;
   readonly clock: Clock;
-  readonly prefix: string;
+  readonly selection: { readonly prefix: string } | { readonly key: string };
   /** Without this position, the watch starts at the end of its node's log. */
   readonly after?: string | undefined;
   readonly onMessage: (key: string, value: Uint8Array) => void;
-  /** Is called once if the watch can't go on without a gap. */
+  /** Is called once if the watch has started, and can't go on without a gap. */
   readonly onLoss: (error: unknown) => void;
 }
 
@@ -29,11 +29,15 @@ export class MessageWatch {
   readonly #advanced = new Broadcast();
   #stream = new AbortController();
   #position: string | undefined;
+  /** The watch has passed on no message after this position. */
+  #lastMessagePosition: string | undefined;
+  #hasStarted = false;
   #isStopped = false;
 
   constructor(options: MessageWatchOptions) {
     this.#options = options;
     this.#position = options.after;
+    this.#lastMessagePosition = options.after;
     this.#started.promise.catch(() => {});
     void this.#run();
   }
@@ -62,6 +66,7 @@ export class MessageWatch {
   stop(): void {
     this.#isStopped = true;
     this.#stream.abort();
+    this.#started.reject(new Error('the watch has stopped'));
     this.#advanced.fire();
   }
 
@@ -73,6 +78,11 @@ export class MessageWatch {
         await this.#follow(signal);
       } catch (error) {
         if (signal.aborted) continue;
+        if (error instanceof PositionLost && this.#position !== this.#lastMessagePosition) {
+          // A failover has cut off the log behind a heartbeat's position. It may have spared all messages.
+          this.#position = this.#lastMessagePosition;
+          continue;
+        }
         if (!mayResumeAfter(error)) return this.#lose(error);
         // The circuit breakers log the outage. The watch retries for as long as it lasts.
         await sleep(this.#options.clock, RETRY_MS, signal).catch(() => {});
@@ -81,15 +91,18 @@ export class MessageWatch {
   }
 
   async #follow(signal: AbortSignal): Promise<void> {
-    const { client, prefix } = this.#options;
+    const { client, selection } = this.#options;
     const onPosition = (position: string): void => this.#advanceTo(position);
     const batch: Change<Uint8Array>[] = [];
     // A session of its own keeps the positions of other logs from this watch.
-    const changes = client.at(undefined).watchBytes({ prefix, after: this.#position, onPosition, signal });
+    const changes = client
+      .at(undefined)
+      .watchBytes({ ...selection, after: this.#position, onPosition, signal });
     for await (const change of changes) {
       batch.push(change);
       if (change.position === undefined) continue;
       this.#passOn(batch.splice(0));
+      this.#lastMessagePosition = change.position;
       this.#advanceTo(change.position);
     }
   }
@@ -106,14 +119,16 @@ export class MessageWatch {
 
   #advanceTo(position: string): void {
     this.#position = position;
+    this.#lastMessagePosition ??= position;
+    this.#hasStarted = true;
     this.#started.resolve();
     this.#advanced.fire();
   }
 
   #lose(error: unknown): void {
-    this.stop();
     this.#started.reject(error);
-    this.#options.onLoss(error);
+    this.stop();
+    if (this.#hasStarted) this.#options.onLoss(error);
   }
 }
 

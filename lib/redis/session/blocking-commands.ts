@@ -22,10 +22,12 @@ async function serve(session: Session, command: DataCommand, name: string, args:
   const blocking = command.blocks!(args);
   if (blocking === undefined) return (await session.execute({ commands: [words] }))![0]!;
   const client = { database, version, interrupted: connection.interrupted };
+  session.isBlocked = true;
   // The wait does not count against the timeout of the commands behind this one.
-  const reply = await new BlockedCommand(words, blocking, client, context)
-    .run()
-    .finally(() => caller.noteProgress());
+  const reply = await new BlockedCommand(words, blocking, client, context).run().finally(() => {
+    session.isBlocked = false;
+    caller.noteProgress();
+  });
   if (reply !== undefined) return reply;
   if (!connection.isDraining) return { isNullArray: true };
   // A client that waits for ever expects no nil. As when Redis stops, it loses its connection, and asks again.

@@ -6,6 +6,7 @@ import { HANDSHAKE_COMMANDS } from './handshake-commands.ts';
 import { SERVER_COMMANDS } from './server-commands.ts';
 import type { Command } from './session.ts';
 import { SUBSCRIBER_COMMANDS } from './subscriber-commands.ts';
+import { SURVEY_COMMANDS } from './survey-commands.ts';
 import { TRANSACTION_COMMANDS } from './transaction-commands.ts';
 
 /** A later entry replaces a data command only to add `serve` to it. */
@@ -16,5 +17,6 @@ export const COMMANDS: ReadonlyMap<string, Command> = new Map<string, Command>([
   ...Object.entries(HANDSHAKE_COMMANDS),
   ...Object.entries(SERVER_COMMANDS),
   ...Object.entries(SUBSCRIBER_COMMANDS),
+  ...Object.entries(SURVEY_COMMANDS),
   ...Object.entries(TRANSACTION_COMMANDS),
 ]);

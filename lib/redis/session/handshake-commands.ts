@@ -5,8 +5,10 @@ import type { Words } from '../../evaluator/resp/words.ts';
 import { type Bytes, OK, type Reply, ReplyError, plainText } from '../../evaluator/resp/reply.ts';
 import { type Arguments, parseInteger, syntaxError, wrongArity } from '../../evaluator/commands/command.ts';
 import { PING, ping } from '../../evaluator/commands/data-commands.ts';
+import { describeClient } from './client-description.ts';
 import { REDIS_VERSION } from './info.ts';
 import { type Commands, type Session, keylessCommand, sessionCommand } from './session.ts';
+import { listClients } from './survey-commands.ts';
 import { endTransaction } from './transaction-commands.ts';
 
 export const HANDSHAKE_COMMANDS: Commands = {
@@ -78,7 +80,7 @@ function select(session: Session, [text]: Arguments): Reply {
   return OK;
 }
 
-function client(session: Session, [subcommand, ...args]: Arguments): Reply {
+function client(session: Session, [subcommand, ...args]: Arguments): Reply | Promise<Reply> {
   switch (subcommand.toUpperCase()) {
     case 'ID':
       return session.id;
@@ -89,9 +91,15 @@ function client(session: Session, [subcommand, ...args]: Arguments): Reply {
       session.name = args[0];
       return OK;
     case 'INFO':
+      session.lastCommand = 'client|info';
       return plainText(describeClient(session));
+    case 'LIST':
+      session.lastCommand = 'client|list';
+      return listClients(session, args);
     case 'SETINFO':
       session.hasIntroducedItself = true;
+      if (/^lib-name$/i.test(args[0] ?? '')) session.library.name = args[1] ?? '';
+      if (/^lib-ver$/i.test(args[0] ?? '')) session.library.version = args[1] ?? '';
       return OK;
     // These change nothing here, because the gateway evicts no clients, and a read does not delay a key's eviction.
     case 'NO-EVICT':
@@ -103,15 +111,6 @@ function client(session: Session, [subcommand, ...args]: Arguments): Reply {
     default:
       throw session.unknownSubcommand('CLIENT', subcommand);
   }
-}
-
-/** Libraries parse this line, and expect the numbers that Redis has. Those of features that the gateway lacks are 0. */
-function describeClient({ id, connection, name, databaseIndex, watched, version }: Session): Bytes {
-  const { remote, local } = connection.addresses;
-  const identity = `id=${id} addr=${remote} laddr=${local} fd=-1 name=${name} age=0 idle=0 flags=N`;
-  const state = `db=${databaseIndex} sub=0 psub=0 ssub=0 multi=-1 watch=${watched.size}`;
-  const buffers = 'qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 obl=0 oll=0 omem=0 tot-mem=0';
-  return `${identity} ${state} ${buffers} events=r cmd=client|info user=default redir=-1 resp=${version}\n`;
 }
 
 /** A subscriber's PING works in an outage too, because its client would drop the connection after an error. */

@@ -1,5 +1,5 @@
 /** INFO. A field that Redis has keeps its name, so that exporters and GUIs find it. */
-import { MIB } from '../../base/limits.ts';
+import { KIB, MIB } from '../../base/limits.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import type { GatewayFigures } from '../observe/gateway-stats.ts';
 import type { Words } from '../../evaluator/resp/words.ts';
@@ -25,9 +25,10 @@ const SECTIONS: Readonly<Record<string, Section>> = {
     uptime_in_seconds: Math.floor(uptimeMs / 1_000),
     uptime_in_days: Math.floor(uptimeMs / 86_400_000),
   }),
-  Clients: ({ connections, blockedClients }) => ({
+  Clients: ({ connections, blockedClients, subscriptions }) => ({
     connected_clients: connections,
     blocked_clients: blockedClients,
+    pubsub_clients: subscriptions.subscribers,
     maxclients: GATEWAY_LIMITS.connectionsMax,
   }),
   Memory: memory,
@@ -42,6 +43,8 @@ const SECTIONS: Readonly<Record<string, Section>> = {
     evicted_clients: figures.evictedConnections,
     keyspace_hits: figures.hits,
     keyspace_misses: figures.misses,
+    pubsub_channels: figures.subscriptions.channels,
+    pubsub_patterns: figures.subscriptions.patterns,
   }),
   Replication: () => ({ role: 'master' }),
   Commandstats: commandStats,
@@ -81,9 +84,13 @@ export async function info({ context }: Session, args: Words): Promise<Reply> {
 
 function memory({ bufferedBytes }: GatewayFigures): Fields {
   const residentBytes = process.memoryUsage.rss();
+  const peakBytes = Math.max(residentBytes, KIB * process.resourceUsage().maxRSS);
+  const inMebibytes = (bytes: number): string => `${(bytes / MIB).toFixed(2)}M`;
   return {
     used_memory: residentBytes,
-    used_memory_human: `${(residentBytes / MIB).toFixed(2)}M`,
+    used_memory_human: inMebibytes(residentBytes),
+    used_memory_peak: peakBytes,
+    used_memory_peak_human: inMebibytes(peakBytes),
     mem_clients_normal: bufferedBytes,
     maxmemory: 0,
     maxmemory_policy: 'noeviction',

@@ -14,6 +14,7 @@ import type { ScriptThread } from '../../evaluator/run/script-thread.ts';
 import type { MessageFeed } from '../messages/message-feed.ts';
 import { type Outlet, Subscriber } from '../messages/subscriber.ts';
 import type { Subscriptions } from '../messages/subscriptions.ts';
+import type { Surveys } from '../messages/surveys.ts';
 import { executePublishing, mayPublish } from './publishing.ts';
 import type { GatewayFigures, GatewayStats } from '../observe/gateway-stats.ts';
 import type { KeyspaceCensus } from '../store/keyspace-census.ts';
@@ -32,6 +33,8 @@ import type { Listing, ListingRequest } from '../../evaluator/view/view.ts';
 /** What all sessions of a gateway share. */
 export interface GatewayContext extends BlockingParts {
   readonly version: string;
+  /** Names this gateway for people. */
+  readonly name: string;
   readonly commands: ReadonlyMap<string, Command>;
   readonly cluster: Cluster;
   readonly databases: Databases;
@@ -45,6 +48,8 @@ export interface GatewayContext extends BlockingParts {
   readonly sizeWatch: SizeWatch;
   readonly subscriptions: Subscriptions;
   readonly feed: MessageFeed;
+  readonly surveys: Surveys;
+  readonly sessions: () => readonly Session[];
   readonly stats: GatewayStats;
   readonly census: KeyspaceCensus;
   readonly figures: () => GatewayFigures;
@@ -108,6 +113,11 @@ export class Session {
   readonly caller: Caller;
   readonly connection: ConnectionControl;
   readonly subscriber: Subscriber;
+  readonly createdMs: number;
+  readonly library = { name: '', version: '' };
+  lastCommand = 'NULL';
+  lastCommandMs: number;
+  isBlocked = false;
   version: RespVersion = 2;
   databaseIndex = 0;
   name: Bytes = '';
@@ -126,6 +136,7 @@ export class Session {
     this.caller = caller;
     this.connection = connection;
     this.subscriber = new Subscriber(connection, this);
+    this.createdMs = this.lastCommandMs = context.clock.monotonicMs();
     this.isAuthenticated = context.password() === undefined;
   }
 
@@ -143,7 +154,8 @@ export class Session {
   }
 
   get heldBytes(): number {
-    const ownBytes = this.watchedBytes + this.replyBytes + this.name.length + this.subscriber.heldBytes;
+    const nameBytes = this.name.length + this.library.name.length + this.library.version.length;
+    const ownBytes = this.watchedBytes + this.replyBytes + nameBytes + this.subscriber.heldBytes;
     return (this.multi?.bytes ?? 0) + ownBytes;
   }
 

@@ -41,6 +41,6 @@ export class Channels {
 }
 
 /** Returns the operations that take a value through the log, and leave no row. */
-function passingOperations({ key, value }: StoredMessage): Operation[] {
+export function passingOperations({ key, value }: StoredMessage): Operation[] {
   return [{ set: key, value }, { del: key }];
 }

@@ -83,7 +83,7 @@ function textOf(reply: string, isUnordered: boolean): string {
 }
 
 function isAggregate(reply: string): boolean {
-  return /^[*~%]\d/.test(reply);
+  return /^[*~%>]\d/.test(reply);
 }
 
 function pairsOf(texts: readonly string[]): string[] {

@@ -34,4 +34,13 @@ export const EXCUSED_COMMANDS: Readonly<Record<string, string>> = {
   info: "The reply has the server's own figures.",
   command: "The reply describes the server's own table of commands.",
   quit: 'It ends the connection, and touches no data.',
+  reset: 'It resets the connection, and touches no data.',
+  memory: "The reply is a size in the server's own format.",
+  pubsub: 'It asks about subscribers, and a round has none.',
+  ...Object.fromEntries(
+    ['subscribe', 'unsubscribe', 'psubscribe', 'punsubscribe'].map((name) => [
+      name,
+      'It has a reply for each name, and a round expects one for each command.',
+    ]),
+  ),
 };

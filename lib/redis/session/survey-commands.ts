@@ -1,0 +1,80 @@
+/** PUBSUB and CLIENT LIST, which cover all gateways. Each has a question here, and each gateway's answer to it. */
+import { type Arguments, syntaxError, wrongArity } from '../../evaluator/commands/command.ts';
+import { Glob } from '../../evaluator/commands/glob.ts';
+import { type Reply, ReplyError, plainText } from '../../evaluator/resp/reply.ts';
+import type { Words } from '../../evaluator/resp/words.ts';
+import { describeClient } from './client-description.ts';
+import { type Commands, type GatewayContext, type Session, keylessCommand } from './session.ts';
+
+export const SURVEY_COMMANDS: Commands = { pubsub: keylessCommand(-2, pubsub) };
+
+const CLIENT_TYPES = ['normal', 'pubsub', 'master', 'primary', 'replica', 'slave'];
+
+/** Gateways of different releases answer each other, so a question keeps its meaning. */
+export function answerSurvey(context: GatewayContext, [topic, ...args]: Words): Words {
+  const { subscriptions } = context;
+  switch (topic) {
+    case 'channels': {
+      const glob = args[0] === undefined ? undefined : new Glob(args[0]);
+      return subscriptions.namesOf('channel').filter((name) => glob?.matches(name) ?? true);
+    }
+    case 'patterns':
+      return subscriptions.namesOf('pattern');
+    case 'subscribers':
+      return args.map((name) => String(subscriptions.countOf('channel', name)));
+    case 'clients':
+      return context
+        .sessions()
+        .filter((session) => args[0] === undefined || args[0] === typeOfClient(session))
+        .map(describeClient);
+    default:
+      return [];
+  }
+}
+
+/** CLIENT LIST [TYPE type | ID id [id ...]] */
+export async function listClients(session: Session, [option, ...values]: Words): Promise<Reply> {
+  if (option === undefined) return plainText((await ask(session, ['clients'])).flat().join(''));
+  if (/^type$/i.test(option) && values.length === 1) {
+    const type = values[0]!.toLowerCase();
+    if (!CLIENT_TYPES.includes(type)) throw new ReplyError(`ERR Unknown client type '${values[0]!}'`);
+    return plainText((await ask(session, ['clients', type])).flat().join(''));
+  }
+  const hasIds = values.length > 0 && values.every((id) => /^\d+$/.test(id));
+  if (!/^id$/i.test(option) || !hasIds) throw syntaxError();
+  // Each gateway numbers its own connections.
+  const ids = new Set(values.map(Number));
+  const sessions = session.context.sessions().filter(({ id }) => ids.has(id));
+  return plainText(sessions.map(describeClient).join(''));
+}
+
+/** PUBSUB CHANNELS [pattern] | NUMSUB [channel ...] | NUMPAT */
+async function pubsub(session: Session, [subcommand, ...args]: Arguments): Promise<Reply> {
+  const { length } = args as Words;
+  switch (subcommand.toUpperCase()) {
+    case 'CHANNELS':
+      if (length > 1) throw wrongArity('pubsub|channels');
+      // The pattern has to be valid before other gateways get it.
+      if (length === 1) void new Glob(args[0]);
+      return [...new Set((await ask(session, ['channels', ...args])).flat())];
+    case 'NUMPAT':
+      if (length > 0) throw wrongArity('pubsub|numpat');
+      return new Set((await ask(session, ['patterns'])).flat()).size;
+    case 'NUMSUB': {
+      const answers = await ask(session, ['subscribers', ...args]);
+      const countAt = (index: number): number =>
+        answers.reduce((sum, counts) => sum + Number(counts[index] ?? 0), 0);
+      return args.flatMap((name, index) => [name, countAt(index)]);
+    }
+    default:
+      throw session.unknownSubcommand('PUBSUB', subcommand);
+  }
+}
+
+function ask({ caller, context }: Session, question: Words): Promise<Words[]> {
+  return caller.call('read', (options) => context.surveys.ask(question, options));
+}
+
+function typeOfClient({ subscriber }: Session): string {
+  return subscriber.count > 0 ? 'pubsub' : 'normal';
+}
