@@ -109,6 +109,6 @@ function tellsOfDamage(reply: string): boolean {
   return reply.includes(' is damaged');
 }
 
-function outcomeOfError(message: string): Outcome {
+export function outcomeOfError(message: string): Outcome {
   return message.startsWith('ERR outcome-unknown') ? 'unknown' : 'refused';
 }

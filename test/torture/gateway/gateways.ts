@@ -2,7 +2,7 @@
 import type { ChildProcess } from 'node:child_process';
 import { createWriteStream } from 'node:fs';
 
-import { Redis } from 'ioredis';
+import { Redis, type RedisOptions } from 'ioredis';
 
 import { SHIPLOG } from '../../redis/gateway-process.ts';
 import { freePort } from '../../support/free-port.ts';
@@ -17,10 +17,12 @@ import { TENANT_PREFIX, type TokenFiles } from './tokens.ts';
 const PAGE_FLAGS = ['--page-size', '64'];
 const LAST_VERSION_WITHOUT_PAGES = '0.30.0';
 
+type ConnectOptions = Pick<RedisOptions, 'db' | 'lazyConnect' | 'retryStrategy' | 'enableReadyCheck'>;
+
 export interface Gateway {
   readonly name: string;
   readonly server: ServerProcess;
-  readonly connect: () => Redis;
+  readonly connect: (options?: ConnectOptions) => Redis;
 }
 
 /** Runs on the clients' machine. */
@@ -66,7 +68,7 @@ export async function startGateways(
   const local = async (name: string, program = SHIPLOG, flags = PAGE_FLAGS): Promise<LocalGateway> => {
     const port = await freePort();
     const server = await start(name, [program], ['--port', String(port), ...flags]);
-    return { name, server, port, connect: () => new Redis(port, '127.0.0.1') };
+    return { name, server, port, connect: (options) => new Redis({ ...options, host: '127.0.0.1', port }) };
   };
   const released = (release: Release): Promise<LocalGateway> => {
     const { version } = release;
@@ -77,7 +79,7 @@ export async function startGateways(
     const { address, launcher } = await network.addMachine();
     const path = workbench.path(`${name}.sock`);
     const server = await start(name, [...launcher, SHIPLOG], ['--socket', path, ...PAGE_FLAGS]);
-    return { name, server, address, connect: () => new Redis({ path }) };
+    return { name, server, address, connect: (options) => new Redis({ ...options, path }) };
   };
   const [one, two, remote, tenant, previous, oldest] = await Promise.all([
     local('one'),
@@ -88,6 +90,19 @@ export async function startGateways(
     released(releases().find(({ version }) => version === LAST_VERSION_WITHOUT_PAGES)!),
   ]);
   return { current: [one, two], remote, tenant, previous, oldest };
+}
+
+/** Returns the gateways that share the site's keys, and know queues and messages. */
+export function queueingGatewaysOf({ current, remote }: SiteGateways): Gateway[] {
+  return [...current, remote];
+}
+
+/** Returns a client that neither connects again nor repeats a command. */
+export async function connectOnce({ connect }: Gateway, db: number): Promise<Redis> {
+  const redis = connect({ db, lazyConnect: true, retryStrategy: () => null, enableReadyCheck: false });
+  // An error also closes the connection, which its user notices.
+  await redis.on('error', () => {}).connect();
+  return redis;
 }
 
 /** Returns the field `shiplog_near_cache_NAME` of INFO. */

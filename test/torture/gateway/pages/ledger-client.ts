@@ -1,8 +1,10 @@
 /** Uses the ledgers and other keys of one database through one gateway, and judges every reply. */
-import { Redis, ReplyError } from 'ioredis';
+import { type Redis, ReplyError } from 'ioredis';
 
 import type { Finding } from '../../checks/history-check.ts';
-import type { LocalGateway } from '../gateways.ts';
+import { outcomeOfError } from '../callers.ts';
+import type { Gateway } from '../gateways.ts';
+import type { Outcome } from '../key-check.ts';
 import { HASH, SET } from '../data-types.ts';
 import { type Members, readCollection } from '../read-back.ts';
 import { type Ledger, TOGGLE_SCRIPT, flawOf } from './ledger.ts';
@@ -20,9 +22,9 @@ export class LedgerClient implements Disposable {
   readonly #database: number;
   readonly #tally: Tally;
 
-  constructor({ name, port }: LocalGateway, database: number, tally: Tally) {
+  constructor({ name, connect }: Gateway, database: number, tally: Tally) {
     this.gatewayName = name;
-    this.#redis = new Redis(port, '127.0.0.1', { db: database });
+    this.#redis = connect({ db: database });
     this.#database = database;
     this.#tally = tally;
   }
@@ -47,6 +49,18 @@ export class LedgerClient implements Disposable {
 
   call(name: string, ...args: string[]): Promise<unknown> {
     return this.attempt(name, (redis) => redis.call(name, args));
+  }
+
+  /** Tells a write that was refused from one that may have taken effect. */
+  async write(subject: string, call: (redis: Redis) => Promise<unknown>): Promise<Outcome> {
+    let outcome: Outcome = 'acknowledged';
+    await this.attempt(subject, (redis) =>
+      call(redis).catch((error: Error) => {
+        outcome = outcomeOfError(error.message);
+        throw error;
+      }),
+    );
+    return outcome;
   }
 
   /** Resolves with the error if the reply is the expected refusal. */

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import type { SeededRandom } from '../../../support/seeded-random.ts';
-import type { LocalGateway, SiteGateways } from '../gateways.ts';
+import type { Gateway, SiteGateways } from '../gateways.ts';
 import type { LedgerClient } from '../pages/ledger-client.ts';
 import type { Lull } from '../pages/lull.ts';
 import type { Tally } from './tally.ts';
@@ -18,7 +18,7 @@ export interface Lane {
   readonly tally: Tally;
   readonly lull: Lull;
   /** Opens a connection to each gateway. The default is one of this checkout, and that of the last release. */
-  readonly connect: (database: number, gateways?: readonly LocalGateway[]) => readonly LedgerClient[];
+  readonly connect: (database: number, gateways?: readonly Gateway[]) => readonly LedgerClient[];
   /** Runs `step` with random pauses until the last round has ended. */
   readonly repeat: (pauseMsMax: number, step: () => Promise<void>) => Promise<void>;
   /** Aborts when the last round has ended, so that no loop begins another step. */

@@ -11,6 +11,7 @@ import type { RovingCluster, Seat } from '../../rig/roving-cluster.ts';
 import { within } from '../../rig/within.ts';
 import type { Fault } from '../faults.ts';
 import type { SiteGateways } from '../gateways.ts';
+import { sendMessages } from '../messages/messages.ts';
 import { OPERATED_DATABASE, type Premises } from '../operator/desk.ts';
 import { operate } from '../operator/operator.ts';
 import { BUSY_UNDO_DATABASE, undoBusyLedgers } from '../pages/busy-undo.ts';
@@ -21,6 +22,7 @@ import { LedgerClient } from '../pages/ledger-client.ts';
 import { Lull } from '../pages/lull.ts';
 import { GATEWAY_PREFIX, prefixOf, storedRows } from '../pages/node-calls.ts';
 import { type PageCensus, censusOf, damageIn } from '../pages/page-check.ts';
+import { useQueues } from '../queues/job-queues.ts';
 import { ReadLoad } from '../reads/read-load.ts';
 import { countLostFills } from './fills.ts';
 import type { Lane } from './lane.ts';
@@ -81,6 +83,8 @@ export class Site implements Disposable {
       raceForLocks,
       fillQuota,
       moveByOldestGateway,
+      useQueues,
+      sendMessages,
       auditPages,
       (lane: Lane) => operate(lane, premises),
     ];

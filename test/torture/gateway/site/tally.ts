@@ -17,6 +17,10 @@ const EVENTS = {
   locks: 'locks granted',
   trims: 'removals at a full quota',
   oldMoves: 'commands of the oldest gateway on ledgers',
+  patientQueues: 'queues with patient consumers',
+  impatientQueues: 'with impatient ones',
+  crashingQueues: 'with crashing ones',
+  messages: 'reads after a message',
   reloads: 'reloads',
   ...Object.fromEntries(OPERATOR_COMMANDS.map((command) => [command, `× shiplog ${command}`])),
 } as const;

@@ -1,0 +1,127 @@
+/** Judges the history of one queue, by rules Q4 to Q6 of the gateway. These functions are pure. */
+import type { Finding } from '../../checks/history-check.ts';
+import type { Outcome } from '../key-check.ts';
+
+export interface Push {
+  readonly job: string;
+  readonly producer: string;
+  readonly sentMs: number;
+  readonly outcome: Outcome;
+}
+
+/** A blocking call that has received a job. */
+export interface Take {
+  readonly job: string;
+  readonly sentMs: number;
+  readonly answeredMs: number;
+  /** True if the reply came after the gateway had certainly seen the consumer leave. */
+  readonly isAfterLeaving: boolean;
+}
+
+/** A blocking call that has ended without a job. The gateway may have taken one for it, and returned that. */
+export interface Miss {
+  readonly sentMs: number;
+  /** Set if the consumer hung up without reading to the end. The gateway had seen it leave by this time. */
+  readonly goneMs?: number;
+}
+
+export interface QueueHistory {
+  readonly key: string;
+  /** The pushes of each producer are in their order. */
+  readonly pushes: readonly Push[];
+  readonly takes: readonly Take[];
+  readonly misses: readonly Miss[];
+}
+
+export interface QueueContent {
+  readonly waiting: readonly string[];
+  /** Set if the consumers move their jobs to a second list, from which nothing removes them. */
+  readonly moved?: readonly string[];
+}
+
+export function checkQueue(history: QueueHistory, content: QueueContent): Finding[] {
+  const { key, pushes, takes } = history;
+  const { waiting, moved } = content;
+  const taken = takes.map(({ job }) => job);
+  const found = [...waiting, ...(moved ?? taken)];
+  const possible = new Set(pushes.filter(({ outcome }) => outcome !== 'refused').map(({ job }) => job));
+  const findings = (kind: Finding['kind'], jobs: readonly string[], what: string): Finding[] =>
+    jobs.length === 0 ? [] : [{ kind, key, detail: `${what}: ${[...new Set(jobs)].join(', ')}` }];
+  return [
+    ...findings('lost', lostJobs(history, content), 'acknowledged, but gone'),
+    ...findings('lost', unreportedMoves(history, content), 'moved, but no consumer was told'),
+    ...findings(
+      'lost',
+      taken.filter((job) => moved?.includes(job) === false),
+      'received, but not in the second list',
+    ),
+    ...findings(
+      'lost',
+      takes.filter(({ isAfterLeaving }) => isAfterLeaving && moved === undefined).map(({ job }) => job),
+      'sent to a consumer that had left',
+    ),
+    ...findings('phantom', [...repeated(taken), ...repeated(found)], 'there twice'),
+    ...findings(
+      'phantom',
+      found.filter((job) => !possible.has(job)),
+      'refused or never pushed',
+    ),
+    ...findings('misplaced', overtakenJobs(history), 'taken after a later job of the same producer'),
+  ];
+}
+
+/** Returns true if the consumers have received each job that they must receive. */
+export function isDelivered(history: QueueHistory, { moved }: QueueContent): boolean {
+  const content = { waiting: [], ...(moved && { moved }) };
+  return lostJobs(history, content).length + unreportedMoves(history, content).length === 0;
+}
+
+/** Returns the acknowledged pushes whose jobs are nowhere, whether a hang-up explains that or not. */
+export function vanishedPushes({ pushes, takes }: QueueHistory, { waiting, moved }: QueueContent): Push[] {
+  const found = new Set([...waiting, ...(moved ?? takes.map(({ job }) => job))]);
+  return pushes.filter(({ job, outcome }) => outcome === 'acknowledged' && !found.has(job));
+}
+
+/** A reply that crosses a hang-up is lost, as in Redis. So each such call explains one popped job that existed by then. */
+function lostJobs(history: QueueHistory, content: QueueContent): string[] {
+  const latestFirst = vanishedPushes(history, content).toSorted((one, other) => other.sentMs - one.sentMs);
+  const misses = content.moved === undefined ? history.misses : [];
+  return unexplained(latestFirst, misses, ({ sentMs }, { goneMs = -Infinity }) => sentMs <= goneMs);
+}
+
+/** A move may take effect although its call has ended without a job. */
+function unreportedMoves({ takes, misses }: QueueHistory, { moved = [] }: QueueContent): string[] {
+  return moved.filter((job) => !takes.some((take) => take.job === job)).slice(misses.length);
+}
+
+/** A returned job may come late. So each call that has ended without a job explains one job that it could have held. */
+function overtakenJobs({ pushes, takes, misses }: QueueHistory): string[] {
+  const overtaken = [...Map.groupBy(pushes, ({ producer }) => producer).values()].flatMap((ownPushes) => {
+    const ownTakes = ownPushes.flatMap(({ job }) => takes.find((take) => take.job === job) ?? []);
+    return ownTakes.flatMap(({ job, sentMs }, index) => {
+      const overtakenMs = Math.min(...ownTakes.slice(index + 1).map(({ answeredMs }) => answeredMs));
+      return overtakenMs < sentMs ? [{ job, overtakenMs }] : [];
+    });
+  });
+  const earliestFirst = overtaken.toSorted((one, other) => one.overtakenMs - other.overtakenMs);
+  return unexplained(earliestFirst, misses, ({ overtakenMs }, { sentMs }) => sentMs <= overtakenMs);
+}
+
+/** Uses each miss for at most one job. The jobs that the fewest misses explain have to come first. */
+function unexplained<Suspect extends { readonly job: string }>(
+  suspects: readonly Suspect[],
+  misses: readonly Miss[],
+  explains: (suspect: Suspect, miss: Miss) => boolean,
+): string[] {
+  const unused = [...misses];
+  return suspects.flatMap((suspect) => {
+    const index = unused.findIndex((miss) => explains(suspect, miss));
+    if (index < 0) return [suspect.job];
+    unused.splice(index, 1);
+    return [];
+  });
+}
+
+function repeated(jobs: readonly string[]): string[] {
+  return jobs.filter((job, index) => jobs.indexOf(job) < index);
+}
