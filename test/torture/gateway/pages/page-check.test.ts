@@ -18,6 +18,12 @@ describe('the census of pages', () => {
     });
   });
 
+  it('follows the head of a list', () => {
+    const list = { ...HEAD, value: HEAD.value.replace(/\/(hash|set|zset)"/, '/list"') };
+    expect(list.value).to.include('/list"');
+    expect(censusOf([list, INDEX, LEAF])).to.deep.include({ pagedCount: 1, orphans: [] });
+  });
+
   it('finds a head that lacks a leaf', () => {
     expect(censusOf([HEAD, INDEX])).to.deep.include({ damagedHeads: ['k'], orphans: [] });
   });

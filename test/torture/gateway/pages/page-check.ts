@@ -1,5 +1,5 @@
 /** Compares the pages that a node stores with those that its heads reach. */
-import { collectionTypeOf } from '../../../../lib/protocol/collection-mark.ts';
+import { markedTypeOf } from '../../../../lib/protocol/collection-mark.ts';
 import { hasIndex, pagesOf } from '../../../../lib/protocol/page-walk.ts';
 import { isPageKey, splitPageKey } from '../../../../lib/protocol/pages.ts';
 import type { Finding } from '../../checks/history-check.ts';
@@ -17,9 +17,7 @@ export interface PageCensus {
 
 export function censusOf(rows: readonly { readonly key: string; readonly value?: string }[]): PageCensus {
   const pages = new Map(rows.filter(({ key }) => isPageKey(key)).map(({ key, value }) => [key, value!]));
-  const collections = rows.filter(
-    ({ key, value }) => !isPageKey(key) && collectionTypeOf(value!) !== undefined,
-  );
+  const collections = rows.filter(({ key, value }) => !isPageKey(key) && markedTypeOf(value!) !== undefined);
   const unreached = new Set(pages.keys());
   const damagedHeads: string[] = [];
   let pagedCount = 0;
