@@ -39,6 +39,8 @@ const FIRST_LOOK_MS = 1_000;
 const RETRY_MS = 250;
 /** A command with a shorter timeout always looks, because the watch may report a change only after that time. */
 const QUIET_TIMEOUT_MS_MIN = 500;
+/** Longer timeouts end on a grid, as in Redis, so that one wake-up of the gateway answers many idle workers. */
+const GRID_MS = 100;
 /** Timers take no longer delays. */
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
@@ -91,7 +93,9 @@ export class BlockedCommand implements Waiter {
   }
 
   get #endMs(): number {
-    return this.#startMs + this.#blocking.timeoutMs;
+    const { timeoutMs } = this.#blocking;
+    const endMs = this.#startMs + timeoutMs;
+    return timeoutMs < QUIET_TIMEOUT_MS_MIN ? endMs : GRID_MS * Math.ceil(endMs / GRID_MS);
   }
 
   async #lookUntilServed(place: Place): Promise<Reply | undefined> {
