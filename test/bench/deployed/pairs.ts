@@ -30,10 +30,15 @@ export async function startShiplogPair(
   await initPair(folder, host);
   const url = nodeUrl(folder, 'a', scheme);
   const caFile = `${folder}/ca.pem`;
+  const { archiveIntervalMs } = rig.options;
+  const flags = archiveIntervalMs === undefined ? [] : ['--archive-interval-ms', String(archiveIntervalMs)];
   const pids = [];
   for (const name of NODE_NAMES) {
     const follow = name === 'b' ? ['--follow', url] : [];
-    const node = rig.start([...launcher, ...serveCommand(folder, name, scheme), ...follow], undefined);
+    const node = rig.start(
+      [...launcher, ...serveCommand(folder, name, scheme), ...flags, ...follow],
+      undefined,
+    );
     await node.readyUrl();
     pids.push(node.pid);
   }

@@ -1,12 +1,11 @@
 /** Point reads and writes of collections of three sizes, through a gateway in front of a deployed pair. */
-import { readFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
-import { Redis } from 'ioredis';
+import type { Redis } from 'ioredis';
 import { MIB } from '../../../lib/base/limits.ts';
 import { type Pair, startGateway, startShiplogPair } from '../deployed/pairs.ts';
 import { ms, table, whole, withRange } from '../markdown.ts';
 import { memoryOf } from '../process-figures.ts';
 import { median } from '../statistics.ts';
+import { connectTo, loggedBytes, repeatFor, timeOf } from './lone-calls.ts';
 import type { Rig } from './rig.ts';
 import type { Row, RowReport } from './row.ts';
 
@@ -27,8 +26,7 @@ async function run(rig: Rig): Promise<RowReport> {
   const sizes = SIZES.map((size) => Math.min(size, 5 * rig.options.keys));
   const pair = await startShiplogPair(rig, 'http');
   const gateway = await startGateway(rig, pair);
-  const { hostname, port } = new URL(gateway.target.url);
-  const redis = new Redis({ host: hostname, port: Number(port), retryStrategy: () => null });
+  const redis = connectTo(gateway);
   try {
     for (const [index, size] of sizes.entries()) await fill(redis, index, size);
     const rounds = await rig.rounds(async (_count, onStep) => {
@@ -78,42 +76,16 @@ async function measure(
   { index, size, seconds }: { readonly index: number; readonly size: number; readonly seconds: number },
 ): Promise<Figures> {
   const anyNumber = (): number => Math.floor(Math.random() * size);
-  const hgetsMs = await timesOf(seconds, async () => {
+  const timesOf = (call: () => Promise<unknown>): Promise<number[]> => repeatFor(seconds, () => timeOf(call));
+  const hgetsMs = await timesOf(async () => {
     const number = anyNumber();
     const value = await redis.hget(`hash${index}`, nameOf(number));
     if (value !== String(number)) throw new Error(`the field of ${number} holds ${value}`);
   });
-  const bytesBefore = await streamedBytes(pair);
-  const zaddsMs = await timesOf(seconds, () =>
-    redis.zadd(`zset${index}`, Math.random(), nameOf(anyNumber())),
-  );
-  const loggedBytes = ((await streamedBytes(pair)) - bytesBefore) / zaddsMs.length;
-  return { hgetMs: median(hgetsMs), zaddMs: median(zaddsMs), loggedBytes };
-}
-
-async function timesOf(seconds: number, call: () => Promise<unknown>): Promise<number[]> {
-  const timesMs: number[] = [];
-  const endMs = performance.now() + 1_000 * seconds;
-  do {
-    const startMs = performance.now();
-    await call();
-    timesMs.push(performance.now() - startMs);
-  } while (performance.now() < endMs);
-  return timesMs;
-}
-
-/** The primary sends its one replica exactly what it logs. */
-async function streamedBytes({ target }: Pair): Promise<number> {
-  const token = readFileSync(join(dirname(target.caFile!), 'admin.token'), 'utf8')
-    .trim()
-    .split(/\s/)
-    .at(-1)!;
-  const response = await fetch(`${target.url}/metrics`, { headers: { authorization: `Bearer ${token}` } });
-  const [, bytes] = /^shiplog_stream_sent_bytes_total\S* (\d+)/m.exec(await response.text()) ?? [];
-  if (bytes === undefined) {
-    throw new Error(`/metrics answered ${response.status} without the bytes of the stream`);
-  }
-  return Number(bytes);
+  const bytesBefore = await loggedBytes(pair);
+  const zaddsMs = await timesOf(() => redis.zadd(`zset${index}`, Math.random(), nameOf(anyNumber())));
+  const bytesPerZadd = ((await loggedBytes(pair)) - bytesBefore) / zaddsMs.length;
+  return { hgetMs: median(hgetsMs), zaddMs: median(zaddsMs), loggedBytes: bytesPerZadd };
 }
 
 function sizesTable(sizes: readonly number[], rounds: readonly (readonly Figures[])[]): readonly string[] {

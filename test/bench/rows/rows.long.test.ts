@@ -28,6 +28,8 @@ const EXPECTED: Readonly<Record<string, readonly RegExp[]>> = {
   'shared-key': [/HINCRBY \| 12 \| [1-9]/, /`update` \| 3 \| [1-9]/],
   collections: [/HGETALL \| [1-9][\d,]* \| \d/, /HSET \| [1-9][\d,]* \| \d/, /members makes [1-9]/],
   'large-collections': [/250 \| \d.* ms \| \d.* [1-9][\d.]* kB/, /had [1-9]\d* MiB/],
+  'long-queues': [/2,500 \| \d.* ms .* [1-9][\d,]* B \| [1-9][\d,]* B/],
+  messages: [/Shiplog \| \d.* ms \| \d.* ms \| \d.* \| [1-9]/, /to 50 subscribers/],
   'single-node': [/GET: Shiplog \| [1-9]/, new RegExp(`SET: ${PEER.name}`)],
   sessions: [/Shiplog \| [1-9].* ms \| 0 \| [1-9].* MiB/, /\.\d+ \| [1-9].* ms \| 0 \| [1-9].* MiB/],
   'large-table': [/imports 1,500/, / ms \| 0 \|/],

@@ -5,6 +5,8 @@ import { deployedPair } from './deployed-pair.ts';
 import { failover } from './failover.ts';
 import { largeCollections } from './large-collections.ts';
 import { largeTable } from './large-table.ts';
+import { longQueues } from './long-queues.ts';
+import { messages } from './messages.ts';
 import { redisGateway } from './redis-gateway.ts';
 import { restore } from './restore.ts';
 import { Rig } from './rig.ts';
@@ -23,6 +25,8 @@ export const ROWS: readonly Row[] = [
   sharedKey,
   collections,
   largeCollections,
+  longQueues,
+  messages,
   singleNode,
   sessions,
   largeTable,
