@@ -80,7 +80,7 @@ export class Surveys {
   async ask(question: Words, options: CallOptions): Promise<Words[]> {
     const { cluster, answer, warn } = this.#parts;
     this.join();
-    if (this.#phase === 'joining') await cluster.writes.check();
+    if (this.#phase !== 'refused') await cluster.writes.check();
     while (this.#phase === 'joining') await this.#changed.next(options.signal);
     if (this.#phase === 'refused') {
       const { prefix } = cluster.channels.layout;
@@ -137,10 +137,11 @@ export class Surveys {
     await sleep(clock, INTRODUCTION_MS, signal);
   }
 
+  /** Notices need no order, so they bypass the client of the commands, and never delay or fail one. */
   async #send(notice: Omit<Notice, 'gatewayId'>, options: CallOptions): Promise<void> {
-    const { cluster } = this.#parts;
+    const { cluster, watchClient } = this.#parts;
     const value = JSON.stringify({ ...notice, gatewayId: this.#gatewayId });
-    await cluster.write(passingOperations({ key: cluster.channels.layout.surveyKey, value }), options);
+    await watchClient.batch(passingOperations({ key: cluster.channels.layout.surveyKey, value }), options);
   }
 
   #receive(value: Uint8Array): void {
