@@ -6,7 +6,9 @@ import { extname, join } from 'node:path';
 import type { Command } from 'commander';
 import type { AckLevel } from '../../protocol/ack-level.ts';
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
-import { isSequenceType, markedTypeOf } from '../../protocol/collection-mark.ts';
+import { bytesOfText } from '../../evaluator/resp/reply.ts';
+import { decodeMembers } from '../../evaluator/stored/stored-value.ts';
+import { collectionTypeOf, isSequenceType, markedTypeOf } from '../../protocol/collection-mark.ts';
 import { beginsLikeHead, isPageKey } from '../../protocol/pages.ts';
 import { isBinary, valueOf } from '../../protocol/value.ts';
 import type { CommandContext } from '../command-context.ts';
@@ -62,6 +64,7 @@ message names the file that holds your text.`,
         if (value === before) {
           context.terminal.note('The text is as it was: nothing was written');
         } else {
+          checkCollection(value);
           const written = await client.set(key, value, {
             ifPosition: found?.position ?? null,
             ...(found?.expires !== undefined && { ttl: 'keep' }),
@@ -100,6 +103,24 @@ function onlyForGateway(key: string, description: string): ShiplogError {
     'bad-request',
     `${JSON.stringify(key)} ${description}, which an editor would damage: change it through the Redis gateway`,
   );
+}
+
+/** @throws ShiplogError if the text begins like a hash, set or sorted set, but a gateway could not read it. */
+function checkCollection(value: string): void {
+  const type = collectionTypeOf(value);
+  if (type === undefined) return;
+  try {
+    decodeMembers(type, bytesOfText(value));
+  } catch (error) {
+    const advice = 'each name and value needs quotation marks, and no name may stand twice';
+    throw new ShiplogError(
+      'bad-request',
+      `the text is no longer a valid ${type}, so nothing was written: ${advice}`,
+      {
+        cause: error,
+      },
+    );
+  }
 }
 
 /** Reads the edited file. If it is not UTF-8, the editor has most likely saved it in another encoding. */

@@ -69,6 +69,19 @@ describe('shiplog edit (slow)', () => {
     expect(conditions).to.deep.equal([]);
   });
 
+  it('changes a field of a small hash, but refuses an edit that damages it', async () => {
+    const stored = `${headOf('hash')}[\n["visits","7"]\n]}`;
+    table.set('user', stored);
+    const replaceBy = (text: string): Promise<Finished> =>
+      edit('user', `text=$(sed 's/"7"/${text}/' "$1"); echo "$text" >"$1"`);
+    const { code, stderr } = await replaceBy('8');
+    expect(stderr).to.include('no longer a valid hash').and.to.include('Your text is in');
+    expect(code).not.to.equal(0);
+    expect(conditions).to.deep.equal([]);
+    await replaceBy('"8"');
+    expect(table.get('user')).to.equal(stored.replace('"7"', '"8"'));
+  });
+
   it('makes a key that is missing, and keeps the last line end of a value that had one', async () => {
     expect((await edit('new', 'echo text >"$1"')).code).to.equal(0);
     expect(table.get('new')).to.equal('text');
