@@ -19,6 +19,13 @@ export interface NamedPages {
   readonly isComplete: boolean;
 }
 
+/** The result of a walk through a whole tree. Pages are immutable, so what it says of an index page stays true. */
+export interface WalkedTree extends NamedPages {
+  readonly headKey: string;
+  /** The ids of the index pages among `keys`. If the walk is complete, `keys` has all pages below them. */
+  readonly indexIds: ReadonlySet<string>;
+}
+
 export function pageIdOf(value: Value): string {
   return hash('sha256', value).slice(0, PAGE_ID_LENGTH);
 }
@@ -35,8 +42,16 @@ export function hasIndex(value: Value | undefined): value is Value {
 }
 
 /** Returns the pages that a value names. There are none unless it is a head. */
-export function pagesOf(headKey: string, head: Value | undefined, read: ReadPage): NamedPages {
-  return compareHeads(headKey, undefined, head, read).added;
+export function pagesOf(headKey: string, head: Value | undefined, read: ReadPage): WalkedTree {
+  return new Descent(headKey, head, read).finish(NO_IDS);
+}
+
+/**
+ * Returns the pages that a later value of the same key names, but may leave out those of the earlier tree. The walk
+ * skips the subtrees that both have. Unlike `compareHeads`, it reads no page of the earlier tree, which may be gone.
+ */
+export function pagesBeyond(earlier: WalkedTree, head: Value | undefined, read: ReadPage): NamedPages {
+  return new Descent(earlier.headKey, head, read).finish(earlier.isComplete ? earlier.indexIds : NO_IDS);
 }
 
 /**
@@ -95,17 +110,18 @@ export function compareHeads(
 const NO_IDS: ReadonlySet<string> = new Set();
 
 /** Goes down one tree, a level at a time, and collects the pages on its way. */
-class Descent implements NamedPages {
+class Descent implements WalkedTree {
+  readonly headKey: string;
   readonly keys = new Set<string>();
+  readonly indexIds = new Set<string>();
   isComplete = true;
   /** The height of the indexes that have named `#ids`. */
   height = 0;
   #ids = new Set<string>();
-  readonly #headKey: string;
   readonly #read: ReadPage;
 
   constructor(headKey: string, head: Value | undefined, read: ReadPage) {
-    this.#headKey = headKey;
+    this.headKey = headKey;
     this.#read = read;
     if (!hasIndex(head)) return;
     const index = validIndexIn(textOf(head));
@@ -125,12 +141,19 @@ class Descent implements NamedPages {
     this.height -= 1;
     for (const id of ids) {
       if (sharedIds.has(id)) continue;
-      const key = pageKeyOf(this.#headKey, id);
+      const key = pageKeyOf(this.headKey, id);
       this.keys.add(key);
       if (this.height === 0) continue;
+      this.indexIds.add(id);
       const page = this.#read(key);
       this.#follow(isIntact(key, page) ? validIndexIn(textOf(page)) : undefined);
     }
+  }
+
+  /** Passes all remaining levels. It leaves out the subtrees of `skippedIds`. */
+  finish(skippedIds: ReadonlySet<string>): this {
+    while (this.height > 0) this.descend(this.height, skippedIds);
+    return this;
   }
 
   #follow(index: PageIndex | undefined): void {

@@ -3,6 +3,7 @@ import type { EpochHistory } from '../protocol/epoch-history.ts';
 import type { CountRefusal } from '../protocol/increment.ts';
 import type { DataOperation } from '../protocol/operation.ts';
 import type { ByteRange, EncodedPuts, ValueRange } from '../protocol/operation-codec.ts';
+import type { WalkedTree } from '../protocol/page-walk.ts';
 import type { AliasedRequest, RequestedOperation } from '../protocol/requested-operation.ts';
 import type { Growth, PagedChange } from './pages/paged-change.ts';
 
@@ -61,7 +62,7 @@ export interface ReachedQuota {
 /** A quota that is used up, or nearly so. It keeps its last part for the workers of job queues: see queues/README.md. */
 export interface TightQuota {
   /**
-   * Returns true if the request takes jobs.
+   * Returns true if the request takes jobs, or stores jobs that a worker has taken.
    * @throws ShiplogError `quota-exceeded` for a push that the quota has no room for.
    */
   review(change: PagedChange): boolean;
@@ -98,6 +99,8 @@ export interface Commit extends ResultCallbacks<CommitOutcome> {
   readonly reachedQuota?: ReachedQuota | undefined;
   /** Only batches need this, because gateways and imports write lists in no other way. */
   readonly tightQuota?: TightQuota | undefined;
+  /** With this tree, the keeper of pages checks the deletes of its orphans without a walk through all of it. */
+  readonly walkedTree?: WalkedTree | undefined;
   /**
    * Returns true if the condition at this index can never hold again once it has failed. Such a failure needs no
    * idempotency record, because each further attempt fails too.

@@ -4,10 +4,10 @@
  */
 import { assert } from '../base/errors.ts';
 import { type DataOperation, isExpiry } from '../protocol/operation.ts';
-import type { CommitOutcome, Guard, ReachedQuota } from './commit-request.ts';
+import type { Commit, CommitOutcome, Guard } from './commit-request.ts';
 import type { GroupCommit } from './group-commit.ts';
 
-export interface GuardedCommit {
+export interface GuardedCommit extends Pick<Commit, 'reachedQuota' | 'walkedTree'> {
   /** The operations, each on a different key. */
   readonly operations: readonly DataOperation[];
   /**
@@ -16,7 +16,6 @@ export interface GuardedCommit {
    * @param hasUnsyncedWrite tells whether any key has an earlier write that reads can't see yet.
    */
   readonly shouldWrite: (key: string, hasUnsyncedWrite: (key: string) => boolean) => boolean;
-  readonly reachedQuota?: ReachedQuota | undefined;
 }
 
 export interface GuardedOutcome {
@@ -28,7 +27,7 @@ export interface GuardedOutcome {
 
 export async function commitGuarded(
   queue: Pick<GroupCommit, 'execute'>,
-  { operations, shouldWrite, reachedQuota }: GuardedCommit,
+  { operations, shouldWrite, reachedQuota, walkedTree }: GuardedCommit,
 ): Promise<GuardedOutcome> {
   const guard: Guard = (operation, unsyncedWriteOf) =>
     !yieldsTo(operation, unsyncedWriteOf(operation.key)) &&
@@ -41,6 +40,7 @@ export async function commitGuarded(
       isBatch: false,
       awaitsSync: true,
       reachedQuota,
+      walkedTree,
       onResult,
       onFailed,
     }),

@@ -9,6 +9,7 @@ import { LIMITS } from '../base/limits.ts';
 import type { IdempotencyRecord } from '../protocol/idempotency-record.ts';
 import type { DataOperation } from '../protocol/operation.ts';
 import { concernsPages, decodeOperations, encodeOperations } from '../protocol/operation-codec.ts';
+import type { WalkedTree } from '../protocol/page-walk.ts';
 import type { AliasedRequest } from '../protocol/requested-operation.ts';
 import { type KeyedRow, rowOf } from '../protocol/row.ts';
 import type { VisibleTable } from '../storage/table/visible-table.ts';
@@ -175,7 +176,7 @@ export class WriteGroup {
     const { outcome, payload } = decision;
     if (outcome.outcome !== 'written' || !concernsPages(payload)) return decision;
     const all = operationsOf(decision);
-    const change = this.#changeOf({ ...decision, operations: all });
+    const change = this.#changeOf({ ...decision, operations: all }, commit.walkedTree);
     const skipped = this.#options.pageKeeper.review(change, 'guard' in commit);
     if (skipped.size === 0) return { ...decision, operations: all, tidyHeads: change.tidyHeads() };
     const operations = all.filter(({ key }) => !skipped.has(key));
@@ -203,12 +204,13 @@ export class WriteGroup {
     reachedQuota?.admit(change.growth(), isTake);
   }
 
-  #changeOf(decision: Decision): PagedChange {
-    return new PagedChange(operationsOf(decision), (key) => {
+  #changeOf(decision: Decision, walkedTree?: WalkedTree): PagedChange {
+    const rowBefore: PagedChange['rowBefore'] = (key) => {
       const last = this.unsyncedWriteOf(key);
       if (last === undefined) return this.#options.table.storedRow(key);
       return last.kind === 'put' ? last : undefined;
-    });
+    };
+    return new PagedChange(operationsOf(decision), rowBefore, walkedTree);
   }
 
   /** Returns true if one of the requests has a record. The answer then waits until reads show that record. */

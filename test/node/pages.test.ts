@@ -134,6 +134,35 @@ describe('pages on a node', () => {
     expect(await pageCountAfter(12_000)).to.equal(1);
   });
 
+  describe('that fill several batches of the sweeper', () => {
+    const orphans = Array.from({ length: 400 }, (_, index) => `orphan ${index}`);
+    const leaves = Array.from({ length: 200 }, (_, index) => `leaf ${index}`);
+    const large = indexOf(1, ...leaves);
+
+    beforeEach(() =>
+      cluster.write(
+        ...[large, ...leaves, ...orphans].map((value) => page(value)),
+        put('k', indexOf(2, large)),
+      ),
+    );
+
+    it('cost no further walk through their tree', async () => {
+      const reads = spy(engineOf(cluster.primary).table, 'storedRow').withArgs(keyOf(large));
+      let readCount = 0;
+      beforeFirstSweep(() => void (readCount = reads.callCount));
+      let pageCount = Infinity;
+      while (pageCount > 201) pageCount = await pageCountAfter(1_000);
+      expect([pageCount, reads.callCount]).to.deep.equal([201, readCount]);
+    });
+
+    it('stay if their head names them after the walk of the sweeper', async () => {
+      const index = indexOf(1, ...orphans.slice(200));
+      const operations = [page(index), put('k', indexOf(2, large, index))];
+      beforeFirstSweep((queue) => Promise.all(operations.map((operation) => commitSingle(queue, operation))));
+      expect(await pageCountAfter(2 * SWEPT_MS)).to.equal(402);
+    });
+  });
+
   it('are found by a new primary, which then leaves unchanged heads alone', async () => {
     await cluster.write(...TREE, page('one', 'gone'), page('one', keyOf('nested')));
     await cluster.promote();

@@ -6,7 +6,7 @@
  * A head may name a page again before its delete is committed. The `PageKeeper` then skips that delete.
  */
 import { type KeyBounds, boundsOf } from '../../protocol/key-range.ts';
-import { type NamedPages, hasIndex, pagesOf } from '../../protocol/page-walk.ts';
+import { type WalkedTree, hasIndex, pagesOf } from '../../protocol/page-walk.ts';
 import { PAGE_MARK, splitPageKey } from '../../protocol/pages.ts';
 import type { Value } from '../../protocol/value.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
@@ -44,8 +44,7 @@ interface Pass {
 }
 
 /** The pages that a head names at `lsn`. */
-interface Tree extends NamedPages {
-  readonly head: string;
+interface Tree extends WalkedTree {
   readonly lsn: number;
 }
 
@@ -144,17 +143,19 @@ export class PageSweeper extends BackgroundJob {
         const { headKey } = splitPageKey(key);
         if (expiresAtMs !== null) continue;
         // The key of another head may begin with this head and the mark.
-        if (headKey !== head && headKey !== tree?.head) pass.heads.suspect(headKey, listing.lsn);
-        if (headKey !== tree?.head) tree = this.#treeOf(headKey);
+        if (headKey !== head && headKey !== tree?.headKey) pass.heads.suspect(headKey, listing.lsn);
+        if (headKey !== tree?.headKey) tree = this.#treeOf(headKey);
         if (!tree.isComplete || tree.keys.has(key)) continue;
         // The listing and the tree are of different moments. A change between them has named its own suspects.
         if (lsn! > tree.lsn || table.hasChanged(key, listing.lsn)) continue;
         hasOrphan = true;
         if (lsn! <= pass.throughLsn) pass.orphans.set(key, lsn!);
-        if (pass.orphans.size === PAGES_PER_BATCH) await this.#deleteOrphans(pass);
+        if (pass.orphans.size === PAGES_PER_BATCH) await this.#deleteOrphans(pass, tree);
       }
       await this.#rest(pass);
       if (listing.isLast) {
+        // In a later batch, these orphans would cost another walk through their large tree.
+        if (tree !== undefined && tree.keys.size > PAGES_PER_BATCH) await this.#deleteOrphans(pass, tree);
         const hasPages = first.entries.length > 0 || hasIndex(table.storedRow(head)?.value);
         if (!hasOrphan) pass.heads.clear(head, first.lsn, hasPages);
         return;
@@ -180,12 +181,12 @@ export class PageSweeper extends BackgroundJob {
   /** An expired head keeps its pages until the expirer has deleted it. */
   #treeOf(head: string): Tree {
     const valueOf = (key: string): Value | undefined => this.#options.table.storedRow(key)?.value;
-    const { keys, isComplete } = pagesOf(head, valueOf(head), valueOf);
-    return { head, lsn: this.#options.table.visible.lsn, keys, isComplete };
+    const { headKey, keys, indexIds, isComplete } = pagesOf(head, valueOf(head), valueOf);
+    return { headKey, lsn: this.#options.table.visible.lsn, keys, indexIds, isComplete };
   }
 
   /** A page that has been written again is young, and stays. */
-  async #deleteOrphans(pass: Pass): Promise<void> {
+  async #deleteOrphans(pass: Pass, walkedTree?: WalkedTree): Promise<void> {
     const { table, groupCommit, swept } = this.#options;
     const orphans = new Map(pass.orphans);
     pass.orphans.clear();
@@ -193,6 +194,7 @@ export class PageSweeper extends BackgroundJob {
     const { written } = await commitGuarded(groupCommit, {
       operations: Array.from(orphans.keys(), (key) => ({ kind: 'delete', key })),
       shouldWrite: (key) => table.storedRow(key)?.lsn === orphans.get(key),
+      walkedTree,
     });
     swept.increment(written.length);
     await this.#rest(pass);

@@ -80,8 +80,7 @@ function isProperPage({ key, value, expiresAtMs }: PutOperation): boolean {
 function isNeeded(pageKey: string, change: PagedChange): boolean {
   const { headKey } = splitPageKey(pageKey);
   if (change.treeOf(headKey).removed.keys.has(pageKey) || expires(pageKey, change)) return false;
-  const { keys, isComplete } = change.pagesAfter(headKey);
-  return !isComplete || keys.has(pageKey);
+  return change.mayName(pageKey);
 }
 
 /** Reads hide such a row after its deadline, so holding back its delete would save nothing. */

@@ -1,6 +1,13 @@
 /** What one request does to rows and to the trees of their pages. It walks each tree once, and only on demand. */
 import type { DataOperation } from '../../protocol/operation.ts';
-import { type NamedPages, compareHeads, hasIndex, pagesOf } from '../../protocol/page-walk.ts';
+import {
+  type NamedPages,
+  type WalkedTree,
+  compareHeads,
+  hasIndex,
+  pagesBeyond,
+  pagesOf,
+} from '../../protocol/page-walk.ts';
 import { isPageKey, splitPageKey } from '../../protocol/pages.ts';
 import type { Value } from '../../protocol/value.ts';
 
@@ -20,10 +27,17 @@ export class PagedChange {
   /** Returns a key's row as it is before the request, even if it has expired. */
   readonly rowBefore: (key: string) => Row | undefined;
   readonly #lastWrites: ReadonlyMap<string, DataOperation>;
+  readonly #walkedTree: WalkedTree | undefined;
   readonly #trees = new Map<string, ReturnType<typeof compareHeads>>();
   readonly #pagesAfter = new Map<string, NamedPages>();
 
-  constructor(operations: readonly DataOperation[], rowBefore: (key: string) => Row | undefined) {
+  /** @param walkedTree a tree of any age, whose subtrees need no second walk. */
+  constructor(
+    operations: readonly DataOperation[],
+    rowBefore: (key: string) => Row | undefined,
+    walkedTree?: WalkedTree,
+  ) {
+    this.#walkedTree = walkedTree;
     this.#lastWrites = new Map(operations.map((operation) => [operation.key, operation]));
     this.rowBefore = rowBefore;
   }
@@ -56,14 +70,20 @@ export class PagedChange {
     return tree;
   }
 
-  /** Returns all pages that a key names after the request. This reads each of its index pages. */
-  pagesAfter(headKey: string): NamedPages {
+  /**
+   * Returns false only if the page's head does not name it after the request. This reads each index page of that head
+   * which the walked tree lacks.
+   */
+  mayName(pageKey: string): boolean {
+    const { headKey } = splitPageKey(pageKey);
+    const walked = this.#walkedTree?.headKey === headKey ? this.#walkedTree : undefined;
     let pages = this.#pagesAfter.get(headKey);
     if (pages === undefined) {
-      pages = pagesOf(headKey, this.rowAfter(headKey)?.value, (key) => this.rowAfter(key)?.value);
+      const read = (key: string): Value | undefined => this.rowAfter(key)?.value;
+      pages = walked ? pagesBeyond(walked, read(headKey), read) : pagesOf(headKey, read(headKey), read);
       this.#pagesAfter.set(headKey, pages);
     }
-    return pages;
+    return !pages.isComplete || pages.keys.has(pageKey) || walked?.keys.has(pageKey) === true;
   }
 
   /** Returns the written heads that leave no orphan: the request deletes all pages that they free, and puts no other. */
