@@ -17,6 +17,10 @@ const RESERVE = `local job = redis.call('LPOP', KEYS[1])
 const MOVE_DUE = `local job = redis.call('ZPOPMIN', KEYS[1])[1]
   redis.call('RPUSH', KEYS[2], job) return redis.call('RPUSH', KEYS[3], string.rep('n', 200))`;
 
+const sidekiqJob = (jid: string, more = {}): string => JSON.stringify({ class: 'Mail', jid, ...more });
+const celeryTask = (id: string, retries = 0): string =>
+  `{"headers": {"retries": ${retries}}, "properties": {"correlation_id": "${id}", "delivery_tag": "tag"}}`;
+
 describe('job queues', () => {
   let cluster: TestCluster;
   let node: NodeProcess;
@@ -94,7 +98,6 @@ describe('job queues', () => {
 
   describeOnBothPaths('Q11, at nine tenths of a quota', (path) => {
     const name = `${path}-nearly`;
-    const sidekiqJob = (jid: string, more = {}): string => JSON.stringify({ class: 'Mail', jid, ...more });
     let rig: GatewayRig;
 
     before(async () => {
@@ -105,6 +108,7 @@ describe('job queues', () => {
         ...Array.from({ length: 200 }, (_, index) => String(index).padEnd(300)),
       );
       await rig.wire.call('zadd', 'schedule', '1', sidekiqJob('due'), '2', sidekiqJob('later'));
+      await rig.wire.call('lpush', 'celery', celeryTask('first'));
       await fillQuota(name, 0.9);
     });
     after(() => rig[Symbol.asyncDispose]());
@@ -118,12 +122,35 @@ describe('job queues', () => {
 
     it("take the job that Sidekiq's scheduler has just removed, once, and no other", async () => {
       expect(await rig.wire.call('zrem', 'schedule', sidekiqJob('due'))).to.equal(':1');
-      const push = (jid: string): Promise<string> =>
-        rig.wire.call('lpush', 'mail', sidekiqJob(jid, { at: 1 }));
+      const push = (jid: string, key = 'mail'): Promise<string> =>
+        rig.wire.call('lpush', key, sidekiqJob(jid, { at: 1 }));
       expect(await push('later')).to.match(PUSH_REFUSED);
       expect(await push('due')).to.equal(':1');
-      await rig.wire.call('rpop', 'mail');
-      expect(await push('due')).to.match(PUSH_REFUSED);
+      expect(await push('due', 'other')).to.match(PUSH_REFUSED);
+    });
+
+    it('take back a job that a worker has popped, as at its stop', async () => {
+      const job = await rig.wire.call('rpop', 'mail');
+      expect(job).to.include('"due"');
+      expect(await rig.wire.call('rpush', 'mail', sidekiqJob('due'))).to.equal(':1');
+      expect(await rig.wire.call('rpop', 'celery')).to.include('"first"');
+      expect(await rig.wire.call('lpush', 'celery', celeryTask('second'))).to.match(PUSH_REFUSED);
+      expect(await rig.wire.call('lpush', 'celery', celeryTask('first'))).to.equal(':1');
+    });
+
+    it('take a due job whose removal has shared its request with a new job', async () => {
+      const swap = "redis.call('ZADD', KEYS[1], 3, ARGV[2]) return redis.call('ZREM', KEYS[1], ARGV[1])";
+      expect(
+        await rig.wire.call('eval', swap, '1', 'schedule', sidekiqJob('later'), sidekiqJob('new')),
+      ).to.equal(':1');
+      expect(await rig.wire.call('lpush', 'swapped', sidekiqJob('later'))).to.equal(':1');
+    });
+
+    it("take Celery's retry of a task, whenever that was popped", async () => {
+      expect(await rig.wire.call('lpush', 'retried', celeryTask('old', 1))).to.equal(':1');
+      expect(await rig.wire.call('lpush', 'retried', celeryTask('old', 2), celeryTask('new'))).to.match(
+        PUSH_REFUSED,
+      );
     });
 
     if (path === 'optimistic') return;
@@ -154,6 +181,24 @@ describe('job queues', () => {
       expect(await wire.call('xadd', 'events', '*', 'a', 'b')).to.include('quota-exceeded');
       const addsMore = "redis.call('ZPOPMIN', KEYS[1]) redis.call('RPUSH', KEYS[2], 1, 2, 3)";
       expect(await wire.call('eval', addsMore, '2', 'reserved', 'wait')).to.match(PUSH_REFUSED);
+    });
+
+    it('let Sidekiq note a failed job and Celery a task that it has taken, but schedule no new job', async () => {
+      const name = `${path}-full`;
+      await using rig = await start(path, `${name}/`, name);
+      const { wire } = rig;
+      await fillQuota(name, 1.2);
+      // These jobs are large, so that the sorted set gets pages.
+      for (let count = 0; count < 20; count += 1) {
+        const job = sidekiqJob(`failed${count}`, { retry_count: 0, args: 'a'.repeat(2_000) });
+        expect(await wire.call('zadd', 'retry', '1', job)).to.equal(':1');
+      }
+      await wire.call('multi');
+      await wire.call('zadd', 'unacked_index', '1', 'tag');
+      await wire.call('hset', 'unacked', 'tag', `[${celeryTask('taken')}]`);
+      expect(await wire.call('exec')).to.equal('*2 :1 :1');
+      expect(await wire.call('zadd', 'retry', '1', sidekiqJob('new'))).to.include('quota-exceeded');
+      expect(await wire.call('hset', 'unacked', 'other', 'value')).to.include('quota-exceeded');
     });
   });
 });

@@ -10,8 +10,8 @@ import type { Clock } from '../../env/time/clock.ts';
 import type { Quota, QuotaStatus } from '../../protocol/quota.ts';
 import type { ReachedQuota, TightQuota } from '../commit-request.ts';
 import type { Growth, PagedChange } from '../pages/paged-change.ts';
-import { DueJobs } from '../queues/due-jobs.ts';
 import { flowOf, isTake } from '../queues/queue-flow.ts';
+import { TakenJobs, countNotedJobs } from '../queues/taken-jobs.ts';
 import type { MeteredPrefixes } from './metered-prefixes.ts';
 
 export interface QuotaKeeperOptions {
@@ -26,14 +26,14 @@ interface QuotaState extends Quota {
   nextWarningMs: number;
   /** The pages that have come ahead of their heads in the period that ends at `untilMs`. */
   ahead: { readonly untilMs: number; bytes: number };
-  readonly dueJobs: DueJobs;
+  readonly takenJobs: TakenJobs;
 }
 
 const WARNING_INTERVAL_MS = 60_000;
 /** A removal may rewrite a whole collection. The sweeper deletes unused pages within one period. */
 const AHEAD_BYTES_PER_PERIOD = 128 * MIB;
 const AHEAD_PERIOD_MS = 20_000;
-/** From this share of a quota on, the keeper follows due jobs, so that it knows them when pushes begin to fail. */
+/** From this share of a quota on, the keeper follows taken jobs, so that it knows them when pushes begin to fail. */
 const TIGHT_SHARE = 0.8;
 const PUSH_SHARE = 0.9;
 const TAKE_EXCESS_SHARE = 0.1;
@@ -65,7 +65,7 @@ export class QuotaKeeper {
       refusals: 0,
       nextWarningMs: -Infinity,
       ahead: { untilMs: -Infinity, bytes: 0 },
-      dueJobs: new DueJobs(),
+      takenJobs: new TakenJobs(),
       ...this.#states.get(quota.name),
       ...quota,
     });
@@ -119,15 +119,18 @@ export class QuotaKeeper {
 
   #review(state: QuotaState, usedBytes: number, change: PagedChange, isMerged: boolean): boolean {
     const flow = flowOf(change);
-    state.dueJobs.noteRemoved(change, flow);
-    if (usedBytes < PUSH_SHARE * state.quotaBytes || flow.listKeys.length === 0) return false;
+    state.takenJobs.noteRemoved(change, flow);
+    if (usedBytes < PUSH_SHARE * state.quotaBytes) return false;
+    if (flow.listKeys.length === 0) {
+      return usedBytes >= state.quotaBytes && !isMerged && countNotedJobs(change) > 0;
+    }
     // In a merged request, each pop could hide a push, and a take could carry any other write.
     if (isMerged) {
       if (flow.listGain < 0) return false;
     } else {
       if (isTake(flow)) return true;
       if (flow.listGain <= 0) return false;
-      if (state.dueJobs.redeem(change, flow)) return true;
+      if (state.takenJobs.redeem(change, flow) || countNotedJobs(change) >= flow.listGain) return true;
     }
     throw this.#refuse(state, usedBytes, FULL_FOR_PUSHES);
   }

@@ -10,9 +10,7 @@ export interface QueueFlow {
   /** How many more elements those lists have in sum. It is negative if they have fewer. */
   readonly listGain: number;
   readonly shortensList: boolean;
-  /** The keys of the sorted sets that lose members. */
-  readonly shrunkKeys: readonly string[];
-  /** How many members those sorted sets lose. */
+  /** How many members the sorted sets that shrink lose. */
   readonly sortedLoss: number;
 }
 
@@ -36,7 +34,6 @@ export function mayConcernQueues(payload: Buffer): boolean {
 
 export function flowOf(change: PagedChange): QueueFlow {
   const listKeys: string[] = [];
-  const shrunkKeys: string[] = [];
   let listGain = 0;
   let shortensList = false;
   let sortedLoss = 0;
@@ -50,12 +47,9 @@ export function flowOf(change: PagedChange): QueueFlow {
       shortensList ||= gain < 0;
     }
     const loss = hasType(before, 'zset') ? countOf(before, 'zset') - countOf(after, 'zset') : 0;
-    if (loss > 0) {
-      shrunkKeys.push(key);
-      sortedLoss += loss;
-    }
+    if (loss > 0) sortedLoss += loss;
   }
-  return { listKeys, listGain, shortensList, shrunkKeys, sortedLoss };
+  return { listKeys, listGain, shortensList, sortedLoss };
 }
 
 /** Returns true if the request takes jobs from lists or moves jobs into them, and brings no new ones. */
