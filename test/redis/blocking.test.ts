@@ -2,6 +2,7 @@
 import { expect } from 'chai';
 import type { GatewayFigures } from '../../lib/redis/observe/gateway-stats.ts';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
+import { problem } from './faulty-link.ts';
 import { GatewayRig, WRITES } from './gateway-rig.ts';
 import type { Wire } from './wire.ts';
 import { describeOnBothPaths } from './write-paths.ts';
@@ -136,6 +137,50 @@ describeOnBothPaths('a blocked command', (path) => {
     expect(await impatient.reply).to.equal('*-1');
     rig.link.refuse(undefined);
     expect(await rig.clock.stepUntil(patient.reply)).to.equal('*2 $4 jobs $1 a');
+  });
+
+  for (const [status, code] of [
+    [507, 'disk-full'],
+    [409, 'quota-exceeded'],
+  ] as const) {
+    it(`goes on waiting while its pop is refused with ${code} (Q5)`, async () => {
+      await producer.call('lpush', 'jobs', 'a', 'b');
+      rig.link.answers = (request) => (WRITES.test(request) ? problem(status, code) : undefined);
+      const [impatient, patient] = [await block('brpop jobs 2'), await block('brpop jobs 0')];
+      expect(await rig.clock.stepUntil(impatient.reply)).to.equal('*-1');
+      expect(rig.countRequests(WRITES)).to.be.above(0);
+      rig.link.refuse(undefined);
+      expect(await rig.clock.stepUntil(patient.reply)).to.equal('*2 $4 jobs $1 a');
+    });
+  }
+
+  for (const [status, code] of [
+    [503, 'no-primary'],
+    [507, 'disk-full'],
+  ] as const) {
+    it(`lets Celery's note of its task wait beyond --timeout, through ${code} (Q5)`, async () => {
+      rig.link.answers = (request) => (WRITES.test(request) ? problem(status, code) : undefined);
+      const wire = rig.connect();
+      for (const command of ['multi', 'zadd unacked_index 1 tag', 'hset unacked tag task']) {
+        await wire.call(...command.split(' '));
+      }
+      const reply = wire.call('exec');
+      await eventually(async () => rig.countRequests(WRITES) > 0);
+      rig.clock.advanceSync(20_000);
+      expect(await rig.clock.stepUntil(rig.wire.call('set', 'other', 'value'))).to.match(/^-ERR/);
+      rig.link.refuse(undefined);
+      expect(await rig.clock.stepUntil(reply)).to.equal('*2 :1 :1');
+    });
+  }
+
+  it("writes Celery's note after its client has left (Q5)", async () => {
+    rig.link.refuse(WRITES);
+    const wire = await rig.send('multi\r\nzadd unacked_index 1 tag\r\nhset unacked tag task\r\nexec\r\n');
+    await eventually(async () => rig.countRequests(WRITES) > 0);
+    await rig.halfClose(wire);
+    expect(await rig.clock.stepUntil(wire.closed)).to.include('ERR outcome-unknown');
+    rig.link.refuse(undefined);
+    await rig.clock.stepUntil(eventually(async () => (await rig.stored('unacked')) !== undefined));
   });
 
   it('takes nothing once its client has closed its side (Q6)', async () => {

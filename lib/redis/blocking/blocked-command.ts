@@ -1,20 +1,11 @@
 /** Runs one blocking command. It looks at its keys after each change, until it gets a member or its wait ends. */
-import { isShiplogError } from '../../client/index.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
 import { type Blocking, keysOf } from '../../evaluator/commands/command.ts';
 import { dataCommandOf } from '../../evaluator/commands/data-commands.ts';
-import {
-  type Reply,
-  ReplyError,
-  type RespVersion,
-  isErrorReply,
-  isNil,
-  stringsOf,
-} from '../../evaluator/resp/reply.ts';
-import { SplitAndRetry } from '../../evaluator/resp/split-and-retry.ts';
+import { type Reply, type RespVersion, isErrorReply, isNil, stringsOf } from '../../evaluator/resp/reply.ts';
 import type { Words } from '../../evaluator/resp/words.ts';
 import type { Database } from '../store/database.ts';
-import type { FollowedCalls } from './followed-calls.ts';
+import { type FollowedCalls, isRefusal } from './followed-calls.ts';
 import type { Place, Waiter, WaitingRoom } from './waiting-room.ts';
 
 export interface BlockingParts {
@@ -192,12 +183,4 @@ export class BlockedCommand implements Waiter {
     if (!this.takes || reply === undefined || isErrorReply(reply)) return undefined;
     return this.#client.database.layout.storedKey(keys.length === 1 ? keys[0]! : stringsOf(reply)[0]!);
   }
-}
-
-/** Returns true for an error that no wait will mend. A worker outlives all others, also a full disk or quota. */
-function isRefusal(error: unknown): boolean {
-  if (isShiplogError(error, 'quota-exceeded')) return false;
-  if (isShiplogError(error)) return [400, 403, 409, 413].includes(error.status);
-  if (error instanceof SplitAndRetry) return !error.message.startsWith('TRYAGAIN');
-  return !(error instanceof ReplyError);
 }

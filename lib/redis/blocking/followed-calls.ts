@@ -1,10 +1,12 @@
 /**
- * Runs the commands of blocked clients, and the commands that undo their pops. These calls belong to the gateway, not to
- * a connection: once one is sent, it is followed until its outcome is known, even if its client has left.
+ * Runs the commands of blocked clients, and the commands that undo or note their pops. These calls belong to the gateway,
+ * not to a connection: once one is sent, it is followed until its outcome is known, even if its client has left.
  */
 import { messageOf } from '../../base/errors.ts';
+import { isShiplogError } from '../../client/index.ts';
 import { type Clock, nextTurn, sleep } from '../../env/time/clock.ts';
-import { type Reply, isErrorReply } from '../../evaluator/resp/reply.ts';
+import { type Reply, ReplyError, isErrorReply } from '../../evaluator/resp/reply.ts';
+import { SplitAndRetry } from '../../evaluator/resp/split-and-retry.ts';
 import type { Words } from '../../evaluator/resp/words.ts';
 import type { Transaction } from '../../evaluator/run/evaluate.ts';
 import { Caller, isUnknownOutcome } from '../caller.ts';
@@ -21,14 +23,14 @@ export interface FollowParts {
 
 export interface FollowedCall {
   /** @throws the errors of `TransactionQueue.execute`. */
-  readonly replies: Promise<readonly Reply[]>;
+  readonly replies: Promise<Reply[]>;
   /** Ends the call unless it may have written. */
   readonly withdraw: () => void;
 }
 
 /** Nodes remember the outcome of a request for much longer. */
 const FOLLOW_MS = 3_600_000;
-const RETURN_RETRY_MS = 1_000;
+const RETRY_MS = 1_000;
 
 export class FollowedCalls {
   readonly #parts: FollowParts;
@@ -78,6 +80,16 @@ export class FollowedCalls {
     this.#track(call.replies.then(undo, () => {}));
   }
 
+  /**
+   * Runs a transaction whose failure would lose an element. It outlasts an outage, a full disk and a full quota.
+   * @throws the error of the last attempt, if it is a refusal, or if an hour has passed or the gateway has stopped.
+   */
+  insist(transaction: Transaction, database: Database): Promise<Reply[]> {
+    const replies = this.#repeat(transaction, database);
+    this.#track(replies.catch(() => {}));
+    return replies;
+  }
+
   /** Waits until no member is on its way back, but at most for this time. */
   async close(timeoutMs: number): Promise<void> {
     const timer = this.#parts.clock.setTimer(timeoutMs, () => {
@@ -91,6 +103,23 @@ export class FollowedCalls {
   #track(work: Promise<unknown>): void {
     this.#pending.add(work);
     void work.then(() => this.#pending.delete(work));
+  }
+
+  async #repeat(transaction: Transaction, database: Database): Promise<Reply[]> {
+    const { clock, warn } = this.#parts;
+    const endMs = clock.monotonicMs() + FOLLOW_MS;
+    for (;;) {
+      try {
+        return await this.start(transaction, database).replies;
+      } catch (error) {
+        if (isRefusal(error) || isUnknownOutcome(error)) throw error;
+        warn(`a worker can't note its task yet: ${messageOf(error)}`);
+        await sleep(clock, RETRY_MS);
+        if (!this.#hasGivenUp && clock.monotonicMs() < endMs) continue;
+        this.#noteLoss(error);
+        throw error;
+      }
+    }
   }
 
   /** The members go back in the reverse order of their pops, which restores the order of their list. */
@@ -111,7 +140,7 @@ export class FollowedCalls {
       } catch (error) {
         if (isUnknownOutcome(error)) return;
         warn(`an element whose client has left can't go back yet: ${messageOf(error)}`);
-        await sleep(clock, RETURN_RETRY_MS);
+        await sleep(clock, RETRY_MS);
       }
     }
     this.#noteLoss('the gateway has stopped');
@@ -121,4 +150,12 @@ export class FollowedCalls {
     this.#parts.stats.counts.lostElements += 1;
     this.#parts.warn(`an element that a blocked command has taken may be lost: ${messageOf(cause)}`);
   }
+}
+
+/** Returns true for an error that no wait will mend. A worker outlives all others, also a full disk or quota. */
+export function isRefusal(error: unknown): boolean {
+  if (isShiplogError(error, 'quota-exceeded')) return false;
+  if (isShiplogError(error)) return [400, 403, 409, 413].includes(error.status);
+  if (error instanceof SplitAndRetry) return !error.message.startsWith('TRYAGAIN');
+  return !(error instanceof ReplyError);
 }

@@ -2,6 +2,7 @@ import { messageOf } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { ALL_KEYS, argumentsOf, nameOf } from '../../evaluator/commands/command.ts';
 import { DATA_COMMANDS, UNWATCH } from '../../evaluator/commands/data-commands.ts';
+import { isTaskNote, writeTaskNote } from '../blocking/task-note.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import { type Words, sizeOfWords } from '../../evaluator/resp/words.ts';
 import { OK, type Reply, ReplyError } from '../../evaluator/resp/reply.ts';
@@ -55,7 +56,12 @@ async function runQueued(
   queued: readonly Words[],
   watched: Session['watched'],
 ): Promise<TransactionResult> {
-  const { commands: table, scripts } = session.context;
+  const { commands: table, scripts, followedCalls } = session.context;
+  const { interrupted } = session.connection;
+  if (isTaskNote(queued) && watched.size === 0 && !interrupted.aborted) {
+    const { database, version, caller } = session;
+    return writeTaskNote(queued, { database, version, interrupted, caller }, followedCalls);
+  }
   const commands: Words[] = [];
   const keylessReplies = new Map<number, Reply>();
   for (const [index, words] of queued.entries()) {
