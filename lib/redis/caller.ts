@@ -28,7 +28,7 @@ type Abandon = () => boolean;
 
 export class Caller {
   readonly #clock: Clock;
-  readonly #timeoutMs: number;
+  #timeoutMs: number;
   /** Counts the bytes that the running command has gathered against the gateway's memory. */
   readonly hold: (bytes: number) => void;
   /** The later of the command's arrival and the last success, so that a long pipeline does not time itself out. */
@@ -55,6 +55,11 @@ export class Caller {
   /** Gives the running command a whole timeout again, because a part of it has succeeded. */
   noteProgress(): void {
     this.#sinceMs = this.#clock.monotonicMs();
+  }
+
+  /** Gives this and all later commands at least this long. */
+  extendTimeout(timeoutMs: number): void {
+    this.#timeoutMs = Math.max(this.#timeoutMs, timeoutMs);
   }
 
   hangUp(): void {

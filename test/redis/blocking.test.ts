@@ -42,6 +42,14 @@ describeOnBothPaths('a blocked command', (path) => {
     return { wire, reply };
   }
 
+  /** A revoked token begins an outage at once. */
+  async function beginOutage(): Promise<void> {
+    rig.link.answers = () => problem(401, 'unauthorized');
+    await rig.wire.call('get', 'probe');
+    await rig.wire.call('set', 'probe', '');
+    await eventually(async () => !figures().canRead && !figures().canWrite);
+  }
+
   /** Waits until the watch of `jobs` runs, and the looks that it has caused have ended. */
   async function untilQuiet(): Promise<void> {
     await eventually(async () => {
@@ -181,6 +189,30 @@ describeOnBothPaths('a blocked command', (path) => {
     expect(await rig.clock.stepUntil(wire.closed)).to.include('ERR outcome-unknown');
     rig.link.refuse(undefined);
     await rig.clock.stepUntil(eventually(async () => (await rig.stored('unacked')) !== undefined));
+  });
+
+  it("lets a worker's other commands wait for the end of an outage (Q5)", async () => {
+    await producer.call('lpush', 'jobs', 'a');
+    const [writing, reading] = [rig.connect(), rig.connect()];
+    for (const worker of [writing, reading]) await worker.call('lpop', 'other');
+    await beginOutage();
+    const replies = Promise.all([writing.call('lpop', 'jobs'), reading.call('get', 'setting')]);
+    expect(await rig.clock.stepUntil(rig.wire.call('get', 'setting'))).to.include('no node serves');
+    rig.clock.advanceSync(60_000);
+    rig.link.refuse(undefined);
+    expect(await rig.clock.stepUntil(replies)).to.deep.equal(['$1 a', '$-1']);
+  });
+
+  it('does not repeat the write of a worker that has left in an outage (G5)', async () => {
+    const worker = rig.connect();
+    await worker.call('lpop', 'jobs');
+    await beginOutage();
+    worker.socket.end('set state old\r\n');
+    expect(await rig.clock.stepUntil(worker.closed)).to.match(/^-ERR/);
+    rig.link.refuse(undefined);
+    await rig.clock.stepUntil(eventually(async () => figures().canWrite));
+    await rig.clock.advance(1_000);
+    expect(await rig.stored('state')).to.equal(undefined);
   });
 
   it('takes nothing once its client has closed its side (Q6)', async () => {

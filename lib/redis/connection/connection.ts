@@ -291,8 +291,7 @@ export class Connection implements ConnectionControl, MemoryHolder {
     while (budget.isFull && this.#socket.writableNeedDrain) await this.#relieved.next();
     const startMs = clock.monotonicMs();
     const lastName = nameOf(commands.at(-1)!);
-    session.lastCommand = this.#parts.commands.has(lastName) ? lastName : 'NULL';
-    session.lastCommandMs = startMs;
+    if (this.#parts.commands.has(lastName)) session.noteCommand(lastName, startMs);
     const replies =
       commands.length === 1
         ? [await executeCommand(session, commands[0]!)]

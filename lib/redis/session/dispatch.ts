@@ -80,7 +80,7 @@ function dispatch(session: Session, words: Words): Reply | Promise<Reply> {
     return addToMulti(multi, words, sizeOfWords(context.scripts.resolve(words)));
   }
   if (command.serve !== undefined) return command.serve(session, argumentsOf(words));
-  if ('readsOneValue' in command) return readOneValue(session, words);
+  if ('readsOneValue' in command && !session.isWorker) return readOneValue(session, words);
   if (name === 'mget') {
     return repliesFromCopies(session, [words])?.[0] ?? executeInParts(session, command, words);
   }

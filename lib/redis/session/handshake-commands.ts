@@ -113,9 +113,9 @@ function client(session: Session, [subcommand, ...args]: Arguments): Reply | Pro
   }
 }
 
-/** A subscriber's PING works in an outage too, because its client would drop the connection after an error. */
+/** The PING of a subscriber or a worker works in an outage too, because its client would give up after an error. */
 async function servePing(session: Session, args: Words): Promise<Reply> {
-  if (session.subscriber.count === 0) await session.context.cluster.reads.check();
+  if (session.subscriber.count === 0 && !session.isWorker) await session.context.cluster.reads.check();
   const reply = ping(args);
   return session.onlyListens ? ['pong', args[0] ?? ''] : reply;
 }

@@ -29,6 +29,7 @@ import type { ScanCursors } from '../store/scan-cursors.ts';
 import type { Transaction, TransactionResult } from '../../evaluator/run/evaluate.ts';
 import type { TransactionQueue } from '../transactions/transaction-queue.ts';
 import type { Listing, ListingRequest } from '../../evaluator/view/view.ts';
+import { WORKER_TIMEOUT_MS, outlastOutage, takesJob } from './workers.ts';
 
 /** What all sessions of a gateway share. */
 export interface GatewayContext extends BlockingParts {
@@ -118,6 +119,8 @@ export class Session {
   lastCommand = 'NULL';
   lastCommandMs: number;
   isBlocked = false;
+  /** True once the client has asked for a job. */
+  isWorker = false;
   version: RespVersion = 2;
   databaseIndex = 0;
   name: Bytes = '';
@@ -159,9 +162,25 @@ export class Session {
     return (this.multi?.bytes ?? 0) + ownBytes;
   }
 
+  noteCommand(name: string, nowMs: number): void {
+    this.lastCommandMs = nowMs;
+    if (name === this.lastCommand) return;
+    this.lastCommand = name;
+    if (!takesJob(name)) return;
+    this.isWorker = true;
+    this.caller.extendTimeout(WORKER_TIMEOUT_MS);
+  }
+
   execute(transaction: Transaction): Promise<TransactionResult> {
+    const { context, caller, connection } = this;
+    const runOnce = (each: Transaction): Promise<TransactionResult> =>
+      context.queue.execute({ ...each, version: this.version }, caller, this.database);
     const run = (each: Transaction): Promise<TransactionResult> =>
-      this.context.queue.execute({ ...each, version: this.version }, this.caller, this.database);
+      this.isWorker
+        ? outlastOutage({ clock: context.clock, caller, interrupted: connection.interrupted }, () =>
+            runOnce(each),
+          )
+        : runOnce(each);
     return transaction.commands.some(mayPublish)
       ? executePublishing(this, transaction, run)
       : run(transaction);

@@ -32,13 +32,16 @@ const EARLY_END_MS = 1_000;
 const RECHECK_WAIT_MS = 100;
 const RECHECK_PAUSE_MS = 500;
 
+/** Says that a call was not made, because no node serves it. */
+export class Outage extends ReplyError {}
+
 export class CircuitBreaker {
   readonly #subject: 'reads' | 'writes';
   readonly #probe: () => Promise<unknown>;
   readonly #parts: BreakerParts;
   #servedMs = -Infinity;
   #doubtSinceMs: number | undefined;
-  #outage: ReplyError | undefined;
+  #outage: Outage | undefined;
   #isProbing = false;
   #recheckedMs = -Infinity;
 
@@ -57,12 +60,12 @@ export class CircuitBreaker {
     return this.#doubtSinceMs !== undefined;
   }
 
-  /** @throws ReplyError during an outage, without making the call; the call's errors. */
+  /** @throws Outage during an outage, without making the call; the call's errors. */
   run<Result>(call: () => Promise<Result>): Promise<Result> {
     return this.isAvailable ? this.#observe(call) : this.check().then(() => this.#observe(call));
   }
 
-  /** @throws ReplyError during an outage. */
+  /** @throws Outage during an outage. */
   async check(): Promise<void> {
     const { clock } = this.#parts;
     if (!this.isAvailable && clock.monotonicMs() - this.#recheckedMs >= RECHECK_PAUSE_MS) {
@@ -124,7 +127,7 @@ export class CircuitBreaker {
       stats.counts.outages += 1;
       log.warn(`an outage has begun: no node serves ${this.#subject}, so they fail at once: ${message}`);
     }
-    this.#outage = new ReplyError(bytesOfText(`ERR ${code}: no node serves ${this.#subject}: ${message}`));
+    this.#outage = new Outage(bytesOfText(`ERR ${code}: no node serves ${this.#subject}: ${message}`));
   }
 
   async #probeUntilServed(): Promise<void> {
