@@ -162,14 +162,18 @@ describeOnBothPaths('a blocked command', (path) => {
     });
   }
 
-  for (const [status, code] of [
-    [503, 'no-primary'],
-    [507, 'disk-full'],
+  const NOTE = ['zadd unacked_index 1 tag', 'hset unacked tag task'];
+  for (const [what, commands, status, code] of [
+    ['note', NOTE, 503, 'no-primary'],
+    ['note', NOTE, 507, 'disk-full'],
+    ['acknowledgement', ['zrem unacked_index old', 'hdel unacked old'], 503, 'no-primary'],
   ] as const) {
-    it(`lets Celery's note of its task wait beyond --timeout, through ${code} (Q5)`, async () => {
+    it(`lets Celery's ${what} of a task wait beyond --timeout, through ${code} (Q5)`, async () => {
+      await producer.call('zadd', 'unacked_index', '1', 'old');
+      await producer.call('hset', 'unacked', 'old', 'task');
       rig.link.answers = (request) => (WRITES.test(request) ? problem(status, code) : undefined);
       const wire = rig.connect();
-      for (const command of ['multi', 'zadd unacked_index 1 tag', 'hset unacked tag task']) {
+      for (const command of ['multi', ...commands]) {
         await wire.call(...command.split(' '));
       }
       const reply = wire.call('exec');

@@ -1,6 +1,6 @@
 /**
- * Runs the transaction with which Celery notes a task that BRPOP has just given it. An error would end the worker and
- * lose the task, so this transaction waits as BRPOP does.
+ * Runs the transactions with which Celery notes a task that BRPOP has just given it, and later removes that note. An
+ * error would end the worker, and might lose the task. So these transactions wait as BRPOP does.
  */
 import { nameOf } from '../../evaluator/commands/command.ts';
 import type { Reply } from '../../evaluator/resp/reply.ts';
@@ -14,8 +14,7 @@ export function isTaskNote(commands: readonly Words[]): boolean {
   if (commands.length !== 2) return false;
   const [first, second] = commands as readonly [Words, Words];
   return (
-    nameOf(first) === 'zadd' &&
-    nameOf(second) === 'hset' &&
+    ['zadd hset', 'zrem hdel'].includes(`${nameOf(first)} ${nameOf(second)}`) &&
     first[1]!.endsWith('unacked_index') &&
     second[1]!.endsWith('unacked')
   );
