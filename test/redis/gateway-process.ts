@@ -17,18 +17,18 @@ export async function spawnGateway(
   ...flags: readonly string[]
 ): Promise<GatewayProcess> {
   const port = await freePort();
-  const server = await ServerProcess.start({
-    command: [
-      SHIPLOG,
-      'redis',
-      '--port',
-      String(port),
-      '--url',
-      nodes.map(({ url }) => url).join(),
-      ...flags,
-    ],
-    isReady: (output) => output.includes('listens at'),
-  });
+  const urls = nodes.map(({ url }) => url).join();
+  return startGateway(port, [SHIPLOG, 'redis', '--port', String(port), '--url', urls, ...flags]);
+}
+
+/** Stops a gateway cleanly, and starts another at its port. */
+export async function restartGateway({ port, server }: GatewayProcess): Promise<GatewayProcess> {
+  await server.stop();
+  return startGateway(port, server.child.spawnargs);
+}
+
+async function startGateway(port: number, command: readonly string[]): Promise<GatewayProcess> {
+  const server = await ServerProcess.start({ command, isReady: (output) => output.includes('listens at') });
   return { port, server, [Symbol.asyncDispose]: () => server.kill() };
 }
 
@@ -37,7 +37,7 @@ export async function outputOf(program: string, ...args: readonly (string | numb
   return stdout.trim();
 }
 
-/** Returns the Python that has Django, redis-py and pyrate-limiter. */
+/** Returns the Python that has Django, Celery, redis-py and pyrate-limiter. */
 export function djangoPython(): string {
   const admin = execFileSync('sh', ['-c', 'command -v django-admin'], { encoding: 'utf8' }).trim();
   return join(dirname(realpathSync(admin)), 'python3');

@@ -11,6 +11,7 @@ import Mocha from 'mocha';
 const packageOf = {
   actionlint: undefined,
   bash: 'bash',
+  celery: undefined,
   chromium: 'chromium',
   chrt: 'util-linux',
   curl: 'curl',
@@ -37,7 +38,7 @@ const packageOf = {
   nft: 'nftables',
   openssl: 'openssl',
   perl: 'perl-base',
-  php: 'php-cli php-redis php-illuminate-cache php-illuminate-redis php-symfony-cache php-symfony-lock',
+  php: 'php-cli php-redis php-illuminate-cache php-illuminate-redis php-symfony-cache php-symfony-lock php-illuminate-queue php-illuminate-events',
   postgres: undefined,
   prlimit: 'util-linux',
   prometheus: 'prometheus',
@@ -48,6 +49,7 @@ const packageOf = {
   'redis-server': 'redis-server',
   root: undefined,
   script: 'bsdutils',
+  sidekiq: 'ruby-sidekiq',
   spin: 'spin',
   ss: 'iproute2',
   ssh: 'openssh-client',
@@ -80,6 +82,7 @@ const LINUX_ONLY: ReadonlySet<Requirement> = new Set([
 /** Debian 12 lacks these programs. Each comes with the named package of conda-forge. */
 const condaPackageOf: Partial<Record<Requirement, string>> = {
   actionlint: 'actionlint',
+  celery: 'celery',
   'django-admin': 'django redis-py pyrate-limiter',
   helm: 'kubernetes-helm',
   'kube-apiserver': 'kubernetes-server',
