@@ -33,7 +33,8 @@ class PrintingHandler implements ExceptionHandler
 $container = new Container();
 // A worker's commands wait for the end of an outage, so its timeout has to be longer.
 $timeout = $role === 'work' ? 600 : 20;
-$server = ['host' => '127.0.0.1', 'port' => (int) $port, 'database' => 2, 'read_timeout' => $timeout];
+// After a read error, phpredis 5 reconnects to database 0, whichever it had selected.
+$server = ['host' => '127.0.0.1', 'port' => (int) $port, 'database' => 0, 'read_timeout' => $timeout];
 $container['redis'] = new RedisManager($container, 'phpredis', ['default' => $server]);
 $queues = new Manager($container);
 // A job that was reserved when an outage began runs again after `retry_after`.

@@ -5,7 +5,7 @@ require 'sidekiq'
 role, port = ARGV
 $stdout.sync = true
 Redis.silence_deprecations = true
-Sidekiq.redis = { url: "redis://127.0.0.1:#{port}/0", network_timeout: 20 }
+Sidekiq.redis = { url: "redis://127.0.0.1:#{port}/2", network_timeout: 20 }
 Sidekiq.logger.level = :warn
 
 class Report
