@@ -12,6 +12,8 @@ import type { Row, RowReport } from './row.ts';
 
 const SIZES = [1_000, 1_000_000];
 const FILL_JOBS = 20_000;
+/** Each ZADD of many ids rewrites most pages of its sorted set, so there are only a few. */
+const FILL_IDS = 250_000;
 const JOB_BYTES = 200;
 const STEPS = ['push', 'pop', 'look'] as const;
 
@@ -65,8 +67,11 @@ function newJob(): string {
 
 async function fill(redis: Redis, size: number): Promise<void> {
   for (let start = 0; start < size; start += FILL_JOBS) {
-    const numbers = Array.from({ length: Math.min(FILL_JOBS, size - start) }, (_, offset) => start + offset);
-    await redis.call('lpush', [`queue${size}`, ...numbers.map(newJob)]);
+    const jobs = Array.from({ length: Math.min(FILL_JOBS, size - start) }, newJob);
+    await redis.call('lpush', [`queue${size}`, ...jobs]);
+  }
+  for (let start = 0; start < size; start += FILL_IDS) {
+    const numbers = Array.from({ length: Math.min(FILL_IDS, size - start) }, (_, offset) => start + offset);
     await redis.call('zadd', [`schedule${size}`, ...numbers.flatMap((number) => [number, `job${number}`])]);
   }
 }
