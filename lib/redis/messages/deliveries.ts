@@ -2,7 +2,7 @@
  * Writes messages to their subscribers. Small messages of one turn of the event loop share a write, and all
  * subscribers share one buffer of a large message. Nothing waits for a subscriber: one that falls too far behind is closed.
  */
-import { KIB } from '../../base/limits.ts';
+import { KIB, MIB } from '../../base/limits.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import type { Bytes, RespVersion } from '../../evaluator/resp/reply.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
@@ -23,6 +23,8 @@ interface SharedMessage {
 }
 
 const SHARED_BYTES_MIN = 16 * KIB;
+/** Each socket copies its messages, so a burst is written in parts of this size, with a check of the limit after each. */
+const PENDING_BYTES_MAX = 4 * MIB;
 
 export class Deliveries {
   readonly #parts: DeliveryParts;
@@ -31,6 +33,8 @@ export class Deliveries {
   /** The subscribers whose sockets did not take all of their last write. */
   readonly #lagging = new Set<Subscriber>();
   readonly #shared = new Set<SharedMessage>();
+  /** The size of the small messages since the last flush, counted for each subscriber. */
+  #pendingBytes = 0;
   #isFlushDue = false;
 
   constructor(parts: DeliveryParts) {
@@ -43,8 +47,10 @@ export class Deliveries {
       const encoded = (encodings[subscriber.version] ??= this.#encode(items, subscriber.version));
       if (typeof encoded === 'string') {
         this.#pending.set(subscriber, (this.#pending.get(subscriber) ?? '') + encoded);
+        this.#pendingBytes += encoded.length;
       } else this.#sendShared(subscriber, encoded);
     }
+    if (this.#pendingBytes > PENDING_BYTES_MAX) return this.flush();
     if (this.#isFlushDue) return;
     this.#isFlushDue = true;
     this.#parts.clock.defer(() => this.flush());
@@ -61,6 +67,7 @@ export class Deliveries {
 
   flush(): void {
     this.#isFlushDue = false;
+    this.#pendingBytes = 0;
     for (const subscriber of this.#pending.keys()) this.sendNow(subscriber, '');
     if (this.#lagging.size > 0 || this.#shared.size > 0) this.#evictSlowest();
   }
