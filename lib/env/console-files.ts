@@ -21,6 +21,7 @@ export async function readConsoleFiles(): Promise<ReadonlyMap<string, string>> {
   const files = new Map([
     ['index.html', await own('console/index.html')],
     ['console/style.css', await own('console/style.css')],
+    ['console/collection.css', await own('console/collection.css')],
     ['uplot.css', await ofPackage('uplot', 'dist/uPlot.min.css')],
     ['uplot.js', await ofPackage('uplot', 'dist/uPlot.esm.js')],
   ]);
