@@ -48,8 +48,9 @@ export class Session {
    */
   #former: string | undefined;
   /**
-   * The last position that came from another epoch than `position`, and seemed earlier. If the nodes prove to be
-   * of a new cluster, the session goes on from here, so that it still reads what it has written there.
+   * The latest position that the session has ignored because it sorts before `position` and has another epoch.
+   * It may come from a new cluster at the same URLs. Once that is confirmed, it replaces `position`, so that the
+   * session still reads its own writes to the new cluster.
    */
   #stray: string | undefined;
 

@@ -105,7 +105,8 @@ function keysOf(writes: readonly BatchWrite[]): {
   );
   const conditionalKeys = conditional.map(keyOf);
   const onlyChecks = writes.every(isCheck);
-  // A key that a writer only checks, such as a setting, must not line up all its readers.
+  // A batch that writes takes no turn for the keys that it only checks. Otherwise all batches that check one
+  // shared key, such as a setting, would wait for each other.
   const keys = onlyChecks ? conditionalKeys : conditional.filter((write) => !isCheck(write)).map(keyOf);
   return { keys, conditionalKeys };
 }

@@ -178,8 +178,8 @@ async function importFile(context: CommandContext, file: string, options: Import
     showRemarks();
     return;
   }
-  // A failure that lies before the last stored line leaves nothing to resume. Either the node has skipped a damaged
-  // collection and gone on, or `--skip N` was given for a file that has fewer lines, and so is another file.
+  // The import can't be resumed if the failed line comes before the last stored line. That has two causes: the
+  // node has skipped a damaged collection and continued, or `--skip N` was given for a file with fewer lines.
   const isPast = account.line !== undefined && account.line < account.lines;
   const { unit } = source;
   const message = messageOf(error).replace(/^line(?= \d+: )/, unit);

@@ -4,7 +4,10 @@ import { GATEWAY_LIMITS } from '../limits.ts';
 import type { Cluster } from './cluster.ts';
 import { Database } from './database.ts';
 
-/** Any Redis has this many databases. A token that may not list the databases probably has some of these. */
+/**
+ * Redis has 16 databases by default, so most applications use only those. If the gateway's token may not list
+ * the databases that have keys, a flush or a count tries these 16.
+ */
 const USUAL_COUNT = 16;
 const PAGE_KEYS = 1_000;
 
