@@ -7,7 +7,7 @@ import { NO_MEMBER } from '../data-types.ts';
 import { BUSY_UNDO_DATABASE } from '../pages/busy-undo.ts';
 import { prefixOf } from '../pages/node-calls.ts';
 import { newValue } from '../site/entries.ts';
-import { insist } from '../site/lane.ts';
+import { insistOnUndo } from '../site/lane.ts';
 import { since, until } from '../site/register.ts';
 import { type Desk, OPERATED_LEDGERS, OPERATED_PREFIX, type Row, judgeRows, withEffects } from './desk.ts';
 import { documentsOf } from './shell.ts';
@@ -84,7 +84,7 @@ export async function undoToMark(desk: Desk): Promise<void> {
   const mark = random.pick(marks);
   const chosen = random.chance(0.5) ? random.pick(registers) : undefined;
   const range = chosen ? ['--key', OPERATED_PREFIX + chosen.key] : ['--prefix', OPERATED_PREFIX];
-  await insist(desk, `undo to ${mark.position}`, () =>
+  await insistOnUndo(desk, `undo to ${mark.position}`, () =>
     withEffects(
       (chosen ? [chosen] : registers).map((register) => ({ register, values: register.valuesDuring(mark) })),
       () => shell.run('undo', [...range, '--to', mark.position, '--yes', '--url', marks.at(-1)!.url]),

@@ -7,7 +7,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { changedCount } from '../../../../lib/protocol/undo-document.ts';
-import { type Lane, insist } from '../site/lane.ts';
+import { type Lane, insist, insistOnUndo } from '../site/lane.ts';
 import type { LedgerClient } from './ledger-client.ts';
 import { type Ledger, NUMBERS, ledgersOf, textOf } from './ledger.ts';
 import { type Query, positionAt, prefixOf, storedRows, undo } from './node-calls.ts';
@@ -79,7 +79,9 @@ async function play(
   const isUndone = (ledger: Ledger): boolean =>
     scope === 'prefix' || (ledger === chosen) === (scope === 'key');
   const expected = ledgers.map((ledger, index) => (isUndone(ledger) ? old : latest)[index]!);
-  const { counts } = await insist(lane, `undo ${prefix}`, () => undo(random.pick(nodeUrls), query, tally));
+  const { counts } = await insistOnUndo(lane, `undo ${prefix}`, () =>
+    undo(random.pick(nodeUrls), query, tally),
+  );
 
   for (const client of clients) {
     for (const [index, text] of (await textsAt(client)).entries()) {

@@ -41,3 +41,20 @@ export async function insist<Result>(
   }
   throw new Error(`could not ${aim} within ${RETRY_MS_MAX} ms`);
 }
+
+/**
+ * Like `insist`, but the time limit begins only when the faults have ended. An undo reads the archive from its last
+ * snapshot, which can take a busy primary longer than the pause between two faults.
+ */
+export async function insistOnUndo<Result>(
+  lane: Lane,
+  aim: string,
+  undo: () => Promise<Result | false | undefined>,
+): Promise<Result> {
+  while (!lane.stopping.aborted) {
+    const result = await undo();
+    if (result !== false && result !== undefined) return result;
+    await sleep(RETRY_PAUSE_MS, undefined, { signal: lane.closing });
+  }
+  return insist(lane, aim, undo);
+}
