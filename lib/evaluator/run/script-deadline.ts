@@ -2,31 +2,45 @@ import type { Clock, Timer } from '../../env/time/clock.ts';
 
 /** A script that gets no processor at all is ended after this many times its limit. */
 const STRETCH_MAX = 5;
-const RECHECK_MS_MIN = 50;
+const RECHECK_MS_MIN = 10;
 
 /**
- * Calls back when a script has run for `limitMs`. Time in which other programs keep the gateway from the processor
- * does not count, because a busy machine would otherwise fail scripts that work on an idle one.
- * @param cpuMs returns the processor time that the gateway has used so far.
+ * Calls back when a script has run for `limitMs`. Only the processor time of its own thread counts, because a busy
+ * machine or a busy main thread would otherwise end scripts that work on an idle one.
+ * @param usedCpuMs resolves with the processor time that the script has used so far. It never rejects.
  */
 export function setScriptDeadline(
   clock: Clock,
   limitMs: number,
   onLate: () => void,
-  cpuMs = processCpuMs,
+  usedCpuMs: () => Promise<number>,
 ): Timer {
   const latestMs = clock.monotonicMs() + STRETCH_MAX * limitMs;
-  const cpuLimitMs = cpuMs() + limitMs;
-  const check = (): void => {
-    const leftMs = Math.min(cpuLimitMs - cpuMs(), latestMs - clock.monotonicMs());
-    if (leftMs <= 0) onLate();
-    else timer = clock.setTimer(Math.max(leftMs, RECHECK_MS_MIN), check);
-  };
-  let timer = clock.setTimer(limitMs, check);
-  return { cancel: () => timer.cancel() };
+  let isOver = false;
+  let timer = clock.setTimer(limitMs, () => void check());
+  return { cancel };
+
+  async function check(): Promise<void> {
+    // A thread that gets no processor does not answer either.
+    timer = clock.setTimer(latestMs - clock.monotonicMs(), expire);
+    const leftMs = Math.min(limitMs - (await usedCpuMs()), latestMs - clock.monotonicMs());
+    if (isOver) return;
+    if (leftMs <= 0) return expire();
+    timer.cancel();
+    timer = clock.setTimer(Math.max(leftMs, RECHECK_MS_MIN), () => void check());
+  }
+
+  function expire(): void {
+    cancel();
+    onLate();
+  }
+
+  function cancel(): void {
+    isOver = true;
+    timer.cancel();
+  }
 }
 
-function processCpuMs(): number {
-  const { user, system } = process.cpuUsage();
+export function cpuMsOf({ user, system }: NodeJS.CpuUsage): number {
   return (user + system) / 1_000;
 }

@@ -7,6 +7,8 @@ import type { ResultBounds } from './result-bounds.ts';
 export interface WorkerData {
   /** The main thread sets this cell to 1 when it has answered a miss. */
   readonly isAnswered: Int32Array;
+  /** Before each message, the worker puts the processor time that it has used so far into this cell. */
+  readonly pausedAtCpuMs: Float64Array;
   /** Without this limit, the worker loads no Lua. */
   readonly stepsMax: number | undefined;
 }

@@ -10,7 +10,7 @@ import type { Clock, Timer } from '../../env/time/clock.ts';
 import { SplitAndRetry } from '../resp/split-and-retry.ts';
 import type { Evaluation, Transaction } from './evaluate.ts';
 import type { ResultBounds } from './result-bounds.ts';
-import { setScriptDeadline } from './script-deadline.ts';
+import { cpuMsOf, setScriptDeadline } from './script-deadline.ts';
 import type { Fetch, Fetched, ScriptRequest, WorkerData, WorkerMessage } from './script-messages.ts';
 
 export interface ThreadSettings {
@@ -41,6 +41,7 @@ export class ScriptThread {
   readonly #clock: Clock;
   readonly #settings: ThreadSettings;
   readonly #isAnswered = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
+  readonly #pausedAtCpuMs = new Float64Array(new SharedArrayBuffer(Float64Array.BYTES_PER_ELEMENT));
   #worker: Worker | undefined;
   /** Resolves when the thread has started, or has loaded a new interpreter. */
   #ready: Promise<unknown> | undefined;
@@ -93,7 +94,7 @@ export class ScriptThread {
     const late = Promise.withResolvers<never>();
     // The time may run out while the script waits for a row.
     late.promise.catch(() => {});
-    let deadline = this.#startDeadline(late.reject);
+    let deadline = this.#startDeadline(worker, late.reject);
     let failure: { readonly error: unknown } | undefined;
     try {
       worker.postMessage(request);
@@ -106,7 +107,7 @@ export class ScriptThread {
           failure = { error };
           return {};
         });
-        if (this.#settings.countsWaits !== true) deadline = this.#startDeadline(late.reject);
+        if (this.#settings.countsWaits !== true) deadline = this.#startDeadline(worker, late.reject);
         worker.postMessage(answer);
         Atomics.store(this.#isAnswered, 0, 1);
         Atomics.notify(this.#isAnswered, 0);
@@ -120,7 +121,11 @@ export class ScriptThread {
     const { stepsMax, heapMibMax } = this.#settings;
     const worker = new Worker(join(import.meta.dirname, `script-worker${extname(import.meta.filename)}`), {
       execArgv: [],
-      workerData: { isAnswered: this.#isAnswered, stepsMax } satisfies WorkerData,
+      workerData: {
+        isAnswered: this.#isAnswered,
+        pausedAtCpuMs: this.#pausedAtCpuMs,
+        stepsMax,
+      } satisfies WorkerData,
       ...(heapMibMax !== undefined && { resourceLimits: { maxOldGenerationSizeMb: heapMibMax } }),
     });
     // A thread that fails while no call waits for it must not end the process. The next call runs into its deadline.
@@ -142,12 +147,18 @@ export class ScriptThread {
     this.#ready.catch(() => {});
   }
 
-  #startDeadline(onLate: (error: Error) => void): Timer {
+  #startDeadline(worker: Worker, onLate: (error: Error) => void): Timer {
     const { msMax } = this.#settings;
+    const startCpuMs = this.#pausedAtCpuMs[0]!;
+    // A thread that has ended will never finish its script.
+    const usedCpuMs = (): Promise<number> =>
+      worker.cpuUsage().then(
+        (usage) => cpuMsOf(usage) - startCpuMs,
+        () => Infinity,
+      );
     // After a stall of this process, an answer that is already there gets its turn first.
-    return setScriptDeadline(this.#clock, msMax, () =>
-      this.#clock.defer(() => onLate(new Error(`it ran for more than ${msMax} ms`))),
-    );
+    const expire = (): void => this.#clock.defer(() => onLate(new Error(`it ran for more than ${msMax} ms`)));
+    return setScriptDeadline(this.#clock, msMax, expire, usedCpuMs);
   }
 
   async #nextMessage(worker: Worker, late: Promise<never>): Promise<WorkerMessage> {

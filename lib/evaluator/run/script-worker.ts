@@ -6,12 +6,13 @@ import { type Reply, type RespVersion, encodeReply, isErrorReply, sizeOfReply } 
 import { evaluate } from './evaluate.ts';
 import { SplitAndRetry } from '../resp/split-and-retry.ts';
 import type { Interpreter, Rows } from '../view/view.ts';
+import { cpuMsOf } from './script-deadline.ts';
 import type { Fetched, Miss, ScriptRequest, WorkerData, WorkerMessage } from './script-messages.ts';
 
 const SMALL_REPLY_BYTES_MAX = 16 * KIB;
 
 const port = parentPort!;
-const { isAnswered, stepsMax } = workerData as WorkerData;
+const { isAnswered, pausedAtCpuMs, stepsMax } = workerData as WorkerData;
 
 /** A map that tries to fetch an entry before it says that there is none. */
 class FetchingMap<Value> extends Map<string, Value> {
@@ -37,7 +38,7 @@ async function prepare(): Promise<void> {
     port.off('message', onRequest);
     void prepare();
   });
-  port.postMessage('ready');
+  send('ready');
 }
 
 function answerTo(
@@ -93,6 +94,7 @@ function waitForAnswer(miss: Miss): Fetched {
   return receiveMessageOnPort(port)!.message as Fetched;
 }
 
-function send(message: WorkerMessage): void {
+function send(message: WorkerMessage | 'ready'): void {
+  pausedAtCpuMs[0] = cpuMsOf(process.threadCpuUsage());
   port.postMessage(message);
 }

@@ -1,19 +1,21 @@
 import { expect } from 'chai';
 import { setScriptDeadline } from '../../../lib/evaluator/run/script-deadline.ts';
+import type { Fetch } from '../../../lib/evaluator/run/script-messages.ts';
+import { ScriptThread } from '../../../lib/evaluator/run/script-thread.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
 describe('the time limit of a script', () => {
-  /** Returns when a script with a limit of 1 s is ended, if the gateway gets this share of a processor. */
+  /** Returns when a script with a limit of 1 s is ended, if its thread gets this share of a processor. */
   async function endMsWith(cpuShare: number): Promise<number> {
     const clock = new FakeClock();
     const startMs = clock.monotonicMs();
-    const cpuMs = (): number => clock.monotonicMs() * cpuShare;
+    const cpuMs = (): Promise<number> => Promise.resolve((clock.monotonicMs() - startMs) * cpuShare);
     await clock.until(new Promise<void>((resolve) => void setScriptDeadline(clock, 1_000, resolve, cpuMs)));
     return clock.monotonicMs() - startMs;
   }
 
-  it('ends a script on time on an idle machine, even if other threads of the gateway work too', async () => {
-    expect([await endMsWith(1), await endMsWith(2)]).to.deep.equal([1_000, 1_000]);
+  it('ends a script on time on an idle machine', async () => {
+    expect(await endMsWith(1)).to.equal(1_000);
   });
 
   it('does not count the time in which other programs have the processor', async () => {
@@ -22,5 +24,34 @@ describe('the time limit of a script', () => {
 
   it('ends a script that gets no processor after five times its limit', async () => {
     expect(await endMsWith(0)).to.equal(5_000);
+  });
+
+  it('ends a script after five times its limit if its thread tells no processor time', async () => {
+    const clock = new FakeClock();
+    const startMs = clock.monotonicMs();
+    const silence = (): Promise<number> => new Promise(() => {});
+    await clock.until(new Promise<void>((resolve) => void setScriptDeadline(clock, 1_000, resolve, silence)));
+    expect(clock.monotonicMs() - startMs).to.equal(5_000);
+  });
+
+  it('does not count the work of the main thread (slow)', async () => {
+    const clock = new FakeClock();
+    const thread = new ScriptThread(clock, { stepsMax: 1_000_000, msMax: 300, countsWaits: true });
+    const fetchAfterOtherWork: Fetch = async () => {
+      const start = process.threadCpuUsage();
+      while (process.threadCpuUsage(start).user < 400_000);
+      await clock.advance(400);
+      return { items: new Map([['key', undefined]]) };
+    };
+    try {
+      const { results } = await thread.evaluate(
+        [{ commands: [['eval', "return redis.call('exists', 'key')", '0']] }],
+        { items: new Map(), nowMs: 0 },
+        { fetch: fetchAfterOtherWork },
+      );
+      expect(results).to.deep.equal([[0]]);
+    } finally {
+      await thread.stop();
+    }
   });
 });
