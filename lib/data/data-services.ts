@@ -3,7 +3,7 @@ import { AwaitedPositions, type PositionsHost } from './awaited-positions.ts';
 import { TableExports, type TableExportsOptions } from './export/table-exports.ts';
 import { FillReads, type FillReadsHost } from './fill-reads.ts';
 import { Imports } from './import/imports.ts';
-import { type PastHost, PastService } from './past/past-service.ts';
+import { type PastHost, PastService } from './past-service.ts';
 import { type ReadHost, ReadService } from './read-service.ts';
 import { type WatchHost, Watches } from './watch/watches.ts';
 import { type RoutingHost, WriteRouter } from './write-router.ts';

@@ -24,7 +24,7 @@ import { ReadGate } from '../cluster/read-gate.ts';
 import type { FailoverFile } from '../cluster/record/failover-file.ts';
 import { EarlyMark } from '../cluster/replication/early-mark.ts';
 import { UpstreamAddress } from '../cluster/replication/upstream-address.ts';
-import { UpstreamEvents } from '../cluster/replication/upstream-events.ts';
+import { UpstreamEvents } from '../cluster/failover/upstream-events.ts';
 import { UpstreamLink } from '../cluster/replication/upstream-link.ts';
 import { commitsWrites } from '../cluster/role-machine.ts';
 import { Role } from '../cluster/role.ts';

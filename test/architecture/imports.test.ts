@@ -19,26 +19,6 @@ const FILES = readdirSync(LIB, { recursive: true, encoding: 'utf8' })
 const IMPORTS: readonly Import[] = FILES.flatMap((file) => importsOf(file));
 const LAZY_PACKAGES: readonly Import[] = FILES.flatMap((file) => lazyPackagesOf(file));
 
-/** Each stack lists folders from the lowest to the highest. */
-const STACKS: Readonly<Record<string, readonly string[]>> = {
-  'the folders that decide who the primary is': ['record', 'failover', 'arbitration', 'control'].map(
-    (name) => `cluster/${name}`,
-  ),
-  "the evaluator's folders": ['resp', 'stored', 'view', 'commands', 'lua', 'run'].map(
-    (name) => `evaluator/${name}`,
-  ),
-  "the gateway's folders": [
-    'near-cache',
-    'observe',
-    'store',
-    'messages',
-    'transactions',
-    'blocking',
-    'session',
-    'connection',
-  ].map((name) => `redis/${name}`),
-};
-
 /** Homes of libraries and of node: modules that reach the outside world. */
 const HOMES: Readonly<Record<string, readonly string[]>> = {
   koa: ['http'],
@@ -108,10 +88,7 @@ describe('the architecture', () => {
   const allowed = tableOfImports();
 
   it('names every folder of lib in its table, and no other', () => {
-    const folders = readdirSync(LIB, { withFileTypes: true })
-      .filter((entry) => entry.isDirectory())
-      .map((entry) => entry.name);
-    expect([...allowed.keys()].toSorted()).to.deep.equal(folders.toSorted());
+    expect([...allowed.keys()]).to.have.members(foldersIn(LIB));
   });
 
   it('holds: every folder imports only what the table in ARCHITECTURE.md allows', () => {
@@ -130,9 +107,13 @@ describe('the architecture', () => {
     expect(findCircle().map((file) => relative(PROJECT, file))).to.deep.equal([]);
   });
 
-  for (const [name, layers] of Object.entries(STACKS)) {
-    it(`stacks ${name}, so that none imports a higher one`, () => {
-      const layerOf = (file: string): number => layers.findIndex((layer) => isIn(file, [layer]));
+  for (const [folder, layers] of tableOfLayers()) {
+    it(`has a place in the order for each subfolder of ${folder}`, () => {
+      expect(layers).to.have.members(foldersIn(join(LIB, folder)));
+    });
+
+    it(`stacks the subfolders of ${folder}, so that none imports a higher one`, () => {
+      const layerOf = (file: string): number => layers.findIndex((layer) => isIn(file, [`${folder}/${layer}`]));
       const wrong = IMPORTS.filter(
         ({ file, specifier }) =>
           layerOf(file) >= 0 && layerOf(resolve(dirname(file), specifier)) > layerOf(file),
@@ -140,12 +121,6 @@ describe('the architecture', () => {
       expect(wrong.map(shown)).to.deep.equal([]);
     });
   }
-
-  it('has a place in the stacks for each folder of the evaluator and of the gateway', () => {
-    const layers = Object.values(STACKS).flat();
-    const nested = FILES.filter((file) => /^(evaluator|redis)\/.+\//.test(relative(LIB, file)));
-    expect(nested.filter((file) => !isIn(file, layers))).to.deep.equal([]);
-  });
 
   it('opens epochs in one place, which claims them first', () => {
     const callers = FILES.filter((file) => readFileSync(file, 'utf8').includes('.openEpoch('));
@@ -231,24 +206,37 @@ interface Rule {
   readonly everything: boolean;
 }
 
-/** Reads the table of ARCHITECTURE.md: the document is the rule. */
+/** Returns the rows of a table in ARCHITECTURE.md: the document is the rule. */
+function rowsOf(heading: string): readonly (readonly [folder: string, list: string])[] {
+  const paragraphs = readFileSync(join(PROJECT, 'ARCHITECTURE.md'), 'utf8').split('\n\n');
+  const table = paragraphs.find((paragraph) => paragraph.startsWith(heading))!;
+  return [...table.matchAll(/^\| ([a-z\d]+) \| (.+) \|$/gm)].slice(1).map(([, folder, list]) => [folder!, list!]);
+}
+
+/** Returns the subfolders of each folder that has an order, from the lowest to the highest. */
+function tableOfLayers(): ReadonlyMap<string, readonly string[]> {
+  return new Map(rowsOf('| folder | subfolders').map(([folder, list]) => [folder, list.split(', ')]));
+}
+
 function tableOfImports(): ReadonlyMap<string, Rule> {
-  const text = readFileSync(join(PROJECT, 'ARCHITECTURE.md'), 'utf8');
-  const rows = text.slice(text.indexOf('| folder | may import |')).matchAll(/^\| ([a-z\d]+) \| (.+) \|$/gm);
   return new Map(
-    [...rows]
-      .filter(([, folder]) => folder !== 'folder')
-      .map(([, folder, list]) => [
-        folder!,
+    rowsOf('| folder | may import |').map(([folder, list]) => [
+        folder,
         {
           folders: new Set(
-            list === 'nothing' ? [] : list!.split(', ').filter((name) => /^[a-z\d]+$/.test(name)),
+            list === 'nothing' ? [] : list.split(', ').filter((name) => /^[a-z\d]+$/.test(name)),
           ),
-          typesOf: new Set([...list!.matchAll(/([a-z\d]+) as types/g)].map((match) => match[1]!)),
+          typesOf: new Set([...list.matchAll(/([a-z\d]+) as types/g)].map((match) => match[1]!)),
           everything: list === 'everything',
         },
       ]),
   );
+}
+
+function foldersIn(directory: string): string[] {
+  return readdirSync(directory, { withFileTypes: true })
+    .filter((entry) => entry.isDirectory())
+    .map((entry) => entry.name);
 }
 
 function importsOf(file: string): Import[] {

@@ -2,7 +2,7 @@ import { AssertionError } from 'node:assert';
 import { expect } from 'chai';
 import { createSandbox } from 'sinon';
 import { StoredStream } from '../../lib/cluster/bootstrap/stored-stream.ts';
-import { FollowerTable } from '../../lib/cluster/replication/follower-table.ts';
+import { FollowerTable } from '../../lib/cluster/membership/follower-table.ts';
 import { StreamDecoder } from '../../lib/cluster/replication/stream-protocol.ts';
 import type { Machine } from '../support/memory-cluster.ts';
 import { ForkedPair } from './bootstrap/forked-pair.ts';

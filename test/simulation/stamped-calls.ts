@@ -15,9 +15,9 @@ import { POSITION_HEADER, STEP_HEADER } from '../../lib/http/answer/data-answer.
 import { noteDoubt, stepStamp } from '../../lib/http/answer/step-stamp.ts';
 import { DATA_CALLS, DataCalls } from '../../lib/http/data/data-calls.ts';
 import { DataRequest, type WaitingRequest } from '../../lib/http/data/data-request.ts';
-import type { Client } from '../../lib/http/request/client.ts';
+import type { Client } from '../../lib/http/access/client.ts';
 import { untilEverywhere, untilShown } from '../../lib/http/data/until-shown.ts';
-import { RequestHead } from '../../lib/http/request/request-head.ts';
+import { RequestHead } from '../../lib/http/data/request-head.ts';
 import { parseRequestTarget } from '../../lib/http/request/request-target.ts';
 import type { Node } from '../../lib/node/node.ts';
 import type { StoredItem } from '../../lib/evaluator/view/view.ts';

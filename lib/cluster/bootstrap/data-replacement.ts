@@ -17,6 +17,7 @@ import type { CurrentGeneration } from '../current-generation.ts';
 import type { Fencing } from '../failover/fencing.ts';
 import { fulfilVotes } from '../failover/fulfil-votes.ts';
 import type { PeerState } from '../failover/peer-state.ts';
+import type { ReplacementApi } from '../failover/replacement-api.ts';
 import type { VoteBook } from '../failover/vote-book.ts';
 import type { FullDiskPolicy } from '../full-disk-policy.ts';
 import type { UpstreamAddress } from '../replication/upstream-address.ts';
@@ -42,7 +43,7 @@ export interface DataReplacementOptions {
   readonly salvage: Pick<SalvageKeeper, 'write'>;
 }
 
-export class DataReplacement {
+export class DataReplacement implements ReplacementApi {
   readonly #options: DataReplacementOptions;
   /** The download that is running. */
   #download: Bootstrap | Rewind | undefined;

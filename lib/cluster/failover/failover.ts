@@ -16,7 +16,6 @@ import { LIMITS } from '../../base/limits.ts';
 import type { TransportRequest, TransportResponse } from '../../env/network/transport.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
 import { sleep } from '../../env/time/clock.ts';
-import type { DataReplacement } from '../bootstrap/data-replacement.ts';
 import type { EarlyMark } from '../replication/early-mark.ts';
 import { commitsWrites, isEnding, isResuming } from '../role-machine.ts';
 import { ChangeLock, type RoleChange } from './change-lock.ts';
@@ -36,6 +35,7 @@ import { type BeforePoll, PrimarySearch } from './primary-search.ts';
 import { ReplacedMembers } from './replaced-members.ts';
 import { type Candidacy, type SuccessionOutcome, succeed } from './succession.ts';
 import type { Vote, VoteBook } from './vote-book.ts';
+import type { ReplacementApi } from './replacement-api.ts';
 
 /**
  * How often a former primary polls its peers after it has handed over. The interval is short because clients'
@@ -55,7 +55,7 @@ export interface FailoverParts extends PeerQuestionsParts {
   readonly following: Following;
   readonly earlyMark: Pick<EarlyMark, 'isInherited'>;
   readonly epochs: Pick<EpochChanges, 'endEpoch' | 'openEpoch'>;
-  readonly replacement: Pick<DataReplacement, 'maySetAside' | 'setAside'>;
+  readonly replacement: Pick<ReplacementApi, 'maySetAside' | 'setAside'>;
   /** Returns the part that puts a new epoch into the arbiter's record, or undefined without an arbiter. */
   readonly claims: () => EpochClaims | undefined;
   /** Removes a node from the member list. Call it for a node that will never return. */

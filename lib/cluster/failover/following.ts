@@ -1,6 +1,5 @@
 /** Carries out failover decisions: points this node at a new primary, and pauses or resumes replication. */
 import type { DataDirectory } from '../../storage/directory/data-directory.ts';
-import type { DataReplacement } from '../bootstrap/data-replacement.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
 import type { CurrentGeneration } from '../current-generation.ts';
 import type { MemberList } from '../membership/member-list.ts';
@@ -16,6 +15,7 @@ import { fulfilVotes } from './fulfil-votes.ts';
 import type { NodeFacts } from './node-facts.ts';
 import type { PeerState } from './peer-state.ts';
 import type { VoteBook } from './vote-book.ts';
+import type { ReplacementApi } from './replacement-api.ts';
 
 export interface FollowingOptions {
   readonly node: ClusterOptions;
@@ -29,7 +29,7 @@ export interface FollowingOptions {
   readonly facts: Pick<NodeFacts, 'peerState'>;
   readonly fencing: Pick<Fencing, 'fence' | 'untilIdle' | 'setRejoinAllowed'>;
   readonly idChange: NodeIdChange;
-  readonly replacement: Pick<DataReplacement, 'replaceDamaged'>;
+  readonly replacement: Pick<ReplacementApi, 'replaceDamaged'>;
 }
 
 export class Following {

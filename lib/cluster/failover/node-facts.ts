@@ -5,11 +5,10 @@ import { WRITE_KINDS } from '../../protocol/write-level.ts';
 import type { DataDirectory } from '../../storage/directory/data-directory.ts';
 import type { ClusterTime } from '../../storage/table/cluster-time.ts';
 import type { FailoverReport } from '../record/failover-report.ts';
-import type { DataReplacement } from '../bootstrap/data-replacement.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
 import type { CurrentGeneration } from '../current-generation.ts';
 import type { MemberList } from '../membership/member-list.ts';
-import type { Follower } from '../replication/follower.ts';
+import type { Follower } from '../membership/follower.ts';
 import type { UpstreamAddress } from '../replication/upstream-address.ts';
 import type { UpstreamLink } from '../replication/upstream-link.ts';
 import { type RoleState, servesReads } from '../role-machine.ts';
@@ -17,6 +16,7 @@ import type { Role } from '../role.ts';
 import type { PeerState } from './peer-state.ts';
 import { type Term, termOf } from './term.ts';
 import type { VoteBook } from './vote-book.ts';
+import type { ReplacementApi } from './replacement-api.ts';
 
 export interface NodeFactsOptions {
   readonly node: ClusterOptions;
@@ -28,7 +28,7 @@ export interface NodeFactsOptions {
   readonly generation: Pick<CurrentGeneration, 'engine' | 'downstream'>;
   readonly upstream: Pick<UpstreamLink, 'status' | 'isFollowingPrimary' | 'silentMs' | 'isQuiet'>;
   readonly upstreamAddress: Pick<UpstreamAddress, 'url'>;
-  readonly replacement: Pick<DataReplacement, 'own'>;
+  readonly replacement: Pick<ReplacementApi, 'own'>;
   readonly keepsStep: () => boolean;
   /** Returns this node's view of automatic failover, or undefined if it has no arbiter. */
   readonly failoverReport: () => FailoverReport | undefined;

@@ -13,7 +13,6 @@ import { LogOnce } from '../../env/observe/log-once.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import { randomId } from '../../env/random.ts';
 import type { EpochRef } from '../../protocol/epoch-history.ts';
-import type { DataReplacement } from '../bootstrap/data-replacement.ts';
 import type { MemberList } from '../membership/member-list.ts';
 import type { EpochClaims } from './epoch-claims.ts';
 import type { FenceKind, Fencing } from './fencing.ts';
@@ -24,6 +23,7 @@ import type { NodeFacts } from './node-facts.ts';
 import { type PeerState, hasLostEpoch } from './peer-state.ts';
 import type { Candidacy, SuccessionOutcome } from './succession.ts';
 import type { Vote, VoteBook } from './vote-book.ts';
+import type { ReplacementApi } from './replacement-api.ts';
 
 export interface PrimarySearchParts {
   readonly environment: Environment;
@@ -33,7 +33,7 @@ export interface PrimarySearchParts {
   readonly book: VoteBook;
   readonly fencing: Pick<Fencing, 'untilIdle' | 'diverge' | 'isRejoinAllowed'>;
   readonly following: Following;
-  readonly replacement: Pick<DataReplacement, 'maySetAside' | 'setAside'>;
+  readonly replacement: Pick<ReplacementApi, 'maySetAside' | 'setAside'>;
   /** Returns the part that puts a new epoch into the arbiter's record, or undefined without an arbiter. */
   readonly claims: () => EpochClaims | undefined;
   /** Fences this node, so that it acknowledges no more writes, and polls the peers again. */

@@ -9,7 +9,7 @@ import { LIMITS } from '../../base/limits.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import type { ConfirmedMember } from '../../write/acknowledgements.ts';
-import type { FollowerTable, StreamRef } from '../replication/follower-table.ts';
+import type { FollowerTable, StreamRef } from './follower-table.ts';
 import type { WriteReader } from './known-writes.ts';
 import type { Member, MemberList } from './member-list.ts';
 

@@ -14,10 +14,11 @@ import type { Logger } from '../../env/observe/logger.ts';
 import type { Wal } from '../../storage/wal/wal.ts';
 import type { Membership } from '../membership/membership.ts';
 import type { LeaseGranter } from '../step/lease-granter.ts';
-import { type Confirmation, ConfirmationDecoder } from './confirmation.ts';
-import type { FollowerTable } from './follower-table.ts';
+import { ConfirmationDecoder } from './confirmation.ts';
+import type { FollowerTable } from '../membership/follower-table.ts';
 import type { OutgoingStream } from './outgoing-stream.ts';
 import type { RollCalls } from './roll-calls.ts';
+import type { Confirmation } from '../membership/follower.ts';
 
 export interface ConfirmationIntakeOptions {
   readonly wal: Pick<Wal, 'history'>;

@@ -15,47 +15,8 @@ import { ShiplogError } from '../../base/errors.ts';
 import { hex32 } from '../../base/integers.ts';
 import { LineSplitter } from '../../base/line-splitter.ts';
 import { validated } from '../../base/schema.ts';
-import type { TableFinding } from '../../protocol/digest-point.ts';
+import type { Confirmation } from '../membership/follower.ts';
 import { LEASE_LENGTH } from '../step/step-lease.ts';
-
-export interface Confirmation {
-  readonly epochId: string;
-  readonly durableLsn: number;
-  readonly appliedLsn: number;
-  /** How far the replica's clock is ahead of cluster time. It is absent while they agree. */
-  readonly clockAheadMs?: number | undefined;
-  /**
-   * False while the replica is still downloading a snapshot. Its confirmations then do not count toward
-   * acknowledging a write.
-   */
-  readonly isReady: boolean;
-  /**
-   * The sequence number of the last member list that the replica has received. Lists are numbered from 1 on
-   * each stream. If the replica has not saved that list to disk yet, the value is 0.
-   */
-  readonly listCount?: number | undefined;
-  /**
-   * The sequence number of a request for a read lease, if the replica is asking for one. A read lease is a
-   * time-limited right to serve up-to-date reads (see `step-lease.ts`).
-   */
-  readonly leaseRequest?: number | undefined;
-  /**
-   * Tells the primary that the replica has received a read lease. The value is the sequence number of the
-   * request that the primary granted.
-   */
-  readonly receivedGrant?: number | undefined;
-  /** Comes with a request for a lease: the longest one that the replica agrees to. The default is `LEASE_MS`. */
-  readonly leaseMsMax?: number | undefined;
-  /**
-   * The `sentMs` of a heartbeat, plus the time that the replica has held it. When this arrives, the primary's
-   * clock is one round trip ahead of it.
-   */
-  readonly echoMs?: number | undefined;
-  /**
-   * The result of the last integrity check of the replica's SQLite table; undefined before the first check.
-   */
-  readonly table?: TableFinding | undefined;
-}
 
 const LINE_BYTES_MAX = 1024;
 

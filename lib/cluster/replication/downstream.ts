@@ -21,7 +21,7 @@ import { Membership, type MembershipOptions } from '../membership/membership.ts'
 import { LeaseGranter, type LeaseGranterOptions } from '../step/lease-granter.ts';
 import { ConfirmationIntake } from './confirmation-intake.ts';
 import { FollowerRetention, type FollowerRetentionOptions } from './follower-retention.ts';
-import { FollowerTable } from './follower-table.ts';
+import { FollowerTable } from '../membership/follower-table.ts';
 import type { LogHolder } from './log-holder.ts';
 import { LogSender, type LogSenderOptions } from './log-sender.ts';
 import { RollCalls } from './roll-calls.ts';

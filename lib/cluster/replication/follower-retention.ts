@@ -1,6 +1,6 @@
 import type { Wal } from '../../storage/wal/wal.ts';
 import type { Membership } from '../membership/membership.ts';
-import type { FollowerTable } from './follower-table.ts';
+import type { FollowerTable } from '../membership/follower-table.ts';
 import { type LogHolder, lowestLsn } from './log-holder.ts';
 
 export interface FollowerRetentionOptions {

@@ -1,6 +1,6 @@
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../env/time/clock.ts';
-import type { FollowerIdentity } from './follower.ts';
+import type { FollowerIdentity } from '../membership/follower.ts';
 
 /** A refused follower of any release asks again within 5 s. After this much silence, it counts as stopped. */
 const KEPT_MS = 60_000;

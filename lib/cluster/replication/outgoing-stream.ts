@@ -7,7 +7,7 @@ import type { LeaseStream } from '../step/lease-granter.ts';
 import { ReplicaLink } from '../step/lease-length.ts';
 import type { StepGrant } from '../step/step-lease.ts';
 import { HOLDER_LAG_MS_MAX, STEP_LAG_MS_MAX, StepPace } from '../step/step-pace.ts';
-import type { FollowerIdentity } from './follower.ts';
+import type { FollowerIdentity } from '../membership/follower.ts';
 
 /** Holds the sender's state for one open `GET /wal` response. */
 export class OutgoingStream implements LeaseStream {

@@ -12,7 +12,7 @@ import type { Wal } from '../../storage/wal/wal.ts';
 import { writeLevelIn } from '../membership/known-writes.ts';
 import { MEMBER_NAME, MEMBER_URL } from '../membership/member-list.ts';
 import type { EarlyMark } from './early-mark.ts';
-import type { FollowerIdentity } from './follower.ts';
+import type { FollowerIdentity } from '../membership/follower.ts';
 import { type FollowerClaim, planHandshake } from './handshake.ts';
 
 export interface WalRequest extends FollowerClaim {

@@ -3,7 +3,7 @@
  * repeated delays would keep slowing down writes. Each delay counts as a "strike". After three strikes, the
  * follower is too slow until it has kept up for a while.
  */
-import type { Follower } from '../replication/follower.ts';
+import type { Follower } from '../membership/follower.ts';
 import { LEASE_MS } from './step-lease.ts';
 
 /** A follower that takes longer than this to apply an operation is late, and gets no read lease. */

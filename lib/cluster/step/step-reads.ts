@@ -12,7 +12,6 @@ import { type ByteRange, textOf } from '../../protocol/operation-codec.ts';
 import type { StepDoubt } from '../../protocol/status-document.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
 import type { CurrentGeneration } from '../current-generation.ts';
-import type { UpstreamLink } from '../replication/upstream-link.ts';
 import { commitsWrites } from '../role-machine.ts';
 import type { Role } from '../role.ts';
 import { ReplicatedReads } from './replicated-reads.ts';
@@ -41,7 +40,8 @@ export interface StepReadsOptions {
   readonly node: ClusterOptions;
   readonly role: Pick<Role, 'state'>;
   readonly generation: Pick<CurrentGeneration, 'engine' | 'downstream'>;
-  readonly upstream: Pick<UpstreamLink, 'isInStep' | 'minAppliedLsn' | 'replicatedLsn'>;
+  /** What a replica has learnt from the node that it follows: see `UpstreamLink`. */
+  readonly upstream: { readonly isInStep: boolean; readonly minAppliedLsn: number; readonly replicatedLsn: number };
   /** Returns true if this node's configuration uses `ack=step`. */
   readonly keepsStep: () => boolean;
   readonly minAppliedChanges: Broadcast;

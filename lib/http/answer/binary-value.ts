@@ -4,17 +4,7 @@
  */
 import { ShiplogError } from '../../base/errors.ts';
 import { type Value, type ValueDocument, isBinary, valueDocumentOf } from '../../protocol/value.ts';
-import { type Query, quoted } from '../request/query.ts';
-
-export const BYTES_PARAMETER = 'bytes';
-
-/**
- * Returns whether the query has `bytes=base64`.
- * @throws ShiplogError `bad-request` if it names another encoding.
- */
-export function acceptsBase64(query: Query): boolean {
-  return query.matching(BYTES_PARAMETER, /^base64$/, 'base64') !== undefined;
-}
+import { quoted } from '../request/query.ts';
 
 /**
  * Returns the JSON member that holds a key's value.

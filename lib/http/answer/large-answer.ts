@@ -6,7 +6,7 @@ import { ShiplogError } from '../../base/errors.ts';
 import { KIB } from '../../base/limits.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
 import type { PacedClock } from '../../env/time/paced-clock.ts';
-import type { Client } from '../request/client.ts';
+import type { Client } from '../access/client.ts';
 import type { BodyBudget, BodyReservation } from '../../base/body-budget.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
 

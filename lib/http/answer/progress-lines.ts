@@ -9,7 +9,6 @@ import type { Clock, Timer } from '../../env/time/clock.ts';
 import type { NodeApi } from '../../node/node-api.ts';
 import type { HttpContext } from '../http-context.ts';
 import type { Query } from '../request/query.ts';
-import type { RequestHead } from '../request/request-head.ts';
 import { POSITION_HEADER } from './data-answer.ts';
 import { ResponseWriter } from './response-writer.ts';
 import { type StampedRequest, noteDoubt, stepStamp } from './step-stamp.ts';
@@ -31,7 +30,7 @@ export type Progress = { readonly position: Position } & Readonly<Record<string,
 
 export interface ProgressLinesOptions {
   readonly node: NodeApi;
-  readonly request: StampedRequest & { readonly head: RequestHead };
+  readonly request: StampedRequest & { readonly head: { readonly query: Query } };
   readonly clock: Clock;
   readonly stallMs: number;
 }

@@ -2,7 +2,7 @@
  * Lists the reasons why Shiplog's own HTTP parser (the "fast path") passes a connection to node:http instead
  * of serving it. The metrics have a counter for each reason.
  */
-import { FOREIGN_REASONS, type ForeignReason } from '../request/request-reader.ts';
+import { FOREIGN_REASONS, type ForeignReason } from './request-reader.ts';
 
 const OWN_REASONS = [
   /** The server has too many unanswered requests. The new one goes to node:http to be refused. */

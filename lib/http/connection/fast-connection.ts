@@ -17,7 +17,7 @@ import type { AnswerBuffer } from '../answer/answer-buffer.ts';
 import type { DataAnswer } from '../answer/data-answer.ts';
 import type { DataRequest, Requester } from '../data/data-request.ts';
 import type { GatheredReads } from '../data/gathered-reads.ts';
-import { type KnownHeads, RequestReader } from '../request/request-reader.ts';
+import { type KnownHeads, RequestReader } from './request-reader.ts';
 import type { FastPathHost } from './fast-path-host.ts';
 import type { FallbackReason } from './fallback-reasons.ts';
 import { destroyAfter } from './lingering-close.ts';

@@ -12,7 +12,7 @@ import { MIB } from '../../base/limits.ts';
 import { SpareMemory } from '../../base/spare-memory.ts';
 import { AnswerBuffer } from '../answer/answer-buffer.ts';
 import { GatheredReads } from '../data/gathered-reads.ts';
-import type { KnownHeads } from '../request/request-reader.ts';
+import type { KnownHeads } from './request-reader.ts';
 import { type ConnectionOwner, FastConnection } from './fast-connection.ts';
 import type { FastPathHost } from './fast-path-host.ts';
 import { FALLBACK_REASONS, type FallbackReason } from './fallback-reasons.ts';

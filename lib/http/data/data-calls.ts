@@ -15,7 +15,6 @@ import type { BulkHistogram, Metrics } from '../../env/observe/metrics.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import { PacedClock } from '../../env/time/paced-clock.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
-import { BYTES_PARAMETER, acceptsBase64 } from '../answer/binary-value.ts';
 import { type DataAnswer, STEP_HEADER, problemAnswer, withHeader } from '../answer/data-answer.ts';
 import { logIfInternal } from '../answer/problem.ts';
 import { stepStamp } from '../answer/step-stamp.ts';
@@ -34,6 +33,7 @@ import { admitRedis, redis } from './redis.ts';
 import { isPlainSet, set } from './set.ts';
 import { admitTouch, touch } from './touch.ts';
 import { routeAtOnce } from './write-route.ts';
+import { BYTES_PARAMETER, acceptsBase64 } from '../request/parameters.ts';
 
 export const DATA_CALLS: readonly DataCall[] = [
   { route: '/get/', methods: ['GET'], bodies: 'none', isRead: true, answer: get },

@@ -7,9 +7,9 @@ import type { Grant } from '../access/grant.ts';
 import type { DataAnswer } from '../answer/data-answer.ts';
 import type { StampedRequest } from '../answer/step-stamp.ts';
 import type { BodyBounds } from '../request/body-bounds.ts';
-import type { Client } from '../request/client.ts';
+import type { Client } from '../access/client.ts';
 import { decodeKey } from '../request/key.ts';
-import type { RequestHead } from '../request/request-head.ts';
+import type { RequestHead } from './request-head.ts';
 
 /** The connection on which a data request arrived, and on which its response leaves. */
 export interface Requester extends Client {

@@ -7,13 +7,14 @@ import { LIMITS } from '../../base/limits.ts';
 import { type Position, formatPosition } from '../../protocol/position.ts';
 import { formatDeadline } from '../../protocol/row.ts';
 import type { KeyList, KeyListRequest } from '../../data/read-api.ts';
-import { BYTES_PARAMETER, acceptsBase64, shownValue } from '../answer/binary-value.ts';
+import { shownValue } from '../answer/binary-value.ts';
 import { type DataAnswer, documentAnswer, withHeader } from '../answer/data-answer.ts';
 import { encodeKeepingSlashes, encodeKey } from '../request/key.ts';
 import type { ValueFormat } from '../request/media-type.ts';
 import { type Query, RANGE_PARAMETERS } from '../request/query.ts';
 import type { CallContext, DataRequest } from './data-request.ts';
 import { untilEverywhere, untilPrefixShown } from './until-shown.ts';
+import { BYTES_PARAMETER, acceptsBase64 } from '../request/parameters.ts';
 
 const PAGE_PARAMETERS = ['after', 'reverse', 'limit', 'delimiter', 'values'] as const;
 export const KEYS_PARAMETERS = [...RANGE_PARAMETERS, ...PAGE_PARAMETERS, 'count', 'pages', BYTES_PARAMETER];

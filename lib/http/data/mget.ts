@@ -10,7 +10,7 @@ import type { ByteRange } from '../../protocol/operation-codec.ts';
 import { formatPosition } from '../../protocol/position.ts';
 import { formatDeadline } from '../../protocol/row.ts';
 import type { ReadResult, Reads } from '../../data/read-api.ts';
-import { acceptsBase64, binaryValue } from '../answer/binary-value.ts';
+import { binaryValue } from '../answer/binary-value.ts';
 import { type DataAnswer, documentAnswer } from '../answer/data-answer.ts';
 import { LARGE_ANSWER_BYTES, checkJsonBudget, untilTurn } from '../answer/large-answer.ts';
 import { type DocumentShape, checkKey } from '../../protocol/json-document.ts';
@@ -24,6 +24,7 @@ import {
   untilFillsShown,
   untilShown,
 } from './until-shown.ts';
+import { acceptsBase64 } from '../request/parameters.ts';
 
 /** A key's row. It has no value if the request says `values=false`. */
 type Found = Omit<ReadResult, 'value'> & { readonly value: Value | undefined };

@@ -16,7 +16,7 @@ import {
 import { rangeOf } from '../answer/json-value.ts';
 import type { BodyBounds } from '../request/body-bounds.ts';
 import { type RequestContent, checkIdempotencyKey } from '../request/idempotency-key.ts';
-import type { RequestHead } from '../request/request-head.ts';
+import type { RequestHead } from './request-head.ts';
 import type { DataRequest } from './data-request.ts';
 import type { ParsedWrite, WriteCall } from './write-call.ts';
 

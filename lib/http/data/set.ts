@@ -2,7 +2,7 @@
 import { type ByteRange, type ValueRange, textOf, valueOfRange } from '../../protocol/operation-codec.ts';
 import type { AliasedRequest } from '../../protocol/requested-operation.ts';
 import type { PlainSet } from '../../data/write-api.ts';
-import type { RequestHead } from '../request/request-head.ts';
+import type { RequestHead } from './request-head.ts';
 import { VALUE_BOUNDS, valueBytesOf } from '../request/value.ts';
 import type { CallContext, DataRequest } from './data-request.ts';
 import { contentOf, singleWrite } from './one-key.ts';

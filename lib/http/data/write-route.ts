@@ -9,7 +9,7 @@ import { type DataAnswer, FOUND, UsualAnswer, withHeader } from '../answer/data-
 import { rangeOf } from '../answer/json-value.ts';
 import { FORWARDED_HEADER } from '../request/forwarded-headers.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
-import type { RequestHead } from '../request/request-head.ts';
+import type { RequestHead } from './request-head.ts';
 import { targetForRedirect } from '../request/request-target.ts';
 import type { WaitingRequest } from './data-request.ts';
 import { CLUSTER_HEADER } from './forwarded-write.ts';

@@ -112,3 +112,13 @@ function levelOf(text: string): NonNullable<WriteDurability['ack']> {
   if (level === undefined) throw unexpectedText('ack', text, ACK_LEVEL_EXPECTED);
   return level;
 }
+
+export const BYTES_PARAMETER = 'bytes';
+
+/**
+ * Returns whether the query has `bytes=base64`.
+ * @throws ShiplogError `bad-request` if it names another encoding.
+ */
+export function acceptsBase64(query: Query): boolean {
+  return query.matching(BYTES_PARAMETER, /^base64$/, 'base64') !== undefined;
+}

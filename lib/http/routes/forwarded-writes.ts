@@ -17,7 +17,7 @@ import { DATA_CALLS } from '../data/data-calls.ts';
 import { DataRequest, type Requester } from '../data/data-request.ts';
 import type { RouteOptions } from '../http-context.ts';
 import { FORWARDED_HEADER } from '../request/forwarded-headers.ts';
-import { RequestHead } from '../request/request-head.ts';
+import { RequestHead } from '../data/request-head.ts';
 import { parseRequestTarget } from '../request/request-target.ts';
 
 /** Executes forwarded writes. All replicas share one instance, and therefore share its limits. */

@@ -9,7 +9,7 @@ import { LIMITS } from '../../base/limits.ts';
 import type { HistoryEntry, HistoryLine } from '../../protocol/history-document.ts';
 import { textOf } from '../../protocol/operation-codec.ts';
 import { type Position, formatPosition } from '../../protocol/position.ts';
-import { BYTES_PARAMETER, acceptsBase64, binaryValue } from '../answer/binary-value.ts';
+import { binaryValue } from '../answer/binary-value.ts';
 import { DATA_HEADERS, POSITION_HEADER } from '../answer/data-answer.ts';
 import {
   NDJSON_TYPE,
@@ -25,6 +25,7 @@ import { momentIn } from '../request/moment.ts';
 import type { Query } from '../request/query.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
 import { stampedRequestOf } from './koa-request.ts';
+import { BYTES_PARAMETER, acceptsBase64 } from '../request/parameters.ts';
 
 export function addHistoryRoute(router: Router<HttpState>, options: RouteOptions): void {
   const { node, streams, logger } = options;

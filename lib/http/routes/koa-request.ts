@@ -3,12 +3,12 @@ import type { WriteRoute } from '../../cluster/forwarding/forwarded-write.ts';
 import type { NodeApi } from '../../node/node-api.ts';
 import { type DataAnswer, STEP_HEADER } from '../answer/data-answer.ts';
 import { stepStamp } from '../answer/step-stamp.ts';
-import type { Client } from '../request/client.ts';
+import type { Client } from '../access/client.ts';
 import type { DataNode, WaitingRequest } from '../data/data-request.ts';
 import { untilShown } from '../data/until-shown.ts';
 import { redirectTo, routeOfWrite } from '../data/write-route.ts';
 import type { HttpContext } from '../http-context.ts';
-import { RequestHead } from '../request/request-head.ts';
+import { RequestHead } from '../data/request-head.ts';
 
 /**
  * Converts a Koa request into a `WaitingRequest`.

@@ -11,15 +11,14 @@ import type { UndoReport, UndoSample } from '../../protocol/undo-document.ts';
 import type { LogFields } from '../../env/observe/logger.ts';
 import type { RunningUndo, UndoRequest } from '../../data/past/past-api.ts';
 import { callerOf } from '../access/caller.ts';
-import { BYTES_PARAMETER, acceptsBase64 } from '../answer/binary-value.ts';
 import { DATA_HEADERS } from '../answer/data-answer.ts';
 import { PROGRESS_PARAMETER, type Progress, ProgressLines } from '../answer/progress-lines.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { MOMENT_EXPECTED, momentIn } from '../request/moment.ts';
-import { refuseUnsynced } from '../request/parameters.ts';
+import { BYTES_PARAMETER, acceptsBase64, refuseUnsynced } from '../request/parameters.ts';
 import { type Query, RANGE_PARAMETERS } from '../request/query.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
-import type { RequestHead } from '../request/request-head.ts';
+import type { RequestHead } from '../data/request-head.ts';
 import { JobRelay } from './job-relay.ts';
 import { redirect, routeOfJob, stampedRequestOf } from './koa-request.ts';
 

@@ -1,6 +1,6 @@
 /** The checks that need no trial, because the node learns their facts in its daily work. */
 import type { MemberList } from '../../cluster/membership/member-list.ts';
-import type { Follower } from '../../cluster/replication/follower.ts';
+import type { Follower } from '../../cluster/membership/follower.ts';
 import type { UpstreamLink } from '../../cluster/replication/upstream-link.ts';
 import { commitsWrites } from '../../cluster/role-machine.ts';
 import type { Role } from '../../cluster/role.ts';

@@ -1,11 +1,11 @@
 import { expect } from 'chai';
 
 import {
-  type Confirmation,
   ConfirmationDecoder,
   ConfirmationEncoder,
   encodeConfirmation,
 } from '../../../lib/cluster/replication/confirmation.ts';
+import type { Confirmation } from '../../../lib/cluster/membership/follower.ts';
 
 describe('ConfirmationDecoder', () => {
   it('keeps only the known fields of what a replica says about its table', () => {

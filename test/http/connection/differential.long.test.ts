@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { FOREIGN_REASONS } from '../../../lib/http/request/request-reader.ts';
+import { FOREIGN_REASONS } from '../../../lib/http/connection/request-reader.ts';
 import { requires } from '../../support/requires.ts';
 import { compareFastPath } from './differential.ts';
 

@@ -8,10 +8,10 @@ import {
   HEAD_BYTES_MAX,
   type KnownHeads,
   RequestReader,
-} from '../../../lib/http/request/request-reader.ts';
+} from '../../../lib/http/connection/request-reader.ts';
 import type { DataRequest, Requester } from '../../../lib/http/data/data-request.ts';
 import { VALUE_BOUNDS } from '../../../lib/http/request/value.ts';
-import { CLIENT_HEADS } from '../connection/client-heads.ts';
+import { CLIENT_HEADS } from './client-heads.ts';
 
 const GET = 'GET /get/key HTTP/1.1\r\n';
 const SET = 'POST /set/key HTTP/1.1\r\n';

@@ -1,12 +1,5 @@
 import { expect } from 'chai';
-import type { Confirmation } from '../../../lib/cluster/replication/confirmation.ts';
-import {
-  type Follower,
-  confirmed,
-  connected,
-  disconnected,
-  lagMs,
-} from '../../../lib/cluster/replication/follower.ts';
+import { type Confirmation, type Follower, confirmed, connected, disconnected, lagMs } from '../../../lib/cluster/membership/follower.ts';
 
 const claim = {
   nodeId: 'n',

@@ -9,17 +9,17 @@ import type { DataDirectory } from '../../storage/directory/data-directory.ts';
 import type { ClusterTime } from '../../storage/table/cluster-time.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
 import type { CurrentGeneration } from '../current-generation.ts';
-import type { Failover } from '../failover/failover.ts';
-import type { Fencing } from '../failover/fencing.ts';
-import { fulfilVotes } from '../failover/fulfil-votes.ts';
-import type { AnnouncedPosition, VoteBook } from '../failover/vote-book.ts';
+import type { Failover } from './failover.ts';
+import type { Fencing } from './fencing.ts';
+import { fulfilVotes } from './fulfil-votes.ts';
+import type { AnnouncedPosition, VoteBook } from './vote-book.ts';
 import type { FullDiskPolicy } from '../full-disk-policy.ts';
 import type { Member, MemberList } from '../membership/member-list.ts';
 import type { NodeIdChange } from '../node-id-change.ts';
 import type { Role } from '../role.ts';
-import type { HeartbeatFrame } from './stream-protocol.ts';
-import type { UpstreamAddress } from './upstream-address.ts';
-import type { UpstreamLink, UpstreamListener } from './upstream-link.ts';
+import type { HeartbeatFrame } from '../replication/stream-protocol.ts';
+import type { UpstreamAddress } from '../replication/upstream-address.ts';
+import type { UpstreamLink, UpstreamListener } from '../replication/upstream-link.ts';
 
 export interface UpstreamEventsOptions {
   readonly node: ClusterOptions;

@@ -2,16 +2,8 @@ import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import type { Wal } from '../../storage/wal/wal.ts';
-import type { Member, MemberList } from '../membership/member-list.ts';
-import type { Confirmation } from './confirmation.ts';
-import {
-  type Follower,
-  type FollowerIdentity,
-  confirmed,
-  connected,
-  disconnected,
-  lagMs,
-} from './follower.ts';
+import type { Member, MemberList } from './member-list.ts';
+import { type Confirmation, type Follower, type FollowerIdentity, confirmed, connected, disconnected, lagMs } from './follower.ts';
 
 export interface FollowerTableOptions {
   readonly wal: Pick<Wal, 'end'>;

@@ -1,17 +1,17 @@
 /** Admits the requests that read the cluster's past, and opens the archive for them. */
-import { ShiplogError, messageOf } from '../../base/errors.ts';
-import { LIMITS } from '../../base/limits.ts';
-import type { HistoryDone } from '../../protocol/history-document.ts';
-import type { Logger } from '../../env/observe/logger.ts';
-import type { Clock } from '../../env/time/clock.ts';
-import type { Engine } from '../../storage/engine.ts';
-import type { ObjectStore } from '../../archive/object-store.ts';
-import type { EngineSource } from '../engine-source.ts';
-import { KeyHistory } from '../history/key-history.ts';
-import { type UndoParts, UndoRun } from '../undo/undo-run.ts';
-import { ArchivedPast } from './archived-past.ts';
-import type { HistoryListener, HistoryRequest, NodePast, RunningUndo, UndoRequest } from './past-api.ts';
-import { Past } from './past.ts';
+import { ShiplogError, messageOf } from '../base/errors.ts';
+import { LIMITS } from '../base/limits.ts';
+import type { HistoryDone } from '../protocol/history-document.ts';
+import type { Logger } from '../env/observe/logger.ts';
+import type { Clock } from '../env/time/clock.ts';
+import type { Engine } from '../storage/engine.ts';
+import type { ObjectStore } from '../archive/object-store.ts';
+import type { EngineSource } from './engine-source.ts';
+import { KeyHistory } from './history/key-history.ts';
+import { type UndoParts, UndoRun } from './undo/undo-run.ts';
+import { ArchivedPast } from './past/archived-past.ts';
+import type { HistoryListener, HistoryRequest, NodePast, RunningUndo, UndoRequest } from './past/past-api.ts';
+import { Past } from './past/past.ts';
 
 export interface PastHost extends EngineSource {
   readonly clock: Clock;

@@ -1,4 +1,4 @@
-import type { AccessGuard } from '../access/access-guard.ts';
+import type { AccessGuard } from './access-guard.ts';
 
 /**
  * The client that sent a request. A waiting request uses this to learn whether the client is still connected

@@ -1,7 +1,6 @@
 /** Defines a node's record of one follower, and the pure functions that update the record. */
 import type { TableFinding } from '../../protocol/digest-point.ts';
-import type { Confirmation } from './confirmation.ts';
-import type { Member } from '../membership/member-list.ts';
+import type { Member } from './member-list.ts';
 
 /** What a follower states about itself when it requests the log. */
 export interface FollowerIdentity {
@@ -19,6 +18,46 @@ export interface FollowerIdentity {
   readonly takesEarly?: boolean | undefined;
   /** The follower's release. Releases up to 0.20 do not state it. */
   readonly version?: string | undefined;
+}
+
+/** What a follower reports about its progress. */
+export interface Confirmation {
+  readonly epochId: string;
+  readonly durableLsn: number;
+  readonly appliedLsn: number;
+  /** How far the replica's clock is ahead of cluster time. It is absent while they agree. */
+  readonly clockAheadMs?: number | undefined;
+  /**
+   * False while the replica is still downloading a snapshot. Its confirmations then do not count toward
+   * acknowledging a write.
+   */
+  readonly isReady: boolean;
+  /**
+   * The sequence number of the last member list that the replica has received. Lists are numbered from 1 on
+   * each stream. If the replica has not saved that list to disk yet, the value is 0.
+   */
+  readonly listCount?: number | undefined;
+  /**
+   * The sequence number of a request for a read lease, if the replica is asking for one. A read lease is a
+   * time-limited right to serve up-to-date reads (see `step-lease.ts`).
+   */
+  readonly leaseRequest?: number | undefined;
+  /**
+   * Tells the primary that the replica has received a read lease. The value is the sequence number of the
+   * request that the primary granted.
+   */
+  readonly receivedGrant?: number | undefined;
+  /** Comes with a request for a lease: the longest one that the replica agrees to. The default is `LEASE_MS`. */
+  readonly leaseMsMax?: number | undefined;
+  /**
+   * The `sentMs` of a heartbeat, plus the time that the replica has held it. When this arrives, the primary's
+   * clock is one round trip ahead of it.
+   */
+  readonly echoMs?: number | undefined;
+  /**
+   * The result of the last integrity check of the replica's SQLite table; undefined before the first check.
+   */
+  readonly table?: TableFinding | undefined;
 }
 
 export interface Follower extends FollowerIdentity {

@@ -16,8 +16,8 @@ import { KIB, LIMITS, MIB } from '../../base/limits.ts';
 import type { WriteGuard } from '../access/write-guard.ts';
 import { DATA_CALLS } from '../data/data-calls.ts';
 import { type DataCall, DataRequest, type Requester } from '../data/data-request.ts';
-import { IDEMPOTENCY_KEY_LENGTH_MAX } from './idempotency-key.ts';
-import { RequestHead } from './request-head.ts';
+import { IDEMPOTENCY_KEY_LENGTH_MAX } from '../request/idempotency-key.ts';
+import { RequestHead } from '../data/request-head.ts';
 
 /** The reasons why `RequestReader` leaves a request to node:http, which then serves or refuses it. */
 export const FOREIGN_REASONS = [

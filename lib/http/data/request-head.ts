@@ -8,14 +8,14 @@ import type { Grant } from '../access/grant.ts';
 import { type PrefixRule, prefixRuleOf } from '../access/prefix-rules.ts';
 import { scopeOf } from '../access/route-scopes.ts';
 import type { WriteGuard } from '../access/write-guard.ts';
-import { writeConditionOf } from './conditions.ts';
-import { type Counting, countingOf } from './counting.ts';
-import { forwardedHeadersOf, FORWARDED_HEADER } from './forwarded-headers.ts';
-import { IDEMPOTENCY_HEADER } from './idempotency-key.ts';
-import { type ValueFormat, negotiateFormat } from './media-type.ts';
-import { type DataParameters, READ_PARAMETERS, WRITE_PARAMETERS, parametersOf } from './parameters.ts';
-import { Query } from './query.ts';
-import { type BodyKind, bodyKindOf } from './value.ts';
+import { writeConditionOf } from '../request/conditions.ts';
+import { type Counting, countingOf } from '../request/counting.ts';
+import { forwardedHeadersOf, FORWARDED_HEADER } from '../request/forwarded-headers.ts';
+import { IDEMPOTENCY_HEADER } from '../request/idempotency-key.ts';
+import { type ValueFormat, negotiateFormat } from '../request/media-type.ts';
+import { type DataParameters, READ_PARAMETERS, WRITE_PARAMETERS, parametersOf } from '../request/parameters.ts';
+import { Query } from '../request/query.ts';
+import { type BodyKind, bodyKindOf } from '../request/value.ts';
 
 /**
  * The head of a data request, without its key and body. Each part is parsed on first use and then cached,
