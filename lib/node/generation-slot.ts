@@ -79,7 +79,6 @@ export class GenerationSlot implements CurrentGeneration {
         keepsLog: () => isResuming(role.state) || directory.identity.fence !== null,
         isEnding: () => isEnding(role.state),
         onFailed: (error) => role.fail(error),
-        onTableMoved: () => this.#saveTableFileMark(),
       },
       archiving: { ...archiving, saveArchivedIn: (facts) => this.#saveArchivedIn(facts) },
     }).catch((error: unknown) => {

@@ -53,7 +53,7 @@ export interface OpenGenerationOptions {
   readonly keepsStep: () => boolean;
   readonly role: RoleNeeds;
   readonly clocks: ClockListeners;
-  readonly engine: Pick<EngineOptions, 'freeBytes' | 'keepsLog' | 'isEnding' | 'onFailed' | 'onTableMoved'>;
+  readonly engine: Pick<EngineOptions, 'freeBytes' | 'keepsLog' | 'isEnding' | 'onFailed'>;
   readonly downstream: DownstreamNeeds;
   readonly archiving: ArchivingNeeds;
   readonly lendingTerms: LendingTerms;

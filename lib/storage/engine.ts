@@ -22,7 +22,7 @@ import { VisibleTable } from './table/visible-table.ts';
 import { LogOnce } from '../env/observe/log-once.ts';
 import { Checkpointer } from './table/checkpointer.ts';
 import type { Store } from './table/store.ts';
-import { VacuumScheduler } from './table/vacuum-scheduler.ts';
+import { vacuumOldTable } from './table/vacuum-old-table.ts';
 import { TableHealth } from './table/table-health.ts';
 import { Scrubber } from './wal/scrubber.ts';
 import type { LogNeeds, RetentionRules } from './wal/retention.ts';
@@ -77,8 +77,6 @@ export interface EngineOptions {
   readonly onFailed: (error: unknown) => void;
   /** Called after each transaction of the store. */
   readonly onApplied: () => void;
-  /** Called after a vacuum has put a rebuilt database file in place of the old one. */
-  readonly onTableMoved: () => Promise<void>;
 }
 
 const RETENTION_INTERVAL_MS = 60_000;
@@ -101,7 +99,6 @@ export class Engine implements HotReads {
   readonly tableHealth: TableHealth;
   readonly #options: EngineOptions;
   readonly #checkpointer: Checkpointer;
-  readonly #vacuumScheduler: VacuumScheduler;
   readonly #scrubber: Scrubber;
   readonly #freeBytesWarning: LogOnce;
   #retentionTimer: Timer | undefined;
@@ -148,13 +145,6 @@ export class Engine implements HotReads {
       intervalMs: checkpointIntervalMs,
       onCheckpointed: (point) => this.#checkpointed(point),
       onFailed: options.onFailed,
-    });
-    this.#vacuumScheduler = new VacuumScheduler({
-      store,
-      clock: environment.clock,
-      logger,
-      freeBytes: this.#freeBytes,
-      onMoved: options.onTableMoved,
     });
     this.throttle = new WriteThrottle(environment.clock, [this.table, this.#checkpointer]);
     this.committer = new Committer({
@@ -209,6 +199,7 @@ export class Engine implements HotReads {
     let wal: Wal | undefined;
     let engine: Engine | undefined;
     try {
+      await vacuumOldTable(store, logger);
       // Checkpoint SQLite first, to learn which log records it has stored durably. The log may delete only
       // those records. If a database reader or a full disk prevents the checkpoint, the log keeps its records
       // until a later checkpoint.
@@ -399,7 +390,6 @@ export class Engine implements HotReads {
     await closeInOrder([
       () => this.#retaining,
       () => this.#scrubber.stop(),
-      () => this.#vacuumScheduler.stop(),
       () => this.tableHealth.stop(),
       () => this.table.stop(),
       () => this.table.applyRest(),

@@ -191,7 +191,6 @@ function openEngine(generation: Generation): Promise<Engine> {
     isEnding: () => false,
     onFailed: (error) => expect.fail(String(error)),
     onApplied: () => {},
-    onTableMoved: () => Promise.resolve(),
   });
 }
 

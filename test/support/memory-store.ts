@@ -280,8 +280,8 @@ export class MemoryStore implements Store {
     return 0;
   }
 
-  vacuum(): Promise<boolean> {
-    return Promise.resolve(false);
+  vacuum(): Promise<void> {
+    return Promise.resolve();
   }
 
   async exportSnapshot(path: string): Promise<SnapshotFile> {

@@ -61,12 +61,6 @@ export class EarlyFlush {
     await (await databaseFile)?.close().catch(() => {});
   }
 
-  /** Closes the database file if a vacuum has replaced it, so that the disk gets its space back. */
-  async closeIfReplaced(): Promise<void> {
-    const stats = await (await this.#databaseFile)?.stat().catch(() => undefined);
-    if (stats?.nlink === 0) await this.close();
-  }
-
   async #flushWhileWorking(): Promise<void> {
     this.#isFlushing = true;
     while (this.#workCount > 0) {

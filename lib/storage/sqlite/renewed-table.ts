@@ -15,7 +15,7 @@ export function changeRenewedValues(database: Database, changes: RenewedValueCha
     .run(removedThroughLsn, values.length + EXTRA_REMOVALS_MAX);
 }
 
-export function keepRenewedValues(database: Database, values: readonly RenewedValue[]): void {
+function keepRenewedValues(database: Database, values: readonly RenewedValue[]): void {
   allowRenewals(database);
   const upsert = database.prepare(
     'INSERT INTO renewed(id, last_lsn, value) VALUES (?, ?, ?) ' +

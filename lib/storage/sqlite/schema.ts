@@ -176,7 +176,7 @@ export function allowsRenewals(database: Database): boolean {
   return formatOf(database) >= FORMAT.withRenewals;
 }
 
-export function allowsBinaryValues(database: Database): boolean {
+function allowsBinaryValues(database: Database): boolean {
   return formatOf(database) >= FORMAT.withBinaryValues;
 }
 

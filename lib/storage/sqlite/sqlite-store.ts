@@ -13,6 +13,7 @@
  * so none of them blocks the event loop.
  */
 import SqliteDatabase, { type Database } from 'better-sqlite3';
+import { rmSync } from 'node:fs';
 import { DAMAGE_REMEDY } from '../damage-remedy.ts';
 import type { DigestPoint } from '../../protocol/digest-point.ts';
 import { EpochHistory, type LogPoint } from '../../protocol/epoch-history.ts';
@@ -72,7 +73,6 @@ import type {
   RowsPage,
 } from './store-calls.ts';
 import { errorOf, StoreThread } from './store-thread.ts';
-import { removeVacuumFile } from './table-vacuum.ts';
 import type { EvictionSlice, EvictionSliceRequest } from '../table/eviction-slice.ts';
 import type { UsageSlice, UsageSliceRequest } from '../table/usage-slice.ts';
 import type { Value } from '../../protocol/value.ts';
@@ -154,9 +154,7 @@ type LastingThread = 'checkpointer' | 'lister' | 'counter' | `prefetcher ${numbe
 
 export class SqliteStore implements Store {
   readonly #path: string;
-  readonly #clock: Pick<Clock, 'defer'>;
-  readonly #hints: RowHints;
-  #reader: PointReader;
+  readonly #reader: PointReader;
   readonly #coldReads: ColdReads;
   readonly #earlyFlush: EarlyFlush;
   readonly writeLevel: number;
@@ -171,9 +169,6 @@ export class SqliteStore implements Store {
   readonly #lasting = new Map<LastingThread, Promise<StoreThread>>();
   readonly #listings = new Set<Promise<unknown>>();
   #isCheckpointed = false;
-  #isCheckpointing = false;
-  /** Pending while a vacuum swaps the database file. No thread may open the file meanwhile. */
-  #exchange: Promise<unknown> | undefined;
   /** All open threads except the writer. */
   readonly #tasks = new Set<StoreThread>();
   /** The threads that write or read a copy of the table, with the path of that copy. */
@@ -205,7 +200,8 @@ export class SqliteStore implements Store {
     const hints = new RowHints();
     let reader: PointReader | undefined;
     try {
-      removeVacuumFile(options.path);
+      // Releases up to 0.32 leave this file if they crash during a vacuum.
+      rmSync(`${options.path}-next`, { force: true });
       makeInPlaceFile(`${options.path}-shm`);
       // Open the writer's connection first, because only the writer can prepare the file. It runs SQLite's
       // recovery, and switches the file to WAL mode if the file came from a snapshot.
@@ -217,7 +213,7 @@ export class SqliteStore implements Store {
       });
       const clock = options.clock ?? new RealClock();
       reader = new PointReader({ database: openPointReader(options.path), hints, clock });
-      return new SqliteStore({ path: options.path, clock, reader, writer, hints, opened });
+      return new SqliteStore({ path: options.path, clock, reader, writer, opened });
     } catch (error) {
       reader?.close();
       await writer.close();
@@ -236,11 +232,9 @@ export class SqliteStore implements Store {
     readonly clock: Pick<Clock, 'defer'>;
     readonly reader: PointReader;
     readonly writer: StoreThread;
-    readonly hints: RowHints;
     readonly opened: OpenedTable;
   }) {
     this.#path = parts.path;
-    this.#clock = parts.clock;
     this.#reader = parts.reader;
     this.#earlyFlush = new EarlyFlush(parts.path, new RealClock());
     this.#coldReads = new ColdReads({
@@ -249,7 +243,6 @@ export class SqliteStore implements Store {
         this.#list((thread) => thread.call('prefetch', { keys }), `prefetcher ${index}`),
     });
     this.#writer = parts.writer;
-    this.#hints = parts.hints;
     this.#applied = stateOf(parts.opened);
     this.writeLevel = parts.opened.writeLevel;
     this.#hasHadPages = parts.opened.hasHadPages;
@@ -392,9 +385,6 @@ export class SqliteStore implements Store {
   }
 
   async #checkpoint(isUnderLoad: () => boolean): Promise<LogPoint | undefined> {
-    while (this.#exchange !== undefined) await this.#exchange;
-    this.#isCheckpointing = true;
-    try {
       // The first checkpoint happens while the node starts, when the writer thread is idle. Run it in that
       // thread, so that the checkpointer thread need not be started yet.
       if (!this.#isCheckpointed) {
@@ -410,9 +400,6 @@ export class SqliteStore implements Store {
       // SQLite's WAL is large or writes have paused, so empty the WAL. That blocks SQLite's writer only
       // briefly, because the checkpoint above has already copied almost all pages to the database file.
       return (await this.#emptyWal(walBytes, isUnderLoad)) ?? point;
-    } finally {
-      this.#isCheckpointing = false;
-    }
   }
 
   /** A thread costs 16 MiB, so the writer does the checkpoints until one is large enough to hold it up. */
@@ -473,52 +460,12 @@ export class SqliteStore implements Store {
     return this.#givesSpaceBack;
   }
 
-  async vacuum(): Promise<boolean> {
-    try {
-      if (await this.#writer.call('vacuum', undefined)) return true;
-      const exchange = this.#exchangeFile();
-      this.#exchange = exchange.catch(() => {});
-      return !(await exchange);
-    } catch (error) {
-      throw storeError(error, `can't move ${this.#path} into another file`);
-    } finally {
-      this.#exchange = undefined;
-    }
-  }
-
-  /**
-   * Replaces the database file with the vacuumed one. Other threads must close the old file first. A
-   * connection to the old file would mistake the new file's `-wal` and `-shm` for its own.
-   * @returns false if a thread is still using the old file.
-   */
-  async #exchangeFile(): Promise<boolean> {
-    await Promise.allSettled(this.#listings);
-    const lasting = await Promise.all(
-      [...this.#lasting.values()].map((thread) => thread.catch(() => undefined)),
-    );
-    if (this.#isCheckpointing || this.#tasks.size > lasting.filter((thread) => thread !== undefined).length) {
-      return false;
-    }
-    this.#lasting.clear();
-    for (const thread of lasting) if (thread !== undefined) await this.#endTask(thread);
-    if (!(await this.#writer.call('finishVacuum', undefined))) return false;
-    try {
-      // Switch the reader to the new file without any `await` in between. The writer already uses the new
-      // file, so a read from the old one could miss a write.
-      this.#reader.close();
-      this.#reader = new PointReader({
-        database: openPointReader(this.#path),
-        hints: this.#hints,
-        clock: this.#clock,
-      });
-    } catch (error) {
-      // The new file could not be opened for reading. Stop the writer, because nobody could read its writes.
-      await this.#writer.close();
-      throw error;
-    }
+  async vacuum(): Promise<void> {
+    assert(!this.#isCheckpointed, 'a vacuum comes before all other work');
+    await this.#writer.call('vacuum', undefined).catch((error: unknown) => {
+      throw storeError(error, `can't vacuum ${this.#path}`);
+    });
     this.#givesSpaceBack = true;
-    await this.#earlyFlush.closeIfReplaced();
-    return true;
   }
 
   async exportSnapshot(path: string): Promise<SnapshotFile> {
@@ -609,9 +556,6 @@ export class SqliteStore implements Store {
     read: (thread: StoreThread) => Promise<Result>,
     name: LastingThread = 'lister',
   ): Promise<Result> {
-    // Do not read while a vacuum swaps the database file. The swap in turn waits for reads that have already
-    // started, which `#listings` tracks.
-    while (this.#exchange !== undefined) await this.#exchange;
     const listing = this.#lastingThread(name).then(read);
     this.#listings.add(listing);
     try {
@@ -708,7 +652,6 @@ export class SqliteStore implements Store {
   }
 
   async #beginTask(name: string, mode: OpenRequest['mode'] = 'read'): Promise<StoreThread> {
-    while (this.#exchange !== undefined) await this.#exchange;
     if (this.#closed !== undefined) throw new ShiplogError('store-failed', 'the store is closed');
     const isAwaited = name === 'lister' || name === 'counter' || name.startsWith('prefetcher');
     const thread = new StoreThread(name, { isAwaited });

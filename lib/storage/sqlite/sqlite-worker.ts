@@ -44,7 +44,6 @@ import {
   type StoreThreadData,
 } from './store-calls.ts';
 import { rewindDatabaseFile } from './table-rewind.ts';
-import { TableVacuum } from './table-vacuum.ts';
 import { measureWalGrowth } from './wal-growth.ts';
 import { PrefixMeters } from './prefix-meters.ts';
 import type { PrefixSizes } from '../table/store.ts';
@@ -71,9 +70,6 @@ assert(port !== null, 'sqlite-worker.ts runs as a worker thread only');
 class SqliteWorker {
   #database: Database | undefined;
   #writer: SqliteWriter | undefined;
-  #hints: RowHints | undefined;
-  #idempotencyBounds = DEFAULT_IDEMPOTENCY_BOUNDS;
-  #vacuum: TableVacuum | undefined;
   readonly #meters = new PrefixMeters();
 
   readonly calls: {
@@ -85,8 +81,7 @@ class SqliteWorker {
     meterPrefixes: ({ prefixes }) => this.#meterPrefixes(prefixes),
     emptyWal: (request) => this.#writerOrThrow().emptyWal(request),
     emptyWalOrSync: () => this.#writerOrThrow().emptyWalOrSync(),
-    vacuum: () => this.#stepVacuum(),
-    finishVacuum: () => this.#finishVacuum(),
+    vacuum: () => this.#vacuum(),
     checkpoint: () => new SqliteCheckpointer(this.#databaseOrThrow()).checkpoint(),
     exportSnapshot: ({ path }) => exportSnapshot(this.#databaseOrThrow(), path),
     digestFile: ({ path }) => digestFile(path),
@@ -113,7 +108,6 @@ class SqliteWorker {
   }
 
   close(): void {
-    this.#vacuum?.abandon();
     this.#database?.close();
   }
 
@@ -121,9 +115,7 @@ class SqliteWorker {
     assert(this.#database === undefined, 'a thread opens one database');
     this.#database = mode === 'write' ? openWriter(path) : openReader(path);
     if (mode === 'write') {
-      this.#hints = new RowHints(hints);
-      this.#idempotencyBounds = idempotencyBounds;
-      this.#writer = new SqliteWriter(this.#database, this.#hints, {
+      this.#writer = new SqliteWriter(this.#database, new RowHints(hints), {
         idempotencyBounds,
         meters: this.#meters,
       });
@@ -159,7 +151,6 @@ class SqliteWorker {
     const { result: digest, writtenBytes } = measureWalGrowth(database, () =>
       this.#writerOrThrow().apply(request),
     );
-    this.#vacuum?.apply(request);
     return {
       digest,
       writtenBytes,
@@ -175,41 +166,16 @@ class SqliteWorker {
     return this.#meters.sizes;
   }
 
-  #stepVacuum(): boolean {
-    this.#vacuum ??= new TableVacuum(this.#databaseOrThrow(), this.#hints!, this.#idempotencyBounds);
-    return this.#inVacuum((vacuum) => vacuum.step());
-  }
-
-  #finishVacuum(): boolean {
-    const writer = this.#writerOrThrow();
-    const old = this.#databaseOrThrow();
-    if (writer.emptyWal() === undefined) return false;
-    this.#inVacuum((vacuum) => vacuum.seal());
-    // The old file is about to be replaced. Drop its writer, so that nothing is written if a later step
-    // fails.
-    this.#writer = undefined;
-    this.#vacuum!.replaceOldFile();
-    this.#vacuum = undefined;
-    this.#database = openWriter(old.name);
-    old.close();
-    // Carry the checksum of all rows over from the old database file to the rebuilt one. If the rebuild lost
-    // a row, the next full table scan computes a different checksum and so detects the loss.
-    this.#writer = new SqliteWriter(this.#database, this.#hints!, {
-      idempotencyBounds: this.#idempotencyBounds,
-      digestSum: writer.digestSum,
-      meters: this.#meters,
-    });
-    return true;
-  }
-
-  #inVacuum<Result>(run: (vacuum: TableVacuum) => Result): Result {
-    assert(this.#vacuum !== undefined, 'a vacuum is under way');
+  /** SQLite builds a copy in a temporary file, and writes it back in one transaction. */
+  #vacuum(): undefined {
+    const database = this.#databaseOrThrow();
+    // The copy may be larger than the machine's memory.
+    database.pragma('temp_store = FILE');
     try {
-      return run(this.#vacuum);
-    } catch (error) {
-      this.#vacuum.abandon();
-      this.#vacuum = undefined;
-      throw error;
+      database.pragma('auto_vacuum = FULL');
+      database.exec('VACUUM');
+    } finally {
+      database.pragma('temp_store = MEMORY');
     }
   }
 

@@ -63,12 +63,7 @@ const PAGES_PER_STEP = 512;
 
 export interface SqliteWriterOptions {
   readonly idempotencyBounds: IdempotencyBounds;
-  /**
-   * The checksum of all rows, if known (see `RollingDigest`). A vacuum replaces the database file and its
-   * writer. The old writer's checksum is then passed to the new writer through this option.
-   */
-  readonly digestSum?: number | undefined;
-  /** The sizes of prefixes that the writer keeps up to date. They outlive a vacuum as well. */
+  /** The sizes of prefixes that the writer keeps up to date. */
   readonly meters?: PrefixMeters;
 }
 
@@ -97,13 +92,13 @@ export class SqliteWriter {
   constructor(
     database: Database,
     hints: RowHints,
-    { idempotencyBounds, digestSum, meters = new PrefixMeters() }: SqliteWriterOptions,
+    { idempotencyBounds, meters = new PrefixMeters() }: SqliteWriterOptions,
   ) {
     this.#database = database;
     database.pragma(`cache_size = -${PAGE_CACHE_KIB}`);
     this.#records = new IdempotencyTable(database, idempotencyBounds);
     this.#owesSpace = database.pragma('auto_vacuum', { simple: true }) === INCREMENTAL;
-    this.#digest = new RollingDigest((rowId) => digestOfRow(this.#read.get(rowId)!), digestSum);
+    this.#digest = new RollingDigest((rowId) => digestOfRow(this.#read.get(rowId)!));
     this.#hints = hints;
     this.#meters = meters;
     this.#bytesOfRow = database
@@ -120,10 +115,6 @@ export class SqliteWriter {
     this.#readAfter = database.prepare(
       `SELECT rowid AS rowId, ${KEYED_ROW_FIELDS} FROM kv WHERE rowid > ? ORDER BY rowid`,
     );
-  }
-
-  get digestSum(): number | undefined {
-    return this.#digest.sum;
   }
 
   /**

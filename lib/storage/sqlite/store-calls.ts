@@ -33,13 +33,8 @@ export interface StoreCalls {
   readonly emptyWal: { readonly request: EmptyWalRequest; readonly result: LogPoint | undefined };
   /** Empties SQLite's WAL, like `emptyWal`. If the disk is too full for that, syncs the WAL instead. */
   readonly emptyWalOrSync: { readonly request: undefined; readonly result: LogPoint | undefined };
-  /** Starts or continues a vacuum in the writer thread. Returns whether more rows remain. */
-  readonly vacuum: { readonly request: undefined; readonly result: boolean };
-  /**
-   * Replaces the database file with the vacuumed one, in the writer thread. Returns false if a reader
-   * prevented the replacement.
-   */
-  readonly finishVacuum: { readonly request: undefined; readonly result: boolean };
+  /** Implements `Store.vacuum` in the writer thread. */
+  readonly vacuum: { readonly request: undefined; readonly result: undefined };
   /**
    * Runs a checkpoint in SQLite's PASSIVE mode, which waits for no reader or writer. Only the checkpointer
    * thread takes this call.

@@ -45,34 +45,22 @@ export interface DigestSums {
 export class RollingDigest {
   readonly #readRow: (rowId: number) => number;
   readonly #remembered = new RememberedRows();
-  #sums: DigestSums;
+  #sums: DigestSums = { all: undefined, scanned: 0 };
   #allChange = 0;
   #scannedChange = 0;
   /** The id of the last row that the current table scan has read, or 0 between scans. */
   #scannedRowId = 0;
 
-  /**
-   * @param readRow returns the digest of a row as the table currently stores it.
-   * @param sum the sum of the digests of all rows, if it is already known.
-   */
-  constructor(readRow: (rowId: number) => number, sum?: number) {
+  /** @param readRow returns the digest of a row as the table currently stores it. */
+  constructor(readRow: (rowId: number) => number) {
     this.#readRow = readRow;
-    this.#sums = { all: sum, scanned: 0 };
-  }
-
-  /**
-   * The sum of all row digests, without uncommitted changes. Undefined until the first full scan of the table
-   * has finished.
-   */
-  get sum(): number | undefined {
-    return this.#sums.all;
   }
 
   get scannedRowId(): number {
     return this.#scannedRowId;
   }
 
-  /** The table's digest (`sum`) in hexadecimal. Null until the first full scan of the table has finished. */
+  /** The sum of all committed row digests, in hexadecimal. Null until the first full scan has finished. */
   get text(): string | null {
     return this.#sums.all === undefined ? null : formatDigest(this.#sums.all);
   }

@@ -268,14 +268,11 @@ export interface Store {
   readonly givesSpaceBack: boolean;
 
   /**
-   * Runs one step of a vacuum. A vacuum moves the table to a new database file that can shrink when rows are
-   * deleted. Each step copies the next slice of rows.
-   *
-   * Reads and writes continue, delayed by a few milliseconds at most. A failure leaves the table unchanged.
-   * @returns whether more steps are needed.
-   * @throws ShiplogError `store-failed` or `disk-full`; the next call starts over.
+   * Rewrites the database file without its unused space, so that it shrinks from then on. This renumbers the
+   * rows, so call it only directly after the store has opened. A failure or a crash leaves the table unchanged.
+   * @throws ShiplogError `store-failed` or `disk-full`.
    */
-  vacuum(): Promise<boolean>;
+  vacuum(): Promise<void>;
 
   /** Counts all rows. This reads the whole table, so it is too slow for hot paths. */
   countRows(): Promise<number>;
