@@ -113,7 +113,8 @@ describe('the architecture', () => {
     });
 
     it(`stacks the subfolders of ${folder}, so that none imports a higher one`, () => {
-      const layerOf = (file: string): number => layers.findIndex((layer) => isIn(file, [`${folder}/${layer}`]));
+      const layerOf = (file: string): number =>
+        layers.findIndex((layer) => isIn(file, [`${folder}/${layer}`]));
       const wrong = IMPORTS.filter(
         ({ file, specifier }) =>
           layerOf(file) >= 0 && layerOf(resolve(dirname(file), specifier)) > layerOf(file),
@@ -210,7 +211,9 @@ interface Rule {
 function rowsOf(heading: string): readonly (readonly [folder: string, list: string])[] {
   const paragraphs = readFileSync(join(PROJECT, 'ARCHITECTURE.md'), 'utf8').split('\n\n');
   const table = paragraphs.find((paragraph) => paragraph.startsWith(heading))!;
-  return [...table.matchAll(/^\| ([a-z\d]+) \| (.+) \|$/gm)].slice(1).map(([, folder, list]) => [folder!, list!]);
+  return [...table.matchAll(/^\| ([a-z\d]+) \| (.+) \|$/gm)]
+    .slice(1)
+    .map(([, folder, list]) => [folder!, list!]);
 }
 
 /** Returns the subfolders of each folder that has an order, from the lowest to the highest. */
@@ -221,15 +224,15 @@ function tableOfLayers(): ReadonlyMap<string, readonly string[]> {
 function tableOfImports(): ReadonlyMap<string, Rule> {
   return new Map(
     rowsOf('| folder | may import |').map(([folder, list]) => [
-        folder,
-        {
-          folders: new Set(
-            list === 'nothing' ? [] : list.split(', ').filter((name) => /^[a-z\d]+$/.test(name)),
-          ),
-          typesOf: new Set([...list.matchAll(/([a-z\d]+) as types/g)].map((match) => match[1]!)),
-          everything: list === 'everything',
-        },
-      ]),
+      folder,
+      {
+        folders: new Set(
+          list === 'nothing' ? [] : list.split(', ').filter((name) => /^[a-z\d]+$/.test(name)),
+        ),
+        typesOf: new Set([...list.matchAll(/([a-z\d]+) as types/g)].map((match) => match[1]!)),
+        everything: list === 'everything',
+      },
+    ]),
   );
 }
 

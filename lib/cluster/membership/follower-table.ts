@@ -3,7 +3,15 @@ import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import type { Wal } from '../../storage/wal/wal.ts';
 import type { Member, MemberList } from './member-list.ts';
-import { type Confirmation, type Follower, type FollowerIdentity, confirmed, connected, disconnected, lagMs } from './follower.ts';
+import {
+  type Confirmation,
+  type Follower,
+  type FollowerIdentity,
+  confirmed,
+  connected,
+  disconnected,
+  lagMs,
+} from './follower.ts';
 
 export interface FollowerTableOptions {
   readonly wal: Pick<Wal, 'end'>;

@@ -41,7 +41,11 @@ export interface StepReadsOptions {
   readonly role: Pick<Role, 'state'>;
   readonly generation: Pick<CurrentGeneration, 'engine' | 'downstream'>;
   /** What a replica has learnt from the node that it follows: see `UpstreamLink`. */
-  readonly upstream: { readonly isInStep: boolean; readonly minAppliedLsn: number; readonly replicatedLsn: number };
+  readonly upstream: {
+    readonly isInStep: boolean;
+    readonly minAppliedLsn: number;
+    readonly replicatedLsn: number;
+  };
   /** Returns true if this node's configuration uses `ack=step`. */
   readonly keepsStep: () => boolean;
   readonly minAppliedChanges: Broadcast;

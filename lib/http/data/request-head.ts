@@ -13,7 +13,12 @@ import { type Counting, countingOf } from '../request/counting.ts';
 import { forwardedHeadersOf, FORWARDED_HEADER } from '../request/forwarded-headers.ts';
 import { IDEMPOTENCY_HEADER } from '../request/idempotency-key.ts';
 import { type ValueFormat, negotiateFormat } from '../request/media-type.ts';
-import { type DataParameters, READ_PARAMETERS, WRITE_PARAMETERS, parametersOf } from '../request/parameters.ts';
+import {
+  type DataParameters,
+  READ_PARAMETERS,
+  WRITE_PARAMETERS,
+  parametersOf,
+} from '../request/parameters.ts';
 import { Query } from '../request/query.ts';
 import { type BodyKind, bodyKindOf } from '../request/value.ts';
 

@@ -5,7 +5,14 @@ import { ShiplogError } from '../../base/errors.ts';
 import { checkKey } from '../../protocol/json-document.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { WatchRequest } from '../../data/watch/watch-api.ts';
-import { BYTES_PARAMETER, type Freshness, READ_PARAMETERS, acceptsBase64, parametersOf, positionOf } from './parameters.ts';
+import {
+  BYTES_PARAMETER,
+  type Freshness,
+  READ_PARAMETERS,
+  acceptsBase64,
+  parametersOf,
+  positionOf,
+} from './parameters.ts';
 import { Query } from './query.ts';
 
 export interface WatchParameters extends WatchRequest {

@@ -385,21 +385,21 @@ export class SqliteStore implements Store {
   }
 
   async #checkpoint(isUnderLoad: () => boolean): Promise<LogPoint | undefined> {
-      // The first checkpoint happens while the node starts, when the writer thread is idle. Run it in that
-      // thread, so that the checkpointer thread need not be started yet.
-      if (!this.#isCheckpointed) {
-        this.#isCheckpointed = true;
-        return await this.#writer.call('emptyWalOrSync', undefined);
-      }
-      const checkpointer = await this.#threadForCheckpoint();
-      const result = await checkpointer.call('checkpoint', undefined);
-      this.#readerWatch.noteCheckpoint(result, [...this.#longReads, ...this.#listings]);
-      const { point, walBytes } = result;
-      const isQuiet = point?.lsn === this.#applied.lsn;
-      if (point === undefined || (walBytes < WAL_BYTES_MAX && !isQuiet)) return point;
-      // SQLite's WAL is large or writes have paused, so empty the WAL. That blocks SQLite's writer only
-      // briefly, because the checkpoint above has already copied almost all pages to the database file.
-      return (await this.#emptyWal(walBytes, isUnderLoad)) ?? point;
+    // The first checkpoint happens while the node starts, when the writer thread is idle. Run it in that
+    // thread, so that the checkpointer thread need not be started yet.
+    if (!this.#isCheckpointed) {
+      this.#isCheckpointed = true;
+      return await this.#writer.call('emptyWalOrSync', undefined);
+    }
+    const checkpointer = await this.#threadForCheckpoint();
+    const result = await checkpointer.call('checkpoint', undefined);
+    this.#readerWatch.noteCheckpoint(result, [...this.#longReads, ...this.#listings]);
+    const { point, walBytes } = result;
+    const isQuiet = point?.lsn === this.#applied.lsn;
+    if (point === undefined || (walBytes < WAL_BYTES_MAX && !isQuiet)) return point;
+    // SQLite's WAL is large or writes have paused, so empty the WAL. That blocks SQLite's writer only
+    // briefly, because the checkpoint above has already copied almost all pages to the database file.
+    return (await this.#emptyWal(walBytes, isUnderLoad)) ?? point;
   }
 
   /** A thread costs 16 MiB, so the writer does the checkpoints until one is large enough to hold it up. */

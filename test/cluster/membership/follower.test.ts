@@ -1,5 +1,12 @@
 import { expect } from 'chai';
-import { type Confirmation, type Follower, confirmed, connected, disconnected, lagMs } from '../../../lib/cluster/membership/follower.ts';
+import {
+  type Confirmation,
+  type Follower,
+  confirmed,
+  connected,
+  disconnected,
+  lagMs,
+} from '../../../lib/cluster/membership/follower.ts';
 
 const claim = {
   nodeId: 'n',

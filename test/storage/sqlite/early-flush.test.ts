@@ -1,4 +1,4 @@
-import { readdirSync, readlinkSync, renameSync, writeFileSync } from 'node:fs';
+import { readdirSync, readlinkSync, writeFileSync } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { setTimeout } from 'node:timers/promises';
 import { expect } from 'chai';
@@ -22,19 +22,16 @@ function openFiles(): readonly string[] {
 }
 
 describe('the early flush', () => {
-  it('keeps the database file open until it is replaced, since closing drops the locks of SQLite', async function () {
+  it('keeps the database file open until it is closed, since closing drops the locks of SQLite', async function () {
     requires(this, 'linux');
     const { path: directory, remove } = await makeTemporaryDirectory();
     const path = `${directory}/table.sqlite`;
     writeFileSync(path, 'old');
     const flush = new EarlyFlush(path, new RealClock());
     await flush.during(until(() => openFiles().includes(path)));
-    await flush.closeIfReplaced();
     expect(openFiles()).to.include(path);
 
-    writeFileSync(`${path}.new`, 'new');
-    renameSync(`${path}.new`, path);
-    await flush.closeIfReplaced();
+    await flush.close();
     expect(openFiles().filter((file) => file.startsWith(path))).to.deep.equal([]);
     await remove();
   });
