@@ -360,9 +360,13 @@ paths:
           in: query
           description: Includes the values. It needs JSON.
           schema: { type: boolean }
+        - name: types
+          in: query
+          description: Includes the type and size of each value. It needs JSON, and excludes `values`.
+          schema: { type: boolean }
         - name: count
           in: query
-          description: Counts the keys of the range. It excludes `limit`, `after`, `reverse`, `delimiter` and `values`.
+          description: Counts the keys of the range. It excludes `limit`, `after`, `reverse`, `delimiter`, `values` and `types`.
           schema: { type: boolean }
         - name: pages
           in: query
@@ -1292,6 +1296,9 @@ components:
         position:
           { $ref: '#/components/schemas/Position', description: The position of the key's last write. }
         expires: { $ref: '#/components/schemas/Time' }
+        type: { type: string, description: 'With `types=true`: `string`, `hash`, `set`, `zset`, `list` or `stream`.' }
+        bytes: { type: integer, description: 'With `types=true`, the size of a string.' }
+        members: { type: integer, description: 'With `types=true`, the size of any other type.' }
 
     UsageReport:
       type: object

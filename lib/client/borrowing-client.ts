@@ -2,6 +2,7 @@
  * The client of the Redis gateway, which can also borrow keys for its near cache. The package does not export it,
  * because each program that exits with a lease would stall writers.
  */
+import { GATEWAYS_ROUTE, type GatewayReport } from '../protocol/gateway-document.ts';
 import type { LoanAnswer, LoanPoll } from '../protocol/loan-document.ts';
 import type { TurnRequest } from '../protocol/turn-document.ts';
 import type { BatchWritten, CallOptions, ReadValue, Written } from './call-types.ts';
@@ -19,12 +20,15 @@ import { askingForTurn } from './calls/turn.ts';
 import { Client, type ConnectOptions } from './client.ts';
 import { OutcomeUnknown } from './errors.ts';
 import { Nodes } from './nodes.ts';
+import { isRefusalOfCall } from './routing/cluster-facts.ts';
 
 export type { RedisResult, RedisTerms };
 export { type GrantedTurn, turnIn } from './calls/turn.ts';
 
 /** The lease has ended long before this time. */
 const POLL_TIMEOUT = '1500ms';
+/** A report ends before the next one is due. */
+const REPORT_TIMEOUT = '2s';
 
 export interface BatchTerms {
   /** If the batch asks for a turn, `turnIn` finds that in its `PreconditionFailed`. */
@@ -104,6 +108,24 @@ export class BorrowingClient extends Client {
       // A poll writes nothing, so only the cause is of interest.
       throw error instanceof OutcomeUnknown ? error.cause : error;
     });
+  }
+
+  /** Returns false if a node or a proxy refuses such reports. */
+  async report(report: GatewayReport, signal: AbortSignal): Promise<boolean> {
+    const call: Call<unknown> = {
+      ...document(GATEWAYS_ROUTE),
+      method: 'POST',
+      headers: { 'content-type': 'application/json' },
+      body: JSON.stringify(report),
+      mayLackRoute: true,
+    };
+    try {
+      await this.session.run(call, { timeout: REPORT_TIMEOUT, signal });
+      return true;
+    } catch (error) {
+      if (isRefusalOfCall(error)) return false;
+      throw error;
+    }
   }
 
   /** A replica has to ask the primary about each miss of a cache that has fills, so reads go to the primary at once. */

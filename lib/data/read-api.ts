@@ -2,6 +2,8 @@
 import type { KeyDetail, KeyRange, PageRange } from '../protocol/key-range.ts';
 import type { Position } from '../protocol/position.ts';
 import type { RowContent } from '../protocol/row.ts';
+import type { QueuesDocument } from '../protocol/queues-document.ts';
+import type { ValueSummary } from '../protocol/value-summary.ts';
 import type { Value } from '../protocol/value.ts';
 import type { HotReads } from '../storage/hot-reads.ts';
 import type { UsageDocument, UsageRequest } from '../protocol/usage-document.ts';
@@ -41,6 +43,12 @@ export interface Reads {
    * @throws ShiplogError `overloaded`, or with the codes of `listKeys`; the signal's reason.
    */
   measureUsage(request: UsageRequest, signal: AbortSignal): Promise<UsageDocument>;
+
+  /**
+   * Returns the lengths of the job queues that this node has found under a prefix so far.
+   * @throws ShiplogError `not-ready`, `disk-full` or `store-failed`.
+   */
+  measureQueues(prefix: string): QueuesDocument;
 
   /**
    * Opens a copy of the table. The copy includes at least every write that clients can already read on this
@@ -112,6 +120,7 @@ export interface ListedEntry {
   /** When the key expires, in ms since 1970, or null if it never expires. */
   readonly expiresAtMs?: number | null;
   readonly value?: Value;
+  readonly summary?: ValueSummary;
   /**
    * If set, this entry stands for all keys that share a prefix, like a directory. `key` is then that prefix,
    * which ends with the request's delimiter.

@@ -6,6 +6,7 @@ import { ShiplogError, isShiplogError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { type ClockCorrections, withShownDeadline } from '../protocol/clock-correction.ts';
 import { POSITION_ZERO, type Position, formatPosition } from '../protocol/position.ts';
+import type { QueuesDocument } from '../protocol/queues-document.ts';
 import type { KeyedRow, RowContent, StoredRow } from '../protocol/row.ts';
 import { WRITE_KINDS } from '../protocol/write-level.ts';
 import { type Clock, type Deadline, deadlineAfter } from '../env/time/clock.ts';
@@ -25,6 +26,7 @@ import type {
   ShownRange,
   TableExport,
 } from './read-api.ts';
+import { QueueCensus } from './keys/queue-census.ts';
 import { UsageScans } from './keys/usage-scans.ts';
 import type { UsageDocument, UsageRequest } from '../protocol/usage-document.ts';
 
@@ -39,12 +41,14 @@ export class ReadService implements Reads {
   readonly #awaited: AwaitedPositions;
   readonly #exports: TableExports;
   readonly #usageScans: UsageScans;
+  readonly #queues: QueueCensus;
 
   constructor(host: ReadHost, awaited: AwaitedPositions, exports: TableExports) {
     this.#host = host;
     this.#awaited = awaited;
     this.#exports = exports;
     this.#usageScans = new UsageScans(host);
+    this.#queues = new QueueCensus(host.clock);
   }
 
   read(key: string): ReadResult | undefined {
@@ -89,6 +93,10 @@ export class ReadService implements Reads {
   async measureUsage(request: UsageRequest, signal: AbortSignal): Promise<UsageDocument> {
     await this.appliedEngine();
     return this.#usageScans.run(request, signal);
+  }
+
+  measureQueues(prefix: string): QueuesDocument {
+    return this.#queues.measure(this.#host.readableEngine(), prefix);
   }
 
   /**

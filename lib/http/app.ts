@@ -24,12 +24,14 @@ import { addBorrowRoute } from './routes/borrow.ts';
 import { addConsoleRoute } from './routes/console.ts';
 import { addDataRoutes } from './routes/data.ts';
 import { addExportRoute } from './routes/export.ts';
+import { addGatewayRoutes } from './routes/gateways.ts';
 import { addHistoryRoute } from './routes/history.ts';
 import { addImportRoutes } from './routes/import.ts';
 import { addKeysRoute } from './routes/keys.ts';
 import { addNodeRoutes } from './routes/nodes.ts';
 import { addOpenApiRoute } from './routes/openapi.ts';
 import { addOperationRoutes } from './routes/operations.ts';
+import { addQueuesRoute } from './routes/queues.ts';
 import { addStatusRoutes } from './routes/status.ts';
 import { addTrafficRoute } from './routes/traffic.ts';
 import { addUndoRoute } from './routes/undo.ts';
@@ -100,8 +102,10 @@ const ROUTES = [
   addExportRoute,
   addKeysRoute,
   addUsageRoute,
+  addQueuesRoute,
   addWatchRoute,
   addBorrowRoute,
+  addGatewayRoutes,
   addImportRoutes,
   addUndoRoute,
   addHistoryRoute,

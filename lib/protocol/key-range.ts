@@ -26,9 +26,10 @@ export interface PageRange extends KeyRange {
  * What a listing returns for each key:
  * - `key`: only the key. This is cheapest, because SQLite then reads only its index.
  * - `position`: the key and the log position of its last write.
+ * - `type`: the key, that position, and the type and size of the value.
  * - `value`: the key, that position and the value.
  */
-export type KeyDetail = 'key' | 'position' | 'value';
+export type KeyDetail = 'key' | 'position' | 'type' | 'value';
 
 /**
  * A key range, given as two byte strings. The bounds need not be valid UTF-8. For example, the keys that

@@ -25,6 +25,7 @@ import { Subscriptions } from './messages/subscriptions.ts';
 import { Surveys } from './messages/surveys.ts';
 import { NearCache } from './near-cache/near-cache.ts';
 import { type GatewayLog, throttledWarnings } from './observe/gateway-log.ts';
+import { GatewayReports } from './observe/gateway-reports.ts';
 import { type GatewayFigures, GatewayStats, NO_NEAR_CACHE } from './observe/gateway-stats.ts';
 import { KeyspaceCensus } from './store/keyspace-census.ts';
 import { bytesOfText } from '../evaluator/resp/reply.ts';
@@ -50,7 +51,7 @@ export interface GatewayOptions extends GatewaySettings {
   /** Database N has its keys under this prefix, followed by `N/`. */
   readonly prefix: string;
   readonly version: string;
-  /** Names this gateway in the primary's log, and in CLIENT LIST. */
+  /** Names this gateway in the primary's log, in the console and in CLIENT LIST. */
   readonly name: string;
   /** If this is false, every read asks a node. */
   readonly hasNearCache: boolean;
@@ -80,6 +81,7 @@ export class Gateway {
   readonly #client: BorrowingClient;
   readonly #watchClient: Client;
   readonly #parts: ConnectionParts & GroupParts;
+  readonly #reports: GatewayReports;
   readonly #connections = new Set<Connection>();
   readonly #closed = new AbortController();
   readonly #startedMs: number;
@@ -101,6 +103,16 @@ export class Gateway {
     this.#password = password;
     this.#startedMs = environment.clock.monotonicMs();
     this.#parts = this.#assemble(options);
+    this.#reports = new GatewayReports({
+      id: randomId(environment.random),
+      name: options.name,
+      prefix: options.prefix,
+      hasNearCache: options.hasNearCache,
+      clock: environment.clock,
+      figures: () => this.figures(),
+      closed: this.#closed.signal,
+    });
+    this.#reports.useNodes(urls, access);
   }
 
   /** Reads a key and the time, to find a wrong URL, token or release early. @throws the client's errors. */
@@ -113,6 +125,11 @@ export class Gateway {
   /** Lets PUBSUB and CLIENT LIST on other gateways cover this one. */
   joinSurveys(): void {
     this.#parts.surveys.join();
+  }
+
+  /** Lets the nodes' consoles show this gateway. */
+  startReports(): void {
+    this.#reports.start();
   }
 
   /** The socket has to allow half-open connections. */
@@ -132,6 +149,7 @@ export class Gateway {
   reconfigure({ urls, access = {}, password }: GatewaySettings): void {
     this.#client.reconfigure(urls, access);
     this.#watchClient.reconfigure(urls, access);
+    this.#reports.useNodes(urls, access);
     const { cluster, feed, surveys } = this.#parts;
     if (urls.join() !== this.#urls.join()) {
       cluster.nearCache?.noteMove();

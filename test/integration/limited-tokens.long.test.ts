@@ -29,6 +29,16 @@ function tokenFileText(shopPrefixes = 'prefix=shop/ prefix=shared/'): string {
 
 type Attempt = readonly [target: string, body?: string];
 
+const REPORT = {
+  id: '0'.repeat(32),
+  name: 'gateway',
+  connections: 0,
+  windowMs: 0,
+  commands: 0,
+  keyspace: { hits: 0, misses: 0 },
+  nearCache: null,
+};
+
 const json = JSON.stringify;
 const batchOf = (...operations: object[]): Attempt => ['/batch', json({ operations })];
 const rangesOf = (team: string): readonly string[] => [
@@ -69,6 +79,8 @@ function attemptsOn(team: string, start: string): Readonly<Record<string, readon
       [`/keys?${range}&count=true`],
     ]),
     'GET /usage': [[`/usage?prefix=${team}/`]],
+    'GET /queues': [[`/queues?prefix=${team}/`]],
+    'POST /gateways': [['/gateways', json({ ...REPORT, prefix: `${team}/` })]],
     'GET /export': [[`/export?prefix=${team}/`]],
     'GET /watch': [
       [`/watch?prefix=shared/&prefix=${team}/&initial=true&wait=1ms`],
@@ -87,6 +99,7 @@ const TOO_WIDE: Readonly<Record<string, readonly Attempt[]>> = {
   'DELETE /keys': [['/keys?all=yes'], ['/keys?before=shop/z']],
   'POST /undo': [['/undo?all=yes&to=1.0000-0&dry-run=true']],
   'GET /usage': [['/usage'], ['/usage?prefix=shop']],
+  'GET /queues': [['/queues'], ['/queues?prefix=shop']],
   'GET /export': [['/export'], ['/export?prefix=']],
   'GET /watch': [['/watch?wait=1ms'], ['/watch?prefix=shop/&prefix=&wait=1ms']],
   'POST /borrow': [
@@ -108,8 +121,8 @@ const TOO_WIDE: Readonly<Record<string, readonly Attempt[]>> = {
   'GET /traffic': [['/traffic']],
 };
 
-/** These routes take no keys, and answer a limited token. Each has a test of its own below. */
-const KEYLESS = ['GET /', 'GET /status', 'GET /import'];
+/** These routes take no keys, and answer a limited token. Each has a test of its own, below or in http/routes. */
+const KEYLESS = ['GET /gateways', 'GET /', 'GET /status', 'GET /import'];
 
 /** This route leaves foreign work to the gateway instead of refusing it. It has a test of its own below. */
 const DECLINING = 'POST /redis';

@@ -2,6 +2,7 @@
 import { foldedKey } from '../../lib/protocol/key-range.ts';
 import type { StoredRow } from '../../lib/protocol/row.ts';
 import { isPageKey } from '../../lib/protocol/pages.ts';
+import { summaryOf } from '../../lib/protocol/value-summary.ts';
 import type { KeyPageRequest, ListedKey, ListedRange } from '../../lib/storage/table/store.ts';
 
 export type Listable = Pick<StoredRow, 'value' | 'lsn'> & Partial<Pick<StoredRow, 'expiresAtMs'>>;
@@ -18,13 +19,18 @@ export function keyPageOf(
     const folded = foldedKey(key, prefix, delimiter);
     if (folded !== undefined && entries.at(-1)?.key === folded) continue;
     const { value, lsn, expiresAtMs = null } = rows.get(key)!;
-    if (folded === undefined && detail === 'value') bytes += Buffer.byteLength(value);
+    if (folded === undefined && (detail === 'value' || detail === 'type')) bytes += Buffer.byteLength(value);
     if (entries.length >= limit || (entries.length > 0 && bytes > bytesMax)) {
       return { entries, isLast: false };
     }
     entries.push(
       folded === undefined
-        ? { key, ...(detail !== 'key' && { lsn, expiresAtMs }), ...(detail === 'value' && { value }) }
+        ? {
+            key,
+            ...(detail !== 'key' && { lsn, expiresAtMs }),
+            ...(detail === 'value' && { value }),
+            ...(detail === 'type' && { summary: summaryOf(Buffer.byteLength(value), value.toString()) }),
+          }
         : { key: folded, isFolded: true },
     );
   }

@@ -62,6 +62,7 @@ export class GatewayServer {
         else await server.#serveRedis(address, options.settings);
       }
       server.#gateway.joinSurveys();
+      server.#gateway.startReports();
       // Probes use this port, so it opens last.
       if (metricsAddress !== undefined) await server.#serveMetrics(metricsAddress);
       return server;

@@ -36,6 +36,7 @@ export const PREFIX_RULES: Readonly<Record<string, PrefixRule>> = {
   'POST /undo': keyOrRangeInQuery,
   'GET /export': prefixInQuery,
   'GET /usage': prefixInQuery,
+  'GET /queues': prefixInQuery,
   'GET /watch': watchedKeys,
 
   'POST /mget': keysInBody,
@@ -43,12 +44,15 @@ export const PREFIX_RULES: Readonly<Record<string, PrefixRule>> = {
   'POST /redis': keysInBody,
   'POST /import': keysInBody,
   'POST /borrow': keysInBody,
+  'POST /gateways': keysInBody,
 
   'GET /': noKeys,
   // The route looks the id up in the token's namespace.
   'GET /import': noKeys,
   // The route answers with `limitedStatusOf`.
   'GET /status': noKeys,
+  // The route leaves out the gateways of other sites.
+  'GET /gateways': noKeys,
 };
 
 export function prefixRuleOf(method: string, route: string): PrefixRule {

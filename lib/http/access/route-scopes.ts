@@ -11,6 +11,7 @@ export const ROUTE_SCOPES: Readonly<Record<string, Scope | 'open'>> = {
   'POST /mget': 'client-read',
   'GET /keys': 'client-read',
   'GET /usage': 'client-read',
+  'GET /queues': 'client-read',
   'GET /watch': 'client-read',
   'GET /export': 'client-read',
   'GET /history/': 'client-read',
@@ -20,6 +21,9 @@ export const ROUTE_SCOPES: Readonly<Record<string, Scope | 'open'>> = {
   'GET /traffic': 'client-read',
   // Any gateway may ask. The route lends only to a token that may write.
   'POST /borrow': 'client-read',
+  // A gateway that only reads reports too. A report names a prefix of keys, so a monitor may not see it.
+  'POST /gateways': 'client-read',
+  'GET /gateways': 'client-read',
 
   // These routes describe the node and its cluster, and reveal no keys or values.
   'GET /status': 'monitor',

@@ -4,6 +4,7 @@
  */
 import { ShiplogError, unexpectedText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import type { KeyDetail } from '../../protocol/key-range.ts';
 import { type Position, formatPosition } from '../../protocol/position.ts';
 import { formatDeadline } from '../../protocol/row.ts';
 import type { KeyList, KeyListRequest } from '../../data/read-api.ts';
@@ -16,7 +17,7 @@ import type { CallContext, DataRequest } from './data-request.ts';
 import { untilEverywhere, untilPrefixShown } from './until-shown.ts';
 import { BYTES_PARAMETER, acceptsBase64 } from '../request/parameters.ts';
 
-const PAGE_PARAMETERS = ['after', 'reverse', 'limit', 'delimiter', 'values'] as const;
+const PAGE_PARAMETERS = ['after', 'reverse', 'limit', 'delimiter', 'values', 'types'] as const;
 export const KEYS_PARAMETERS = [...RANGE_PARAMETERS, ...PAGE_PARAMETERS, 'count', 'pages', BYTES_PARAMETER];
 
 export async function keys(request: DataRequest, { node, largeAnswers }: CallContext): Promise<DataAnswer> {
@@ -31,9 +32,7 @@ export async function keys(request: DataRequest, { node, largeAnswers }: CallCon
       `count and ${other} can't be combined: count covers all keys in the range`,
     );
   }
-  if (asked.flag('values') && format !== 'json') {
-    throw new ShiplogError('bad-request', 'values come as JSON only: send Accept: application/json');
-  }
+  checkDetail(asked, format);
   await untilPrefixShown(request, node, wanted.prefix ?? '', reading);
   const answer = (position: Position, lines: () => string, document: () => object): DataAnswer =>
     documentAnswer(
@@ -70,13 +69,14 @@ function documentOf(
   next: string | undefined,
   hasBase64: boolean,
 ): object {
-  const found = entries.flatMap(({ isFolded, key, position, value, expiresAtMs }) =>
+  const found = entries.flatMap(({ isFolded, key, position, value, summary, expiresAtMs }) =>
     isFolded
       ? []
       : [
           {
             key,
             ...(value !== undefined && shownValue(key, value, hasBase64)),
+            ...summary,
             position: formatPosition(position!),
             ...(typeof expiresAtMs === 'number' && { expires: formatDeadline(expiresAtMs) }),
           },
@@ -106,8 +106,22 @@ function pageOf(asked: Query, format: ValueFormat): KeyListRequest {
     limit: limitOf(asked.get('limit')),
     isReverse: asked.flag('reverse'),
     ...(asked.flag('pages') && { showsPages: true }),
-    detail: asked.flag('values') ? 'value' : format === 'json' ? 'position' : 'key',
+    detail: detailOf(asked, format),
   };
+}
+
+function detailOf(asked: Query, format: ValueFormat): KeyDetail {
+  if (asked.flag('values')) return 'value';
+  if (asked.flag('types')) return 'type';
+  return format === 'json' ? 'position' : 'key';
+}
+
+function checkDetail(asked: Query, format: ValueFormat): void {
+  const wanted = ['values', 'types'].filter((name) => asked.flag(name));
+  if (wanted.length > 1) throw new ShiplogError('bad-request', "values and types can't be combined");
+  if (wanted.length > 0 && format !== 'json') {
+    throw new ShiplogError('bad-request', `${wanted[0]} come as JSON only: send Accept: application/json`);
+  }
 }
 
 function limitOf(text: string | undefined): number {

@@ -5,11 +5,10 @@ import * as v from 'valibot';
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { ID, WHOLE_NUMBER, validated } from '../../base/schema.ts';
-import { parseJsonObject } from '../../protocol/json-document.ts';
 import { type LoanAnswer, type LoanPoll, POLL_KEYS_MAX } from '../../protocol/loan-document.ts';
 import { boundsOf } from '../data/many-keys.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
-import { readRequestBody } from '../request/request-body.ts';
+import { readJsonBody } from './koa-request.ts';
 import { FRESH } from './status.ts';
 
 const KEY = v.pipe(v.string(), v.nonEmpty(), v.maxBytes(LIMITS.keyBytesMax));
@@ -31,7 +30,8 @@ const BODY_SHAPE = { depthMax: 3, entriesMax: 16 * POLL_KEYS_MAX };
 
 export function addBorrowRoute(router: Router<HttpState>, options: RouteOptions): void {
   router.post('/borrow', async (ctx: HttpContext) => {
-    const poll = await readPoll(ctx, options);
+    const poll = validated(POLL, await readJsonBody(ctx, options, BODY_BOUNDS, BODY_SHAPE));
+    if (poll === undefined) throw new ShiplogError('bad-request', "the body is not a gateway's poll");
     for (const { key } of poll.offers) ctx.state.grant.checkKey(key);
     const answer: LoanAnswer = mayWrite(ctx)
       ? await options.node.lend(poll)
@@ -39,19 +39,6 @@ export function addBorrowRoute(router: Router<HttpState>, options: RouteOptions)
     ctx.set({ ...FRESH, 'Content-Type': 'application/json' });
     ctx.body = `${JSON.stringify(answer)}\n`;
   });
-}
-
-async function readPoll({ req, res }: HttpContext, options: RouteOptions): Promise<LoanPoll> {
-  const reservation = options.calls.budgetOf({ bodies: 'of reads' }).open();
-  try {
-    const reading = { reservation, clock: options.clock, idleMs: options.bodyIdleMs, ...BODY_BOUNDS };
-    const body = await readRequestBody(req, res, reading);
-    const poll = validated(POLL, parseJsonObject(body, 'the body', BODY_SHAPE));
-    if (poll === undefined) throw new ShiplogError('bad-request', "the body is not a gateway's poll");
-    return poll;
-  } finally {
-    reservation.release();
-  }
 }
 
 /**

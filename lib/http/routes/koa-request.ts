@@ -1,4 +1,5 @@
 /** Adapts Koa's requests and responses to the types of http/data. */
+import { type DocumentShape, parseJsonObject } from '../../protocol/json-document.ts';
 import type { WriteRoute } from '../../cluster/forwarding/forwarded-write.ts';
 import type { NodeApi } from '../../node/node-api.ts';
 import { type DataAnswer, STEP_HEADER } from '../answer/data-answer.ts';
@@ -7,7 +8,9 @@ import type { Client } from '../access/client.ts';
 import type { DataNode, WaitingRequest } from '../data/data-request.ts';
 import { untilShown } from '../data/until-shown.ts';
 import { redirectTo, routeOfWrite } from '../data/write-route.ts';
-import type { HttpContext } from '../http-context.ts';
+import type { HttpContext, RouteOptions } from '../http-context.ts';
+import type { BodyBounds } from '../request/body-bounds.ts';
+import { readRequestBody } from '../request/request-body.ts';
 import { RequestHead } from '../data/request-head.ts';
 
 /**
@@ -53,6 +56,22 @@ export function stampedRequestOf(
     return writeHead(...given);
   }) as typeof res.writeHead;
   return request;
+}
+
+/** Reads a body that is a JSON object, within the memory for the bodies of reads. */
+export async function readJsonBody(
+  { req, res }: HttpContext,
+  { calls, clock, bodyIdleMs }: RouteOptions,
+  bounds: BodyBounds,
+  shape: DocumentShape,
+): Promise<unknown> {
+  const reservation = calls.budgetOf({ bodies: 'of reads' }).open();
+  try {
+    const body = await readRequestBody(req, res, { reservation, clock, idleMs: bodyIdleMs, ...bounds });
+    return parseJsonObject(body, 'the body', shape);
+  } finally {
+    reservation.release();
+  }
 }
 
 /** Waits for the request's `min`, and returns where an import, an undo or a range delete has to run. */

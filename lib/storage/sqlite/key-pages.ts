@@ -6,7 +6,8 @@
  */
 import type { Database, Statement } from 'better-sqlite3';
 import { type KeyBounds, type KeyDetail, upperBoundOf, foldedKey } from '../../protocol/key-range.ts';
-import type { Value } from '../../protocol/value.ts';
+import { COLLECTION_MARK } from '../../protocol/collection-mark.ts';
+import { summaryOf } from '../../protocol/value-summary.ts';
 import { PAGE_ID_LENGTH, isPageKey } from '../../protocol/pages.ts';
 import { HAS_PAGE_MARK, IS_PAGE, hasHadPages, readAppliedState } from './schema.ts';
 import { BYTES_FIELD, KEYED_ROW_FIELDS } from './row-columns.ts';
@@ -124,9 +125,19 @@ function parametersOf({
   return [low, high, ...[nowMs, throughLsn].filter((bound) => bound !== undefined)];
 }
 
+/** Only a listing of types has the last two columns. */
+interface SelectedRow extends ListedKey {
+  readonly bytes?: number;
+  readonly marked?: string | null;
+}
+
+const POSITION_FIELDS = 'key, lsn, expires_at_ms AS expiresAtMs';
+/** A value without the mark of collections need not become a JavaScript string. */
+const MARKED_VALUE = `CASE WHEN value GLOB '${COLLECTION_MARK}*' THEN value END`;
 const COLUMNS: Readonly<Record<KeyDetail, string>> = {
   key: 'key',
-  position: 'key, lsn, expires_at_ms AS expiresAtMs',
+  position: POSITION_FIELDS,
+  type: `${POSITION_FIELDS}, octet_length(value) AS bytes, ${MARKED_VALUE} AS marked`,
   value: KEYED_ROW_FIELDS,
 };
 
@@ -159,7 +170,7 @@ class PageBuilder {
       `SELECT ${COLUMNS[detail]} FROM ${source} ${conditionOf(this.#request, expiryCheck)} ORDER BY ` +
         `key${isReverse ? ' DESC' : ''} LIMIT ?`,
     );
-    if (delimiter === undefined && detail !== 'value' && !skipsPages) {
+    if (delimiter === undefined && (detail === 'key' || detail === 'position') && !skipsPages) {
       // Without a delimiter or values, only `limit` decides where the page ends. So fetch all its rows in one
       // call, which is faster than iterating. Ask for one extra row to learn whether more follow.
       const rows = statement.pluck(detail === 'key').all(...parametersOf(this.#request), limit + 1);
@@ -178,9 +189,9 @@ class PageBuilder {
           break;
         }
         folded = foldedKey(row.key, prefix, delimiter);
-        if (this.#isFull(folded === undefined ? row.value : undefined)) return;
+        if (this.#isFull(folded === undefined ? valueBytesOf(row) : 0)) return;
         if (folded !== undefined) break;
-        this.entries.push(row);
+        this.entries.push(detail === 'type' ? summarized(row) : row);
       }
       if (pageKey !== undefined) this.#jumpOverPages(pageKey);
       else if (folded !== undefined) this.#jumpOver(folded);
@@ -221,9 +232,9 @@ class PageBuilder {
    * Read the next entry before calling this method. That way, a page counts as full only if more entries
    * exist, and a client never fetches a next page that turns out to be empty.
    */
-  #isFull(value: Value | undefined): boolean {
+  #isFull(valueBytes: number): boolean {
     const { limit, bytesMax } = this.#request;
-    this.#bytes += value === undefined ? 0 : Buffer.byteLength(value);
+    this.#bytes += valueBytes;
     return this.entries.length >= limit || (this.#bytes > bytesMax && this.entries.length > 0);
   }
 
@@ -240,14 +251,22 @@ class PageBuilder {
   }
 }
 
+function valueBytesOf({ value, bytes = 0 }: SelectedRow): number {
+  return value === undefined ? bytes : Buffer.byteLength(value);
+}
+
+function summarized({ bytes, marked, ...entry }: SelectedRow): ListedKey {
+  return { ...entry, summary: summaryOf(bytes!, marked ?? undefined) };
+}
+
 const NO_LIMIT = -1;
-const statements = new WeakMap<Database, Map<string, Statement<unknown[], ListedKey>>>();
+const statements = new WeakMap<Database, Map<string, Statement<unknown[], SelectedRow>>>();
 
 /** Returns a prepared statement, cached for each database. Only a few different SQL texts exist. */
-function statementOf(database: Database, sql: string): Statement<unknown[], ListedKey> {
-  const known = statements.get(database) ?? new Map<string, Statement<unknown[], ListedKey>>();
+function statementOf(database: Database, sql: string): Statement<unknown[], SelectedRow> {
+  const known = statements.get(database) ?? new Map<string, Statement<unknown[], SelectedRow>>();
   statements.set(database, known);
-  const statement = known.get(sql) ?? database.prepare<unknown[], ListedKey>(sql);
+  const statement = known.get(sql) ?? database.prepare<unknown[], SelectedRow>(sql);
   known.set(sql, statement);
   return statement;
 }

@@ -14,6 +14,7 @@ import type { IdempotencyRecord } from '../../protocol/idempotency-record.ts';
 import type { KeyBounds, KeyDetail } from '../../protocol/key-range.ts';
 import type { Batch } from '../../protocol/operation.ts';
 import type { KeyedRow, StoredRow } from '../../protocol/row.ts';
+import type { ValueSummary } from '../../protocol/value-summary.ts';
 import type { Value } from '../../protocol/value.ts';
 import type { EvictionSlice, EvictionSliceRequest } from './eviction-slice.ts';
 import type { ForeignLock } from './foreign-lock.ts';
@@ -106,7 +107,7 @@ export interface KeyPageRequest extends ListedRange {
   /** The maximum number of entries in the page. */
   readonly limit: number;
   readonly detail: KeyDetail;
-  /** The maximum total size of the page's values. A page of one entry may exceed it. */
+  /** The maximum total size of the page's values, also of those that it only summarizes. A page of one entry may exceed it. */
   readonly bytesMax: number;
   /**
    * `prefix` and `delimiter` group keys like directories. Keys that are equal up to the first delimiter after
@@ -124,6 +125,7 @@ export interface ListedKey {
   readonly lsn?: number;
   readonly expiresAtMs?: number | null;
   readonly value?: Value;
+  readonly summary?: ValueSummary;
   /** If true, this entry stands for all keys that start with `key`, like a directory in a file listing. */
   readonly isFolded?: true;
 }

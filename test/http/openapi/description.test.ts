@@ -51,7 +51,14 @@ describe('the OpenAPI description', () => {
   });
 
   it('has every route for clients, with the scope that it needs', () => {
-    const forOwnPrograms = ['GET /console/', 'POST /borrow', 'POST /redis'];
+    const forOwnPrograms = [
+      'GET /console/',
+      'GET /queues',
+      'GET /gateways',
+      'POST /gateways',
+      'POST /borrow',
+      'POST /redis',
+    ];
     const served = Object.entries(ROUTE_SCOPES).filter(
       ([route, scope]) => scope !== 'admin' && scope !== 'replication' && !forOwnPrograms.includes(route),
     );

@@ -123,6 +123,16 @@ describe('the list of keys', () => {
     await problemOf(await server.fetch('/keys?values=true'), 400, 'bad-request');
   });
 
+  it('has types and sizes where they are asked for, as JSON and without values', async () => {
+    expect(await asJson('/keys?prefix=z&types=true')).to.deep.include({
+      keys: [{ key: 'z%', type: 'string', bytes: 5, position: '1.c04d-48' }],
+    });
+    await problemOf(await server.fetch('/keys?types=true'), 400, 'bad-request');
+    for (const other of ['values', 'count']) {
+      expect(await asJson(`/keys?types=true&${other}=true`)).to.include({ code: 'bad-request' });
+    }
+  });
+
   it('counts', async () => {
     expect(await (await server.fetch('/keys?prefix=user/&count=true')).text()).to.equal('4');
     expect(await asJson('/keys?count=true')).to.deep.equal({ position: '1.c04d-48', count: 7 });

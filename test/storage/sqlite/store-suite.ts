@@ -792,6 +792,28 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
         ]);
       });
 
+      it('tells types and sizes in place of values, and ends where those are too large', async () => {
+        const values = {
+          a: 'ä\0b',
+          b: Buffer.from([0xff, 0, 1]),
+          c: '{"~shiplog-c7f3e19a/hash":[\n["a","1"],\n["b","2"]\n]}',
+          d: Buffer.from('{"~shiplog-c7f3e19a/string":{"~shiplog-c7f3e19a/\xff', 'latin1'),
+          e: 'x'.repeat(1_000),
+        };
+        await store.apply([
+          log.beginEpoch(1),
+          log.write(...Object.entries(values).map(([key, value]) => put(key, value))),
+        ]);
+        const { entries, isLast } = await store.keyPage({ ...PAGE, bounds: boundsOf({}), detail: 'type' });
+        expect(entries).to.deep.equal([
+          { key: 'a', lsn: 2, expiresAtMs: null, summary: { type: 'string', bytes: 4 } },
+          { key: 'b', lsn: 3, expiresAtMs: null, summary: { type: 'string', bytes: 3 } },
+          { key: 'c', lsn: 4, expiresAtMs: null, summary: { type: 'hash', members: 2 } },
+          { key: 'd', lsn: 5, expiresAtMs: null, summary: { type: 'string', bytes: 21 } },
+        ]);
+        expect(isLast).to.equal(false);
+      });
+
       it('leave out what has expired', async () => {
         await store.apply([
           log.beginEpoch(1),

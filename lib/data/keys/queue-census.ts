@@ -1,0 +1,83 @@
+/**
+ * Tells the lengths of the job queues under a prefix. A list or stream without a deadline counts as a queue.
+ *
+ * No index has the types of values. So the first question about a prefix starts one search of its keys, and from then
+ * on the census learns of new queues from the commits. A later question reads only the queues that are known. Some
+ * minutes after the last question, all this work ends.
+ */
+import { OperationCursor } from '../../protocol/operation-codec.ts';
+import type { Batch } from '../../protocol/operation.ts';
+import { SEQUENCE_HEADS } from '../../protocol/queue-warning.ts';
+import type { QueuesDocument } from '../../protocol/queues-document.ts';
+import type { Clock, Timer } from '../../env/time/clock.ts';
+import type { Engine } from '../../storage/engine.ts';
+import { KnownQueues } from './known-queues.ts';
+
+const IDLE_MS = 600_000;
+const PREFIXES_MAX = 64;
+const HEADS = SEQUENCE_HEADS.map((head) => Buffer.from(head));
+
+export class QueueCensus {
+  readonly #clock: Clock;
+  /** The prefix that was asked for last comes last. */
+  readonly #byPrefix = new Map<string, KnownQueues>();
+  #followed: { readonly engine: Engine; readonly stop: () => void } | undefined;
+  #idleTimer: Timer | undefined;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** @throws the error of a search that has failed. The next call starts another. */
+  measure(engine: Engine, prefix: string): QueuesDocument {
+    this.#follow(engine);
+    const known = this.#byPrefix.get(prefix) ?? new KnownQueues(engine, prefix, this.#clock);
+    this.#byPrefix.delete(prefix);
+    const queues = known.measure();
+    this.#byPrefix.set(prefix, known);
+    if (this.#byPrefix.size > PREFIXES_MAX) this.#forget(this.#byPrefix.keys().next().value!);
+    return queues;
+  }
+
+  /** A node opens another engine when it replaces its data. */
+  #follow(engine: Engine): void {
+    if (this.#followed?.engine !== engine) this.#end();
+    this.#followed ??= {
+      engine,
+      stop: engine.committer.onCommitted((batches) => batches.forEach((batch) => this.#note(batch))),
+    };
+    this.#idleTimer?.cancel();
+    this.#idleTimer = this.#clock.setTimer(IDLE_MS, () => this.#end());
+  }
+
+  #note({ payload }: Batch): void {
+    const operation = new OperationCursor(payload);
+    while (operation.next()) {
+      if (!putsQueue(operation, payload)) continue;
+      const key = payload.toString('utf8', operation.keyStart, operation.valueStart);
+      for (const [prefix, known] of this.#byPrefix) if (key.startsWith(prefix)) known.noteWrite(key);
+    }
+  }
+
+  #forget(prefix: string): void {
+    this.#byPrefix.get(prefix)!.endSearch();
+    this.#byPrefix.delete(prefix);
+  }
+
+  #end(): void {
+    for (const prefix of this.#byPrefix.keys()) this.#forget(prefix);
+    this.#followed?.stop();
+    this.#followed = undefined;
+  }
+}
+
+/** For an ordinary value, this reads one byte and allocates nothing. */
+function putsQueue(operation: OperationCursor, payload: Buffer): boolean {
+  const { valueStart, end } = operation;
+  if (payload[valueStart + 2] !== HEADS[0]![2]) return false;
+  if (!operation.isPut || operation.isPagePut || operation.expiresAtMs !== null) return false;
+  for (const head of HEADS) {
+    if (head.compare(payload, valueStart, Math.min(end, valueStart + head.length)) === 0) return true;
+  }
+  return false;
+}

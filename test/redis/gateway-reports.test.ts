@@ -1,0 +1,72 @@
+import { expect } from 'chai';
+import type { GatewayReport, GatewaysDocument } from '../../lib/protocol/gateway-document.ts';
+import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
+import { problem } from './faulty-link.ts';
+import { GatewayRig } from './gateway-rig.ts';
+import { startLocalGateway } from './local-gateway.ts';
+
+const REPORTS = /^POST \/gateways/;
+
+describe('the reports of a gateway', () => {
+  let cluster: TestCluster;
+  let primary: NodeProcess;
+  let replica: NodeProcess;
+  before(async () => {
+    cluster = await TestCluster.create();
+    [primary, replica] = await cluster.startPair();
+  });
+  after(() => cluster.dispose());
+
+  async function reportOn(node: NodeProcess, wanted: string): Promise<GatewayReport | undefined> {
+    const { gateways } = JSON.parse((await node.request('GET', '/gateways')).body) as GatewaysDocument;
+    return gateways.find(({ prefix }) => prefix === wanted);
+  }
+
+  it('reach each of its nodes, and write nothing', async () => {
+    const { appended } = (await primary.status()).positions;
+    await using local = await startLocalGateway([primary, replica], { prefix: 'both/', hasNearCache: false });
+    local.gateway.startReports();
+    for (const node of [primary, replica]) {
+      await eventually(async () => (await reportOn(node, 'both/')) !== undefined);
+      expect(await reportOn(node, 'both/')).to.include({ name: 'local-gateway', nearCache: null });
+    }
+    expect((await primary.status()).positions.appended).to.equal(appended);
+  });
+
+  it('count the commands and hits of the last minute', async () => {
+    await using rig = await GatewayRig.start(primary);
+    const sent = (): readonly GatewayReport[] =>
+      rig.link.requests
+        .filter((request) => REPORTS.test(request))
+        .map((request) => JSON.parse(request.slice(request.indexOf('{'))) as GatewayReport);
+    await rig.wire.call('set', 'a', '1');
+    await rig.wire.call('mget', 'a', 'b', 'c');
+    rig.local.gateway.startReports();
+    await eventually(async () => sent().length === 1);
+    expect(sent()[0]).to.deep.include({
+      connections: 1,
+      commands: 3,
+      keyspace: { hits: 1, misses: 2 },
+      nearCache: { hits: 0, misses: 3 },
+    });
+    rig.clock.advanceSync(63_000);
+    await eventually(async () =>
+      sent().some(({ windowMs, commands }) => windowMs >= 60_000 && commands === 0),
+    );
+  });
+
+  it('become rare if an older node refuses them, and disturb nothing', async () => {
+    await using rig = await GatewayRig.start(primary);
+    rig.link.answers = (request) => (REPORTS.test(request) ? problem(404, 'no-such-route') : undefined);
+    rig.local.gateway.startReports();
+    await eventually(async () => rig.countRequests(REPORTS) === 1);
+    // This round trip lets the refusal arrive.
+    expect(await rig.wire.call('set', 'a', '1')).to.equal('+OK');
+    rig.clock.advanceSync(57_000);
+    expect(await rig.wire.call('get', 'a')).to.equal('$1 1');
+    expect([rig.countRequests(REPORTS), rig.local.log]).to.deep.equal([1, []]);
+    rig.link.answers = () => undefined;
+    rig.clock.advanceSync(6_000);
+    await eventually(async () => (await reportOn(primary, rig.prefix)) !== undefined);
+  });
+});
