@@ -5,32 +5,44 @@
  * and asks again until the page is full. Each further request uses the delimiter of the last folder, so that
  * the node skips the rest of that folder, however large it is.
  */
-import type { Client } from '../client/index.ts';
+import type { KeysDocument, KeysOptions } from '../client/index.ts';
+import type { ValueSummary } from '../protocol/value-summary.ts';
 
 export const PAGE_ENTRIES = 100;
 
+export type ListedKey = KeysDocument['keys'][number] & ValueSummary;
+
+/** The answer of `GET /keys?types=true`. */
+export interface TypedKeys extends KeysDocument {
+  readonly keys: readonly ListedKey[];
+}
+
+export type ListKeys = (
+  range: Pick<KeysOptions, 'prefix' | 'delimiter' | 'after' | 'limit'>,
+) => Promise<TypedKeys>;
+
 export interface FolderPage {
   readonly folders: readonly string[];
-  readonly keys: readonly { readonly key: string; readonly expires?: string }[];
+  readonly keys: readonly ListedKey[];
   /** The next page begins after this key or folder. It is undefined on the last page. */
   readonly next: string | undefined;
 }
 
 export interface PageRequest {
   readonly prefix: string;
-  readonly after: string | undefined;
-  readonly signal?: AbortSignal;
+  readonly after?: string | undefined;
+  readonly entriesMax?: number;
 }
 
-export async function readFolderPage(db: Pick<Client, 'page'>, request: PageRequest): Promise<FolderPage> {
-  const { prefix, signal } = request;
+export async function readFolderPage(list: ListKeys, request: PageRequest): Promise<FolderPage> {
+  const { prefix, entriesMax = PAGE_ENTRIES } = request;
   const folders = new Set<string>();
-  const keys: FolderPage['keys'][number][] = [];
+  const keys: ListedKey[] = [];
   let { after } = request;
   for (;;) {
-    const room = PAGE_ENTRIES - folders.size - keys.length;
+    const room = entriesMax - folders.size - keys.length;
     const delimiter = after?.endsWith(':') && after !== prefix ? ':' : '/';
-    const page = await db.page({ prefix, delimiter, after, limit: Math.max(1, room), signal });
+    const page = await list({ prefix, delimiter, after, limit: Math.max(1, room) });
     const { prefixes = [] } = page;
     if (room === 0) {
       // This last request only finds out whether another page follows.

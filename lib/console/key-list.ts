@@ -1,8 +1,18 @@
+import { queryOf } from '../client/calls/calls.ts';
 import { isShiplogError } from '../client/index.ts';
 import type { Access } from './access.ts';
-import { addressOfKey } from './address.ts';
-import { type FolderPage, PAGE_ENTRIES, parentOf, readFolderPage } from './folders.ts';
-import { byId, element, link, say, timeLeft } from './page.ts';
+import {
+  type FolderPage,
+  PAGE_ENTRIES,
+  type PageRequest,
+  folderOf,
+  parentOf,
+  readFolderPage,
+} from './folders.ts';
+import { type ListEntry, createRow, paintRow } from './key-row.ts';
+import { type Finding, NOTHING_FOUND, type SearchResult, searchKeys } from './key-search.ts';
+import { byId, placeRows, say } from './page.ts';
+import type { RedisSites } from './redis-sites.ts';
 
 export interface KeyListListener {
   onOpen(key: string): void;
@@ -10,7 +20,19 @@ export interface KeyListListener {
   onPrefix(cause: 'typed' | 'clicked'): void;
 }
 
-/** Shows one page of folders and keys. */
+interface Row {
+  readonly entry: ListEntry;
+  readonly row: HTMLLIElement;
+}
+
+const EMPTY_PAGE: FolderPage = { folders: [], keys: [], next: undefined };
+const TIMEOUT_MS = 15_000;
+const SEARCH_HINT =
+  "A search matches the beginning of a name, with any prefix that the application adds. A Redis key is stored under its gateway's prefix and its database, as in redis/0/user:7.";
+const WIDER_HINT =
+  'Only the text before the first wildcard counts. For whole patterns, use redis-cli --scan.';
+
+/** Shows one page of folders and keys, and below it what the search finds in Redis databases. */
 export class KeyList {
   /**
    * The prefix whose keys are listed. The search field can't be the only place that holds the prefix, because
@@ -18,12 +40,14 @@ export class KeyList {
    */
   prefix = '';
   readonly #access: Access;
+  readonly #sites: RedisSites;
   readonly #listener: KeyListListener;
   readonly #input = byId('input', 'prefix');
   readonly #list = byId('ul', 'keys');
-  /** The rows on the page, by their folder or key. */
-  #rows = new Map<string, HTMLLIElement>();
-  #page: FolderPage | undefined;
+  #rows = new Map<string, Row>();
+  #page = EMPTY_PAGE;
+  #found = NOTHING_FOUND;
+  #isTyped = false;
   /** The last entry of each page that precedes the page being shown. The Previous button uses them. */
   #pageEnds: readonly string[] = [];
   #openKey: string | undefined;
@@ -32,11 +56,12 @@ export class KeyList {
   /** The listing that is under way. */
   #asking: AbortController | undefined;
 
-  constructor(access: Access, listener: KeyListListener) {
+  constructor(access: Access, sites: RedisSites, listener: KeyListListener) {
     this.#access = access;
+    this.#sites = sites;
     this.#listener = listener;
     this.#input.addEventListener('input', () => {
-      void this.goTo(this.#input.value);
+      void this.goTo(this.#input.value, { isTyped: true });
       listener.onPrefix('typed');
     });
     byId('button', 'up').addEventListener('click', () => {
@@ -44,7 +69,7 @@ export class KeyList {
       listener.onPrefix('clicked');
     });
     byId('button', 'next').addEventListener('click', () => {
-      void this.#enter(this.prefix, [...new Set([...this.#pageEnds, this.#page!.next!])]);
+      void this.#enter(this.prefix, [...new Set([...this.#pageEnds, this.#page.next!])]);
     });
     byId('button', 'previous').addEventListener('click', () => {
       void this.#enter(this.prefix, this.#pageEnds.slice(0, -1));
@@ -52,8 +77,19 @@ export class KeyList {
     this.#list.addEventListener('keydown', (event) => this.#move(event));
   }
 
-  async goTo(prefix: string, pageEnds: readonly string[] = []): Promise<void> {
+  /** The prefix for Sizes, Undo and Watch. If all keys of the search are in one other place, it is that place. */
+  get scope(): string {
+    const { findings, isWider } = this.#found;
+    return countOf(this.#page) === 0 && findings.length === 1 && !isWider ? findings[0]!.prefix : this.prefix;
+  }
+
+  async goTo(
+    prefix: string,
+    { pageEnds = [], isTyped = false }: { pageEnds?: readonly string[]; isTyped?: boolean } = {},
+  ): Promise<void> {
     this.prefix = this.#input.value = prefix;
+    this.#isTyped = isTyped;
+    this.#found = NOTHING_FOUND;
     this.#pageEnds = pageEnds;
     await this.refresh();
     this.#list.scrollTop = 0;
@@ -78,13 +114,14 @@ export class KeyList {
     this.#asking?.abort();
     const { signal } = (this.#asking = new AbortController());
     try {
-      const page = await this.#read(signal);
+      const page = await this.#readPage(signal);
+      const found = await this.#search(page, signal);
       signal.throwIfAborted();
-      this.#show(page);
+      this.#show(page, found);
       say(note, this.#summary());
     } catch (error) {
       if (signal.aborted) return;
-      this.#show({ folders: [], keys: [], next: undefined });
+      this.#show(EMPTY_PAGE, NOTHING_FOUND);
       this.#access.report(note, error);
       // Try again after the next status, even without a write, unless the token may not read at all.
       if (!isShiplogError(error, 'scope-required')) this.#position = undefined;
@@ -93,74 +130,94 @@ export class KeyList {
     }
   }
 
-  async #read(signal: AbortSignal): Promise<FolderPage> {
-    const { prefix } = this;
-    const allowed = this.#access.allowedPrefixes(prefix);
-    // A limited token can't list a range that is wider than its prefixes, so they stand in as the folders.
-    if (allowed[0] !== prefix) return { folders: allowed, keys: [], next: undefined };
-    const page = await readFolderPage(this.#access.db, { prefix, after: this.#pageEnds.at(-1), signal });
-    if (page.folders.length + page.keys.length > 0 || this.#pageEnds.length === 0) return page;
+  async #readPage(signal: AbortSignal): Promise<FolderPage> {
+    const page = await this.#read({ prefix: this.prefix, after: this.#pageEnds.at(-1) }, signal);
+    if (countOf(page) > 0 || this.#pageEnds.length === 0) return page;
     // All keys of this page have been deleted, so the list shows the page before it.
     signal.throwIfAborted();
     this.#pageEnds = this.#pageEnds.slice(0, -1);
-    return this.#read(signal);
+    return this.#readPage(signal);
+  }
+
+  async #read(request: PageRequest, signal: AbortSignal): Promise<FolderPage> {
+    const allowed = this.#access.allowedPrefixes(request.prefix);
+    // A limited token can't list a range that is wider than its prefixes, so they stand in as the folders.
+    if (allowed[0] !== request.prefix) return { ...EMPTY_PAGE, folders: allowed };
+    return readFolderPage(
+      (range) =>
+        this.#access.document(`/keys${queryOf({ ...range, types: true })}`, { signal, totalMs: TIMEOUT_MS }),
+      request,
+    );
+  }
+
+  /** A folder that the user has opened needs no search, unless it is empty. */
+  async #search(page: FolderPage, signal: AbortSignal): Promise<SearchResult> {
+    const hasOwnKeys = countOf(page) > 0;
+    if (this.prefix === '' || (hasOwnKeys && !this.#isTyped)) return NOTHING_FOUND;
+    return searchKeys(this.prefix, {
+      sites: this.#sites,
+      read: (prefix, entriesMax) => this.#read({ prefix, entriesMax }, signal),
+      hasOwnKeys,
+    });
   }
 
   /** Shows a page. Rows that stay are not touched, so that they keep the focus and the scroll position. */
-  #show(page: FolderPage): void {
+  #show(page: FolderPage, found: SearchResult): void {
     const hadFocus = this.#list.contains(document.activeElement);
-    const rows = new Map([
-      ...page.folders.map((folder) => this.#rowOf('folder', folder)),
-      ...page.keys.map(({ key }) => this.#rowOf('key', key)),
-    ]);
-    for (const [id, row] of this.#rows) if (!rows.has(id)) row.remove();
-    for (const [index, row] of [...rows.values()].entries()) {
-      const present = this.#list.children[index] ?? null;
-      if (present !== row) this.#list.insertBefore(row, present);
-      row.querySelector('a')!.tabIndex = index === 0 ? 0 : -1;
-    }
-    this.#rows = rows;
+    const entries = [...entriesOf(page, folderOf(this.prefix)), ...found.findings.flatMap(entriesOfFinding)];
+    this.#rows = new Map(entries.map((entry) => this.#rowOf(entry)));
+    const rows = [...this.#rows.values()].map(({ row }) => row);
+    placeRows(this.#list, rows);
+    for (const [index, row] of rows.entries()) row.querySelector('a')!.tabIndex = index === 0 ? 0 : -1;
     this.#page = page;
+    this.#found = found;
     this.#paint();
     if (hadFocus && !this.#list.contains(document.activeElement)) this.#focus();
+    byId('div', 'key-columns').hidden = !entries.some(({ kind }) => kind === 'key');
     byId('button', 'next').hidden = page.next === undefined;
     byId('button', 'previous').hidden = this.#pageEnds.length === 0;
   }
 
   #summary(): string {
+    const { findings, isWider } = this.#found;
+    const count = countOf(this.#page);
+    if (count === 0 && findings.length > 0) {
+      const hasMore = findings.some(({ page }) => page.next !== undefined);
+      return [isWider ? WIDER_HINT : '', hasMore ? 'Click a heading to see all its keys.' : '']
+        .join(' ')
+        .trim();
+    }
     const [allowed] = this.#access.allowedPrefixes(this.prefix);
     if (allowed === undefined) return 'This token has no access to these keys.';
     if (allowed !== this.prefix) return 'This token is limited to these prefixes.';
+    if (count === 0) return this.prefix === '' ? 'No keys here.' : `No keys here. ${SEARCH_HINT}`;
     const before = this.#pageEnds.length * PAGE_ENTRIES;
-    return this.#rows.size === 0 ? 'No keys here.' : `Entries ${before + 1} to ${before + this.#rows.size}`;
+    return `Entries ${before + 1} to ${before + count}`;
   }
 
-  #rowOf(kind: 'folder' | 'key', name: string): readonly [id: string, row: HTMLLIElement] {
-    const id = `${kind} ${name}`;
-    const known = this.#rows.get(id);
-    if (known !== undefined) return [id, known];
-    const anchor =
-      kind === 'key'
-        ? link(name, addressOfKey(name), () => this.#listener.onOpen(name))
-        : link(name, { prefix: name }, () => {
-            void this.#enter(name);
-            this.#listener.onPrefix('clicked');
-          });
-    return [id, element('li', { className: kind }, anchor, element('small', {}))];
+  #rowOf(entry: ListEntry): readonly [id: string, row: Row] {
+    const { kind, name, label } = entry;
+    const id = JSON.stringify([kind, name, label]);
+    const follow = (): void => {
+      if (kind === 'key') return this.#listener.onOpen(name);
+      void this.#enter(name);
+      this.#listener.onPrefix('clicked');
+    };
+    return [id, { entry, row: this.#rows.get(id)?.row ?? createRow(entry, follow) }];
   }
 
-  /** Updates what changes without a new listing: the mark of the open key, and the time that keys have left. */
+  /** Updates the rows. The mark of the open key, and the time that keys have left, change without a new listing. */
   #paint(): void {
-    for (const { key, expires } of this.#page?.keys ?? []) {
-      const row = this.#rows.get(`key ${key}`)!;
-      row.querySelector('a')!.ariaCurrent = key === this.#openKey ? 'true' : null;
-      say(row.querySelector('small')!, expires === undefined ? '' : `${timeLeft(expires)} left`);
+    for (const { entry, row } of this.#rows.values()) {
+      const isOpen = entry.kind === 'key' && entry.name === this.#openKey;
+      row.querySelector('a')!.ariaCurrent = isOpen ? 'true' : null;
+      paintRow(row, entry, this.#sites);
     }
   }
 
   /** Opens a folder or a page of keys, and focuses its first entry. */
-  async #enter(prefix: string, pageEnds?: readonly string[]): Promise<void> {
-    await this.goTo(prefix, pageEnds);
+  async #enter(prefix: string, pageEnds: readonly string[] = []): Promise<void> {
+    await this.goTo(prefix, { pageEnds });
     this.#focus();
   }
 
@@ -181,4 +238,28 @@ export class KeyList {
     event.preventDefault();
     neighbour.querySelector('a')!.focus();
   }
+}
+
+function countOf({ folders, keys }: FolderPage): number {
+  return folders.length + keys.length;
+}
+
+/** The labels leave out `folder`, except for a key that has no further name. */
+function entriesOf({ folders, keys }: FolderPage, folder: string): readonly ListEntry[] {
+  const named = (name: string): Pick<ListEntry, 'name' | 'label'> => ({
+    name,
+    label: name.slice(folder.length) || name,
+  });
+  return [
+    ...folders.map((name) => ({ kind: 'folder' as const, ...named(name) })),
+    ...keys.map((listed) => ({ kind: 'key' as const, ...named(listed.key), listed })),
+  ];
+}
+
+/** The keys of a database appear under their Redis names. */
+function entriesOfFinding({ base, prefix, page }: Finding): readonly ListEntry[] {
+  return [
+    { kind: 'finding', name: prefix, label: `${prefix}*` },
+    ...entriesOf(page, base || folderOf(prefix)),
+  ];
 }

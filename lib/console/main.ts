@@ -6,9 +6,12 @@ import { Access } from './access.ts';
 import { formatAddress, parseAddress } from './address.ts';
 import { ChangeList } from './change-list.ts';
 import { ClusterView } from './cluster-view.ts';
+import { GatewaysView } from './gateways-view.ts';
 import { HistoryView } from './history-view.ts';
 import { KeyList } from './key-list.ts';
 import { byId } from './page.ts';
+import { QueuesView } from './queues-view.ts';
+import { RedisSites } from './redis-sites.ts';
 import { SizesView } from './sizes-view.ts';
 import { TrafficView } from './traffic-view.ts';
 import { UndoView } from './undo-view.ts';
@@ -18,6 +21,7 @@ import { ValueEditor } from './value-editor.ts';
 const STATUS_INTERVAL_MS = 2_000;
 
 const access = new Access(() => void start());
+const sites = new RedisSites();
 const cluster = new ClusterView(access);
 const usage = new UsageView(access);
 const editor: ValueEditor = new ValueEditor(access, {
@@ -28,12 +32,14 @@ const editor: ValueEditor = new ValueEditor(access, {
     if (!editor.isUnderWay) writeAddress('pushState');
   },
 });
-const keys: KeyList = new KeyList(access, {
+const keys: KeyList = new KeyList(access, sites, {
   onOpen: (key) => void editor.open(key),
   // The Back button would be useless if each keystroke made a step in the browser's history.
   onPrefix: (cause) => writeAddress(cause === 'typed' ? 'replaceState' : 'pushState'),
 });
 const changes = new ChangeList(access, (key) => void editor.open(key));
+const gateways = new GatewaysView(access, sites);
+const queues = new QueuesView(access, sites, (key) => void editor.open(key));
 const keyHistory = new HistoryView(access, (key) =>
   showWrites(key === editor.key ? 'The old value is back.' : undefined),
 );
@@ -42,23 +48,31 @@ const sizes = new SizesView(access);
 const traffic = new TrafficView(access);
 
 byId('button', 'show-history').addEventListener('click', () => keyHistory.open(editor.key!));
-byId('button', 'show-undo').addEventListener('click', () => void undo.open(keys.prefix));
-byId('button', 'show-sizes').addEventListener('click', () => void sizes.open(keys.prefix));
+byId('button', 'show-undo').addEventListener('click', () => void undo.open(keys.scope));
+byId('button', 'show-sizes').addEventListener('click', () => void sizes.open(keys.scope));
 byId('button', 'show-traffic').addEventListener('click', () => void traffic.open());
 byId('button', 'new').addEventListener('click', () => void editor.create(keys.prefix));
-byId('button', 'watch').addEventListener('click', () => void changes.toggle(keys.prefix));
+byId('button', 'watch').addEventListener('click', () => void changes.toggle(keys.scope));
 addEventListener('hashchange', followAddress);
 setInterval(() => {
   if (!document.hidden && !access.isRefused) void poll();
 }, STATUS_INTERVAL_MS);
 void start();
 
-/** Fills the page. The status comes first, because it says which prefixes the token may read. */
+/**
+ * Fills the page, also for a new token. The status and the gateways come first, because they say which prefixes the
+ * token may read, and which hold Redis keys.
+ */
 async function start(): Promise<void> {
+  sites.reset();
+  gateways.clear();
+  queues.clear();
   const status = await cluster.refresh();
+  if (status !== undefined) await gateways.refresh();
   if (access.isRefused) return;
   if (status !== undefined) usage.show(status);
   followAddress();
+  void queues.refresh();
 }
 
 async function poll(): Promise<void> {
@@ -68,6 +82,7 @@ async function poll(): Promise<void> {
   if (status === undefined) return;
   usage.show(status);
   keys.follow(status.positions.visible);
+  await Promise.all([gateways.refresh(), queues.refresh()]);
 }
 
 function showWrites(success?: string): void {

@@ -6,6 +6,8 @@ import { readableDuration } from '../base/readable-units.ts';
 import { type Address, formatAddress } from './address.ts';
 import type { StoredValue } from './stored-value.ts';
 
+const KEPT_END_LENGTH = 8;
+
 export function byId<Tag extends keyof HTMLElementTagNameMap>(
   tag: Tag,
   id: string,
@@ -59,6 +61,16 @@ export function fillTable(id: string, rows: readonly (readonly (Node | string)[]
   if (!body.isEqualNode(shown)) shown.replaceWith(body);
 }
 
+/** Makes these rows the children of `parent`. A row that stays in place is not touched, so it keeps the focus. */
+export function placeRows(parent: HTMLElement, rows: readonly HTMLElement[]): void {
+  const kept = new Set<Element>(rows);
+  for (const row of Array.from(parent.children)) if (!kept.has(row)) row.remove();
+  for (const [index, row] of rows.entries()) {
+    const present = parent.children[index] ?? null;
+    if (present !== row) parent.insertBefore(row, present);
+  }
+}
+
 /** Underlines a name with a bar, whose length shows a share. */
 export function withBar(name: Node | string, part: number, whole: number): HTMLElement {
   const bar = element('div', { className: 'bar' }, name);
@@ -77,6 +89,24 @@ export function link(name: string, address: Address, follow: () => void): HTMLAn
     follow();
   };
   return element('a', { href: formatAddress(address), onclick }, visible(name));
+}
+
+/**
+ * Works like `link`, but shows only a label, on one line. A label that does not fit loses its middle, because similar
+ * keys mostly differ in their ends.
+ */
+export function shortLink(
+  { name, label }: { readonly name: string; readonly label: string },
+  address: Address,
+  follow: () => void,
+): HTMLAnchorElement {
+  const anchor = link(name, address, follow);
+  const characters = Array.from(visible(label));
+  const parts = [characters.slice(0, -KEPT_END_LENGTH), characters.slice(-KEPT_END_LENGTH)];
+  anchor.replaceChildren(
+    ...parts.filter((part) => part.length > 0).map((part) => element('span', {}, part.join(''))),
+  );
+  return Object.assign(anchor, { className: 'short', title: visible(name), ariaLabel: visible(name) });
 }
 
 /** Returns the time until a deadline by the browser's clock, such as `6d 23h`. */

@@ -134,9 +134,7 @@ describe('the console', () => {
     await db.set('k/a', '');
     await visit(primary);
     await seesMember(/replica in step/);
-    await press('Tab', 'Tab');
-    await focused('checks-summary');
-    await press('Tab', 'Tab', 'Tab', 'Tab', 'Tab', 'k', '/', 'Shift+Tab', 'Enter');
+    await press('Tab', 'Tab', 'Tab', 'Tab', 'k', '/', 'Shift+Tab', 'Enter');
     await focused('key');
     await press('End', 'b', 'Tab', 'Tab', 'v', 'Tab', 'Enter');
     await entry('k/b').waitFor();
@@ -246,7 +244,9 @@ describe('the console', () => {
     await save();
     const { expires } = (await db.entry('deadline'))!;
     await sees(`expires ${await page.evaluate<string>(`new Date('${expires}').toLocaleString()`)}`);
-    await sees(/^2h \d+m left$/);
+    await entries()
+      .getByText(/^2h \d+m$/)
+      .waitFor();
     await field('Expires in').fill('never');
     await save();
     await sees('does not expire');
@@ -407,7 +407,7 @@ describe('the console', () => {
     await entry('follow/1').focus();
     await db.del('follow/0');
     await entry('follow/0').waitFor({ state: 'detached' });
-    expect(await page.locator(':focus').textContent()).to.equal('follow/1');
+    expect(await page.locator(':focus').getAttribute('aria-label')).to.equal('follow/1');
     expect((await entries().boundingBox())!.height).to.be.within(900, 1_100);
     expect(await page.evaluate('document.documentElement.scrollHeight')).to.equal(1_200);
   });
