@@ -3,12 +3,13 @@ import { CodedError } from '../base/coded-error.ts';
 import type { ErrorCode } from '../base/errors.ts';
 import * as calls from '../client/calls/calls.ts';
 import { httpStatusOf, protocolError } from '../client/errors.ts';
-import { type Client, connect, isShiplogError } from '../client/index.ts';
+import { isShiplogError } from '../client/index.ts';
 import type { HttpRequest } from '../client/request/channel.ts';
 import { Exchange, type ExchangeOptions } from '../client/request/exchange.ts';
 import { fetchChannel } from '../client/request/fetch-channel.ts';
 import { jsonLines } from '../client/request/json-lines.ts';
 import type { LimitedStatus, NodeStatus } from '../protocol/status-document.ts';
+import { ConsoleClient } from './console-client.ts';
 import { byId, say } from './page.ts';
 
 const STORED_AS = 'token';
@@ -116,8 +117,8 @@ export class Access {
     return exchange;
   }
 
-  #connect(): Client {
-    return connect(location.origin, { token: this.#token });
+  #connect(): ConsoleClient {
+    return new ConsoleClient(this.#token);
   }
 
   #askForToken(): void {

@@ -1,18 +1,20 @@
 import { readableBytes } from '../base/readable-units.ts';
 import { PreconditionFailed } from '../client/index.ts';
 import { isSequenceType, markedTypeOf } from '../protocol/collection-mark.ts';
+import { collectionPreview } from '../protocol/collection-preview.ts';
 import type { Access } from './access.ts';
 import { type DifferenceLine, differenceOf } from './difference.ts';
 import { localTime } from './formats.ts';
 import { KeyPast, type PastWrite } from './key-past.ts';
 import { ask, byId, download, element, hasPassed, say, visible } from './page.ts';
-import { sizeOf } from './stored-value.ts';
+import { type StoredValue, hasPages, sizeOf } from './stored-value.ts';
 import { TaskDialog } from './task-dialog.ts';
 
 const VERBS = { set: 'set', delete: 'deleted', expire: 'expired' } as const;
 const LINE_TAGS = { same: 'div', skipped: 'small', removed: 'del', added: 'ins' } as const;
 const QUEUE_WARNING =
   'If it is a job queue, stop the workers first: finished jobs run again, and newer ones vanish.';
+const NO_MEMBERS = 'The history does not show the members of a large collection.';
 
 /** Lists the writes of a key, compares two of them, and puts an old value back. */
 export class HistoryView {
@@ -103,8 +105,9 @@ export class HistoryView {
     this.#list.querySelector('[aria-current]')?.removeAttribute('aria-current');
     button.ariaCurrent = 'true';
     byId('div', 'comparison').hidden = false;
-    byId('button', 'download-old').hidden = write.type !== 'set';
-    byId('button', 'put-back').hidden = write.type !== 'set' || write === this.#past!.current;
+    const isWhole = write.type === 'set' && !hasPages(write.value);
+    byId('button', 'download-old').hidden = !isWhole;
+    byId('button', 'put-back').hidden = !isWhole || write === this.#past!.current;
     this.#compare();
   }
 
@@ -113,14 +116,18 @@ export class HistoryView {
     const { writes } = this.#past!;
     const { selectedIndex } = this.#base;
     const base = writes[selectedIndex === 0 ? writes.indexOf(chosen) + 1 : selectedIndex - 1];
-    const { lines, remark } = differenceOf(base?.value ?? '', chosen.value ?? '');
+    const { lines, remark } = differenceOf(comparedValueOf(base), comparedValueOf(chosen));
     say(
       byId('p', 'removed-legend'),
       `− ${base === undefined ? 'no earlier write is listed' : describe(base)}`,
       'bad',
     );
     say(byId('p', 'added-legend'), `+ ${describe(chosen)}`, 'good');
-    say(byId('p', 'difference-note'), lines.length === 0 ? 'The value is empty.' : remark);
+    const note = byId('p', 'difference-note');
+    if (hasPages(chosen.value)) {
+      say(note, `${NO_MEMBERS} To go back, run shiplog undo with --key and --to ${chosen.position}.`);
+    } else if (hasPages(base?.value)) say(note, NO_MEMBERS);
+    else say(note, lines.length === 0 ? 'The value is empty.' : remark);
     const box = byId('div', 'difference');
     box.replaceChildren();
     for (const line of lines) box.append(lineElementOf(line));
@@ -148,6 +155,12 @@ export class HistoryView {
       );
     }
   }
+}
+
+/** The head of a large collection has only the ids of its pages, so its size says more. */
+function comparedValueOf(write: PastWrite | undefined): StoredValue {
+  const value = write?.value ?? '';
+  return (hasPages(value) ? collectionPreview(value as string) : undefined) ?? value;
 }
 
 function isQueue(write: PastWrite | null): boolean {

@@ -1,12 +1,32 @@
 import { textOf } from '../client/calls/bytes.ts';
-import { type Entry, PreconditionFailed } from '../client/index.ts';
+import {
+  WHOLE_COLLECTION_BYTES_MAX,
+  asOneValue,
+  readWholeCollection,
+} from '../client/calls/collection-call.ts';
+import { type Entry, PreconditionFailed, isShiplogError } from '../client/index.ts';
+import { prefixOfHashedKey } from '../protocol/collection-document.ts';
+import { isPageKey, splitPageKey } from '../protocol/pages.ts';
 import type { Access } from './access.ts';
+import { type PageCopy, copyPages } from './collection-pages.ts';
+import { CollectionView } from './collection-view.ts';
 import { amount } from './formats.ts';
 import { ask, byId, download, hasPassed, say, timeLeft, visible } from './page.ts';
-import { type StoredValue, sizeOf } from './stored-value.ts';
+import { type StoredValue, hasPages, isMarked, sizeOf } from './stored-value.ts';
 import { ValueField } from './value-field.ts';
 
 type StoredEntry = Entry<StoredValue>;
+
+interface DeletedEntry extends StoredEntry {
+  readonly pages: readonly PageCopy[];
+}
+
+/** An ordinary value is in the field, and a collection in the table. Other forms of the gateway are locked in the field. */
+type Display = { readonly kind: 'field' | 'table' } | { readonly kind: 'locked'; readonly reason: string };
+
+const FIELD: Display = { kind: 'field' };
+const TYPED_COLLECTION =
+  'This text begins like a stored Redis collection, and a gateway fails on any slip in it.';
 
 export interface ValueEditorListener {
   onWritten(): void;
@@ -23,13 +43,19 @@ export class ValueEditor {
   readonly #form = byId('form', 'editor');
   readonly #key = byId('input', 'key');
   readonly #ttl = byId('input', 'ttl');
-  readonly #field = new ValueField();
+  readonly #text = byId('textarea', 'text');
+  readonly #field = new ValueField(
+    { text: this.#text, colors: byId('pre', 'colors'), indent: byId('input', 'indent') },
+    'shiplog edit',
+  );
+  readonly #collection: CollectionView;
   readonly #note = byId('p', 'editor-note');
   readonly #undo = byId('button', 'undo-delete');
   /** The entry that the user has just deleted. With it, an undo needs neither an archive nor the primary's page. */
-  #deleted: StoredEntry | undefined;
+  #deleted: DeletedEntry | undefined;
   /** The loaded entry, or undefined while the user creates a new key. */
   #entry: StoredEntry | undefined;
+  #display = FIELD;
   /** The text with which the field for the key began. The field shows its control characters as escapes. */
   #shownKey = '';
   /** The number of calls of `goTo` that have not ended. */
@@ -39,19 +65,24 @@ export class ValueEditor {
   constructor(access: Access, listener: ValueEditorListener) {
     this.#access = access;
     this.#listener = listener;
+    this.#collection = new CollectionView(access, (key, success) => {
+      listener.onWritten();
+      void this.#inTurn(() => this.#reloadAfterWrite(key, success));
+    });
     this.#form.addEventListener('submit', (event) => {
       event.preventDefault();
       void this.#inTurn(() => this.#save());
     });
     this.#form.addEventListener('input', ({ target }) => {
-      if (target !== byId('input', 'indent')) say(this.#note, 'Not saved yet.');
+      if ([this.#key, this.#ttl, this.#text].some((field) => field === target)) {
+        say(this.#note, 'Not saved yet.');
+      }
+      this.#offerSave();
     });
     addEventListener('beforeunload', (event) => this.#isChanged && event.preventDefault());
     byId('button', 'reload').addEventListener('click', () => void this.open(this.#entry!.key));
     byId('button', 'delete').addEventListener('click', () => void this.#inTurn(() => this.#delete()));
-    byId('button', 'download').addEventListener('click', () =>
-      download(this.#entry!.key, this.#entry!.value),
-    );
+    byId('button', 'download').addEventListener('click', () => void this.#inTurn(() => this.#download()));
     this.#undo.addEventListener('click', () => void this.#inTurn(() => this.#undoDelete()));
   }
 
@@ -145,12 +176,45 @@ export class ValueEditor {
     this.key = key;
     // Hide the form while loading, because anything typed meanwhile would be overwritten.
     this.#hide('Loading …');
-    const found = await this.#access.db.entryBytes(key);
-    this.#show(key, found && { ...found, key, value: textOf(found.value) ?? found.value });
-    if (found === undefined) {
+    await this.#read(key);
+    if (this.#entry === undefined) {
       say(this.#note, 'This key does not exist. Save to make it, or look into its history.');
     }
     this.#field.focus();
+  }
+
+  async #read(key: string): Promise<void> {
+    const found = await this.#access.db.entryBytes(key);
+    const entry = found && { ...found, key, value: textOf(found.value) ?? found.value };
+    const display = entry === undefined ? FIELD : await this.#prepareDisplay(entry);
+    this.#show(key, entry, display);
+  }
+
+  /** Chooses how to show an entry. For a collection, this fills the table. */
+  async #prepareDisplay({ key, value }: StoredEntry): Promise<Display> {
+    if (isPageKey(key)) {
+      return locked(`This is a page of ${visible(splitPageKey(key).headKey)}. Open that key instead.`);
+    }
+    if (!isMarked(value) && !hasPages(value) && prefixOfHashedKey(key) === undefined) return FIELD;
+    try {
+      if (await this.#collection.show(key)) return { kind: 'table' };
+    } catch (error) {
+      if (!isShiplogError(error, 'damages-collection')) throw error;
+      return locked('This collection is damaged. Delete it, or go back to an earlier value in its history.');
+    }
+    return locked(
+      'The Redis gateway has stored this value in its own form. To change it, use a Redis client.',
+    );
+  }
+
+  /** Shows the key again after a write that has left the field as it was. A typed TTL stays. */
+  async #reloadAfterWrite(key: string, success: string): Promise<void> {
+    if (key !== this.key) return;
+    const ttl = this.#ttl.value;
+    await this.#read(key);
+    this.#ttl.value = ttl;
+    this.#offerSave();
+    say(this.#note, this.#entry === undefined ? `${success} The key is gone.` : success, 'good');
   }
 
   async #close(): Promise<void> {
@@ -161,7 +225,9 @@ export class ValueEditor {
   }
 
   async #save(): Promise<void> {
-    const { warning } = this.#field;
+    if (this.#display.kind !== 'field') return this.#saveDeadline();
+    const warning =
+      this.#field.isChanged && isMarked(this.#field.value) ? TYPED_COLLECTION : this.#field.warning;
     if (warning !== undefined && !(await ask(`${warning} Save it anyway?`, 'Save anyway'))) return;
     // Freeze the form until the response arrives, because the saved entry then replaces its content.
     const focused = document.activeElement as HTMLElement | null;
@@ -174,6 +240,16 @@ export class ValueEditor {
       focused?.focus();
     }
     say(this.#note, 'Saved.', 'good');
+  }
+
+  async #saveDeadline(): Promise<void> {
+    const { key, position } = this.#entry!;
+    const ttl = this.#ttl.value.trim();
+    if (ttl === '') return;
+    await this.#access.db.touch(key, ttl, { ifPosition: position });
+    this.#ttl.value = '';
+    this.#listener.onWritten();
+    await this.#reloadAfterWrite(key, 'Saved.');
   }
 
   async #write(key: string, value: StoredValue): Promise<void> {
@@ -200,22 +276,45 @@ export class ValueEditor {
     else this.#hide('');
   }
 
+  async #download(): Promise<void> {
+    if (this.#entry === undefined) return;
+    const { key, value } = this.#entry;
+    if (!hasPages(value)) return download(key, value);
+    if (sizeOf(value) > WHOLE_COLLECTION_BYTES_MAX) {
+      return say(this.#note, 'This collection is too large for a browser. Use shiplog export.', 'bad');
+    }
+    say(this.#note, 'Reading all members …');
+    const whole = await readWholeCollection((request) => this.#access.db.readMembers(key, request));
+    download(key, asOneValue(whole));
+    const remark = whole.hasChanged
+      ? ' The key has changed meanwhile, so some may be missing or repeated.'
+      : '';
+    say(
+      this.#note,
+      `Downloaded ${amount(whole.members.length, 'member')}.${remark}`,
+      remark === '' ? 'good' : 'bad',
+    );
+  }
+
   async #delete(): Promise<void> {
     const entry = this.#entry;
-    if (entry === undefined || !(await ask(`Delete ${visible(entry.key)}?`, 'Delete'))) return;
+    if (entry === undefined) return;
+    const pages = await copyPages(this.#access.db, entry.key, entry.value);
+    const remark = pages === undefined ? ' There will be no Undo button for this large collection.' : '';
+    if (!(await ask(`Delete ${visible(entry.key)}?${remark}`, 'Delete'))) return;
     await this.#access.db.del(entry.key, { ifPosition: entry.position });
     this.key = undefined;
     this.#hide('Deleted.', 'good');
-    this.#offerUndo(entry);
+    this.#offerUndo(pages && { ...entry, pages });
     this.#undo.focus();
     this.#listener.onWritten();
   }
 
   async #undoDelete(): Promise<void> {
     if (this.#deleted === undefined) return;
-    const { key, value, expires } = this.#deleted;
+    const { key, value, expires, pages } = this.#deleted;
     try {
-      await this.#access.db.set(key, value, { ifAbsent: true, ...(expires !== undefined && { expires }) });
+      await this.#access.db.batch([...pages, { set: key, value, expires, ifAbsent: true }]);
     } catch (error) {
       if (!(error instanceof PreconditionFailed)) throw error;
       await this.#load(key);
@@ -233,13 +332,19 @@ export class ValueEditor {
     }
   }
 
-  #offerUndo(deleted: StoredEntry | undefined): void {
+  #offerUndo(deleted: DeletedEntry | undefined): void {
     this.#deleted = deleted;
     this.#undo.hidden = deleted === undefined;
   }
 
-  #show(key: string, entry: StoredEntry | undefined): void {
+  /** Of a table or a locked value, the form saves only the TTL. */
+  #offerSave(): void {
+    byId('button', 'save').hidden = this.#display.kind !== 'field' && this.#ttl.value === '';
+  }
+
+  #show(key: string, entry: StoredEntry | undefined, display = FIELD): void {
     this.#entry = entry;
+    this.#display = display;
     this.#shownKey = key;
     this.#offerUndo(undefined);
     byId('button', 'show-history').hidden = this.key === undefined;
@@ -254,7 +359,18 @@ export class ValueEditor {
     );
     byId('span', 'deadline').hidden = entry === undefined;
     this.showDeadline();
-    say(this.#note, this.#field.show(entry?.value ?? ''));
+    this.#offerSave();
+    this.#showValue(entry?.value ?? '', display);
+  }
+
+  #showValue(value: StoredValue, display: Display): void {
+    if (display.kind === 'table') {
+      this.#field.show('', 'The table has the members.');
+      return say(this.#note, '');
+    }
+    this.#collection.hide();
+    byId('label', 'text-label').textContent = typeof value === 'string' ? 'Text' : 'Bytes';
+    say(this.#note, this.#field.show(value, display.kind === 'locked' ? display.reason : undefined));
   }
 
   #hide(note: string, tone?: 'good'): void {
@@ -263,6 +379,10 @@ export class ValueEditor {
     this.#offerUndo(undefined);
     say(this.#note, note, tone);
   }
+}
+
+function locked(reason: string): Display {
+  return { kind: 'locked', reason };
 }
 
 function deadlineOf(expires: string | undefined): string {

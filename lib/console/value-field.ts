@@ -1,16 +1,6 @@
-import {
-  collectionTypeOf,
-  countMembers,
-  headOf,
-  isSequenceType,
-  markedTypeOf,
-} from '../protocol/collection-mark.ts';
-import { collectionPreview } from '../protocol/collection-preview.ts';
-import { beginsLikeHead } from '../protocol/pages.ts';
-import { amount } from './formats.ts';
 import { hexDump } from './hex-dump.ts';
 import { JSON_TOKEN, compactJson, indentJson, isJsonDocument } from './json-text.ts';
-import { byId, element } from './page.ts';
+import { element } from './page.ts';
 import { SHOWN_BYTES_MAX, SHOWN_LENGTH_MAX, type StoredValue } from './stored-value.ts';
 
 /** Longer JSON has no colours, because the field paints them anew at each keystroke. */
@@ -18,16 +8,30 @@ const COLORED_LENGTH_MAX = 10_000;
 /** A narrower field has no room for the usual 16 bytes in a line of hex. */
 const WIDE_PIXELS_MIN = 520;
 
+/** The text area lies on top of `colors` in one box. The checkbox `indent` lies in its label. */
+export interface FieldElements {
+  readonly text: HTMLTextAreaElement;
+  readonly colors: HTMLPreElement;
+  readonly indent: HTMLInputElement;
+}
+
 /** Shows a value as text, as indented JSON or in hex, and turns the user's edits back into a value. */
 export class ValueField {
-  readonly #text = byId('textarea', 'text');
-  readonly #indent = byId('input', 'indent');
+  readonly #text: HTMLTextAreaElement;
+  readonly #colors: HTMLPreElement;
+  readonly #indent: HTMLInputElement;
+  readonly #otherEditor: string;
   #stored: StoredValue = '';
   /** True if the stored value is JSON on one line. The field offers to indent only such a value. */
   #isJsonLine = false;
   #lineBytes = 16;
 
-  constructor() {
+  /** @param otherEditor names the program that can change a text which this field can't. */
+  constructor({ text, colors, indent }: FieldElements, otherEditor: string) {
+    this.#text = text;
+    this.#colors = colors;
+    this.#indent = indent;
+    this.#otherEditor = otherEditor;
     this.#text.addEventListener('input', () => this.#paint());
     this.#indent.addEventListener('change', () => this.#toggleIndent());
     new ResizeObserver(() => this.#fitHex()).observe(this.#text.parentElement!);
@@ -47,19 +51,15 @@ export class ValueField {
   /** Says which form of the stored value the edits break. It is undefined if they break none. */
   get warning(): string | undefined {
     if (!this.isChanged) return undefined;
-    const stored = this.#stored as string;
-    const type = collectionTypeOf(stored);
-    if (type !== undefined && collectionTypeOf(this.value as string) !== type) {
-      return `The text no longer begins with ${headOf(type)} so Redis clients will not see a ${type}.`;
-    }
-    return isJsonDocument(stored) && !isJsonDocument(this.#text.value)
-      ? 'The text is no longer JSON.'
-      : undefined;
+    const isBroken = isJsonDocument(this.#stored as string) && !isJsonDocument(this.#text.value);
+    return isBroken ? 'The text is no longer JSON.' : undefined;
   }
 
-  /** @returns why the value can't be edited here, or an empty string if it can. */
-  show(value: StoredValue): string {
-    const obstacle = obstacleOf(value);
+  /**
+   * @param obstacle says why the value can't be edited here, and is empty if it can.
+   * @returns the obstacle.
+   */
+  show(value: StoredValue, obstacle = obstacleOf(value, this.#otherEditor)): string {
     const isText = typeof value === 'string';
     this.#fitHex();
     this.#stored = value;
@@ -69,8 +69,7 @@ export class ValueField {
     this.#text.readOnly = obstacle !== '';
     this.#text.wrap = isText ? 'soft' : 'off';
     this.#text.setSelectionRange(0, 0);
-    byId('label', 'text-label').textContent = isText ? 'Text' : 'Bytes';
-    byId('label', 'indent-label').hidden = !this.#isJsonLine;
+    this.#indent.parentElement!.hidden = !this.#isJsonLine;
     this.#paint();
     return obstacle;
   }
@@ -115,25 +114,19 @@ export class ValueField {
   /** A text area has only one colour. For JSON, its text is transparent, and a coloured copy lies behind it. */
   #paint(): void {
     const text = this.#text.value;
-    const colors = byId('pre', 'colors');
+    const colors = this.#colors;
     colors.hidden = text.length > COLORED_LENGTH_MAX || !isJsonDocument(text);
     colors.replaceChildren(...(colors.hidden ? [] : coloredJson(text)));
   }
 }
 
-function obstacleOf(value: StoredValue): string {
+function obstacleOf(value: StoredValue, otherEditor: string): string {
   if (typeof value !== 'string') {
     return value.length > SHOWN_BYTES_MAX
       ? 'This value is not text. Only its beginning is shown: download it to see all.'
       : 'This value is not text.';
   }
-  if (beginsLikeHead(value)) return `${collectionPreview(value)}. To change it, use a Redis client.`;
-  // In a list or stream, even a change of white space is damage.
-  const type = markedTypeOf(value);
-  if (isSequenceType(type)) {
-    return `A ${type} of ${amount(countMembers(value), 'member')}. To change it, use a Redis client.`;
-  }
-  const advice = 'To change this value, use shiplog edit.';
+  const advice = `To change this value, use ${otherEditor}.`;
   if (value.length > SHOWN_LENGTH_MAX) return `Only the beginning is shown. ${advice}`;
   return value.includes('\r') ? `A browser would drop its carriage returns. ${advice}` : '';
 }

@@ -1,4 +1,5 @@
 /** The reads that a client can request, and their results. */
+import type { CollectionPage, CollectionRequest } from '../protocol/collection-document.ts';
 import type { KeyDetail, KeyRange, PageRange } from '../protocol/key-range.ts';
 import type { Position } from '../protocol/position.ts';
 import type { RowContent } from '../protocol/row.ts';
@@ -20,6 +21,12 @@ export interface Reads {
    * @throws ShiplogError `not-ready` while the node has no consistent state.
    */
   read(key: string): ReadResult | undefined;
+
+  /**
+   * Returns a page of a Redis collection's members, or undefined if the key holds no collection.
+   * @throws ShiplogError `damages-collection` if the collection is damaged; `bad-request`; `not-ready`.
+   */
+  readCollection(key: string, request: CollectionRequest): Promise<CollectionResult | undefined>;
 
   /** Returns direct access to the row cache, or undefined while the node has no consistent state. */
   hotReads(): HotReads | undefined;
@@ -90,6 +97,8 @@ export interface ReadResult {
    */
   readonly expiresAtMs?: number | null;
 }
+
+export type CollectionResult = Omit<CollectionPage, 'position'> & Pick<ReadResult, 'position'>;
 
 /** A copy of all keys at one position. */
 export interface TableExport {

@@ -5,6 +5,7 @@
 import { ShiplogError, isShiplogError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { type ClockCorrections, withShownDeadline } from '../protocol/clock-correction.ts';
+import type { CollectionRequest } from '../protocol/collection-document.ts';
 import { POSITION_ZERO, type Position, formatPosition } from '../protocol/position.ts';
 import type { QueuesDocument } from '../protocol/queues-document.ts';
 import type { KeyedRow, RowContent, StoredRow } from '../protocol/row.ts';
@@ -18,6 +19,7 @@ import type { EngineSource } from './engine-source.ts';
 import type { TableExports } from './export/table-exports.ts';
 import { countKeys, listKeys, listedOf } from './keys/key-listing.ts';
 import type {
+  CollectionResult,
   KeyCount,
   KeyList,
   KeyListRequest,
@@ -72,6 +74,16 @@ export class ReadService implements Reads {
       if (isShiplogError(error, 'store-failed')) this.#host.fail(error);
       throw error;
     }
+  }
+
+  /** The evaluator loads on demand, so that a node without collections spends no memory on it. */
+  async readCollection(key: string, request: CollectionRequest): Promise<CollectionResult | undefined> {
+    const { readCollection } = await import('./redis/collection-read.ts');
+    const rows = {
+      read: (rowKey: string) => this.read(rowKey),
+      prefetch: (keys: readonly string[]) => this.#host.readableEngine().prefetchFromDisk(keys),
+    };
+    return readCollection(rows, key, request);
   }
 
   hotReads(): HotReads | undefined {

@@ -1,4 +1,5 @@
 import { KIB, MIB } from '../base/limits.ts';
+import { LEAF_BYTES_MAX } from '../protocol/redis-document.ts';
 
 /** The limits of Redis commands, wherever they run. docs/redis-commands.md states them. */
 export const COMMAND_LIMITS = {
@@ -13,7 +14,7 @@ export const COMMAND_LIMITS = {
   sequenceBytesMax: 1_024 * MIB,
   sequenceMembersMax: 10_000_000,
   /** The size that a page of members may reach. A collection of up to twice this size stays one value. */
-  leafBytes: 16 * KIB,
+  leafBytes: LEAF_BYTES_MAX,
   patternBytesMax: KIB,
   scriptBytesMax: MIB,
   cachedScriptBytesMax: 16 * MIB,

@@ -2,7 +2,6 @@
  * The messages of `POST /redis`, with which a gateway lets the primary evaluate Redis transactions. This is an inner
  * protocol: lib/data/redis/README.md has its rules. Each character of a word, a key or a script stands for one byte.
  */
-import { MIB } from '../base/limits.ts';
 
 export const REDIS_ROUTE = '/redis';
 
@@ -10,7 +9,10 @@ export const REDIS_ROUTE = '/redis';
 export const EVALUATOR_VERSION = 2;
 
 /** A gateway runs larger work itself. */
-export const REDIS_BODY_BYTES_MAX = MIB;
+export const REDIS_BODY_BYTES_MAX = 1024 * 1024;
+
+/** This is the highest `leafBytes`, and the usual one. */
+export const LEAF_BYTES_MAX = 16 * 1024;
 
 /** With this header, the primary logs its answer even if it has written nothing. */
 export const RECORD_HEADER = 'shiplog-record';

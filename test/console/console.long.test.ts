@@ -287,39 +287,6 @@ describe('the console', () => {
     expect(await db.get('json/a')).to.equal('{"id":12345678901234567890,"tags":["a b"]}');
   });
 
-  it('keeps the head of a collection, and asks before an edit breaks it', async () => {
-    const stored = '{"~shiplog-c7f3e19a/hash":[\n["user","ann"]\n]}';
-    await db.set('json/hash', stored);
-    await visit(primary, {}, '#key=json/hash');
-    await sees(`${stored.length} bytes`);
-    expect(await field('Text').inputValue()).to.equal(stored);
-    const edited = stored.replace('ann', 'bob');
-    await field('Text').fill(edited);
-    await save();
-    await field('Text').fill(JSON.stringify(JSON.parse(edited), null, 2));
-    await button('Save').click();
-    await sees('Redis clients will not see a hash');
-    await button('Cancel').click();
-    expect(await db.get('json/hash')).to.equal(edited);
-  });
-
-  it('names a list, lets nobody edit it, and warns before an old one is put back', async () => {
-    await db.set('json/list', '{"~shiplog-c7f3e19a/list":[\n"done"\n]}');
-    const stored = '{"~shiplog-c7f3e19a/list":[\n"a",\n"b"\n]}';
-    await db.set('json/list', stored);
-    await visit(primary, {}, '#key=json/list');
-    await sees('A list of 2 members');
-    expect([await field('Text').inputValue(), await field('Text').isEditable()]).to.deep.equal([
-      stored,
-      false,
-    ]);
-    await button('History').click();
-    await page.locator('#writes-list button').nth(1).click();
-    await button('Put this back').click();
-    await sees('finished jobs run again');
-    await button('Cancel').click();
-  });
-
   it('shows bytes in hex, downloads them, and keeps them when their deadline changes', async () => {
     const bytes = Uint8Array.from({ length: 5_000 }, (_, index) => index % 256);
     await db.set('bytes/all.bin', bytes);

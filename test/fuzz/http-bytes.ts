@@ -36,6 +36,9 @@ const SAMPLES = [
   Buffer.from(
     'GET /get/a?min=1.c04d-1&wait=1ms HTTP/1.1\r\nHost: localhost\r\nIf-None-Match: "1.c04d-1"\r\n\r\n',
   ),
+  Buffer.from(
+    'GET /collection/a?order=falling&limit=2&cursor=1-0&match=b HTTP/1.1\r\nHost: localhost\r\n\r\n',
+  ),
   Buffer.from('DELETE /del/a?ack=local&timeout=1ms HTTP/1.1\r\nHost: localhost\r\n\r\n'),
 ];
 

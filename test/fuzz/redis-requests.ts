@@ -1,10 +1,15 @@
-/** Requests to `POST /redis`: each gets an answer or a clear refusal, and none writes beyond its token's prefix. */
+/**
+ * Requests to `POST /redis` and `GET /collection/KEY`: each gets an answer or a clear refusal, and none writes beyond
+ * its token's prefix.
+ */
 import { expect } from 'chai';
 import * as fc from 'fast-check';
 
 import { ShiplogError } from '../../lib/base/errors.ts';
 import { DATA_COMMANDS } from '../../lib/evaluator/commands/data-commands.ts';
 import { Grant } from '../../lib/http/access/grant.ts';
+import { collectionRequestOf } from '../../lib/http/data/collection.ts';
+import { Query } from '../../lib/http/request/query.ts';
 import { redisRequestIn } from '../../lib/http/request/redis-request.ts';
 import { documentOf, executeRedis } from '../data/redis/redis-request.ts';
 import { MemoryCluster } from '../support/memory-cluster.ts';
@@ -71,14 +76,43 @@ const documents = fc.oneof(
   })),
 );
 
+/** With the sample's `leafBytes`, each of these collections has pages. */
+const COLLECTIONS = [1, 2, 3, 4, 5, 6, 7, 8, 9].flatMap((number) => [
+  `hset hash field-${number} value`,
+  `sadd set member-${number}`,
+  `zadd zset ${number} member-${number}`,
+  `rpush list element-${number}`,
+  `xadd stream ${number}-1 name value`,
+]);
+const reads = fc.tuple(
+  fc.constantFrom('a', 'b', 'hash', 'set', 'zset', 'list', 'stream', `~shiplog-long/${'0'.repeat(64)}`),
+  fc.record(
+    {
+      order: fc.constantFrom('stored', 'rising', 'falling', 'up'),
+      limit: fc.constantFrom('1', '3', '100000', '100001', '0'),
+      cursor: fc.oneof(word, fc.constantFrom('4', '4294967296', '3-1', '0-0', `${'9'.repeat(20)}-0`)),
+      match: word,
+    },
+    { requiredKeys: [] },
+  ),
+);
+
+function expectRefusal(error: unknown): void {
+  expect(error, (error as Error).stack).to.be.instanceOf(ShiplogError);
+  expect((error as ShiplogError).status, (error as Error).message).to.be.below(500);
+}
+
 export const redis: FuzzTarget = {
   name: 'redis',
   cases: 2_000,
   open: async () => {
     const { cluster, primary } = await MemoryCluster.pair();
     const { node } = primary;
+    await cluster.clock.until(
+      executeRedis(node.writes, COLLECTIONS, { document: { leafBytes: SAMPLE.leafBytes } }),
+    );
     return {
-      property: alwaysInTheEnd(documents, async (json) => {
+      property: alwaysInTheEnd(fc.tuple(documents, reads), async ([json, [name, parameters]]) => {
         const bytes = Buffer.from(JSON.stringify(json) ?? '');
         try {
           const document = redisRequestIn({ bytes, start: 0, end: bytes.length });
@@ -87,8 +121,13 @@ export const redis: FuzzTarget = {
           );
           expect(declined).not.to.equal('failed');
         } catch (error) {
-          expect(error, (error as Error).stack).to.be.instanceOf(ShiplogError);
-          expect((error as ShiplogError).status, (error as Error).message).to.be.below(500);
+          expectRefusal(error);
+        }
+        try {
+          const query = new Query(new URLSearchParams(parameters).toString());
+          await node.reads.readCollection(`db/${name}`, collectionRequestOf(query));
+        } catch (error) {
+          expectRefusal(error);
         }
         expect(node.report.status().state, 'it goes on').to.equal('primary');
       }),

@@ -95,6 +95,7 @@ function attemptsOn(team: string, start: string): Readonly<Record<string, readon
 /** These requests name no team, but reach beyond the shop's prefixes. */
 const TOO_WIDE: Readonly<Record<string, readonly Attempt[]>> = {
   'GET /get/': [['/get/shop'], ['/get/shopping']],
+  'GET /collection/': [['/collection/bank/a'], ['/collection/shopping']],
   'GET /keys': [['/keys'], ['/keys?count=true'], ['/keys?prefix=sh'], ['/keys?from=shop/']],
   'DELETE /keys': [['/keys?all=yes'], ['/keys?before=shop/z']],
   'POST /undo': [['/undo?all=yes&to=1.0000-0&dry-run=true']],

@@ -1,12 +1,24 @@
 import type { Command } from 'commander';
-import { ShiplogError } from '../../base/errors.ts';
+import { counted } from '../../base/counted.ts';
+import { ShiplogError, isShiplogError } from '../../base/errors.ts';
 import { printable } from '../../env/observe/printable.ts';
+import { markedTypeOf } from '../../protocol/collection-mark.ts';
+import { prefixOfHashedKey } from '../../protocol/collection-document.ts';
 import { measureHead } from '../../protocol/collection-preview.ts';
+import { partsOf, readableText } from '../../protocol/member-text.ts';
 import { type Value, isBinary, valueDocumentOf } from '../../protocol/value.ts';
 import type { CommandContext } from '../command-context.ts';
 import { parseMin, parseText, withNodeOptions } from '../arguments/common-options.ts';
 import { FAIL_IF_BEHIND_OPTION, type LagFlags, checkLag } from '../connection/lag-check.ts';
-import { clientOf } from '../connection/node-client.ts';
+import { connectionOf } from '../connection/node-client.ts';
+import type { NodeConnection } from '../../client/admin/past-calls.ts';
+import { readCollection } from '../../client/admin/read-collection.ts';
+import { ShiplogClient } from '../../client/admin/shiplog-client.ts';
+import {
+  WHOLE_COLLECTION_BYTES_MAX,
+  type WholeCollection,
+  asOneValue,
+} from '../../client/calls/collection-call.ts';
 import { readValue } from '../../client/admin/read-value.ts';
 import { describeValue, previewValue } from '../terminal/describe-value.ts';
 import type { Terminal } from '../terminal/terminal.ts';
@@ -50,6 +62,9 @@ Examples:
 
 If a value is not UTF-8, a terminal shows only its size and first bytes, and --json prints it as "base64".
 
+Of a Redis hash, set, sorted set, list or stream, a terminal shows one member a line, and --json adds "type"
+and "members". A pipe gets one JSON document with all members, also if the collection is stored in pages.
+
 Exit code 75: the node did not reach the --min position in time.
 Exit code 8: the --min position is not in the cluster's history, for example because a failover lost that
 write.`,
@@ -57,7 +72,8 @@ write.`,
     .action(async (key: string, flags: GetFlags) => {
       const { terminal } = context;
       const { url, min, meta, json } = flags;
-      const client = clientOf(context, url);
+      const node = connectionOf(context, url);
+      const client = new ShiplogClient(node);
       await checkLag(context, client, flags);
       const found = await readValue(client, key, { min });
       if (found === undefined) {
@@ -65,23 +81,67 @@ write.`,
       }
       const { value, ...about } = found;
       const collection = isBinary(value) ? undefined : measureHead(value);
+      // A pipe gets the exact bytes of a small collection, which hold all its members.
+      const needsMembers =
+        meta !== true && (json === true || terminal.isInteractive || collection !== undefined);
+      const whole = needsMembers ? await membersOf(node, { key, value, min }, terminal) : undefined;
       if (json === true) {
         terminal.json({
           key,
           ...(meta !== true && valueDocumentOf(value)),
           ...about,
           ...(collection && { collection }),
+          ...(whole && { type: whole.type, members: whole.members }),
         });
-        return;
-      }
-      if (meta === true) {
-        terminal.write(`position  ${about.position}\nexpires   ${about.expires ?? 'never'}\n`);
-      } else if (!terminal.isInteractive) terminal.write(value);
-      else if (collection === undefined) showValue(terminal, value);
-      if (collection !== undefined) {
-        terminal.note(`${previewValue(value)}. To get its members, use a Redis client.`);
+      } else if (whole !== undefined) {
+        if (terminal.isInteractive) showMembers(terminal, whole);
+        else terminal.write(asOneValue(whole));
+      } else {
+        if (meta === true) {
+          terminal.write(`position  ${about.position}\nexpires   ${about.expires ?? 'never'}\n`);
+        } else if (!terminal.isInteractive) terminal.write(value);
+        else if (collection === undefined) showValue(terminal, value);
+        if (collection !== undefined) terminal.note(previewValue(value));
       }
     });
+}
+
+/** Returns undefined for a string, and for a collection whose members can't be had. The stored value then has to do. */
+async function membersOf(
+  node: NodeConnection,
+  { key, value, min }: { readonly key: string; readonly value: Value; readonly min: string | undefined },
+  terminal: Terminal,
+): Promise<WholeCollection | undefined> {
+  const isMarked = !isBinary(value) && markedTypeOf(value) !== undefined;
+  if (!isMarked && prefixOfHashedKey(key) === undefined) return undefined;
+  if (isMarked && (measureHead(value)?.bytes ?? 0) > WHOLE_COLLECTION_BYTES_MAX) {
+    terminal.warn(
+      'There are too many members to print. To get them, use `shiplog export` or a Redis client.',
+    );
+    return undefined;
+  }
+  try {
+    const whole = await readCollection(node, key, { min });
+    if (whole.hasChanged) {
+      terminal.warn('The key has changed meanwhile, so members may be missing or repeated.');
+    }
+    return whole;
+  } catch (error) {
+    if (isShiplogError(error, 'damages-collection')) terminal.warn(error.message);
+    else if (isShiplogError(error, 'no-such-route')) terminal.warn('This node is too old to list members.');
+    else if (!isShiplogError(error, 'not-found')) throw error;
+    return undefined;
+  }
+}
+
+function showMembers(terminal: Terminal, { type, members }: WholeCollection): void {
+  const lines = members.map((member) =>
+    partsOf(member)
+      .map((part) => printable(readableText(part)))
+      .join('\t'),
+  );
+  terminal.write(lines.map((line) => `${line}\n`).join(''));
+  terminal.note(`(${type}) ${counted(members.length, 'member')}`);
 }
 
 function showValue(terminal: Terminal, value: Value): void {

@@ -25,6 +25,7 @@ export type PrefixRule = (grant: Grant, url: KeysInUrl) => void;
 export const PREFIX_RULES: Readonly<Record<string, PrefixRule>> = {
   'GET /get/': keyInPath,
   'GET /history/': keyInPath,
+  'GET /collection/': keyInPath,
   'POST /set/': keyInPath,
   'PUT /set/': keyInPath,
   'DELETE /del/': keyInPath,

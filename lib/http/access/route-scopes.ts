@@ -15,6 +15,7 @@ export const ROUTE_SCOPES: Readonly<Record<string, Scope | 'open'>> = {
   'GET /watch': 'client-read',
   'GET /export': 'client-read',
   'GET /history/': 'client-read',
+  'GET /collection/': 'client-read',
   // Backups download a snapshot. Read access is enough, because a snapshot has the same rows as `/export`.
   'GET /snapshot': 'client-read',
   // The traffic names keys, so a monitor may not see it.

@@ -2,7 +2,7 @@
  * Executes requests that read or write keys ("data calls"). The code in this folder uses neither Koa nor
  * sockets: requests and responses are plain objects.
  *
- *   node:http ─▶ Koa ─▶ routes/data ─┐               ┌─▶ get, mget, keys ─▶ node.reads
+ *   node:http ─▶ Koa ─▶ routes/data ─┐               ┌─▶ get, mget, keys, collection ─▶ node.reads
  *                                    ├─▶ DataCalls ──┤
  *   socket ─▶ fast-connection ───────┘               └─▶ set, touch, del, incr, batch, redis ─▶ write-call
  *
@@ -23,6 +23,7 @@ import { ClientGoneError } from '../request/request-chunks.ts';
 import { admitBatch, batch } from './batch.ts';
 import type { CallAccounting } from './call-accounting.ts';
 import type { CallContext, DataCall, DataNode, DataRequest } from './data-request.ts';
+import { COLLECTION_PARAMETERS, collection } from './collection.ts';
 import { del } from './del.ts';
 import { get } from './get.ts';
 import { admitIncrement, incr } from './incr.ts';
@@ -85,6 +86,14 @@ export const DATA_CALLS: readonly DataCall[] = [
     isRead: true,
     answer: keys,
     parameters: KEYS_PARAMETERS,
+  },
+  {
+    route: '/collection/',
+    methods: ['GET'],
+    bodies: 'none',
+    isRead: true,
+    answer: collection,
+    parameters: COLLECTION_PARAMETERS,
   },
   { route: '/batch', methods: ['POST'], bodies: 'of writes', admit: admitBatch, answer: batch },
   { route: '/redis', methods: ['POST'], bodies: 'of writes', admit: admitRedis, answer: redis },

@@ -1,16 +1,15 @@
 /** Validates the body of `POST /redis`. Every transaction of a gateway comes through here, so the checks are plain code. */
 import { ShiplogError } from '../../base/errors.ts';
-import { KIB, LIMITS } from '../../base/limits.ts';
+import { LIMITS } from '../../base/limits.ts';
 import { type DocumentShape, type JsonObject, parseJsonObject } from '../../protocol/json-document.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
 import { PAGE_MARK } from '../../protocol/pages.ts';
-import { REDIS_BODY_BYTES_MAX, type RedisRequest } from '../../protocol/redis-document.ts';
+import { LEAF_BYTES_MAX, REDIS_BODY_BYTES_MAX, type RedisRequest } from '../../protocol/redis-document.ts';
 
 const SHAPE: DocumentShape = { depthMax: 6, entriesMax: REDIS_BODY_BYTES_MAX / 2 };
 const NOT_BYTES = /[\u0100-\uffff]/;
 /** The stored form of a long key needs room behind the prefix. */
 const PREFIX_BYTES_MAX = LIMITS.keyBytesMax - 128;
-const LEAF_BYTES_MAX = 16 * KIB;
 
 /** @throws ShiplogError `bad-request`, or the errors of `parseJsonObject`. */
 export function redisRequestIn({ bytes, start, end }: ByteRange): RedisRequest {

@@ -73,6 +73,7 @@ const DATA_ROUTES: ReadonlySet<string> = new Set([
   '/touch/',
   '/incr/',
   '/history/',
+  '/collection/',
 ]);
 /** The routes that handle many keys in one request. */
 const BULK_ROUTES: ReadonlySet<string> = new Set([

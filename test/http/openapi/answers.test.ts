@@ -358,7 +358,7 @@ function positionIn(headers: Headers): string {
   return headers.get('shiplog-position')!;
 }
 
-/** Finds the names that lib/http reads from a query. Only `/forget`, a call for operators, reads `node`. */
+/** Finds the names that lib/http reads from a query, except those that only `/forget` and `/collection/` read. */
 function parameterNamesInSource(): string[] {
   const reading =
     /(?:\b(?:query|asked|parameters)\.(?:get|has)\(|\.(?:flag|matching|durationMs)\(|\(query, )'(.+?)'/g;
@@ -367,6 +367,6 @@ function parameterNamesInSource(): string[] {
     .map(([, name]) => name!);
   expect(read).to.include.members(['dry-run', 'max_lag', 'skip', 'until']);
   return [...read, ...DATA_CALLS.flatMap(({ parameters = [] }) => parameters)].filter(
-    (name) => name !== 'node',
+    (name) => !['node', 'order', 'cursor', 'match'].includes(name),
   );
 }

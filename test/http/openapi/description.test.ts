@@ -53,6 +53,7 @@ describe('the OpenAPI description', () => {
   it('has every route for clients, with the scope that it needs', () => {
     const forOwnPrograms = [
       'GET /console/',
+      'GET /collection/',
       'GET /queues',
       'GET /gateways',
       'POST /gateways',

@@ -1,0 +1,66 @@
+/** Reads the members of a Redis collection through the inner route of protocol/collection-document.ts. */
+import { CodedError } from '../../base/coded-error.ts';
+import {
+  COLLECTION_ROUTE,
+  type CollectionPage,
+  type CollectionRequest,
+  type Member,
+  PAGE_MEMBERS_MAX,
+} from '../../protocol/collection-document.ts';
+import { headOf } from '../../protocol/collection-mark.ts';
+import type { ReadOptions } from '../call-types.ts';
+import { type Call, document, queryOf } from './calls.ts';
+
+export interface WholeCollection extends Pick<CollectionPage, 'type' | 'members' | 'lastId'> {
+  /** True if a client has written the key between two pages. */
+  readonly hasChanged: boolean;
+}
+
+/** A larger collection is too large for one text in memory. Only a list or a stream usually gets there. */
+export const WHOLE_COLLECTION_BYTES_MAX = 128 * 1024 * 1024;
+
+/** The result is undefined if the key is missing, or holds a string. */
+export function collectionCall(
+  key: string,
+  request: CollectionRequest & ReadOptions,
+): Call<CollectionPage | undefined> {
+  const target = `${COLLECTION_ROUTE}${encodeURIComponent(key)}${queryOf({ ...request })}`;
+  return { ...document<CollectionPage>(target), mayBeAbsent: true };
+}
+
+/**
+ * Reads all members. Those of a sorted set come by their scores.
+ * @throws ShiplogError `not-found` if the collection is gone before its last page; the errors of `readPage`.
+ */
+export async function readWholeCollection(
+  readPage: (request: CollectionRequest) => Promise<CollectionPage | undefined>,
+): Promise<WholeCollection> {
+  const pages: CollectionPage[] = [];
+  do {
+    const page = await readPage({ order: 'stored', limit: PAGE_MEMBERS_MAX, cursor: pages.at(-1)?.next });
+    if (page === undefined || page.type !== (pages[0] ?? page).type) {
+      throw new CodedError('not-found', 'the collection was deleted while it was read');
+    }
+    pages.push(page);
+  } while (pages.at(-1)!.next !== undefined);
+  const { type, position, lastId } = pages.at(-1)!;
+  const members = pages.flatMap((page) => page.members);
+  if (type === 'zset') members.sort((one, other) => scoreOf(one) - scoreOf(other) || 0);
+  return {
+    type,
+    members,
+    hasChanged: position !== pages[0]!.position,
+    ...(lastId !== undefined && { lastId }),
+  };
+}
+
+/** Returns the value that a node would hold if the collection had no pages. */
+export function asOneValue({ type, members, lastId }: WholeCollection): string {
+  const lines = members.map((member) => `\n${JSON.stringify(member)}`);
+  return `${headOf(type)}[${lines.join(',')}\n]${lastId === undefined ? '' : `,"lastId":"${lastId}"`}}`;
+}
+
+function scoreOf(member: Member): number {
+  const [, score] = member as readonly [unknown, number | 'inf' | '-inf'];
+  return typeof score === 'number' ? score : Number(score.replace('inf', 'Infinity'));
+}

@@ -1,0 +1,105 @@
+/** Reads a page of members from the table of any node. All its rows are read in one turn, so they fit together. */
+import { ShiplogError } from '../../base/errors.ts';
+import { KIB, MIB } from '../../base/limits.ts';
+import { type Bytes, ReplyError, bytesOfText } from '../../evaluator/resp/reply.ts';
+import { KeyLayout, bytesOfValue } from '../../evaluator/stored/key-layout.ts';
+import { typeOf } from '../../evaluator/stored/stored-value.ts';
+import {
+  type CollectionRequest,
+  type RedisKey,
+  prefixOfHashedKey,
+} from '../../protocol/collection-document.ts';
+import { isIntact } from '../../protocol/page-walk.ts';
+import { isPageKey, pageKeyOf } from '../../protocol/pages.ts';
+import type { Value } from '../../protocol/value.ts';
+import type { CollectionResult, Reads } from '../read-api.ts';
+import { readMemberPage } from './member-page.ts';
+
+export interface CollectionRows extends Pick<Reads, 'read'> {
+  /** Returns a promise only if these rows have to come from the disk. */
+  readonly prefetch: (keys: readonly string[]) => Promise<void> | undefined;
+}
+
+/** Ends an attempt that would wait for the disk in the main thread. */
+class Prefetching extends Error {
+  readonly done: Promise<void>;
+
+  constructor(done: Promise<void>) {
+    super('pages are on the disk');
+    this.done = done;
+  }
+}
+
+/** A read starts over after each prefetch. This many are enough for a descent to the first leaves. */
+const PREFETCHES_MAX = 6;
+/** A sound tree stays below this bound even with the largest members. One that names a page many times may not. */
+const READ_BYTES_MAX = 256 * MIB;
+const PAGE_OVERHEAD_BYTES = 4 * KIB;
+
+/** @throws ShiplogError `damages-collection` if the collection is damaged; `bad-request`; the errors of `Reads.read`. */
+export async function readCollection(
+  rows: CollectionRows,
+  key: string,
+  request: CollectionRequest,
+): Promise<CollectionResult | undefined> {
+  if (isPageKey(key)) return undefined;
+  await rows.prefetch([key]);
+  const prefetched = new Set<string>();
+  for (let prefetchCount = 0; ; prefetchCount += 1) {
+    let readBytes = 0;
+    const readPages = (pageKeys: readonly string[]): Bytes[] => {
+      const cold = pageKeys.filter((pageKey) => !prefetched.has(pageKey));
+      const prefetching = cold.length > 0 && prefetchCount < PREFETCHES_MAX ? rows.prefetch(cold) : undefined;
+      for (const pageKey of cold) prefetched.add(pageKey);
+      if (prefetching !== undefined) throw new Prefetching(prefetching);
+      return pageKeys.map((pageKey) => {
+        const page = rows.read(pageKey)?.value;
+        readBytes += PAGE_OVERHEAD_BYTES + (page?.length ?? 0);
+        if (!isIntact(pageKey, page) || readBytes > READ_BYTES_MAX) throw damaged(key);
+        return bytesOfValue(page);
+      });
+    };
+    try {
+      return readOnce(rows, key, request, readPages);
+    } catch (error) {
+      if (!(error instanceof Prefetching)) throw error instanceof ReplyError ? damaged(key, error) : error;
+      await error.done;
+    }
+  }
+}
+
+function readOnce(
+  rows: CollectionRows,
+  key: string,
+  request: CollectionRequest,
+  readPages: (pageKeys: readonly string[]) => Bytes[],
+): CollectionResult | undefined {
+  const row = rows.read(key);
+  if (row === undefined) return undefined;
+  const redisKey = redisKeyOf(key, row.value);
+  const value = redisKey
+    ? new KeyLayout(redisKey.prefix).valueIn(redisKey.name, row.value)
+    : bytesOfValue(row.value);
+  const type = typeOf(value);
+  if (type === 'string') return undefined;
+  const source = (ids: readonly string[]): Bytes[] => readPages(ids.map((id) => pageKeyOf(key, id)));
+  const page = readMemberPage({ key: bytesOfText(key), type, value, source }, request);
+  return { ...page, position: row.position, ...(redisKey && { redisKey }) };
+}
+
+/** A node does not know the prefixes of gateways. But any prefix of an ordinary key leads to the same row. */
+function redisKeyOf(key: string, value: Value): RedisKey | undefined {
+  const hashedUnder = prefixOfHashedKey(key);
+  if (hashedUnder !== undefined) {
+    const name = new KeyLayout(hashedUnder).keyIn(key, Buffer.from(value));
+    if (name !== undefined) return { prefix: hashedUnder, name };
+  }
+  const prefix = key.slice(0, key.indexOf('/') + 1);
+  const name = bytesOfText(key.slice(prefix.length));
+  return prefix !== '' && new KeyLayout(prefix).isOrdinary(name) ? { prefix, name } : undefined;
+}
+
+function damaged(key: string, cause?: Error): ShiplogError {
+  const message = `the collection ${JSON.stringify(key)} is damaged: delete it, or undo to before the damage`;
+  return new ShiplogError('damages-collection', message, { cause });
+}

@@ -1,0 +1,181 @@
+/** Reads one page of a collection's members, and opens only the stored pages that hold them. This module is pure. */
+import { unexpectedText } from '../../base/errors.ts';
+import { MIB } from '../../base/limits.ts';
+import { membersAtEnd } from '../../evaluator/commands/ranges.ts';
+import { parseId, placeOf } from '../../evaluator/commands/stream-ids.ts';
+import { type Bytes, bytesOfText } from '../../evaluator/resp/reply.ts';
+import { MemberMap, type MemberTree, memberTreeOf } from '../../evaluator/stored/member-map.ts';
+import { checksumOf } from '../../evaluator/stored/page-refs.ts';
+import { type PageSource, indexFor } from '../../evaluator/stored/page-tree.ts';
+import { decodeElement, decodeEntry } from '../../evaluator/stored/sequence-format.ts';
+import { Sequence } from '../../evaluator/stored/sequence.ts';
+import { encodeBytes, scoreInJson, textOf } from '../../evaluator/stored/stored-value.ts';
+import type {
+  CollectionRequest,
+  Member,
+  MemberPage,
+  MemberText,
+} from '../../protocol/collection-document.ts';
+import { type MarkedType, isSequenceType } from '../../protocol/collection-mark.ts';
+
+export interface StoredCollection {
+  readonly key: Bytes;
+  readonly type: MarkedType;
+  readonly value: Bytes;
+  /** This source throws if it lacks a page. */
+  readonly source: PageSource;
+}
+
+interface Found {
+  /** A page that begins at this cursor begins with this member. Members with equal cursors stay on one page. */
+  readonly cursor: number | string;
+  readonly parts: readonly (Bytes | number)[];
+  readonly index?: number;
+}
+
+class TooManyPages extends Error {}
+
+/** This work runs in the main thread, so a page ends after this many bytes, whether their members match or not. */
+const SCANNED_BYTES_MAX = MIB;
+/** Even an empty member costs as much time as this many bytes. */
+const MEMBER_OVERHEAD_BYTES = 64;
+/** Each leaf of a sorted set has any scores, so sorting reads up to one leaf for each rank. */
+const SORTED_PAGES_MAX = 320;
+const SLICE_LINES_MAX = 1_024;
+
+/** @throws ReplyError if the collection is damaged; ShiplogError `bad-request` for a wrong cursor. */
+export function readMemberPage(collection: StoredCollection, request: CollectionRequest): MemberPage {
+  const { key, type, value, source } = collection;
+  if (isSequenceType(type)) return pageOfSequence(new Sequence(key, type, value, source), request);
+  if (type === 'zset' && request.order !== 'stored') {
+    try {
+      return pageByScore(collection, request);
+    } catch (error) {
+      if (!(error instanceof TooManyPages)) throw error;
+      return readMemberPage(collection, { ...request, order: 'stored', cursor: undefined });
+    }
+  }
+  const tree = memberTreeOf(key, type, value, source);
+  const found = membersAsStored(tree, numberIn(request.cursor));
+  return { type, count: tree.root.count, order: 'stored', ...take(found, request) };
+}
+
+function pageOfSequence(sequence: Sequence, request: CollectionRequest): MemberPage {
+  const { type, size, lastId } = sequence;
+  const page = sequence.decoding(() => take(membersOfSequence(sequence, request), request));
+  return { type, count: size, order: request.order, ...page, ...(lastId !== undefined && { lastId }) };
+}
+
+/** A stream's cursor is an id. A list's cursor counts the elements from the end at which the order begins. */
+function* membersOfSequence(
+  sequence: Sequence,
+  { order, cursor }: CollectionRequest,
+): Generator<Found, void> {
+  const { type, size } = sequence;
+  const isFalling = order === 'falling';
+  let passed = type === 'list' ? numberIn(cursor) : entriesBefore(sequence, cursor, isFalling);
+  // The slices grow, because a few lines may be enough to fill a page.
+  for (let count = 1; passed < size; count = Math.min(2 * count, SLICE_LINES_MAX)) {
+    const lines = isFalling
+      ? sequence.slice(Math.max(0, size - passed - count), size - passed).reverse()
+      : sequence.slice(passed, passed + count);
+    // Only a damaged index counts more lines than its pages have.
+    if (lines.length === 0) throw new SyntaxError('a page lacks lines');
+    for (const line of lines) {
+      if (type === 'list') {
+        yield { cursor: passed, parts: [decodeElement(line)], index: isFalling ? size - 1 - passed : passed };
+      } else {
+        const { id, fields } = decodeEntry(line);
+        yield { cursor: id, parts: [id, ...fields] };
+      }
+      passed += 1;
+    }
+  }
+}
+
+function entriesBefore(stream: Sequence, cursor: string | undefined, isFalling: boolean): number {
+  if (cursor === undefined) return 0;
+  const isId =
+    /^\d{1,20}-\d{1,20}$/.test(cursor) && cursor.split('-').every((part) => BigInt(part) < 2n ** 64n);
+  if (!isId) throw wrongCursor(cursor);
+  const id = parseId(cursor);
+  return isFalling ? stream.size - placeOf(stream, id + 1n, 'newest') : placeOf(stream, id, 'oldest');
+}
+
+/** The cursor is a rank. @throws TooManyPages. */
+function pageByScore({ key, value, source }: StoredCollection, request: CollectionRequest): MemberPage {
+  const { order, limit, cursor, match } = request;
+  let pageCount = 0;
+  const bounded: PageSource = (ids) => {
+    pageCount += ids.length;
+    if (pageCount > SORTED_PAGES_MAX) throw new TooManyPages();
+    return source(ids);
+  };
+  const members = new MemberMap<'zset'>(memberTreeOf(key, 'zset', value, bounded));
+  const start = numberIn(cursor);
+  const end = match === undefined ? start + limit + 1 : members.size;
+  const found = membersAtEnd(members, end, order === 'falling').map((parts, rank) => ({
+    cursor: rank,
+    parts,
+  }));
+  return { type: 'zset', count: members.size, order, ...take(found.slice(start), request) };
+}
+
+/** In a collection with pages the cursor is a checksum, which stays valid while members come and go. */
+function* membersAsStored(tree: MemberTree, from: number, branch = tree.root): Generator<Found, void> {
+  tree.open([branch]);
+  const { children, members } = branch;
+  if (children === undefined) {
+    const found = Array.from(members!, ([name, content], place) => ({
+      cursor: branch === tree.root ? place : checksumOf(name),
+      parts: content === true ? [name] : [name, content],
+    }));
+    yield* found.filter(({ cursor }) => cursor >= from).sort((one, other) => one.cursor - other.cursor);
+    return;
+  }
+  const start = from === 0 ? 0 : indexFor(children, from);
+  for (const child of children.slice(start)) yield* membersAsStored(tree, from, child);
+}
+
+function take(
+  found: Iterable<Found>,
+  { limit, match = '' }: CollectionRequest,
+): Pick<MemberPage, 'members' | 'indexes' | 'next'> {
+  const wanted = bytesOfText(match).toLowerCase();
+  const taken: Found[] = [];
+  let scannedBytes = 0;
+  let last: Found | undefined;
+  let next: string | undefined;
+  for (const each of found) {
+    if ((taken.length >= limit || scannedBytes >= SCANNED_BYTES_MAX) && each.cursor !== last!.cursor) {
+      next = String(each.cursor);
+      break;
+    }
+    last = each;
+    const texts = each.parts.map(String);
+    scannedBytes += texts.reduce((bytes, text) => bytes + text.length, MEMBER_OVERHEAD_BYTES);
+    if (wanted === '' || texts.some((text) => text.toLowerCase().includes(wanted))) taken.push(each);
+  }
+  const indexes = taken.flatMap(({ index }) => index ?? []);
+  return {
+    members: taken.map(memberOf),
+    ...(indexes.length > 0 && { indexes }),
+    ...(next !== undefined && { next }),
+  };
+}
+
+function memberOf({ parts }: Found): Member {
+  const texts = parts.map((part) =>
+    typeof part === 'number' ? scoreInJson(part) : (JSON.parse(textOf(encodeBytes(part))) as MemberText),
+  );
+  return texts.length === 1 ? (texts[0] as MemberText) : texts;
+}
+
+function numberIn(cursor = '0'): number {
+  if (!/^\d{1,10}$/.test(cursor)) throw wrongCursor(cursor);
+  return Number(cursor);
+}
+
+function wrongCursor(cursor: string): Error {
+  return unexpectedText('cursor', cursor, 'the "next" of a page of this collection');
+}
