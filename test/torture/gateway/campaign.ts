@@ -34,12 +34,14 @@ import { RedisLoad } from './redis-load.ts';
 import { FILLED_BOUND } from './site/fills.ts';
 import { Site } from './site/site.ts';
 import { Turns } from './site/turns.ts';
+import { measureSlowness } from './slowness.ts';
 import { writeTokenFiles } from './tokens.ts';
 
 const RECOVERY_POLL_INTERVAL_MS = 200;
 
 export async function runCampaign(context: RowContext): Promise<RowResult> {
   const { workbench, random } = context;
+  const slowness = measureSlowness();
   const tokenFiles = writeTokenFiles(workbench);
   const archiveUrl = pathToFileURL(workbench.path('archive')).href;
   const nodeEnvironment = {
@@ -60,6 +62,7 @@ export async function runCampaign(context: RowContext): Promise<RowResult> {
     adminTokenFile: tokenFiles.admin,
     turns: new Turns(),
     diskTurns: new Turns(),
+    slowness,
   };
   const borrowerFaults = [frozenGateway(gateways.current[0]!), cutOffGateway(gateways.remote, rig)];
   using site = new Site(premises, gateways, borrowerFaults, random.fork());
@@ -70,7 +73,7 @@ export async function runCampaign(context: RowContext): Promise<RowResult> {
   let round = 0;
   while (round < context.rounds && findings.length === 0) {
     round += 1;
-    using load = new RedisLoad(ports, round, random);
+    using load = new RedisLoad(ports, round, random, premises.slowness);
     const fault = faults[(round - 1) % faults.length]!;
     const roundRecoveries = await disturb(load, fault, premises);
     recoveries.push(...roundRecoveries);
@@ -104,6 +107,7 @@ export async function runCampaign(context: RowContext): Promise<RowResult> {
     );
   }
   const notes = [
+    `this machine gets ${Math.round(100 / slowness)} % of the full load`,
     `clients hung up on ${countOf(writes, 'abandoned')} of the unknown writes`,
     ...describeRecoveries(recoveries),
     ...site.notes,
@@ -115,7 +119,7 @@ export async function runCampaign(context: RowContext): Promise<RowResult> {
 async function disturb(
   load: RedisLoad,
   fault: TimedFault,
-  { cluster, workbench, turns }: Premises,
+  { cluster, workbench, turns, slowness }: Premises,
 ): Promise<Recovery[]> {
   const log = (line: string): void =>
     appendFileSync(workbench.path('faults.log'), `${new Date().toISOString()} ${line}\n`);
@@ -135,7 +139,7 @@ async function disturb(
   });
 
   const measure = (): Recovery[] =>
-    [...load.answers].map(([group, answers]) => recoveryOf(group, answers, { strikeMs, mendMs }));
+    [...load.answers].map(([group, answers]) => recoveryOf(group, answers, { strikeMs, mendMs }, slowness));
   await within(RECOVERY_MS_MAX, () => !measure().some(isPending), RECOVERY_POLL_INTERVAL_MS);
   const recoveries = measure();
   for (const recovery of recoveries) log(JSON.stringify(recovery));

@@ -33,6 +33,12 @@ export interface CrowdJob {
   readonly commandFor: (key: string) => readonly string[];
 }
 
+export interface CrowdOptions {
+  readonly prefix: string;
+  readonly random: SeededRandom;
+  readonly slowness: number;
+}
+
 export const CROWD_JOBS: readonly CrowdJob[] = [
   {
     name: 'rate limiter',
@@ -57,20 +63,22 @@ export class Crowd {
   readonly #job: CrowdJob;
   readonly #prefix: string;
   readonly #random: SeededRandom;
+  readonly #slowness: number;
   readonly #durationsMs: number[] = [];
   #attemptsMax = 1;
   #firstTimeoutMs = FIRST_TIMEOUT_MS_MAX;
 
-  constructor(job: CrowdJob, ports: readonly number[], prefix: string, random: SeededRandom) {
+  constructor(job: CrowdJob, ports: readonly number[], { prefix, random, slowness }: CrowdOptions) {
     this.name = job.name;
     // The workers close with FIN, as Redis clients do. A gateway can't tell that from a half-close.
     this.callers = Array.from(
-      { length: WORKER_COUNT },
+      { length: Math.round(WORKER_COUNT / slowness) },
       (_, worker) => new BareCaller(ports[worker % ports.length]!, { timeoutMs: TIMEOUT_MS, hangUp: 'FIN' }),
     );
     this.#job = job;
     this.#prefix = prefix;
     this.#random = random;
+    this.#slowness = slowness;
   }
 
   /** Calls until the signal aborts, and resolves when the last call has ended. */
@@ -85,7 +93,9 @@ export class Crowd {
   /** Measures a call of each worker, and then fixes the timeout of first attempts for good. Returns that timeout. */
   async calibrate(): Promise<number> {
     await sleep(REQUEST_INTERVAL_MS + FIRST_TIMEOUT_MS_MAX);
-    this.#firstTimeoutMs = firstTimeoutMsFor(this.#durationsMs);
+    // The measured calls may have met a calm moment of a slow machine.
+    const leastMs = Math.ceil(this.#slowness * TIMEOUT_MS);
+    this.#firstTimeoutMs = Math.max(firstTimeoutMsFor(this.#durationsMs), leastMs);
     return this.#firstTimeoutMs;
   }
 

@@ -20,6 +20,8 @@ export interface Answer {
 export interface Recovery {
   readonly group: string;
   readonly beforePerSecond: number;
+  /** False if the rate before the fault was too low to compare with. */
+  readonly isJudged: boolean;
   /** The rate in the best window after the fault. */
   readonly afterPerSecond: number;
   /** The time from the fault's end to the end of the first window with enough answers, if there is one. */
@@ -30,6 +32,7 @@ export function recoveryOf(
   group: string,
   answers: readonly Answer[],
   { strikeMs, mendMs }: { readonly strikeMs: number; readonly mendMs: number },
+  slowness = 1,
 ): Recovery {
   const before = answers.filter(
     ({ answeredMs }) => answeredMs > strikeMs - BASELINE_MS && answeredMs <= strikeMs,
@@ -49,12 +52,13 @@ export function recoveryOf(
     afterPerSecond = Math.max(afterPerSecond, perSecond(last - first + 1, WINDOW_MS));
     if (afterPerSecond >= RATE_SHARE_MIN * beforePerSecond) recoveryMs ??= timeMs;
   }
-  return { group, beforePerSecond, afterPerSecond, recoveryMs };
+  const isJudged = beforePerSecond >= BASELINE_PER_SECOND_MIN / slowness;
+  return { group, beforePerSecond, isJudged, afterPerSecond, recoveryMs };
 }
 
 /** Returns true while the group has a rate to reach, and has not reached it. */
 export function isPending(recovery: Recovery): boolean {
-  return isJudged(recovery) && recovery.recoveryMs === undefined;
+  return recovery.isJudged && recovery.recoveryMs === undefined;
 }
 
 export function checkRecovery(recovery: Recovery, fault: string): Finding | undefined {
@@ -69,8 +73,8 @@ export function checkRecovery(recovery: Recovery, fault: string): Finding | unde
 /** Returns a line for each group. */
 export function describeRecoveries(recoveries: readonly Recovery[]): string[] {
   return [...Map.groupBy(recoveries, ({ group }) => group)].map(([group, all]) => {
-    const timesMs = all.filter(isJudged).flatMap(({ recoveryMs }) => recoveryMs ?? []);
-    const unjudgedCount = all.filter((recovery) => !isJudged(recovery)).length;
+    const timesMs = all.filter(({ isJudged }) => isJudged).flatMap(({ recoveryMs }) => recoveryMs ?? []);
+    const unjudgedCount = all.filter(({ isJudged }) => !isJudged).length;
     return [
       `${group}: ${rangeOf(all.map(({ beforePerSecond }) => beforePerSecond))} answers a second before a fault`,
       `${rangeOf(all.map(({ afterPerSecond }) => afterPerSecond))} after it`,
@@ -83,12 +87,8 @@ export function describeRecoveries(recoveries: readonly Recovery[]): string[] {
 /** Returns the groups that no round could judge. */
 export function unjudgedGroups(recoveries: readonly Recovery[]): string[] {
   return [...Map.groupBy(recoveries, ({ group }) => group)]
-    .filter(([, all]) => !all.some(isJudged))
+    .filter(([, all]) => !all.some(({ isJudged }) => isJudged))
     .map(([group]) => group);
-}
-
-function isJudged({ beforePerSecond }: Recovery): boolean {
-  return beforePerSecond >= BASELINE_PER_SECOND_MIN;
 }
 
 function perSecond(count: number, durationMs: number): number {

@@ -26,7 +26,7 @@ export class RedisLoad implements Disposable {
   readonly #runs: Promise<void>[];
 
   /** Starts the writers. */
-  constructor(ports: readonly number[], round: number, random: SeededRandom) {
+  constructor(ports: readonly number[], round: number, random: SeededRandom, slowness: number) {
     const prefix = `round${round}`;
     this.#writers = ports.flatMap(callersOf).map(
       (caller, index) =>
@@ -34,9 +34,12 @@ export class RedisLoad implements Disposable {
           prefix,
           name: `client${index}:${caller.name}`,
           random: random.fork(),
+          slowness,
         }),
     );
-    this.#crowds = CROWD_JOBS.map((job) => new Crowd(job, ports, prefix, random.fork()));
+    this.#crowds = CROWD_JOBS.map(
+      (job) => new Crowd(job, ports, { prefix, random: random.fork(), slowness }),
+    );
     this.#callers = [
       ...this.#writers.map(({ caller }) => caller),
       ...this.#crowds.flatMap(({ callers }) => callers),

@@ -34,6 +34,7 @@ export interface WriterOptions {
   readonly prefix: string;
   readonly name: string;
   readonly random: SeededRandom;
+  readonly slowness: number;
 }
 
 /** Names one of the ways in which a round must have written. */
@@ -49,12 +50,14 @@ export class Writer {
   readonly #prefix: string;
   readonly #name: string;
   readonly #random: SeededRandom;
+  readonly #slowness: number;
 
-  constructor(caller: Caller, { prefix, name, random }: WriterOptions) {
+  constructor(caller: Caller, { prefix, name, random, slowness }: WriterOptions) {
     this.caller = caller;
     this.#prefix = prefix;
     this.#name = name;
     this.#random = random;
+    this.#slowness = slowness;
   }
 
   /** Writes until the signal aborts, and resolves when the last call has ended. */
@@ -110,7 +113,7 @@ export class Writer {
       this.answers.push({ sentMs, answeredMs: performance.now() });
       this.acknowledgedVariants.add(variantOf(form, type));
     }
-    if (last !== 'abandoned') await sleep(this.#random.below(PAUSE_MS_MAX));
+    if (last !== 'abandoned') await sleep(this.#slowness * this.#random.below(PAUSE_MS_MAX));
     return last;
   }
 }

@@ -23,6 +23,8 @@ export interface Premises {
   readonly turns: Turns;
   /** A power cut unmounts a disk for a moment, so it takes turns with the commands that read a data directory. */
   readonly diskTurns: Turns;
+  /** The load shrinks by this factor on a slow machine. */
+  readonly slowness: number;
 }
 
 /** Has what the operator's tasks need. */

@@ -27,6 +27,7 @@ export class SubjectClients implements Disposable {
   readonly #nodeUrls: readonly string[];
   readonly #lull: Lull;
   readonly #random: SeededRandom;
+  readonly #slowness: number;
   readonly #readers: ReadonlyMap<string, Redis>;
   readonly #writers: readonly Redis[];
   readonly #readTimer = setInterval(() => this.#readEverywhere(), READ_INTERVAL_MS);
@@ -37,11 +38,12 @@ export class SubjectClients implements Disposable {
   #isStopping = false;
 
   /** Starts to read and write. */
-  constructor(subject: Subject, gateways: readonly Gateway[], { nodeUrls, lull, random }: Lane) {
+  constructor(subject: Subject, gateways: readonly Gateway[], { nodeUrls, lull, random, slowness }: Lane) {
     this.#subject = subject;
     this.#nodeUrls = nodeUrls;
     this.#lull = lull;
     this.#random = random.fork();
+    this.#slowness = slowness;
     this.#readers = new Map(gateways.map(({ name, connect }) => [name, connect()]));
     this.#writers = gateways.map(({ connect }) => connect());
     this.#writing = this.#keepWriting();
@@ -143,7 +145,7 @@ export class SubjectClients implements Disposable {
 
   #pause(): Promise<void> {
     const pauseMs = WRITE_PAUSE_MS_MIN + this.#random.below(WRITE_PAUSE_MS_MAX - WRITE_PAUSE_MS_MIN);
-    return sleep(pauseMs, undefined, { signal: this.#pausing.signal }).catch(() => {});
+    return sleep(this.#slowness * pauseMs, undefined, { signal: this.#pausing.signal }).catch(() => {});
   }
 }
 

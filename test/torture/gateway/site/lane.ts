@@ -17,6 +17,8 @@ export interface Lane {
   readonly random: SeededRandom;
   readonly tally: Tally;
   readonly lull: Lull;
+  /** Pauses grow by this factor on a slow machine. */
+  readonly slowness: number;
   /** Opens a connection to each gateway. The default is one of this checkout, and that of the last release. */
   readonly connect: (database: number, gateways?: readonly Gateway[]) => readonly LedgerClient[];
   /** Runs `step` with random pauses until the last round has ended. */

@@ -50,6 +50,7 @@ const PAGED_SHARE_MIN = 0.5;
 export class Site implements Disposable {
   readonly #cluster: RovingCluster;
   readonly #gateways: SiteGateways;
+  readonly #slowness: number;
   readonly #reads: ReadLoad;
   readonly #tally = new Tally();
   readonly #lull = new Lull();
@@ -68,6 +69,7 @@ export class Site implements Disposable {
   ) {
     this.#cluster = premises.cluster;
     this.#gateways = gateways;
+    this.#slowness = premises.slowness;
     this.#reads = new ReadLoad(
       [...gateways.current, gateways.remote],
       this.#newLane(random.fork()),
@@ -142,12 +144,14 @@ export class Site implements Disposable {
 
   #newLane(random: SeededRandom): Lane {
     const { signal } = this.#stopping;
+    const slowness = this.#slowness;
     return {
       nodeUrls: this.#cluster.urls,
       gateways: this.#gateways,
       random,
       tally: this.#tally,
       lull: this.#lull,
+      slowness,
       stopping: this.#stopping.signal,
       closing: this.#closing.signal,
       connect: (database, gateways = [this.#gateways.current[0]!, this.#gateways.previous]) => {
@@ -159,7 +163,7 @@ export class Site implements Disposable {
         while (!signal.aborted) {
           await step();
           // The signal only cuts the pause short.
-          await sleep(random.below(pauseMsMax), undefined, { signal }).catch(() => {});
+          await sleep(slowness * random.below(pauseMsMax), undefined, { signal }).catch(() => {});
         }
       },
     };
