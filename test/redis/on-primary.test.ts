@@ -206,6 +206,24 @@ describe('a gateway whose primary decides', () => {
         expect(await rig.stored('k')).to.equal('new');
       });
 
+      it(`awaits ${name}, if its client has left a request that it shares with another`, async () => {
+        await call(script('old'));
+        await call(script('new'));
+        await rig.sendAndHold(`${earlier}\r\n`, /old|^POST \/redis/);
+        const leaving = await rig.send(`${earlier}\r\n`);
+        await rig.send(`${earlier}\r\n`);
+        await rig.link.deliver(/old|^POST \/redis/);
+        await rig.link.untilHolding();
+        rig.link.holds = undefined;
+        await rig.giveUp(leaving);
+        const calling = call(later);
+        // The pause is a lower bound, which lets a wrong write leave.
+        await pause(100);
+        await rig.link.deliver();
+        await calling;
+        expect(await rig.stored('k')).to.equal('new');
+      });
+
       it(`awaits ${name}, if it has been out for so long that its client may have given up`, async () => {
         await call(script('old'));
         await call(script('new'));

@@ -59,6 +59,11 @@ export class Job implements QueuedJob {
     return this.transaction.commands.some((words) => nameOf(words) === 'publish');
   }
 
+  mayMeet(other: Job): boolean {
+    if (this.database === other.database && (this.hasScript || other.hasScript)) return true;
+    return this.publishes && other.publishes;
+  }
+
   /** True if the job writes one collection and nothing else, as the update of a session does. */
   get writesOneCollection(): boolean {
     if (!this.mayWrite || this.hasScript || this.keys.length !== 1) return false;

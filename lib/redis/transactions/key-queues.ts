@@ -5,6 +5,9 @@
  * A connection whose client has closed its side also holds a *reservation*: a place for the commands that the
  * gateway has received, but not yet turned into jobs. Those jobs later take that place.
  *
+ * A script may write keys in whose queues it does not stand. So a job that has been sent, and whose caller has left,
+ * holds back all later jobs that it may meet. One of them may be that caller's newer write.
+ *
  * Every place has a ticket, and waits only for lower tickets and for running jobs. So nothing waits in a circle.
  */
 import { assert } from '../../base/errors.ts';
@@ -22,6 +25,8 @@ export interface QueuedJob extends KeyClaim {
   /** `KeyQueues` sets this field and the next. */
   ticket: number;
   isRunning: boolean;
+  /** Returns true if both jobs may write a key or a channel that one of them does not name. */
+  mayMeet(other: this): boolean;
 }
 
 class Reservation {
@@ -42,7 +47,9 @@ export class KeyQueues<Job extends QueuedJob> {
   readonly #reservations = new Map<object, Reservation>();
   /** The reservations that may write any key, by their callers. */
   readonly #wildcards = new Map<object, Reservation>();
-  /** The jobs that wait for a reservation which is in none of their queues. */
+  /** The running jobs that may have written, and whose callers have left. */
+  readonly #abandoned = new Set<Job>();
+  /** The jobs that wait for a reservation or an abandoned job which is in none of their queues. */
   readonly #heldBack = new Set<Job>();
   #ticketCount = 0;
 
@@ -55,7 +62,13 @@ export class KeyQueues<Job extends QueuedJob> {
   /** Returns the jobs that may be able to start now. */
   remove(job: Job): Job[] {
     this.#heldBack.delete(job);
-    return this.#withdraw(job);
+    const advanced = this.#withdraw(job);
+    return this.#abandoned.delete(job) ? [...advanced, ...this.#heldBack] : advanced;
+  }
+
+  /** Holds back the later jobs that this running job may meet, until it is removed. */
+  noteAbandoned(job: Job): void {
+    this.#abandoned.add(job);
   }
 
   /** Gives a caller a reservation, or changes the keys of the one that it has. Returns the jobs that may start now. */
@@ -127,18 +140,27 @@ export class KeyQueues<Job extends QueuedJob> {
     return added;
   }
 
-  /** Returns true, and remembers the job, if it or an earlier reservation may write any key. */
+  /** Returns true, and remembers the job, if it has to wait for a place outside its queues. */
   #holdBack(job: Job): boolean {
-    if (this.#reservations.size === 0 && this.#heldBack.size === 0) return false;
+    if (this.#reservations.size + this.#abandoned.size + this.#heldBack.size === 0) return false;
+    const isHeldBack = this.#meetsReservation(job) || this.#meetsAbandoned(job);
+    if (isHeldBack) this.#heldBack.add(job);
+    else this.#heldBack.delete(job);
+    return isHeldBack;
+  }
+
+  /** Returns true if the job or an earlier reservation may write any key. */
+  #meetsReservation(job: Job): boolean {
     // Wildcards do not wait for each other, or a stream of them would run one at a time, and pile up.
     const ignoresWildcards = this.#wildcards.has(job.caller);
     for (const [caller, { ticket }] of job.mayWriteAnyKey ? this.#reservations : this.#wildcards) {
-      if (ticket > job.ticket || (ignoresWildcards && this.#wildcards.has(caller))) continue;
-      this.#heldBack.add(job);
-      return true;
+      if (ticket <= job.ticket && !(ignoresWildcards && this.#wildcards.has(caller))) return true;
     }
-    this.#heldBack.delete(job);
     return false;
+  }
+
+  #meetsAbandoned(job: Job): boolean {
+    return this.#abandoned.values().some((other) => other.ticket <= job.ticket && other.mayMeet(job));
   }
 
   #insert(place: Job | Reservation): void {

@@ -149,6 +149,7 @@ export class TransactionQueue {
     const group = this.#running.get(job);
     if (group !== undefined) group.stopIfAbandoned();
     else if (!job.isRunning) this.#remove(job);
+    if (group !== undefined && job.mayWrite && job.mayHaveWritten) this.#keyQueues.noteAbandoned(job);
     assert(
       job.isRunning || !job.mayHaveWritten || !job.mayWrite,
       'only a job that has started can have written',
