@@ -5,7 +5,7 @@ import type { MarkedType } from '../protocol/collection-mark.ts';
 import { partsOf, readableText } from '../protocol/member-text.ts';
 import type { Access } from './access.ts';
 import { JSON_TOKEN, isJsonDocument } from './json-text.ts';
-import { LOOKS, nameOf, pairsOf } from './member-cells.ts';
+import { LOOKS, pairsOf } from './member-cells.ts';
 import type { MemberChange, MemberRow } from './member-change.ts';
 import { ask, download, element, say, visible } from './page.ts';
 import { SHOWN_LENGTH_MAX, type StoredValue } from './stored-value.ts';
@@ -105,7 +105,8 @@ export class MemberDialog {
     const [lineLabel, textLabel] = LABELS[type];
     this.#type = type;
     this.#row = row;
-    this.#title.textContent = `${LOOKS[type].title}: ${row === undefined ? `new ${LOOKS[type].noun}` : nameOf(row)}`;
+    const { title, noun } = LOOKS[type];
+    this.#title.textContent = row === undefined ? `New ${noun}` : `${title} ${noun}`;
     this.#lineLabel.textContent = lineLabel ?? '';
     this.#textLabel.textContent = textLabel;
     this.#line.hidden = this.#lineLabel.hidden = lineLabel === undefined;

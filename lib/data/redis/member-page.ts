@@ -33,7 +33,7 @@ interface Found {
   readonly index?: number;
 }
 
-class TooManyPages extends Error {}
+class TooLargeToSort extends Error {}
 
 /** This work runs in the main thread, so a page ends after this many bytes, whether their members match or not. */
 const SCANNED_BYTES_MAX = MIB;
@@ -41,6 +41,9 @@ const SCANNED_BYTES_MAX = MIB;
 const MEMBER_OVERHEAD_BYTES = 64;
 /** Each leaf of a sorted set has any scores, so sorting reads up to one leaf for each rank. */
 const SORTED_PAGES_MAX = 320;
+const SORTED_MEMBERS_MAX = 100_000;
+/** Each request of a search sorts the whole set anew. */
+const SEARCHED_SORTED_MEMBERS_MAX = 20_000;
 const SLICE_LINES_MAX = 1_024;
 
 /** @throws ReplyError if the collection is damaged; ShiplogError `bad-request` for a wrong cursor. */
@@ -51,7 +54,7 @@ export function readMemberPage(collection: StoredCollection, request: Collection
     try {
       return pageByScore(collection, request);
     } catch (error) {
-      if (!(error instanceof TooManyPages)) throw error;
+      if (!(error instanceof TooLargeToSort)) throw error;
       return readMemberPage(collection, { ...request, order: 'stored', cursor: undefined });
     }
   }
@@ -102,16 +105,21 @@ function entriesBefore(stream: Sequence, cursor: string | undefined, isFalling: 
   return isFalling ? stream.size - placeOf(stream, id + 1n, 'newest') : placeOf(stream, id, 'oldest');
 }
 
-/** The cursor is a rank. @throws TooManyPages. */
+/** The cursor is a rank. @throws TooLargeToSort. */
 function pageByScore({ key, value, source }: StoredCollection, request: CollectionRequest): MemberPage {
   const { order, limit, cursor, match } = request;
   let pageCount = 0;
+  let lineCount = 0;
   const bounded: PageSource = (ids) => {
     pageCount += ids.length;
-    if (pageCount > SORTED_PAGES_MAX) throw new TooManyPages();
-    return source(ids);
+    if (pageCount > SORTED_PAGES_MAX) throw new TooLargeToSort();
+    const pages = source(ids)!;
+    for (const page of pages) lineCount += page.split('\n').length;
+    if (lineCount > SORTED_MEMBERS_MAX) throw new TooLargeToSort();
+    return pages;
   };
   const members = new MemberMap<'zset'>(memberTreeOf(key, 'zset', value, bounded));
+  if (match !== undefined && members.size > SEARCHED_SORTED_MEMBERS_MAX) throw new TooLargeToSort();
   const start = numberIn(cursor);
   const end = match === undefined ? start + limit + 1 : members.size;
   const found = membersAtEnd(members, end, order === 'falling').map((parts, rank) => ({

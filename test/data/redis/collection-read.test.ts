@@ -29,8 +29,11 @@ describe('a page of members', () => {
   beforeEach(() => table.clear());
 
   /** Makes a new collection with commands that lack their key, and returns its stored key. */
-  function store(commands: readonly (readonly string[])[], { name = 'k', isPaged = true } = {}): string {
-    const paging = { isAllowed: isPaged, leafBytes: 256, prefix: LAYOUT.prefix };
+  function store(
+    commands: readonly (readonly string[])[],
+    { name = 'k', isPaged = true, leafBytes = 256 } = {},
+  ): string {
+    const paging = { isAllowed: isPaged, leafBytes, prefix: LAYOUT.prefix };
     const transaction = { commands: commands.map((words) => words.toSpliced(1, 0, name)) };
     const { writes } = evaluate([transaction], { items: new Map([[name, undefined]]), nowMs: 0, paging });
     const { value, pages } = writes.get(name)!;
@@ -102,6 +105,16 @@ describe('a page of members', () => {
     readCount = 0;
     expect(await read(key, { order: 'rising' })).to.include({ order: 'stored', count: 6_000 });
     expect(readCount).to.be.below(table.size / 2);
+  });
+
+  it('sorts only the ends of a set with many members, and searches it unsorted (slow)', async () => {
+    const key = store(numbers(110_000).map(TYPES['zset']![0]), { leafBytes: 16_384 });
+    expect(table.size).to.be.below(320);
+    const requests = [{}, { cursor: '1000' }];
+    const pages = await Promise.all(requests.map((request) => read(key, { order: 'rising', ...request })));
+    expect(pages.map(({ order }) => order)).to.deep.equal(['rising', 'stored']);
+    const smaller = store(numbers(21_000).map(TYPES['zset']![0]), { leafBytes: 16_384 });
+    expect(await read(smaller, { order: 'rising', match: 'm' })).to.include({ order: 'stored' });
   });
 
   it('counts the indexes of a list from its head in both orders, and ignores case in a search', async () => {
