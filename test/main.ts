@@ -17,7 +17,7 @@ import { bundleProgram } from './support/bundled-program.ts';
 import { type Check, formatCounts, type Result, runCheck } from './support/check.ts';
 import { QUICK_VARIABLE } from './support/effort.ts';
 import { launcherFor } from './support/own-network.ts';
-import { type Batch, batchesOf, isLongFile, type Suite } from './support/test-batches.ts';
+import { type Batch, batchesOf, isLongFile, needsRealHeap, type Suite } from './support/test-batches.ts';
 import { countsChildren, formatTime, slowestOf, timeSince } from './support/test-times.ts';
 import { type Pace, workThrough } from './support/work-queue.ts';
 
@@ -51,9 +51,11 @@ const isBundled = batches.flatMap(({ files }) => files).length >= BUNDLED_FILES_
 const compileCache = isCoverage ? {} : { NODE_COMPILE_CACHE: join(ROOT, 'node_modules/.cache/tests') };
 const isQuick = !parts.includes('long') && named.length === 0;
 const variables = {
-  ...(isBundled ? await bundleProgram({ isQuick }) : compileCache),
+  ...(isBundled ? await bundleProgram({ hasRealHeap: false }) : compileCache),
   ...(isQuick && { [QUICK_VARIABLE]: 'true' }),
 };
+const needsSecondBundle = isBundled && batches.some(({ files }) => files.some(needsRealHeap));
+const realHeapVariables = needsSecondBundle ? await bundleProgram({ hasRealHeap: true }) : {};
 
 const checkCount = staticChecks.length + batches.length;
 const results: (Result & Check)[] = [];
@@ -140,6 +142,7 @@ function mochaOn({ suite, files }: Batch): Check {
   const name = files.length > 2 ? `${files[0]} and ${files.length - 1} more files` : files.join(' ');
   return {
     name: suite === 'long' && !isWhole ? `${name} ${SLOW_TITLE}` : name,
+    ...(files.some(needsRealHeap) && { variables: realHeapVariables }),
     launcher: launcherFor(files.map((file) => resolve(ROOT, file))),
     command: [
       'mocha',

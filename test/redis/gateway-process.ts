@@ -4,8 +4,7 @@ import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { freePort } from '../support/free-port.ts';
 import { ServerProcess } from '../support/server-process.ts';
-
-export const SHIPLOG = join(import.meta.dirname, '../../bin/shiplog');
+import { LAUNCHER } from '../support/program.ts';
 
 export interface GatewayProcess extends AsyncDisposable {
   readonly port: number;
@@ -18,7 +17,7 @@ export async function spawnGateway(
 ): Promise<GatewayProcess> {
   const port = await freePort();
   const urls = nodes.map(({ url }) => url).join();
-  return startGateway(port, [SHIPLOG, 'redis', '--port', String(port), '--url', urls, ...flags]);
+  return startGateway(port, [LAUNCHER, 'redis', '--port', String(port), '--url', urls, ...flags]);
 }
 
 /** Stops a gateway cleanly, and starts another at its port. */

@@ -4,8 +4,9 @@ import { Redis } from 'ioredis';
 import { expect } from 'chai';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 import { requires } from '../support/requires.ts';
-import { type GatewayProcess, SHIPLOG, djangoPython, outputOf, spawnGateway } from './gateway-process.ts';
+import { type GatewayProcess, djangoPython, outputOf, spawnGateway } from './gateway-process.ts';
 import { Wire } from './wire.ts';
+import { LAUNCHER } from '../support/program.ts';
 
 const MEBIBYTE = 'v'.repeat(1 << 20);
 
@@ -135,7 +136,7 @@ describe('shiplog redis', () => {
   });
 
   it('needs a password beyond loopback, and then runs nothing without it', async () => {
-    expect(await outputOf(SHIPLOG, 'redis', '--host', '0.0.0.0').catch(String)).to.contain(
+    expect(await outputOf(LAUNCHER, 'redis', '--host', '0.0.0.0').catch(String)).to.contain(
       'needs --password-file',
     );
     const file = join(cluster.directory, 'password');

@@ -15,6 +15,8 @@ export interface Check {
   readonly command: readonly [string, ...string[]];
   /** A command that executes `command`. */
   readonly launcher?: readonly string[];
+  /** These environment variables override those that all checks get. */
+  readonly variables?: NodeJS.ProcessEnv;
 }
 
 export interface Counts {
@@ -34,14 +36,14 @@ export interface Result extends Counts {
 }
 
 export async function runCheck(
-  { command: [program, ...args], launcher = [] }: Check,
-  variables: NodeJS.ProcessEnv,
+  { command: [program, ...args], launcher = [], variables }: Check,
+  sharedVariables: NodeJS.ProcessEnv,
 ): Promise<Result> {
   const [executable, ...words] = [...launcher, join(PROGRAMS, program), ...args];
   const child = spawn(executable!, words, {
     cwd: ROOT,
     stdio: ['ignore', 'pipe', 'pipe'],
-    env: { ...process.env, ...variables },
+    env: { ...process.env, ...sharedVariables, ...variables },
   });
   let [stdout, stderr] = ['', ''];
   child.stdout.setEncoding('utf8').on('data', (text: string) => (stdout += text));

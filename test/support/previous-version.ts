@@ -2,6 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { bundleSources } from './bundle-sources.ts';
 
 const ROOT = resolve(import.meta.dirname, '../..');
 
@@ -32,8 +33,8 @@ export function isInHistory({ commit }: Release): boolean {
 }
 
 /**
- * Lays its sources out in a directory, with the dependencies of this checkout, of which zod is there for
- * releases before 0.5 alone.
+ * Lays its sources out in a directory, and bundles them with the dependencies of this checkout. Of those, zod is
+ * there for releases before 0.5 alone.
  * @returns the path of its `bin/shiplog`.
  */
 export function checkOut({ commit }: Release, directory: string): string {
@@ -45,5 +46,6 @@ export function checkOut({ commit }: Release, directory: string): string {
   );
   execFileSync('tar', ['-x', '-C', directory], { input: archive });
   symlinkSync(join(ROOT, 'node_modules'), join(directory, 'node_modules'));
+  bundleSources(directory, directory);
   return join(directory, 'bin/shiplog');
 }

@@ -20,6 +20,8 @@ const LONGEST = [
   'test/torture/checks/instrument.long.test.ts',
   'test/http/connection/differential.long.test.ts',
 ];
+/** These files put nodes under load, and judge their memory or their rates. */
+const WITH_REAL_HEAP = /(\/(torture|bench)\/.*|\/slow-followers)\.long\.test\.ts$/;
 /** Files of one batch share the time that a process takes to load and to compile `lib/`. */
 const FILES_PER_BATCH = { regular: 32, long: 8 } as const;
 /** These tests spend their time in other processes. As small batches, they fill the end of the run. */
@@ -56,6 +58,10 @@ export function batchesOf(files: readonly string[], suite: Suite): readonly Batc
 
 export function isLongFile(file: string): boolean {
   return file.endsWith('.long.test.ts');
+}
+
+export function needsRealHeap(file: string): boolean {
+  return WITH_REAL_HEAP.test(file);
 }
 
 function kindOf(file: string): 'exclusive' | 'idle' | 'single' | 'shared' | 'small' {

@@ -10,8 +10,8 @@ import type { GeneratedLoad } from '../generated-load.ts';
 import { PEER_READY, peerCommand, storeLabel } from '../peer.ts';
 import { type Rig, until } from '../rows/rig.ts';
 import { NODE_NAMES, type Scheme, initPair, nodeUrl, serveCommand } from './pair-folder.ts';
+import { LAUNCHER } from '../../support/program.ts';
 
-const SHIPLOG = join(import.meta.dirname, '../../../bin/shiplog');
 const POLL_MS = 200;
 
 export interface Pair {
@@ -43,7 +43,7 @@ export async function startShiplogPair(
     pids.push(node.pid);
   }
   const status = [
-    SHIPLOG,
+    LAUNCHER,
     'status',
     url,
     '--json',
@@ -63,7 +63,7 @@ export async function startShiplogPair(
 }
 
 export async function startGateway(rig: Rig, { target, pids }: Pair): Promise<Pair> {
-  const command = [SHIPLOG, 'redis', '--port', '0', '--url', target.url, '--token-file', target.tokenFile!];
+  const command = [LAUNCHER, 'redis', '--port', '0', '--url', target.url, '--token-file', target.tokenFile!];
   const gateway = rig.start(command, undefined);
   const url = (await gateway.readyUrl()).replace('redis:', 'http:');
   return { label: 'gateway', pids: [...pids, gateway.pid], target: { url, protocol: 'resp' } };

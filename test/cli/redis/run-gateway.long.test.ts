@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { connect } from 'node:tls';
 import { expect } from 'chai';
-import { SHIPLOG, outputOf, spawnGateway } from '../../redis/gateway-process.ts';
+import { outputOf, spawnGateway } from '../../redis/gateway-process.ts';
 import { Wire } from '../../redis/wire.ts';
 import { type NodeProcess, TestCluster, eventually } from '../../support/cluster.ts';
 import { freePort } from '../../support/free-port.ts';
@@ -14,6 +14,7 @@ import { requires, skipNaming } from '../../support/requires.ts';
 import { ServerProcess } from '../../support/server-process.ts';
 import { TestCa } from '../../support/test-ca.ts';
 import { until } from '../../support/until.ts';
+import { LAUNCHER } from '../../support/program.ts';
 
 describe('the process of shiplog redis', () => {
   let cluster: TestCluster;
@@ -29,7 +30,7 @@ describe('the process of shiplog redis', () => {
 
   const pathOf = (name: string): string => join(cluster.directory, name);
   const refusalOf = (...flags: string[]): Promise<string> =>
-    outputOf(SHIPLOG, 'redis', `--url=${node.url}`, ...flags).catch(String);
+    outputOf(LAUNCHER, 'redis', `--url=${node.url}`, ...flags).catch(String);
 
   async function start(...command: string[]): Promise<ServerProcess> {
     const server = await ServerProcess.start({
@@ -65,7 +66,7 @@ describe('the process of shiplog redis', () => {
       const port = await freePort();
       await using other = createServer();
       await once(other.listen(port, '::1'), 'listening');
-      const server = await start(SHIPLOG, 'redis', `--url=${node.url}`, `--port=${port}`);
+      const server = await start(LAUNCHER, 'redis', `--url=${node.url}`, `--port=${port}`);
       await until(() => server.output.includes('not localhost'));
       expect(await pingAt('127.0.0.1', port)).to.include('PONG');
     });
@@ -81,7 +82,7 @@ describe('the process of shiplog redis', () => {
       '-c',
       withoutIpv6,
       'sh',
-      SHIPLOG,
+      LAUNCHER,
       'redis',
       '--timeout=100ms',
     );
@@ -124,7 +125,7 @@ describe('the process of shiplog redis', () => {
     const gone = await cluster.start('gone');
     writeFileSync(pathOf('urls'), gone.url);
     await start(
-      SHIPLOG,
+      LAUNCHER,
       'redis',
       `--port=${port}`,
       `--metrics-port=${metricsPort}`,
@@ -166,7 +167,7 @@ describe('the process of shiplog redis', () => {
   it('shares its port only with --reuse-port', async () => {
     await using first = await spawnGateway([node], '--reuse-port');
     expect(await refusalOf(`--port=${first.port}`)).to.include('it is taken');
-    await start(SHIPLOG, 'redis', `--url=${node.url}`, `--port=${first.port}`, '--reuse-port');
+    await start(LAUNCHER, 'redis', `--url=${node.url}`, `--port=${first.port}`, '--reuse-port');
     expect(await first.server.stop()).to.equal(0);
     expect(await ask(first.port, 'ping')).to.include('PONG');
   });
@@ -177,7 +178,7 @@ describe('the process of shiplog redis', () => {
     await start(
       'systemd-socket-activate',
       `--listen=127.0.0.1:${port}`,
-      SHIPLOG,
+      LAUNCHER,
       'redis',
       `--url=${node.url}`,
     );
@@ -187,7 +188,7 @@ describe('the process of shiplog redis', () => {
   it('gives its socket a mode and a group', async function () {
     requires(this, 'root');
     await start(
-      SHIPLOG,
+      LAUNCHER,
       'redis',
       `--url=${node.url}`,
       `--socket=${pathOf('socket')}`,

@@ -2,9 +2,9 @@
 # The first process of a test's machine, in new mount, network and PID namespaces (site.ts). It gives the machine
 # its own /etc, /usr, /opt, /var, /run and /root, so that an installation changes nothing outside of DISK and LAYERS.
 #
-#   boot.sh DISK LAYERS CACHE CHECKOUT PLACE_OF_CHECKOUT
+#   boot.sh DISK LAYERS CACHE CHECKOUT PLACE_OF_CHECKOUT PROGRAM
 set -eu
-disk=$1 layers=$2 cache=$3 checkout=$4 place=$5
+disk=$1 layers=$2 cache=$3 checkout=$4 place=$5 program=$6
 
 # Shows the directory $1 at $2, and keeps all changes in LAYERS.
 overlay() {
@@ -16,6 +16,8 @@ umask 022
 for directory in /etc /usr /opt; do overlay $directory $directory; done
 install -m 755 "$(dirname "$0")/systemctl.py" /usr/bin/systemctl
 overlay "$checkout" "$place"
+# The test runner may have bundled the program, which then starts faster.
+mount --bind -o ro "$program/lib/cli" "$place/lib/cli"
 
 mkdir -p "$disk/root" "$disk/var/lib" "$disk/var/log" "$disk/var/cache/node"
 mount --bind "$cache" "$disk/var/cache/node"

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { mkdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { PROJECT } from '../../package/user-machine.ts';
+import { PROGRAM_DIRECTORY } from '../../support/program.ts';
 import type { NetworkNamespace } from '../../torture/rig/network-namespace.ts';
 import type { Workbench } from '../../torture/rig/workbench.ts';
 
@@ -31,7 +31,7 @@ export class Lan {
     workstation.run('ip', 'address', 'add', `${WORKSTATION_ADDRESS}/24`, 'dev', BRIDGE);
     workstation.run('ip', 'link', 'set', BRIDGE, 'up');
     mkdirSync(this.home);
-    symlinkSync(join(PROJECT, 'bin'), join(this.home, 'bin'));
+    symlinkSync(join(PROGRAM_DIRECTORY, 'bin'), join(this.home, 'bin'));
   }
 
   /** Runs a shell command on the workstation, and returns its output. Rejects if the command fails. */

@@ -6,6 +6,7 @@ import { once } from 'node:events';
 import { chmodSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PROJECT } from '../../package/user-machine.ts';
+import { PROGRAM_DIRECTORY } from '../../support/program.ts';
 import type { Requirement } from '../../support/requires.ts';
 import { NetworkNamespace } from '../../torture/rig/network-namespace.ts';
 import { Workbench } from '../../torture/rig/workbench.ts';
@@ -54,7 +55,8 @@ export class Site extends Lan {
     const directories = [`machines/${address}`, `layers/${address}`, 'cache'].map((name) =>
       this.workbench.path(name),
     );
-    const script = ['sh', join(import.meta.dirname, 'boot.sh'), ...directories, PROJECT, checkoutAt];
+    const program = [PROJECT, checkoutAt, PROGRAM_DIRECTORY];
+    const script = ['sh', join(import.meta.dirname, 'boot.sh'), ...directories, ...program];
     const machine = spawn('unshare', [...NEW_NAMESPACES, ...script], { stdio: ['pipe', 'pipe', 'inherit'] });
     this.workbench.addProcess(machine);
     // The stand-in for ssh finds a machine by its pid file, so no command runs before all mounts are in place.

@@ -4,7 +4,6 @@ import { createWriteStream } from 'node:fs';
 
 import { Redis, type RedisOptions } from 'ioredis';
 
-import { SHIPLOG } from '../../redis/gateway-process.ts';
 import { freePort } from '../../support/free-port.ts';
 import { type Release, checkOut, releases } from '../../support/previous-version.ts';
 import { ServerProcess } from '../../support/server-process.ts';
@@ -12,6 +11,7 @@ import type { ArbitratedCluster } from '../rig/arbitrated-cluster.ts';
 import type { Workbench } from '../rig/workbench.ts';
 import { GATEWAY_TIMEOUT_MS } from './faults.ts';
 import { TENANT_PREFIX, type TokenFiles } from './tokens.ts';
+import { LAUNCHER } from '../../support/program.ts';
 
 /** A collection of more than twice this size gets pages. */
 const PAGE_FLAGS = ['--page-size', '64'];
@@ -65,7 +65,7 @@ export async function startGateways(
       isReady: (output) => output.includes('listens at'),
     });
   };
-  const local = async (name: string, program = SHIPLOG, flags = PAGE_FLAGS): Promise<LocalGateway> => {
+  const local = async (name: string, program = LAUNCHER, flags = PAGE_FLAGS): Promise<LocalGateway> => {
     const port = await freePort();
     const server = await start(name, [program], ['--port', String(port), ...flags]);
     return { name, server, port, connect: (options) => new Redis({ ...options, host: '127.0.0.1', port }) };
@@ -78,14 +78,14 @@ export async function startGateways(
   const distant = async (name: string): Promise<RemoteGateway> => {
     const { address, launcher } = await network.addMachine();
     const path = workbench.path(`${name}.sock`);
-    const server = await start(name, [...launcher, SHIPLOG], ['--socket', path, ...PAGE_FLAGS]);
+    const server = await start(name, [...launcher, LAUNCHER], ['--socket', path, ...PAGE_FLAGS]);
     return { name, server, address, connect: (options) => new Redis({ ...options, path }) };
   };
   const [one, two, remote, tenant, previous, oldest] = await Promise.all([
     local('one'),
     local('two'),
     distant('three'),
-    local('tenant', SHIPLOG, ['--prefix', TENANT_PREFIX, ...PAGE_FLAGS]),
+    local('tenant', LAUNCHER, ['--prefix', TENANT_PREFIX, ...PAGE_FLAGS]),
     released(releases()[0]!),
     released(releases().find(({ version }) => version === LAST_VERSION_WITHOUT_PAGES)!),
   ]);
