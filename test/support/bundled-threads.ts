@@ -9,7 +9,10 @@ import { PROGRAM_DIRECTORY } from './program.ts';
 
 const SOURCES = ['storage/sqlite/sqlite-worker.ts', 'evaluator/run/script-worker.ts'];
 const BUNDLES = new Map<string | URL, string>(
-  SOURCES.map((path) => [join(import.meta.dirname, '../../lib', path), join(PROGRAM_DIRECTORY, 'lib/cli', basename(path))]),
+  SOURCES.map((path) => [
+    join(import.meta.dirname, '../../lib', path),
+    join(PROGRAM_DIRECTORY, 'lib/cli', basename(path)),
+  ]),
 );
 
 workerThreads.Worker = class extends workerThreads.Worker {
