@@ -39,6 +39,8 @@ export interface RedisTransaction {
   readonly seed: number;
   readonly respVersion: 2 | 3;
   readonly audience?: RedisAudience | undefined;
+  /** With this promise, the primary declines a script that publishes, or writes a key that the commands do not name. */
+  readonly declaresWrites?: true | undefined;
 }
 
 /** The gateway's subscribers, which a script's PUBLISH counts, or else the error with which PUBLISH fails. */
@@ -74,6 +76,7 @@ export type RedisReply = number | { readonly error: string } | { readonly encode
 export const DECLINE_REASONS = [
   'closed',
   'unknown-script',
+  'undeclared-key',
   'script-limit',
   'too-large',
   'reply-budget',

@@ -238,6 +238,31 @@ describe('a gateway whose primary decides', () => {
         expect(await rig.stored('k')).to.equal('new');
       });
     }
+
+    it('awaits an abandoned SET also before the first undeclared write of a script', async () => {
+      const leaving = await rig.sendAndHold('set k old\r\n', /old/);
+      rig.link.holds = undefined;
+      await rig.giveUp(leaving);
+      const calling = call(script('new'));
+      await eventually(async () => rig.countRequests(ROUTE) > 0);
+      // The pause is a lower bound, which lets a wrong write leave.
+      await pause(500);
+      await rig.link.deliver();
+      await calling;
+      expect(await rig.stored('k')).to.equal('new');
+    });
+
+    it('does not hold up a script that keeps to its declared keys, nor a write beside one', async () => {
+      await rig.sendAndHold('set k old\r\n', /old/);
+      await pause(150);
+      expect(await rig.wire.call('eval', APPEND, '1', 'counted')).to.equal(':1');
+      await rig.link.deliver();
+
+      await rig.sendAndHold(`eval "${APPEND}" 1 counted\r\n`, ROUTE);
+      await pause(150);
+      expect(await rig.wire.call('set', 'k', 'new')).to.equal('+OK');
+      await rig.link.deliver();
+    });
   });
 
   const CLOSED: Readonly<Record<string, CannedAnswer>> = {

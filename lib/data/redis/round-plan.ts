@@ -26,6 +26,7 @@ export interface RoundPlan {
 /** @throws Declined; CollectionTooLarge. */
 export function planRound(calls: readonly RedisCall[], round: EvaluatedRound): RoundPlan {
   const { layout, write } = calls[0]!;
+  checkDeclarations(calls, round);
   const texts = answersOf(calls, round).map((answer) => JSON.stringify(answer));
   const operations = operationsOf(layout, round);
   const channels = new ChannelLayout(write.document.channelPrefix);
@@ -52,6 +53,16 @@ export function planRound(calls: readonly RedisCall[], round: EvaluatedRound): R
 
 export function noChange({ prefix }: KeyLayout): readonly ConditionalOperation[] {
   return [{ operation: { kind: 'check', key: prefix } }];
+}
+
+/** A gateway orders a request only by the keys that it declares, if it has said that those are all. @throws Declined. */
+function checkDeclarations(calls: readonly RedisCall[], { evaluation }: EvaluatedRound): void {
+  const promises = calls.flatMap(({ write }) =>
+    write.document.transactions.map((each) => each.declaresWrites),
+  );
+  if (evaluation.hasUndeclaredWrites.some((has, index) => has && promises[index] === true)) {
+    throw new Declined('undeclared-key');
+  }
 }
 
 /** The warnings concern the whole round, so only the first call gets them. */

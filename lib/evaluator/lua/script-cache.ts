@@ -24,6 +24,8 @@ export class ScriptCache {
   readonly #sources = new Map<string, Bytes>();
   /** The SHA-1 of each of those sources. */
   readonly #shas = new Map<Bytes, string>();
+  /** The SHA-1s of the cached scripts that have written keys which they had not declared. */
+  readonly #undeclaring = new Set<string>();
   #bytes = 0;
 
   /**
@@ -44,6 +46,7 @@ export class ScriptCache {
     for (const [name, oldest] of this.#sources) {
       if (this.#bytes <= COMMAND_LIMITS.cachedScriptBytesMax) break;
       this.#sources.delete(name);
+      this.#undeclaring.delete(name);
       this.#shas.delete(oldest);
       this.#bytes -= oldest.length + ENTRY_BYTES;
     }
@@ -62,7 +65,18 @@ export class ScriptCache {
     return source;
   }
 
+  noteUndeclaredWrite(source: Bytes): void {
+    const sha = this.#shas.get(source);
+    if (sha !== undefined) this.#undeclaring.add(sha);
+  }
+
+  /** Returns true for an EVAL that declares no keys, or whose script has written beyond them before. */
+  expectsUndeclaredWrites(words: Words): boolean {
+    return isEval(words) && (words[2] === '0' || this.#undeclaring.has(this.shaOf(words[1]!)));
+  }
+
   clear(): void {
+    this.#undeclaring.clear();
     this.#sources.clear();
     this.#shas.clear();
     this.#bytes = 0;

@@ -2,7 +2,9 @@
 import { COMMAND_LIMITS } from '../limits.ts';
 import type { Words } from '../resp/words.ts';
 import { type Bytes, type Reply, type RespVersion, sizeOfReply } from '../resp/reply.ts';
-import { runCommand } from '../commands/data-commands.ts';
+import { keysOf } from '../commands/command.ts';
+import { dataCommandOf, runCommand } from '../commands/data-commands.ts';
+import { isEval } from '../lua/script-cache.ts';
 import { type Audience, type Counts, type Interpreter, type Rows, View } from '../view/view.ts';
 import { type ResultBounds, checkBounds } from './result-bounds.ts';
 
@@ -36,6 +38,8 @@ export interface Evaluation extends Pick<
   readonly results: readonly TransactionResult[];
   /** The hits and misses of each transaction. */
   readonly counts: readonly Counts[];
+  /** Says of each transaction whether its scripts may have published, or have written a key that it does not name. */
+  readonly hasUndeclaredWrites: readonly boolean[];
   /** True if a row, a value or a listing was missing. */
   readonly isVoid: boolean;
   readonly hasWholeRead: boolean;
@@ -72,12 +76,20 @@ export function evaluate(
     return reply;
   };
   const counts: Counts[] = [];
+  const hasUndeclaredWrites: boolean[] = [];
   const results = transactions.map(({ commands, watched = [], seed = 0, audience }) => {
     view.audience = audience;
     view.seed = seed;
     view.counts = { hits: 0, misses: 0 };
     counts.push(view.counts);
-    return [...watched].every(([key, position]) => view.isAt(key, position)) ? commands.map(run) : undefined;
+    view.changedKeys.clear();
+    const messageCount = view.messages.length;
+    const isUnchanged = [...watched].every(([key, position]) => view.isAt(key, position));
+    const replies = isUnchanged ? commands.map(run) : undefined;
+    hasUndeclaredWrites.push(
+      commands.some(isEval) && (view.messages.length > messageCount || !namesAll(commands, view.changedKeys)),
+    );
+    return replies;
   });
   view.encodeCollections();
   checkBounds(view, replyBytes, bounds);
@@ -94,8 +106,13 @@ export function evaluate(
     warnings,
     messages: view.messages,
     counts,
+    hasUndeclaredWrites,
     isVoid: unread.size > 0,
     hasWholeRead,
     usesTime,
   };
+}
+
+function namesAll(commands: readonly Words[], keys: ReadonlySet<Bytes>): boolean {
+  return keys.isSubsetOf(new Set(commands.flatMap((words) => keysOf(dataCommandOf(words), words))));
 }

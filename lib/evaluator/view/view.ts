@@ -146,6 +146,8 @@ export class View {
   audience: Audience | undefined;
   /** Each transaction has counts of its own. */
   counts: Counts = { hits: 0, misses: 0 };
+  /** The keys that the running transaction has written or deleted. */
+  readonly changedKeys = new Set<Bytes>();
   /** The size of all values and pages that were written, also of those that a later command has replaced. */
   writtenBytes = 0;
   readonly nowMs: number;
@@ -300,6 +302,7 @@ export class View {
   /** Returns whether the key existed. */
   delete(key: Bytes): boolean {
     this.removals.add(key);
+    this.changedKeys.add(key);
     // A script does not wait for this row, because one that deletes thousands of keys would wait for each.
     if (!this.writes.has(key) && !this.#rows.items.has(key)) {
       if (!this.reads.has(key)) this.reads.set(key, 'existence');
@@ -416,6 +419,7 @@ export class View {
   }
 
   #write(key: Bytes, item: WrittenItem): void {
+    this.changedKeys.add(key);
     if ((item.deadlineMs ?? Infinity) > this.nowMs) this.writes.set(key, item);
     else this.delete(key);
   }

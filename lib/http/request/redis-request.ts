@@ -42,12 +42,20 @@ function isRequest(body: JsonObject): boolean {
 }
 
 function isTransaction(value: unknown): boolean {
-  const { commands, watched, seed, respVersion, audience } = (value ?? {}) as JsonObject;
+  const {
+    commands,
+    watched,
+    seed,
+    respVersion,
+    audience,
+    declaresWrites = true,
+  } = (value ?? {}) as JsonObject;
   return (
     isListOf(commands, (words) => isListOf(words, isBytes) && words.length > 0) &&
     isListOf(watched, isWatch) &&
     isIntegerIn(seed, 0, 2 ** 31) &&
     (respVersion === 2 || respVersion === 3) &&
+    declaresWrites === true &&
     (audience === undefined || isAudience(audience))
   );
 }

@@ -32,6 +32,10 @@ export class Job implements QueuedJob {
   hasWrittenPart = false;
   /** True once the caller has stopped waiting. No further batch may hold the job's writes. */
   isAbandoned = false;
+  /** True if the primary lets the job's scripts write any key of the database, and publish. */
+  hasUndeclaredWrites = false;
+  /** True if the job has started beside an abandoned job, which its undeclared writes could overtake. */
+  isBesideAbandoned = false;
   ticket = 0;
   isRunning = false;
 
@@ -60,8 +64,8 @@ export class Job implements QueuedJob {
   }
 
   mayMeet(other: Job): boolean {
-    if (this.database === other.database && (this.hasScript || other.hasScript)) return true;
-    return this.publishes && other.publishes;
+    if (this.publishes && other.publishes) return true;
+    return this.database === other.database && (this.hasUndeclaredWrites || other.hasUndeclaredWrites);
   }
 
   /** True if the job writes one collection and nothing else, as the update of a session does. */

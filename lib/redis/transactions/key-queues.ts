@@ -22,9 +22,10 @@ export interface KeyClaim {
 export interface QueuedJob extends KeyClaim {
   /** Stands for the job's connection. */
   readonly caller: object;
-  /** `KeyQueues` sets this field and the next. */
+  /** `KeyQueues` sets this field and the next two. */
   ticket: number;
   isRunning: boolean;
+  isBesideAbandoned: boolean;
   /** Returns true if both jobs may write a key or a channel that one of them does not name. */
   mayMeet(other: this): boolean;
 }
@@ -134,6 +135,7 @@ export class KeyQueues<Job extends QueuedJob> {
         continue;
       }
       job.isRunning = true;
+      job.isBesideAbandoned = this.#abandoned.size > 0;
       added.push(job);
       take(job);
     }

@@ -24,7 +24,8 @@ export async function runOnPrimary(
 ): Promise<boolean> {
   const { cluster } = parts;
   const allowsPages = await cluster.allowsPages();
-  for (let sendsScripts = false; ; sendsScripts = true) {
+  let sendsScripts = false;
+  for (;;) {
     const jobs = given.filter(isAwaited);
     if (jobs.length === 0) return true;
     const { layout } = jobs[0]!.database;
@@ -48,14 +49,25 @@ export async function runOnPrimary(
       return true;
     }
     for (const job of jobs) job.mayHaveWritten = false;
-    if (answer.declined !== 'unknown-script' || sendsScripts) return false;
+    if (answer.declined === 'unknown-script' && !sendsScripts) sendsScripts = true;
+    else if (answer.declined !== 'undeclared-key' || !jobs.some(declaresWrites)) return false;
+    else {
+      noteUndeclaredWrites(jobs, parts.scripts);
+      // A run in the gateway learns the keys before it writes, so it waits for the right earlier writes.
+      if (jobs.some((job) => job.isBesideAbandoned)) return false;
+    }
   }
+}
+
+function noteUndeclaredWrites(jobs: readonly Job[], scripts: ScriptCache): void {
+  for (const job of jobs) job.hasUndeclaredWrites = job.hasScript;
+  for (const source of sourcesOf(jobs)) scripts.noteUndeclaredWrite(source);
 }
 
 /** Returns the prefix under which the jobs may write keys that they don't name. */
 function undeclaredPrefixOf(jobs: readonly Job[]): string | undefined {
   const { layout, cluster } = jobs[0]!.database;
-  if (jobs.some((job) => job.hasScript || job.keys.length === 0)) return layout.prefix;
+  if (jobs.some((job) => job.hasUndeclaredWrites || job.keys.length === 0)) return layout.prefix;
   return jobs.some((job) => job.publishes) ? cluster.channels.layout.prefix : undefined;
 }
 
@@ -76,8 +88,8 @@ function requestOf(
   };
 }
 
-function transactionOf({ transaction }: Job, scripts: ScriptCache): RedisTransaction {
-  const { commands, watched = [], seed = 0, version = 2, audience } = transaction;
+function transactionOf(job: Job, scripts: ScriptCache): RedisTransaction {
+  const { commands, watched = [], seed = 0, version = 2, audience } = job.transaction;
   const withSha = (words: Words): Words => (isEval(words) ? words.with(1, scripts.shaOf(words[1]!)) : words);
   return {
     commands: commands.map(withSha),
@@ -85,7 +97,12 @@ function transactionOf({ transaction }: Job, scripts: ScriptCache): RedisTransac
     seed,
     respVersion: version,
     audience,
+    declaresWrites: declaresWrites(job) || undefined,
   };
+}
+
+function declaresWrites(job: Job): boolean {
+  return job.hasScript && !job.hasUndeclaredWrites;
 }
 
 function sourcesOf(jobs: readonly Job[]): Bytes[] {

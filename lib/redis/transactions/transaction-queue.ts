@@ -46,6 +46,8 @@ export class TransactionQueue {
   ): { readonly result: Promise<TransactionResult>; readonly job: Readonly<Job> } {
     const seed = Math.floor(this.#parts.random.uniform() * SEED_COUNT);
     const job = new Job({ commands, watched, isDivisible, version, audience, seed }, caller, database);
+    job.hasUndeclaredWrites =
+      job.hasScript && commands.some((words) => this.#parts.scripts.expectsUndeclaredWrites(words));
     const result = caller.wait(
       () => this.#add(job),
       () => this.#abandon(job),
