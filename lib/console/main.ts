@@ -1,6 +1,6 @@
 /**
- * The entry point of the web console, which runs in a browser. The console uses only the node's public HTTP
- * routes, and sends every request through the client library.
+ * The entry point of the web console, which runs in a browser. The console sends every request through the
+ * client library.
  */
 import { Access } from './access.ts';
 import { formatAddress, parseAddress } from './address.ts';
