@@ -39,6 +39,8 @@ export class KeyList {
    * an input element drops line breaks, which a key may contain.
    */
   prefix = '';
+  /** False if the token's scope allows no reads at all. */
+  mayRead = true;
   readonly #access: Access;
   readonly #sites: RedisSites;
   readonly #listener: KeyListListener;
@@ -117,14 +119,16 @@ export class KeyList {
       const page = await this.#readPage(signal);
       const found = await this.#search(page, signal);
       signal.throwIfAborted();
+      this.mayRead = true;
       this.#show(page, found);
       say(note, this.#summary());
     } catch (error) {
       if (signal.aborted) return;
       this.#show(EMPTY_PAGE, NOTHING_FOUND);
       this.#access.report(note, error);
-      // Try again after the next status, even without a write, unless the token may not read at all.
-      if (!isShiplogError(error, 'scope-required')) this.#position = undefined;
+      this.mayRead = !isShiplogError(error, 'scope-required');
+      // Try again after the next status, even without a write.
+      if (this.mayRead) this.#position = undefined;
     } finally {
       if (!signal.aborted) this.#asking = undefined;
     }

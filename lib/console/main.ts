@@ -82,7 +82,7 @@ async function poll(): Promise<void> {
   if (status === undefined) return;
   usage.show(status);
   keys.follow(status.positions.visible);
-  await Promise.all([gateways.refresh(), queues.refresh()]);
+  if (keys.mayRead) await Promise.all([gateways.refresh(), queues.refresh()]);
 }
 
 function showWrites(success?: string): void {

@@ -1,5 +1,6 @@
 import { readableBytes } from '../base/readable-units.ts';
-import type { CallPhases, Caller, TrafficDocument } from '../protocol/traffic-document.ts';
+import { isPageKey, splitPageKey } from '../protocol/pages.ts';
+import { type CallPhases, type Caller, type TrafficDocument, sumKeys } from '../protocol/traffic-document.ts';
 import type { Access } from './access.ts';
 import { digits, localTime } from './formats.ts';
 import { byId, element, fillTable, say, visible, withBar } from './page.ts';
@@ -62,7 +63,7 @@ export class TrafficView {
     );
     fillTable(
       'busy-keys',
-      keys
+      sumKeys(keys.map((counts) => ({ ...counts, key: ownerOf(counts.key) })))
         .slice(0, ROWS_MAX)
         .map(({ key, reads, writes }) => [this.#dialog.linkTo(key), digits(reads), digits(writes)]),
     );
@@ -81,7 +82,7 @@ export class TrafficView {
           'span',
           {},
           `${visible(slow.call)} `,
-          slow.key === null ? '' : this.#dialog.linkTo(slow.key),
+          slow.key === null ? '' : this.#dialog.linkTo(ownerOf(slow.key)),
           outcomeOf(slow.status),
         ),
         element('span', {}, `${digits(slow.durationMs)} ms `, element('small', {}, phasesOf(slow.phases))),
@@ -90,6 +91,11 @@ export class TrafficView {
       ]),
     );
   }
+}
+
+/** A page of a large collection counts as that collection. */
+function ownerOf(key: string): string {
+  return isPageKey(key) ? splitPageKey(key).headKey : key;
 }
 
 function nameOf({ token, address }: Caller): HTMLElement {

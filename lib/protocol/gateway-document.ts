@@ -24,7 +24,7 @@ export interface GatewayReport {
   readonly commands: number;
   /** A hit is a key that exists. */
   readonly keyspace: HitCounts;
-  /** A hit is a key for which the gateway has asked no node. This is null without a near cache. */
+  /** A hit is a key for which the gateway has asked no node. This is null while the near cache is off or refused. */
   readonly nearCache: HitCounts | null;
 }
 

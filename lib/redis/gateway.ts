@@ -107,7 +107,6 @@ export class Gateway {
       id: randomId(environment.random),
       name: options.name,
       prefix: options.prefix,
-      hasNearCache: options.hasNearCache,
       clock: environment.clock,
       figures: () => this.figures(),
       closed: this.#closed.signal,

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import type { Browser, Locator, Page } from 'playwright-core';
 import { type Client, connect } from '../../lib/client/index.ts';
+import { pageKeyOf } from '../../lib/protocol/pages.ts';
 import type { TrafficDocument } from '../../lib/protocol/traffic-document.ts';
 import { launchChromium } from '../support/chromium.ts';
 import { type NodeProcess, TestCluster } from '../support/cluster.ts';
@@ -314,7 +315,11 @@ describe("the console's dialogs", () => {
     const json: TrafficDocument = {
       windowMs: 60_000,
       clients: [{ ...caller, calls: 1_234_567, refusals: 8, receivedBytes: 1_024, sentBytes: 9 }],
-      keys: [{ key: 'k'.repeat(1_024), reads: 1, writes: 2 }],
+      keys: [
+        { key: 'k'.repeat(1_024), reads: 1, writes: 2 },
+        { key: 'set', reads: 2, writes: 0 },
+        { key: pageKeyOf('set', '1'.repeat(32)), reads: 5, writes: 0 },
+      ],
       slowCallMs: 250,
       slowCalls: [
         {
@@ -331,6 +336,7 @@ describe("the console's dialogs", () => {
     await page.route('**/traffic', (route) => route.fulfill({ json }));
     await sees('3,000 ms replica 2,996 ms, disk 4 ms');
     await sees(`set ${HOSTILE_AS_TEXT} status 504`);
+    expect((await rowsOf('busy-keys'))[0]).to.equal('set 7 0');
     expect(await rowsOf('busy-clients')).to.deep.equal([
       `${HOSTILE_AS_TEXT} 2001:db8::1 1,234,567 8 1.0 KiB 9 B`,
     ]);

@@ -55,6 +55,16 @@ describe('the reports of a gateway', () => {
     );
   });
 
+  it('have no near cache while the primary lends nothing, as in a pair without an arbiter', async () => {
+    await using rig = await GatewayRig.start(primary);
+    await eventually(async () => {
+      await rig.wire.call('get', 'hot');
+      return rig.local.gateway.figures().nearCache.refusal !== undefined;
+    });
+    rig.local.gateway.startReports();
+    await eventually(async () => (await reportOn(primary, rig.prefix))?.nearCache === null);
+  });
+
   it('become rare if an older node refuses them, and disturb nothing', async () => {
     await using rig = await GatewayRig.start(primary);
     rig.link.answers = (request) => (REPORTS.test(request) ? problem(404, 'no-such-route') : undefined);

@@ -8,7 +8,6 @@ import type { GatewayFigures } from './gateway-stats.ts';
 
 export interface ReportParts extends Pick<GatewayReport, 'id' | 'name' | 'prefix'> {
   readonly clock: Clock;
-  readonly hasNearCache: boolean;
   readonly figures: () => GatewayFigures;
   /** Aborts when the gateway closes. */
   readonly closed: AbortSignal;
@@ -62,7 +61,7 @@ export class GatewayReports {
   }
 
   #nextReport(): GatewayReport {
-    const { id, name, prefix, hasNearCache } = this.#parts;
+    const { id, name, prefix } = this.#parts;
     const { uptimeMs, connections, commands, hits, misses, nearCache } = this.#parts.figures();
     const calls = commands.values().reduce((sum, command) => sum + command.calls, 0);
     const now = { uptimeMs, commands: calls, keyspace: { hits, misses }, nearCache };
@@ -77,7 +76,7 @@ export class GatewayReports {
       windowMs: Math.round(uptimeMs - before.uptimeMs),
       commands: now.commands - before.commands,
       keyspace: hitsSince(before.keyspace, now.keyspace),
-      nearCache: hasNearCache ? hitsSince(before.nearCache, now.nearCache) : null,
+      nearCache: nearCache.refusal === undefined ? hitsSince(before.nearCache, now.nearCache) : null,
     };
   }
 
