@@ -5,11 +5,13 @@ import type { Wire } from '../redis/wire.ts';
 
 type Command = readonly string[];
 
-export const CUSTOMERS = 2_480;
 export const FIRST_ORDER = 10_412;
+const CUSTOMERS = 2_480;
 const SESSIONS = 3_150;
 const PRODUCTS = 400;
-const TEAS = ['SENCHA', 'ASSAM', 'OOLONG', 'ROOIBOS', 'MATCHA', 'CHAI'];
+const TEAS = ['SENCHA', 'ASSAM', 'OOLONG', 'ROOIBOS', 'MATCHA', 'CHAI'].flatMap((tea) =>
+  [50, 100, 250].map((grams) => `TEA-${tea}-${grams}`),
+);
 
 export async function fillSite(wire: Wire): Promise<void> {
   const commands: readonly Command[] = [
@@ -27,7 +29,7 @@ export async function fillSite(wire: Wire): Promise<void> {
     ['set', 'exchange-rates', JSON.stringify({ USD: 1.09, GBP: 0.86 }), 'ex', '3000'],
     ['set', 'home-page', gzipSync(bytesOf(1, 9_000)).toString('latin1'), 'ex', '600'],
     ['sadd', 'newsletter', ...numbers(5_000).map((id) => `reader${id}@example.com`)],
-    ['zadd', 'bestsellers', ...TEAS.flatMap((tea, index) => [`${940 - 131 * index}`, `TEA-${tea}-100`])],
+    ['zadd', 'bestsellers', ...TEAS.flatMap((tea, index) => [`${40 + ((index * 367) % 900)}`, tea])],
     ['hset', 'settings', 'currency', 'EUR', 'free_shipping_from', '39', 'banner', 'Spring harvest'],
     ['sadd', 'queues', 'default', 'mailers', 'exports'],
     [
@@ -40,6 +42,15 @@ export async function fillSite(wire: Wire): Promise<void> {
       'schedule',
       ...numbers(212).flatMap((id) => [`${Date.now() / 1_000 + id}`, jobOf('default', id)]),
     ],
+    ['hset', 'cart:8f3a', 'TEA-SENCHA-100', '2'],
+    ['hset', 'feature-flags', 'gift_wrap', 'on', 'new_checkout', 'off'],
+    ['set', 'import-lock', 'web-2', 'ex', '300'],
+    ['sadd', 'online-users', ...numbers(312).map(String)],
+    ['expire', 'online-users', '900'],
+    ['sadd', 'processes', 'worker-1:311', 'worker-2:287'],
+    ['lpush', 'recent-searches', 'sencha', 'gift box', 'matcha whisk', 'oolong'],
+    ['expire', 'recent-searches', '86400'],
+    ['set', 'sitemap', 'x'.repeat(84_000), 'ex', '43200'],
     ['set', 'stat:processed', '184022'],
     ['lpush', 'queue:mailers', ...numbers(1_180).map((id) => jobOf('mailers', id))],
     ['lpush', 'queue:exports', ...numbers(620).map((id) => jobOf('exports', id))],
@@ -70,7 +81,7 @@ export function jobsOf(round: number): readonly Command[] {
   ];
 }
 
-export function orderOf(id: number): string {
+function orderOf(id: number): string {
   return JSON.stringify({
     customer: `user:${200 + 17 * id}`,
     state: 'awaiting payment',

@@ -1,25 +1,26 @@
 /**
- * Renews the pictures of the console in docs/. It runs three nodes with the data and the load of a small shop.
- * The pictures use the fonts of Debian's `fonts-inter` and `fonts-jetbrains-mono`.
+ * Renews the pictures of the console in docs/. It runs three nodes and two gateways, with the data and the load of a
+ * small shop. The pictures use the fonts of Debian's `fonts-inter` and `fonts-jetbrains-mono`.
  *
  *   npx node test/console/take-pictures.ts
  */
 import { mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { gzipSync } from 'node:zlib';
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { type Client, connect } from '../../lib/client/index.ts';
+import { startLocalGateway } from '../redis/local-gateway.ts';
+import { Wire } from '../redis/wire.ts';
 import { launchChromium } from '../support/chromium.ts';
 import { TestCluster, pause } from '../support/cluster.ts';
 import { stepsOn } from './page-steps.ts';
+import { FIRST_ORDER, fillSite, jobsOf, numbers, visit } from './redis-site.ts';
 
 const DOCS = join(import.meta.dirname, '../../docs');
 /** The page shows the URLs of the arbiter and the archive, so their directory has a plain name. */
 const DIRECTORY = '/tmp/shop';
 const LOAD_MS = 40_000;
-const CUSTOMERS = 12_480;
-const FIRST_ORDER = 10_412;
-const SHOWN_ORDER = `order/${FIRST_ORDER + 5}`;
+const SITE = 'redis/0/';
+const SHOWN_ORDER = `${SITE}order:${FIRST_ORDER + 5}`;
 
 await mkdir(DIRECTORY);
 const cluster = await TestCluster.create();
@@ -45,31 +46,35 @@ try {
   const { url } = await cluster.start('shop-1', flags);
   await Promise.all(['shop-2', 'shop-3'].map((name) => cluster.start(name, { ...flags, follow: url })));
   await cluster.inStep();
-  const db = clientOf(url, 'checkout');
-  await fillShop(db);
+  const access = { token: tokenOf('storefront') };
+  await using first = await startLocalGateway(cluster.nodes, { name: 'web-1:2114', access });
+  await using second = await startLocalGateway(cluster.nodes, { name: 'web-2:1873', access });
+  using firstWire = new Wire(first.port);
+  using secondWire = new Wire(second.port);
+  await fillSite(firstWire);
+  for (const { gateway } of [first, second]) gateway.startReports();
   await using browser = await launchChromium();
-  await takePictures(browser, url, db);
+  await takePictures(browser, url, [firstWire, secondWire]);
 } finally {
   await cluster.dispose();
   await rm(DIRECTORY, { recursive: true });
 }
 
-async function takePictures(browser: Browser, url: string, db: Client): Promise<void> {
-  const wide = await openPage(browser, `${url}/#key=${SHOWN_ORDER}`, {
-    viewport: { width: 1_366, height: 930 },
-  });
-  await wide.getByText('Entries').waitFor();
+async function takePictures(browser: Browser, url: string, wires: readonly Wire[]): Promise<void> {
+  const viewport = { width: 1_366, height: 1_000 };
+  const wide = await openPage(browser, `${url}/#key=${SITE}bestsellers`, { viewport });
+  await wide.getByText('Entries 1 to').waitFor();
   await wide.getByRole('button', { name: 'Watch' }).click();
   await wide.evaluate('document.activeElement.blur()');
   await wide.mouse.move(0, 0);
-  await runShop(url, db);
+  await runShop(wires, clientOf(url, 'reports'));
   await save(wide, 'console');
-  await takeDialogs(wide, db);
+  await wide.goto(`${url}/#key=${SHOWN_ORDER}`);
+  await takeDialogs(wide, clientOf(url, 'checkout'));
 
-  const viewport = { width: 400, height: 626 };
-  const narrow = await openPage(browser, `${url}/#key=cache:page:home`, { viewport, colorScheme: 'dark' });
-  await narrow.getByText('This value is not text').waitFor();
-  await narrow.evaluate('document.activeElement.blur(); scrollTo(0, document.body.scrollHeight)');
+  const phone = { viewport: { width: 400, height: 700 }, colorScheme: 'dark' } as const;
+  const narrow = await openPage(browser, `${url}/#prefix=${SITE}:1:`, phone);
+  await narrow.getByText('Entries 1 to').waitFor();
   await save(narrow, 'console-narrow');
 }
 
@@ -84,7 +89,7 @@ async function takeDialogs(page: Page, db: Client): Promise<void> {
   const replica = cluster.nodes.at(-1)!;
   replica.signal('SIGSTOP');
   await Promise.all([
-    db.set('stock/TEA-SENCHA-100', '41', { ack: 2 }),
+    db.set(`${SITE}stock:TEA-SENCHA-100`, '41', { ack: 2 }),
     pause(2_200).then(() => replica.signal('SIGCONT')),
   ]);
   await button('Traffic').click();
@@ -107,7 +112,7 @@ async function takeDialogs(page: Page, db: Client): Promise<void> {
   await button(/\d B$/).nth(1).click();
   await saveDialog('history');
 
-  await db.batch(numbers(940).map((id) => ({ del: `order/archive/${FIRST_ORDER - id}` })));
+  await db.batch(numbers(940).map((id) => ({ del: `${SITE}order:archive:${FIRST_ORDER - id}` })));
   await button('Undo…').click();
   await button('Choose').first().click();
   await sees('to bring back');
@@ -133,62 +138,17 @@ async function save(page: Page, name: string): Promise<void> {
   await page.screenshot({ path: join(DOCS, `${name}.png`) });
 }
 
-async function fillShop(db: Client): Promise<void> {
-  const home =
-    '<!doctype html><title>Tea and more</title><h1>Fresh from the spring harvest</h1><ul id="teas">';
-  await Promise.all([
-    ...numbers(CUSTOMERS).map((id) => db.set(`customer/${id}`, JSON.stringify({ id, plan: 'standard' }))),
-    ...numbers(3_150).map((id) => db.set(`session:${id}`, `customer/${id}`, { ttl: '30m' })),
-    ...numbers(940).map((id) => db.set(`order/archive/${FIRST_ORDER - id}`, orderOf(id))),
-    ...numbers(7).map((id) => db.set(`order/returns/${FIRST_ORDER - 31 * id}`, orderOf(id))),
-    db.set('cache:page:home', gzipSync(home), { ttl: '10m' }),
-  ]);
-  for (const id of numbers(24)) {
-    // An order that is not paid yet expires.
-    const ttl = [undefined, '2d', undefined, undefined, '7d', undefined, `${20 + id}m`][(id - 1) % 7];
-    await db.set(`order/${FIRST_ORDER + id}`, orderOf(id), { ttl });
-  }
-}
-
-/** Reads and writes at a rate that rises and falls, and changes an order about once a second. */
-async function runShop(url: string, db: Client): Promise<void> {
-  const storefront = clientOf(url, 'storefront');
-  const reports = clientOf(url, 'reports');
+/** Reads at a rate that rises and falls, and moves jobs. */
+async function runShop([first, second]: readonly Wire[], reports: Client): Promise<void> {
   const beganMs = Date.now();
   for (let round = 0; Date.now() - beganMs < LOAD_MS; round += 1) {
     const seconds = (Date.now() - beganMs) / 1_000;
-    const visits = numbers(Math.round(280 + 3 * seconds + 60 * Math.sin(seconds / 3)));
+    const visitors = Math.round(200 + 3 * seconds + 60 * Math.sin(seconds / 3));
     await Promise.all([
-      ...visits.map((id) => storefront.get(`customer/${((round * 97 + id) % CUSTOMERS) + 1}`)),
-      ...visits
-        .filter((id) => id % 4 === 0)
-        .map((id) => storefront.incr(`views:product:${Math.ceil(200 / id)}`)),
-      storefront.getBytes('cache:page:home'),
-      reports.page({ prefix: 'order/' }),
-      round % 5 === 0 && changeOrder(db, round / 5),
+      visit(first!, round, visitors),
+      visit(second!, round + 1_000, visitors / 2).then(() => second!.pipeline(jobsOf(round))),
+      reports.page({ prefix: `${SITE}order:` }),
       pause(200),
     ]);
   }
-}
-
-async function changeOrder(db: Client, step: number): Promise<void> {
-  const key = `order/${FIRST_ORDER + 25 + step}`;
-  if (step % 7 === 6) await db.del(`order/${FIRST_ORDER + 20 + step}`);
-  else await db.set(key, orderOf(step), { ttl: step % 5 === 3 ? '3s' : undefined });
-}
-
-function orderOf(id: number): string {
-  return JSON.stringify({
-    customer: `customer/${4_200 + 17 * id}`,
-    state: 'awaiting payment',
-    items: [{ sku: 'TEA-SENCHA-100', quantity: 2, price: 12.45 }],
-    total: 24.9,
-    currency: 'EUR',
-    isGift: false,
-  });
-}
-
-/** Returns the numbers from 1 through `count`. */
-function numbers(count: number): readonly number[] {
-  return Array.from({ length: count }, (_, index) => index + 1);
 }
