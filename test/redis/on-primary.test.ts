@@ -1,6 +1,8 @@
 /** The primary's rules for Redis commands, as a gateway's clients meet them. lib/data/redis/README.md lists them. */
 import { writeFile } from 'node:fs/promises';
 import { expect } from 'chai';
+import sinon from 'sinon';
+import { RUNTIME_TIMERS } from '../../lib/client/time/timers.ts';
 import type { GatewayOptions } from '../../lib/redis/gateway.ts';
 import { type NodeProcess, TestCluster, eventually, pause } from '../support/cluster.ts';
 import { type CannedAnswer, problem } from './faulty-link.ts';
@@ -192,6 +194,22 @@ describe('a gateway whose primary decides', () => {
   describe('P13, the order of a script and a write of a key that it has not declared', () => {
     const script = (value: string): string => `eval "redis.call('set', 'k', '${value}')" 1 declared`;
     const call = async (line: string): Promise<string> => (await rig.send(`${line}\r\n`)).call('ping');
+    // The client's clock stands still in some tests, so that no request counts as late.
+    afterEach(() => sinon.restore());
+
+    /** Holds a request with this command of two clients, one of which then gives up. */
+    async function leaveSharedRequest(line: string): Promise<void> {
+      const nowMs = RUNTIME_TIMERS.monotonicMs();
+      sinon.stub(RUNTIME_TIMERS, 'monotonicMs').returns(nowMs);
+      await rig.sendAndHold(`${line}\r\n`, /old|^POST \/redis/);
+      const leaving = await rig.send(`${line}\r\n`);
+      await rig.send(`${line}\r\n`);
+      await rig.link.deliver(/old|^POST \/redis/);
+      await rig.link.untilHolding();
+      rig.link.holds = undefined;
+      await rig.giveUp(leaving);
+    }
+
     for (const [name, earlier, later] of [
       ['a script before a SET', script('old'), 'set k new'],
       ['a SET before a script', 'set k old', script('new')],
@@ -209,13 +227,7 @@ describe('a gateway whose primary decides', () => {
       it(`awaits ${name}, if its client has left a request that it shares with another`, async () => {
         await call(script('old'));
         await call(script('new'));
-        await rig.sendAndHold(`${earlier}\r\n`, /old|^POST \/redis/);
-        const leaving = await rig.send(`${earlier}\r\n`);
-        await rig.send(`${earlier}\r\n`);
-        await rig.link.deliver(/old|^POST \/redis/);
-        await rig.link.untilHolding();
-        rig.link.holds = undefined;
-        await rig.giveUp(leaving);
+        await leaveSharedRequest(earlier);
         const calling = call(later);
         // The pause is a lower bound, which lets a wrong write leave.
         await pause(100);
@@ -240,11 +252,9 @@ describe('a gateway whose primary decides', () => {
     }
 
     it('awaits an abandoned SET also before the first undeclared write of a script', async () => {
-      const leaving = await rig.sendAndHold('set k old\r\n', /old/);
-      rig.link.holds = undefined;
-      await rig.giveUp(leaving);
+      await rig.wire.call('eval', APPEND, '1', 'warm');
+      await leaveSharedRequest('set k old');
       const calling = call(script('new'));
-      await eventually(async () => rig.countRequests(ROUTE) > 0);
       // The pause is a lower bound, which lets a wrong write leave.
       await pause(500);
       await rig.link.deliver();
