@@ -1,7 +1,7 @@
 /** The primary's rules for Redis commands, as a gateway's clients meet them. lib/data/redis/README.md lists them. */
 import { writeFile } from 'node:fs/promises';
 import { expect } from 'chai';
-import sinon from 'sinon';
+import { restore, stub } from 'sinon';
 import { RUNTIME_TIMERS } from '../../lib/client/time/timers.ts';
 import type { GatewayOptions } from '../../lib/redis/gateway.ts';
 import { type NodeProcess, TestCluster, eventually, pause } from '../support/cluster.ts';
@@ -195,12 +195,12 @@ describe('a gateway whose primary decides', () => {
     const script = (value: string): string => `eval "redis.call('set', 'k', '${value}')" 1 declared`;
     const call = async (line: string): Promise<string> => (await rig.send(`${line}\r\n`)).call('ping');
     // The client's clock stands still in some tests, so that no request counts as late.
-    afterEach(() => sinon.restore());
+    afterEach(() => restore());
 
     /** Holds a request with this command of two clients, one of which then gives up. */
     async function leaveSharedRequest(line: string): Promise<void> {
       const nowMs = RUNTIME_TIMERS.monotonicMs();
-      sinon.stub(RUNTIME_TIMERS, 'monotonicMs').returns(nowMs);
+      stub(RUNTIME_TIMERS, 'monotonicMs').returns(nowMs);
       await rig.sendAndHold(`${line}\r\n`, /old|^POST \/redis/);
       const leaving = await rig.send(`${line}\r\n`);
       await rig.send(`${line}\r\n`);
