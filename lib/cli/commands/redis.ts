@@ -36,8 +36,8 @@ export function addRedisCommand(program: Command, context: CommandContext): void
     .summary("serve a cluster's keys to Redis clients")
     .description(
       'Runs a gateway that lets Redis clients use a Shiplog cluster. The gateway supports strings, ' +
-        'TTLs, counters, hashes, sets, sorted sets, transactions and Lua scripts. After a failover, ' +
-        'it finds the new primary automatically. Run one gateway next to each application.',
+        'TTLs, counters, hashes, sets, sorted sets, lists, streams, pub/sub, transactions and Lua scripts. ' +
+        'After a failover, it finds the new primary automatically. Run one gateway next to each application.',
     )
     .addOption(new Option('--url <urls>', urlHelp).env('SHIPLOG_URL').argParser(parseNodeList))
     .option('--url-file <file>', 'file with the URLs of all nodes, instead of --url')
