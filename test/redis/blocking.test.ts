@@ -207,6 +207,18 @@ describeOnBothPaths('a blocked command', (path) => {
     expect(await rig.clock.stepUntil(replies)).to.deep.equal(['$1 a', '$-1']);
   });
 
+  it('takes a connection whose script pops a list for a worker, as Laravel needs (Q5)', async () => {
+    const worker = rig.connect();
+    await worker.call('eval', "return redis.call('lpop', KEYS[1])", '1', 'other');
+    await producer.call('lpush', 'jobs', 'a');
+    await beginOutage();
+    const reply = worker.call('llen', 'jobs');
+    expect(await rig.clock.stepUntil(rig.wire.call('get', 'setting'))).to.include('no node serves');
+    rig.clock.advanceSync(60_000);
+    rig.link.refuse(undefined);
+    expect(await rig.clock.stepUntil(reply)).to.equal(':1');
+  });
+
   it('does not repeat the write of a worker that has left in an outage (G5)', async () => {
     const worker = rig.connect();
     await worker.call('lpop', 'jobs');

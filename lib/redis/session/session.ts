@@ -29,7 +29,7 @@ import type { ScanCursors } from '../store/scan-cursors.ts';
 import type { Transaction, TransactionResult } from '../../evaluator/run/evaluate.ts';
 import type { TransactionQueue } from '../transactions/transaction-queue.ts';
 import type { Listing, ListingRequest } from '../../evaluator/view/view.ts';
-import { WORKER_TIMEOUT_MS, outlastOutage, takesJob } from './workers.ts';
+import { WORKER_TIMEOUT_MS, outlastOutage, takesJob, takesJobInScript } from './workers.ts';
 
 /** What all sessions of a gateway share. */
 export interface GatewayContext extends BlockingParts {
@@ -166,13 +166,17 @@ export class Session {
     this.lastCommandMs = nowMs;
     if (name === this.lastCommand) return;
     this.lastCommand = name;
-    if (!takesJob(name)) return;
+    if (takesJob(name)) this.#becomeWorker();
+  }
+
+  #becomeWorker(): void {
     this.isWorker = true;
     this.caller.extendTimeout(WORKER_TIMEOUT_MS);
   }
 
   execute(transaction: Transaction): Promise<TransactionResult> {
     const { context, caller, connection } = this;
+    if (!this.isWorker && transaction.commands.some(takesJobInScript)) this.#becomeWorker();
     const runOnce = (each: Transaction): Promise<TransactionResult> =>
       context.queue.execute({ ...each, version: this.version }, caller, this.database);
     const run = (each: Transaction): Promise<TransactionResult> =>

@@ -2,8 +2,11 @@
  * A connection that has asked for a job belongs to a worker. Many workers exit at an error reply, and no user waits
  * for them, so their commands wait for the end of an outage.
  */
+import { KIB } from '../../base/limits.ts';
 import { isShiplogError } from '../../client/index.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
+import { isEval } from '../../evaluator/lua/script-cache.ts';
+import type { Words } from '../../evaluator/resp/words.ts';
 import { type Caller, isUnknownOutcome } from '../caller.ts';
 import { Outage } from '../store/circuit-breaker.ts';
 
@@ -11,6 +14,10 @@ export const WORKER_TIMEOUT_MS = 600_000;
 
 const RETRY_MS = 250;
 const TAKES_JOB = /^(b?[lr]pop|b?lmove|b?rpoplpush|bzpop(min|max))$/;
+/** Laravel takes its jobs in such a script. If the reply were lost, the job would have used up its only attempt. */
+const POPS_FIRST_KEY = /redis\.call\(['"][lr]pop['"], ?KEYS\[1\]\)/i;
+/** Longer scripts are not searched, because that would cost each of their calls. */
+const SEARCHED_SCRIPT_BYTES_MAX = 4 * KIB;
 
 export interface Worker {
   readonly clock: Clock;
@@ -21,6 +28,10 @@ export interface Worker {
 
 export function takesJob(commandName: string): boolean {
   return TAKES_JOB.test(commandName);
+}
+
+export function takesJobInScript(words: Words): boolean {
+  return isEval(words) && words[1]!.length <= SEARCHED_SCRIPT_BYTES_MAX && POPS_FIRST_KEY.test(words[1]!);
 }
 
 /** Repeats work that an outage has refused. A client that has left gets no repeat, which could overtake its next write. */
