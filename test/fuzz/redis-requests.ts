@@ -6,6 +6,7 @@ import { expect } from 'chai';
 import * as fc from 'fast-check';
 
 import { ShiplogError } from '../../lib/base/errors.ts';
+import { HEAVY_COMMANDS } from '../../lib/data/redis/round-evaluator.ts';
 import { DATA_COMMANDS } from '../../lib/evaluator/commands/data-commands.ts';
 import { Grant } from '../../lib/http/access/grant.ts';
 import { collectionRequestOf } from '../../lib/http/data/collection.ts';
@@ -18,7 +19,7 @@ import { type Json, spoiledJson } from './spoiled.ts';
 
 const GRANT = new Grant({ prefixes: ['db/'] });
 /** The cluster's clock stands still while a thread works, so these requests keep to the main thread's commands. */
-const NAMES = [...DATA_COMMANDS.keys()].filter((name) => !/^(.scan|srandmember|setrange)$/.test(name));
+const NAMES = [...DATA_COMMANDS.keys()].filter((name) => !HEAVY_COMMANDS.has(name));
 
 const word = fc.oneof(
   {

@@ -32,7 +32,7 @@ interface Work {
 class TooHeavy extends Error {}
 
 /** One of these commands can take long on a small key. */
-const HEAVY_COMMANDS: ReadonlySet<string> = new Set([
+export const HEAVY_COMMANDS: ReadonlySet<string> = new Set([
   'hscan',
   'sscan',
   'zscan',
