@@ -1,14 +1,15 @@
 /**
  * The test runner. `npm test` checks types, lint and format, and runs the regular tests. `npm run test:long`
- * runs the long ones: files that end in `.long.test.ts`, and tests with "(slow)" in their titles.
+ * runs the long ones: files that end in `.long.test.ts`, and tests with "(slow)" in their titles. `--nightly`
+ * runs the files that end in `.nightly.test.ts`.
  *
  * Several mocha processes run at a time, each with a batch of files. The runner prints a line when a batch
  * ends, repeats failures and skipped tests at the end, and prints the totals on the last line.
  *
- *   node test/main.ts [--static] [--regular] [--long] [--titles] [--times] [FILE…] [mocha option…]
+ *   node test/main.ts [--static] [--regular] [--long] [--nightly] [--titles] [--times] [FILE…] [mocha option…]
  *
- * The first three options choose what runs, and can be combined. A named file runs with its slow tests.
- * Without `--long` or a named file, tests that repeat themselves do fewer rounds (support/effort.ts).
+ * The first four options choose what runs, and can be combined. A named file runs with its slow tests.
+ * Without `--nightly` or a named file, tests that repeat themselves do fewer rounds (support/effort.ts).
  * `--titles` prints the title and the output of each test, and `--times` lists the slow tests and files.
  */
 import { globSync, readFileSync } from 'node:fs';
@@ -17,14 +18,14 @@ import { bundleProgram } from './support/bundled-program.ts';
 import { type Check, formatCounts, type Result, runCheck } from './support/check.ts';
 import { QUICK_VARIABLE } from './support/effort.ts';
 import { launcherFor } from './support/own-network.ts';
-import { type Batch, batchesOf, isLongFile, needsRealHeap, type Suite } from './support/test-batches.ts';
+import { type Batch, batchesOf, needsRealHeap, type Suite, suiteOf } from './support/test-batches.ts';
 import { countsChildren, formatTime, slowestOf, timeSince } from './support/test-times.ts';
 import { type Pace, workThrough } from './support/work-queue.ts';
 
 const ROOT = join(import.meta.dirname, '..');
 const SLOW_TITLE = '(slow)';
 /** The parts start in this order, so that the short batches of the regular suite fill the end of a run. */
-const PARTS = ['static', 'long', 'regular'] as const;
+const PARTS = ['static', 'nightly', 'long', 'regular'] as const;
 const OWN_OPTIONS = new Set([...PARTS, 'titles', 'times'].map((name) => `--${name}`));
 const STATIC_CHECKS: readonly Check[] = [
   // The compiler's threads would repeat much of each other's work, and the other cores are busy anyway.
@@ -49,7 +50,7 @@ const batches = parts.flatMap((part) => (part === 'static' ? [] : batchesOf(file
 const isBundled = batches.flatMap(({ files }) => files).length >= BUNDLED_FILES_MIN && !isCoverage;
 // V8 reports less precise coverage for code from the compile cache.
 const compileCache = isCoverage ? {} : { NODE_COMPILE_CACHE: join(ROOT, 'node_modules/.cache/tests') };
-const isQuick = !parts.includes('long') && named.length === 0;
+const isQuick = !parts.includes('nightly') && named.length === 0;
 const variables = {
   ...(isBundled ? await bundleProgram({ hasRealHeap: false }) : compileCache),
   ...(isQuick && { [QUICK_VARIABLE]: 'true' }),
@@ -101,8 +102,9 @@ function chosenParts(): readonly (typeof PARTS)[number][] {
 function filesOf(suite: Suite): readonly string[] {
   if (named.length > 0) return named;
   return globSync('test/**/*.test.ts', { cwd: ROOT, exclude: ['**/node_modules'] }).filter((file) => {
-    if (suite === 'long') return isLongFile(file) || hasSlowTests(file);
-    return !isLongFile(file) && !(runsBothSuites && hasSlowTests(file));
+    if (suiteOf(file) !== 'regular') return suiteOf(file) === suite;
+    if (suite === 'regular') return !(runsBothSuites && hasSlowTests(file));
+    return suite === 'long' && hasSlowTests(file);
   });
 }
 
@@ -135,7 +137,7 @@ function mochaOn({ suite, files }: Batch): Check {
   const isWhole =
     named.length > 0 ||
     runsBothSuites ||
-    files.every(isLongFile) ||
+    files.every((file) => suiteOf(file) !== 'regular') ||
     options.some((option) => /^(-[fg]|--f?grep)/.test(option));
   const titles = isWhole ? [] : ['--fgrep', SLOW_TITLE, ...(suite === 'long' ? [] : ['--invert'])];
   const threads = isBundled ? ['--require', './test/support/bundled-threads.ts'] : [];

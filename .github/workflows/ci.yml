@@ -1,17 +1,20 @@
-# All checks are in .ci/run, and the job `test` provides the machine that the script expects. The job `macos`
-# runs `npm test` as on a laptop.
+# All checks are in .ci/run, and the job `test` provides the machine that the script expects. Every night, and when
+# started by hand, it adds the nightly suite. The job `macos` runs `npm test` as on a laptop.
 name: CI
 
 on:
   push:
     branches: [main]
   pull_request:
+  schedule:
+    - cron: '47 1 * * *'
+  workflow_dispatch:
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
@@ -35,7 +38,7 @@ jobs:
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
-      - run: .ci/run
+      - run: .ci/run ${{ contains(fromJSON('["schedule", "workflow_dispatch"]'), github.event_name) && '--nightly' || '' }}
 
   macos:
     runs-on: macos-15

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
+import { effort } from '../support/effort.ts';
 import { checkOut, isInHistory, releases } from '../support/previous-version.ts';
 import { LAUNCHER, PROMOTE } from '../support/program.ts';
 import { skipNaming } from '../support/requires.ts';
@@ -16,7 +17,7 @@ const PROMISED = releases().slice(0, OLDEST_INDEX + 1);
 /** Restarts and failovers take long, so only the previous release and the oldest go through them. */
 const FULLY_TESTED = new Set([PROMISED[0], PROMISED.at(-1)]);
 
-for (const release of PROMISED) {
+for (const release of effort({ quick: PROMISED.slice(0, 1), full: PROMISED })) {
   describe(`a cluster of ${release.version} and this version`, function () {
     let cluster: TestCluster;
     let previous: string;

@@ -4,26 +4,26 @@ import type { Pace } from './work-queue.ts';
 
 /** These files mostly wait: for timeouts, for health checks, or for threads of low priority. */
 const MOSTLY_IDLE =
-  /\/(sqlite-store|snapshot-service|slow-clients|(suites|haproxy|installed-chart|slow-followers|steady-readers)\.long)\.test\./;
+  /\/(sqlite-store|snapshot-service|slow-clients|(slow-followers|steady-readers)\.long|(suites|haproxy|installed-chart)\.nightly)\.test\./;
 /** This file keeps two cores busy, and compares the rates of its clients. Other tests would distort those rates. */
 const EXCLUSIVE = 'test/torture/gateway/gateway.long.test.ts';
 /** These files take longest. They start first, in this order, so that the run does not end with one. */
 const LONGEST = [
   'test/docs/docs.test.ts',
-  'test/package/installed-package.long.test.ts',
+  'test/package/installed-package.nightly.test.ts',
   'test/torture/rows.long.test.ts',
-  'test/simulation/mutants/mutants.long.test.ts',
+  'test/simulation/mutants/mutants.nightly.test.ts',
   'test/console/console.long.test.ts',
   'test/cluster/failover/any-step.long.test.ts',
-  'test/bench/rows/rows.long.test.ts',
+  'test/bench/rows/rows.nightly.test.ts',
   'test/simulation/campaign.long.test.ts',
-  'test/torture/checks/instrument.long.test.ts',
-  'test/http/connection/differential.long.test.ts',
+  'test/torture/checks/instrument.nightly.test.ts',
+  'test/http/connection/differential.nightly.test.ts',
 ];
 /** These files put nodes under load, and judge their memory or their rates. */
-const WITH_REAL_HEAP = /(\/(torture|bench)\/.*|\/slow-followers)\.long\.test\.ts$/;
+const WITH_REAL_HEAP = /(\/(torture|bench)\/.*|\/slow-followers)\.(long|nightly)\.test\.ts$/;
 /** Files of one batch share the time that a process takes to load and to compile `lib/`. */
-const FILES_PER_BATCH = { regular: 32, long: 8 } as const;
+const FILES_PER_BATCH = { regular: 32, long: 8, nightly: 1 } as const;
 /** These tests spend their time in other processes. As small batches, they fill the end of the run. */
 const WITH_PROCESSES = /^test\/(cli|integration)\//;
 const FILES_PER_SMALL_BATCH = 8;
@@ -56,8 +56,10 @@ export function batchesOf(files: readonly string[], suite: Suite): readonly Batc
   ];
 }
 
-export function isLongFile(file: string): boolean {
-  return file.endsWith('.long.test.ts');
+/** Returns the suite that the file's name puts it in. A regular file may also have slow tests for the long suite. */
+export function suiteOf(file: string): Suite {
+  if (file.endsWith('.nightly.test.ts')) return 'nightly';
+  return file.endsWith('.long.test.ts') ? 'long' : 'regular';
 }
 
 export function needsRealHeap(file: string): boolean {
@@ -67,6 +69,6 @@ export function needsRealHeap(file: string): boolean {
 function kindOf(file: string): 'exclusive' | 'idle' | 'single' | 'shared' | 'small' {
   if (file === EXCLUSIVE) return 'exclusive';
   if (MOSTLY_IDLE.test(file)) return 'idle';
-  if (isLongFile(file)) return 'single';
+  if (suiteOf(file) !== 'regular') return 'single';
   return WITH_PROCESSES.test(file) ? 'small' : 'shared';
 }

@@ -26,7 +26,7 @@ missing and no refused one is there. Exit code 1 on any loss, 2 when it can't ru
   --rounds     rounds of each row, instead of the numbers below
   --long       the full rounds, which take hours (the default)
   --release    enough rounds for each kind of fault to strike: about 25 minutes on two cores
-  --short      a few rounds of each, several rows side by side, as in CI
+  --short      a few rounds of each, several rows side by side
   --jobs       clusters at once, each with a share of the rounds (default: ${JOBS_DEFAULT}, two for each processor)
   --seed       repeats the choices of an earlier run (not its timing)
   --minutes    repeats the run with the next seed, until it fails or this time is over; the last run goes to its end

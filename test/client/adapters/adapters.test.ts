@@ -1,6 +1,6 @@
 /**
  * These tests run the adapters against a real primary and replica. The test suites that Keyv and
- * abstract-level publish run in suites.long.test.ts; express-session and unstorage publish none.
+ * abstract-level publish run in suites.nightly.test.ts; express-session and unstorage publish none.
  */
 import { once } from 'node:events';
 import { createServer } from 'node:http';

@@ -6,6 +6,7 @@
  */
 import { expect } from 'chai';
 import { messageOf } from '../../../lib/base/errors.ts';
+import { effort } from '../../support/effort.ts';
 import {
   type CommandEnd,
   type Course,
@@ -19,6 +20,8 @@ import {
 } from './disturbed-cluster.ts';
 
 const OPERATIONS: readonly Operation[] = ['switchover', 'failover'];
+/** A quick run disturbs only every third step. */
+const STRIDE = effort({ quick: 3, full: 1 });
 
 /** One thing that happens in an undisturbed run. */
 interface Step {
@@ -225,7 +228,8 @@ describe('a promotion that is disturbed at any step', () => {
     oldPrimary?: OldPrimary,
   ): Promise<void> {
     const failures: string[] = [];
-    for (const { index, what } of steps) {
+    const chosen = steps.filter((_, place) => place % STRIDE === 0);
+    for (const { index, what } of chosen) {
       const cluster = await DisturbedCluster.begin(operation, oldPrimary);
       try {
         await story(cluster, index);
@@ -235,7 +239,7 @@ describe('a promotion that is disturbed at any step', () => {
         cluster.close();
       }
     }
-    expect(failures, `${failures.length} of ${steps.length} stories did not end well`).to.deep.equal([]);
+    expect(failures, `${failures.length} of ${chosen.length} stories did not end well`).to.deep.equal([]);
   }
 });
 

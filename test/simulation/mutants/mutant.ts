@@ -67,6 +67,6 @@ export interface Mutant {
   readonly plan?: Partial<SimulationPlan>;
   /** The safeguard is there so that the cluster goes on: one that never comes to rest is a verdict too. */
   readonly mayNeverRest?: boolean;
-  /** A seed that catches it: where CI begins to look. */
+  /** A seed that catches it: where the nightly test begins to look. */
   readonly caughtAt: number;
 }

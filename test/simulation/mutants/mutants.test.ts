@@ -77,7 +77,7 @@ describe('the mutants', () => {
     expect(new Set(MUTANTS.map(({ name }) => name)).size).to.equal(MUTANTS.length);
   });
 
-  it('are all in the table of MUTANTS.md, with the seed at which CI begins to look', () => {
+  it('are all in the table of MUTANTS.md, with the seed at which the nightly test begins to look', () => {
     const rows = readFileSync(join(import.meta.dirname, 'MUTANTS.md'), 'utf8')
       .split('\n')
       .filter((line) => line.startsWith('| B'));

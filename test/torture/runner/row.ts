@@ -14,7 +14,7 @@ export interface Row {
     readonly full: number;
     /** The rounds before a release. They are enough for each kind of fault of the row to strike. */
     readonly release: number;
-    /** A few: what CI runs. 0 where it has none of them, or the fault strikes in `in-turn`. */
+    /** A few: what `--short` and the tests run. 0 where it has none of them, or the fault strikes in `in-turn`. */
     readonly short: number;
   };
   /**
