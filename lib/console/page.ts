@@ -8,6 +8,8 @@ import type { StoredValue } from './stored-value.ts';
 
 const KEPT_END_LENGTH = 8;
 
+let questionCount = 0;
+
 export function byId<Tag extends keyof HTMLElementTagNameMap>(
   tag: Tag,
   id: string,
@@ -130,15 +132,20 @@ export function download(key: string, value: StoredValue): void {
   URL.revokeObjectURL(href);
 }
 
-/** Asks the user to confirm an action. `verb` is the label of the confirming button. */
+/**
+ * Asks the user to confirm an action. `verb` is the label of the confirming button. The browser's Back button can
+ * raise a second question, which replaces the first. The first then counts as declined.
+ */
 export function ask(question: string, verb: string): Promise<boolean> {
   const dialog = byId('dialog', 'question');
+  const number = (questionCount += 1);
+  const isAgreed = (): boolean => number === questionCount && dialog.returnValue === 'yes';
   byId('h2', 'question-text').textContent = question;
   byId('button', 'agree').textContent = verb;
   dialog.returnValue = '';
   dialog.showModal();
   return new Promise((resolve) =>
-    dialog.addEventListener('close', () => resolve(dialog.returnValue === 'yes'), { once: true }),
+    dialog.addEventListener('close', () => resolve(isAgreed()), { once: true }),
   );
 }
 

@@ -164,6 +164,19 @@ describe('a Redis collection in the console', () => {
     expect(await dialog().isVisible()).to.equal(false);
   });
 
+  it('takes no answer to a later question as the consent to remove a member', async () => {
+    for (const name of ['asked', 'next']) await redis.sadd(name, 'a', 'b');
+    await open('asked');
+    await field('Expires in').fill('1h');
+    await button('Remove member a').click();
+    const opening = open('next');
+    await button('Discard').click();
+    await opening;
+    // This later write gives a wrong removal the time to end.
+    await add({ Member: 'c' });
+    expect(await redis.smembers('asked')).to.have.members(['a', 'b']);
+  });
+
   it('changes exactly the chosen item of a list, also after it has moved', async () => {
     await redis.rpush('queue', 'twin', '{"id":12345678901234567890}', 'twin');
     await open('queue');
