@@ -131,6 +131,8 @@ export class MemberDialog {
     const { warning } = this.#field;
     const needsConsent = warning !== undefined && this.#row !== undefined;
     if (needsConsent && !(await ask(`${warning} Save it anyway?`, 'Save anyway'))) return;
+    // The browser's Back button can open another key during the question, which closes this dialog.
+    if (!this.#dialog.open) return;
     this.#form.inert = true;
     say(this.#note, 'Saving …');
     try {

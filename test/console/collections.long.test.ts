@@ -177,6 +177,20 @@ describe('a Redis collection in the console', () => {
     expect(await redis.smembers('asked')).to.have.members(['a', 'b']);
   });
 
+  it('writes into no other key that the address has opened during a question', async () => {
+    for (const name of ['left', 'reached']) await redis.hset(name, 'plan', '{}');
+    await open('left');
+    await redis.hset('left', 'other', '1');
+    await button('Open field plan').click();
+    await submit({ Value: 'no JSON' });
+    await button('Save anyway').waitFor();
+    await open('reached');
+    await button('Save anyway').click();
+    await page.locator('#member form:not([inert])').waitFor({ state: 'attached' });
+    await add({ Field: 'last', Value: '1' });
+    expect(await redis.hgetall('reached')).to.deep.equal({ plan: '{}', last: '1' });
+  });
+
   it('changes exactly the chosen item of a list, also after it has moved', async () => {
     await redis.rpush('queue', 'twin', '{"id":12345678901234567890}', 'twin');
     await open('queue');
