@@ -202,6 +202,7 @@ export class ValueEditor {
       if (!isShiplogError(error, 'damages-collection')) throw error;
       return locked('This collection is damaged. Delete it, or go back to an earlier value in its history.');
     }
+    if (isMarked(value)) return locked('The key was deleted or replaced. Reload it.');
     return locked(
       'The Redis gateway has stored this value in its own form. To change it, use a Redis client.',
     );

@@ -191,6 +191,21 @@ describe('a Redis collection in the console', () => {
     expect(await redis.hgetall('reached')).to.deep.equal({ plan: '{}', last: '1' });
   });
 
+  it('says that a queue is gone if a worker empties it while it loads', async () => {
+    await redis.rpush('brief', 'job');
+    await page.route(
+      '**/collection/**',
+      async (route) => {
+        await redis.lpop('brief');
+        await cluster.inStep();
+        await route.continue();
+      },
+      { times: 1 },
+    );
+    await open('brief');
+    expect(await page.locator('#editor-note').textContent()).to.include('deleted or replaced');
+  });
+
   it('changes exactly the chosen item of a list, also after it has moved', async () => {
     await redis.rpush('queue', 'twin', '{"id":12345678901234567890}', 'twin');
     await open('queue');
