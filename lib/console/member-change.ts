@@ -1,5 +1,5 @@
 /** Changes a member with Redis commands, which the primary runs as it does those of a gateway. */
-import { CodedError } from '../base/coded-error.ts';
+import { CodedError, isShiplogError } from '../base/coded-error.ts';
 import { base64Of, bytesOf } from '../client/calls/bytes.ts';
 import type {
   CollectionPage,
@@ -128,7 +128,7 @@ async function run(
     seed: 0,
     respVersion: 2,
   } as const;
-  const { answer } = await db.runRedis(key, {
+  const request = {
     version: EVALUATOR_VERSION,
     prefix,
     // These commands publish nothing.
@@ -136,6 +136,10 @@ async function run(
     allowsPages: await db.allowsFormat('pages'),
     leafBytes: LEAF_BYTES_MAX,
     transactions: [transaction],
+  };
+  const { answer } = await db.runRedis(key, request).catch((error: unknown) => {
+    // A primary of release 0.32 or older lacks the route, and a newer replica passes its refusal on.
+    throw isShiplogError(error, 'no-such-route') ? notWritten(DECLINES.closed!) : error;
   });
   if ('results' in answer) return answer.results[0]!;
   throw notWritten(DECLINES[answer.declined] ?? `the primary has declined the change (${answer.declined})`);
