@@ -8,6 +8,7 @@ import type { AckLevel } from '../../protocol/ack-level.ts';
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
 import { bytesOfText } from '../../evaluator/resp/reply.ts';
 import { decodeMembers } from '../../evaluator/stored/stored-value.ts';
+import { prefixOfHashedKey } from '../../protocol/collection-document.ts';
 import { collectionTypeOf, isSequenceType, markedTypeOf } from '../../protocol/collection-mark.ts';
 import { beginsLikeHead, isPageKey } from '../../protocol/pages.ts';
 import { isBinary, valueOf } from '../../protocol/value.ts';
@@ -48,7 +49,7 @@ message names the file that holds your text.`,
       const found = await readValue(client, key);
       const before = found?.value ?? '';
       if (isBinary(before)) throw notEditable(key);
-      const type = markedTypeOf(before);
+      const type = markedTypeOf(withoutName(key, before));
       if (beginsLikeHead(before) || isPageKey(key)) {
         throw onlyForGateway(key, 'belongs to a large collection');
       }
@@ -71,6 +72,10 @@ message names the file that holds your text.`,
             ...(ack !== undefined && { ack }),
           });
           context.terminal.success(`OK, ${JSON.stringify(key)} ${describeWritten('written', written)}`);
+          if (type !== undefined && !isValidCollection(withoutName(key, value))) {
+            const undo = commandLine(['shiplog', 'undo'], { key, to: found!.position });
+            context.terminal.warn(`The value is no longer a valid ${type}. To go back, run \`${undo}\`.`);
+          }
         }
         isDone = true;
       } catch (error) {
@@ -121,6 +126,21 @@ function checkCollection(value: string): void {
       },
     );
   }
+}
+
+/** Returns true if a gateway can read the text as a hash, set or sorted set. */
+function isValidCollection(value: string): boolean {
+  try {
+    checkCollection(value);
+    return collectionTypeOf(value) !== undefined;
+  } catch {
+    return false;
+  }
+}
+
+/** A gateway stores a long key under its hash, and puts the real name into the first line of the value. */
+function withoutName(key: string, value: string): string {
+  return prefixOfHashedKey(key) === undefined ? value : value.slice(value.indexOf('\n') + 1);
 }
 
 /** Reads the edited file. If it is not UTF-8, the editor has most likely saved it in another encoding. */

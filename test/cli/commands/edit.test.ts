@@ -7,6 +7,8 @@ import { type FakeNode, answerProblem, startFakeNode, tableRoute } from '../../c
 import { collectionOf } from '../../support/paged-collection.ts';
 import { type Finished, shiplog } from '../shiplog-process.ts';
 
+const HASHED_KEY = `redis/0/~shiplog-long/${'a'.repeat(64)}`;
+
 describe('shiplog edit (slow)', () => {
   let node: FakeNode;
   let table: Map<string, string>;
@@ -80,6 +82,24 @@ describe('shiplog edit (slow)', () => {
     expect(conditions).to.deep.equal([]);
     await replaceBy('"8"');
     expect(table.get('user')).to.equal(stored.replace('"7"', '"8"'));
+  });
+
+  it('refuses a list whose key is stored under its hash', async () => {
+    table.set(HASHED_KEY, `"name"\n${headOf('list')}[\n"a"\n]}`);
+    expect((await edit(HASHED_KEY, 'echo text >"$1"')).stderr).to.include('is a list');
+    expect(conditions).to.deep.equal([]);
+  });
+
+  it('warns if it has written an edit after which a gateway finds no hash', async () => {
+    const stored = `${headOf('hash')}[\n["visits","7"]\n]}`;
+    table.set('user', stored);
+    table.set(HASHED_KEY, `"name"\n${stored}`);
+    const stderrOf = async (key: string, change: string): Promise<string> =>
+      (await edit(key, `text=$(sed '${change}' "$1"); echo "$text" >"$1"`)).stderr;
+    expect(await stderrOf('user', 's/^{/{ /')).to.include('shiplog undo --key user --to 1.c04d-');
+    expect(await stderrOf(HASHED_KEY, 's/"7"/"8"/')).not.to.include('shiplog undo');
+    expect(await stderrOf(HASHED_KEY, 's/"8"/8/')).to.include('is no longer a valid hash');
+    expect(conditions).to.have.length(3);
   });
 
   it('makes a key that is missing, and keeps the last line end of a value that had one', async () => {
