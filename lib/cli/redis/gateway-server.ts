@@ -1,7 +1,7 @@
 /** A Redis gateway with its listeners, for `shiplog redis` and `shiplog cluster --redis`. */
 import { type AddressInfo, type Server, type Socket, createServer } from 'node:net';
 import { hostname } from 'node:os';
-import { ShiplogError, messageOf } from '../../base/errors.ts';
+import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
 import { connectionFailureOf } from '../../client/request/connection-failure.ts';
 import { TlsAcceptor } from '../../env/network/tls-acceptor.ts';
 import type { TlsIdentity } from '../../env/network/tls-credentials.ts';
@@ -127,6 +127,10 @@ export class GatewayServer {
     try {
       await this.#gateway.tryCluster();
     } catch (error) {
+      if (isShiplogError(error, 'prefix-required')) {
+        const message = `${error.message}; pass a --prefix that the token covers`;
+        throw new ShiplogError('prefix-required', message, { cause: error });
+      }
       if (stopsStart(error)) throw error;
       this.#gateway.warn(`the cluster can't be used yet: ${messageOf(error)}`);
     }

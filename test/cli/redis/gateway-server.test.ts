@@ -49,6 +49,20 @@ describe('the start of a gateway', () => {
     expect(await outcomeOf(`https://${await addressOf(createServer())}`)).to.include('begins with http://');
   });
 
+  it('names --prefix if the token is limited to other keys', async () => {
+    const problem = {
+      code: 'prefix-required',
+      status: 403,
+      detail: 'the access token is limited to "shop/"',
+    };
+    const node = createServer((_request, response) => {
+      response.writeHead(403, { 'content-type': 'application/problem+json' }).end(JSON.stringify(problem));
+    });
+    const outcome = await outcomeOf(`http://${await addressOf(node)}`);
+    expect(outcome).to.include(problem.detail);
+    expect(outcome).to.include('--prefix');
+  });
+
   it("goes on if the nodes' name is not in DNS yet, or if they refuse connections", async () => {
     for (const code of ['ENOTFOUND', 'ECONNREFUSED']) {
       const fetch = (): Promise<Response> => Promise.reject(Object.assign(new Error(code), { code }));
