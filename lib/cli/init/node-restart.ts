@@ -19,6 +19,8 @@ import { tokenClient } from './token-client.ts';
 const POLL_INTERVAL_MS = 250;
 /** Waiting for the turns of other machines extends a wait by at most this much. */
 const QUEUE_MS_MAX = 3_600_000;
+/** A successor refuses to take over if the primary answers it late, as it may on a busy machine. */
+const HANDOVER_ATTEMPTS = 3;
 const SWITCHOVER = { force: false, acceptLoss: null, isDryRun: false, expectKind: 'switchover' } as const;
 
 interface Obstacle {
@@ -58,9 +60,7 @@ export class NodeRestart {
    */
   async prepare(waitS: number): Promise<void> {
     try {
-      await this.#untilTurn(waitS);
-      // The roles may have changed just before the lock was free.
-      await this.#handOver(await this.#untilReady(waitS));
+      await this.#handOver(waitS);
       // This renews the lock for the restart.
       await this.#untilTurn(waitS);
     } catch (error) {
@@ -78,18 +78,26 @@ export class NodeRestart {
     await this.#endTurn();
   }
 
-  async #handOver({ start: own, answers }: FoundPrimary): Promise<void> {
+  async #handOver(waitS: number): Promise<void> {
+    for (let attempt = 1; ; attempt += 1) {
+      await this.#untilTurn(waitS);
+      // The roles may have changed just before the lock was free.
+      const refusal = await this.#askSuccessor(await this.#untilReady(waitS));
+      if (refusal === undefined) return;
+      if (attempt === HANDOVER_ATTEMPTS) throw new ShiplogError('no-primary', refusal);
+      this.#context.terminal.note(`Trying again, because ${refusal}`);
+    }
+  }
+
+  /** If this node is the primary, asks its successor to take over. Returns the refusal, if there is one. */
+  async #askSuccessor({ start: own, answers }: FoundPrimary): Promise<string | undefined> {
     const successor = planHandover(own, answers);
-    if (successor === undefined) return;
+    if (successor === undefined) return undefined;
     this.#context.terminal.note(printable(`${own.name} hands over to ${successor.name}.`));
     for await (const event of this.#clientAt(successor.url).promote(SWITCHOVER)) {
-      if (event.type === 'refused') {
-        throw new ShiplogError(
-          'no-primary',
-          printable(`${successor.name} did not take over: ${event.message}`),
-        );
-      }
+      if (event.type === 'refused') return printable(`${successor.name} did not take over: ${event.message}`);
     }
+    return undefined;
   }
 
   #untilTurn(waitS: number): Promise<FoundPrimary> {
