@@ -21,7 +21,10 @@ describe('a pair under systemd', () => {
 
   before(async () => {
     lab = await Lab.open();
-    ({ machines, pair } = await installPair(lab, 'bin/shiplog', await lab.makeBundle()));
+    // On a slow host, one emulated processor is too little for a node and a gateway.
+    ({ machines, pair } = await installPair(lab, 'bin/shiplog', await lab.makeBundle(), {
+      processorsOfSecond: 2,
+    }));
   });
   afterEach(async function () {
     await onBoth(({ guest }) => guest.powerOn());

@@ -60,11 +60,16 @@ export interface InstalledPair {
 }
 
 /** Boots two machines, the second with an old systemd, and sets them up as docs/production.md says. */
-export async function installPair(lab: Lab, program: string, bundle: string): Promise<InstalledPair> {
+export async function installPair(
+  lab: Lab,
+  program: string,
+  bundle: string,
+  { processorsOfSecond = 1 } = {},
+): Promise<InstalledPair> {
   await lab.type(`'${program}' init 10.0.0.1 10.0.0.2 --package '${bundle}' ${BUCKET_FLAGS}`);
   const [first, second] = await Promise.all([
     lab.addGuest('10.0.0.1'),
-    lab.addGuest('10.0.0.2', { systemd: 247 }),
+    lab.addGuest('10.0.0.2', { systemd: 247, processors: processorsOfSecond }),
   ]);
   const machines = [new Machine(first, 'node1'), new Machine(second, 'node2')] as const;
   await Promise.all(machines.map((machine) => machine.install()));
