@@ -29,6 +29,7 @@ describe('a Redis collection in the console', () => {
   let browser: Browser | undefined;
   let cluster: TestCluster;
   let primary: NodeProcess;
+  let replica: NodeProcess;
   let gateway: LocalGateway;
   let redis: Redis;
   let page: Page;
@@ -43,7 +44,7 @@ describe('a Redis collection in the console', () => {
     const flags = { 'token-file': join(cluster.directory, 'tokens'), 'ack-default': 'step' };
     await writeFile(flags['token-file'], TOKENS, { mode: 0o600 });
     primary = await cluster.start('primary', flags);
-    const replica = await cluster.start('replica', { ...flags, follow: primary.url });
+    replica = await cluster.start('replica', { ...flags, follow: primary.url });
     primary.accessToken = replica.accessToken = ADMIN;
     await cluster.inStep();
     gateway = await startLocalGateway([primary], {
@@ -76,6 +77,8 @@ describe('a Redis collection in the console', () => {
   }
 
   async function open(name: string, key = PREFIX + name): Promise<void> {
+    // On a busy machine, the replica falls out of step, and would show an earlier value.
+    await replica.caughtUpWith(primary);
     await page.evaluate(`location.hash = ${JSON.stringify(`#key=${encodeURIComponent(key)}`)}`);
     await page.locator('#delete').waitFor();
     await eventually(async () => (await field('Key').inputValue()).endsWith(key.slice(-name.length)));

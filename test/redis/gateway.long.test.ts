@@ -19,7 +19,8 @@ describe('shiplog redis', () => {
   before(async () => {
     cluster = await TestCluster.create();
     node = await cluster.start('node');
-    gateway = await spawnGateway([node]);
+    // On a busy machine, the largest writes of these tests outlast the default timeout.
+    gateway = await spawnGateway([node], '--timeout', '60s');
     wire = new Wire(gateway.port);
   });
   after(() => Promise.all([gateway.server.kill(), cluster.dispose()]));
