@@ -8,8 +8,6 @@ import type { StoredValue } from './stored-value.ts';
 
 const KEPT_END_LENGTH = 8;
 
-let questionCount = 0;
-
 export function byId<Tag extends keyof HTMLElementTagNameMap>(
   tag: Tag,
   id: string,
@@ -138,9 +136,9 @@ export function download(key: string, value: StoredValue): void {
  */
 export function ask(question: string, verb: string): Promise<boolean> {
   const dialog = byId('dialog', 'question');
-  const number = (questionCount += 1);
-  const isAgreed = (): boolean => number === questionCount && dialog.returnValue === 'yes';
-  byId('h2', 'question-text').textContent = question;
+  const text = new Text(question);
+  const isAgreed = (): boolean => text.isConnected && dialog.returnValue === 'yes';
+  byId('h2', 'question-text').replaceChildren(text);
   byId('button', 'agree').textContent = verb;
   dialog.returnValue = '';
   dialog.showModal();
