@@ -21,7 +21,7 @@ describe('a pair under systemd', () => {
 
   before(async () => {
     lab = await Lab.open();
-    // On a slow host, one emulated processor is too little for a node and a gateway.
+    // The second machine runs a node and a gateway, so it gets a processor for each.
     ({ machines, pair } = await installPair(lab, 'bin/shiplog', await lab.makeBundle(), {
       processorsOfSecond: 2,
     }));
