@@ -9,7 +9,8 @@ import { bundleArchive } from '../support/release-bundle.ts';
 import { missingOf } from '../support/requires.ts';
 import { containerBase, guestImage, previousRelease } from './images/images.ts';
 
-const SUITES = ['upgrade', 'docker', 'systemd'];
+/** The suite with the most faults comes first, so that a failing run says so early. */
+const SUITES = ['systemd', 'upgrade', 'docker'];
 const TEST_TIMEOUT = '45m';
 
 const missing = missingOf([
