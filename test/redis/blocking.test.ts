@@ -155,8 +155,8 @@ describeOnBothPaths('a blocked command', (path) => {
       await producer.call('lpush', 'jobs', 'a', 'b');
       rig.link.answers = (request) => (WRITES.test(request) ? problem(status, code) : undefined);
       const [impatient, patient] = [await block('brpop jobs 2'), await block('brpop jobs 0')];
+      await eventually(async () => rig.countRequests(WRITES) > 0);
       expect(await rig.clock.stepUntil(impatient.reply)).to.equal('*-1');
-      expect(rig.countRequests(WRITES)).to.be.above(0);
       rig.link.refuse(undefined);
       expect(await rig.clock.stepUntil(patient.reply)).to.equal('*2 $4 jobs $1 a');
     });
