@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { effort } from '../support/effort.ts';
 import { describeFailure, runCampaign } from './campaign.ts';
 import { COUNTED_WITH_ARBITER, addCounts, missingIn, noCounts } from './counters.ts';
 import type { SimulationPlan } from './plan.ts';
@@ -15,11 +16,11 @@ const WORLD = {
   budgetMs: Number.POSITIVE_INFINITY,
   workers: [WORKER],
 } as const;
-const SEEDS_MIN = 30;
+const SEEDS_MIN = effort({ quick: 10, full: 30 });
 /** More than the first ones only until everything has come about. */
 const SEEDS_MAX = 300;
 /** For clusters whose machines change, of each kind. */
-const CHANGES_SEEDS = 4;
+const CHANGES_SEEDS = effort({ quick: 2, full: 4 });
 const FAILOVER_SEEDS = 24;
 /** For clusters that archive, with and without an arbiter. */
 const ARCHIVE_SEEDS = 4;
