@@ -17,6 +17,7 @@ import { join, resolve } from 'node:path';
 import { bundleProgram } from './support/bundled-program.ts';
 import { type Check, formatCounts, type Result, runCheck } from './support/check.ts';
 import { QUICK_VARIABLE } from './support/effort.ts';
+import { INITIAL_HEAP_FLAGS } from './support/initial-heap.ts';
 import { launcherFor } from './support/own-network.ts';
 import { type Batch, batchesOf, needsRealHeap, type Suite, suiteOf } from './support/test-batches.ts';
 import { countsChildren, formatTime, slowestOf, timeSince } from './support/test-times.ts';
@@ -108,8 +109,9 @@ function filesOf(suite: Suite): readonly string[] {
   });
 }
 
+/** `describeOnBothPaths` marks one of its two suites as slow. */
 function hasSlowTests(file: string): boolean {
-  return / \(slow\)['"`]/.test(readFileSync(join(ROOT, file), 'utf8'));
+  return / \(slow\)['"`]|^ *describeOnBothPaths\(/m.test(readFileSync(join(ROOT, file), 'utf8'));
 }
 
 async function run(check: Check): Promise<void> {
@@ -145,9 +147,14 @@ function mochaOn({ suite, files }: Batch): Check {
   return {
     name: suite === 'long' && !isWhole ? `${name} ${SLOW_TITLE}` : name,
     ...(files.some(needsRealHeap) && { variables: realHeapVariables }),
-    launcher: launcherFor(files.map((file) => resolve(ROOT, file))),
+    launcher: [
+      ...launcherFor(files.map((file) => resolve(ROOT, file))),
+      process.execPath,
+      ...INITIAL_HEAP_FLAGS,
+    ],
     command: [
       'mocha',
+      '--require=./test/support/initial-heap.ts',
       ...threads,
       ...files,
       '--reporter-option=times',

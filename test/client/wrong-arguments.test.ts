@@ -256,7 +256,7 @@ describe('wrong arguments', () => {
       expect(Object.keys(samples)).to.have.members(methods);
     });
 
-    it(`never silently cost a lifetime, condition or selection in a method of ${title}`, async () => {
+    it(`never silently cost a lifetime, condition or selection in a method of ${title} (slow)`, async () => {
       const found: string[] = [];
       for (const [method, [right, ...meanings]] of Object.entries(samples)) {
         for (const meaning of meanings) {

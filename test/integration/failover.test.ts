@@ -69,7 +69,7 @@ describe('failover between processes', () => {
     }
   });
 
-  it('promotes when the primary was killed, and the old one comes back with its old flags and follows', async () => {
+  it('promotes when the primary was killed, and the old one comes back with its old flags and follows (slow)', async () => {
     const [a, b, c] = await threeNodes();
     await a.fill(200);
     await b.caughtUpWith(a);

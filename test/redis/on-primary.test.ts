@@ -82,7 +82,7 @@ describe('a gateway whose primary decides', () => {
     expect(requests.map((request) => ROUTE.test(request))).to.deep.equal([true]);
   });
 
-  it('P1, P2: gets the reply of a script from a restarted primary, which has lost the source', async () => {
+  it('P1, P2: gets the reply of a script from a restarted primary, which has lost the source (slow)', async () => {
     await rig.wire.call('eval', APPEND, '1', 'k');
     const wire = await rig.sendAndHold(`eval "${APPEND}" 1 k\r\n`, ROUTE);
     rig.link.cut();

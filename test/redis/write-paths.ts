@@ -9,8 +9,8 @@ export const NODE_FLAGS: Readonly<Record<WritePath, Flags>> = {
   optimistic: { 'run-redis-commands': 'false' },
 };
 
-/** Defines a suite once for each path. */
+/** Defines a suite once for each path. `npm test` takes only the default path, and CI takes both. */
 export function describeOnBothPaths(title: string, define: (path: WritePath) => void): void {
   describe(`${title}, with commands on the primary`, () => define('primary'));
-  describe(`${title}, with optimistic runs`, () => define('optimistic'));
+  describe(`${title}, with optimistic runs (slow)`, () => define('optimistic'));
 }

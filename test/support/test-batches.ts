@@ -24,6 +24,8 @@ const LONGEST = [
 const WITH_REAL_HEAP = /(\/(torture|bench)\/.*|\/slow-followers)\.(long|nightly)\.test\.ts$/;
 /** Files of one batch share the time that a process takes to load and to compile `lib/`. */
 const FILES_PER_BATCH = { regular: 32, long: 8, nightly: 1 } as const;
+/** Most of these files start real nodes. Their batches take three times as long as others, so they come first. */
+const WITH_NODES = /^test\/(client|redis)\//;
 /** These tests spend their time in other processes. As small batches, they fill the end of the run. */
 const WITH_PROCESSES = /^test\/(cli|integration)\//;
 const FILES_PER_SMALL_BATCH = 8;
@@ -45,12 +47,13 @@ export function batchesOf(files: readonly string[], suite: Suite): readonly Batc
     }));
   const longest = LONGEST.filter((file) => files.includes(file));
   const others = files.filter((file) => !longest.includes(file));
-  const { exclusive, idle, single, shared, small } = Object.groupBy(others, kindOf);
+  const { exclusive, idle, single, withNodes, shared, small } = Object.groupBy(others, kindOf);
   return [
     ...inBatchesOf(1, exclusive, 'exclusive'),
     ...inBatchesOf(1, idle, 'idle'),
     ...inBatchesOf(1, longest),
     ...inBatchesOf(1, single),
+    ...inBatchesOf(FILES_PER_BATCH[suite], withNodes),
     ...inBatchesOf(FILES_PER_BATCH[suite], shared),
     ...inBatchesOf(FILES_PER_SMALL_BATCH, small),
   ];
@@ -66,9 +69,10 @@ export function needsRealHeap(file: string): boolean {
   return WITH_REAL_HEAP.test(file);
 }
 
-function kindOf(file: string): 'exclusive' | 'idle' | 'single' | 'shared' | 'small' {
+function kindOf(file: string): 'exclusive' | 'idle' | 'single' | 'withNodes' | 'shared' | 'small' {
   if (file === EXCLUSIVE) return 'exclusive';
   if (MOSTLY_IDLE.test(file)) return 'idle';
   if (suiteOf(file) !== 'regular') return 'single';
+  if (WITH_NODES.test(file)) return 'withNodes';
   return WITH_PROCESSES.test(file) ? 'small' : 'shared';
 }

@@ -270,7 +270,7 @@ async function runSeeds(firstSeed: number, count: number): Promise<void> {
 }
 
 describe('undo and history, in random histories with expiry, switchovers and concurrent writes', () => {
-  it('write and list exactly what a replay of the whole log calls for', () => runSeeds(1, 2));
+  it('write and list exactly what a replay of the whole log calls for (slow)', () => runSeeds(1, 2));
 
   it('do so for many more seeds (slow)', () => runSeeds(3, 12)).timeout(240_000);
 });

@@ -452,7 +452,7 @@ describe('the data routes', () => {
     expect(server.memory.get('k2') === value).to.equal(true);
   });
 
-  it('keep unread large answers within a budget, and drop clients that do not read', async () => {
+  it('keep unread large answers within a budget, and drop clients that do not read (slow)', async () => {
     await server.stop();
     const largeAnswers = new BodyBudget(40 * MIB);
     server = await TestServer.start({

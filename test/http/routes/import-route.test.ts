@@ -223,7 +223,7 @@ describe('the import route', () => {
     expect(forward.callCount).to.equal(0);
   });
 
-  it('stops at a line that is wrong, takes all before it, and says which it was and why', async () => {
+  it('stops at a line that is wrong, takes all before it, and says which it was and why (slow)', async () => {
     await start();
     const good = sampleLines(1_500);
     const wrong: readonly (readonly [line: string | Buffer, code: string, detail: RegExp])[] = [

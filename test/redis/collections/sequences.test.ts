@@ -62,7 +62,7 @@ describe('a list in pages', () => {
     fc.tuple(element, index).map(([one, rank]) => ['lpos', 'k', one, 'rank', rank, 'count', '3']),
   );
 
-  it('gives the replies of one value, also with many equal elements (Q1)', () => {
+  it('gives the replies of one value, also with many equal elements (Q1) (slow)', () => {
     expectLikeOneValue(command, ['llen', 'k'], ['lrange', 'k', '0', '-1']);
   });
 

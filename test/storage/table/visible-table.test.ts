@@ -195,7 +195,7 @@ describe('VisibleTable', () => {
     expect(test.failures).to.deep.equal([]);
   });
 
-  it('tells writers that the disk is full, once the store is too far behind, and can be stopped meanwhile', async () => {
+  it('tells writers that the disk is full, once the store is too far behind, and can be stopped meanwhile (slow)', async () => {
     const test = await CommitUnderTest.create();
     let isFull = true;
     test.gate.beforeApply = () =>
