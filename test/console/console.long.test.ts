@@ -8,6 +8,7 @@ import { type Client, connect } from '../../lib/client/index.ts';
 import { launchChromium } from '../support/chromium.ts';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 import { failoverStatus } from '../support/failover-status.ts';
+import { effort } from '../support/effort.ts';
 import { requires } from '../support/requires.ts';
 import { openConsole, stepsOn } from './page-steps.ts';
 
@@ -391,10 +392,11 @@ describe('the console', () => {
     await counted.kill();
   });
 
-  it('browses a million keys', async () => {
+  it('browses a large table', async () => {
+    const keyCount = effort({ quick: 100_000, full: 1_000_000 });
     const large = await cluster.start('large');
     const body = Array.from(
-      { length: 1_000_000 },
+      { length: keyCount },
       (_, index) => `{"key":"user/${1_000_000 + index}","value":"${index}"}\n`,
     ).join('');
     expect((await large.request('POST', '/import', { body })).body).to.contain('"done"');
@@ -410,9 +412,9 @@ describe('the console', () => {
     expect(await page.getByRole('listitem').count()).to.equal(100);
     await button('Previous').click();
     await entry('user/1000000').waitFor();
-    await field('Keys that begin with').fill('user/198765');
-    await entry('user/1987654').click();
-    await eventually(async () => (await field('Text').inputValue()) === '987654');
+    await field('Keys that begin with').fill('user/109876');
+    await entry('user/1098764').click();
+    await eventually(async () => (await field('Text').inputValue()) === '98764');
     await large.kill();
   });
 
