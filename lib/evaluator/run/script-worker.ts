@@ -90,7 +90,8 @@ function fetching(rows: ScriptRequest['rows']): Rows {
 function waitForAnswer(miss: Miss): Fetched {
   Atomics.store(isAnswered, 0, 0);
   send({ miss });
-  Atomics.wait(isAnswered, 0, 0);
+  // The wake-up for the previous answer may arrive only now, if this thread found that answer without sleeping.
+  while (Atomics.load(isAnswered, 0) === 0) Atomics.wait(isAnswered, 0, 0);
   return receiveMessageOnPort(port)!.message as Fetched;
 }
 

@@ -1,0 +1,41 @@
+import { expect } from 'chai';
+import { createSandbox } from 'sinon';
+import type { Fetch } from '../../../lib/evaluator/run/script-messages.ts';
+import { ScriptThread } from '../../../lib/evaluator/run/script-thread.ts';
+import { eventually } from '../../support/cluster.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
+
+describe('the thread for scripts', () => {
+  const sandbox = createSandbox();
+  let thread: ScriptThread;
+
+  beforeEach(() => {
+    thread = new ScriptThread(new FakeClock(), { stepsMax: 1_000_000, msMax: 1_000 });
+  });
+  afterEach(async () => {
+    sandbox.restore();
+    await thread.stop();
+  });
+
+  it('keeps waiting for a row if the wake-up for the previous row comes late', async () => {
+    const notify = sandbox.spy(Atomics, 'notify');
+    const wakesThread = (): boolean => Atomics.notify(...notify.firstCall.args) === 1;
+    const fetch: Fetch = async (miss) => {
+      const { key } = miss as { key: string };
+      if (key === 'second') {
+        await eventually(wakesThread);
+        // Only a thread that has gone back to sleep can be woken again.
+        await eventually(wakesThread, 5_000);
+      }
+      return { items: new Map([[key, undefined]]) };
+    };
+    const script = "return {redis.call('incr', 'first'), redis.call('incr', 'second')}";
+    const { results, writes } = await thread.evaluate(
+      [{ commands: [['eval', script, '0']] }],
+      { items: new Map(), nowMs: 0 },
+      { fetch },
+    );
+    expect(results).to.deep.equal([[[1, 1]]]);
+    expect([...writes.keys()]).to.deep.equal(['first', 'second']);
+  });
+});
