@@ -1,4 +1,5 @@
 /** Runs Lua 5.1 on a view, with the results that Valkey gives. */
+import type { ReplyValue } from 'lua-redis-wasm';
 import { LIMITS } from '../../base/limits.ts';
 import type { Words } from '../resp/words.ts';
 import { type Bytes, type Reply, ReplyError, type RespVersion } from '../resp/reply.ts';
@@ -15,6 +16,8 @@ interface Run extends Script {
   respVersion: RespVersion;
   /** Counts the calls of a void run since the last one that named a new key. */
   idleCallCount: number;
+  /** Holds the first internal error that a command has thrown. */
+  failure?: { readonly error: unknown };
 }
 
 /** This reply makes server-api.lua raise an error that `pcall` passes on. */
@@ -31,7 +34,7 @@ export async function loadInterpreter(stepsMax: number): Promise<Interpreter> {
   };
   const engine = await loadEngine(
     {
-      runCommand: (words) => toLua(replyOrEnd(run, words), run.respVersion),
+      runCommand: (words) => answerCall(run, words),
       callHost: (name, args) => bufferOf(hostFunctions[name]!(...args)),
       onSetResp: (version) => {
         run.respVersion = version;
@@ -55,12 +58,26 @@ export async function loadInterpreter(stepsMax: number): Promise<Interpreter> {
     }
     const argv = [...args, run.body, String(seed)];
     const result = engine.evalWithArgs('return __run_script()', keys.map(bufferOf), argv.map(bufferOf));
+    if (run.failure !== undefined && !view.isVoid) throw run.failure.error;
     if (Array.isArray(result)) return fromLua(result.values());
     // A limit that a void run exceeds says nothing about the run on the real rows.
     if (view.isVoid) return null;
     // A script that fails keeps its writes, as in Redis. One that is cut off must not, since it has not chosen to end.
     throw new Error(`it has used up its memory or its ${stepsMax} steps`);
   };
+}
+
+/**
+ * Ends the run if a command throws. The library would pass the exception to the script as an error reply, and the
+ * script would then keep a part of its writes.
+ */
+function answerCall(run: Run, words: Words): ReplyValue {
+  try {
+    return toLua(replyOrEnd(run, words), run.respVersion);
+  } catch (error) {
+    run.failure ??= { error };
+    return toLua(END_OF_RUN, run.respVersion);
+  }
 }
 
 /**

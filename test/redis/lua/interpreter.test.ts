@@ -74,4 +74,28 @@ describe('the Lua interpreter', () => {
   it('ends a script that catches the error of its step limit', () => {
     expect(() => run('pcall(function() while true do end end) return 1')).to.throw('used up');
   });
+
+  describe('when a command has an internal error', () => {
+    class FaultyView extends View {
+      override time(): never {
+        throw new TypeError('an internal error');
+      }
+    }
+
+    function runFaulty(source: string): Reply {
+      const view = new FaultyView({ items: new Map(), nowMs: 0 }, interpreter);
+      return interpreter(view, { source, keys: [], args: [], seed: 1 });
+    }
+
+    for (const call of ["redis.call('time')", "redis.pcall('time')", "pcall(redis.call, 'time')"]) {
+      it(`throws at ${call}, so that the earlier writes don't count`, () => {
+        expect(() => runFaulty(`redis.call('set', 'a', 1) ${call} return 1`)).to.throw('an internal error');
+        expect(run('return 1')).to.equal(':1');
+      });
+    }
+
+    it('lets a run that has missed a row be repeated', () => {
+      expect(() => runFaulty("redis.call('get', 'missing') redis.call('time')")).not.to.throw();
+    });
+  });
 });
