@@ -18,7 +18,12 @@ import { describeWritten } from '../terminal/describe-written.ts';
 import { checkLag } from '../connection/lag-check.ts';
 import { clientOf } from '../connection/node-client.ts';
 import { readValue } from '../../client/admin/read-value.ts';
-import { commandLine } from '../terminal/command-line.ts';
+import { type ClientFiles, commandLine, flagsOf } from '../terminal/command-line.ts';
+
+interface EditOptions extends ClientFiles {
+  readonly url?: string;
+  readonly ack?: AckLevel;
+}
 
 const DEFAULT_EDITOR = 'vi';
 
@@ -43,7 +48,9 @@ If the editor adds a final newline that the value did not have, the command remo
 Exit code 1: another client changed the key, or the editor failed. Nothing was written, and the error
 message names the file that holds your text.`,
     )
-    .action(async (key: string, { url, ack }: { url?: string; ack?: AckLevel }) => {
+    .action(async (key: string, options: EditOptions) => {
+      const { url, ack } = options;
+      const nodeFlags = { url, ...flagsOf(options) };
       const client = clientOf(context, url);
       await checkLag(context, client, {});
       const found = await readValue(client, key);
@@ -73,7 +80,7 @@ message names the file that holds your text.`,
           });
           context.terminal.success(`OK, ${JSON.stringify(key)} ${describeWritten('written', written)}`);
           if (type !== undefined && !isValidCollection(withoutName(key, value))) {
-            const undo = commandLine(['shiplog', 'undo'], { key, to: found!.position });
+            const undo = commandLine(['shiplog', 'undo'], { key, to: found!.position, ...nodeFlags });
             context.terminal.warn(`The value is no longer a valid ${type}. To go back, run \`${undo}\`.`);
           }
         }

@@ -1,4 +1,4 @@
-import { mkdtemp, readFile, readdir, rm } from 'node:fs/promises';
+import { mkdtemp, readFile, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
@@ -36,8 +36,8 @@ describe('shiplog edit (slow)', () => {
   });
 
   /** `script`: what the editor does with its file, "$1". */
-  function edit(key: string, script: string): Promise<Finished> {
-    return shiplog(['edit', key, '--url', node.url], {
+  function edit(key: string, script: string, ...flags: string[]): Promise<Finished> {
+    return shiplog(['edit', key, '--url', node.url, ...flags], {
       variables: { TMPDIR: directory, VISUAL: '', EDITOR: `f() { ${script}; }; f` },
     });
   }
@@ -100,6 +100,14 @@ describe('shiplog edit (slow)', () => {
     expect(await stderrOf(HASHED_KEY, 's/"7"/"8"/')).not.to.include('shiplog undo');
     expect(await stderrOf(HASHED_KEY, 's/"8"/8/')).to.include('is no longer a valid hash');
     expect(conditions).to.have.length(3);
+  });
+
+  it('suggests an undo with the same node and token', async () => {
+    const tokenFile = join(directory, 'token');
+    await writeFile(tokenFile, 'a'.repeat(32), { mode: 0o600 });
+    table.set('user', `${headOf('hash')}[\n["visits","7"]\n]}`);
+    const { stderr } = await edit('user', 'echo text >"$1"', '--token-file', tokenFile);
+    expect(stderr).to.include(`--url ${node.url} --token-file ${tokenFile}`);
   });
 
   it('makes a key that is missing, and keeps the last line end of a value that had one', async () => {
