@@ -9,9 +9,10 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { constants, readFileSync, readdirSync, readlinkSync } from 'node:fs';
+import { constants, readFileSync } from 'node:fs';
 
 import type { Finding } from '../checks/history-check.ts';
+import { openFilesOf } from './open-files.ts';
 import type { Workbench } from './workbench.ts';
 
 const WRITE_CALLS: ReadonlySet<string> = new Set([
@@ -99,26 +100,11 @@ export class Strace {
 
 /** A call in a line for each file that a process has open for data-synchronous writes. */
 function openCallsOf(pid: number): string {
-  const isDataSync = (descriptor: string): boolean => {
-    const flags = /^flags:\s*([0-7]+)/m.exec(
-      readFileSync(`/proc/${pid}/fdinfo/${descriptor}`, 'latin1'),
-    )?.[1];
-    return (Number.parseInt(flags ?? '0', 8) & constants.O_DSYNC) !== 0;
-  };
-  const descriptors = readdirSync(`/proc/${pid}/fdinfo`).filter((descriptor) => {
-    try {
-      return isDataSync(descriptor);
-    } catch (error) {
-      // A node with an arbiter opens and closes files all the time.
-      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return false;
-      throw error;
-    }
-  });
-  return descriptors
+  return openFilesOf(pid)
+    .filter(({ flags }) => (flags & constants.O_DSYNC) !== 0)
     .map(
-      (each) =>
-        `${pid} 0.0 openat(AT_FDCWD, "${readlinkSync(`/proc/${pid}/fd/${each}`)}", ` +
-        `O_RDWR|O_DSYNC) = ${each}\n`,
+      ({ descriptor, target }) =>
+        `${pid} 0.0 openat(AT_FDCWD, "${target}", O_RDWR|O_DSYNC) = ${descriptor}\n`,
     )
     .join('');
 }

@@ -2,7 +2,6 @@
  * A mixed load for a long time, with one fault after the other: does a node grow? Nobody is killed, so
  * whatever a fault leaves behind stays, and adds up.
  */
-import { readdirSync, readlinkSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { KIB, LIMITS } from '../../../lib/base/limits.ts';
@@ -15,6 +14,7 @@ import type { Row, RowContext } from '../runner/row.ts';
 import { SeatFaults } from '../faults/seat-faults.ts';
 import { SessionReads } from '../clients/session-reads.ts';
 import { type RovingRound, runRovingCampaign } from '../runner/roving-campaign.ts';
+import { openFilesOf } from '../rig/open-files.ts';
 import { type Seat, RovingCluster } from '../rig/roving-cluster.ts';
 import { WriteClient } from '../clients/write-client.ts';
 
@@ -171,8 +171,5 @@ class EnduringNodes {
 
 /** Sockets are left out: peers keep some for the next request, others not. */
 function openFiles(pid: number): number {
-  const directory = `/proc/${pid}/fd`;
-  return readdirSync(directory).filter(
-    (descriptor) => !readlinkSync(`${directory}/${descriptor}`).startsWith('socket:'),
-  ).length;
+  return openFilesOf(pid).filter(({ target }) => !target.startsWith('socket:')).length;
 }
