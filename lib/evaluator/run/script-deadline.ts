@@ -2,6 +2,11 @@ import type { Clock, Timer } from '../../env/time/clock.ts';
 
 /** A script that gets no processor at all is ended after this many times its limit. */
 const STRETCH_MAX = 5;
+/**
+ * A script may always take this long, waits included. Each row that it asks for costs a turn of the main thread, and
+ * those turns are slow after a failover. A new thread would only add to that load.
+ */
+const ELAPSED_MS_MIN = 3_000;
 const RECHECK_MS_MIN = 10;
 
 /**
@@ -15,7 +20,7 @@ export function setScriptDeadline(
   onLate: () => void,
   usedCpuMs: () => Promise<number>,
 ): Timer {
-  const latestMs = clock.monotonicMs() + STRETCH_MAX * limitMs;
+  const latestMs = clock.monotonicMs() + Math.max(STRETCH_MAX * limitMs, ELAPSED_MS_MIN);
   let isOver = false;
   let timer = clock.setTimer(limitMs, () => void check());
   return { cancel };

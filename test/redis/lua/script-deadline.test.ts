@@ -5,12 +5,12 @@ import { ScriptThread } from '../../../lib/evaluator/run/script-thread.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
 describe('the time limit of a script', () => {
-  /** Returns when a script with a limit of 1 s is ended, if its thread gets this share of a processor. */
-  async function endMsWith(cpuShare: number): Promise<number> {
+  /** Returns when a script is ended, if its thread gets this share of a processor. */
+  async function endMsWith(cpuShare: number, limitMs = 1_000): Promise<number> {
     const clock = new FakeClock();
     const startMs = clock.monotonicMs();
     const cpuMs = (): Promise<number> => Promise.resolve((clock.monotonicMs() - startMs) * cpuShare);
-    await clock.until(new Promise<void>((resolve) => void setScriptDeadline(clock, 1_000, resolve, cpuMs)));
+    await clock.until(new Promise<void>((resolve) => void setScriptDeadline(clock, limitMs, resolve, cpuMs)));
     return clock.monotonicMs() - startMs;
   }
 
@@ -24,6 +24,11 @@ describe('the time limit of a script', () => {
 
   it('ends a script that gets no processor after five times its limit', async () => {
     expect(await endMsWith(0)).to.equal(5_000);
+  });
+
+  it('lets a script with a short limit wait for a busy machine, but not compute for longer', async () => {
+    expect(await endMsWith(0.02, 100)).to.equal(3_000);
+    expect(await endMsWith(1, 100)).to.equal(100);
   });
 
   it('ends a script after five times its limit if its thread tells no processor time', async () => {
