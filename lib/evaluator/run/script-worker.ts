@@ -1,4 +1,5 @@
 /** The thread of `ScriptThread`. */
+import { flushCompileCache } from 'node:module';
 import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';
 import { messageOf } from '../../base/errors.ts';
 import { KIB } from '../../base/limits.ts';
@@ -38,6 +39,8 @@ async function prepare(): Promise<void> {
     port.off('message', onRequest);
     void prepare();
   });
+  // A node that is killed saves no compiled code, and the first script after its restart waits for this thread.
+  flushCompileCache();
   send('ready');
 }
 
