@@ -18,7 +18,13 @@ import { describeWritten } from '../terminal/describe-written.ts';
 import { checkLag } from '../connection/lag-check.ts';
 import { clientOf } from '../connection/node-client.ts';
 import { readValue } from '../../client/admin/read-value.ts';
-import { type ClientFiles, commandLine, flagsOf } from '../terminal/command-line.ts';
+import {
+  type ClientFiles,
+  type Flags,
+  commandLine,
+  commandLineWithKey,
+  flagsOf,
+} from '../terminal/command-line.ts';
 
 interface EditOptions extends ClientFiles {
   readonly url?: string;
@@ -55,7 +61,7 @@ message names the file that holds your text.`,
       await checkLag(context, client, {});
       const found = await readValue(client, key);
       const before = found?.value ?? '';
-      if (isBinary(before)) throw notEditable(key);
+      if (isBinary(before)) throw notEditable(key, nodeFlags);
       const type = markedTypeOf(withoutName(key, before));
       if (beginsLikeHead(before) || isPageKey(key)) {
         throw onlyForGateway(key, 'belongs to a large collection');
@@ -100,13 +106,13 @@ message names the file that holds your text.`,
 }
 
 /** Returns the error for a binary value, which a text editor would damage. */
-function notEditable(key: string): ShiplogError {
-  const get = commandLine(['shiplog', 'get', key], {});
-  const set = commandLine(['shiplog', 'set', key, '-'], {});
+function notEditable(key: string, nodeFlags: Flags): ShiplogError {
+  const get = commandLineWithKey(['shiplog', 'get'], key, nodeFlags);
+  const set = commandLineWithKey(['shiplog', 'set'], key, nodeFlags);
   return new ShiplogError(
     'binary-value',
     `the value of ${JSON.stringify(key)} is not UTF-8 text: save it with \`${get} > FILE\`, ` +
-      `and write it back with \`${set} < FILE\``,
+      `and write it back with \`${set} - < FILE\``,
   );
 }
 

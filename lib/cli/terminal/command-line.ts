@@ -7,7 +7,7 @@ export interface ClientFiles {
   readonly caFile?: string;
 }
 
-type Flags = Readonly<Record<string, string | number | undefined>>;
+export type Flags = Readonly<Record<string, string | number | undefined>>;
 
 /** Joins words and flags into a shell command. Flags whose value is undefined are left out. */
 export function commandLine(words: readonly string[], flags: Flags): string {

@@ -116,6 +116,12 @@ describe('a binary value (slow)', () => {
     expect(String(await rejectionOf(run(['edit', 'logo'])))).to.include('`shiplog get logo > FILE`');
   });
 
+  it('makes edit suggest commands that call the same node', async () => {
+    const { stderr } = await shiplog(['edit', 'logo', '--url', node.url]);
+    expect(stderr).to.include(`shiplog get logo --url ${node.url} > FILE`);
+    expect(stderr).to.include(`shiplog set logo --url ${node.url} - < FILE`);
+  });
+
   it('shows in the preview of an undo, and comes back', async () => {
     const { position } = await db.set('undone', PNG);
     await db.set('undone', 'text');
