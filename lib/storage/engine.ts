@@ -234,7 +234,7 @@ export class Engine implements HotReads {
       // Ignore errors from closing: the caller needs the original error.
       if (engine !== undefined) await engine.close().catch(() => {});
       else await wal?.close().catch(() => {});
-      await store.close();
+      await store.close().catch(() => {});
       throw error;
     }
   }

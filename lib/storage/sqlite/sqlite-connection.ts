@@ -91,6 +91,18 @@ export function openWriter(path: string): Database {
   return database;
 }
 
+/**
+ * Runs the checkpoint that closing a writer's connection would run, because SQLite hides a failed sync there.
+ * Other errors are ignored: SQLite then keeps its WAL, and a table has to close even if it is full or damaged.
+ */
+export function checkpointBeforeClose(database: Database): void {
+  try {
+    database.pragma('wal_checkpoint(PASSIVE)');
+  } catch (error) {
+    if (error instanceof SqliteDatabase.SqliteError && error.code === 'SQLITE_IOERR_FSYNC') throw error;
+  }
+}
+
 /** Opens a file of unknown content, such as a downloaded snapshot. The caller must check the schema. */
 export function openUnchecked(path: string, options: { readonly readonly: boolean }): Database {
   const database = new SqliteDatabase(path, {

@@ -614,13 +614,19 @@ export class SqliteStore implements Store {
     if (isProcessEnding) this.endDigests();
     await Promise.all([...this.#tasks].map((thread) => thread.close()));
     this.#reader.close();
-    // Close the writer thread's connection last. SQLite runs a final checkpoint when the last connection
-    // closes, and that work must not block the main thread.
-    await this.#writer.close();
-    await this.#earlyFlush.close();
-    // Delete the temporary table copies of the threads that were aborted above. A thread may still have its
-    // copy open, in which case the disk space is freed when the process exits.
-    for (const [, path] of abandoned) removeCopy(path);
+    try {
+      await this.#writer.call('checkpointBeforeClose', undefined);
+    } catch (error) {
+      throw storeError(error, `can't sync ${this.#path}`);
+    } finally {
+      // Close the writer thread's connection last. SQLite runs a final checkpoint when the last connection
+      // closes, and that work must not block the main thread.
+      await this.#writer.close();
+      await this.#earlyFlush.close();
+      // Delete the temporary table copies of the threads that were aborted above. A thread may still have its
+      // copy open, in which case the disk space is freed when the process exits.
+      for (const [, path] of abandoned) removeCopy(path);
+    }
   }
 
   async #inTask<Result>(name: string, run: (thread: StoreThread) => Promise<Result>): Promise<Result> {

@@ -23,7 +23,7 @@ import { formatOf, givesSpaceBack, hasHadPages, readAppliedRecord, readAppliedSt
 import { copyDatabase, digestFile, exportSnapshot } from './snapshot-export.ts';
 import { SqliteCheckpointer } from './sqlite-checkpointer.ts';
 import { sqliteCodeOf } from './sqlite-code.ts';
-import { openReader, openWriter } from './sqlite-connection.ts';
+import { checkpointBeforeClose, openReader, openWriter } from './sqlite-connection.ts';
 import { SqliteWriter } from './sqlite-writer.ts';
 import {
   type ApplyRequest,
@@ -81,6 +81,7 @@ class SqliteWorker {
     meterPrefixes: ({ prefixes }) => this.#meterPrefixes(prefixes),
     emptyWal: (request) => this.#writerOrThrow().emptyWal(request),
     emptyWalOrSync: () => this.#writerOrThrow().emptyWalOrSync(),
+    checkpointBeforeClose: () => checkpointBeforeClose(this.#databaseOrThrow()),
     vacuum: () => this.#vacuum(),
     checkpoint: () => new SqliteCheckpointer(this.#databaseOrThrow()).checkpoint(),
     exportSnapshot: ({ path }) => exportSnapshot(this.#databaseOrThrow(), path),

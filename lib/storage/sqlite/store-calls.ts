@@ -33,6 +33,7 @@ export interface StoreCalls {
   readonly emptyWal: { readonly request: EmptyWalRequest; readonly result: LogPoint | undefined };
   /** Empties SQLite's WAL, like `emptyWal`. If the disk is too full for that, syncs the WAL instead. */
   readonly emptyWalOrSync: { readonly request: undefined; readonly result: LogPoint | undefined };
+  readonly checkpointBeforeClose: { readonly request: undefined; readonly result: void };
   /** Implements `Store.vacuum` in the writer thread. */
   readonly vacuum: { readonly request: undefined; readonly result: undefined };
   /**

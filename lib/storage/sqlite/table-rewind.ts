@@ -10,7 +10,7 @@ import {
   replaceEpochs,
   allowPages,
 } from './schema.ts';
-import { openWriter } from './sqlite-connection.ts';
+import { checkpointBeforeClose, openWriter } from './sqlite-connection.ts';
 import type { RewindRequest } from './store-calls.ts';
 
 /** Does what `StoreProvider.rewind` describes, in one transaction. */
@@ -21,6 +21,7 @@ export function rewindDatabaseFile(request: RewindRequest): void {
     // This commit must sync, unlike all others. The log is cut next, and can't repeat the transaction.
     database.pragma('synchronous = FULL');
     database.transaction(() => rewind(database, request)).immediate();
+    checkpointBeforeClose(database);
   } finally {
     database.close();
   }

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DiskFullError } from '../../../lib/base/errors.ts';
 import { createSqliteDatabase, SqliteStore } from '../../../lib/storage/sqlite/sqlite-store.ts';
+import { rewindDatabaseFile } from '../../../lib/storage/sqlite/table-rewind.ts';
 import { LogWriter, put, row } from '../../support/log-writer.ts';
 import { requires } from '../../support/requires.ts';
 import { attached, detached } from '../../torture/rig/strace.ts';
@@ -27,11 +28,12 @@ describe('a table that can not be written', () => {
 
   afterEach(() => rm(directory, { recursive: true, force: true }));
 
-  /** Lets writes to these files fail while `work` runs; and those to what is made to find out why. */
+  /** Lets a system call fail while `work` runs, on these files and on the probe for free space. */
   async function whileFailing<Result>(
     error: 'EDQUOT' | 'EIO',
     files: readonly string[],
     work: () => Promise<Result>,
+    call: 'pwrite64' | 'fsync' = 'pwrite64',
   ): Promise<Result> {
     const paths = [...files, join(directory, 'space-probe')].flatMap((file) => ['-P', file]);
     const tracer = spawn(
@@ -43,9 +45,9 @@ describe('a table that can not be written', () => {
         '-o',
         '/dev/null',
         '-e',
-        'trace=pwrite64',
+        `trace=${call}`,
         '-e',
-        `inject=pwrite64:error=${error}`,
+        `inject=${call}:error=${error}`,
         ...paths,
       ],
       { stdio: ['ignore', 'ignore', 'pipe'] },
@@ -82,6 +84,38 @@ describe('a table that can not be written', () => {
       .with.property('message')
       .that.includes('SQLITE_IOERR_WRITE');
     await store.close();
+  });
+
+  it('reports a sync that fails while it closes, and keeps its rows', async () => {
+    const store = await SqliteStore.open({ path });
+    await store.apply([log.beginEpoch(1), log.write(put('a', '1'))]);
+    const error = await whileFailing('EIO', [path], () => store.close(), 'fsync').catch(
+      (reason: unknown) => reason,
+    );
+    expect(String(error)).to.include(path).and.to.include('SQLITE_IOERR_FSYNC');
+    const reopened = await SqliteStore.open({ path });
+    expect(reopened.get('a')).to.deep.equal(row('1', 2));
+    await reopened.close();
+  });
+
+  it('reports a sync that fails at the end of a rewind', async () => {
+    const store = await SqliteStore.open({ path });
+    const { lsn, chain } = store.applied;
+    await store.apply([log.beginEpoch(1), log.write(put('a', '1'))]);
+    await store.close();
+    const rewind = async (): Promise<void> =>
+      rewindDatabaseFile({ path, point: { lsn, chain }, epochs: [], keys: ['a'], rows: [] });
+    const error = await whileFailing('EIO', [path], rewind, 'fsync').catch((reason: unknown) => reason);
+    expect(error).to.include({ code: 'SQLITE_IOERR_FSYNC' });
+  });
+
+  it('closes with a used-up quota, and keeps its rows', async () => {
+    const store = await SqliteStore.open({ path });
+    await store.apply([log.beginEpoch(1), log.write(put('a', '1'))]);
+    await whileFailing('EDQUOT', [path], () => store.close());
+    const reopened = await SqliteStore.open({ path });
+    expect(reopened.get('a')).to.deep.equal(row('1', 2));
+    await reopened.close();
   });
 
   it('needs the log no more for what it holds when it is opened with a used-up quota', async () => {
