@@ -3,8 +3,8 @@ import type { Clock, Timer } from '../../env/time/clock.ts';
 /** A script that gets no processor at all is ended after this many times its limit. */
 const STRETCH_MAX = 5;
 /**
- * A script may always take this long, waits included. Each row that it asks for costs a turn of the main thread, and
- * those turns are slow after a failover. A new thread would only add to that load.
+ * A script with processor time left may wait at least this long. Each row that it asks for needs a turn of the main
+ * thread, and those turns are slow after a failover. Replacing its thread would only add to that load.
  */
 const ELAPSED_MS_MIN = 3_000;
 const RECHECK_MS_MIN = 10;
