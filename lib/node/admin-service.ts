@@ -144,6 +144,6 @@ export class AdminService implements AdminApi {
   }
 
   async resign(): Promise<void> {
-    await this.#parts.arbitration?.resignation.beforeStop();
+    await this.#parts.arbitration?.resign();
   }
 }

@@ -91,8 +91,9 @@ export interface AdminApi {
   untilSuccessor(waitMsMax: number): Promise<void>;
   /**
    * Asks the best replica to become the primary by a switchover. Call it before a primary begins to stop.
-   * It resolves within a few seconds, also if no replica has taken over, and never rejects. It does nothing
-   * on a replica, on a node without an arbiter, or while automatic failover is paused.
+   * It resolves within a few seconds, also if no replica has taken over, and never rejects. It hands nothing
+   * over on a replica, on a node without an arbiter, or while automatic failover is paused. From this call on,
+   * the node no longer takes over by itself.
    */
   resign(): Promise<void>;
 }

@@ -20,8 +20,8 @@ export interface ServedNode {
   /** Waits for a replica that is catching up, if this node is a primary that needs it as its successor. */
   untilSuccessor(waitMsMax: number): Promise<void>;
   /**
-   * Lets a replica become the primary, if this node is a primary with an arbiter. The node keeps running.
-   * Never rejects.
+   * Lets a replica become the primary, if this node is a primary with an arbiter. The node keeps running,
+   * but no longer takes over. Never rejects.
    */
   resign(): Promise<void>;
   /**

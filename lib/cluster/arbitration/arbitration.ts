@@ -196,6 +196,12 @@ export class Arbitration {
     return untilSuccessor(parts, waitMsMax);
   }
 
+  /** On a node that is about to stop, gives up any claim to the primary's role, and hands that role over. */
+  resign(): Promise<void> {
+    this.#takeover.retire();
+    return this.resignation.beforeStop();
+  }
+
   /** Aborts the calls of the arbiter that are under way. */
   stop(): void {
     this.#stopping.abort(new Error('this node is stopping'));

@@ -15,7 +15,7 @@ export interface FailoverReport {
   readonly record: FailoverRecord | null;
   /** The pause as it is on the node's disk. */
   readonly pause: Pause;
-  /** True if the node's options, state and table would let it take over. */
+  /** True if the node's options, state and table would let it take over, and it is not about to stop. */
   readonly mayTakeOver: boolean;
   /** True if the node is the primary, and can't acknowledge writes because of its disk or its holders. */
   readonly isStuck: boolean;
