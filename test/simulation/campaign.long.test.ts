@@ -3,6 +3,7 @@ import { effort } from '../support/effort.ts';
 import { describeFailure, runCampaign } from './campaign.ts';
 import { COUNTED_WITH_ARBITER, addCounts, missingIn, noCounts } from './counters.ts';
 import type { SimulationPlan } from './plan.ts';
+import { searchPlan } from './search-plan.ts';
 import { SeedWorker } from './seed-worker.ts';
 import { STEPS_DEFAULT } from './simulation.ts';
 
@@ -22,6 +23,7 @@ const SEEDS_MAX = 300;
 /** For clusters whose machines change, of each kind. */
 const CHANGES_SEEDS = effort({ quick: 2, full: 4 });
 const FAILOVER_SEEDS = 24;
+const GATEWAY_SEEDS = effort({ quick: 2, full: 8 });
 /** For clusters that archive, with and without an arbiter. */
 const ARCHIVE_SEEDS = 4;
 
@@ -90,6 +92,19 @@ describe('simulated clusters', () => {
     });
     expect(failures.map((failure) => describeFailure(failure, ' --failover'))).to.deep.equal([]);
     expect(missingIn(counters, COUNTED_WITH_ARBITER), 'what never came about').to.deep.equal([]);
+  });
+
+  it('keep those promises to the gateways of a search, whose commands the primary runs', async () => {
+    const plan = searchPlan('failover');
+    const { failures, counters } = await runCampaign({
+      ...WORLD,
+      profile: 'failover',
+      seeds: GATEWAY_SEEDS,
+      plan,
+    });
+    const flags = ` --failover --plan '${JSON.stringify(plan)}'`;
+    expect(failures.map((failure) => describeFailure(failure, flags))).to.deep.equal([]);
+    expect(missingIn(counters, ['nearCacheHits', 'turns', 'fills'])).to.deep.equal([]);
   });
 
   for (const [profile, flags] of [

@@ -14,6 +14,7 @@ import {
 import { MUTANTS } from './mutants/mutants.ts';
 import { survivors } from './mutants/report.ts';
 import type { ProfileName, SimulationPlan } from './plan.ts';
+import { searchPlan } from './search-plan.ts';
 import { STEPS_DEFAULT, runSimulation } from './simulation.ts';
 import type { SimulationViolation } from './world.ts';
 
@@ -231,6 +232,7 @@ function readOrder(): Order | undefined {
   }
   const workerCount = values.workers === undefined ? undefined : wholeNumber('--workers', values.workers);
   if (workerCount === 0) throw new Error('--workers takes 1 or more, got 0');
+  const profile = (['failover', 'swarm'] as const).find((name) => values[name] === true) ?? 'default';
   return {
     workerCount,
     seed: values.seed === undefined ? undefined : wholeNumber('--seed', values.seed),
@@ -238,14 +240,10 @@ function readOrder(): Order | undefined {
     from: wholeNumber('--from', values.from ?? '1'),
     steps: wholeNumber('--steps', values.steps ?? String(STEPS_DEFAULT)),
     minutes: wholeNumber('--minutes', values.minutes ?? '100000'),
-    profile: (['failover', 'swarm'] as const).find((name) => values[name] === true) ?? 'default',
+    profile,
     isQuiet: values.quiet === true,
     plan: {
-      // Only a search adds these clients and faults, so that recorded seeds keep their runs. A failure prints the plan.
-      ...(values.seeds !== undefined && !isForMutants && { renewingClients: 1, slowStarts: 0.2 }),
-      ...(values.seeds !== undefined &&
-        !isForMutants &&
-        values.failover === true && { borrowers: 2, turnTakers: 3, primaryShare: 0.6, fills: 'may-be-lost' }),
+      ...(values.seeds !== undefined && !isForMutants && searchPlan(profile)),
       ...(values.archive === true && { archive: {} }),
       ...(JSON.parse(values.plan ?? '{}') as Partial<SimulationPlan>),
     },

@@ -7,7 +7,7 @@ import { COMMAND_LIMITS } from '../../../lib/evaluator/limits.ts';
 import { ScriptCache } from '../../../lib/evaluator/lua/script-cache.ts';
 import { ScriptThread } from '../../../lib/evaluator/run/script-thread.ts';
 import { GatewayStats } from '../../../lib/redis/observe/gateway-stats.ts';
-import { ReplyError } from '../../../lib/evaluator/resp/reply.ts';
+import { type Reply, ReplyError, isNil, stringsOf } from '../../../lib/evaluator/resp/reply.ts';
 import { Cluster } from '../../../lib/redis/store/cluster.ts';
 import { Database } from '../../../lib/redis/store/database.ts';
 import { KeyScans } from '../../../lib/redis/store/key-scans.ts';
@@ -68,7 +68,7 @@ export class CommandRunner implements Disposable {
     const caller = new Caller(world.clock, TIMEOUT_MS, () => {});
     caller.noteProgress();
     try {
-      return await this.#queue.execute({ commands }, caller, this.#database);
+      return (await this.#queue.execute({ commands }, caller, this.#database))?.map(decoded);
     } catch (error) {
       if (!(error instanceof ReplyError) && isProgramError(error)) {
         world.violate('program-error', `gateway ${this.name}: ${(error as Error).stack}`);
@@ -81,5 +81,22 @@ export class CommandRunner implements Disposable {
 
   [Symbol.dispose](): void {
     this.#closing.abort();
+  }
+}
+
+/** The primary encodes the replies of the commands that it runs. No simulated command replies with an array. */
+function decoded(reply: Reply): Reply {
+  if (typeof reply !== 'object' || reply === null || !('encoded' in reply)) return reply;
+  if (isNil(reply)) return null;
+  const line = reply.encoded.slice(1, -'\r\n'.length);
+  switch (reply.encoded[0]) {
+    case '$':
+      return stringsOf(reply)[0]!;
+    case ':':
+      return Number(line);
+    case '+':
+      return { status: line };
+    default:
+      return { error: line };
   }
 }
