@@ -5,7 +5,7 @@
  * that it misses to the primary, with `POST /peer/fills`, and waits until it has reached the position in the answer.
  */
 import * as v from 'valibot';
-import { ShiplogError, isShiplogError } from '../base/errors.ts';
+import { ShiplogError, expectedError, isShiplogError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { validated } from '../base/schema.ts';
 import { PeerCalls, peerAnswer, readPeerCall } from '../cluster/failover/peer-calls.ts';
@@ -29,6 +29,7 @@ export interface FillReadsHost {
   readonly clock: Clock;
   readonly peerTransport: Transport;
   readonly target: () => FillTarget | undefined;
+  readonly isInStep: () => boolean;
 }
 
 interface FillTarget {
@@ -100,8 +101,20 @@ export class FillReads implements ShownFills {
       const position = parsePosition(answer?.position ?? '');
       if (position !== undefined) await this.#reads.waitFor(position, WAIT_MS);
     } catch (error) {
-      // The fills of a primary that does not answer may be lost anyway, so the read goes on without them.
       if (!(error instanceof TransportError || isShiplogError(error))) throw error;
+      // The fills of a primary that is gone may be lost anyway, so the read goes on without them. But a primary
+      // that still keeps this replica in step is only slow, and its fills will appear.
+      if (isOverdue(error) && this.#host.isInStep()) {
+        throw expectedError(
+          'not-in-step',
+          'the primary may be syncing a new entry that this read has to show',
+        );
+      }
     }
   }
+}
+
+/** Returns true if the primary's answer or its log has not come, although the primary may have got the request. */
+function isOverdue(error: TransportError | ShiplogError): boolean {
+  return error instanceof TransportError ? error.mayHaveArrived : error.code === 'position-not-reached';
 }

@@ -1,5 +1,6 @@
 import { expect } from 'chai';
 import { type BatchWrite, type WriteDurability, executeBatch } from '../../lib/data/write-api.ts';
+import { sleep } from '../../lib/env/time/clock.ts';
 import type { LiveNodeOptions } from '../../lib/node/node-options.ts';
 import { pageIdOf } from '../../lib/protocol/page-walk.ts';
 import { formatPageIndex, pageKeyOf } from '../../lib/protocol/pages.ts';
@@ -30,12 +31,22 @@ describe('fills', () => {
   let cluster: ArbitratedCluster;
   let primary: Machine;
   let replica: Machine;
+  let primarySyncMs: number;
 
   const configure = (more: Partial<LiveNodeOptions>): void => {
     for (const { node } of [primary, replica]) node.reconfigure({ ...LIVE, ...more });
   };
   beforeEach(async () => {
-    ({ cluster, a: primary, b: replica } = await ArbitratedCluster.of(2));
+    primarySyncMs = 0;
+    ({
+      cluster,
+      a: primary,
+      b: replica,
+    } = await ArbitratedCluster.of(2, {
+      delay: async ({ name }) => {
+        if (name === 'sync' && primarySyncMs > 0) await sleep(cluster.clock, primarySyncMs);
+      },
+    }));
     configure({});
   });
   afterEach(() => cluster.stopAll());
@@ -170,6 +181,23 @@ describe('fills', () => {
     await cluster.clock.until(replica.node.fills.untilShown({ keys: ['cache/a'] }, true)!);
     expect(cluster.clock.monotonicMs() - startMs).to.be.below(1_000);
     cluster.heal();
+  });
+
+  it('are not reported as missing by a replica while a live primary is slow to sync them', async () => {
+    primarySyncMs = 1_500;
+    expect(await send(entry('cache/a'))).to.include({ ack: 'memory' });
+    const read = () => cluster.clock.until(replica.node.fills.untilShown({ keys: ['cache/a'] }, true)!);
+    expect(await read().catch(({ code }: { code: string }) => code)).to.equal('not-in-step');
+    primarySyncMs = 0;
+    await read();
+    expect(valueAt(replica, 'cache/a')).to.equal('v');
+  });
+
+  it("let a replica answer from its own table once the primary's process is gone", async () => {
+    primary.kill();
+    expect(await cluster.clock.until(replica.node.fills.untilShown({ keys: ['cache/a'] }, true)!)).to.equal(
+      undefined,
+    );
   });
 
   it('are found by a range delete', async () => {
