@@ -219,6 +219,8 @@ export const LIMITS = {
   successorWaitUnderSystemdMs: 120_000,
   /** A stopping primary waits this long for its successor to take over. */
   resignationMs: 4_000,
+  /** The same wait under systemd. A machine that shuts down is busy, because it stops all its services at once. */
+  resignationUnderSystemdMs: 15_000,
   cleanStopMs: 10_000,
   /** The default size of the row cache. */
   cacheBytes: 64 * MIB,

@@ -2,6 +2,7 @@
 import { EventEmitter, on } from 'node:events';
 
 import { ShiplogError } from '../base/errors.ts';
+import { LIMITS } from '../base/limits.ts';
 import { type Writes, executeBatch } from '../data/write-api.ts';
 import { randomId } from '../env/random.ts';
 import type { FailoverPauseOutcome } from '../protocol/failover-document.ts';
@@ -143,7 +144,7 @@ export class AdminService implements AdminApi {
     await this.#parts.arbitration?.untilSuccessor(waitMsMax);
   }
 
-  async resign(): Promise<void> {
-    await this.#parts.arbitration?.resign();
+  async resign(timeoutMs: number = LIMITS.resignationMs): Promise<void> {
+    await this.#parts.arbitration?.resign(timeoutMs);
   }
 }

@@ -91,11 +91,11 @@ export interface AdminApi {
   untilSuccessor(waitMsMax: number): Promise<void>;
   /**
    * Asks the best replica to become the primary by a switchover. Call it before a primary begins to stop.
-   * It resolves within a few seconds, also if no replica has taken over, and never rejects. It hands nothing
+   * The replica gets `timeoutMs` for that, by default 4 s. The call never rejects. It hands nothing
    * over on a replica, on a node without an arbiter, or while automatic failover is paused. From this call on,
    * the node no longer takes over by itself.
    */
-  resign(): Promise<void>;
+  resign(timeoutMs?: number): Promise<void>;
 }
 
 /** Reports the node's status, health and metrics. */

@@ -137,7 +137,7 @@ export async function serveNode(context: ServeContext, options: ServeOptions): P
       if (end === 'SIGTERM') {
         const failure = await Promise.race([untilSuccessor(node, systemd), signals.killed, node.failed]);
         if (failure !== undefined) throw failure;
-        await resign(context, node);
+        await resign(context, node, systemd);
       }
     }
   } catch (error) {
@@ -180,13 +180,15 @@ async function untilSuccessor(node: ServedNode, systemd: SystemdNotify): Promise
   await node.untilSuccessor(waitMsMax);
 }
 
-async function resign({ environment: { clock } }: ServeContext, node: ServedNode): Promise<void> {
-  const deadline = deadlineAfter(
-    clock,
-    LIMITS.resignationMs,
-    () => new Error('the hand-over takes too long'),
-  );
-  await unlessAborted(node.resign(), deadline.signal);
+async function resign(
+  { environment: { clock } }: ServeContext,
+  node: ServedNode,
+  systemd: SystemdNotify,
+): Promise<void> {
+  const timeoutMs = systemd.isConnected ? LIMITS.resignationUnderSystemdMs : LIMITS.resignationMs;
+  using _extension = systemd.extendStopTimeout();
+  const deadline = deadlineAfter(clock, timeoutMs, () => new Error('the hand-over takes too long'));
+  await unlessAborted(node.resign(timeoutMs), deadline.signal);
   deadline.cancel();
 }
 

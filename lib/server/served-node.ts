@@ -23,7 +23,7 @@ export interface ServedNode {
    * Lets a replica become the primary, if this node is a primary with an arbiter. The node keeps running,
    * but no longer takes over. Never rejects.
    */
-  resign(): Promise<void>;
+  resign(timeoutMs: number): Promise<void>;
   /**
    * Finishes the requests in flight, syncs the log and closes the node. Resolves when all of that is done.
    */

@@ -176,7 +176,7 @@ export async function startServedNode({
     },
     failed: node.failed,
     untilSuccessor: (waitMsMax) => node.admin.untilSuccessor(waitMsMax),
-    resign: () => node.admin.resign(),
+    resign: (timeoutMs) => node.admin.resign(timeoutMs),
     proveAlive: () => node.proveAlive(),
     applyConfig: (changed) => {
       live = { ...live, ...liveOptions(changed) };

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { mkdtemp, rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, open, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { AccessToken } from '../../lib/protocol/access-token.ts';
@@ -39,7 +39,7 @@ describe('serveNode', () => {
       applyTokens: (tokens) => appliedTokens.push(tokens),
       applyTls: (credentials) => appliedTls.push(credentials),
       untilSuccessor: async (waitMsMax) => void calls.push(`wait ${waitMsMax}`),
-      resign: async () => void calls.push('resign'),
+      resign: async (timeoutMs) => void calls.push(`resign ${timeoutMs}`),
       stop: async () => void calls.push('stop'),
       failed: failed.promise,
       proveAlive: () => Promise.resolve(),
@@ -72,8 +72,20 @@ describe('serveNode', () => {
     expect(context.said.stdout).to.equal('n1 listens at http://127.0.0.1:4455\n');
     context.signal();
     await serving;
-    expect(calls).to.deep.equal(['start', 'wait 8000', 'resign', 'stop']);
+    expect(calls).to.deep.equal(['start', 'wait 8000', 'resign 4000', 'stop']);
     expect(context.exitCode).to.equal(undefined);
+  });
+
+  it('allows more time for the wait and the handover under systemd', async () => {
+    await using socket = await open('/dev/null', 'w');
+    // The position of a name tells its descriptor, counted from 3.
+    const names = `${':'.repeat(socket.fd - 3)}notify`;
+    context = createTestContext({ NOTIFY_SOCKET: '/dev/null', LISTEN_PID: '1', LISTEN_FDNAMES: names });
+    const serving = serve();
+    await until(isReady);
+    context.signal();
+    await serving;
+    expect(calls).to.deep.equal(['start', 'wait 120000', 'resign 15000', 'stop']);
   });
 
   it('stops a node whose resignation hangs', async () => {

@@ -197,9 +197,9 @@ export class Arbitration {
   }
 
   /** On a node that is about to stop, gives up any claim to the primary's role, and hands that role over. */
-  resign(): Promise<void> {
+  resign(timeoutMs: number): Promise<void> {
     this.#takeover.retire();
-    return this.resignation.beforeStop();
+    return this.resignation.beforeStop(timeoutMs);
   }
 
   /** Aborts the calls of the arbiter that are under way. */

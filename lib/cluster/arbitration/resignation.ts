@@ -6,6 +6,7 @@ import { isShiplogError } from '../../base/coded-error.ts';
 import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { TransportRequest, TransportResponse } from '../../env/network/transport.ts';
+import { sleep } from '../../env/time/clock.ts';
 import { TICK_MS } from '../../env/time/ticks.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
 import type { PromoteEvent } from '../../protocol/promotion-document.ts';
@@ -25,7 +26,8 @@ import { type ReplicaSurveyParts, surveyReplicas } from './replica-survey.ts';
 /** The primary asks a holder on this route to promote itself by a switchover. */
 export const SUCCEED_ROUTE = '/peer/succeed';
 
-const SWITCHOVER_TIMEOUT_MS = 4_000;
+/** A successor refuses if a busy primary has not answered it in time, so a stopping primary asks again. */
+const STOP_ATTEMPTS_MAX = 3;
 /**
  * After the switchover, the node waits at most this long to be in step with its successor. It can then give
  * up its lease as it stops, so that the successor's writes need not wait for that lease to expire.
@@ -73,14 +75,14 @@ export class Resignation {
     return this.#choose('stop', { isPaused: false })?.nodeId;
   }
 
-  /** Never rejects. */
-  async beforeStop(): Promise<void> {
+  /** Gives the successor at most `timeoutMs` to take over. Never rejects. */
+  async beforeStop(timeoutMs: number): Promise<void> {
     const { logger, step } = this.#parts;
     const successor = this.#choose('stop');
     if (successor === undefined) return;
     logger.info('handing over before the stop', { successor: successor.name });
     try {
-      await this.#ask(successor, 'stop', SWITCHOVER_TIMEOUT_MS);
+      await this.#askWithRetries(successor, timeoutMs);
     } catch (error) {
       return this.#failure.note(error, { successor: successor.name });
     }
@@ -154,6 +156,22 @@ export class Resignation {
       assertRule('sick-primary', isClearlyFit(chosen.report?.fitness));
     }
     return members.all.find(({ nodeId }) => nodeId === chosen?.nodeId);
+  }
+
+  async #askWithRetries(successor: Member, timeoutMs: number): Promise<void> {
+    const { environment, facts } = this.#parts;
+    const endMs = this.#nowMs() + timeoutMs;
+    for (let attempt = 1; ; attempt += 1) {
+      try {
+        return await this.#ask(successor, 'stop', endMs - this.#nowMs());
+      } catch (error) {
+        const mayRetry = attempt < STOP_ATTEMPTS_MAX && this.#nowMs() + TICK_MS < endMs;
+        if (!mayRetry || !isShiplogError(error, 'promotion-refused')) throw error;
+        await sleep(environment.clock, TICK_MS);
+        // If another node has taken over meanwhile, a further request would take the role from that node.
+        if (facts.state !== 'primary') throw error;
+      }
+    }
   }
 
   async #ask({ nodeId, url }: Member, cause: ResignationFacts['cause'], timeoutMs: number): Promise<void> {

@@ -23,7 +23,7 @@ export interface SystemdNotifyOptions {
 
 const STATUS_INTERVAL_MS = 1_000;
 const EXTENSION_INTERVAL_MS = 1_000;
-/** Each extension leaves a node the time for its handover and a clean stop, with some to spare. */
+/** Each extension leaves a node the time for a short handover and a clean stop, with some to spare. */
 const EXTENSION_MS = LIMITS.resignationMs + LIMITS.cleanStopMs + 3 * EXTENSION_INTERVAL_MS;
 
 export class SystemdNotify {

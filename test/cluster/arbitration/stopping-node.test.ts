@@ -32,6 +32,33 @@ describe('a node that has been told to stop', () => {
     await cluster.untilWritesAreBack(b);
   }
 
+  /** Delays the primary's answers to the successor's requests on one route, as a busy machine does. */
+  function delayAnswers(route: string, delayMs: number, durationMs: number): void {
+    const endMs = cluster.clock.monotonicMs() + durationMs;
+    cluster.network.faultOf = ({ to, target }) =>
+      to === a.url && target === route && cluster.clock.monotonicMs() < endMs ? { delayMs } : undefined;
+  }
+
+  it('asks its successor again, if that has refused because the primary was too slow to answer', async () => {
+    delayAnswers('/peer/state', 2_000, 1_000);
+    await cluster.clock.until(a.node.admin.resign());
+    expect(cluster.primaries).to.deep.equal(['b']);
+  });
+
+  it('takes as much time for the handover as it is given', async () => {
+    delayAnswers('/peer/handover', 6_000, 1_000);
+    await cluster.clock.until(a.node.admin.resign(15_000));
+    expect(cluster.primaries).to.deep.equal(['b']);
+  });
+
+  it('gives up in time if its successor keeps refusing', async () => {
+    delayAnswers('/peer/state', 2_000, 60_000);
+    const startMs = cluster.clock.monotonicMs();
+    await cluster.clock.until(a.node.admin.resign());
+    expect(cluster.clock.monotonicMs() - startMs).to.be.at.most(LIMITS.resignationMs);
+    expect(cluster.primaries).to.deep.equal(['a']);
+  });
+
   it('does not replace a successor that is cut off, so that the successor can go on after the stop', async () => {
     await handOver();
     cluster.network.partition(a.url, b.url);
