@@ -12,6 +12,8 @@ import type { World } from './world.ts';
 /** Far beyond any time-out of the product: most clusters take a quarter of it at most. */
 const PATIENCE_MS = 120_000;
 const LOOK_MS = 500;
+/** Gateways keep writing during the settlement, so the moments in which all is applied can be this short. */
+const CLOSE_LOOK_MS = 10;
 /** So long an operator watches before doing something about it. */
 const HESITATION_MS = 8_000;
 /** A cluster with an arbiter gets at least this long to recover by itself. */
@@ -84,9 +86,14 @@ export class Settlement {
   /** A write that everybody confirms, and then everybody holds the same. */
   async #goesOn(primary: SimulatedMachine): Promise<boolean> {
     const { world } = this;
-    const written = await world.writeAtAll(primary);
-    if (!written) return false;
-    for (let tries = 0; tries < 20; tries += 1) {
+    if (!(await world.writeAtAll(primary))) return false;
+    return (await this.#becomesLevel(20, LOOK_MS)) || (await this.#becomesLevel(300, CLOSE_LOOK_MS));
+  }
+
+  /** Returns true if, at one of these looks, all nodes have the same log and have applied it. */
+  async #becomesLevel(looksMax: number, intervalMs: number): Promise<boolean> {
+    const { world } = this;
+    for (let looks = 0; looks < looksMax; looks += 1) {
       const ends = world.machines.map(({ node }) => {
         const status = node?.report.status();
         return status?.positions.applied === status?.positions.durable
@@ -94,7 +101,7 @@ export class Settlement {
           : undefined;
       });
       if (ends.every((end) => end !== undefined && end === ends[0])) return true;
-      await world.sleep(LOOK_MS);
+      await world.sleep(intervalMs);
     }
     return false;
   }
