@@ -38,7 +38,7 @@ describe('a Redis collection in the console', () => {
 
   /** All tests share the page of a replica, with a token that is limited to one database. */
   before(async function () {
-    requires(this, 'chromium');
+    requires(this, 'chromium-headless-shell');
     browser = await launchChromium();
     cluster = await TestCluster.create();
     const flags = { 'token-file': join(cluster.directory, 'tokens'), 'ack-default': 'step' };

@@ -12,6 +12,14 @@ import { effort } from '../support/effort.ts';
 import { requires } from '../support/requires.ts';
 import { openConsole, stepsOn } from './page-steps.ts';
 
+/** The first two looks have both widths and both color schemes between them. */
+const LOOKS: readonly (readonly [width: number, colorScheme: 'light' | 'dark'])[] = [
+  [1_440, 'light'],
+  [360, 'dark'],
+  [1_440, 'dark'],
+  [360, 'light'],
+];
+
 describe('the console', () => {
   let browser: Browser | undefined;
   let cluster: TestCluster;
@@ -22,7 +30,7 @@ describe('the console', () => {
   const complaints: string[] = [];
 
   before(async function () {
-    requires(this, 'chromium');
+    requires(this, 'chromium-headless-shell');
     browser = await launchChromium();
     cluster = await TestCluster.create();
     [primary, replica] = await cluster.startPair({ archive: `file://${cluster.directory}/archive` });
@@ -73,12 +81,7 @@ describe('the console', () => {
     await sees('Watching all keys');
   }
 
-  for (const [width, colorScheme] of [
-    [1_440, 'light'],
-    [360, 'dark'],
-    [1_440, 'dark'],
-    [360, 'light'],
-  ] as const) {
+  for (const [width, colorScheme] of effort({ quick: LOOKS.slice(0, 2), full: LOOKS })) {
     it(`shows changes as they happen, and axe finds nothing: ${width} px, ${colorScheme}`, async () => {
       await Promise.all(
         ['1041', '1042', '1043', 'archive/1'].map((id) =>

@@ -29,7 +29,7 @@ describe("the console's dialogs", () => {
   const { button, field, sees, expectAccessible } = stepsOn(() => page);
 
   before(async function () {
-    requires(this, 'chromium');
+    requires(this, 'chromium-headless-shell');
     browser = await launchChromium();
     cluster = await TestCluster.create();
     [primary, replica] = await cluster.startPair({ archive: `file://${cluster.directory}/archive` });

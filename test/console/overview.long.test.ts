@@ -25,7 +25,7 @@ describe("the console's overview of Redis data", () => {
   const { button, entry, field, sees, expectAccessible } = stepsOn(() => page);
 
   before(async function () {
-    requires(this, 'chromium');
+    requires(this, 'chromium-headless-shell');
     browser = await launchChromium();
     cluster = await TestCluster.create();
     const file = join(cluster.directory, 'tokens');

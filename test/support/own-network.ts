@@ -21,5 +21,5 @@ function typesManual(path: string): boolean {
 
 /** A missing file is left for mocha to report. */
 function usesBrowser(path: string): boolean {
-  return existsSync(path) && /requires\(.*'chromium'/.test(readFileSync(path, 'utf8'));
+  return existsSync(path) && /requires\(.*'chromium-headless-shell'/.test(readFileSync(path, 'utf8'));
 }

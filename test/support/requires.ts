@@ -12,7 +12,7 @@ const packageOf = {
   actionlint: undefined,
   bash: 'bash',
   celery: undefined,
-  chromium: 'chromium',
+  'chromium-headless-shell': 'chromium-headless-shell',
   chrt: 'util-linux',
   curl: 'curl',
   'django-admin': undefined,
