@@ -13,6 +13,8 @@ import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { expect } from 'chai';
 import manifest from '../../package.json' with { type: 'json' };
+import { bundleSources } from '../support/bundle-sources.ts';
+import { IS_BUNDLED } from '../support/program.ts';
 import { requires } from '../support/requires.ts';
 import { ConsoleExample } from './console-example.ts';
 import { type TypedLine, TypingShell } from './typing-shell.ts';
@@ -122,7 +124,9 @@ describe('the manual', () => {
       before(async function () {
         shell = new TypingShell(directory);
         requires(this, 'curl');
-        if (name !== README.name) await ensureCluster(shell);
+        if (name === README.name) return;
+        await ensureCluster(shell);
+        bundleOnce();
       });
       after(() => shell.end());
 
@@ -143,6 +147,11 @@ describe('the manual', () => {
         });
       }
     });
+  }
+
+  /** The README's lines always run from the sources. In a run of many files, the other pages get a bundle. */
+  function bundleOnce(): void {
+    if (IS_BUNDLED && !existsSync(join(directory, 'lib/cli/main.cjs'))) bundleSources(directory, directory);
   }
 
   /** A run that leaves out the README's lines still needs their cluster and their keys. */
