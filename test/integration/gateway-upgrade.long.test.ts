@@ -2,6 +2,7 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { Wire } from '../redis/wire.ts';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
+import { effort } from '../support/effort.ts';
 import { freePort } from '../support/free-port.ts';
 import { type Release, checkOut, isInHistory } from '../support/previous-version.ts';
 import { LAUNCHER } from '../support/program.ts';
@@ -74,10 +75,12 @@ describe(`an upgrade from ${EARLIER.version} while three gateways count on one k
     await cluster?.dispose();
   });
 
-  for (const [name, steps] of [
-    ['nodes', [upgradeNodes, upgradeGateways]],
-    ['gateways', [upgradeGateways, upgradeNodes]],
-  ] as const) {
+  // The manual recommends the first order.
+  const orders = [
+    { name: 'nodes', steps: [upgradeNodes, upgradeGateways] },
+    { name: 'gateways', steps: [upgradeGateways, upgradeNodes] },
+  ];
+  for (const { name, steps } of effort({ quick: orders.slice(0, 1), full: orders })) {
     it(`gives each count once, with the ${name} first`, async () => {
       for (const step of steps) await step();
       await eventually(runsCommandsOnPrimary, 40_000);

@@ -22,7 +22,7 @@ const SEEDS_MIN = effort({ quick: 10, full: 30 });
 const SEEDS_MAX = 300;
 /** For clusters whose machines change, of each kind. */
 const CHANGES_SEEDS = effort({ quick: 2, full: 4 });
-const FAILOVER_SEEDS = 24;
+const FAILOVER_SEEDS_MIN = effort({ quick: 10, full: 24 });
 const GATEWAY_SEEDS = effort({ quick: 2, full: 8 });
 /** For clusters that archive, with and without an arbiter. */
 const ARCHIVE_SEEDS = 4;
@@ -85,10 +85,13 @@ describe('simulated clusters', () => {
   });
 
   it('keep the promises of automatic failover, whatever befalls them and their arbiter', async () => {
+    const seen = noCounts();
     const { failures, counters } = await runCampaign({
       ...WORLD,
       profile: 'failover',
-      seeds: FAILOVER_SEEDS,
+      seeds: SEEDS_MAX,
+      onSeed: (report) => addCounts(seen, report.counters),
+      until: ({ seed }) => seed >= FAILOVER_SEEDS_MIN && missingIn(seen, COUNTED_WITH_ARBITER).length === 0,
     });
     expect(failures.map((failure) => describeFailure(failure, ' --failover'))).to.deep.equal([]);
     expect(missingIn(counters, COUNTED_WITH_ARBITER), 'what never came about').to.deep.equal([]);

@@ -8,6 +8,7 @@ import { connect } from '../../lib/client/index.ts';
 import { type TestStoreOptions, startTestStore } from '../../lib/testing/test-store.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { eventually } from '../support/cluster.ts';
+import { effort } from '../support/effort.ts';
 
 const ENTRY = join(import.meta.dirname, '../../lib/testing/test-store.ts');
 
@@ -93,8 +94,9 @@ describe('a test store', () => {
     expect(existsSync(db.dataDir)).to.equal(false);
   });
 
-  it('starts beside eleven others', async () => {
-    const stores = await Promise.all(Array.from({ length: 12 }, () => startTestStore()));
+  it('starts beside several others', async () => {
+    const length = effort({ quick: 4, full: 12 });
+    const stores = await Promise.all(Array.from({ length }, () => startTestStore()));
     const counts = await Promise.all(stores.map((db) => db.incr('count')));
     await Promise.all(stores.map((db) => db.close()));
     expect(counts).to.deep.equal(stores.map(() => 1n));

@@ -6,10 +6,11 @@
 import { expect } from 'chai';
 import { formatPosition } from '../../../lib/protocol/position.ts';
 import type { PromoteOptions } from '../../../lib/protocol/promotion-document.ts';
+import { effort } from '../../support/effort.ts';
 import { type Machine, MemoryCluster } from '../../support/memory-cluster.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 
-const SEEDS = Array.from({ length: 60 }, (_, index) => index + 1);
+const SEEDS = Array.from({ length: effort({ quick: 30, full: 60 }) }, (_, index) => index + 1);
 const STEPS = 30;
 
 class Turmoil {

@@ -11,6 +11,7 @@ import { parsePosition } from '../../../lib/protocol/position.ts';
 import type { RequestedOperation } from '../../../lib/protocol/requested-operation.ts';
 import { UNDO_OUTCOMES, type UndoOutcome } from '../../../lib/protocol/undo-document.ts';
 import { sleep } from '../../../lib/env/time/clock.ts';
+import { effort } from '../../support/effort.ts';
 import { executeSingle } from '../../support/execute.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
 import { UndoPair, NO_KEYS, at, del, engineOf, put } from './undo-pair.ts';
@@ -272,5 +273,5 @@ async function runSeeds(firstSeed: number, count: number): Promise<void> {
 describe('undo and history, in random histories with expiry, switchovers and concurrent writes', () => {
   it('write and list exactly what a replay of the whole log calls for (slow)', () => runSeeds(1, 2));
 
-  it('do so for many more seeds (slow)', () => runSeeds(3, 12)).timeout(240_000);
+  it('do so for more seeds (slow)', () => runSeeds(3, effort({ quick: 5, full: 12 }))).timeout(240_000);
 });

@@ -16,6 +16,7 @@ import { type NodeProcess, TestCluster, eventually } from '../../../support/clus
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { freePort } from '../../../support/free-port.ts';
 import { RedisServer } from '../../../support/redis-server.ts';
+import { effort } from '../../../support/effort.ts';
 import { requires } from '../../../support/requires.ts';
 import { TcpProxy } from '../../../support/tcp-proxy.ts';
 import { TestCa } from '../../../support/test-ca.ts';
@@ -505,13 +506,13 @@ describe('shiplog import redis://…', () => {
 
   // This test comes last, which spares the deletion of its keys.
   describe('at full size', () => {
-    it('copies 100,000 keys with their bytes and deadlines', async () => {
-      const rows = mixedRows(100_000);
+    it('copies many keys with their bytes and deadlines', async () => {
+      const rows = mixedRows(effort({ quick: 20_000, full: 100_000 }));
       await fill(redis, rows);
       const { code, stdout, stderr } = await runImport([redis.url, '--json']);
       expect({ code, stderr }).to.deep.equal({ code: 0, stderr: '' });
       const position = (await node.status()).positions.visible;
-      expect(JSON.parse(stdout)).to.deep.equal({ keys: 100_000, position, leftOut: 0 });
+      expect(JSON.parse(stdout)).to.deep.equal({ keys: rows.size, position, leftOut: 0 });
       expect(differences(await storedRows(), rows)).to.deep.equal([]);
     }).timeout(180_000);
   });
