@@ -62,8 +62,8 @@ describe('watchers, in the simulation', () => {
     const seen = noCounts();
     const isAllSeen = (): boolean =>
       seen.watchedBatches > 1_000 && seen.compactedWatches > 0 && seen.lostWatches > 0 && seen.promotions > 0;
-    // Few seeds have all of these events. The search begins at one that does.
-    for (let seed = 48; seed <= 107 && !isAllSeen(); seed += 1) {
+    // Few seeds have all of these events. A quick run begins at one that does.
+    for (let seed = effort({ quick: 48, full: 31 }); seed <= 90 && !isAllSeen(); seed += 1) {
       const { violations, counters } = await runSimulation({ seed, plan: WATCHED_KEYS });
       expect(
         violations.map(({ code, message }) => `${code}: ${message}`),
