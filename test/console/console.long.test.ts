@@ -12,7 +12,7 @@ import { effort } from '../support/effort.ts';
 import { requires } from '../support/requires.ts';
 import { openConsole, stepsOn } from './page-steps.ts';
 
-/** The first two looks have both widths and both color schemes between them. */
+/** A quick run takes the first two, which together cover both widths and both color schemes. */
 const LOOKS: readonly (readonly [width: number, colorScheme: 'light' | 'dark'])[] = [
   [1_440, 'light'],
   [360, 'dark'],

@@ -98,7 +98,7 @@ describeOnBothPaths('a blocked command', (path) => {
   it('is served in the order of arrival, also by one push of many elements (Q4)', async () => {
     const waiting = [];
     for (let count = 0; count < 12; count += 1) waiting.push(await block('blpop jobs 0'));
-    // This pop follows the first looks, which a slow node may not have answered yet.
+    // A slow node may not have answered each waiter's first look yet. This pop returns only after it has.
     await rig.wire.call('lpop', 'jobs');
     await untilQuiet();
     const elements = waiting.map((_, index) => `job${index}`);

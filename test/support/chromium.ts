@@ -10,7 +10,7 @@ const QUIET_FLAGS = [
   '--disable-sync',
 ];
 
-/** Starts Debian's Chromium with a new, empty profile. Its headless shell needs a quarter less CPU time than the whole browser. */
+/** Starts Chromium's headless shell with an empty profile. The whole browser would need more CPU time. */
 export function launchChromium(flags: readonly string[] = []): Promise<Browser> {
   return chromium.launch({
     executablePath: '/usr/bin/chromium-headless-shell',
