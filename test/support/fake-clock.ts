@@ -18,6 +18,7 @@ export class FakeClock implements Clock {
   #wallOffsetMs = 1_700_000_000_000;
   #suspendedMs = 0;
   #order = 0;
+  #realWorkCount = 0;
   readonly #timers = new TimerHeap();
   #deferred: (() => void)[] = [];
   #defer: Clock['defer'] = (callback) => this.#deferred.push(callback);
@@ -106,14 +107,26 @@ export class FakeClock implements Clock {
     this.#nowMs = endMs;
   }
 
-  /** Lets time pass in steps until the promise settles. Unlike `until`, it pauses for real I/O before each. */
+  /**
+   * Lets time pass in steps until the promise settles. Unlike `until`, it leaves a millisecond for real I/O
+   * before each step. So this clock outruns the real one, and slow I/O can reach a timeout: see `holdFor`.
+   */
   async stepUntil<Value>(promise: Promise<Value>, stepMs = 50): Promise<Value> {
     const seen = watchSettling(promise);
     while (!seen.isSettled) {
       await new Promise((resolve) => setTimeout(resolve, 1));
-      this.advanceSync(stepMs);
+      if (this.#realWorkCount === 0) this.advanceSync(stepMs);
     }
     return await promise;
+  }
+
+  /** Makes `stepUntil` take no step until `work` has settled, however busy the machine is. */
+  holdFor(work: Promise<unknown>): void {
+    const release = (): void => {
+      this.#realWorkCount -= 1;
+    };
+    this.#realWorkCount += 1;
+    work.then(release, release);
   }
 
   /**

@@ -1,6 +1,7 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { DiskFile } from '../../../lib/env/disk/disk.ts';
 import { RealDisk } from '../../../lib/env/disk/real-disk.ts';
 import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
 import { type ExpectedSnapshot, SnapshotVerifier } from '../../../lib/storage/snapshot/install.ts';
@@ -9,16 +10,19 @@ import {
   type SnapshotServiceOptions,
 } from '../../../lib/storage/snapshot/snapshot-service.ts';
 import { createSqliteDatabase, SqliteStore } from '../../../lib/storage/sqlite/sqlite-store.ts';
-import type { AppliedState, Store } from '../../../lib/storage/table/store.ts';
+import type { AppliedState, SnapshotFile, Store } from '../../../lib/storage/table/store.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { LogWriter, put } from '../../support/log-writer.ts';
 import { range, TEST_CLUSTER_ID } from '../sqlite/store-suite.ts';
 
-/** A store with some rows, and the service of its snapshots. */
+/**
+ * A store with some rows, and the service of its snapshots. The store and the disk are real, and their work
+ * takes no time on the fixture's clock.
+ */
 export class SnapshotFixture {
   readonly directory: string;
-  readonly disk = new RealDisk();
   readonly clock = FakeClock.withRealTurns();
+  readonly disk = holdingClock(new RealDisk(), this.clock);
   readonly log = new LogWriter();
   readonly store: SqliteStore;
   readonly service: SnapshotService;
@@ -39,7 +43,7 @@ export class SnapshotFixture {
 
   private constructor(directory: string, store: SqliteStore) {
     this.directory = directory;
-    this.store = store;
+    this.store = holdingClock(store, this.clock);
     this.service = this.newService({});
   }
 
@@ -90,6 +94,25 @@ export class SnapshotFixture {
     await this.store.close();
     await rm(this.directory, { recursive: true });
   }
+}
+
+/** Wraps a disk, a file or a store, so that `stepUntil` waits for each of its asynchronous calls. */
+function holdingClock<Target extends object>(target: Target, clock: FakeClock): Target {
+  return new Proxy(target, {
+    get(_, name) {
+      const member: unknown = Reflect.get(target, name);
+      if (typeof member !== 'function') return member;
+      return (...args: unknown[]): unknown => {
+        const result: unknown = member.apply(target, args);
+        if (!(result instanceof Promise)) return result;
+        clock.holdFor(result);
+        if (name === 'open') return result.then((file: DiskFile) => holdingClock(file, clock));
+        // The store goes on computing the digest after it has returned the snapshot.
+        if (name === 'exportSnapshot') clock.holdFor(result.then(({ sha256 }: SnapshotFile) => sha256));
+        return result;
+      };
+    },
+  });
 }
 
 /** Verifies one snapshot in a temporary thread (see `SnapshotVerifier.verify`). */
