@@ -11,9 +11,6 @@ const QUIET_FLAGS = [
 ];
 
 /** Starts Chromium's headless shell with an empty profile. The whole browser would need more CPU time. */
-export function launchChromium(flags: readonly string[] = []): Promise<Browser> {
-  return chromium.launch({
-    executablePath: '/usr/bin/chromium-headless-shell',
-    args: [...QUIET_FLAGS, ...flags],
-  });
+export function launchChromium(): Promise<Browser> {
+  return chromium.launch({ executablePath: '/usr/bin/chromium-headless-shell', args: QUIET_FLAGS });
 }

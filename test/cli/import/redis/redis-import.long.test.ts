@@ -13,10 +13,10 @@ import { RedisSource } from '../../../../lib/cli/import/redis/redis-source.ts';
 import { NO_TLS } from '../../../../lib/env/network/tls-credentials.ts';
 import { headOf } from '../../../../lib/protocol/collection-mark.ts';
 import { type NodeProcess, TestCluster, eventually } from '../../../support/cluster.ts';
+import { effort } from '../../../support/effort.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { freePort } from '../../../support/free-port.ts';
 import { RedisServer } from '../../../support/redis-server.ts';
-import { effort } from '../../../support/effort.ts';
 import { requires } from '../../../support/requires.ts';
 import { TcpProxy } from '../../../support/tcp-proxy.ts';
 import { TestCa } from '../../../support/test-ca.ts';
@@ -505,7 +505,7 @@ describe('shiplog import redis://…', () => {
   });
 
   // This test comes last, which spares the deletion of its keys.
-  describe('at full size', () => {
+  describe('of a large database', () => {
     it('copies many keys with their bytes and deadlines', async () => {
       const rows = mixedRows(effort({ quick: 20_000, full: 100_000 }));
       await fill(redis, rows);
