@@ -35,6 +35,7 @@ import { isPageKeyAt } from '../protocol/pages.ts';
 import type { Engine } from '../storage/engine.ts';
 import type { SyncTimes } from '../storage/wal/sync-timeline.ts';
 import type { AckPolicy, AckSettings, AcknowledgementWaiter, ReplicaLevel } from '../write/ack-policy.ts';
+import { keepsStep } from '../write/acknowledgements.ts';
 import type {
   CommitOutcome,
   ConditionalOperation,
@@ -83,7 +84,7 @@ export interface WriteHost
     Pick<EngineSource, 'state' | 'engine'>,
     TurnHost,
     Pick<Environment, 'clock' | 'random'>,
-    Pick<RedisHost, 'logger' | 'metrics' | 'isInStep'> {
+    Pick<RedisHost, 'logger' | 'metrics'> {
   readonly ackPolicy: AckPolicy;
   /** Returns the current settings, which may change while the node runs. */
   readonly settings: () => AckSettings & { readonly runsRedisCommands?: boolean };
@@ -376,19 +377,20 @@ export class WriteService implements Writes {
     if (typeof lsn !== 'number') {
       return { ...outcome, ack: lsn === 'fill' ? 'memory' : 'local', position: null };
     }
-    const ack = await this.#acknowledged(lsn, level, durability, isRecorded);
+    // An answer without a record is a read. It waits while this node may have been replaced, and for no other copies.
+    const readLevel = keepsStep(this.#host.settings()) ? 'step' : 'local';
+    const ack = await this.#acknowledged(lsn, isRecorded ? level : readLevel, durability, isRecorded);
     return { ...outcome, ack, position: engine.history.positionOf(lsn) };
   }
 
   /** The evaluator loads on demand, so that a node without gateways spends no memory on it. */
   async #loadRedisCalls(): Promise<RedisCalls> {
     const { RedisCalls } = await import('./redis/redis-calls.ts');
-    const { clock, logger, metrics, isInStep } = this.#host;
+    const { clock, logger, metrics } = this.#host;
     return new RedisCalls({
       clock,
       logger,
       metrics,
-      isInStep,
       turns: this.#turns,
       writable: (operations) => this.#writable(operations, undefined),
       admit: (durability) => void this.#admitSynced(durability),

@@ -5,6 +5,8 @@ import { LEAF_BYTES_MAX } from '../protocol/redis-document.ts';
 export const COMMAND_LIMITS = {
   /** This bounds the replies of one evaluation. */
   replyBytesMax: 64 * MIB,
+  /** This bounds the memory for what one evaluation adds: keys, values, members and messages. */
+  heldBytesMax: 192 * MIB,
   /** The default limit for the stored form of a hash, set or sorted set. */
   collectionBytes: 64 * MIB,
   /** The same for a collection that can't have pages, of which each change logs the whole value. */

@@ -79,6 +79,7 @@ export const DECLINE_REASONS = [
   'undeclared-key',
   'script-limit',
   'too-large',
+  'returns-data',
   'reply-budget',
   'listing',
   'token',

@@ -11,6 +11,7 @@ import { nextTurn } from '../env/time/clock.ts';
 import { DecodeCache } from '../evaluator/stored/decode-cache.ts';
 import { FollowedCalls } from './blocking/followed-calls.ts';
 import { WaitingRoom } from './blocking/waiting-room.ts';
+import { DataReturns } from './transactions/data-returns.ts';
 import { SizeWatch } from './transactions/size-watch.ts';
 import { COMMANDS } from './session/command-table.ts';
 import { answerSurvey } from './session/survey-commands.ts';
@@ -230,6 +231,7 @@ export class Gateway {
     const cluster = new Cluster(this.#client, nearCache, prefix, breakerParts);
     const cursors = new ScanCursors(prefix, { cluster, clock, warn });
     const databases = new Databases(cluster, prefix);
+    const scripts = new ScriptCache();
     const groupParts: GroupParts = {
       clock,
       random,
@@ -238,7 +240,8 @@ export class Gateway {
       cluster,
       leafBytes,
       scans: new KeyScans(cursors),
-      scripts: new ScriptCache(),
+      scripts,
+      dataReturns: new DataReturns(scripts),
       pageCache: new PageCache(cacheBytesMax),
       // These warnings name keys, so they have their own allowance, and can't crowd out the others.
       sizeWatch: new SizeWatch(collectionBytesMax, stats, throttledWarnings(clock, log)),

@@ -43,8 +43,8 @@ describe('a fuzz target', () => {
     });
   }
 
-  it('is one of several, which share 25,000 cases', () => {
-    expect(FUZZ_TARGETS.reduce((sum, { cases }) => sum + cases, 0)).to.equal(25_000);
+  it('is one of several, which share 25,250 cases', () => {
+    expect(FUZZ_TARGETS.reduce((sum, { cases }) => sum + cases, 0)).to.equal(25_250);
     expect(new Set(FUZZ_TARGETS.map(({ name }) => name)).size).to.equal(FUZZ_TARGETS.length);
   });
 });

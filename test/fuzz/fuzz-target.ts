@@ -12,7 +12,7 @@ import { LIMITS, MIB } from '../../lib/base/limits.ts';
 
 export interface FuzzTarget {
   readonly name: string;
-  /** Of 25,000. */
+  /** Of 25,250. */
   readonly cases: number;
   readonly open: () => Promise<OpenTarget>;
 }

@@ -1,5 +1,5 @@
 /**
- * `node test/fuzz/round.ts SEED`: every target, each with the cases that it has of 25,000. Ends with 1 and
+ * `node test/fuzz/round.ts SEED`: every target, each with the cases that it has of 25,250. Ends with 1 and
  * the smallest input where one fails.
  */
 import { messageOf } from '../../lib/base/errors.ts';

@@ -5,10 +5,11 @@ import { http } from './http-bytes.ts';
 import { log, operations } from './log-bytes.ts';
 import { peers } from './peer-requests.ts';
 import { redis } from './redis-requests.ts';
+import { scripts } from './script-loops.ts';
 import { stream } from './stream-bytes.ts';
 import { upstream } from './upstream.ts';
 
-/** Whatever reads what others wrote. Together 25,000 cases. */
+/** Whatever reads what others wrote. Together 25,250 cases. */
 export const FUZZ_TARGETS: readonly FuzzTarget[] = [
   operations,
   log,
@@ -17,6 +18,7 @@ export const FUZZ_TARGETS: readonly FuzzTarget[] = [
   peers,
   http,
   redis,
+  scripts,
   configuration,
   commandLine,
 ];

@@ -276,6 +276,23 @@ describe('a gateway whose primary decides', () => {
     });
   });
 
+  it('P15: runs a transaction itself while its kind writes and returns data, and asks the primary only once', async () => {
+    const view = async (session: string): Promise<string> => {
+      const commands = [['multi'], ['get', session], ['expire', session, '60'], ['exec']];
+      return (await rig.wire.pipeline(commands)).at(-1)!;
+    };
+    const data = 'x'.repeat(100);
+    await rig.wire.call('mset', 'a', data, 'b', data, 'c', '1', 'd', '1');
+    rig.link.requests.length = 0;
+    expect([await view('a'), await view('b')]).to.deep.equal(
+      Array(2).fill(`*2\r\n$100\r\n${data}\r\n:1\r\n`),
+    );
+    expect(rig.countRequests(ROUTE)).to.equal(1);
+    await view('c');
+    await view('d');
+    expect(rig.countRequests(ROUTE)).to.equal(2);
+  });
+
   const CLOSED: Readonly<Record<string, CannedAnswer>> = {
     'an older node': problem(404, 'no-such-route'),
     'a proxy that does not know the route': { status: 404, body: '<html>Not Found</html>' },

@@ -10,7 +10,8 @@ export const REDIS_LIMITS = {
   readBytesMax: 4 * MIB,
   /** The replies go into the idempotency records, and those of one frame have to fit beside its operations. */
   replyBytesMax: 128 * KIB,
-  writtenBytesMax: 4 * MIB,
+  /** This bounds what a round adds in memory, and the values and pages that it writes. */
+  heldBytesMax: 4 * MIB,
   keysMax: 2_048,
   /** A round that goes beyond one of these limits moves from the main thread to another. */
   mainThread: { commandBytesMax: 64 * KIB, readBytesMax: 128 * KIB, msMax: 5 },

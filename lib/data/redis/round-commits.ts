@@ -21,8 +21,6 @@ export interface CommitHost {
   readonly writable: (operations: readonly RequestedOperation[]) => WriteTarget;
   /** Announces a write. @throws ShiplogError if the cluster has too few replicas for it. */
   readonly admit: (durability: WriteDurability) => void;
-  /** Returns true if no other node can have taken over yet. */
-  readonly isInStep: () => boolean;
 }
 
 export class RoundCommits {
@@ -67,7 +65,7 @@ export class RoundCommits {
    */
   async commit(
     calls: readonly RedisCall[],
-    { operations, texts, writtenKeys, messageKeys }: RoundPlan,
+    { operations, answers, writtenKeys, messageKeys }: RoundPlan,
     engine: Engine,
     reservation?: Reservation,
     declined?: DeclineReason,
@@ -78,12 +76,12 @@ export class RoundCommits {
     if (target.engine !== engine) {
       throw new ShiplogError('not-primary', 'this node has replaced its data meanwhile');
     }
-    // A primary that may have been replaced lets a replica confirm even an answer that writes nothing.
-    const recordsAll = writtenKeys.length + messageKeys.length > 0 || !this.#host.isInStep();
-    const sharedBy = calls.map(({ write }, index) => ({
-      request: write.request,
-      outcome: recordsAll || write.needsRecord ? texts[index] : undefined,
-    }));
+    const sharedBy = calls.map(({ write }, index) => {
+      const { hasWritten, returnsData, recordText } = answers[index]!;
+      const isRecorded = hasWritten || write.needsRecord;
+      if (isRecorded && returnsData) throw new Declined('returns-data');
+      return { request: write.request, outcome: isRecorded ? recordText : undefined };
+    });
     if (!this.#replyBudget.take(sharedBy.flatMap(({ outcome }) => outcome ?? []))) {
       throw new Declined('reply-budget');
     }
@@ -112,7 +110,7 @@ export class RoundCommits {
     const lsn = result.outcome === 'accepted' ? 'fill' : result.endLsn;
     for (const [index, { outcome }] of calls.entries()) {
       outcome.resolve({
-        text: texts[index]!,
+        text: answers[index]!.text,
         isRecorded: sharedBy[index]!.outcome !== undefined,
         lsn,
         declined,
@@ -124,7 +122,8 @@ export class RoundCommits {
   /** Tells a call's gateway to run the commands itself, unless an earlier attempt has run them. Never rejects. */
   async decline(call: RedisCall, reason: DeclineReason): Promise<void> {
     const text = JSON.stringify({ declined: reason });
-    const plan = { operations: noChange(call.layout), texts: [text], writtenKeys: [], messageKeys: [] };
+    const answers = [{ text, recordText: text, hasWritten: false, returnsData: false }];
+    const plan = { operations: noChange(call.layout), answers, writtenKeys: [], messageKeys: [] };
     try {
       if (this.replay(call)) return;
       this.#host.metrics.redisDeclined(reason).increment();

@@ -40,8 +40,8 @@ export const HEAVY_COMMANDS: ReadonlySet<string> = new Set([
   'setrange',
   'bitfield',
 ]);
-const { replyBytesMax, writtenBytesMax, keysMax } = REDIS_LIMITS;
-const BOUNDS = { replyBytesMax, writtenBytesMax, keysMax };
+const { replyBytesMax, heldBytesMax, keysMax } = REDIS_LIMITS;
+const BOUNDS = { replyBytesMax, heldBytesMax, keysMax };
 /** A thread does not wait for the rows that its commands only delete, so it may need a further run. */
 const RUNS_MAX = 3;
 

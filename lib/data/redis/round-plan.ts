@@ -15,19 +15,28 @@ import type { EvaluatedRound } from './round-evaluator.ts';
 export interface RoundPlan {
   /** There is at least one operation. Each row that the commands have looked at has a condition. */
   readonly operations: readonly ConditionalOperation[];
-  /** The JSON of each call's answer. */
-  readonly texts: readonly string[];
+  readonly answers: readonly PlannedAnswer[];
   /** The stored keys that the round changes, without pages. */
   readonly writtenKeys: readonly string[];
   /** The stored keys of the round's messages. They have no rows, so they need no turn. */
   readonly messageKeys: readonly string[];
 }
 
+export interface PlannedAnswer {
+  /** The JSON for the gateway. */
+  readonly text: string;
+  /** The JSON for a retry, without what only serves the gateway's statistics. */
+  readonly recordText: string;
+  readonly hasWritten: boolean;
+  /** True if a record would keep a copy of data that the call has only read. */
+  readonly returnsData: boolean;
+}
+
 /** @throws Declined; CollectionTooLarge. */
 export function planRound(calls: readonly RedisCall[], round: EvaluatedRound): RoundPlan {
   const { layout, write } = calls[0]!;
   checkDeclarations(calls, round);
-  const texts = answersOf(calls, round).map((answer) => JSON.stringify(answer));
+  const answers = answersOf(calls, round);
   const operations = operationsOf(layout, round);
   const channels = new ChannelLayout(write.document.channelPrefix);
   const messages = round.evaluation.messages.map((message) => channels.stored(message));
@@ -37,7 +46,7 @@ export function planRound(calls: readonly RedisCall[], round: EvaluatedRound): R
       { operation: { kind: 'delete', key } },
     );
   }
-  const textBytes = texts.reduce((bytes, text) => bytes + Buffer.byteLength(text), 0);
+  const textBytes = answers.reduce((bytes, { text }) => bytes + Buffer.byteLength(text), 0);
   if (textBytes > REDIS_LIMITS.replyBytesMax || operations.length > 2 * REDIS_LIMITS.keysMax) {
     throw new Declined('too-large');
   }
@@ -45,7 +54,7 @@ export function planRound(calls: readonly RedisCall[], round: EvaluatedRound): R
   const messageKeys = messages.map(({ key }) => key);
   return {
     operations: operations.length > 0 ? operations : noChange(layout),
-    texts,
+    answers,
     writtenKeys,
     messageKeys,
   };
@@ -60,30 +69,40 @@ function checkDeclarations(calls: readonly RedisCall[], { evaluation }: Evaluate
   const promises = calls.flatMap(({ write }) =>
     write.document.transactions.map((each) => each.declaresWrites),
   );
-  if (evaluation.hasUndeclaredWrites.some((has, index) => has && promises[index] === true)) {
+  if (evaluation.reports.some((report, index) => report.hasUndeclaredWrites && promises[index] === true)) {
     throw new Declined('undeclared-key');
   }
 }
 
 /** The warnings concern the whole round, so only the first call gets them. */
-function answersOf(calls: readonly RedisCall[], { evaluation, rows }: EvaluatedRound): RedisResults[] {
-  const { results, counts, warnings, writes, messages } = evaluation;
+function answersOf(calls: readonly RedisCall[], { evaluation, rows }: EvaluatedRound): PlannedAnswer[] {
+  const { results, reports, warnings, writes, messages } = evaluation;
   const sizeWarnings = checkSizes(rows, writes, calls[0]!.write.document.collectionBytesMax);
   let end = 0;
   return calls.map(({ transactions }, callIndex) => {
     const start = end;
     end += transactions.length;
-    const hits = counts.slice(start, end).reduce((sum, each) => sum + each.hits, 0);
-    const misses = counts.slice(start, end).reduce((sum, each) => sum + each.misses, 0);
-    return {
+    const own = reports.slice(start, end);
+    const hits = own.reduce((sum, each) => sum + each.hits, 0);
+    const misses = own.reduce((sum, each) => sum + each.misses, 0);
+    const record: RedisResults = {
       results: transactions.map(
         ({ version }, index) => results[start + index]?.map((reply) => replyOf(reply, version!)) ?? null,
       ),
+      ...(messages.length > 0 && { hasMessages: true }),
+    };
+    const answer: RedisResults = {
+      ...record,
       ...(hits > 0 && { hits }),
       ...(misses > 0 && { misses }),
-      ...(messages.length > 0 && { hasMessages: true }),
       ...(callIndex === 0 && warnings.size > 0 && { warnings: [...warnings] }),
       ...(callIndex === 0 && sizeWarnings.length > 0 && { sizeWarnings }),
+    };
+    return {
+      text: JSON.stringify(answer),
+      recordText: JSON.stringify(record),
+      hasWritten: own.some(({ hasWritten }) => hasWritten),
+      returnsData: own.some(({ returnsData }) => returnsData),
     };
   });
 }

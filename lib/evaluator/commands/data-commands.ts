@@ -17,6 +17,8 @@ import {
   parseInteger,
   wrongArity,
 } from './command.ts';
+import { SplitAndRetry } from '../resp/split-and-retry.ts';
+import { checkBounds } from '../view/bounds.ts';
 import type { View } from '../view/view.ts';
 import { BIT_FIELD_COMMANDS } from './bit-fields.ts';
 import { COUNTER_COMMANDS } from './counters.ts';
@@ -71,18 +73,21 @@ export function dataCommandOf(words: Words): DataCommand {
   return DATA_COMMANDS.get(nameOf(words))!;
 }
 
-/** Runs a known command whose arity is right. */
+/** Runs a known command whose arity is right. @throws SplitAndRetry if the view has outgrown its bounds. */
 export function runCommand(view: View, words: Words): Reply {
   const command = dataCommandOf(words);
   if (command.flags.includes('readonly') && !command.flags.includes('script_runner')) {
     for (const key of keysOf(command, words)) view.counts[view.has(key) ? 'hits' : 'misses'] += 1;
   }
+  let reply: Reply;
   try {
-    return command.run(view, argumentsOf(words), nameOf(words));
+    reply = command.run(view, argumentsOf(words), nameOf(words));
   } catch (error) {
-    if (!(error instanceof ReplyError)) throw error;
-    return { error: error.message };
+    if (!(error instanceof ReplyError) || error instanceof SplitAndRetry) throw error;
+    reply = { error: error.message };
   }
+  checkBounds(view);
+  return reply;
 }
 
 export function ping(args: Words): Reply {

@@ -17,8 +17,7 @@ export const MESSAGE_COMMANDS: DataCommands = {
 function publish(view: View, [channel, payload]: Arguments): Reply {
   const { audience } = view;
   if (audience?.refusal !== undefined) throw new ReplyError(audience.refusal);
-  view.messages.push({ channel, payload });
-  view.writtenBytes += channel.length + payload.length;
+  view.publish({ channel, payload });
   return audience === undefined ? 0 : countReceivers(audience, channel);
 }
 

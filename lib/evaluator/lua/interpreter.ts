@@ -16,7 +16,7 @@ interface Run extends Script {
   respVersion: RespVersion;
   /** Counts the calls of a void run since the last one that named a new key. */
   idleCallCount: number;
-  /** Holds the first internal error that a command has thrown. */
+  /** Holds the internal error or the exceeded bound that has ended the run. */
   failure?: { readonly error: unknown };
 }
 
@@ -63,7 +63,7 @@ export async function loadInterpreter(stepsMax: number): Promise<Interpreter> {
     // A limit that a void run exceeds says nothing about the run on the real rows.
     if (view.isVoid) return null;
     // A script that fails keeps its writes, as in Redis. One that is cut off must not, since it has not chosen to end.
-    throw new Error(`it has used up its memory or its ${stepsMax} steps`);
+    throw new Error(`it has used up its ${stepsMax} steps`);
   };
 }
 
@@ -73,11 +73,11 @@ export async function loadInterpreter(stepsMax: number): Promise<Interpreter> {
  */
 function answerCall(run: Run, words: Words): ReplyValue {
   try {
-    return toLua(replyOrEnd(run, words), run.respVersion);
+    if (run.failure === undefined) return toLua(replyOrEnd(run, words), run.respVersion);
   } catch (error) {
-    run.failure ??= { error };
-    return toLua(END_OF_RUN, run.respVersion);
+    run.failure = { error };
   }
+  return toLua(END_OF_RUN, run.respVersion);
 }
 
 /**

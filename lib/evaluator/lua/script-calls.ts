@@ -2,19 +2,25 @@ import { LIMITS } from '../../base/limits.ts';
 import { fitsArity, nameOf } from '../commands/command.ts';
 import { DATA_COMMANDS, runCommand } from '../commands/data-commands.ts';
 import { SESSION_COMMAND_NAMES, unknownCommand } from '../commands/unsupported.ts';
-import type { Words } from '../resp/words.ts';
+import { type Words, sizeOfWords } from '../resp/words.ts';
 import { type Reply, sizeOfReply } from '../resp/reply.ts';
+import { checkBounds } from '../view/bounds.ts';
 import type { View } from '../view/view.ts';
 
-/** Runs the command of a `redis.call`. */
+/** A script can invent any number of commands. */
+const WARNINGS_MAX = 100;
+
+/** Runs the command of a `redis.call`. @throws SplitAndRetry. */
 export function runFromScript(view: View, words: Words, isReadOnly: boolean): Reply {
   if (words.length === 0) return { error: 'ERR Please specify at least one argument for this call' };
+  // A command may copy its words several times, and one large allocation beyond a thread's heap ends the process.
+  checkBounds(view, sizeOfWords(words));
   const name = nameOf(words);
   const command = DATA_COMMANDS.get(name);
   if (command === undefined || command.flags.includes('noscript')) {
     const isKnown = command !== undefined || SESSION_COMMAND_NAMES.has(name);
     const error = isKnown ? `ERR '${name}' is not allowed from script` : unknownCommand(name);
-    view.warnings.add(error);
+    if (view.warnings.size < WARNINGS_MAX) view.warnings.add(error);
     return { error };
   }
   if (!fitsArity(command, words)) return { error: 'ERR Wrong number of args calling command from script' };

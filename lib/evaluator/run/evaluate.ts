@@ -1,12 +1,12 @@
 /** Works out what transactions reply and write. This module is pure, so it can run in any thread, and again. */
-import { COMMAND_LIMITS } from '../limits.ts';
+import { SplitAndRetry } from '../resp/split-and-retry.ts';
 import type { Words } from '../resp/words.ts';
 import { type Bytes, type Reply, type RespVersion, sizeOfReply } from '../resp/reply.ts';
 import { keysOf } from '../commands/command.ts';
 import { dataCommandOf, runCommand } from '../commands/data-commands.ts';
 import { isEval } from '../lua/script-cache.ts';
 import { type Audience, type Counts, type Interpreter, type Rows, View } from '../view/view.ts';
-import { type ResultBounds, checkBounds } from './result-bounds.ts';
+import { type Bounds, checkBounds, checkFitsBatch, checkReplyBytes } from '../view/bounds.ts';
 
 export interface Transaction {
   readonly commands: readonly Words[];
@@ -24,6 +24,16 @@ export interface Transaction {
 /** One reply for each command, or undefined if a watched key has changed. */
 export type TransactionResult = Reply[] | undefined;
 
+/** Says what one transaction has done. */
+export interface TransactionReport extends Readonly<Counts> {
+  /** True if it has changed a key, or has published. */
+  readonly hasWritten: boolean;
+  /** True if its scripts may have published, or have written a key that it does not name. */
+  readonly hasUndeclaredWrites: boolean;
+  /** True if its replies hold more than the short results of writes, and it has taken no member out of a collection. */
+  readonly returnsData: boolean;
+}
+
 export interface Evaluation extends Pick<
   View,
   | 'reads'
@@ -36,10 +46,7 @@ export interface Evaluation extends Pick<
   | 'messages'
 > {
   readonly results: readonly TransactionResult[];
-  /** The hits and misses of each transaction. */
-  readonly counts: readonly Counts[];
-  /** Says of each transaction whether its scripts may have published, or have written a key that it does not name. */
-  readonly hasUndeclaredWrites: readonly boolean[];
+  readonly reports: readonly TransactionReport[];
   /** True if a row, a value or a listing was missing. */
   readonly isVoid: boolean;
   readonly hasWholeRead: boolean;
@@ -49,12 +56,19 @@ export interface Evaluation extends Pick<
 export interface EvaluationParts {
   /** Transactions with scripts need this. */
   readonly interpreter?: Interpreter | undefined;
-  readonly bounds?: ResultBounds | undefined;
+  readonly bounds?: Bounds | undefined;
   /** Is called after each command. It may throw to end the evaluation. */
   readonly afterCommand?: () => void;
 }
 
-const WIDEST_BOUNDS: ResultBounds = { replyBytesMax: COMMAND_LIMITS.replyBytesMax };
+/** What one transaction has replied and done. */
+interface Outcome {
+  readonly replies: TransactionResult;
+  readonly report: TransactionReport;
+}
+
+/** A command that may write is expected to reply with a status, a number or a few of those. */
+const SHORT_REPLY_BYTES = 40;
 
 /**
  * Runs the transactions one after another, so that each sees the writes of those before it.
@@ -63,40 +77,70 @@ const WIDEST_BOUNDS: ResultBounds = { replyBytesMax: COMMAND_LIMITS.replyBytesMa
 export function evaluate(
   transactions: readonly Transaction[],
   rows: Rows,
-  { interpreter, bounds = WIDEST_BOUNDS, afterCommand }: EvaluationParts = {},
+  { interpreter, bounds, afterCommand }: EvaluationParts = {},
 ): Evaluation {
-  const view = new View(rows, interpreter);
+  const view = new View(rows, interpreter, bounds);
   let replyBytes = 0;
+  const noteReply = (bytes: number): void => {
+    replyBytes += bytes;
+    checkReplyBytes(view, replyBytes);
+    afterCommand?.();
+  };
+  try {
+    const outcomes = transactions.map((transaction) => runTransaction(view, transaction, noteReply));
+    if (!view.isVoid) {
+      view.encodeCollections();
+      checkBounds(view);
+      checkFitsBatch(view);
+    }
+    return evaluationOf(view, outcomes);
+  } catch (error) {
+    // A bound that a void run exceeds says nothing about the run on the real rows.
+    if (error instanceof SplitAndRetry && view.isVoid) return evaluationOf(view, []);
+    throw error;
+  }
+}
+
+function runTransaction(
+  view: View,
+  { commands, watched, seed = 0, audience }: Transaction,
+  noteReply: (bytes: number) => void,
+): Outcome {
+  view.audience = audience;
+  view.seed = seed;
+  view.counts = { hits: 0, misses: 0 };
+  view.hasTaken = false;
+  view.changedKeys.clear();
+  const messageCount = view.messages.length;
+  let surplusBytes = 0;
   const run = (words: Words): Reply => {
     const reply = runCommand(view, words);
+    const bytes = sizeOfReply(reply);
     view.nowUs += 1;
-    replyBytes += sizeOfReply(reply);
-    checkBounds(view, replyBytes, bounds);
-    afterCommand?.();
+    surplusBytes += bytes - (dataCommandOf(words).flags.includes('write') ? SHORT_REPLY_BYTES : 0);
+    noteReply(bytes);
     return reply;
   };
-  const counts: Counts[] = [];
-  const hasUndeclaredWrites: boolean[] = [];
-  const results = transactions.map(({ commands, watched = [], seed = 0, audience }) => {
-    view.audience = audience;
-    view.seed = seed;
-    view.counts = { hits: 0, misses: 0 };
-    counts.push(view.counts);
-    view.changedKeys.clear();
-    const messageCount = view.messages.length;
-    const isUnchanged = [...watched].every(([key, position]) => view.isAt(key, position));
-    const replies = isUnchanged ? commands.map(run) : undefined;
-    hasUndeclaredWrites.push(
-      commands.some(isEval) && (view.messages.length > messageCount || !namesAll(commands, view.changedKeys)),
-    );
-    return replies;
-  });
-  view.encodeCollections();
-  checkBounds(view, replyBytes, bounds);
+  const isUnchanged = [...(watched ?? [])].every(([key, position]) => view.isAt(key, position));
+  const replies = isUnchanged ? commands.map(run) : undefined;
+  const hasPublished = view.messages.length > messageCount;
+  const report = {
+    ...view.counts,
+    hasWritten: hasPublished || view.changedKeys.values().some((key) => view.writes.has(key)),
+    hasUndeclaredWrites: commands.some(isEval) && (hasPublished || !namesAll(commands, view.changedKeys)),
+    returnsData: surplusBytes > 0 && !view.hasTaken,
+  };
+  return { replies, report };
+}
+
+/** A void evaluation leaves out the values that it has written, which would only be copied between threads. */
+function evaluationOf(view: View, outcomes: readonly Outcome[]): Evaluation {
   const { reads, writes, removals, needsValues, missingListings, missingPages, warnings } = view;
-  const { unread, hasWholeRead, usesTime } = view;
+  const { unread, hasWholeRead, usesTime, isVoid } = view;
+  if (isVoid) writes.forEach((item, key) => item && writes.set(key, { value: '', keepsValue: false }));
   return {
-    results,
+    results: isVoid ? [] : outcomes.map(({ replies }) => replies),
+    reports: outcomes.map(({ report }) => report),
     reads,
     writes,
     removals,
@@ -104,9 +148,7 @@ export function evaluate(
     missingListings,
     missingPages,
     warnings,
-    messages: view.messages,
-    counts,
-    hasUndeclaredWrites,
+    messages: isVoid ? [] : view.messages,
     isVoid: unread.size > 0,
     hasWholeRead,
     usesTime,

@@ -2,21 +2,21 @@
 import type { Bytes } from '../resp/reply.ts';
 import type { Evaluation, Transaction } from './evaluate.ts';
 import type { ListingResult, Rows } from '../view/view.ts';
-import type { ResultBounds } from './result-bounds.ts';
+import type { Bounds } from '../view/bounds.ts';
 
 export interface WorkerData {
   /** The main thread sets this cell to 1 when it has answered a miss. */
   readonly isAnswered: Int32Array;
   /** Before each message, the worker puts the processor time that it has used so far into this cell. */
   readonly pausedAtCpuMs: Float64Array;
-  /** Without this limit, the worker loads no Lua. */
+  /** The number of Lua steps that a script may take. If it is undefined, the worker loads no Lua. */
   readonly stepsMax: number | undefined;
 }
 
 export interface ScriptRequest {
   readonly transactions: readonly Transaction[];
   readonly rows: Rows & { readonly pages?: ReadonlyMap<string, Bytes> };
-  readonly bounds: ResultBounds | undefined;
+  readonly bounds: Bounds | undefined;
   /** If true, the worker sends a `Miss` for what `rows` lacks, and sleeps until it gets the answer. */
   readonly waitsForRows: boolean;
 }

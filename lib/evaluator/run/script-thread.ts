@@ -4,12 +4,13 @@
  */
 import { once } from 'node:events';
 import { extname, join } from 'node:path';
+import { setFlagsFromString } from 'node:v8';
 import { Worker } from 'node:worker_threads';
 import { messageOf } from '../../base/errors.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
 import { SplitAndRetry } from '../resp/split-and-retry.ts';
+import type { Bounds } from '../view/bounds.ts';
 import type { Evaluation, Transaction } from './evaluate.ts';
-import type { ResultBounds } from './result-bounds.ts';
 import { cpuMsOf, setScriptDeadline } from './script-deadline.ts';
 import type { Fetch, Fetched, ScriptRequest, WorkerData, WorkerMessage } from './script-messages.ts';
 
@@ -27,7 +28,7 @@ export interface EvaluationOptions {
   readonly signal?: AbortSignal | undefined;
   /** With this function, a script waits for a row that it misses. */
   readonly fetch?: Fetch;
-  readonly bounds?: ResultBounds;
+  readonly bounds?: Bounds;
 }
 
 /** Says that a script has used up its steps, its memory or its time. */
@@ -119,6 +120,8 @@ export class ScriptThread {
 
   #start(): Worker {
     const { stepsMax, heapMibMax } = this.#settings;
+    // V8's flag would override `resourceLimits`. The threads that already run keep the limit that it gave them.
+    if (heapMibMax !== undefined) setFlagsFromString('--max-old-space-size=0');
     const worker = new Worker(join(import.meta.dirname, `script-worker${extname(import.meta.filename)}`), {
       execArgv: [],
       workerData: {
@@ -167,7 +170,8 @@ export class ScriptThread {
       return message;
     } catch (cause) {
       await this.stop();
-      throw new ScriptEnded(cause);
+      const isOutOfMemory = (cause as NodeJS.ErrnoException).code === 'ERR_WORKER_OUT_OF_MEMORY';
+      throw new ScriptEnded(isOutOfMemory ? new Error('it has used up the memory of its thread') : cause);
     }
   }
 

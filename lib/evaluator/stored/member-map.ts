@@ -15,6 +15,8 @@ export interface Decoder {
   decodeIndex(stored: Bytes): Index;
 }
 
+/** A member takes about this much memory on top of its bytes. */
+const MEMBER_BYTES = 100;
 const PLAIN_DECODER: Decoder = { decodeMembers, decodeIndex };
 
 /** Opens a stored value, or makes a tree of new members. @throws ReplyError if the value is damaged. */
@@ -43,6 +45,8 @@ export function memberTreeOf(
 
 export class MemberMap<Type extends CollectionType = CollectionType> {
   readonly tree: MemberTree;
+  /** About how much more memory the members take than when they were read. */
+  addedBytes = 0;
 
   constructor(tree: MemberTree) {
     this.tree = tree;
@@ -157,7 +161,9 @@ export class MemberMap<Type extends CollectionType = CollectionType> {
     if (path === undefined) return;
     const members = path.at(-1)!.members!;
     const sizeBefore = members.size;
+    this.addedBytes -= memoryOf(name, members);
     change(members);
+    this.addedBytes += memoryOf(name, members);
     for (const branch of path) {
       branch.count += members.size - sizeBefore;
       branch.isChanged = true;
@@ -167,4 +173,10 @@ export class MemberMap<Type extends CollectionType = CollectionType> {
   #pathTo(name: Bytes): readonly Branch[] | undefined {
     return this.tree.pathTo(this.tree.root.height === 0 ? 0 : checksumOf(name));
   }
+}
+
+function memoryOf(name: Bytes, members: Members): number {
+  const content = members.get(name);
+  if (content === undefined) return 0;
+  return name.length + (typeof content === 'string' ? content.length : 0) + MEMBER_BYTES;
 }

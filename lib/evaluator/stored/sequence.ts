@@ -25,11 +25,15 @@ import { type Line, TreeWriter, type WrittenCollection, entriesMaxFor } from './
 /** Each write logs the whole head, so its ends and its index are this much smaller than the pages of other types. */
 const HEAD_SHARE = 1 / 4;
 const HEAD_ENTRIES_MIN = 2;
+/** A line takes about this much memory on top of its bytes. */
+const LINE_BYTES = 32;
 
 export class Sequence {
   readonly type: SequenceType;
   /** The highest id that a stream has ever had. A list has none, and neither has a stream that does not exist. */
   lastId: Bytes | undefined;
+  /** About how much more memory the lines take than when they were read. Lines that leave the middle still count. */
+  addedBytes = 0;
   readonly #key: Bytes;
   readonly #middle: LineTree;
   #front: readonly Bytes[];
@@ -86,6 +90,7 @@ export class Sequence {
   insert(place: number, lines: readonly Bytes[]): void {
     const middleStart = this.#front.length;
     const backStart = middleStart + this.#middle.size;
+    this.addedBytes += memoryOf(lines);
     if (place >= backStart && place > 0) this.#back = inserted(this.#back, place - backStart, lines);
     else if (place <= middleStart) this.#front = inserted(this.#front, place, lines);
     else this.#middle.insert(place - middleStart, lines);
@@ -98,9 +103,11 @@ export class Sequence {
     const middleStart = this.#front.length;
     const backStart = middleStart + middle.size;
     const [reachesFront, reachesBack] = [start === 0, end >= this.size];
+    const [backFrom, backBefore] = [Math.max(0, start - backStart), Math.max(0, end - backStart)];
+    this.addedBytes -=
+      memoryOf(this.#front.slice(start, end)) + memoryOf(this.#back.slice(backFrom, backBefore));
     this.#front = this.#front.toSpliced(start, end - start);
-    const backFrom = Math.max(0, start - backStart);
-    this.#back = this.#back.toSpliced(backFrom, end - backStart - backFrom);
+    this.#back = this.#back.toSpliced(backFrom, backBefore - backFrom);
     let from = Math.max(0, start - middleStart);
     let before = Math.min(middle.size, end - middleStart);
     if (from >= before) return;
@@ -159,6 +166,10 @@ export class Sequence {
 
 function inserted(lines: readonly Bytes[], place: number, added: readonly Bytes[]): readonly Bytes[] {
   return [...lines.slice(0, place), ...added, ...lines.slice(place)];
+}
+
+function memoryOf(lines: readonly Bytes[]): number {
+  return sizeOfLines(lines) + LINE_BYTES * lines.length;
 }
 
 function lineOf(text: Bytes): Line {

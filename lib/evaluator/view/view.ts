@@ -16,6 +16,7 @@ import { writeMembers } from '../stored/member-writer.ts';
 import { isHead, measure } from '../stored/page-refs.ts';
 import { Sequence } from '../stored/sequence.ts';
 import {
+  type Contents,
   type Members,
   damageMessage,
   decodeString,
@@ -28,6 +29,7 @@ import type { Words } from '../resp/words.ts';
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
 import type { Message } from '../stored/channel-layout.ts';
 import { KeyLayout } from '../stored/key-layout.ts';
+import { type Bounds, WIDEST_BOUNDS } from './bounds.ts';
 
 export interface Item {
   /** The value in its stored form, which tells its type. */
@@ -123,6 +125,8 @@ const SEED_STEP = 0x4f1bbcdd;
 
 /** A command that asks for more pages than this at once is a whole read. So many leaves have up to 1 MiB. */
 const SMALL_READ_PAGES_MAX = 64;
+/** A key or a message takes about this much memory on top of its bytes. */
+const ENTRY_BYTES = 200;
 
 export function mayHavePages(key: Bytes, paging: Paging | undefined): boolean {
   return paging?.isAllowed === true && new KeyLayout(paging.prefix).hasRoomForPages(key);
@@ -148,8 +152,11 @@ export class View {
   counts: Counts = { hits: 0, misses: 0 };
   /** The keys that the running transaction has written or deleted. */
   readonly changedKeys = new Set<Bytes>();
-  /** The size of all values and pages that were written, also of those that a later command has replaced. */
-  writtenBytes = 0;
+  /** True if the running transaction has taken members out of a collection. */
+  hasTaken = false;
+  /** About how much memory the keys, the written values, the added members and the messages take. */
+  heldBytes = 0;
+  readonly bounds: Bounds;
   readonly nowMs: number;
   /** What TIME replies. It stands still within a script, and advances after each command of a client. */
   nowUs: number;
@@ -165,11 +172,16 @@ export class View {
   readonly #collections = new Map<Bytes, MemberMap | Sequence>();
   /** The keys whose changed collections have no value in `writes` yet. */
   readonly #unencoded = new Set<Bytes>();
+  /** The size of each collection before the command that has last asked for it. */
+  readonly #sizesBefore = new Map<Bytes, number>();
+  /** The part of `heldBytes` that the content of each written key takes. */
+  readonly #contentBytes = new Map<Bytes, number>();
   readonly #rows: Rows;
   readonly #interpreter: Interpreter | undefined;
 
-  constructor(rows: Rows, interpreter: Interpreter | undefined) {
+  constructor(rows: Rows, interpreter: Interpreter | undefined, bounds = WIDEST_BOUNDS) {
     this.#rows = rows;
+    this.bounds = bounds;
     this.nowMs = rows.nowMs;
     this.nowUs = rows.nowUs ?? 1_000 * rows.nowMs;
     this.#interpreter = interpreter;
@@ -221,7 +233,7 @@ export class View {
     if (found === 'none') return this.#open(key, type, new Map());
     if (found !== type) throw wrongType();
     if (!this.#collections.has(key)) this.#collections.set(key, this.#open(key, type, this.#get(key)!.value));
-    return this.#collections.get(key) as MemberMap<Type>;
+    return this.#handOut(key) as MemberMap<Type>;
   }
 
   /** Works like `members`, for a list or a stream. */
@@ -232,17 +244,18 @@ export class View {
     if (!this.#collections.has(key)) {
       this.#collections.set(key, this.#openSequence(key, type, this.#get(key)!.value));
     }
-    return this.#collections.get(key) as Sequence;
+    return this.#handOut(key) as Sequence;
   }
 
   /** Writes what `members` or `sequence` has returned, and keeps the deadline. Only a stream may stay empty. */
   saveMembers(key: Bytes, members: MemberMap | Sequence): void {
+    if (members === this.#collections.get(key)) this.hasTaken ||= members.size < this.#sizesBefore.get(key)!;
     this.#setCollection(key, members, this.deadlineMsOf(key));
   }
 
   /** Replaces whatever the key holds, and its deadline. */
   replaceMembers<Type extends CollectionType>(key: Bytes, type: Type, members: Members<Type>): void {
-    this.#setCollection(key, this.#open(key, type, members), undefined);
+    this.#setCollection(key, this.#newMembers(key, type, members), undefined);
   }
 
   /** Gives the key `to` the value and the deadline of `from`, which has to exist. */
@@ -264,27 +277,27 @@ export class View {
           ? members.write(paging!.leafBytes, mayHavePages(key, paging))
           : writeMembers(members.tree, paging!.leafBytes, mayHavePages(key, paging));
       this.writes.set(key, { ...this.writes.get(key)!, ...written });
-      this.writtenBytes += written.value.length;
-      written.pages.forEach((page) => (this.writtenBytes += page.length));
+      const pageBytes = written.pages.values().reduce((bytes, page) => bytes + page.length, 0);
+      this.#noteContent(key, written.value.length + pageBytes);
     }
   }
 
   has(key: Bytes): boolean {
-    if (!this.writes.has(key) && !this.reads.has(key)) this.reads.set(key, 'existence');
+    if (!this.writes.has(key)) this.#noteRead(key, 'existence');
     return this.#peek(key) !== undefined;
   }
 
   /** Returns undefined if the key is missing, or has no deadline. */
   deadlineMsOf(key: Bytes): number | undefined {
-    if (!this.writes.has(key)) this.reads.set(key, 'row');
+    if (!this.writes.has(key)) this.#noteRead(key, 'row');
     return this.#peek(key)?.deadlineMs;
   }
 
   /** A deadline that has passed deletes the key. */
   set(key: Bytes, { value, deadlineMs }: Item): void {
     this.#forgetCollection(key);
-    this.writtenBytes += value.length;
     this.#write(key, { value, deadlineMs, keepsValue: false });
+    if (this.writes.get(key) !== undefined) this.#noteContent(key, value.length);
   }
 
   /** Sets the value, and keeps the deadline. */
@@ -305,20 +318,26 @@ export class View {
     this.changedKeys.add(key);
     // A script does not wait for this row, because one that deletes thousands of keys would wait for each.
     if (!this.writes.has(key) && !this.#rows.items.has(key)) {
-      if (!this.reads.has(key)) this.reads.set(key, 'existence');
+      this.#noteRead(key, 'existence');
       this.unread.add(key);
       return false;
     }
     if (!this.has(key)) return false;
     this.#forgetCollection(key);
+    if (this.#contentBytes.has(key)) this.#noteContent(key, 0);
     this.writes.set(key, undefined);
     return true;
+  }
+
+  publish(message: Message): void {
+    this.messages.push(message);
+    this.heldBytes += message.channel.length + message.payload.length + ENTRY_BYTES;
   }
 
   /** Returns whether the key's last write has this position. Undefined stands for a missing key. */
   isAt(key: Bytes, position: string | undefined): boolean {
     if (this.writes.has(key)) return false;
-    this.reads.set(key, 'row');
+    this.#noteRead(key, 'row');
     return this.#rows.items.get(key)?.position === position;
   }
 
@@ -352,11 +371,41 @@ export class View {
 
   #get(key: Bytes): Item | undefined {
     if (this.#showsStoredValue(key)) {
-      this.reads.set(key, 'row');
+      this.#noteRead(key, 'row');
       this.needsValues = true;
       if (this.#rows.lacksValues === true) this.unread.add(key);
     }
     return this.#peek(key);
+  }
+
+  #noteRead(key: Bytes, dependency: Dependency): void {
+    this.#noteKey(key);
+    if (dependency === 'row' || !this.reads.has(key)) this.reads.set(key, dependency);
+  }
+
+  #noteKey(key: Bytes): void {
+    if (!this.reads.has(key) && !this.writes.has(key)) this.heldBytes += key.length + ENTRY_BYTES;
+  }
+
+  #noteContent(key: Bytes, bytes: number): void {
+    this.heldBytes += bytes - (this.#contentBytes.get(key) ?? 0);
+    this.#contentBytes.set(key, bytes);
+  }
+
+  #handOut(key: Bytes): MemberMap | Sequence {
+    const members = this.#collections.get(key)!;
+    this.#sizesBefore.set(key, members.size);
+    return members;
+  }
+
+  #newMembers(
+    key: Bytes,
+    type: CollectionType,
+    entries: Iterable<[Bytes, Contents[CollectionType]]>,
+  ): MemberMap {
+    const members = this.#open(key, type, new Map());
+    for (const [name, content] of entries) members.set(name, content);
+    return members;
   }
 
   #open<Type extends CollectionType>(key: Bytes, type: Type, content: Bytes | Members): MemberMap<Type> {
@@ -371,7 +420,7 @@ export class View {
 
   #copyOfMembers(from: Bytes, to: Bytes): MemberMap | Sequence {
     const type = this.typeOf(from) as MarkedType;
-    if (!isSequenceType(type)) return this.#open(to, type, new Map(this.members(from, type).entries()));
+    if (!isSequenceType(type)) return this.#newMembers(to, type, this.members(from, type).entries());
     const original = this.sequence(from, type);
     const copy = this.#openSequence(to, type, undefined);
     copy.insert(0, original.slice(0, original.size));
@@ -400,6 +449,7 @@ export class View {
     this.set(key, { value: '', deadlineMs });
     this.#collections.set(key, members);
     this.#unencoded.add(key);
+    this.#noteContent(key, Math.max(0, members.addedBytes));
   }
 
   #forgetCollection(key: Bytes): void {
@@ -419,8 +469,9 @@ export class View {
   }
 
   #write(key: Bytes, item: WrittenItem): void {
+    if ((item.deadlineMs ?? Infinity) <= this.nowMs) return void this.delete(key);
+    this.#noteKey(key);
     this.changedKeys.add(key);
-    if ((item.deadlineMs ?? Infinity) > this.nowMs) this.writes.set(key, item);
-    else this.delete(key);
+    this.writes.set(key, item);
   }
 }

@@ -158,8 +158,8 @@ function repliesFrom(
   decoder: Rows['decoder'],
 ): Reply[] | undefined {
   const rows = { items, nowMs: 0, pages: context.pageCache, isMainThread: true, decoder };
-  const { results, missingPages, counts } = evaluate([{ commands }], rows);
+  const { results, missingPages, reports } = evaluate([{ commands }], rows);
   if (missingPages.size > 0) return undefined;
-  context.stats.noteReads(counts[0]!);
+  context.stats.noteReads(reports[0]!);
   return results[0];
 }

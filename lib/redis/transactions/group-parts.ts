@@ -4,6 +4,7 @@ import type { CommandClock } from '../../evaluator/run/command-clock.ts';
 import type { ScriptThread } from '../../evaluator/run/script-thread.ts';
 import type { GatewayStats } from '../observe/gateway-stats.ts';
 import type { Cluster } from '../store/cluster.ts';
+import type { DataReturns } from './data-returns.ts';
 import type { ReadSources } from './read-set.ts';
 import type { SizeWatch } from './size-watch.ts';
 import type { WholeReads } from './whole-reads.ts';
@@ -18,6 +19,7 @@ export interface GroupParts extends Pick<Environment, 'clock' | 'random'>, ReadS
   readonly wholeReads: WholeReads;
   readonly commandClock: CommandClock;
   readonly sizeWatch: SizeWatch;
+  readonly dataReturns: DataReturns;
   readonly leafBytes: number;
   readonly stats: GatewayStats;
   readonly warn: (message: string) => void;

@@ -194,16 +194,19 @@ export class OptimisticRun {
     }
   }
 
-  #finish(jobs: readonly Job[], { results, writes, warnings, counts }: Evaluation): void {
-    const { cluster, stats, warn, pageCache } = this.#parts;
+  #finish(jobs: readonly Job[], { results, writes, warnings, reports }: Evaluation): void {
+    const { cluster, stats, warn, pageCache, dataReturns } = this.#parts;
     for (const [key, item] of writes) {
       cluster.nearCache?.noteWrite(this.#database.layout.storedKey(key));
       item?.pages?.forEach((value, id) => pageCache.add(id, value));
       if (item?.replacedIds !== undefined) pageCache.noteReplaced(item.replacedIds);
     }
-    for (const each of counts) stats.noteReads(each);
     for (const warning of warnings) warn(warning);
-    for (const [index, job] of jobs.entries()) job.result.resolve(results[index]);
+    for (const [index, job] of jobs.entries()) {
+      stats.noteReads(reports[index]!);
+      if (job.mayWrite) dataReturns.note(job.transaction, reports[index]!);
+      job.result.resolve(results[index]);
+    }
   }
 }
 

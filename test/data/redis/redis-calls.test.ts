@@ -10,7 +10,7 @@ import { boundsIn } from '../../../lib/server/config/eviction-option.ts';
 import { ArbitratedCluster } from '../../cluster/arbitration/arbitrated-cluster.ts';
 import { executeSingle } from '../../support/execute.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
-import type { Machine } from '../../support/memory-cluster.ts';
+import { type Machine, MemoryCluster } from '../../support/memory-cluster.ts';
 import { put } from '../past/undo-pair.ts';
 import { type CallTerms, documentOf, executeRedis, newRequest } from './redis-request.ts';
 
@@ -168,6 +168,30 @@ describe('Redis commands on the primary', () => {
       ]);
     });
 
+    it('logs nothing beside a call that writes', async () => {
+      const [, reading] = await cluster.clock.until(Promise.all([send(['append k x']), send(['getex k'])]));
+      expect(reading).to.include({ isRecorded: false, ack: 1 });
+      expect(reading.text).to.contain('x');
+    });
+
+    it('waits for no replica that is down, unless that has to stay in step', async () => {
+      const pair = await MemoryCluster.pair();
+      pair.primary.node.reconfigure({ ...LIVE, ackDefault: 1 });
+      await pair.cluster.clock.until(executeRedis(pair.primary.node.writes, ['set k v']));
+      pair.replica.kill();
+      const reading = executeRedis(pair.primary.node.writes, ['setnx k other']);
+      expect(await pair.cluster.clock.until(reading)).to.include({ text: '{"results":[[0]]}' });
+      await pair.cluster.stopAll();
+    });
+
+    it('does not come from a primary whose leases have run out, though it has not noticed a fault yet', async () => {
+      cluster.isolate(primary);
+      await cluster.until(() => primary.node.report.status().inStep === false);
+      const outcome = await codeOf(send(['getdel k']).then(({ declined }) => declined ?? 'answered'));
+      expect(outcome).not.to.equal('answered');
+      cluster.heal();
+    });
+
     it('does not come from a primary that has been replaced', async () => {
       cluster.isolate(primary);
       await cluster.until(() => replica.node.role === 'primary');
@@ -241,6 +265,43 @@ describe('Redis commands on the primary', () => {
       const document = { transactions: [{ ...documentOf(['append k b']).transactions[0]!, watched }] };
       expect((await run([], { document })).text).to.equal('{"results":[[2]]}');
       expect((await run([], { document })).text).to.equal('{"results":[null]}');
+    });
+  });
+
+  describe('P15, a record', () => {
+    const TEXT = 'x'.repeat(KIB);
+    beforeEach(() => run([`hset session data ${TEXT}`, `set page ${TEXT}`, `rpush jobs ${TEXT} ${TEXT}`]));
+
+    for (const commands of [
+      ['hgetall session', 'expire session 3600'],
+      ['mget page', 'incr views'],
+      ['getex page ex 3600'],
+      ['hset session seen now', 'hgetall session'],
+    ]) {
+      it(`holds no copy of what ${commands.join(' and ')} read`, async () => {
+        const lsnBefore = endLsn();
+        expect(await run(commands)).to.include({ declined: 'returns-data' });
+        expect(endLsn()).to.equal(lsnBefore);
+      });
+    }
+
+    it('holds no such copy on demand either', async () => {
+      expect(await run(['getex page'], { needsRecord: true })).to.include({
+        text: '{"declined":"returns-data"}',
+      });
+    });
+
+    it('holds the job that a transaction has taken, and the results of counters', async () => {
+      for (const commands of [
+        ['lindex jobs 0', 'ltrim jobs 1 -1'],
+        ['lpop jobs'],
+        Array(50).fill('incrbyfloat n 0.1'),
+      ]) {
+        const request = newRequest();
+        const [first, retry] = [await run(commands, { request }), await run(commands, { request })];
+        expect(first.declined).to.equal(undefined);
+        expect(JSON.parse(retry.text)).to.deep.equal({ results: JSON.parse(first.text).results });
+      }
     });
   });
 

@@ -4,6 +4,7 @@ import type { Fetch } from '../../../lib/evaluator/run/script-messages.ts';
 import { ScriptThread } from '../../../lib/evaluator/run/script-thread.ts';
 import { eventually } from '../../support/cluster.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
+import { outputOf } from '../gateway-process.ts';
 
 describe('the thread for scripts', () => {
   const sandbox = createSandbox();
@@ -15,6 +16,27 @@ describe('the thread for scripts', () => {
   afterEach(async () => {
     sandbox.restore();
     await thread.stop();
+  });
+
+  it('has its own heap limit in a process that has a higher one, as the launcher gives it (slow)', async () => {
+    const program = `
+      const { ScriptThread } = await import('${import.meta.resolve('../../../lib/evaluator/run/script-thread.ts')}');
+      const clock = { monotonicMs: () => 0, setTimer: () => ({ cancel() {} }) };
+      const thread = new ScriptThread(clock, { msMax: 1_000, heapMibMax: 32 });
+      const commands = Array.from({ length: 60 }, (_, index) => ['setrange', 'k', String(1e6 + index), 'x']);
+      const items = new Map([['k', undefined]]);
+      (await thread.untilReady()).ref();
+      const reads = commands.flatMap((words) => [words, ['get', 'k']]);
+      await thread.evaluate([{ commands: reads }], { items, nowMs: 0 }).catch(({ message }) => console.log(message));
+      await thread.stop();`;
+    const output = await outputOf(
+      process.execPath,
+      '--max-old-space-size=1024',
+      '--input-type=module',
+      '-e',
+      program,
+    );
+    expect(output).to.contain('it has used up the memory of its thread');
   });
 
   it('keeps waiting for a row if the wake-up for the previous row comes late', async () => {

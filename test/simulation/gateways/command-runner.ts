@@ -1,6 +1,7 @@
 /** The part of a gateway that runs commands, in a simulated world. It has no connections, scripts or near cache. */
 import type { BorrowingClient } from '../../../lib/client/borrowing-client.ts';
 import { Caller } from '../../../lib/redis/caller.ts';
+import { DataReturns } from '../../../lib/redis/transactions/data-returns.ts';
 import { SizeWatch } from '../../../lib/redis/transactions/size-watch.ts';
 import { GATEWAY_LIMITS } from '../../../lib/redis/limits.ts';
 import { COMMAND_LIMITS } from '../../../lib/evaluator/limits.ts';
@@ -43,6 +44,7 @@ export class CommandRunner implements Disposable {
     const cluster = new Cluster(client, undefined, prefix, breakerParts);
     // No command here runs a script, so this thread never starts.
     const thread = new ScriptThread(clock, GATEWAY_LIMITS.script);
+    const scripts = new ScriptCache();
     this.#database = new Database(cluster, prefix);
     this.#queue = new TransactionQueue({
       clock,
@@ -54,7 +56,8 @@ export class CommandRunner implements Disposable {
       scans: new KeyScans(new ScanCursors(prefix, { cluster, clock, warn })),
       pageCache: new PageCache(() => 0),
       sizeWatch: new SizeWatch(undefined, stats, warn),
-      scripts: new ScriptCache(),
+      scripts,
+      dataReturns: new DataReturns(scripts),
       scriptThread: thread,
       longScriptThread: thread,
       wholeReads: new WholeReads(clock, thread, () => true),

@@ -1,0 +1,64 @@
+import { expect } from 'chai';
+import { RedisCall } from '../../../lib/data/redis/redis-call.ts';
+import { RoundCommits } from '../../../lib/data/redis/round-commits.ts';
+import { noChange } from '../../../lib/data/redis/round-plan.ts';
+import { type RedisWrite, executeBatch } from '../../../lib/data/write-api.ts';
+import type { WriteTarget } from '../../../lib/data/write-target.ts';
+import { ScriptCache } from '../../../lib/evaluator/lua/script-cache.ts';
+import { Grant } from '../../../lib/http/access/grant.ts';
+import type { Engine } from '../../../lib/storage/engine.ts';
+import { pause } from '../../support/cluster.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
+import { MemoryCluster } from '../../support/memory-cluster.ts';
+import { put } from '../past/undo-pair.ts';
+import { documentOf, executeRedis, newRequest } from './redis-request.ts';
+
+describe('a round of Redis commands', () => {
+  it('commits nothing into other data than it has read', async () => {
+    const current = { engine: {}, gate: { execute: () => expect.fail('the round was committed') } };
+    const commits = new RoundCommits({
+      clock: new FakeClock(),
+      metrics: { redisDeclined: () => expect.fail('nothing is declined') },
+      writable: () => current as unknown as WriteTarget,
+      admit: () => {},
+    });
+    const write = { document: documentOf([]), grant: Grant.ANONYMOUS, durability: {}, request: newRequest() };
+    const call = new RedisCall(write as unknown as RedisWrite, []);
+    const answers = [{ text: '', recordText: '', hasWritten: true, returnsData: false }];
+    const plan = { operations: noChange(call.layout), answers, writtenKeys: [], messageKeys: [] };
+    const failure = await commits.commit([call], plan, {} as Engine).catch((error: unknown) => error);
+    expect(failure).to.have.property('code', 'not-primary');
+  });
+
+  it('P10: waits for the turn of a key that its script has not declared (slow)', async () => {
+    const { cluster, primary } = await MemoryCluster.pair();
+    const { clock } = cluster;
+    const { writes, reads } = primary.node;
+    const source = "return redis.call('append', 'k', 'c')";
+    const runScript = (): Promise<unknown> =>
+      executeRedis(writes, [`eval ${new ScriptCache().shaOf(source)} 0`], {
+        document: { scripts: [source] },
+      });
+    const inTurn = (lsn: number, id?: string) => {
+      const ifMatch = [{ ...reads.read('db/k')!.position, lsn }];
+      const batch = [{ operation: put('db/k', 'b'), condition: { ifMatch } }];
+      return clock.until(executeBatch(writes, batch, {}, { turn: { lengthMs: 500, id } }));
+    };
+    /** The cluster's time passes more slowly than the real one, in which the script's thread works. */
+    const step = (): Promise<unknown> => Promise.all([pause(5), clock.advance(1)]);
+    const stepUntil = async (work: Promise<unknown>): Promise<void> => {
+      while ((await Promise.race([work.then(() => 'ended'), step()])) !== 'ended');
+    };
+    await stepUntil(runScript());
+
+    const lost = await inTurn(0);
+    const { lsn } = reads.read('db/k')!.position;
+    const appending = runScript();
+    // The pauses are lower bounds, which let the script's thread answer and a wrong write commit.
+    for (let passedMs = 0; passedMs < 40; passedMs += 1) await step();
+    expect(await inTurn(lsn, 'turn' in lost ? lost.turn.id : undefined)).to.include({ outcome: 'written' });
+    await stepUntil(appending);
+    expect(reads.read('db/k')!.value).to.equal('bc');
+    await cluster.stopAll();
+  });
+});
