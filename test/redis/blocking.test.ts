@@ -265,6 +265,32 @@ describeOnBothPaths('a blocked command', (path) => {
     }
   }
 
+  it('puts the elements of several clients that have left back in their order (Q6)', async () => {
+    await producer.call('rpush', 'jobs', 'a', 'b', 'c');
+    const first = await rig.sendAndHold('rpush jobs d\r\n');
+    const blocked = [await block('blpop jobs 0'), await block('blpop jobs 0')];
+    await rig.link.deliver(WRITES);
+    await first.take(1);
+    await rig.link.untilHolding();
+    for (const { wire } of blocked) wire.socket.destroy();
+    await eventually(async () => figures().blockedClients === 0);
+    await rig.link.deliver();
+    await eventually(async () => figures().returnedElements === 2);
+    expect(await producer.call('lrange', 'jobs', '0', '-1')).to.equal('*4 $1 a $1 b $1 c $1 d');
+  });
+
+  it('wakes the next command if it takes from another key than the one that has woken it (Q4)', async () => {
+    const { reply: first } = await block('brpop other jobs 0');
+    const { reply: next } = await block('brpop jobs 0');
+    await untilQuiet();
+    rig.link.holds = WRITES;
+    await producer.call('rpush', 'jobs', 'a');
+    await rig.link.untilHolding();
+    await producer.call('rpush', 'other', 'b');
+    await rig.link.deliver();
+    expect([await first, await next]).to.deep.equal(['*2 $5 other $1 b', '*2 $4 jobs $1 a']);
+  });
+
   it('loses its connection at a stop, which waits for the element on its way back (Q6)', async () => {
     await producer.call('rpush', 'jobs', 'a');
     const wire = await rig.sendAndHold('brpop jobs 0\r\n');
