@@ -2,6 +2,7 @@
  * The client of the Redis gateway, which can also borrow keys for its near cache. The package does not export it,
  * because each program that exits with a lease would stall writers.
  */
+import { isShiplogError } from '../base/coded-error.ts';
 import { GATEWAYS_ROUTE, type GatewayReport } from '../protocol/gateway-document.ts';
 import type { LoanAnswer, LoanPoll } from '../protocol/loan-document.ts';
 import type { TurnRequest } from '../protocol/turn-document.ts';
@@ -18,11 +19,12 @@ import {
 import { type RedisResult, type RedisTerms, redisCall } from './calls/redis-call.ts';
 import { askingForTurn } from './calls/turn.ts';
 import { Client, type ConnectOptions } from './client.ts';
-import { OutcomeUnknown } from './errors.ts';
+import { OutcomeUnknown, httpStatusOf } from './errors.ts';
 import { Nodes } from './nodes.ts';
-import { isRefusalOfCall } from './routing/cluster-facts.ts';
+import { type StatusFacts, factsFrom, isRefusalOfCall } from './routing/cluster-facts.ts';
+import { type RouteState, probeRedisRoute } from './routing/route-probe.ts';
 
-export type { RedisResult, RedisTerms };
+export type { RedisResult, RedisTerms, RouteState };
 export { type GrantedTurn, turnIn } from './calls/turn.ts';
 
 /** The lease has ended long before this time. */
@@ -79,6 +81,21 @@ export class BorrowingClient extends Client {
     return this.session.nodes.facts.hasRedisRoute();
   }
 
+  /** Returns for each URL whether it leads to the route of `runRedis`. It writes nothing, and never rejects. */
+  probeRedisRoute(options: CallOptions): Promise<readonly RouteState[]> {
+    const { nodes } = this.session;
+    return Promise.all(
+      nodes.urls.map((url) => probeRedisRoute((call) => nodes.sendOnce(url, call, options))),
+    );
+  }
+
+  /** Asks each URL anew, and returns the facts of the nodes that answer. It never rejects. */
+  async factsOfEachNode(options: CallOptions): Promise<readonly StatusFacts[]> {
+    const { nodes } = this.session;
+    const answers = nodes.urls.map((url) => factsFrom((call) => nodes.sendOnce(url, call, options)));
+    return (await Promise.all(answers)).filter((facts) => facts !== undefined);
+  }
+
   /** Sends a `RedisRequest`. It is ordered and settled like a batch. */
   async runRedis(body: string, terms: RedisTerms, options: CallOptions): Promise<RedisResult> {
     const result = await this.session.run(redisCall(body, terms), options);
@@ -110,20 +127,23 @@ export class BorrowingClient extends Client {
     });
   }
 
-  /** Returns false if a node or a proxy refuses such reports. */
+  /**
+   * Sends a report to the first URL, without a retry, because the next report is soon due.
+   * @returns false if a node or a proxy refuses such reports.
+   */
   async report(report: GatewayReport, signal: AbortSignal): Promise<boolean> {
     const call: Call<unknown> = {
       ...document(GATEWAYS_ROUTE),
       method: 'POST',
       headers: { 'content-type': 'application/json' },
       body: JSON.stringify(report),
-      mayLackRoute: true,
     };
+    const { nodes } = this.session;
     try {
-      await this.session.run(call, { timeout: REPORT_TIMEOUT, signal });
+      await nodes.sendOnce(nodes.urls[0]!, call, { timeout: REPORT_TIMEOUT, signal });
       return true;
     } catch (error) {
-      if (isRefusalOfCall(error)) return false;
+      if (isRefusalOfCall(error) || isPageOrRedirect(error)) return false;
       throw error;
     }
   }
@@ -133,4 +153,10 @@ export class BorrowingClient extends Client {
     if (answer.ack === 'memory') this.session.nodes.readAtWriter();
     return answer;
   };
+}
+
+/** Returns true if another server than a node has answered with a success or a redirect. */
+function isPageOrRedirect(error: unknown): boolean {
+  if (!isShiplogError(error, 'peer-protocol')) return false;
+  return error.extra['status'] === undefined || httpStatusOf(error) < 400;
 }

@@ -2,7 +2,7 @@
  * The client's way to the nodes of a cluster. `Nodes` limits the requests in flight, gives each write its
  * idempotency key, and hands the request to `RetriedRequest`.
  */
-import { CodedError } from '../base/coded-error.ts';
+import { CodedError, isShiplogError } from '../base/coded-error.ts';
 import { SEES_FILLS_HEADER } from '../protocol/eviction-bound.ts';
 import type { CallOptions } from './call-types.ts';
 import { type Call, type CallRequest, type RequestLane, resultOf } from './calls/calls.ts';
@@ -12,6 +12,7 @@ import { mayQueueCalls } from './queues/may-queue-calls.ts';
 import { Semaphore } from './queues/semaphore.ts';
 import { UnsettledWrites } from './queues/unsettled-writes.ts';
 import type { Channel } from './request/channel.ts';
+import { Exchange } from './request/exchange.ts';
 import { fetchChannel } from './request/fetch-channel.ts';
 import { privateCaChannel, nodeChannel, trustedCas } from './request/node-channel.ts';
 import { socketChannel } from './request/sockets/socket-channel.ts';
@@ -132,6 +133,10 @@ export class Nodes {
     return ca ? privateCaChannel(ca, this.#plainChannel) : this.#plainChannel;
   }
 
+  get urls(): readonly string[] {
+    return this.#context.selector.urls;
+  }
+
   timeoutMsOf({ timeout }: CallOptions): number {
     return timeout === undefined ? this.#timeoutMs : msOf(timeout);
   }
@@ -223,6 +228,24 @@ export class Nodes {
     } finally {
       lane.release();
       noteEnd?.();
+    }
+  }
+
+  /**
+   * Sends a call that writes nothing to one URL, without a retry. Its answer does not change where other calls go.
+   * @throws TransportError; the error of the node or of a proxy.
+   */
+  async sendOnce<Result>(url: string, call: Call<Result>, options: CallOptions): Promise<Result> {
+    const { channel, tokens } = this.#context;
+    if (tokens.isUnread) await tokens.reload();
+    const limits = { totalMs: this.timeoutMsOf(options), signal: options.signal };
+    const exchange = new Exchange(channel, url, { ...limits, token: tokens.current() });
+    try {
+      await exchange.send(call);
+      return await resultOf(call, exchange);
+    } catch (error) {
+      if (isShiplogError(error, 'token-required')) await tokens.reload();
+      throw error;
     }
   }
 

@@ -151,10 +151,7 @@ export class Gateway {
     this.#watchClient.reconfigure(urls, access);
     this.#reports.useNodes(urls, access);
     const { cluster, feed, surveys } = this.#parts;
-    if (urls.join() !== this.#urls.join()) {
-      cluster.nearCache?.noteMove();
-      cluster.channels.forgetPosition();
-    }
+    if (urls.join() !== this.#urls.join()) cluster.noteMove();
     feed.reconnect();
     surveys.rejoin();
     this.#urls = urls;

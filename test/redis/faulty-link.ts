@@ -17,6 +17,9 @@ interface HeldRequest {
   readonly send: () => Promise<void>;
 }
 
+/** `answers` gets this text for a probe of the route for Redis commands, so that no pattern for writes matches it. */
+export const PROBE = 'PROBE /redis';
+
 export function problem(status: number, code: string): CannedAnswer {
   const body = JSON.stringify({ code, detail: `the detail of ${code}` });
   return { status, headers: { 'content-type': 'application/json' }, body };
@@ -27,7 +30,9 @@ export function problem(status: number, code: string): CannedAnswer {
  * It records each request as its method, target and body, and can hold it or answer in the node's place.
  */
 export class FaultyLink implements AsyncDisposable {
+  /** This list leaves out the probes. */
   readonly requests: string[] = [];
+  probeCount = 0;
   /** Returns an answer for a request that must not reach the node. */
   answers: (request: string) => CannedAnswer | undefined = () => undefined;
   /** Requests that match stay under way until `deliver`, even if their sender gives up. */
@@ -83,8 +88,10 @@ export class FaultyLink implements AsyncDisposable {
 
   async #serve(incoming: IncomingMessage, response: ServerResponse): Promise<void> {
     const body = await buffer(incoming);
-    const text = `${incoming.method} ${incoming.url} ${body.toString()}`;
-    this.requests.push(text);
+    const isProbe = incoming.url === '/redis' && body.toString() === '{}';
+    const text = isProbe ? PROBE : `${incoming.method} ${incoming.url} ${body.toString()}`;
+    if (isProbe) this.probeCount += 1;
+    else this.requests.push(text);
     const canned = this.answers(text);
     if (canned !== undefined) return void response.writeHead(canned.status, canned.headers).end(canned.body);
     const send = async (): Promise<void> => {

@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { BorrowingClient } from '../../lib/client/borrowing-client.ts';
 import type { GatewayReport, GatewaysDocument } from '../../lib/protocol/gateway-document.ts';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 import { problem } from './faulty-link.ts';
@@ -65,18 +66,39 @@ describe('the reports of a gateway', () => {
     await eventually(async () => (await reportOn(primary, rig.prefix))?.nearCache === null);
   });
 
-  it('become rare if an older node refuses them, and disturb nothing', async () => {
+  it('are not repeated if a proxy has no backend for them, and go on when it has one', async () => {
     await using rig = await GatewayRig.start(primary);
-    rig.link.answers = (request) => (REPORTS.test(request) ? problem(404, 'no-such-route') : undefined);
+    rig.link.answers = (request) => (REPORTS.test(request) ? { status: 503, body: '<html>' } : undefined);
+    const client = new BorrowingClient([rig.link.url], {});
+    const failure = await client.report({} as GatewayReport, new AbortController().signal).catch(String);
+    expect(failure).to.include('HTTP 503');
+    expect(rig.countRequests(REPORTS)).to.equal(1);
     rig.local.gateway.startReports();
-    await eventually(async () => rig.countRequests(REPORTS) === 1);
-    // This round trip lets the refusal arrive.
+    await eventually(async () => rig.countRequests(REPORTS) === 2);
     expect(await rig.wire.call('set', 'a', '1')).to.equal('+OK');
-    rig.clock.advanceSync(57_000);
-    expect(await rig.wire.call('get', 'a')).to.equal('$1 1');
-    expect([rig.countRequests(REPORTS), rig.local.log]).to.deep.equal([1, []]);
     rig.link.answers = () => undefined;
     rig.clock.advanceSync(6_000);
     await eventually(async () => (await reportOn(primary, rig.prefix)) !== undefined);
   });
+
+  for (const [refuser, answer] of Object.entries({
+    'an older node refuses them': problem(404, 'no-such-route'),
+    'a proxy answers them with a page': { status: 200, body: '<html>' },
+    'a proxy redirects them': { status: 302, headers: { location: '/login' }, body: '' },
+  })) {
+    it(`become rare if ${refuser}, and disturb nothing`, async () => {
+      await using rig = await GatewayRig.start(primary);
+      rig.link.answers = (request) => (REPORTS.test(request) ? answer : undefined);
+      rig.local.gateway.startReports();
+      await eventually(async () => rig.countRequests(REPORTS) === 1);
+      // This round trip lets the refusal arrive.
+      expect(await rig.wire.call('set', 'a', '1')).to.equal('+OK');
+      rig.clock.advanceSync(57_000);
+      expect(await rig.wire.call('get', 'a')).to.equal('$1 1');
+      expect([rig.countRequests(REPORTS), rig.local.log]).to.deep.equal([1, []]);
+      rig.link.answers = () => undefined;
+      rig.clock.advanceSync(6_000);
+      await eventually(async () => (await reportOn(primary, rig.prefix)) !== undefined);
+    });
+  }
 });

@@ -16,6 +16,17 @@ export interface RedisResult extends RedisResponse {
   readonly position: string | null;
 }
 
+/**
+ * This request has neither commands nor an idempotency key, so it can't write. Each node that has the route refuses it
+ * at once with `bad-request`, whatever its role.
+ */
+export const REDIS_PROBE: Call<unknown> = {
+  ...document(REDIS_ROUTE),
+  method: 'POST',
+  headers: { 'content-type': 'application/json' },
+  body: '{}',
+};
+
 export function redisCall(body: string, { keys, anyKeyUnder, mayFill }: RedisTerms): Call<RedisResult> {
   const plain = document<Partial<RedisResponse> | null>(REDIS_ROUTE);
   const call: Call<RedisResult> = {

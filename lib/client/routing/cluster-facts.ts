@@ -16,6 +16,7 @@ export interface StatusFacts {
   readonly failover?: { readonly isPaused: boolean } | null;
   readonly allowedFormats?: readonly string[];
   readonly hasRedisRoute?: boolean;
+  readonly lowestWriteLevel?: number;
 }
 
 interface Sample extends StatusFacts {
@@ -101,6 +102,21 @@ export class ClusterFacts {
       const isPrompt = RUNTIME_TIMERS.monotonicMs() - askedMs <= PROMPT_MS;
       if (isPrompt || attempt === ATTEMPTS_MAX) return { ...facts, askedMs };
     }
+  }
+}
+
+/**
+ * Returns the facts of the node at one URL, or undefined if no node answers there. A node that is too old for the
+ * question has no facts.
+ */
+export async function factsFrom(
+  sendOnce: (call: Call<StatusFacts>) => Promise<StatusFacts>,
+): Promise<StatusFacts | undefined> {
+  try {
+    const facts = await sendOnce(EMPTY_READ);
+    return facts.position === undefined ? undefined : facts;
+  } catch (error) {
+    return isShiplogError(error, 'unknown-parameter') ? {} : undefined;
   }
 }
 

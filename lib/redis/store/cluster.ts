@@ -17,6 +17,7 @@ import { KeyClaims } from './key-claims.ts';
 import { KeyLayout } from '../../evaluator/stored/key-layout.ts';
 import { PrimaryRoute } from './primary-route.ts';
 import { checkKeyCount, rethrowForSplit } from './request-limits.ts';
+import { RouteCheck } from './route-check.ts';
 
 export type Operation = BatchOperation<string | Uint8Array> | BatchCheck;
 
@@ -37,6 +38,7 @@ export class Cluster {
   readonly channels: Channels;
   readonly claims = new KeyClaims();
   readonly #client: BorrowingClient;
+  readonly #routeCheck: RouteCheck;
   /** The gateway never stores this key, so a check for its absence passes. */
   readonly #absentKey: string;
   readonly #parts: BreakerParts;
@@ -58,8 +60,16 @@ export class Cluster {
     const check = { check: probeKey, ifAbsent: true } as const;
     this.reads = new CircuitBreaker('reads', () => client.getBytes(probeKey, options), parts);
     this.writes = new CircuitBreaker('writes', () => client.batch([check], options), parts);
-    this.primaryRoute = new PrimaryRoute(client, this.writes, parts.clock);
+    this.#routeCheck = new RouteCheck(() => client.probeRedisRoute(options), parts.clock);
+    this.primaryRoute = new PrimaryRoute(client, this.writes, this.#routeCheck, parts.clock);
     this.#probeWhileIdle();
+  }
+
+  /** Drops what the gateway has learned at its former URLs. */
+  noteMove(): void {
+    this.nearCache?.noteMove();
+    this.channels.forgetPosition();
+    this.#routeCheck.forget();
   }
 
   /** Retries after `PositionLost`, which a restore causes, because a Redis client could do nothing about it. */

@@ -8,6 +8,7 @@ import {
   type RedisRequest,
 } from '../../protocol/redis-document.ts';
 import type { CircuitBreaker } from './circuit-breaker.ts';
+import type { RouteCheck } from './route-check.ts';
 
 const REST_MS = 10_000;
 /** An older node, a proxy, a replica that rejects writes, or a token that only reads keeps a request from the primary. */
@@ -21,19 +22,21 @@ const CLOSING_CODES: readonly string[] = [
 export class PrimaryRoute {
   readonly #client: BorrowingClient;
   readonly #writes: CircuitBreaker;
+  readonly #check: RouteCheck;
   readonly #clock: Clock;
   #restEndsMs = -Infinity;
 
-  constructor(client: BorrowingClient, writes: CircuitBreaker, clock: Clock) {
+  constructor(client: BorrowingClient, writes: CircuitBreaker, check: RouteCheck, clock: Clock) {
     this.#client = client;
     this.#writes = writes;
+    this.#check = check;
     this.#clock = clock;
   }
 
   /** While writes fail, a transaction stays in the gateway, because reads may be all that it needs. */
   async isOpen(): Promise<boolean> {
     if (this.#writes.isInDoubt || this.#clock.monotonicMs() < this.#restEndsMs) return false;
-    return this.#client.runsRedisCommands();
+    return (await this.#client.runsRedisCommands()) && this.#check.isPassed();
   }
 
   /** Sends a request. If the answer says `declined`, no attempt has written anything. @throws the client's errors. */
@@ -43,6 +46,8 @@ export class PrimaryRoute {
     const response = await this.#writes
       .run(() => this.#client.runRedis(body, terms, options))
       .catch((error: unknown) => {
+        // The request may have failed because a proxy has stopped passing the route.
+        if (this.#writes.isInDoubt) this.#check.forget();
         if (error instanceof OutcomeUnknown || !isShiplogError(error)) throw error;
         if (error.code.endsWith('too-large')) return declined('too-large');
         if (!CLOSING_CODES.includes(error.code)) throw error;

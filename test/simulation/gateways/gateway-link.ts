@@ -3,7 +3,7 @@
  * for each. Only the calls of the simulation's commands are there.
  */
 import { ShiplogError } from '../../../lib/base/errors.ts';
-import type { BatchTerms } from '../../../lib/client/borrowing-client.ts';
+import type { BatchTerms, RouteState } from '../../../lib/client/borrowing-client.ts';
 import type { BatchWritten, ReadValue } from '../../../lib/client/call-types.ts';
 import { type Call, askingForFill, batch, getManyBytes } from '../../../lib/client/calls/calls.ts';
 import { type RedisTerms, redisCall } from '../../../lib/client/calls/redis-call.ts';
@@ -54,6 +54,10 @@ export class GatewayLink {
   runsRedisCommands(): Promise<boolean> {
     const { primaryShare } = this.#world.plan;
     return Promise.resolve(primaryShare !== undefined && this.#random.chance(primaryShare));
+  }
+
+  probeRedisRoute(): Promise<readonly RouteState[]> {
+    return Promise.resolve(['open']);
   }
 
   runRedis(body: string, terms: RedisTerms): Promise<RedisResponse> {

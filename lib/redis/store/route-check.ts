@@ -1,0 +1,61 @@
+/**
+ * Knows whether the gateway's URLs pass the route for Redis commands. A write must not find that out, because a proxy's
+ * page or its 502 would leave the outcome unknown.
+ */
+import type { RouteState } from '../../client/borrowing-client.ts';
+import type { Clock } from '../../env/time/clock.ts';
+
+/** Unless the route is open at all URLs, the gateway probes again after this time. */
+const RECHECK_MS = 10_000;
+/** Commands wait this long for a first result. A silent URL then makes the gateway run them itself. */
+const WAIT_MS = 1_000;
+
+export class RouteCheck {
+  readonly #probe: () => Promise<readonly RouteState[]>;
+  readonly #clock: Clock;
+  /** This is undefined until a probe has reached a node. */
+  #isPassed: boolean | undefined;
+  #dueMs = -Infinity;
+  /** Resolves when the running probe has ended, or has taken too long to wait for. */
+  #probing: Promise<void> | undefined;
+
+  constructor(probe: () => Promise<readonly RouteState[]>, clock: Clock) {
+    this.#probe = probe;
+    this.#clock = clock;
+  }
+
+  /** Starts a probe if one is due. The last result holds meanwhile. */
+  async isPassed(): Promise<boolean> {
+    if (this.#clock.monotonicMs() >= this.#dueMs) this.#probing ??= this.#startProbe();
+    if (this.#isPassed === undefined) await this.#probing;
+    return this.#isPassed === true;
+  }
+
+  /** Drops the result, also that of a running probe. */
+  forget(): void {
+    this.#isPassed = this.#probing = undefined;
+    this.#dueMs = -Infinity;
+  }
+
+  #startProbe(): Promise<void> {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const timer = this.#clock.setTimer(WAIT_MS, resolve);
+    void this.#probe()
+      .then((states) => this.#probing === promise && this.#note(states))
+      .finally(() => {
+        timer.cancel();
+        resolve();
+      });
+    return promise;
+  }
+
+  #note(states: readonly RouteState[]): void {
+    this.#probing = undefined;
+    // An outage says nothing about the route, so the next command probes again.
+    if (states.every((state) => state === 'unreachable')) return;
+    // A retry may go to any URL, so one that hides the route closes it for all.
+    this.#isPassed = !states.includes('closed');
+    const isCertain = states.every((state) => state === 'open');
+    this.#dueMs = isCertain ? Infinity : this.#clock.monotonicMs() + RECHECK_MS;
+  }
+}
