@@ -1268,6 +1268,7 @@ components:
           properties:
             isPaused: { type: boolean }
         hasRedisRoute: { type: boolean, description: 'With `facts=true`, it is present if the node has the inner route for the commands of Redis gateways.' }
+        lowestWriteLevel: { type: integer, description: 'With `facts=true`, the lowest write level that a member of the cluster has reported.' }
         hasFills: { type: boolean, description: 'With `facts=true`, it is present if a bound of the node has `,async`.' }
         allowedFormats:
           description: With `facts=true`, the stored formats that the cluster allows and that all members know.

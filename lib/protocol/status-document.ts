@@ -163,6 +163,8 @@ export interface MemberStatus {
    * not count toward the replicas that a write waits for.
    */
   readonly isSettled?: boolean;
+  /** This is absent until the member has reported its level. */
+  readonly writeLevel?: number;
 }
 
 export interface FollowerStatus {

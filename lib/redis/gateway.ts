@@ -225,7 +225,7 @@ export class Gateway {
       ? new NearCache({ clock, borrowerId: randomId(random), name, send, bytesMax: cacheBytesMax, warn })
       : undefined;
     const breakerParts = { clock, log, stats, timeoutMs, closed };
-    const cluster = new Cluster(this.#client, nearCache, prefix, breakerParts);
+    const cluster = new Cluster(this.#client, nearCache, prefix, { ...breakerParts, warn });
     const cursors = new ScanCursors(prefix, { cluster, clock, warn });
     const databases = new Databases(cluster, prefix);
     const scripts = new ScriptCache();

@@ -15,6 +15,7 @@ import { type DataAnswer, documentAnswer } from '../answer/data-answer.ts';
 import { LARGE_ANSWER_BYTES, checkJsonBudget, untilTurn } from '../answer/large-answer.ts';
 import { type DocumentShape, checkKey } from '../../protocol/json-document.ts';
 import { type Value, isBinary } from '../../protocol/value.ts';
+import { OWN_WRITE_LEVEL } from '../../protocol/write-level.ts';
 import type { CallContext, DataNode, DataRequest } from './data-request.ts';
 import { ENTRIES_PER_ITEM, boundsOf, checkEach, listOf } from './many-keys.ts';
 import {
@@ -90,13 +91,14 @@ function answerWith(
 
 /** Returns the JSON members for `facts=true`, each followed by a comma. */
 function factMembers(node: DataNode): string {
-  const { clusterId, timeMs, failover, bounds } = node.report.status();
+  const { clusterId, timeMs, failover, bounds, members } = node.report.status();
   const facts = {
     clusterId,
     timeMs,
     failover: failover && { isPaused: failover.isPaused },
     allowedFormats: node.report.allowedFormats(),
     hasRedisRoute: true,
+    lowestWriteLevel: Math.min(OWN_WRITE_LEVEL, ...members.flatMap(({ writeLevel }) => writeLevel ?? [])),
     ...(bounds?.some(({ isAsync }) => isAsync) === true && { hasFills: true }),
   };
   return `${JSON.stringify(facts).slice(1, -1)},`;

@@ -18,6 +18,7 @@ import { KeyLayout } from '../../evaluator/stored/key-layout.ts';
 import { PrimaryRoute } from './primary-route.ts';
 import { checkKeyCount, rethrowForSplit } from './request-limits.ts';
 import { RouteCheck } from './route-check.ts';
+import { SequenceSupport } from './sequence-support.ts';
 
 export type Operation = BatchOperation<string | Uint8Array> | BatchCheck;
 
@@ -36,6 +37,7 @@ export class Cluster {
   readonly nearCache: NearCache | undefined;
   readonly primaryRoute: PrimaryRoute;
   readonly channels: Channels;
+  readonly sequenceSupport: SequenceSupport;
   readonly claims = new KeyClaims();
   readonly #client: BorrowingClient;
   readonly #routeCheck: RouteCheck;
@@ -47,7 +49,7 @@ export class Cluster {
     client: BorrowingClient,
     nearCache: NearCache | undefined,
     gatewayPrefix: string,
-    parts: BreakerParts,
+    parts: BreakerParts & { readonly warn: (message: string) => void },
   ) {
     // The token has to cover database 0. Probes never change this key.
     const probeKey = `${gatewayPrefix}0/`;
@@ -62,6 +64,11 @@ export class Cluster {
     this.writes = new CircuitBreaker('writes', () => client.batch([check], options), parts);
     this.#routeCheck = new RouteCheck(() => client.probeRedisRoute(options), parts.clock);
     this.primaryRoute = new PrimaryRoute(client, this.writes, this.#routeCheck, parts.clock);
+    this.sequenceSupport = new SequenceSupport(
+      () => client.factsOfEachNode(options),
+      parts.clock,
+      parts.warn,
+    );
     this.#probeWhileIdle();
   }
 

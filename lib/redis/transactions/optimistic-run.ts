@@ -198,6 +198,7 @@ export class OptimisticRun {
     const { cluster, stats, warn, pageCache, dataReturns } = this.#parts;
     for (const [key, item] of writes) {
       cluster.nearCache?.noteWrite(this.#database.layout.storedKey(key));
+      if (item !== undefined) cluster.sequenceSupport.noteStored(item.value);
       item?.pages?.forEach((value, id) => pageCache.add(id, value));
       if (item?.replacedIds !== undefined) pageCache.noteReplaced(item.replacedIds);
     }

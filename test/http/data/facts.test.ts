@@ -1,5 +1,6 @@
 import { expect } from 'chai';
-import { stub } from 'sinon';
+import { restore, stub } from 'sinon';
+import { OWN_WRITE_LEVEL } from '../../../lib/protocol/write-level.ts';
 import { failoverStatus } from '../../support/failover-status.ts';
 import { TestServer, problemOf } from '../test-server.ts';
 
@@ -10,6 +11,7 @@ describe('/mget with facts=true', () => {
     server = await TestServer.start();
   });
   after(() => server.stop());
+  afterEach(() => restore());
 
   const read = async (query: string, keys: readonly string[]): Promise<unknown> =>
     (await server.post(`/mget${query}`, JSON.stringify({ keys }))).json();
@@ -33,6 +35,15 @@ describe('/mget with facts=true', () => {
       failover: { isPaused: true },
       values: [{ key: 'none', value: null }],
     });
+  });
+
+  it('tells the lowest write level that a member has reported', async () => {
+    const { report } = server.node;
+    const member = { nodeId: 'a', name: 'a', url: 'http://a' };
+    const status = { ...report.status(), members: [member, { ...member, writeLevel: 8 }] };
+    expect(await read('?facts=true', [])).to.include({ lowestWriteLevel: OWN_WRITE_LEVEL });
+    stub(report, 'status').returns(status);
+    expect(await read('?facts=true', [])).to.include({ lowestWriteLevel: 8 });
   });
 
   it('changes nothing for other reads', async () => {

@@ -41,7 +41,7 @@ export class CommandRunner implements Disposable {
     const client = new GatewayLink(world, name) as unknown as BorrowingClient;
     const closed = this.#closing.signal;
     const breakerParts = { clock, log: { warn, info: warn }, stats, timeoutMs: TIMEOUT_MS, closed };
-    const cluster = new Cluster(client, undefined, prefix, breakerParts);
+    const cluster = new Cluster(client, undefined, prefix, { ...breakerParts, warn });
     // No command here runs a script, so this thread never starts.
     const thread = new ScriptThread(clock, GATEWAY_LIMITS.script);
     const scripts = new ScriptCache();

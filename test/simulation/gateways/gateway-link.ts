@@ -60,6 +60,10 @@ export class GatewayLink {
     return Promise.resolve(['open']);
   }
 
+  factsOfEachNode(): Promise<readonly never[]> {
+    return Promise.resolve([]);
+  }
+
   runRedis(body: string, terms: RedisTerms): Promise<RedisResponse> {
     return this.#send(redisCall(body, terms));
   }

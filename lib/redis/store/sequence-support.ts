@@ -1,0 +1,45 @@
+/**
+ * Warns if the gateway stores a list or a stream while a node is too old to know them. No node refuses such a write,
+ * because it is plain text to an older one.
+ */
+import type { StatusFacts } from '../../client/routing/cluster-facts.ts';
+import type { Clock } from '../../env/time/clock.ts';
+import type { Bytes } from '../../evaluator/resp/reply.ts';
+import { typeOf } from '../../evaluator/stored/stored-value.ts';
+import { isSequenceType } from '../../protocol/collection-mark.ts';
+import { WRITE_KINDS } from '../../protocol/write-level.ts';
+
+const RECHECK_MS = 60_000;
+const WARNING =
+  'this gateway stores lists or streams, but a node runs a release before 0.33.0, which takes them for strings: ' +
+  'as the primary, it would evict them under a bound with ,all, and keep no room in a quota for their workers; ' +
+  'upgrade all nodes';
+
+export class SequenceSupport {
+  readonly #askNodes: () => Promise<readonly StatusFacts[]>;
+  readonly #clock: Clock;
+  readonly #warn: (message: string) => void;
+  #dueMs = -Infinity;
+
+  constructor(
+    askNodes: () => Promise<readonly StatusFacts[]>,
+    clock: Clock,
+    warn: (message: string) => void,
+  ) {
+    this.#askNodes = askNodes;
+    this.#clock = clock;
+    this.#warn = warn;
+  }
+
+  /** Takes a value that the gateway has committed itself. The primary runs no commands while a member is too old. */
+  noteStored(value: Bytes): void {
+    if (!isSequenceType(typeOf(value)) || this.#clock.monotonicMs() < this.#dueMs) return;
+    this.#dueMs = this.#clock.monotonicMs() + RECHECK_MS;
+    void this.#askNodes().then((nodes) => nodes.some(showsOlderNode) && this.#warn(WARNING));
+  }
+}
+
+/** Nodes have known lists and streams for as long as they have run Redis commands. */
+function showsOlderNode({ hasRedisRoute, lowestWriteLevel = Infinity }: StatusFacts): boolean {
+  return hasRedisRoute !== true || lowestWriteLevel < WRITE_KINDS.redisCalls.level;
+}
