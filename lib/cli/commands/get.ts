@@ -19,6 +19,7 @@ import {
   type WholeCollection,
   asOneValue,
 } from '../../client/calls/collection-call.ts';
+import type { ReadValue } from '../../client/call-types.ts';
 import { readValue } from '../../client/admin/read-value.ts';
 import { describeValue, previewValue } from '../terminal/describe-value.ts';
 import type { Terminal } from '../terminal/terminal.ts';
@@ -84,7 +85,7 @@ write.`,
       // A pipe gets the exact bytes of a small collection, which hold all its members.
       const needsMembers =
         meta !== true && (json === true || terminal.isInteractive || collection !== undefined);
-      const whole = needsMembers ? await membersOf(node, { key, value, min }, terminal) : undefined;
+      const whole = needsMembers ? await membersOf(node, { key, found, min }, terminal) : undefined;
       if (json === true) {
         terminal.json({
           key,
@@ -109,9 +110,14 @@ write.`,
 /** Returns undefined for a string, and for a collection whose members can't be had. The stored value then has to do. */
 async function membersOf(
   node: NodeConnection,
-  { key, value, min }: { readonly key: string; readonly value: Value; readonly min: string | undefined },
+  {
+    key,
+    found,
+    min,
+  }: { readonly key: string; readonly found: ReadValue<Value>; readonly min: string | undefined },
   terminal: Terminal,
 ): Promise<WholeCollection | undefined> {
+  const { value } = found;
   const isMarked = !isBinary(value) && markedTypeOf(value) !== undefined;
   if (!isMarked && prefixOfHashedKey(key) === undefined) return undefined;
   if (isMarked && (measureHead(value)?.bytes ?? 0) > WHOLE_COLLECTION_BYTES_MAX) {
@@ -121,14 +127,19 @@ async function membersOf(
     return undefined;
   }
   try {
-    const whole = await readCollection(node, key, { min });
+    const whole = await readCollection(node, key, { min }).catch(async (error: unknown) => {
+      if (isShiplogError(error, 'damages-collection') || isShiplogError(error, 'not-found')) throw error;
+      // An older node lacks the route, and a proxy may answer it in any way.
+      // This import is lazy because it loads the evaluator.
+      const { membersFromRows } = await import('../collections/members-from-rows.ts');
+      return membersFromRows(new ShiplogClient(node), key, found);
+    });
     if (whole.hasChanged) {
       terminal.warn('The key has changed meanwhile, so members may be missing or repeated.');
     }
     return whole;
   } catch (error) {
     if (isShiplogError(error, 'damages-collection')) terminal.warn(error.message);
-    else if (isShiplogError(error, 'no-such-route')) terminal.warn('This node is too old to list members.');
     else if (!isShiplogError(error, 'not-found')) throw error;
     return undefined;
   }

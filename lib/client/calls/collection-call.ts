@@ -9,6 +9,7 @@ import {
 } from '../../protocol/collection-document.ts';
 import { headOf } from '../../protocol/collection-mark.ts';
 import type { ReadOptions } from '../call-types.ts';
+import { unexpected } from '../errors.ts';
 import { type Call, document, queryOf } from './calls.ts';
 
 export interface WholeCollection extends Pick<CollectionPage, 'type' | 'members' | 'lastId'> {
@@ -25,7 +26,12 @@ export function collectionCall(
   request: CollectionRequest & ReadOptions,
 ): Call<CollectionPage | undefined> {
   const target = `${COLLECTION_ROUTE}${encodeURIComponent(key)}${queryOf({ ...request })}`;
-  return { ...document<CollectionPage>(target), mayBeAbsent: true };
+  const plain = document<CollectionPage | null>(target);
+  const read: Call<CollectionPage>['read'] = (body, headers) => {
+    const page = plain.read(body, headers);
+    return Array.isArray(page?.members) ? page : unexpected('other JSON', 'the members of a collection');
+  };
+  return { ...plain, read, mayBeAbsent: true };
 }
 
 /**

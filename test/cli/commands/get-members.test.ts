@@ -6,6 +6,7 @@ import { addGetCommand } from '../../../lib/cli/commands/get.ts';
 import { Terminal } from '../../../lib/cli/terminal/terminal.ts';
 import { connect } from '../../../lib/client/index.ts';
 import { headOf } from '../../../lib/protocol/collection-mark.ts';
+import { type CannedAnswer, FaultyLink, problem } from '../../redis/faulty-link.ts';
 import { type NodeProcess, TestCluster } from '../../support/cluster.ts';
 import { collectionOf } from '../../support/paged-collection.ts';
 import { createTestContext } from '../test-context.ts';
@@ -26,8 +27,8 @@ describe('get of a Redis collection (slow)', () => {
   });
   after(() => cluster.dispose());
 
-  async function get(args: readonly string[], { isTTY = false } = {}): Promise<string> {
-    const base = createTestContext({ SHIPLOG_URL: node.url });
+  async function get(args: readonly string[], { isTTY = false, url = node.url } = {}): Promise<string> {
+    const base = createTestContext({ SHIPLOG_URL: url });
     const { stderr, environment } = base;
     const stdout = Object.assign(new PassThrough(), { isTTY });
     const terminal = new Terminal({ stdout, stderr, environment: {}, clock: environment.clock });
@@ -62,6 +63,41 @@ describe('get of a Redis collection (slow)', () => {
       'position',
       'collection',
     );
+  });
+
+  for (const [name, answer] of Object.entries<CannedAnswer>({
+    'an older node': problem(404, 'no-such-route'),
+    "an older release's HAProxy": { status: 404, body: '<html>Not Found</html>' },
+    'a proxy that answers with a page': { status: 200, body: '<html>Our shop</html>' },
+    'a proxy that answers with other JSON': { status: 200, body: '{}' },
+    'a proxy without a backend': { status: 503, body: '<html>Unavailable</html>' },
+  })) {
+    it(`prints the same behind ${name}`, async () => {
+      await using link = await FaultyLink.to(node);
+      link.answers = (request) => (request.startsWith('GET /collection/') ? answer : undefined);
+      for (const args of [['small', '--json'], ['large', '--json'], ['large'], ['damaged', '--json']]) {
+        expect(await get(args, { url: link.url })).to.equal(await get(args));
+      }
+    });
+  }
+
+  it('fails behind such a proxy if a write replaces the pages meanwhile', async () => {
+    const moving = collectionOf('moving', ['a']);
+    const client = connect(node.url);
+    await client.batch([moving.head, ...moving.pages].map(({ key, value }) => ({ set: key, value })));
+    await using link = await FaultyLink.to(node);
+    link.answers = (request) => {
+      if (request.startsWith('GET /collection/')) return problem(404, 'no-such-route');
+      return request.includes('-page-') ? problem(404, 'not-found') : undefined;
+    };
+    link.holds = /^GET \/get\/moving[ ?]/;
+    const getting = get(['moving'], { url: link.url }).catch(String);
+    await link.untilHolding();
+    await link.deliver(link.holds);
+    await link.untilHolding();
+    await client.set('moving', 'a string');
+    await link.deliver();
+    expect(await getting).to.include('has changed while its pages were read');
   });
 
   it('prints the stored value of a damaged one', async () => {
