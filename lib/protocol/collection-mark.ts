@@ -26,11 +26,6 @@ export function markedTypeOf(stored: string): MarkedType | undefined {
   return MARKED_TYPES.find((type) => stored.startsWith(headOf(type)));
 }
 
-/** Works like `markedTypeOf`, but returns undefined for a list or a stream. */
-export function collectionTypeOf(stored: string): CollectionType | undefined {
-  return COLLECTION_TYPES.find((type) => stored.startsWith(headOf(type)));
-}
-
 export function isSequenceType(type: string | undefined): type is SequenceType {
   return type === 'list' || type === 'stream';
 }

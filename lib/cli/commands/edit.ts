@@ -6,15 +6,13 @@ import { extname, join } from 'node:path';
 import type { Command } from 'commander';
 import type { AckLevel } from '../../protocol/ack-level.ts';
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
-import { bytesOfText } from '../../evaluator/resp/reply.ts';
-import { decodeMembers } from '../../evaluator/stored/stored-value.ts';
-import { prefixOfHashedKey } from '../../protocol/collection-document.ts';
-import { collectionTypeOf, isSequenceType, markedTypeOf } from '../../protocol/collection-mark.ts';
+import { isSequenceType, markedTypeOf } from '../../protocol/collection-mark.ts';
 import { beginsLikeHead, isPageKey } from '../../protocol/pages.ts';
 import { isBinary, valueOf } from '../../protocol/value.ts';
 import type { CommandContext } from '../command-context.ts';
 import { ACK_OPTION, URL_OPTION, parseText, withAccessOptions } from '../arguments/common-options.ts';
 import { describeWritten } from '../terminal/describe-written.ts';
+import { storedFormOf, withoutName } from '../collections/stored-form.ts';
 import { checkLag } from '../connection/lag-check.ts';
 import { clientOf } from '../connection/node-client.ts';
 import { readValue } from '../../client/admin/read-value.ts';
@@ -78,14 +76,14 @@ message names the file that holds your text.`,
         if (value === before) {
           context.terminal.note('The text is as it was: nothing was written');
         } else {
-          checkCollection(value);
-          const written = await client.set(key, value, {
+          const stored = storedFormOf(key, value);
+          const written = await client.set(key, stored, {
             ifPosition: found?.position ?? null,
             ...(found?.expires !== undefined && { ttl: 'keep' }),
             ...(ack !== undefined && { ack }),
           });
           context.terminal.success(`OK, ${JSON.stringify(key)} ${describeWritten('written', written)}`);
-          if (type !== undefined && !isValidCollection(withoutName(key, value))) {
+          if (type !== undefined && markedTypeOf(withoutName(key, stored.toString())) === undefined) {
             const undo = commandLine(['shiplog', 'undo'], { key, to: found!.position, ...nodeFlags });
             context.terminal.warn(`The value is no longer a valid ${type}. To go back, run \`${undo}\`.`);
           }
@@ -121,39 +119,6 @@ function onlyForGateway(key: string, description: string): ShiplogError {
     'bad-request',
     `${JSON.stringify(key)} ${description}, which an editor would damage: change it through the Redis gateway`,
   );
-}
-
-/** @throws ShiplogError if the text begins like a hash, set or sorted set, but a gateway could not read it. */
-function checkCollection(value: string): void {
-  const type = collectionTypeOf(value);
-  if (type === undefined) return;
-  try {
-    decodeMembers(type, bytesOfText(value));
-  } catch (error) {
-    const advice = 'each name and value needs quotation marks, and no name may stand twice';
-    throw new ShiplogError(
-      'bad-request',
-      `the text is no longer a valid ${type}, so nothing was written: ${advice}`,
-      {
-        cause: error,
-      },
-    );
-  }
-}
-
-/** Returns true if a gateway can read the text as a hash, set or sorted set. */
-function isValidCollection(value: string): boolean {
-  try {
-    checkCollection(value);
-    return collectionTypeOf(value) !== undefined;
-  } catch {
-    return false;
-  }
-}
-
-/** A gateway stores a long key under its hash, and puts the real name into the first line of the value. */
-function withoutName(key: string, value: string): string {
-  return prefixOfHashedKey(key) === undefined ? value : value.slice(value.indexOf('\n') + 1);
 }
 
 /** Reads the edited file. If it is not UTF-8, the editor has most likely saved it in another encoding. */

@@ -6,6 +6,7 @@ import { TransportError, readBody } from '../../env/network/transport.ts';
 import type { CommandContext } from '../command-context.ts';
 import { ACK_OPTION, parseLifetime, parseText, withNodeOptions } from '../arguments/common-options.ts';
 import { describeWritten } from '../terminal/describe-written.ts';
+import { storedFormOf } from '../collections/stored-form.ts';
 import { clientOf } from '../connection/node-client.ts';
 
 export function addSetCommand(program: Command, context: CommandContext): void {
@@ -34,6 +35,9 @@ Examples:
   $ shiplog set session/42 ann --ttl 30m
   $ shiplog set -- -5 minus-five
 
+A Redis collection from \`shiplog get\` may come back in any layout of JSON, for example from jq. The command
+refuses one that a gateway could not read.
+
 Exit code 6: either the primary stored the write but it was not confirmed in time, or the outcome is
 unknown.`,
     )
@@ -43,7 +47,7 @@ unknown.`,
         value: string,
         { url, ttl, ack, json }: { url?: string; ttl?: string; ack?: AckLevel; json?: boolean },
       ) => {
-        const content = value === '-' ? await readInput(context) : value;
+        const content = storedFormOf(key, value === '-' ? await readInput(context) : value);
         const written = await clientOf(context, url).set(key, content, {
           ...(ttl !== undefined && { ttl }),
           ...(ack !== undefined && { ack }),

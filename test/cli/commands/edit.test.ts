@@ -96,10 +96,21 @@ describe('shiplog edit (slow)', () => {
     table.set(HASHED_KEY, `"name"\n${stored}`);
     const stderrOf = async (key: string, change: string): Promise<string> =>
       (await edit(key, `text=$(sed '${change}' "$1"); echo "$text" >"$1"`)).stderr;
-    expect(await stderrOf('user', 's/^{/{ /')).to.include('shiplog undo --key user --to 1.c04d-');
+    expect(await stderrOf('user', 's/hash/hush/')).to.include('shiplog undo --key user --to 1.c04d-');
     expect(await stderrOf(HASHED_KEY, 's/"7"/"8"/')).not.to.include('shiplog undo');
-    expect(await stderrOf(HASHED_KEY, 's/"8"/8/')).to.include('is no longer a valid hash');
+    expect(await stderrOf(HASHED_KEY, 's/hash/hush/')).to.include('is no longer a valid hash');
     expect(conditions).to.have.length(3);
+  });
+
+  it('keeps a hash whose white space has changed, and refuses damage behind a hashed key too', async () => {
+    const stored = `${headOf('hash')}[\n["visits","7"]\n]}`;
+    table.set('user', stored);
+    table.set(HASHED_KEY, `"name"\n${stored}`);
+    await edit('user', `text=$(sed 's/^{/{ /; s/"7"/ "8"/' "$1"); echo "$text" >"$1"`);
+    expect(table.get('user')).to.equal(stored.replace('"7"', '"8"'));
+    const { stderr } = await edit(HASHED_KEY, `text=$(sed 's/"7"/7/' "$1"); echo "$text" >"$1"`);
+    expect(stderr).to.include('no longer a valid hash, so nothing was written');
+    expect(conditions).to.have.length(1);
   });
 
   it('suggests an undo with the same node and token', async () => {

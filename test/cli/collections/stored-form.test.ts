@@ -1,0 +1,87 @@
+/** These tests run `set` in this process. `edit` shares its check, and has tests of its own. */
+import { Readable } from 'node:stream';
+import { expect } from 'chai';
+import { Command } from 'commander';
+import { addSetCommand } from '../../../lib/cli/commands/set.ts';
+import { headOf } from '../../../lib/protocol/collection-mark.ts';
+import { type FakeNode, startFakeNode, tableRoute } from '../../client/admin/fake-node.ts';
+import { collectionOf } from '../../support/paged-collection.ts';
+import { createTestContext } from '../test-context.ts';
+
+const HASHED_KEY = `redis/0/~shiplog-long/${'a'.repeat(64)}`;
+const STORED = {
+  hash: `${headOf('hash')}[\n["name","Zoë"],\n["token",{"base64":"/wA="}]\n]}`,
+  set: `${headOf('set')}[\n"red",\n"blue"\n]}`,
+  zset: `${headOf('zset')}[\n["ann",1.5],\n["bob","inf"]\n]}`,
+  list: `${headOf('list')}[\n"né",\n"né",\n{"base64":"/wA="}\n]}`,
+  stream: `${headOf('stream')}[\n["9-0","event","né"],\n["10-0","event","b"]\n],"lastId":"11-0"}`,
+};
+
+describe('set of a Redis collection', () => {
+  const table = new Map<string, string>();
+  let node: FakeNode;
+
+  before(async () => {
+    node = await startFakeNode(tableRoute({ table }));
+  });
+  after(() => node.close());
+  beforeEach(() => table.clear());
+
+  /** Pipes the text into the command, and returns what the node then holds. */
+  async function set(text: string, key = 'k'): Promise<string | undefined> {
+    const context = createTestContext({ SHIPLOG_URL: node.url });
+    const program = new Command('shiplog').exitOverride();
+    addSetCommand(program, { ...context, stdin: Readable.from([Buffer.from(text)]) });
+    try {
+      await program.parseAsync(['set', key, '-'], { from: 'user' });
+    } finally {
+      await context.environment.transport.close();
+    }
+    return table.get(key);
+  }
+
+  for (const [type, stored] of Object.entries(STORED)) {
+    it(`keeps a ${type} in any layout of its JSON`, async () => {
+      const document = JSON.parse(stored) as object;
+      const sorted = Object.fromEntries(Object.entries(document).toReversed());
+      for (const text of [
+        stored,
+        `${JSON.stringify(document)}\n`,
+        `${JSON.stringify(sorted, null, 2)}\n`,
+        ` ${stored.replaceAll('\n', '\r\n').replaceAll('é', '\\u00e9')}`,
+      ]) {
+        expect(await set(text), text).to.equal(stored);
+      }
+    });
+  }
+
+  it('keeps the name before a collection whose key is stored under its hash', async () => {
+    const text = `"name"\n${JSON.stringify(JSON.parse(STORED.list))}\n`;
+    expect(await set(text, HASHED_KEY)).to.equal(`"name"\n${STORED.list}`);
+  });
+
+  for (const [fault, text] of Object.entries({
+    'a list that is cut off': STORED.list.slice(0, -2),
+    'a list without elements': `${headOf('list')}[]}`,
+    'a list with a number': `${headOf('list')}[1]}`,
+    'a list with a further field': `${headOf('list')}["a"],"more":1}`,
+    'a set with a member twice': `{ ${headOf('set').slice(1)} ["a", "a"] }`,
+    'a hash with a number': `${headOf('hash')}[["visits",8]]}`,
+    'a stream without its last id': `${headOf('stream')}[["1-0","a","b"]]}`,
+    'a stream whose ids fall': STORED.stream.replace('10-0', '8-0'),
+    'a stream beyond its last id': STORED.stream.replace('11-0', '9-5'),
+    'a head in another layout': JSON.stringify(JSON.parse(collectionOf('k', ['a']).head.value), null, 2),
+  })) {
+    it(`refuses ${fault}`, async () => {
+      expect(await set(text).catch(String)).to.match(/no longer a valid \w+, so nothing was written/);
+      expect(table.size).to.equal(0);
+    });
+  }
+
+  it('writes a head, and a text that only mentions a collection, as they are', async () => {
+    const { head } = collectionOf('k', ['a']);
+    for (const text of [head.value, `{ "copy": ${STORED.set} }`, headOf('string') + STORED.set]) {
+      expect(await set(text)).to.equal(text);
+    }
+  });
+});
