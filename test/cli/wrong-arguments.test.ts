@@ -155,6 +155,27 @@ describe('every command', () => {
     expect(silentAmong(lines)).to.deep.equal([]);
   });
 
+  it('refuses a URL where it needs a directory, and names what a restore may have meant', () => {
+    const url = 'http://127.0.0.1:4455';
+    const lines = [
+      // A node checks its settings when it starts, and has its own tests for that.
+      ...forEachOption(({ flags, long }, command) =>
+        /<dir(?:ectory)?>/.test(flags) && !['serve', 'check'].includes(command.name()) ? [[long!, url]] : [],
+      ),
+      ...commands.flatMap((command) =>
+        command.registeredArguments.flatMap((argument, index) =>
+          /^(?:dir|data-dir|source)$/.test(argument.name()) && command.name() !== 'import'
+            ? [validLine(command).with(pathOf(command).length + index, url)]
+            : [],
+        ),
+      ),
+    ];
+    expect(silentAmong(lines)).to.deep.equal([]);
+    expect(run(['snapshot', 'restore', 'backup', url]).stderr).to.match(/shiplog import .*shiplog undo/);
+    expect(run(['restore', '--from', 'archive', url]).stderr).to.include('shiplog undo');
+    expect(run(['snapshot', 'restore', 'backup', './http://a']).isRefused).to.equal(false);
+  });
+
   it('says that a star in a prefix is no wildcard', () => {
     const withPrefix = commands.filter(({ registeredArguments: [first] }) => first?.name() === 'prefix');
     const lines = [

@@ -23,6 +23,7 @@ import {
 } from '../archive/catalog-summary.ts';
 import { JSON_OPTION } from '../arguments/common-options.ts';
 import type { CommandContext } from '../command-context.ts';
+import { directoryParser } from '../arguments/directory-argument.ts';
 import { ABANDONED_AFTER_MS, hasEnded, removeLeftovers } from '../files/leftovers.ts';
 import type { Terminal } from '../terminal/terminal.ts';
 
@@ -105,6 +106,7 @@ function addVerify(archive: Command, context: CommandContext): void {
     .option(
       '--scratch-dir <dir>',
       'directory for the temporary table; it needs space for all the data (default: TMPDIR, else /tmp)',
+      directoryParser(),
     )
     .option(...JSON_OPTION)
     .addHelpText(

@@ -25,6 +25,7 @@ import {
   showMoment,
 } from '../arguments/moment-argument.ts';
 import type { CommandContext } from '../command-context.ts';
+import { directoryParser } from '../arguments/directory-argument.ts';
 import { withDirectoryOwner } from '../files/directory-owner.ts';
 import { commandLine } from '../terminal/command-line.ts';
 import { localTime } from '../terminal/local-time.ts';
@@ -57,7 +58,14 @@ export function addRestoreCommand(program: Command, context: CommandContext): vo
         'this directory becomes the primary. To restore keys in a running cluster, use `shiplog ' +
         'undo` instead.',
     )
-    .argument('<data-dir>', 'the data directory to create; it must be empty or not exist')
+    .argument(
+      '<data-dir>',
+      'the data directory to create; it must be empty or not exist',
+      directoryParser(
+        'A restore creates a new cluster, and --from names the archive. To restore keys in a running cluster, use ' +
+          '`shiplog undo --url URL`.',
+      ),
+    )
     .requiredOption('--from <archive>', "the archive's directory or URL", parseArchive)
     .option('--at <moment>', "the moment to restore (default: the archive's last write)", momentParser(clock))
     .option(...CLUSTER_OPTION)

@@ -11,6 +11,7 @@ import { printable } from '../../env/observe/printable.ts';
 import { randomId } from '../../env/random.ts';
 import { SnapshotDownload } from '../../storage/snapshot/snapshot-download.ts';
 import type { CommandContext } from '../command-context.ts';
+import { directoryParser } from '../arguments/directory-argument.ts';
 import { JSON_OPTION, parseNode, withAccessOptions } from '../arguments/common-options.ts';
 import { FAIL_IF_BEHIND_OPTION, type LagFlags, reportLag } from '../connection/lag-check.ts';
 import { clientOf, nodeTransport } from '../connection/node-client.ts';
@@ -126,7 +127,15 @@ function addRestore(snapshot: Command, context: CommandContext): void {
       '<file>',
       'a snapshot file from `shiplog snapshot save` or `curl -fO http://HOST:PORT/snapshot`',
     )
-    .argument('<data-dir>', 'the data directory to create; it must be empty or not exist')
+    .argument(
+      '<data-dir>',
+      'the data directory to create; it must be empty or not exist',
+      directoryParser(
+        'A restore creates a new cluster. To copy its keys into a running one, restore into a directory, start ' +
+          '`shiplog serve` there, and run `shiplog export --url RESTORED | shiplog import - --url RUNNING`. ' +
+          'To take back recent writes, use `shiplog undo --url RUNNING`.',
+      ),
+    )
     .option(...JSON_OPTION)
     .addHelpText(
       'after',

@@ -3,6 +3,7 @@ import type { Command } from 'commander';
 import { unreachable } from '../../base/errors.ts';
 import { type LogVerification, verifyLog } from '../../storage/verify/log-verification.ts';
 import type { CommandContext } from '../command-context.ts';
+import { directoryParser } from '../arguments/directory-argument.ts';
 import { JSON_OPTION } from '../arguments/common-options.ts';
 import { locateLog } from '../inspect/log-location.ts';
 import { readableBytes } from '../../base/readable-units.ts';
@@ -26,7 +27,11 @@ function addVerify(wal: Command, context: CommandContext): void {
       'Reads a whole write-ahead log, and verifies its checksums and the order of its records. ' +
         'Changes nothing.',
     )
-    .argument('<dir>', 'a data directory, or the wal directory in it')
+    .argument(
+      '<dir>',
+      'a data directory, or the wal directory in it',
+      directoryParser('To check running nodes, use `shiplog verify URL URL`.'),
+    )
     .option(...JSON_OPTION)
     .addHelpText(
       'after',

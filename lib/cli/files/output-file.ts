@@ -1,6 +1,7 @@
 /** Checks the argument that says where a backup or an export goes. */
 import { stat } from 'node:fs/promises';
 import { ShiplogError } from '../../base/errors.ts';
+import { beginsLikeUrl } from '../../server/config/option-types.ts';
 
 const STANDARD_OUTPUT = ['-', '/dev/stdout', '/dev/fd/1'];
 
@@ -18,6 +19,12 @@ export async function checkOutput(
     throw refusal(`with --json, name a file: standard output has the ${content} itself`);
   }
   if (file === '') throw refusal('the name of the file is empty');
+  if (beginsLikeUrl(file)) {
+    throw refusal(
+      `the ${content} goes into a file on this machine, not to a URL; to copy keys between clusters, run ` +
+        '`shiplog export --url SOURCE | shiplog import - --url TARGET`',
+    );
+  }
   // If the path can't be examined, the creation of the file reports why.
   const existing = await stat(file).catch(() => undefined);
   if (existing === undefined) return 'new-file';

@@ -1,6 +1,7 @@
 /** Defines the options of `shiplog init`. Each call makes new ones, because several commands share them. */
 import { normalize } from 'node:path';
 import { InvalidArgumentError, Option } from 'commander';
+import { directoryParser } from '../arguments/directory-argument.ts';
 import { SCOPES, type Scope } from '../../protocol/access-token.ts';
 import { QUOTA_EXPECTED, parseQuota } from '../../server/config/token-terms.ts';
 import { CLUSTER_OPTION } from '../archive/archive-access.ts';
@@ -130,7 +131,7 @@ export function newClusterOptions(): readonly Option[] {
 
 function parseDirectory(text: string): string {
   if (text === '') throw new InvalidArgumentError('Expected the path of a folder.');
-  return normalize(text).replace(/(?<=.)\/$/, '');
+  return normalize(directoryParser()(text)).replace(/(?<=.)\/$/, '');
 }
 
 function parseAddress(text: string): string {

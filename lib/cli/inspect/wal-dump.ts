@@ -11,6 +11,7 @@ import { OperationFormatError, decodeOperations } from '../../protocol/operation
 import { firstLsnOfFileName } from '../../storage/wal/segment-header.ts';
 import { SegmentReader } from '../../storage/wal/segment-reader.ts';
 import type { CommandContext } from '../command-context.ts';
+import { directoryParser } from '../arguments/directory-argument.ts';
 import { locateLog } from './log-location.ts';
 import { LogPrinter } from './log-printer.ts';
 
@@ -27,6 +28,7 @@ export function addWalDumpCommand(wal: Command, context: CommandContext, results
       '<source>',
       'a log segment file, a data directory, a wal directory, a file with a saved replication ' +
         'stream, or - for a stream on standard input',
+      directoryParser("To read a node's log, run `curl -sN 'URL/wal?after=LSN' | shiplog wal dump -`."),
     )
     .option('--values', 'also print the values')
     .option('--json', 'print one JSON document per line')

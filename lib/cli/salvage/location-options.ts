@@ -3,6 +3,7 @@ import type { Command } from 'commander';
 import { type LocatedSalvage, locateSalvage } from '../../salvage/salvage-location.ts';
 import { loadConfig } from '../../server/config/load.ts';
 import type { CommandContext } from '../command-context.ts';
+import { directoryParser } from '../arguments/directory-argument.ts';
 import { configInput } from '../arguments/config-flags.ts';
 
 export interface SalvageLocationOptions {
@@ -10,13 +11,15 @@ export interface SalvageLocationOptions {
   readonly config?: readonly string[];
 }
 
+const parseDataDirectory = directoryParser("Run `shiplog salvage` on the node's own machine.");
+
 export function addLocationOptions(command: Command): Command {
   return command
     .option(
       '--data-dir <directory>',
       'data directory of the node that has the salvage files; may be repeated (default: the same ' +
         'as for `shiplog serve`)',
-      collect,
+      (text, previous: readonly string[] | undefined) => collect(parseDataDirectory(text), previous),
     )
     .option('--config <file>', 'configuration file that names the data directory; may be repeated', collect);
 }

@@ -91,6 +91,8 @@ export function text(expected: string, pattern: RegExp): OptionType<string> {
   return optionType(expected, (raw) => (typeof raw === 'string' && pattern.test(raw) ? raw : REFUSED));
 }
 
+const URL_START = /^[\w+]+:\/\//;
+
 /**
  * Patterns of paths that are refused as likely mistakes, such as an unexpanded `~`. A mistake in the data
  * directory's path is dangerous: the node would find no data there, and silently create a new cluster.
@@ -99,11 +101,15 @@ const NO_PATHS: readonly (readonly [pattern: RegExp, expected: string])[] = [
   [/^~/, 'without ~, which only a shell replaces (./~ is a directory of that name)'],
   [/^\$[A-Za-z_{(]/, 'without a variable, which only a shell replaces'],
   [/^(["']).*\1$/, 'without quotes around it'],
-  [/^\w+:\/\//, 'not a URL'],
+  [URL_START, 'not a URL'],
   [/^\s|\s$/, 'without white space at its ends, such as the \\r of a file with Windows line ends'],
   [/[\0-\x1f\x7f]/, 'without control characters'],
   [/\uFFFD/, 'in UTF-8'],
 ];
+
+export function beginsLikeUrl(text: string): boolean {
+  return URL_START.test(text);
+}
 
 /** Accepts a path. `what` is "a file" or "a directory", for the error message. */
 export function path(what: string): OptionType<string> {
