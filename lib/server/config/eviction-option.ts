@@ -11,8 +11,12 @@ const FORM = /^(?<prefix>[^,]*)=(?<size>[^=,]*)(?<suffixes>(?:,all|,async|,spare
  * `,spare=1GiB` stays with its bound, so that it is refused and does not become a bound on the prefix `spare`.
  */
 const SEPARATOR = /,(?!(?:all|async|spare)(?:[,=]|$))/i;
-/** Matches a size that another character than a comma separates from a suffix or from the next bound. */
-const WRONG_SEPARATOR = /=[\d.]+ ?(?:[KMG]i)?B(?:,\w+(?:=\w+)?)*([;|+])/;
+/**
+ * Matches a size or a suffix that another character than a comma separates from what follows. A suffix with such a
+ * separator has been split from its bound, so it stands at the start of the text.
+ */
+const WRONG_SEPARATOR =
+  /(?:=[\d.]+ ?(?:[KMGT]i?B?|B)(?:,\w+(?:=[\w.]+)?)*|^(?:all|async|spare(?:=[\w.]+)?))([;|+&])/i;
 const SPARED_TTL_MS_MAX = 365 * 86_400_000;
 /** These characters seldom mean what their author wants, so a prefix has to have them percent-encoded. */
 const SUSPECT = /[\s\p{C},*"']/u;

@@ -27,6 +27,11 @@ const LIKELY_MISTAKES = [
     'has a comma or semicolon in a prefix, where it separates nothing: give each prefix on its own, ' +
       'or write %2C or %3B if the keys have it',
   ],
+  [
+    /^prefix=.*(?:\/[|+&]|[|+&](?:name|prefix|quota)=)/,
+    'has a |, + or & in a prefix, where it separates nothing: give each prefix and the quota on its own, ' +
+      'or write %7C, %2B or %26 if the keys have it',
+  ],
   [/^quota=[\d.]+$/, 'has a quota without a unit, which means bytes: add B, KiB, MiB or GiB'],
 ] as const;
 

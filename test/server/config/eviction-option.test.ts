@@ -49,6 +49,12 @@ describe('the option evict', () => {
     'a/=1GiB;b/=1GiB': 'between bounds, not ";"',
     'a/=1GiB;async': 'between bounds, not ";"',
     'a/=1GiB|b/=1GiB': 'between bounds, not "|"',
+    'a/=1GiB&b/=1GiB': 'between bounds, not "&"',
+    'a/=2GB;b/=1GiB': 'between bounds, not ";"',
+    'redis/1/=2GiB,async;redis/2/=1GiB': 'between bounds, not ";"',
+    'a/=1GiB,async,All|b/=1GiB': 'between bounds, not "|"',
+    'a/=1GiB,spare=30s,all+b/=1GiB': 'between bounds, not "+"',
+    'a/=1GiB,all,spare=30s;b/=1GiB': 'between bounds, not ";"',
     'a/=1GiB,any': 'any of ,all ,async and ,spare=TIME',
   })) {
     it(`refuses ${evict}`, () => {

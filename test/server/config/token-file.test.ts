@@ -40,6 +40,8 @@ describe('the file of access tokens', () => {
     ['prefix="shop/"', 'quotation mark'],
     ['prefix=“shop/”', 'quotation mark'],
     ['prefix=shop/,shared/', 'separates nothing'],
+    ['prefix=shop/|shared/', 'separates nothing'],
+    ['prefix=shop:+quota=1GiB', 'separates nothing'],
     ['prefix=shop/ quota=10', 'means bytes'],
   ] as const) {
     it(`accepts ${terms} with a warning`, () => {
