@@ -24,7 +24,7 @@ import { Nodes } from './nodes.ts';
 import { type StatusFacts, factsFrom, isRefusalOfCall } from './routing/cluster-facts.ts';
 import { type RouteState, probeRedisRoute } from './routing/route-probe.ts';
 
-export type { RedisResult, RedisTerms, RouteState };
+export type { RedisResult, RedisTerms, RouteState, StatusFacts };
 export { type GrantedTurn, turnIn } from './calls/turn.ts';
 
 /** The lease has ended long before this time. */

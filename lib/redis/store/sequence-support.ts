@@ -2,7 +2,7 @@
  * Warns if the gateway stores a list or a stream while a node is too old to know them. No node refuses such a write,
  * because it is plain text to an older one.
  */
-import type { StatusFacts } from '../../client/routing/cluster-facts.ts';
+import type { StatusFacts } from '../../client/borrowing-client.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
 import { typeOf } from '../../evaluator/stored/stored-value.ts';
