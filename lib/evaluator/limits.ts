@@ -7,6 +7,8 @@ export const COMMAND_LIMITS = {
   replyBytesMax: 64 * MIB,
   /** This bounds the memory for what one evaluation adds: keys, values, members and messages. */
   heldBytesMax: 192 * MIB,
+  /** This bounds the keys that one evaluation reads or deletes. */
+  keysMax: 750_000,
   /** The default limit for the stored form of a hash, set or sorted set. */
   collectionBytes: 64 * MIB,
   /** The same for a collection that can't have pages, of which each change logs the whole value. */

@@ -2,7 +2,7 @@
 import { LIMITS } from '../../base/limits.ts';
 import { COMMAND_LIMITS } from '../limits.ts';
 import { SplitAndRetry } from '../resp/split-and-retry.ts';
-import type { View } from './view.ts';
+import type { Message } from '../stored/channel-layout.ts';
 
 export interface Bounds {
   readonly replyBytesMax: number;
@@ -12,17 +12,35 @@ export interface Bounds {
   readonly keysMax: number;
 }
 
+/** The figures of a view that its bounds concern. */
+interface Bounded {
+  readonly bounds: Bounds;
+  readonly heldBytes: number;
+  readonly valueCount: number;
+  readonly reads: { readonly size: number };
+  readonly writes: ReadonlyMap<string, { readonly value: string; readonly keepsValue: boolean } | undefined>;
+  readonly messages: readonly Message[];
+}
+
 export const WIDEST_BOUNDS: Bounds = {
   replyBytesMax: COMMAND_LIMITS.replyBytesMax,
   heldBytesMax: COMMAND_LIMITS.heldBytesMax,
-  keysMax: Infinity,
+  keysMax: COMMAND_LIMITS.keysMax,
 };
 
 /** @param comingBytes the size of a command that is about to run. @throws SplitAndRetry. */
-export function checkBounds({ bounds, heldBytes, reads, writes }: View, comingBytes = 0): void {
+export function checkBounds(
+  { bounds, heldBytes, valueCount, reads, writes }: Bounded,
+  comingBytes = 0,
+): void {
   if (heldBytes + comingBytes > bounds.heldBytesMax) {
     throw new SplitAndRetry(
       `ERR nothing was written: the commands have added more than ${bounds.heldBytesMax} bytes`,
+    );
+  }
+  if (valueCount > LIMITS.batchOperationsMax) {
+    throw new SplitAndRetry(
+      `ERR nothing was written: the commands store values in more than ${LIMITS.batchOperationsMax} keys`,
     );
   }
   if (Math.max(reads.size, writes.size) > bounds.keysMax) {
@@ -31,13 +49,13 @@ export function checkBounds({ bounds, heldBytes, reads, writes }: View, comingBy
 }
 
 /** @throws SplitAndRetry. */
-export function checkReplyBytes({ bounds }: View, replyBytes: number): void {
+export function checkReplyBytes({ bounds }: Bounded, replyBytes: number): void {
   if (replyBytes <= bounds.replyBytesMax) return;
   throw new SplitAndRetry(`ERR the replies have more than ${bounds.replyBytesMax} bytes`);
 }
 
 /** Refuses values and messages that no node would take, before they are copied on their way there. @throws SplitAndRetry. */
-export function checkFitsBatch({ writes, messages }: View): void {
+export function checkFitsBatch({ writes, messages }: Bounded): void {
   let bytes = 0;
   for (const item of writes.values()) if (item?.keepsValue === false) bytes += item.value.length;
   for (const { payload } of messages) bytes += payload.length;

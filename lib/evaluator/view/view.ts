@@ -192,6 +192,11 @@ export class View {
     return this.unread.size > 0 || this.pageMissCount > 0;
   }
 
+  /** The number of keys that have a new value. */
+  get valueCount(): number {
+    return this.#contentBytes.size;
+  }
+
   /** Returns the reply of TIME. */
   time(): Reply {
     this.usesTime = true;
@@ -324,7 +329,8 @@ export class View {
     }
     if (!this.has(key)) return false;
     this.#forgetCollection(key);
-    if (this.#contentBytes.has(key)) this.#noteContent(key, 0);
+    this.heldBytes -= this.#contentBytes.get(key) ?? 0;
+    this.#contentBytes.delete(key);
     this.writes.set(key, undefined);
     return true;
   }
