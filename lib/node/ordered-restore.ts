@@ -16,14 +16,13 @@ import { type RestoreOrder, findLaterWriter } from '../archive/restore/restore-o
 import { ShiplogError, assert } from '../base/errors.ts';
 import { findCluster, readRecord } from '../cluster/arbitration/find-cluster.ts';
 import { refuseIfAnswering, refuseIfObjecting } from '../cluster/arbitration/signs-of-life.ts';
-import { callArbiter } from '../cluster/record/call-arbiter.ts';
+import { CALL_TIMEOUT_MS, callArbiter } from '../cluster/record/call-arbiter.ts';
 import {
   type FailoverRecord,
   REPLACED_CLUSTERS_MAX,
   encodeRecord,
 } from '../cluster/record/failover-record.ts';
 import { NEVER_PAUSED } from '../cluster/record/pause.ts';
-import { CALL_TIMEOUT_MS } from '../cluster/record/record-register.ts';
 import { randomId } from '../env/random.ts';
 import { parsePosition } from '../protocol/position.ts';
 import type { Current, DataDirectory, Generation } from '../storage/directory/data-directory.ts';

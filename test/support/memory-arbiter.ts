@@ -29,6 +29,10 @@ export class MemoryArbiter {
   readonly faults = new Map<string, ArbiterFault>();
   /** If true, `verify` reports that this store ignores the condition of a swap. */
   isUnfit = false;
+  /** A read takes this long. */
+  readMs = LATENCY_MS;
+  /** A swap or a verification takes this long. */
+  writeMs = LATENCY_MS;
   stored: StoredText | null = null;
   probe: StoredText | null = null;
   readCount = 0;
@@ -40,12 +44,12 @@ export class MemoryArbiter {
   /** Returns the connection of one node. No call settles after `clock` has ended. */
   connect(name: string, clock: Clock): Arbiter {
     const faultOf = (): ArbiterFault | undefined => this.faults.get(name) ?? this.fault;
-    const reach = async (signal: AbortSignal): Promise<void> => {
-      await sleep(clock, faultOf() === 'silent' ? FOREVER_MS : LATENCY_MS, signal);
+    const reach = async (signal: AbortSignal, latencyMs = this.readMs): Promise<void> => {
+      await sleep(clock, faultOf() === 'silent' ? FOREVER_MS : latencyMs, signal);
       if (faultOf() === 'refusing') throw new Error('the arbiter refuses connections');
     };
     const reachToWrite = async (signal: AbortSignal): Promise<void> => {
-      await reach(signal);
+      await reach(signal, this.writeMs);
       if (faultOf() === 'read-only') throw new Error('the arbiter is full');
     };
     return {

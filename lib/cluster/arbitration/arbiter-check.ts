@@ -8,10 +8,12 @@ import { TICK_MS } from '../../env/time/ticks.ts';
 import type { Check } from '../../protocol/check-document.ts';
 import { LastTrial } from '../../protocol/last-trial.ts';
 import { LastingFailure } from '../../protocol/lasting-failure.ts';
+import type { ArbiterCalls } from '../record/arbiter-calls.ts';
+import { CALL_TIMEOUT_MS } from '../record/call-arbiter.ts';
 import type { ProbeEntry } from '../record/probe-entry.ts';
 import { describeReading, hasVersion } from '../record/reading.ts';
 import type { RecordRegister } from '../record/record-register.ts';
-import { OBJECTION_WINDOW_MS_MAX } from './proof/challenger.ts';
+import { objectionWindowMs } from './proof/challenger.ts';
 
 const NAME = 'arbiter';
 const INTERVAL_MS = 25_000;
@@ -25,6 +27,7 @@ export interface ArbiterCheckParts {
   readonly environment: Pick<Environment, 'clock' | 'random'>;
   readonly register: Pick<RecordRegister, 'reading'>;
   readonly probe: Pick<ProbeEntry, 'rewrite'>;
+  readonly calls: Pick<ArbiterCalls, 'allowanceMs'>;
 }
 
 export class ArbiterCheck {
@@ -70,7 +73,7 @@ export class ArbiterCheck {
 
   /** Returns the time until the next trial is due. */
   async tryWrite(): Promise<number> {
-    const { environment, register, probe } = this.#parts;
+    const { environment, register, probe, calls } = this.#parts;
     if (!hasVersion(register.reading)) {
       this.#errorCount = 0;
       return TICK_MS;
@@ -78,7 +81,7 @@ export class ArbiterCheck {
     // The register verifies the arbiter before its first read. Those writes count as the first trial.
     if (this.#writes.check.ageMs === null) return this.#pass();
     try {
-      if (await probe.rewrite(OBJECTION_WINDOW_MS_MAX)) return this.#pass();
+      if (await probe.rewrite(objectionWindowMs(CALL_TIMEOUT_MS + calls.allowanceMs))) return this.#pass();
     } catch (error) {
       this.#errorCount += 1;
       if (this.#errorCount >= ERROR_COUNT_MIN) return this.#fail(messageOf(error));

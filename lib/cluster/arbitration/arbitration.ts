@@ -33,6 +33,7 @@ import type { Following } from '../failover/following.ts';
 import type { NodeFacts } from '../failover/node-facts.ts';
 import type { PeerState } from '../failover/peer-state.ts';
 import type { MemberList } from '../membership/member-list.ts';
+import { ArbiterCalls } from '../record/arbiter-calls.ts';
 import type { FailoverFile } from '../record/failover-file.ts';
 import { type FailoverReport, isSuccessor } from '../record/failover-report.ts';
 import { AILMENTS, type Ailment } from '../record/fitness.ts';
@@ -111,17 +112,19 @@ export class Arbitration {
     const { arbiter, node, facts, generation, role } = given;
     const { environment, logger } = node;
     const { clock } = environment;
+    const calls = new ArbiterCalls(clock, this.#stopping.signal);
     const basics = {
       ...given,
       environment,
       logger,
       clock,
+      calls,
       assertRule: ruleAsserter(role),
       arbiterUrl: arbiter.url,
       stopping: this.#stopping.signal,
     };
     this.#disk = new DiskWatch(given);
-    this.#stall = new WriteStall(clock);
+    this.#stall = new WriteStall(clock, () => calls.allowanceMs);
     const register = new RecordRegister(basics);
     this.awaited = new AwaitedHolders({
       // A primary that can't lead, or may not, is silent, so that a holder can replace it.

@@ -7,12 +7,11 @@ import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
 import { sleep } from '../../env/time/clock.ts';
 import { findUpstream } from '../bootstrap/peer-search.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
-import { callArbiter } from '../record/call-arbiter.ts';
+import { CALL_TIMEOUT_MS, callArbiter } from '../record/call-arbiter.ts';
 import { type FailoverRecord, parseRecord } from '../record/failover-record.ts';
 
 /** The arbiter may be starting together with the nodes, so a node waits this long for it. */
 const WAIT_MS = 15_000;
-const READ_TIMEOUT_MS = 3_000;
 const RETRY_MS = 500;
 
 /**
@@ -52,7 +51,7 @@ export async function findFormerCluster(node: ClusterOptions): Promise<string | 
   const { arbiter, advertiseUrl, environment, logger } = node;
   if (arbiter === undefined) return undefined;
   try {
-    const stored = await callArbiter(environment.clock, READ_TIMEOUT_MS, (signal) => arbiter.read(signal));
+    const stored = await callArbiter(environment.clock, CALL_TIMEOUT_MS, (signal) => arbiter.read(signal));
     const record = stored === null ? undefined : parseRecord(stored.text);
     if (typeof record !== 'object' || !record.urls.includes(advertiseUrl)) return undefined;
     return await findUpstream(
@@ -91,7 +90,7 @@ async function readPatiently({ environment }: ClusterOptions, arbiter: Arbiter):
   const { clock } = environment;
   for (const endMs = clock.monotonicMs() + WAIT_MS; ; await sleep(clock, RETRY_MS)) {
     try {
-      return await callArbiter(clock, READ_TIMEOUT_MS, (signal) => arbiter.read(signal));
+      return await callArbiter(clock, CALL_TIMEOUT_MS, (signal) => arbiter.read(signal));
     } catch (error) {
       if (clock.monotonicMs() < endMs) continue;
       throw new ShiplogError(

@@ -1,8 +1,10 @@
 /**
- * Measures how long a node has listened for the primary in vain. Time in which this process did not run is
- * left out: if a whole machine stalls, the primary on it has had no chance to speak.
+ * Measures how long a node has listened for the primary in vain. A stall of this process counts only as one
+ * tick: if a whole machine stalls, the primary on it has had no chance to speak. If it did not count at all,
+ * a starved process, whose every tick is late, would never take over.
  */
 import type { Clock } from '../../env/time/clock.ts';
+import { TICK_MS } from '../../env/time/ticks.ts';
 
 /** Samples are taken several times a second. A longer gap than this means that the process has stalled. */
 const STALL_MS = 600;
@@ -28,7 +30,7 @@ export class PrimarySilence {
     const gapMs = nowMs - this.#sampledMs;
     this.#sampledMs = nowMs;
     const startMs = Math.max(this.#listeningMs, this.#contactMs());
-    this.#listeningMs = gapMs > STALL_MS ? Math.min(nowMs, startMs + gapMs) : startMs;
+    this.#listeningMs = gapMs > STALL_MS ? Math.min(nowMs, startMs + gapMs - TICK_MS) : startMs;
     return nowMs - this.#listeningMs;
   }
 

@@ -7,9 +7,10 @@ import { randomId } from '../../env/random.ts';
 import { sleep } from '../../env/time/clock.ts';
 import { askPeers } from '../bootstrap/peer-search.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
+import { ArbiterCalls } from '../record/arbiter-calls.ts';
 import type { FailoverRecord } from '../record/failover-record.ts';
 import { type Challenge, ProbeEntry, type ProbeMessage } from '../record/probe-entry.ts';
-import { OBJECTION_WINDOW_MS, OBJECTOR_CALL_COUNT, READ_INTERVAL_MS } from './proof/challenger.ts';
+import { READ_INTERVAL_MS, objectionWindowMs } from './proof/challenger.ts';
 
 const CHALLENGES_MAX = 3;
 
@@ -21,8 +22,12 @@ export async function refuseIfObjecting(
   clusterId: string,
   options: { readonly arbiter: Arbiter; readonly environment: Environment; readonly stopping: AbortSignal },
 ): Promise<void> {
-  const { environment } = options;
-  const probe = new ProbeEntry(options);
+  const { arbiter, environment, stopping } = options;
+  const probe = new ProbeEntry({
+    arbiter,
+    environment,
+    calls: new ArbiterCalls(environment.clock, stopping),
+  });
   for (let attempt = 0; attempt < CHALLENGES_MAX; attempt += 1) {
     const nonce = randomId(environment.random);
     const challenge: Challenge = {
@@ -65,11 +70,13 @@ async function postAndWatch(
   const sentMs = clock.monotonicMs();
   if (!(await probe.replace(entry, challenge))) return undefined;
   const postedMs = clock.monotonicMs();
-  const passesMs = postedMs + OBJECTION_WINDOW_MS + OBJECTOR_CALL_COUNT * (postedMs - sentMs);
+  let slowestCallMs = postedMs - sentMs;
   for (;;) {
     await sleep(clock, READ_INTERVAL_MS);
-    const isLastRead = clock.monotonicMs() >= passesMs;
+    const askedMs = clock.monotonicMs();
     const { message } = await probe.read();
+    slowestCallMs = Math.max(slowestCallMs, clock.monotonicMs() - askedMs);
+    const isLastRead = askedMs >= postedMs + objectionWindowMs(slowestCallMs);
     if (isLastRead || message?.kind !== 'challenge' || message.nonce !== challenge.nonce) return message;
   }
 }

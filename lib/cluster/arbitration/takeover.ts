@@ -114,7 +114,7 @@ export class Takeover {
     }
     const barredMs = this.#nowMs() - (this.#barrier?.foundMs ?? Number.NEGATIVE_INFINITY);
     if (barredMs < LIMITS.heartbeatIntervalMs || failover.changeUnderWay?.kind === 'promotion') return ASK_MS;
-    const [reading, peers] = await Promise.all([register.read(), this.#askMembers()]);
+    const [reading, peers] = await Promise.all([register.nextReading(), this.#askMembers()]);
     const record = reading.kind === 'current' ? reading.record : register.known;
     const plan = planTakeover({
       own: facts.peerState(),

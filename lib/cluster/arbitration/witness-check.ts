@@ -3,15 +3,11 @@ import { messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Check, CheckSource } from '../../protocol/check-document.ts';
 import { LastTrial } from '../../protocol/last-trial.ts';
-import { callArbiter } from '../record/call-arbiter.ts';
-import { CALL_TIMEOUT_MS, REST_INTERVAL_MS, type RecordRegisterOptions } from '../record/record-register.ts';
+import { REST_INTERVAL_MS, type RecordRegisterOptions } from '../record/record-register.ts';
 
 const INTERVAL_MS = 25_000;
 
-export interface WitnessCheckParts extends Pick<
-  RecordRegisterOptions,
-  'arbiter' | 'environment' | 'stopping'
-> {
+export interface WitnessCheckParts extends Pick<RecordRegisterOptions, 'arbiter' | 'environment' | 'calls'> {
   readonly logger: Logger;
 }
 
@@ -37,10 +33,10 @@ export class WitnessCheck implements CheckSource {
 
   /** Returns the time until the next call is due. */
   async ask(): Promise<number> {
-    const { arbiter, environment, logger, stopping } = this.#parts;
+    const { arbiter, calls, logger } = this.#parts;
     if (arbiter.failedChecks === undefined) return Number.POSITIVE_INFINITY;
     try {
-      const failures = await callArbiter(environment.clock, CALL_TIMEOUT_MS, arbiter.failedChecks, stopping);
+      const failures = await calls.run(arbiter.failedChecks);
       this.#isVisible = failures !== undefined;
       const first = failures?.[0];
       if (first === undefined) {

@@ -5,16 +5,19 @@
 import type { Clock } from '../../env/time/clock.ts';
 import { type ReplicaFacts, namesOf } from './holder-plan.ts';
 
-/** A swap may take this long before writes are refused. */
+/** A swap on a fast arbiter may take this long before writes are refused. */
 const STALLED_AFTER_MS = 1_500;
 
 export class WriteStall {
   readonly #clock: Clock;
+  readonly #allowanceMs: () => number;
   #sinceMs: number | undefined;
   #reason: string | undefined;
 
-  constructor(clock: Clock) {
+  /** @param allowanceMs returns how much longer than usual writes may wait at the moment. */
+  constructor(clock: Clock, allowanceMs: () => number) {
     this.#clock = clock;
+    this.#allowanceMs = allowanceMs;
   }
 
   /** Says why writes are refused, or is undefined if they are taken. */
@@ -28,7 +31,7 @@ export class WriteStall {
     const gone = replicas.filter(({ isAwaited, isGone }) => isAwaited && isGone);
     this.#sinceMs = gone.length === 0 ? undefined : (this.#sinceMs ?? nowMs);
     this.#reason =
-      this.#sinceMs === undefined || nowMs - this.#sinceMs < STALLED_AFTER_MS
+      this.#sinceMs === undefined || nowMs - this.#sinceMs < STALLED_AFTER_MS + this.#allowanceMs()
         ? undefined
         : `the primary can't go on without ${namesOf(gone)} until it has changed the arbiter's record, ` +
           `but ${cause()}`;

@@ -1,9 +1,11 @@
 import { unlessAborted } from '../../base/async/unless-aborted.ts';
 import type { Clock } from '../../env/time/clock.ts';
 
+export const CALL_TIMEOUT_MS = 3_000;
+
 /**
- * Runs one call of the arbiter with a time limit. The wait ends in time even if the call can't be aborted, as
- * on a network file system that hangs.
+ * Runs one call of the arbiter with a fixed time limit. The wait ends in time even if the call can't be
+ * aborted, as on a network file system that hangs.
  * @throws Error if the call fails, takes longer than `timeoutMs`, or `stopping` aborts.
  */
 export async function callArbiter<Result>(

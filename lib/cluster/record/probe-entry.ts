@@ -7,8 +7,7 @@ import * as v from 'valibot';
 import { ID, WHOLE_NUMBER, validated } from '../../base/schema.ts';
 import { randomId } from '../../env/random.ts';
 import { MEMBER_NAME } from '../membership/member-list.ts';
-import { callArbiter } from './call-arbiter.ts';
-import { CALL_TIMEOUT_MS, type RecordRegisterOptions } from './record-register.ts';
+import type { RecordRegisterOptions } from './record-register.ts';
 
 const REASON_LENGTH_MAX = 500;
 /** Other nodes may write the entry at the same moment, so a test of the arbiter has several attempts. */
@@ -45,16 +44,17 @@ export interface ProbeReading {
 }
 
 export class ProbeEntry {
-  readonly #options: Pick<RecordRegisterOptions, 'arbiter' | 'environment' | 'stopping'>;
+  readonly #options: Pick<RecordRegisterOptions, 'arbiter' | 'environment' | 'calls'>;
   /** The latest challenge, and when this node first read it. */
   #seen: { readonly nonce: string; readonly seenMs: number } | undefined;
 
-  constructor(options: Pick<RecordRegisterOptions, 'arbiter' | 'environment' | 'stopping'>) {
+  constructor(options: Pick<RecordRegisterOptions, 'arbiter' | 'environment' | 'calls'>) {
     this.#options = options;
   }
 
   async read(): Promise<ProbeReading> {
-    const stored = await this.#call((signal) => this.#options.arbiter.probe.read(signal));
+    const { arbiter, calls } = this.#options;
+    const stored = await calls.run((signal) => arbiter.probe.read(signal));
     const message = validated(v.pipe(v.string(), v.parseJson(), MESSAGE), stored?.text);
     if (message?.kind === 'challenge' && message.nonce !== this.#seen?.nonce) {
       this.#seen = { nonce: message.nonce, seenMs: this.#options.environment.clock.monotonicMs() };
@@ -64,9 +64,9 @@ export class ProbeEntry {
 
   /** Stores a message. Returns false if the entry has changed since it was read. */
   async replace({ version }: ProbeReading, message: ProbeMessage): Promise<boolean> {
-    const { probe } = this.#options.arbiter;
-    const result = await this.#call((signal) =>
-      probe.compareAndSwap(version, JSON.stringify(message), signal),
+    const { arbiter, calls } = this.#options;
+    const result = await calls.run((signal) =>
+      arbiter.probe.compareAndSwap(version, JSON.stringify(message), signal),
     );
     return result.kind === 'swapped';
   }
@@ -95,10 +95,5 @@ export class ProbeEntry {
     const nonce = randomId(random);
     const message = { ...(entry.message ?? { kind: 'test' as const, nonce }), probe: nonce };
     return this.replace(entry, message);
-  }
-
-  #call<Result>(call: (signal: AbortSignal) => Promise<Result>): Promise<Result> {
-    const { environment, stopping } = this.#options;
-    return callArbiter(environment.clock, CALL_TIMEOUT_MS, call, stopping);
   }
 }

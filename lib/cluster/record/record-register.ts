@@ -8,15 +8,17 @@ import type { Environment } from '../../env/environment.ts';
 import { endOfRestMs } from '../../env/time/ticks.ts';
 import { randomId } from '../../env/random.ts';
 import type { MemberList } from '../membership/member-list.ts';
-import { callArbiter } from './call-arbiter.ts';
+import type { ArbiterCalls } from './arbiter-calls.ts';
+import { CALL_TIMEOUT_MS } from './call-arbiter.ts';
 import type { FailoverFile } from './failover-file.ts';
 import { type FailoverRecord, RECORD_URLS_MAX, encodeRecord } from './failover-record.ts';
 import { type Reading, type VersionedReading, judgeStored } from './reading.ts';
 
-export const CALL_TIMEOUT_MS = 3_000;
+/** A swap is a read and a write. A takeover has to start over if its swap times out. */
+const SWAP_TIMEOUT_MS = 2 * CALL_TIMEOUT_MS;
 /** A verification takes several calls. */
 const VERIFY_TIMEOUT_MS = 10_000;
-/** A call that takes longer than this has probably failed. */
+/** While a call takes longer than this, the primary does not count on a quick swap. */
 const SLOW_MS = 500;
 /** Each node reads this often while nothing happens, so that its status shows a failed arbiter. */
 export const REST_INTERVAL_MS = 2_000;
@@ -29,8 +31,7 @@ export interface RecordRegisterOptions {
   readonly file: FailoverFile;
   readonly facts: { readonly nodeId: string; readonly clusterId: string | null };
   readonly members: Pick<MemberList, 'all'>;
-  /** Aborts when the node stops. */
-  readonly stopping: AbortSignal;
+  readonly calls: Pick<ArbiterCalls, 'run'>;
 }
 
 interface FailedSwap {
@@ -48,10 +49,11 @@ export class RecordRegister {
   #calledMs: number | undefined;
   #hasReadRecord = false;
   #isVerified = false;
-  #isRefreshing = false;
   #failedSwap: FailedSwap | undefined;
   /** Calls run one at a time, so that an older answer never replaces a newer one. */
-  #calls: Promise<unknown> = Promise.resolve();
+  #lastTurn: Promise<unknown> = Promise.resolve();
+  /** The number of reads and swaps that are under way or waiting for their turn. */
+  #pendingCount = 0;
 
   constructor(options: RecordRegisterOptions) {
     this.#options = options;
@@ -94,13 +96,20 @@ export class RecordRegister {
     const nowMs = this.#options.environment.clock.monotonicMs();
     const intervalMs = this.#reading.kind === 'unfit' ? UNFIT_INTERVAL_MS : REST_INTERVAL_MS;
     const isRecent = nowMs < endOfRestMs(this.#readMs, intervalMs);
-    if (this.#isRefreshing || (isRecent && this.known === this.#knownAtRead)) return;
-    this.#isRefreshing = true;
-    void this.read().then(() => (this.#isRefreshing = false));
+    if (this.#pendingCount > 0 || (isRecent && this.known === this.#knownAtRead)) return;
+    void this.read();
   }
 
   read(): Promise<Reading> {
     return this.#inTurn(() => this.#read());
+  }
+
+  /**
+   * Works like `read`, but takes the result of the calls under way if there are any, which saves a call of a
+   * slow arbiter. That reading may miss a swap that has just completed, so use it only to judge a swap.
+   */
+  nextReading(): Promise<Reading> {
+    return this.#pendingCount === 0 ? this.read() : this.#lastTurn.then(() => this.#reading);
   }
 
   /**
@@ -118,7 +127,7 @@ export class RecordRegister {
       const { arbiter, environment, file } = this.#options;
       const record = this.#nextRecord(judged, epoch, replicas);
       try {
-        const result = await this.#call(CALL_TIMEOUT_MS, (signal) =>
+        const result = await this.#call(SWAP_TIMEOUT_MS, (signal) =>
           arbiter.compareAndSwap(judged.version, encodeRecord(record), signal),
         );
         if (result.kind === 'swapped') {
@@ -190,18 +199,19 @@ export class RecordRegister {
   }
 
   async #call<Result>(timeoutMs: number, call: (signal: AbortSignal) => Promise<Result>): Promise<Result> {
-    const { environment, stopping } = this.#options;
+    const { environment, calls } = this.#options;
     this.#calledMs = environment.clock.monotonicMs();
     try {
-      return await callArbiter(environment.clock, timeoutMs, call, stopping);
+      return await calls.run(call, timeoutMs);
     } finally {
       this.#calledMs = undefined;
     }
   }
 
   #inTurn<Result>(work: () => Promise<Result>): Promise<Result> {
-    const result = this.#calls.then(work);
-    this.#calls = result;
+    this.#pendingCount += 1;
+    const result = this.#lastTurn.then(work).finally(() => (this.#pendingCount -= 1));
+    this.#lastTurn = result;
     return result;
   }
 }

@@ -3,14 +3,14 @@ import { PrimarySilence } from '../../../lib/cluster/arbitration/primary-silence
 import { FakeClock } from '../../support/fake-clock.ts';
 
 describe("the primary's silence", () => {
-  it('leaves out the time in which this process has stalled', async () => {
+  it('counts a stall of this process as one tick, so that it also grows on a starved machine', async () => {
     const clock = new FakeClock();
     const silence = new PrimarySilence(clock, () => 0);
     const measured = [];
-    for (const gapMs of [250, 250, 5_000, 250]) {
+    for (const gapMs of [250, 5_000, 250, 900, 900]) {
       await clock.advance(gapMs);
       measured.push(silence.measureMs());
     }
-    expect(measured).to.deep.equal([250, 500, 500, 750]);
+    expect(measured).to.deep.equal([250, 500, 750, 1_000, 1_250]);
   });
 });

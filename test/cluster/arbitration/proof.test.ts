@@ -282,6 +282,27 @@ describe('a clone of the primary that reaches only the arbiter', () => {
     });
   }
 
+  it('gives the other nodes more time to object if the arbiter has held up a read of its challenge', async () => {
+    const { cluster, a, b } = await ArbitratedCluster.of(2);
+    const { arbiter, clock } = cluster;
+    const image = await snapshot(cluster, a);
+    for (const { name } of [a, b]) arbiter.faults.set(name, 'refusing');
+    // The slow verification makes the clone's timeouts grow, so that the late answer below counts.
+    const { readMs, writeMs } = arbiter;
+    arbiter.writeMs = 4_000;
+    clock.setTimer(3_000, () => (arbiter.writeMs = writeMs));
+    const clone = await startClone(cluster, image, [a, b]);
+    await cluster.until(() => arbiter.probe!.text.includes('challenge'));
+    arbiter.readMs = 7_000;
+    await clock.advance(1_000);
+    arbiter.readMs = readMs;
+    await clock.advance(8_000);
+    expect(stateOf(clone)).to.equal('proving');
+    arbiter.faults.clear();
+    await cluster.until(() => fenceOf(clone) !== undefined);
+    expect(cluster.primaries).to.deep.equal(['a']);
+  });
+
   it('gains nothing from a clone of the replica', async () => {
     const { cluster, a, b, c } = await ArbitratedCluster.of(2);
     c.mount(await snapshot(cluster, b));

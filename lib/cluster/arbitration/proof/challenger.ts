@@ -12,7 +12,7 @@ import { isPrimary } from '../../failover/find-clone.ts';
 import type { NodeFacts } from '../../failover/node-facts.ts';
 import type { Challenge, ProbeEntry } from '../../record/probe-entry.ts';
 import { describeReading, hasVersion } from '../../record/reading.ts';
-import { CALL_TIMEOUT_MS, REST_INTERVAL_MS, type RecordRegister } from '../../record/record-register.ts';
+import { REST_INTERVAL_MS, type RecordRegister } from '../../record/record-register.ts';
 import type { Finding } from './proof-plan.ts';
 
 /** This covers two polls of the other nodes, and a heartbeat that a replica awaits before it objects. */
@@ -21,10 +21,14 @@ assert(
   OBJECTION_WINDOW_MS > 2 * REST_INTERVAL_MS + LIMITS.heartbeatIntervalMs,
   'every node has the time to object',
 );
-/** On a slow arbiter, the window grows by the time of this many writes. */
-export const OBJECTOR_CALL_COUNT = 3;
-export const OBJECTION_WINDOW_MS_MAX = OBJECTION_WINDOW_MS + OBJECTOR_CALL_COUNT * CALL_TIMEOUT_MS;
+/** On a slow arbiter, the window grows by the time of this many calls. */
+const OBJECTOR_CALL_COUNT = 3;
 export const READ_INTERVAL_MS = 500;
+
+/** Returns how long a challenge has to stand, if the challenger's slowest call has taken `callMs`. */
+export function objectionWindowMs(callMs: number): number {
+  return OBJECTION_WINDOW_MS + OBJECTOR_CALL_COUNT * callMs;
+}
 
 export interface ChallengerParts {
   readonly environment: Pick<Environment, 'clock' | 'random'>;
@@ -33,9 +37,15 @@ export interface ChallengerParts {
   readonly probe: ProbeEntry;
 }
 
+interface Posted {
+  readonly challenge: Challenge;
+  readonly postedMs: number;
+  slowestCallMs: number;
+}
+
 export class Challenger {
   readonly #parts: ChallengerParts;
-  #posted: { readonly challenge: Challenge; readonly passesMs: number } | undefined;
+  #posted: Posted | undefined;
   #finding: Finding = { kind: 'pending' };
   /** The nonce of the other process's challenge for which this one has last waited. */
   #yieldedNonce: string | undefined;
@@ -90,13 +100,13 @@ export class Challenger {
     };
     const sentMs = this.#nowMs();
     if (!(await probe.replace(entry, challenge))) return this.#retryAfter(0);
-    const windowMs = OBJECTION_WINDOW_MS + OBJECTOR_CALL_COUNT * (this.#nowMs() - sentMs);
-    this.#posted = { challenge, passesMs: this.#nowMs() + windowMs };
+    this.#posted = { challenge, postedMs: this.#nowMs(), slowestCallMs: this.#nowMs() - sentMs };
     this.#finding = { kind: 'pending' };
     return READ_INTERVAL_MS;
   }
 
-  async #check({ challenge, passesMs }: { challenge: Challenge; passesMs: number }): Promise<number> {
+  async #check(posted: Posted): Promise<number> {
+    const { challenge, postedMs } = posted;
     const { facts, probe } = this.#parts;
     const askedMs = this.#nowMs();
     const { message } = await probe.read();
@@ -108,8 +118,11 @@ export class Challenger {
       return this.#retryAfter(0);
     }
     this.#readMs = askedMs;
+    // An arbiter that has held this read up may have held up the polls of the other nodes too.
+    posted.slowestCallMs = Math.max(posted.slowestCallMs, this.#nowMs() - askedMs);
+    const passesMs = postedMs + objectionWindowMs(posted.slowestCallMs);
     if (message.kind === 'objection') this.#finding = { kind: 'refuted', reason: message.reason };
-    else if (askedMs >= passesMs) this.#finding = { kind: 'passed' };
+    else this.#finding = { kind: askedMs >= passesMs ? 'passed' : 'pending' };
     return askedMs < passesMs ? Math.min(READ_INTERVAL_MS, passesMs - this.#nowMs()) : READ_INTERVAL_MS;
   }
 
