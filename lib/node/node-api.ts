@@ -86,14 +86,15 @@ export interface AdminApi {
   finishUpgrade(): Promise<void>;
   /**
    * Waits at most `waitMsMax` for a replica that is catching up, unless another one can take over already.
-   * Call it before `resign`. The node keeps taking writes meanwhile. It never rejects.
+   * Call it before `resign`. The node keeps taking writes meanwhile. It never rejects. From this call on, the
+   * node counts as stopping: it keeps the last holder that could take over, and takes up no new role itself.
    */
   untilSuccessor(waitMsMax: number): Promise<void>;
   /**
    * Asks the best replica to become the primary by a switchover. Call it before a primary begins to stop.
    * The replica gets `timeoutMs` for that, by default 4 s. The call never rejects. It hands nothing
    * over on a replica, on a node without an arbiter, or while automatic failover is paused. From this call on,
-   * the node no longer takes over by itself.
+   * the node counts as stopping, as after `untilSuccessor`.
    */
   resign(timeoutMs?: number): Promise<void>;
 }

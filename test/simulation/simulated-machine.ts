@@ -8,6 +8,7 @@
  */
 import { AssertionError } from 'node:assert';
 import { type ErrorCode, isShiplogError } from '../../lib/base/errors.ts';
+import { LIMITS } from '../../lib/base/limits.ts';
 import { type Position, parsePosition } from '../../lib/protocol/position.ts';
 import { sleep } from '../../lib/env/time/clock.ts';
 import type { LogFields, Logger } from '../../lib/env/observe/logger.ts';
@@ -400,7 +401,8 @@ export class SimulatedMachine {
     if (node === undefined || process === undefined) return this.crash('kill');
     this.#world.trace.event(this.name, 'stops');
     if (this.#world.arbiter !== undefined) {
-      await Promise.race([node.admin.resign(), process.ended]);
+      await Promise.race([node.admin.untilSuccessor(LIMITS.successorWaitMs), process.ended]);
+      if (this.node === node) await Promise.race([node.admin.resign(), process.ended]);
       // The process may have crashed meanwhile, or a second signal may have stopped it.
       if (this.node !== node) return;
     }

@@ -64,6 +64,9 @@ import { Takeover } from './takeover.ts';
 import { WitnessCheck } from './witness-check.ts';
 import { WriteStall } from './write-stall.ts';
 
+/** A stopping primary keeps a stalled holder, so its writes wait for that holder as long as for any replica. */
+const STOP_ALLOWANCE_MS = LIMITS.ackTimeoutMs;
+
 export interface ArbitrationParts {
   readonly arbiter: Arbiter;
   readonly file: FailoverFile;
@@ -107,6 +110,8 @@ export class Arbitration {
   readonly #stopping = new AbortController();
   readonly #saveFailure: LogOnce;
   #reportDueMs = 0;
+  /** True from the first step of a stop on. The role's state is `stopping` only after the resignation. */
+  #isToldToStop = false;
 
   constructor(given: ArbitrationParts) {
     const { arbiter, node, facts, generation, role } = given;
@@ -122,9 +127,12 @@ export class Arbitration {
       assertRule: ruleAsserter(role),
       arbiterUrl: arbiter.url,
       stopping: this.#stopping.signal,
+      isToldToStop: () => this.#isToldToStop,
     };
     this.#disk = new DiskWatch(given);
-    this.#stall = new WriteStall(clock, () => calls.allowanceMs);
+    this.#stall = new WriteStall(clock, () =>
+      this.#isToldToStop ? Math.max(calls.allowanceMs, STOP_ALLOWANCE_MS) : calls.allowanceMs,
+    );
     const register = new RecordRegister(basics);
     this.awaited = new AwaitedHolders({
       // A primary that can't lead, or may not, is silent, so that a holder can replace it.
@@ -192,16 +200,24 @@ export class Arbitration {
 
   /** On a primary that is about to stop, waits at most `waitMsMax` for a replica that is catching up. */
   untilSuccessor(waitMsMax: number): Promise<void> {
+    this.#isToldToStop = true;
     const { node, arbiter } = this.#parts;
     const { environment, logger } = node;
     const successorId = (): string | undefined => this.resignation.successorId;
-    const parts = { ...this.#parts, clock: environment.clock, logger, arbiterUrl: arbiter.url, successorId };
+    const parts = {
+      ...this.#parts,
+      clock: environment.clock,
+      logger,
+      arbiterUrl: arbiter.url,
+      successorId,
+      stall: this.#stall,
+    };
     return untilSuccessor(parts, waitMsMax);
   }
 
   /** On a node that is about to stop, gives up any claim to the primary's role, and hands that role over. */
   resign(timeoutMs: number): Promise<void> {
-    this.#takeover.retire();
+    this.#isToldToStop = true;
     return this.resignation.beforeStop(timeoutMs);
   }
 

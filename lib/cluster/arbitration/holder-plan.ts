@@ -25,6 +25,8 @@ export interface ReplicaFacts {
   readonly isReplaced: boolean;
   /** True if the replica said, when it connected, that it never takes over. It then needs no arbiter. */
   readonly neverTakesOver: boolean;
+  /** True if the replica's last report, however old, said that it would take over as a holder. */
+  readonly wouldTakeOver: boolean;
   /** The replica's recent report, if that names the primary's arbiter. */
   readonly report: FailoverReport | undefined;
 }
@@ -42,6 +44,7 @@ export interface HolderFacts {
   readonly isCopy: boolean;
   /** The arbiter that binds the primary, if its configuration names another one by now. */
   readonly formerArbiter: string | undefined;
+  readonly isToldToStop: boolean;
 }
 
 export type HolderPlan =
@@ -77,10 +80,24 @@ export function planHolders(facts: HolderFacts): HolderPlan {
   const joins = (replica: ReplicaFacts): boolean =>
     replica.hasCaughtUp && mayJoin(replica) && replica.outwaitsLeases;
   const wanted = replicas.filter((replica) => stays(replica) || joins(replica)).map(({ nodeId }) => nodeId);
+  // A holder that has only stalled can take over after the stop. If it were dropped, no node could.
+  const successors = successorsAmong(named, replicas);
+  if (facts.isToldToStop && successors.length > 0 && successorsAmong(wanted, replicas).length === 0) {
+    return { kind: 'wait', reason: `it is stopping, and only ${namesOf(successors)} could take over` };
+  }
   const isUnchanged = wanted.length === named.length && wanted.every((id) => named.includes(id));
   return isOwn && isUnchanged && !isInDoubt && !isLaterPause(pause, reading.record.pause)
     ? { kind: 'rest' }
     : { kind: 'swap', replicas: wanted };
+}
+
+function successorsAmong(
+  nodeIds: readonly string[],
+  replicas: readonly ReplicaFacts[],
+): readonly ReplicaFacts[] {
+  return replicas.filter(
+    ({ nodeId, wouldTakeOver, isReplaced }) => nodeIds.includes(nodeId) && wouldTakeOver && !isReplaced,
+  );
 }
 
 function mayJoin({ hasLease, isFollowing, knowsMembers, report }: ReplicaFacts): boolean {

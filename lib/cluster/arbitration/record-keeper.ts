@@ -36,6 +36,7 @@ export interface RecordKeeperParts extends ReplicaSurveyParts {
   readonly fencing: Pick<Fencing, 'fence'>;
   readonly failover: { readonly changeUnderWay: RoleChange | undefined; wake(): void };
   readonly dropMember: (nodeId: string) => Promise<void>;
+  readonly isToldToStop: () => boolean;
 }
 
 type Knowledge =
@@ -120,6 +121,7 @@ export class RecordKeeper {
       isInDoubt: this.#knowledge.kind === 'doubt',
       isCopy: file.isCopiedSinceBinding(this.#parts.directory.identity),
       formerArbiter: file.formerArbiter,
+      isToldToStop: this.#parts.isToldToStop(),
     };
     const plan = planHolders(facts);
     if (plan.kind === 'swap') assertHolderSwap(assertRule, facts, plan.replicas);

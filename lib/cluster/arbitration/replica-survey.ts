@@ -24,6 +24,7 @@ export function surveyReplicas(parts: ReplicaSurveyParts): readonly ReplicaFacts
   return [...ids].map((nodeId) => {
     const follower = downstream?.followers.get(nodeId);
     const name = nameOf(nodeId, members);
+    const latest = reports.differs(nodeId) ? undefined : reports.latest(nodeId);
     return {
       nodeId,
       name,
@@ -37,6 +38,7 @@ export function surveyReplicas(parts: ReplicaSurveyParts): readonly ReplicaFacts
       isReplaced:
         !isPresent(nodeId) && members.all.some((member) => member.name === name && isPresent(member.nodeId)),
       neverTakesOver: follower?.neverTakesOver === true,
+      wouldTakeOver: latest !== undefined && latest.mayTakeOver && latest.priority > 0,
       report: reports.differs(nodeId) ? undefined : reports.recent(nodeId),
     };
   });

@@ -9,9 +9,10 @@ import type { Failover } from '../failover/failover.ts';
 import type { FailoverFile } from '../record/failover-file.ts';
 import type { NodeFacts } from '../failover/node-facts.ts';
 import type { RecordRegister } from '../record/record-register.ts';
-import { namesOf } from './holder-plan.ts';
+import { type ReplicaFacts, namesOf } from './holder-plan.ts';
 import { type ReplicaSurveyParts, surveyReplicas } from './replica-survey.ts';
 import { mayBecomeSuccessor } from './resignation-plan.ts';
+import type { WriteStall } from './write-stall.ts';
 
 export interface SuccessorWaitParts extends ReplicaSurveyParts {
   readonly clock: Clock;
@@ -21,6 +22,7 @@ export interface SuccessorWaitParts extends ReplicaSurveyParts {
   readonly failover: Pick<Failover, 'peers'>;
   readonly file: Pick<FailoverFile, 'pause'>;
   readonly register: Pick<RecordRegister, 'reading' | 'swapFailure'>;
+  readonly stall: Pick<WriteStall, 'reason'>;
   /** Returns the id of the node that the primary would hand over to now. */
   readonly successorId: () => string | undefined;
 }
@@ -62,8 +64,13 @@ function needsSuccessor({ facts, file, register, successorId }: SuccessorWaitPar
  * asks them, because a node that has just started may not have connected yet.
  */
 async function findCandidates(parts: SuccessorWaitParts): Promise<string | undefined> {
-  const { facts, members, failover, arbiterUrl } = parts;
-  const replicas = surveyReplicas(parts).filter(({ neverTakesOver }) => !neverTakesOver);
+  const { facts, members, failover, arbiterUrl, stall } = parts;
+  // A holder that keeps all writes from succeeding is not worth more waiting. It can take over after the stop.
+  const blocksWrites = ({ isAwaited, isGone }: ReplicaFacts): boolean =>
+    isAwaited && isGone && stall.reason !== undefined;
+  const replicas = surveyReplicas(parts).filter(
+    (replica) => !replica.neverTakesOver && !blocksWrites(replica),
+  );
   const asked = members.all.filter(({ nodeId }) => replicas.some((replica) => replica.nodeId === nodeId));
   const states = await failover.peers.askStates(asked.map(({ url }) => url));
   const candidates = replicas.filter(({ nodeId }) => {

@@ -49,6 +49,7 @@ export interface TakeoverParts {
   readonly file: FailoverFile;
   readonly register: RecordRegister;
   readonly reports: MemberReports;
+  readonly isToldToStop: () => boolean;
 }
 
 export class Takeover {
@@ -58,7 +59,6 @@ export class Takeover {
   /** The epoch of the latest record, and when this node first saw it. */
   #recorded: { readonly epochId: string; readonly seenMs: number } | undefined;
   #barrier: { readonly reason: string; readonly foundMs: number } | undefined;
-  #isRetired = false;
 
   constructor(parts: TakeoverParts) {
     this.#parts = parts;
@@ -66,10 +66,13 @@ export class Takeover {
     this.#silence = new PrimarySilence(parts.node.environment.clock, () => parts.upstream.primaryContactMs);
   }
 
-  /** True if this node's options, state and table would let it take over, and it is not about to stop. */
+  /**
+   * True if this node's options, state and table would let it take over. A node that is about to stop is
+   * not able: it could become the only holder, and no other node could lead until it is back.
+   */
   get isAble(): boolean {
-    const { node, directory, facts } = this.#parts;
-    if (this.#isRetired || node.neverTakesOver === true || facts.tableDamage !== null) return false;
+    const { node, directory, facts, isToldToStop } = this.#parts;
+    if (isToldToStop() || node.neverTakesOver === true || facts.tableDamage !== null) return false;
     const { state } = facts;
     if (state === 'fenced') return directory.identity.fence?.kind === 'superseded';
     return state === 'following' || state === 'promised' || state === 'handed-over';
@@ -85,14 +88,6 @@ export class Takeover {
   /** Says why this node does not take over although the primary is silent. */
   get barrier(): string | undefined {
     return this.#barrier?.reason;
-  }
-
-  /**
-   * Keeps this process from taking over, and from being chosen as a successor. A node that is about to stop
-   * could otherwise become the only holder, and no other node could lead until it is back.
-   */
-  retire(): void {
-    this.#isRetired = true;
   }
 
   /** Notes the node's state. Call it several times a second, and whenever the role changes. */

@@ -26,6 +26,7 @@ export interface EpochClaimsParts {
   readonly probe: Pick<ProbeEntry, 'testWrite'>;
   readonly proof: { readonly refutation: string | undefined };
   readonly takeover: { readonly isDue: boolean };
+  readonly isToldToStop: () => boolean;
   /** Tries to show that this node's disk is neither rolled back nor a clone. Returns why that has failed. */
   readonly doubtOf: (peers: readonly PeerState[]) => string | undefined;
   /** Is told which record binds this node in its new epoch. Null means that none does. */
@@ -61,6 +62,11 @@ export class EpochClaims {
   /** Says what has shown that this node's disk is a clone or was rolled back, if anything has. */
   get refutation(): string | undefined {
     return this.#parts.proof.refutation;
+  }
+
+  /** True if this node has been told to stop, even if it is still busy with its resignation. */
+  get isToldToStop(): boolean {
+    return this.#parts.isToldToStop();
   }
 
   /** The number of the latest epoch that a record has named. A new epoch needs a higher one. */

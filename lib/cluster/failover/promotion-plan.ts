@@ -39,6 +39,8 @@ export interface PromotionFacts {
   readonly fenceReason: string | null;
   /** Says what has shown that this node's disk is a clone or was rolled back, if anything has. */
   readonly refutation?: string | undefined;
+  /** True if this node is about to exit, though its state may not be `stopping` yet. */
+  readonly isToldToStop?: boolean | undefined;
   /** A description of the damage in this node's table, if there is any. */
   readonly tableDamage?: string | null;
   /** True if the node is configured for `ack=step`: writes wait for the replicas that hold a read lease. */
@@ -135,6 +137,12 @@ export function judgePromotion(facts: PromotionFacts): JudgedPromotion {
       break;
     default:
       return unreachable(own.state);
+  }
+  if (kind !== 'none' && facts.isToldToStop === true) {
+    refusal = refuse(
+      'not-ready',
+      `${own.name} is stopping: promote another node, or this one after its next start`,
+    );
   }
   if (kind === 'failover' && refusal !== null && facts.options.force) {
     const verdict = judgeForce(facts, announcedLsn, refusal);

@@ -244,6 +244,7 @@ export class Promotion {
       primaryNodeId: this.#primaryNodeId(own, asked.answers),
       fenceReason: this.#facts.fenceReason,
       refutation: this.#parts.claims?.refutation,
+      isToldToStop: this.#parts.claims?.isToldToStop,
       tableDamage: this.#facts.tableDamage,
       keepsStep: this.#facts.keepsStep,
       isArchiveContested: this.#facts.isArchiveContested,

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
 import { LIMITS } from '../../../lib/base/limits.ts';
 import type { Machine } from '../../support/memory-cluster.ts';
+import { promote } from '../failover/three-nodes.ts';
 import { ArbitratedCluster, writing } from './arbitrated-cluster.ts';
 
 describe('a node that has been told to stop', () => {
@@ -92,6 +93,16 @@ describe('a node that has been told to stop', () => {
     await cluster.clock.advance(LIMITS.restartGraceMs);
     await cluster.untilWritesAreBack(a);
   });
+
+  for (const options of [{}, { force: true, acceptLoss: 'unknown' }] as const) {
+    it(`refuses to be promoted with ${JSON.stringify(options)}`, async () => {
+      await handOver();
+      const refusal = await promote(cluster, a, options);
+      expect(refusal).to.include({ type: 'refused', code: 'not-ready' });
+      expect(refusal).to.have.property('message').that.includes('a is stopping');
+      await cluster.expectWritten(b, 'later');
+    });
+  }
 
   it('can take over again after its next start', async () => {
     await handOver();

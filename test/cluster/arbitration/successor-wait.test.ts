@@ -1,8 +1,9 @@
 import { expect } from 'chai';
+import { LIMITS } from '../../../lib/base/limits.ts';
 import type { NodeOptions } from '../../../lib/node/node-options.ts';
 import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
 import type { Machine } from '../../support/memory-cluster.ts';
-import { ArbitratedCluster } from './arbitrated-cluster.ts';
+import { ArbitratedCluster, writing } from './arbitrated-cluster.ts';
 
 const WAIT_MS_MAX = 20_000;
 /** A replica that does not answer costs the primary one request for its state. */
@@ -110,5 +111,84 @@ describe("a stopping primary's wait for a successor", () => {
     await restartStuckReplica();
     cluster.arbiter.fault = 'silent';
     expect(await measureWaitMs()).to.be.below(WAIT_MS_MAX);
+  });
+});
+
+describe('a stopping primary whose holder stalls', () => {
+  let cluster: ArbitratedCluster;
+  let a: Machine;
+  let b: Machine;
+  let c: Machine;
+
+  async function waitAndResign(): Promise<void> {
+    await a.node.admin.untilSuccessor(LIMITS.successorWaitUnderSystemdMs);
+    await a.node.admin.resign();
+  }
+
+  for (const [when, stalledMs] of [
+    ['as the stop begins', 0],
+    ['a second before the stop', 1_000],
+  ] as const) {
+    it(`leaves it able to take over, if it stalls ${when}`, async () => {
+      ({ cluster, a, b } = await ArbitratedCluster.of(2));
+      await cluster.expectWritten(a, 'before');
+      cluster.isolate(b);
+      await cluster.clock.advance(stalledMs);
+      const resigned = waitAndResign();
+      const write = writing(a, 'meanwhile');
+      await cluster.clock.until(resigned);
+      await a.stop();
+      expect(await cluster.clock.until(write)).to.equal('ack-timeout');
+      cluster.heal();
+      await cluster.untilWritesAreBack(b);
+      expect(b.get('before')).to.equal('before');
+    });
+  }
+
+  it('lets a write wait, and hands over if the stall ends in time', async () => {
+    ({ cluster, a, b } = await ArbitratedCluster.of(2));
+    cluster.isolate(b);
+    await cluster.clock.advance(1_000);
+    const resigned = waitAndResign();
+    cluster.clock.setTimer(3_000, () => cluster.network.heal());
+    await cluster.expectWritten(a, 'meanwhile');
+    expect(b.get('meanwhile')).to.equal('meanwhile');
+    cluster.heal();
+    await cluster.clock.until(resigned);
+    expect(cluster.primaries).to.deep.equal(['b']);
+  });
+
+  it('does not use up its long wait on a holder whose disk hangs, because no write succeeds meanwhile', async () => {
+    let isDiskHung = false;
+    const delay = (): Promise<void> => (isDiskHung ? new Promise(() => {}) : Promise.resolve());
+    cluster = new ArbitratedCluster();
+    a = cluster.member('a');
+    b = cluster.member('b', { follow: a.url }, { delay });
+    for (const machine of [a, b]) await machine.start();
+    await cluster.untilHealed(a, b);
+    await cluster.clock.until(a.node.admin.untilSuccessor(0));
+    isDiskHung = true;
+    await cluster.write(a, 'stuck');
+    const startMs = cluster.clock.monotonicMs();
+    await cluster.clock.until(waitAndResign());
+    expect(cluster.clock.monotonicMs() - startMs).to.be.below(LIMITS.successorWaitMs);
+    expect(cluster.isHolder(b)).to.equal(true);
+  });
+
+  it('drops it if another holder can take over', async () => {
+    ({ cluster, a, b, c } = await ArbitratedCluster.of(3));
+    await cluster.clock.until(a.node.admin.untilSuccessor(0));
+    cluster.isolate(b);
+    await cluster.expectWritten(a, 'meanwhile');
+    expect([b, c].map((machine) => cluster.isHolder(machine))).to.deep.equal([false, true]);
+  });
+
+  it('drops it if it would not take over anyway', async () => {
+    ({ cluster, a, b } = await ArbitratedCluster.of(2));
+    await cluster.clock.until(b.node.admin.resign());
+    await cluster.until(() => a.node.report.status().failover!.successorId === undefined);
+    await cluster.clock.until(a.node.admin.untilSuccessor(0));
+    cluster.isolate(b);
+    await cluster.expectWritten(a, 'meanwhile');
   });
 });

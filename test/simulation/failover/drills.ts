@@ -17,9 +17,10 @@ import { OUTAGES } from './strikes/outages.ts';
 import { RESTARTS } from './strikes/restarts.ts';
 import { type Expectation, Scene, type Strike } from './strikes/scene.ts';
 import { HANDOVERS, SICKNESSES } from './strikes/sicknesses.ts';
+import { STOPS } from './strikes/stops.ts';
 import { HEALING_MS, RECOVERY_MS } from './timing.ts';
 
-const STRIKES = { ...OUTAGES, ...RESTARTS, ...SICKNESSES, ...HANDOVERS, ...EARLY_GROUPS };
+const STRIKES = { ...OUTAGES, ...RESTARTS, ...STOPS, ...SICKNESSES, ...HANDOVERS, ...EARLY_GROUPS };
 
 export type DrillName = keyof typeof STRIKES;
 

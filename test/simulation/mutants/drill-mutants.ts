@@ -152,6 +152,28 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
     caughtAt: 1,
   },
   {
+    name: 'stopping-primary-drops-its-holder',
+    bug: 'B38',
+    story: 'a stopping primary drops its last holder, which has only stalled, and exits',
+    edits: [{ file: 'cluster/arbitration/holder-plan.ts', from: 'facts.isToldToStop &&', to: 'false &&' }],
+    plan: drillPlan('primary-stopped-as-its-replicas-stall'),
+    caughtAt: 1,
+  },
+  {
+    name: 'stop-without-a-successor',
+    bug: 'B38',
+    story: 'a stopping primary does not wait for a replica that is catching up',
+    edits: [
+      {
+        file: 'cluster/arbitration/successor-wait.ts',
+        from: 'while (needsSuccessor(parts))',
+        to: 'while (false)',
+      },
+    ],
+    plan: drillPlan('primary-stopped-as-its-replicas-return'),
+    caughtAt: 1,
+  },
+  {
     name: 'lease-ignores-the-round-trip',
     bug: 'B38',
     story: 'leases stay short on a slow link, so a distant replica is no holder',
