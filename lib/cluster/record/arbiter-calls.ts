@@ -5,7 +5,7 @@
  * Only answers make the timeouts grow, so a node notices a silent arbiter early. A call that has timed out
  * stays open for a while, because its late answer shows that the arbiter is merely slow.
  */
-import type { Clock } from '../../env/time/clock.ts';
+import { type Clock, sleep } from '../../env/time/clock.ts';
 import { TICK_MS } from '../../env/time/ticks.ts';
 import { CALL_TIMEOUT_MS, callArbiter } from './call-arbiter.ts';
 
@@ -58,6 +58,20 @@ export class ArbiterCalls {
         return result;
       });
     return Promise.race([answer, timedOut.promise]);
+  }
+
+  /**
+   * Works like `run`, but sends the call again instead of timing out, and then takes the first answer to
+   * either. That serves both a slow arbiter and a lost request. It must be harmless if both calls arrive.
+   */
+  runHedged<Result>(call: (signal: AbortSignal) => Promise<Result>): Promise<Result> {
+    return this.run((signal) => {
+      const answered = new AbortController();
+      const untilAnswered = AbortSignal.any([signal, answered.signal]);
+      const overdue = sleep(this.#clock, CALL_TIMEOUT_MS + this.allowanceMs, untilAnswered);
+      const attempts = [call(untilAnswered), overdue.then(() => call(untilAnswered))];
+      return Promise.race(attempts).finally(() => answered.abort());
+    }, 2 * CALL_TIMEOUT_MS);
   }
 
   #noteAnswer(waitedMs: number): void {

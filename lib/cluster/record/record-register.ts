@@ -9,13 +9,10 @@ import { endOfRestMs } from '../../env/time/ticks.ts';
 import { randomId } from '../../env/random.ts';
 import type { MemberList } from '../membership/member-list.ts';
 import type { ArbiterCalls } from './arbiter-calls.ts';
-import { CALL_TIMEOUT_MS } from './call-arbiter.ts';
 import type { FailoverFile } from './failover-file.ts';
 import { type FailoverRecord, RECORD_URLS_MAX, encodeRecord } from './failover-record.ts';
 import { type Reading, type VersionedReading, judgeStored } from './reading.ts';
 
-/** A swap is a read and a write. A takeover has to start over if its swap times out. */
-const SWAP_TIMEOUT_MS = 2 * CALL_TIMEOUT_MS;
 /** A verification takes several calls. */
 const VERIFY_TIMEOUT_MS = 10_000;
 /** While a call takes longer than this, the primary does not count on a quick swap. */
@@ -31,7 +28,7 @@ export interface RecordRegisterOptions {
   readonly file: FailoverFile;
   readonly facts: { readonly nodeId: string; readonly clusterId: string | null };
   readonly members: Pick<MemberList, 'all'>;
-  readonly calls: Pick<ArbiterCalls, 'run'>;
+  readonly calls: Pick<ArbiterCalls, 'run' | 'runHedged'>;
 }
 
 interface FailedSwap {
@@ -124,11 +121,12 @@ export class RecordRegister {
     replicas: readonly string[],
   ): Promise<FailoverRecord | undefined> {
     return this.#inTurn(async () => {
-      const { arbiter, environment, file } = this.#options;
+      const { arbiter, calls, environment, file } = this.#options;
       const record = this.#nextRecord(judged, epoch, replicas);
       try {
-        const result = await this.#call(SWAP_TIMEOUT_MS, (signal) =>
-          arbiter.compareAndSwap(judged.version, encodeRecord(record), signal),
+        // Only one of two equal swaps can take effect. If the other reports a conflict, the nonce decides.
+        const result = await this.#timed(
+          calls.runHedged((signal) => arbiter.compareAndSwap(judged.version, encodeRecord(record), signal)),
         );
         if (result.kind === 'swapped') {
           file.noteRecord(record);
@@ -171,15 +169,17 @@ export class RecordRegister {
   }
 
   async #read(): Promise<Reading> {
-    const { arbiter, file, facts } = this.#options;
+    const { arbiter, calls, file, facts } = this.#options;
     const { clusterId } = facts;
     if (clusterId === null) return this.#reading;
     try {
-      if (!this.#isVerified) await this.#call(VERIFY_TIMEOUT_MS, (signal) => arbiter.verify(signal));
+      if (!this.#isVerified) {
+        await this.#timed(calls.run((signal) => arbiter.verify(signal), VERIFY_TIMEOUT_MS));
+      }
       this.#isVerified = true;
       // Take the known record before the read. A peer may report a later one while the answer is under way.
       const { known } = this;
-      const stored = await this.#call(CALL_TIMEOUT_MS, (signal) => arbiter.read(signal));
+      const stored = await this.#timed(calls.run((signal) => arbiter.read(signal)));
       const reading = judgeStored(stored, clusterId, known);
       if (reading.kind === 'current') file.noteRecord(reading.record);
       this.#noteReading(reading);
@@ -198,11 +198,11 @@ export class RecordRegister {
     if ('version' in reading && reading.version !== this.#failedSwap?.version) this.#failedSwap = undefined;
   }
 
-  async #call<Result>(timeoutMs: number, call: (signal: AbortSignal) => Promise<Result>): Promise<Result> {
-    const { environment, calls } = this.#options;
-    this.#calledMs = environment.clock.monotonicMs();
+  /** Notes since when a call is under way, for `isUnavailable`. */
+  async #timed<Result>(call: Promise<Result>): Promise<Result> {
+    this.#calledMs = this.#options.environment.clock.monotonicMs();
     try {
-      return await calls.run(call, timeoutMs);
+      return await call;
     } finally {
       this.#calledMs = undefined;
     }

@@ -40,6 +40,19 @@ describe("a node's calls of the arbiter", () => {
     expect(clock.timerCount).to.equal(0);
   });
 
+  for (const [what, answersMs, expectedMs] of [
+    ['the late answer to the first', [4_000, 4_000], 4_000],
+    ['the answer to the second, if the first was lost', [600_000, 10], 3_010],
+  ] as const) {
+    it(`are sent twice if they are hedged, and take ${what}`, async () => {
+      const startMs = clock.monotonicMs();
+      let sentCount = 0;
+      await clock.until(calls.runHedged((signal) => sleep(processClock, answersMs[sentCount++]!, signal)));
+      expect(clock.monotonicMs() - startMs).to.equal(expectedMs);
+      expect(clock.timerCount).to.equal(0);
+    });
+  }
+
   it('do not time out because this process has stalled', async () => {
     const answer = call(3_500);
     processClock.freeze();
