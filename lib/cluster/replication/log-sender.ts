@@ -337,8 +337,9 @@ export class LogSender implements LogHolder {
         }
         if (leases.mustAnnounce(stream)) {
           stream.announcedLsn = leases.minAppliedLsn;
+          stream.announcedHeldLsn = leases.sharedHeldLsn;
           const lsn = Number.isFinite(stream.announcedLsn) ? stream.announcedLsn : -1;
-          yield encodeControl({ kind: 'everywhere', lsn, heldLsn: leases.sharedHeldLsn });
+          yield encodeControl({ kind: 'everywhere', lsn, heldLsn: stream.announcedHeldLsn });
         }
         if (
           wal.durable.lsn > cursor.point.lsn ||

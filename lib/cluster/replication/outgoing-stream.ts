@@ -51,6 +51,7 @@ export class OutgoingStream implements LeaseStream {
   heartbeatDueMs = 0;
   pendingGrant: StepGrant | undefined;
   announcedLsn = Number.NaN;
+  announcedHeldLsn: number | undefined;
   wake = (): void => {};
 
   constructor(streamId: string, node: FollowerIdentity | undefined, cursor: WalCursor, nowMs: number) {

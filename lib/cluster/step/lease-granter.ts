@@ -31,6 +31,8 @@ export interface LeaseStream {
   pendingGrant: StepGrant | undefined;
   /** The value of `LeaseGranter.minAppliedLsn` that was last sent to the replica. */
   readonly announcedLsn: number;
+  /** The value of `LeaseGranter.sharedHeldLsn` that was sent with it. */
+  readonly announcedHeldLsn: number | undefined;
   /** Wakes the stream's send loop, because there is something new to send. */
   wake(): void;
 }
@@ -208,12 +210,13 @@ export class LeaseGranter {
    * writes.
    *
    * With an arbiter, replicas without a lease are told too, because the message also carries `sharedHeldLsn`.
+   * That LSN changes by itself when the first holder joins, and a replica must know it before the next write.
    * A cluster of two has no other lease holder, so the result is always false there.
    */
-  mustAnnounce({ nodeId, announcedLsn }: LeaseStream): boolean {
+  mustAnnounce({ nodeId, announcedLsn, announcedHeldLsn }: LeaseStream): boolean {
     return (
-      announcedLsn !== this.#minAppliedLsn &&
       this.#options.members.all.length > 2 &&
+      (announcedLsn !== this.#minAppliedLsn || announcedHeldLsn !== this.sharedHeldLsn) &&
       nodeId !== undefined &&
       (this.recordedIds !== null ||
         (this.#minAppliedLsn !== Number.POSITIVE_INFINITY && this.hasLease(nodeId)))

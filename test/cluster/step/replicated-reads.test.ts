@@ -64,3 +64,21 @@ describe('a primary with an arbiter and a write that its replica lacks', () => {
     leaving.abort(new Error('the test is over'));
   });
 });
+
+describe('a replica that has just become one of two holders', () => {
+  it('answers reads with a position that the other holder has too', async () => {
+    const { cluster, a, b, c } = await ArbitratedCluster.of(3);
+    for (const replica of [b, c]) replica.kill();
+    await cluster.expectWritten(a, 'old');
+    const replicatedLsn = a.node.reads.visiblePosition().lsn;
+    for (const replica of [b, c]) await replica.start();
+    await cluster.until(() => cluster.record.holders.length === 3);
+    await cluster.clock.advance(10);
+
+    cluster.isolate(c);
+    void writing(a, 'new');
+    await cluster.until(() => b.node.reads.visiblePosition().lsn > replicatedLsn);
+    const { position } = await cluster.clock.until(new StampedCalls(b.node, cluster.clock).get('old'));
+    expect(position.lsn).to.equal(replicatedLsn);
+  });
+});
