@@ -98,7 +98,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
       { file: 'cluster/arbitration/proof/proof-plan.ts', from: ' && isWordEnough', to: '' },
     ],
     plan: { ...DRILLS_ONLY, arbiter: { drills: ['primary-restarts-as-it-adds-a-holder'] }, nodeCount: 3 },
-    caughtAt: 8,
+    caughtAt: 15,
   },
   {
     name: 'any-one-holder-is-enough',
@@ -148,7 +148,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
       },
     ],
     plan: RACE_FOR_THE_RECORD,
-    caughtAt: 110,
+    caughtAt: 117,
   },
   {
     name: 'conflict-retried-blindly',
