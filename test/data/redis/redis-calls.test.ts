@@ -186,7 +186,7 @@ describe('Redis commands on the primary', () => {
 
     it('does not come from a primary whose leases have run out, though it has not noticed a fault yet', async () => {
       cluster.isolate(primary);
-      await cluster.until(() => primary.node.report.status().inStep === false);
+      await cluster.until(() => !primary.node.report.status().inStep);
       const outcome = await codeOf(send(['getdel k']).then(({ declined }) => declined ?? 'answered'));
       expect(outcome).not.to.equal('answered');
       cluster.heal();
