@@ -3,7 +3,7 @@ import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
 import type { Words } from '../resp/words.ts';
 import type { View } from '../view/view.ts';
 import { type Arguments, type DataCommands, READ, WRITE, parseInteger, syntaxError } from './command.ts';
-import { checkLength } from './strings.ts';
+import { StringDraft } from './string-draft.ts';
 
 interface Field {
   readonly isSigned: boolean;
@@ -38,16 +38,22 @@ function runOperations(view: View, [key, ...words]: Arguments, commandName: stri
   if (changes.length > 0 && commandName === 'bitfield_ro') {
     throw new ReplyError('ERR BITFIELD_RO only supports the GET subcommand');
   }
-  const before = view.getString(key) ?? '';
-  const length = changes.reduce((longest, { field }) => Math.max(longest, spanOf(field).end), before.length);
-  checkLength(length);
-  const bytes = Buffer.alloc(length);
-  bytes.write(before, 'latin1');
-  const replies = operations.map((each) =>
-    each.name === 'GET' ? read(bytes, each.field) : apply(bytes, each),
-  );
-  const after = changes.length > 0 ? bytes.toString('latin1') : before;
-  if (after !== before) view.replaceString(key, after);
+  const value = view.draft(key, StringDraft);
+  const length = changes.reduce((longest, { field }) => Math.max(longest, spanOf(field).end), value.length);
+  let hasChanged = length > value.length;
+  if (hasChanged) value.write(length, '');
+  const replies = operations.map((operation) => {
+    const { start, end } = spanOf(operation.field);
+    const before = value.slice(start, end);
+    const bytes = Buffer.from(before, 'latin1');
+    if (operation.name === 'GET') return read(bytes, operation.field);
+    const reply = apply(bytes, operation);
+    const after = bytes.toString('latin1');
+    if (after !== before) value.write(start, after);
+    hasChanged ||= after !== before;
+    return reply;
+  });
+  if (hasChanged) view.saveDraft(key, value);
   return replies;
 }
 
@@ -117,18 +123,18 @@ function wrap(number: bigint, { isSigned, widthBits }: Field): bigint {
   return isSigned ? BigInt.asIntN(widthBits, number) : BigInt.asUintN(widthBits, number);
 }
 
-/** The bytes beyond the string's end are zeros. */
+/** Takes the bytes of the field's span. Those beyond the string's end are zeros. */
 function read(bytes: Buffer, field: Field): bigint {
   const { start, end, spareBits } = spanOf(field);
   let number = 0n;
-  for (let index = start; index < end; index += 1) number = (number << 8n) | BigInt(bytes[index] ?? 0);
+  for (let index = 0; index < end - start; index += 1) number = (number << 8n) | BigInt(bytes[index] ?? 0);
   return wrap(number >> spareBits, field);
 }
 
 function write(bytes: Buffer, field: Field, number: bigint): void {
-  const { start, end, spareBits } = spanOf(field);
+  const { spareBits } = spanOf(field);
   let flippedBits = BigInt.asUintN(field.widthBits, read(bytes, field) ^ number) << spareBits;
-  for (let index = end - 1; index >= start; index -= 1) {
+  for (let index = bytes.length - 1; index >= 0; index -= 1) {
     bytes[index]! ^= Number(flippedBits & 0xffn);
     flippedBits >>= 8n;
   }

@@ -22,7 +22,7 @@ const HEADER_BYTES = 16;
 const STALE_BIT = 0x80;
 const DENSE_BYTES = HEADER_BYTES + (6 * REGISTER_COUNT) / 8;
 /** This is the default of Redis' `hll-sparse-max-bytes`. */
-const SPARSE_BYTES_MAX = 3_000;
+export const SPARSE_BYTES_MAX = 3_000;
 
 const LONG_ZEROS_BIT = 0x40;
 const VALUE_BIT = 0x80;
@@ -50,15 +50,10 @@ export function cachedCountOf(value: Bytes): bigint | undefined {
   return count < 0 ? undefined : count;
 }
 
-/** Returns the highest number that any of the values has in each register. @throws ReplyError if one is damaged. */
-export function decodeRegisters(values: Iterable<Bytes>): Uint8Array {
-  const registers = new Uint8Array(REGISTER_COUNT);
-  for (const value of values) {
-    const body = Buffer.from(value.slice(HEADER_BYTES), 'latin1');
-    if (isDense(value)) raiseToDense(registers, body);
-    else raiseToSparse(registers, body);
-  }
-  return registers;
+/** @throws ReplyError if the value is damaged. */
+export function decodeRegisters(value: Bytes): Uint8Array {
+  const body = Buffer.from(value.slice(HEADER_BYTES), 'latin1');
+  return isDense(value) ? decodeDense(body) : decodeSparse(body);
 }
 
 /** Returns `before` with these registers, and with its cached count marked stale. */
@@ -71,14 +66,16 @@ export function withRegisters(before: Bytes, registers: Uint8Array, mustBeDense:
 }
 
 /** Three bytes hold four registers. */
-function raiseToDense(registers: Uint8Array, body: Buffer): void {
+function decodeDense(body: Buffer): Uint8Array {
+  const registers = new Uint8Array(REGISTER_COUNT);
   for (let group = 0; group < REGISTER_COUNT / 4; group += 1) {
     let bits = body.readUIntLE(3 * group, 3);
     for (let index = 4 * group; bits > 0; index += 1) {
-      registers[index] = Math.max(registers[index]!, bits & 0x3f);
+      registers[index] = bits & 0x3f;
       bits >>= 6;
     }
   }
+  return registers;
 }
 
 function encodeDense(registers: Uint8Array): Buffer {
@@ -91,7 +88,8 @@ function encodeDense(registers: Uint8Array): Buffer {
   return body;
 }
 
-function raiseToSparse(registers: Uint8Array, body: Buffer): void {
+function decodeSparse(body: Buffer): Uint8Array {
+  const registers = new Uint8Array(REGISTER_COUNT);
   let index = 0;
   let offset = 0;
   while (offset < body.length && index < REGISTER_COUNT) {
@@ -99,7 +97,7 @@ function raiseToSparse(registers: Uint8Array, body: Buffer): void {
     if (code >= VALUE_BIT) {
       const value = ((code - VALUE_BIT) >> 2) + 1;
       for (const end = index + (code & 3) + 1; index < end; index += 1) {
-        registers[index] = Math.max(registers[index] ?? 0, value);
+        registers[index] = value;
       }
     } else if (code >= LONG_ZEROS_BIT) {
       offset += 1;
@@ -110,6 +108,7 @@ function raiseToSparse(registers: Uint8Array, body: Buffer): void {
   if (index !== REGISTER_COUNT || offset !== body.length) {
     throw new ReplyError('INVALIDOBJ Corrupted HLL object detected');
   }
+  return registers;
 }
 
 /** Returns undefined if the registers need the dense encoding. */

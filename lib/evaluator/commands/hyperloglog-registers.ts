@@ -24,6 +24,17 @@ export function addElement(registers: Uint8Array, element: Bytes): boolean {
   return true;
 }
 
+/** Raises each register to at least that of the other HyperLogLog. Returns how many have changed. */
+export function raiseRegisters(registers: Uint8Array, other: Uint8Array): number {
+  let raisedCount = 0;
+  for (let index = 0; index < REGISTER_COUNT; index += 1) {
+    if (other[index]! <= registers[index]!) continue;
+    registers[index] = other[index]!;
+    raisedCount += 1;
+  }
+  return raisedCount;
+}
+
 /** This is the improved estimator of Otmar Ertl's "New cardinality estimation algorithms for HyperLogLog sketches". */
 export function estimateCount(registers: Uint8Array): bigint {
   const countsByRank = new Uint16Array(64);

@@ -1,16 +1,10 @@
-import { type Bytes, OK, type Reply } from '../resp/reply.ts';
+import { OK, type Reply } from '../resp/reply.ts';
 import type { Words } from '../resp/words.ts';
 import type { View } from '../view/view.ts';
 import { ALL_KEYS, type Arguments, type DataCommands, READ, WRITE } from './command.ts';
-import {
-  EMPTY_HYPERLOGLOG,
-  cachedCountOf,
-  checkHeader,
-  decodeRegisters,
-  isDense,
-  withRegisters,
-} from './hyperloglog-format.ts';
-import { addElement, estimateCount } from './hyperloglog-registers.ts';
+import { HyperLogLogDraft } from './hyperloglog-draft.ts';
+import { REGISTER_COUNT } from './hyperloglog-format.ts';
+import { estimateCount, raiseRegisters } from './hyperloglog-registers.ts';
 
 export const HYPERLOGLOG_COMMANDS: DataCommands = {
   pfadd: { arity: -2, flags: WRITE, run: add },
@@ -19,35 +13,38 @@ export const HYPERLOGLOG_COMMANDS: DataCommands = {
 };
 
 function add(view: View, [key, ...elements]: Arguments): Reply {
-  const before = valueOf(view, key);
-  const registers = decodeRegisters([before]);
-  let hasChanged = !view.has(key);
-  for (const element of elements) hasChanged = addElement(registers, element) || hasChanged;
-  if (hasChanged) view.replaceString(key, withRegisters(before, registers, isDense(before)));
+  const draft = view.draft(key, HyperLogLogDraft);
+  const hasChanged = draft.add(elements, !view.has(key));
+  if (hasChanged) view.saveDraft(key, draft);
   return Number(hasChanged);
 }
 
 /** Redis stores the count in the value. Here that would turn a read into a replicated write. */
 function count(view: View, keys: Words): Reply {
-  const cachedCount = keys.length === 1 ? cachedCountOf(valueOf(view, keys[0]!)) : undefined;
-  return cachedCount ?? estimateCount(decodeRegisters(valuesOf(view, keys)));
+  if (keys.length === 1) return view.draft(keys[0]!, HyperLogLogDraft).count();
+  return estimateCount(unionOf(view, keys).registers);
 }
 
 /** The first key is the destination, and also one of the sources. */
 function merge(view: View, keys: Arguments): Reply {
-  const registers = decodeRegisters(valuesOf(view, keys));
-  const hasDenseSource = valuesOf(view, keys).some(isDense);
-  view.replaceString(keys[0], withRegisters(valueOf(view, keys[0]), registers, hasDenseSource));
+  const { registers, hasDenseSource } = unionOf(view, keys);
+  const destination = view.draft(keys[0], HyperLogLogDraft);
+  destination.merge(registers, hasDenseSource);
+  view.saveDraft(keys[0], destination);
   return OK;
 }
 
-/** Reads each key only when its turn comes, so that the first bad one decides the error. */
-function* valuesOf(view: View, keys: Words): Generator<Bytes, void> {
-  for (const key of new Set(keys)) yield valueOf(view, key);
-}
-
-function valueOf(view: View, key: Bytes): Bytes {
-  const value = view.getString(key) ?? EMPTY_HYPERLOGLOG;
-  checkHeader(value);
-  return value;
+/** Decodes each key before it reads the next, so that the first bad one decides the error. */
+function unionOf(
+  view: View,
+  keys: Words,
+): { readonly registers: Uint8Array; readonly hasDenseSource: boolean } {
+  const registers = new Uint8Array(REGISTER_COUNT);
+  let hasDenseSource = false;
+  for (const key of new Set(keys)) {
+    const source = view.draft(key, HyperLogLogDraft);
+    raiseRegisters(registers, source.registers);
+    hasDenseSource ||= source.isDense;
+  }
+  return { registers, hasDenseSource };
 }

@@ -4,6 +4,7 @@
  */
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
 import type { Words } from '../resp/words.ts';
+import type { Scored } from '../stored/score-cache.ts';
 import type { View } from '../view/view.ts';
 import {
   type Arguments,
@@ -19,7 +20,7 @@ import {
 } from './command.ts';
 import { type ListEnd, elementsOf, push } from './lists.ts';
 import { removeMembers } from './members.ts';
-import { type Scored, membersAtEnd, parseScore } from './ranges.ts';
+import { membersAtEnd, parseScore } from './ranges.ts';
 
 interface Move {
   readonly source: Bytes;

@@ -1,10 +1,10 @@
-/** The order of a sorted set, and its ranges by rank and by score. */
+/** The ranges of a sorted set, by rank and by score. */
 import { parseInteger, parsePlaces, syntaxError } from './command.ts';
 import type { Words } from '../resp/words.ts';
 import { type Bytes, ReplyError } from '../resp/reply.ts';
 import type { MemberMap } from '../stored/member-map.ts';
-
-export type Scored = readonly [name: Bytes, score: number];
+import type { Scored } from '../stored/score-cache.ts';
+import { ALL_SCORES, type Span } from '../stored/score-order.ts';
 
 /** Selects members, and puts them in order. */
 export type Range = (members: MemberMap<'zset'>) => Scored[];
@@ -14,14 +14,9 @@ export interface RangeKind {
   readonly isReversed: boolean;
 }
 
+const NO_SCORES: Span = { minScore: Infinity, maxScore: -Infinity };
 const DECIMAL = /^[+-]?(\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
 const INFINITE = /^[+-]?inf(?:inity)?$/i;
-
-/** Orders by score, and equal scores by the bytes of their members. */
-export function compare([name, score]: Scored, [otherName, otherScore]: Scored): number {
-  if (score !== otherScore) return score - otherScore;
-  return name < otherName ? -1 : Number(name > otherName);
-}
 
 export function parseScore(text: Bytes, message = 'ERR value is not a valid float'): number {
   const score = numberOf(text);
@@ -39,32 +34,30 @@ export function rankRange(startText: Bytes, stopText: Bytes, isReversed = false)
   return (members) => {
     const { size } = members;
     const { start, end } = places(size);
-    if (end <= size - start) return membersAtEnd(members, end, isReversed).slice(start);
-    return membersAtEnd(members, size - start, !isReversed)
-      .slice(size - end)
-      .reverse();
+    const selection = { span: ALL_SCORES, count: end - start };
+    if (end <= size - start) return members.order.select({ ...selection, offset: start, isReversed });
+    return members.order.select({ ...selection, offset: size - end, isReversed: !isReversed }).reverse();
   };
 }
 
 /** Returns the lowest members in rising order, or if `isReversed` the highest in falling order. */
 export function membersAtEnd(members: MemberMap<'zset'>, count: number, isReversed: boolean): Scored[] {
-  if (count === 0) return [];
-  const candidates = members.entriesAtEnd(isReversed ? 'highest' : 'lowest', count, -Infinity, Infinity);
-  return firstOf(candidates, count, isReversed);
+  return members.order.select({ span: ALL_SCORES, offset: 0, count, isReversed });
 }
 
-/** A bound that begins with `(` does not belong to the range. The range has at most `count` members. */
-export function scoreRange(minText: Bytes, maxText: Bytes, isReversed = false, count = Infinity): Range {
+export function scoreRange(minText: Bytes, maxText: Bytes): Range {
+  const span = parseSpan(minText, maxText);
+  return (members) => members.order.select({ span, offset: 0, count: Infinity, isReversed: false });
+}
+
+/** A bound that begins with `(` does not belong to the span. */
+export function parseSpan(minText: Bytes, maxText: Bytes): Span {
   const min = parseBound(minText);
   const max = parseBound(maxText);
-  const reachesMin = (score: number): boolean => (min.isOpen ? score > min.score : score >= min.score);
-  const keepsMax = (score: number): boolean => (max.isOpen ? score < max.score : score <= max.score);
-  return (members) => {
-    if (count === 0) return [];
-    const candidates = members
-      .entriesAtEnd(isReversed ? 'highest' : 'lowest', count, min.score, max.score)
-      .filter(([, score]) => reachesMin(score) && keepsMax(score));
-    return firstOf(candidates, count, isReversed);
+  if ((min.isOpen && min.score === Infinity) || (max.isOpen && max.score === -Infinity)) return NO_SCORES;
+  return {
+    minScore: min.isOpen ? nextAbove(min.score) : min.score,
+    maxScore: max.isOpen ? -nextAbove(-max.score) : max.score,
   };
 }
 
@@ -100,12 +93,16 @@ export function parseRangeQuery(
   }
   const [min, max] = isReversed ? [stop!, start!] : [start!, stop!];
   if (!isByScore) return { range: rankRange(start!, stop!, isReversed), hasScores };
-  const range = scoreRange(min, max, isReversed, count < 0 ? Infinity : offset + count);
-  return { range: (members) => (offset < 0 ? [] : range(members).slice(offset)), hasScores };
+  const selection = { span: parseSpan(min, max), offset, count: count < 0 ? Infinity : count, isReversed };
+  return { range: (members) => (offset < 0 ? [] : members.order.select(selection)), hasScores };
 }
 
-function firstOf(candidates: Scored[], count: number, isReversed: boolean): Scored[] {
-  return candidates.sort(isReversed ? (one, other) => compare(other, one) : compare).slice(0, count);
+/** Returns the lowest double that is higher. The bits of a double, read as an integer, rise with its magnitude. */
+function nextAbove(score: number): number {
+  if (score === 0) return Number.MIN_VALUE;
+  const double = Float64Array.of(score);
+  new BigInt64Array(double.buffer)[0]! += score > 0 ? 1n : -1n;
+  return double[0]!;
 }
 
 function parseBound(text: Bytes): { readonly score: number; readonly isOpen: boolean } {

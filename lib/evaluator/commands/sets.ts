@@ -19,13 +19,16 @@ import type { MemberMap } from '../stored/member-map.ts';
 const DRAWS_MAX = 100_000;
 const NOT_POSITIVE = 'ERR value is out of range, must be positive';
 
-type Combine = (first: Bytes[], others: readonly MemberMap<'set'>[]) => Bytes[];
+type Combine = (sets: readonly MemberMap<'set'>[]) => Bytes[];
 
-const union: Combine = (first, others) => [...new Set(first.concat(others.flatMap((other) => other.keys())))];
-const intersection: Combine = (first, others) =>
-  first.filter((name) => others.every((other) => other.has(name)));
-const difference: Combine = (first, others) =>
-  first.filter((name) => !others.some((other) => other.has(name)));
+const union: Combine = (sets) => [...new Set(sets.flatMap((set) => set.keys()))];
+/** Only the smallest set is read whole. */
+const intersection: Combine = (sets) => {
+  const [smallest, ...others] = sets.toSorted((one, other) => one.size - other.size);
+  return smallest!.keys().filter((name) => others.every((other) => other.has(name)));
+};
+const difference: Combine = ([first, ...others]) =>
+  first!.keys().filter((name) => !others.some((other) => other.has(name)));
 
 export const SET_COMMANDS: DataCommands = {
   sadd: { arity: -3, flags: WRITE, run: (view, [key, ...names]) => add(view, key, names) },
@@ -129,9 +132,5 @@ function storing(combine: Combine): DataCommand {
 }
 
 function combined(view: View, [firstKey, ...otherKeys]: Words, combine: Combine): Bytes[] {
-  const first = view.members(firstKey!, 'set').keys();
-  return combine(
-    first,
-    [...new Set(otherKeys)].map((key) => view.members(key, 'set')),
-  );
+  return combine([firstKey!, ...new Set(otherKeys)].map((key) => view.members(key, 'set')));
 }

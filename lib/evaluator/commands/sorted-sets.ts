@@ -9,15 +9,15 @@ import {
 } from './command.ts';
 import type { Words } from '../resp/words.ts';
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
+import type { Scored } from '../stored/score-cache.ts';
 import type { View } from '../view/view.ts';
 import { reading, removeMembers, removing, scanning } from './members.ts';
 import {
   type Range,
   type RangeKind,
-  type Scored,
-  compare,
   parseRangeQuery,
   parseScore,
+  parseSpan,
   rankRange,
   scoreRange,
 } from './ranges.ts';
@@ -118,8 +118,8 @@ function removingRange(parseRange: (from: Bytes, through: Bytes) => Range): Data
 }
 
 function count(view: View, [key, min, max]: Arguments): Reply {
-  const range = scoreRange(min, max);
-  return range(view.members(key, 'zset')).length;
+  const span = parseSpan(min, max);
+  return view.members(key, 'zset').order.count(span);
 }
 
 /** ZRANK key member [WITHSCORE] */
@@ -130,9 +130,7 @@ function rank(view: View, [key, member, ...options]: Arguments, commandName: str
   const members = view.members(key, 'zset');
   const score = members.get(member);
   if (score === undefined) return hasScore ? { isNullArray: true } : null;
-  const lowerCount = members
-    .entriesAround(-Infinity, score)
-    .filter((other) => compare(other, [member, score]) < 0).length;
+  const lowerCount = members.order.rankOf([member, score]);
   const index = commandName === 'zrank' ? lowerCount : members.size - 1 - lowerCount;
   return hasScore ? [index, scoreReply(score)] : index;
 }

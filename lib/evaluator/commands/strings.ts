@@ -1,4 +1,3 @@
-import { LIMITS } from '../../base/limits.ts';
 import { encodeString } from '../stored/stored-value.ts';
 import { type Bytes, OK, type Reply, ReplyError } from '../resp/reply.ts';
 import { blindSet } from './blind-writes.ts';
@@ -17,6 +16,7 @@ import {
   syntaxError,
   wrongArity,
 } from './command.ts';
+import { StringDraft } from './string-draft.ts';
 import type { View } from '../view/view.ts';
 
 interface SetOptions {
@@ -53,7 +53,7 @@ export const STRING_COMMANDS: DataCommands = {
     keys: ALL_KEYS,
     run: (view, keys) => keys.map((key) => (view.typeOf(key) === 'string' ? valueOf(view, key) : null)),
   },
-  strlen: { arity: 2, flags: READ, run: (view, [key]) => valueOf(view, key)?.length ?? 0 },
+  strlen: { arity: 2, flags: READ, run: (view, [key]) => view.draft(key, StringDraft).length },
   set: {
     arity: -3,
     flags: WRITE,
@@ -163,32 +163,29 @@ function getAndDelete(view: View, [key]: Arguments): Reply {
 }
 
 function append(view: View, [key, tail]: Arguments): Reply {
-  const value = (valueOf(view, key) ?? '') + tail;
-  checkLength(value.length);
-  view.replaceString(key, value);
-  return value.length;
+  return writePart(view, key, view.draft(key, StringDraft).length, tail);
 }
 
 /** Both offsets belong to the range. A negative one counts from the end, and stops at the first byte. */
 function getRange(view: View, [key, startText, endText]: Arguments): Reply {
   const start = Number(parseInteger(startText));
   const end = Number(parseInteger(endText));
-  const value = valueOf(view, key) ?? '';
+  const value = view.draft(key, StringDraft);
   if (start < 0 && start > end) return '';
-  return value.slice(start, (end < 0 ? Math.max(0, value.length + end) : end) + 1);
+  const placeOf = (offset: number): number => (offset < 0 ? Math.max(0, value.length + offset) : offset);
+  return value.slice(placeOf(start), placeOf(end) + 1);
 }
 
 function setRange(view: View, [key, offsetText, part]: Arguments): Reply {
   const offset = Number(parseInteger(offsetText));
   if (offset < 0) throw new ReplyError('ERR offset is out of range');
-  const before = valueOf(view, key) ?? '';
-  if (part === '') return before.length;
-  checkLength(offset + part.length);
-  const value = before.slice(0, offset).padEnd(offset, '\0') + part + before.slice(offset + part.length);
-  view.replaceString(key, value);
-  return value.length;
+  return part === '' ? view.draft(key, StringDraft).length : writePart(view, key, offset, part);
 }
 
-export function checkLength(bytes: number): void {
-  if (bytes > LIMITS.valueBytesMax) throw new ReplyError('ERR string exceeds maximum allowed size');
+/** Returns the string's new length. */
+function writePart(view: View, key: Bytes, offset: number, part: Bytes): number {
+  const value = view.draft(key, StringDraft);
+  value.write(offset, part);
+  view.saveDraft(key, value);
+  return value.length;
 }

@@ -2,18 +2,22 @@
 import { flushCompileCache } from 'node:module';
 import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';
 import { messageOf } from '../../base/errors.ts';
-import { KIB } from '../../base/limits.ts';
+import { KIB, MIB } from '../../base/limits.ts';
 import { type Reply, type RespVersion, encodeReply, isErrorReply, sizeOfReply } from '../resp/reply.ts';
 import { evaluate } from './evaluate.ts';
 import { SplitAndRetry } from '../resp/split-and-retry.ts';
+import { ScoreCache } from '../stored/score-cache.ts';
 import type { Interpreter, Rows } from '../view/view.ts';
 import { cpuMsOf } from './script-deadline.ts';
 import type { Fetched, Miss, ScriptRequest, WorkerData, WorkerMessage } from './script-messages.ts';
 
 const SMALL_REPLY_BYTES_MAX = 16 * KIB;
+/** This is enough for the scores of the largest sorted set. */
+const SCORE_CACHE_BYTES_MAX = 32 * MIB;
 
 const port = parentPort!;
 const { isAnswered, pausedAtCpuMs, stepsMax } = workerData as WorkerData;
+const scoreCache = new ScoreCache(SCORE_CACHE_BYTES_MAX);
 
 /** A map that tries to fetch an entry before it says that there is none. */
 class FetchingMap<Value> extends Map<string, Value> {
@@ -49,7 +53,11 @@ function answerTo(
   interpreter: Interpreter | undefined,
 ): WorkerMessage {
   try {
-    const evaluation = evaluate(transactions, waitsForRows ? fetching(rows) : rows, { interpreter, bounds });
+    const evaluation = evaluate(
+      transactions,
+      { ...(waitsForRows ? fetching(rows) : rows), scoreCache },
+      { interpreter, bounds },
+    );
     const results = evaluation.results.map((replies, index) =>
       replies?.map((reply) => encodedIfLarge(reply, transactions[index]!.version)),
     );

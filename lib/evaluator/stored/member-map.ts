@@ -1,8 +1,11 @@
 /** The members of a collection, as commands see them. Each method opens only the pages that it needs. */
 import type { CollectionType } from '../../protocol/collection-mark.ts';
 import type { Bytes } from '../resp/reply.ts';
+import { NameArray } from './name-array.ts';
 import { type Index, checksumOf, decodeIndex, isHead } from './page-refs.ts';
 import { type Branch as AnyBranch, type PageSource, PageTree, decodingOf, indexFor } from './page-tree.ts';
+import type { ScoreCache } from './score-cache.ts';
+import { ScoreOrder } from './score-order.ts';
 import { type Contents, type Members, decodeMembers } from './stored-value.ts';
 
 export type MemberTree = PageTree<Members, CollectionType>;
@@ -15,6 +18,12 @@ export interface Decoder {
   decodeIndex(stored: Bytes): Index;
 }
 
+export interface Caches {
+  /** Decodes the collections. It may share its results between views, so it is only for commands that read. */
+  readonly decoder?: Decoder | undefined;
+  readonly scoreCache?: ScoreCache | undefined;
+}
+
 /** A member takes about this much memory on top of its bytes. */
 const MEMBER_BYTES = 100;
 const PLAIN_DECODER: Decoder = { decodeMembers, decodeIndex };
@@ -25,7 +34,7 @@ export function memberTreeOf(
   type: CollectionType,
   content: Bytes | Members,
   source: PageSource,
-  decoder = PLAIN_DECODER,
+  { decoder = PLAIN_DECODER, scoreCache }: Caches = {},
 ): MemberTree {
   const parts = {
     key,
@@ -33,6 +42,7 @@ export function memberTreeOf(
     source,
     decodeLeaf: (stored: Bytes) => decoder.decodeMembers(type, stored),
     decodeIndex: (stored: Bytes) => decoder.decodeIndex(stored),
+    indexCache: type === 'zset' ? scoreCache?.indexes : undefined,
   };
   return decodingOf(key, type, () => {
     if (typeof content === 'string' && isHead(content)) {
@@ -47,9 +57,14 @@ export class MemberMap<Type extends CollectionType = CollectionType> {
   readonly tree: MemberTree;
   /** About how much more memory the members take than when they were read. */
   addedBytes = 0;
+  readonly #scoreCache: ScoreCache | undefined;
+  #order: ScoreOrder | undefined;
+  /** The names of the leaves from which `keysAt` has drawn. */
+  #drawnLeaves: Map<Branch, NameArray> | undefined;
 
-  constructor(tree: MemberTree) {
+  constructor(tree: MemberTree, scoreCache?: ScoreCache) {
     this.tree = tree;
+    this.#scoreCache = scoreCache;
   }
 
   get type(): CollectionType {
@@ -58,6 +73,11 @@ export class MemberMap<Type extends CollectionType = CollectionType> {
 
   get size(): number {
     return this.tree.root.count;
+  }
+
+  /** Only a sorted set has an order. */
+  get order(): ScoreOrder {
+    return (this.#order ??= new ScoreOrder(this.tree, this.#scoreCache));
   }
 
   get(name: Bytes): Contents[Type] | undefined {
@@ -69,14 +89,14 @@ export class MemberMap<Type extends CollectionType = CollectionType> {
   }
 
   set(name: Bytes, content: Contents[Type]): this {
-    this.#change(name, (members) => members.set(name, content));
+    this.#change(name, content);
     return this;
   }
 
   /** Returns whether the member was there. */
   delete(name: Bytes): boolean {
     if (!this.has(name)) return false;
-    this.#change(name, (members) => members.delete(name));
+    this.#change(name, undefined);
     return true;
   }
 
@@ -86,37 +106,6 @@ export class MemberMap<Type extends CollectionType = CollectionType> {
 
   keys(): Bytes[] {
     return this.entries().map(([name]) => name);
-  }
-
-  /** Returns at least the members of a sorted set whose scores are within these bounds. */
-  entriesAround(minScore: number, maxScore: number): Member<Type>[] {
-    return this.#entriesOf((level) =>
-      level.filter(
-        ({ ref, isChanged }) => isChanged || (ref!.minScore <= maxScore && ref!.maxScore >= minScore),
-      ),
-    );
-  }
-
-  /**
-   * Works like `entriesAround`, but may leave out all but the `count` lowest members between the bounds, or the highest.
-   * Each unchanged branch has a member with its lowest score. So once `count` branches begin within the bounds, no
-   * branch that begins after them is needed.
-   */
-  entriesAtEnd(end: 'lowest' | 'highest', count: number, minScore: number, maxScore: number): Member<Type>[] {
-    // The highest scores are the lowest of their negatives.
-    const spanOf = (span: { minScore: number; maxScore: number }): [number, number] =>
-      end === 'lowest' ? [span.minScore, span.maxScore] : [-span.maxScore, -span.minScore];
-    const [from, through] = spanOf({ minScore, maxScore });
-    return this.#entriesOf((level) => {
-      const spans = level.map(({ ref, isChanged }) => (isChanged ? undefined : spanOf(ref!)));
-      // A branch that begins exactly at a bound does not count, because the bound may be open.
-      const starts = spans.flatMap((span) => (span && span[0] > from && span[0] < through ? span[0] : []));
-      const last = Float64Array.from(starts).sort()[count - 1] ?? through;
-      return level.filter((_, index) => {
-        const span = spans[index];
-        return span === undefined || (span[0] <= last && span[1] >= from);
-      });
-    });
   }
 
   /** Returns more than `count` of the members from this checksum on, or else all of them. Others may come too. */
@@ -130,9 +119,9 @@ export class MemberMap<Type extends CollectionType = CollectionType> {
     });
   }
 
-  /** Returns the names at these places of `keys`. */
+  /** Returns the names at these places of an order that any change may shuffle. */
   keysAt(places: readonly number[]): Bytes[] {
-    const namesByLeaf = new Map<Branch, Bytes[]>();
+    const drawnLeaves = (this.#drawnLeaves ??= new Map<Branch, NameArray>());
     return places.flatMap((place) => {
       let branch = this.tree.root;
       let rest = place;
@@ -143,8 +132,8 @@ export class MemberMap<Type extends CollectionType = CollectionType> {
         }
         if (!this.tree.open([branch])) return [];
       }
-      if (!namesByLeaf.has(branch)) namesByLeaf.set(branch, [...branch.members!.keys()]);
-      return namesByLeaf.get(branch)![rest]!;
+      if (!drawnLeaves.has(branch)) drawnLeaves.set(branch, new NameArray(branch.members!.keys()));
+      return drawnLeaves.get(branch)!.at(rest);
     });
   }
 
@@ -156,14 +145,20 @@ export class MemberMap<Type extends CollectionType = CollectionType> {
     return entries;
   }
 
-  #change(name: Bytes, change: (members: Members) => unknown): void {
+  /** Without a content, this removes the member, which has to be there. */
+  #change(name: Bytes, content: Contents[Type] | undefined): void {
     const path = this.#pathTo(name);
     if (path === undefined) return;
-    const members = path.at(-1)!.members!;
+    const leaf = path.at(-1)!;
+    const members = leaf.members!;
     const sizeBefore = members.size;
-    this.addedBytes -= memoryOf(name, members);
-    change(members);
-    this.addedBytes += memoryOf(name, members);
+    const before = members.get(name);
+    if (content === undefined) members.delete(name);
+    else members.set(name, content);
+    this.addedBytes += memoryOf(name, content) - memoryOf(name, before);
+    this.#order?.noteChange(leaf, name, before as number | undefined, content as number | undefined);
+    if (content === undefined) this.#drawnLeaves?.get(leaf)?.delete(name);
+    else if (before === undefined) this.#drawnLeaves?.get(leaf)?.add(name);
     for (const branch of path) {
       branch.count += members.size - sizeBefore;
       branch.isChanged = true;
@@ -175,8 +170,7 @@ export class MemberMap<Type extends CollectionType = CollectionType> {
   }
 }
 
-function memoryOf(name: Bytes, members: Members): number {
-  const content = members.get(name);
+function memoryOf(name: Bytes, content: Contents[CollectionType] | undefined): number {
   if (content === undefined) return 0;
   return name.length + (typeof content === 'string' ? content.length : 0) + MEMBER_BYTES;
 }

@@ -6,6 +6,7 @@
  */
 import type { MarkedType } from '../../protocol/collection-mark.ts';
 import { type Bytes, ReplyError } from '../resp/reply.ts';
+import { countBefore } from './chunked-list.ts';
 import type { Index, PageRef } from './page-refs.ts';
 import { damageMessage, expectForm } from './stored-value.ts';
 
@@ -19,6 +20,10 @@ export interface TreeParts<Leaf, Type extends MarkedType> {
   readonly source: PageSource;
   readonly decodeLeaf: (stored: Bytes) => Leaf;
   readonly decodeIndex: (stored: Bytes) => Index;
+  /** Keeps decoded index pages by their ids. The source is not asked for those. */
+  readonly indexCache?:
+    | { get(id: string): Index | undefined; set(id: string, index: Index): void }
+    | undefined;
 }
 
 /** A page, or the collection's own value. */
@@ -58,6 +63,11 @@ export class PageTree<Leaf, Type extends MarkedType = MarkedType> {
 
   /** Opens these branches, and keeps them open. Returns false if a page is missing. */
   open(branches: readonly Branch<Leaf>[]): boolean {
+    for (const branch of branches) {
+      const index =
+        branch.height > 0 && isClosed(branch) ? this.#parts.indexCache?.get(branch.ref!.id) : undefined;
+      if (index?.height === branch.height) branch.children = branchesOf(index.refs, index.height - 1);
+    }
     const closed = branches.filter(isClosed);
     const values = this.#valuesOf(closed);
     values?.forEach((value, index) => this.#fill(closed[index]!, value));
@@ -101,9 +111,10 @@ export class PageTree<Leaf, Type extends MarkedType = MarkedType> {
       return;
     }
     this.#decoding(() => {
-      const { height, refs } = this.#parts.decodeIndex(value);
-      expectForm(height === branch.height);
-      branch.children = branchesOf(refs, height - 1);
+      const index = this.#parts.decodeIndex(value);
+      expectForm(index.height === branch.height);
+      branch.children = branchesOf(index.refs, index.height - 1);
+      this.#parts.indexCache?.set(branch.ref!.id, index);
     });
   }
 
@@ -128,10 +139,7 @@ export function decodingOf<Result>(key: Bytes, type: MarkedType, decode: () => R
 
 /** Returns the place of the branch to which a member with this checksum belongs. */
 export function indexFor(siblings: readonly Branch[], checksum: number): number {
-  return Math.max(
-    0,
-    siblings.findLastIndex(({ ref }) => ref!.firstChecksum <= checksum),
-  );
+  return Math.max(0, countBefore(siblings, ({ ref }) => ref!.firstChecksum <= checksum) - 1);
 }
 
 export function branchesOf<Leaf>(refs: readonly PageRef[], height: number): Branch<Leaf>[] {

@@ -9,6 +9,7 @@
  */
 import type { SequenceType } from '../../protocol/collection-mark.ts';
 import type { Bytes } from '../resp/reply.ts';
+import { ChunkedList } from './chunked-list.ts';
 import { LineTree } from './line-tree.ts';
 import { decodeIndex } from './page-refs.ts';
 import { type PageSource, PageTree, decodingOf } from './page-tree.ts';
@@ -36,8 +37,8 @@ export class Sequence {
   addedBytes = 0;
   readonly #key: Bytes;
   readonly #middle: LineTree;
-  #front: readonly Bytes[];
-  #back: readonly Bytes[];
+  #front: ChunkedList<Bytes>;
+  #back: ChunkedList<Bytes>;
   #serial: number;
 
   /**
@@ -51,14 +52,14 @@ export class Sequence {
     const decodeLeaf = (value: Bytes): readonly Bytes[] => decodeSequenceLeaf(type, value);
     const parts = { key, type, source, decodeLeaf, decodeIndex };
     this.#middle = new LineTree(new PageTree(parts, head.index ?? { height: 1, refs: [] }));
-    this.#front = head.front;
-    this.#back = head.back;
+    this.#front = new ChunkedList(head.front);
+    this.#back = new ChunkedList(head.back);
     this.#serial = head.serial;
     this.lastId = head.lastId;
   }
 
   get size(): number {
-    return this.#front.length + this.#middle.size + this.#back.length;
+    return this.#front.size + this.#middle.size + this.#back.size;
   }
 
   /** Turns the SyntaxError of a damaged line into the ReplyError that names the key. */
@@ -68,18 +69,19 @@ export class Sequence {
 
   /** Returns the lines from `start` to before `end`. It leaves out those of a missing page, which voids the evaluation. */
   slice(start: number, end: number): Bytes[] {
-    const middleStart = this.#front.length;
+    const middleStart = this.#front.size;
     const backStart = middleStart + this.#middle.size;
-    return [
-      ...this.#front.slice(start, end),
-      ...this.#middle.slice(start - middleStart, end - middleStart),
-      ...this.#back.slice(Math.max(0, start - backStart), Math.max(0, end - backStart)),
-    ];
+    return this.#front
+      .slice(start, end)
+      .concat(
+        this.#middle.slice(start - middleStart, end - middleStart),
+        this.#back.slice(start - backStart, end - backStart),
+      );
   }
 
   /** Returns the start of the end or leaf with this place, or undefined without pages. A removal up to there reads no leaf. */
   boundaryBefore(place: number): number | undefined {
-    const middleStart = this.#front.length;
+    const middleStart = this.#front.size;
     if (this.#middle.size === 0) return undefined;
     if (place < middleStart) return 0;
     if (place >= middleStart + this.#middle.size) return place;
@@ -88,11 +90,11 @@ export class Sequence {
 
   /** Puts lines before the one at this place, or at the end if the place is `size`. */
   insert(place: number, lines: readonly Bytes[]): void {
-    const middleStart = this.#front.length;
+    const middleStart = this.#front.size;
     const backStart = middleStart + this.#middle.size;
     this.addedBytes += memoryOf(lines);
-    if (place >= backStart && place > 0) this.#back = inserted(this.#back, place - backStart, lines);
-    else if (place <= middleStart) this.#front = inserted(this.#front, place, lines);
+    if (place >= backStart && place > 0) this.#back.insert(place - backStart, lines);
+    else if (place <= middleStart) this.#front.insert(place, lines);
     else this.#middle.insert(place - middleStart, lines);
   }
 
@@ -100,25 +102,22 @@ export class Sequence {
   remove(start: number, end: number): void {
     if (start >= end) return;
     const middle = this.#middle;
-    const middleStart = this.#front.length;
+    const middleStart = this.#front.size;
     const backStart = middleStart + middle.size;
     const [reachesFront, reachesBack] = [start === 0, end >= this.size];
-    const [backFrom, backBefore] = [Math.max(0, start - backStart), Math.max(0, end - backStart)];
-    this.addedBytes -=
-      memoryOf(this.#front.slice(start, end)) + memoryOf(this.#back.slice(backFrom, backBefore));
-    this.#front = this.#front.toSpliced(start, end - start);
-    this.#back = this.#back.toSpliced(backFrom, backBefore - backFrom);
+    this.#removeFromEnd(this.#front, start, end);
+    this.#removeFromEnd(this.#back, start - backStart, end - backStart);
     let from = Math.max(0, start - middleStart);
     let before = Math.min(middle.size, end - middleStart);
     if (from >= before) return;
     // The rest of a leaf that is cut at an end of the sequence moves into the head, where the next pops find it.
     if (reachesFront) {
       const leafEnd = middle.leafAround(before - 1).end;
-      this.#front = middle.slice(before, leafEnd);
+      this.#front = new ChunkedList(middle.slice(before, leafEnd));
       before = leafEnd;
     } else if (reachesBack) {
       const leafStart = middle.leafAround(from).start;
-      this.#back = middle.slice(leafStart, from);
+      this.#back = new ChunkedList(middle.slice(leafStart, from));
       from = leafStart;
     }
     middle.remove(from, before);
@@ -131,8 +130,9 @@ export class Sequence {
    */
   write(pageBytes: number, mayBeginPaging: boolean): WrittenCollection {
     const leafBytes = Math.ceil(pageBytes * HEAD_SHARE);
-    const isSmall = (): boolean => sizeOfLines(this.#front) + sizeOfLines(this.#back) <= 2 * leafBytes;
-    if (this.#middle.size > 0 || (mayBeginPaging && !isSmall())) this.#spill(leafBytes);
+    const [front, back] = [this.#front.slice(), this.#back.slice()];
+    const isSmall = (): boolean => sizeOfLines(front) + sizeOfLines(back) <= 2 * leafBytes;
+    if (this.#middle.size > 0 || (mayBeginPaging && !isSmall())) this.#spill(front, back, leafBytes);
     const entriesMax = entriesMaxFor(pageBytes);
     const writer = new TreeWriter(this.#middle.tree, {
       leafBytes,
@@ -142,30 +142,29 @@ export class Sequence {
       encodeLeaf: (lines) => encodeSequenceLeaf(this.type, lines, (this.#serial += 1) - 1),
     });
     const index = writer.writeIndex();
-    const [front, back] = [this.#front, this.#back];
     const content = index.refs.length > 0 ? { index, front, back } : { back: [...front, ...back] };
     const head = { ...EMPTY_HEAD, ...content, serial: this.#serial, lastId: this.lastId };
     return writer.finish(encodeSequenceHead(this.type, head));
   }
 
-  /** The outermost line stays in the head unless it is large, so that a full end just fits into one leaf. */
-  #spill(leafBytes: number): void {
+  #removeFromEnd(lines: ChunkedList<Bytes>, start: number, end: number): void {
+    const removed = lines.slice(start, end);
+    if (removed.length === 0) return;
+    this.addedBytes -= memoryOf(removed);
+    lines.remove(Math.max(0, start), removed.length);
+  }
+
+  /**
+   * Moves lines out of these ends. The outermost line stays in the head unless it is large, so that a full end just
+   * fits into one leaf.
+   */
+  #spill(front: Bytes[], back: Bytes[], leafBytes: number): void {
     const keptCount = (outermost: Bytes): number => (outermost.length < leafBytes / 2 ? 1 : 0);
-    if (sizeOfLines(this.#front) > leafBytes) {
-      const count = keptCount(this.#front[0]!);
-      this.#middle.insert(0, this.#front.slice(count));
-      this.#front = this.#front.slice(0, count);
-    }
-    if (sizeOfLines(this.#back) > leafBytes) {
-      const count = this.#back.length - keptCount(this.#back.at(-1)!);
-      this.#middle.insert(this.#middle.size, this.#back.slice(0, count));
-      this.#back = this.#back.slice(count);
+    if (sizeOfLines(front) > leafBytes) this.#middle.insert(0, front.splice(keptCount(front[0]!)));
+    if (sizeOfLines(back) > leafBytes) {
+      this.#middle.insert(this.#middle.size, back.splice(0, back.length - keptCount(back.at(-1)!)));
     }
   }
-}
-
-function inserted(lines: readonly Bytes[], place: number, added: readonly Bytes[]): readonly Bytes[] {
-  return [...lines.slice(0, place), ...added, ...lines.slice(place)];
 }
 
 function memoryOf(lines: readonly Bytes[]): number {

@@ -11,7 +11,7 @@ import {
   type SequenceType,
   isSequenceType,
 } from '../../protocol/collection-mark.ts';
-import { type Decoder, MemberMap, memberTreeOf } from '../stored/member-map.ts';
+import { type Caches, MemberMap, memberTreeOf } from '../stored/member-map.ts';
 import { writeMembers } from '../stored/member-writer.ts';
 import { isHead, measure } from '../stored/page-refs.ts';
 import { Sequence } from '../stored/sequence.ts';
@@ -72,7 +72,7 @@ export interface Paging {
 }
 
 /** The rows at one moment. A key that does not exist maps to undefined. */
-export interface Rows {
+export interface Rows extends Caches {
   readonly items: ReadonlyMap<Bytes, StoredItem | undefined>;
   /** The cluster's time. It is before the deadline of each item. */
   readonly nowMs: number;
@@ -88,10 +88,15 @@ export interface Rows {
   readonly awaitPages?: (key: Bytes, ids: readonly string[]) => void;
   /** True in the thread that serves the connections. A whole read gets no pages there. */
   readonly isMainThread?: boolean;
-  /** Decodes the collections. It may share its results between views, so it is only for commands that read. */
-  readonly decoder?: Decoder | undefined;
   /** Commands that write collections need this. */
   readonly paging?: Paging;
+}
+
+/** A string in a form that commands can change without encoding it each time. */
+export interface Draft {
+  /** About how long the string is. */
+  readonly length: number;
+  encode(): Bytes;
 }
 
 /** Counts the keys that reading commands have found and missed. */
@@ -127,6 +132,8 @@ const SEED_STEP = 0x4f1bbcdd;
 const SMALL_READ_PAGES_MAX = 64;
 /** A key or a message takes about this much memory on top of its bytes. */
 const ENTRY_BYTES = 200;
+/** A view keeps this many drafts. That of a short string may take 16 KiB, which `heldBytes` does not count. */
+const DRAFTS_MAX = 256;
 
 export function mayHavePages(key: Bytes, paging: Paging | undefined): boolean {
   return paging?.isAllowed === true && new KeyLayout(paging.prefix).hasRoomForPages(key);
@@ -172,6 +179,10 @@ export class View {
   readonly #collections = new Map<Bytes, MemberMap | Sequence>();
   /** The keys whose changed collections have no value in `writes` yet. */
   readonly #unencoded = new Set<Bytes>();
+  /** The oldest draft comes first. */
+  readonly #drafts = new Map<Bytes, Draft>();
+  /** The keys whose changed drafts have no value in `writes` yet. */
+  readonly #unencodedDrafts = new Set<Bytes>();
   /** The size of each collection before the command that has last asked for it. */
   readonly #sizesBefore = new Map<Bytes, number>();
   /** The part of `heldBytes` that the content of each written key takes. */
@@ -229,6 +240,23 @@ export class View {
     return item && decodeString(item.value);
   }
 
+  /** Works like `getString`, but returns a draft of this kind. After a change to it, call `saveDraft`. */
+  draft<Kind extends Draft>(key: Bytes, kind: new (value: Bytes | undefined) => Kind): Kind {
+    const known = this.#drafts.get(key);
+    if (known instanceof kind) return known;
+    const draft = new kind(this.getString(key));
+    this.#keepDraft(key, draft);
+    return draft;
+  }
+
+  /** Writes what `draft` has returned, and keeps the deadline. */
+  saveDraft(key: Bytes, draft: Draft): void {
+    this.replaceString(key, '');
+    this.#keepDraft(key, draft);
+    this.#unencodedDrafts.add(key);
+    this.#noteContent(key, draft.length);
+  }
+
   /**
    * Returns a collection's members, and none for a missing key. After a change to them, call `saveMembers`.
    * @throws ReplyError if the key has another type, or is damaged.
@@ -274,6 +302,7 @@ export class View {
   /** Completes `writes`. Call this after the last command. */
   encodeCollections(): void {
     const { paging } = this.#rows;
+    for (const key of this.#unencodedDrafts) this.#encodeDraft(key);
     for (const key of this.#unencoded) {
       if (this.missingPages.size > 0) return;
       const members = this.#collections.get(key)!;
@@ -300,7 +329,7 @@ export class View {
 
   /** A deadline that has passed deletes the key. */
   set(key: Bytes, { value, deadlineMs }: Item): void {
-    this.#forgetCollection(key);
+    this.#forgetDecoded(key);
     this.#write(key, { value, deadlineMs, keepsValue: false });
     if (this.writes.get(key) !== undefined) this.#noteContent(key, value.length);
   }
@@ -328,7 +357,7 @@ export class View {
       return false;
     }
     if (!this.has(key)) return false;
-    this.#forgetCollection(key);
+    this.#forgetDecoded(key);
     this.heldBytes -= this.#contentBytes.get(key) ?? 0;
     this.#contentBytes.delete(key);
     this.writes.set(key, undefined);
@@ -376,6 +405,7 @@ export class View {
   }
 
   #get(key: Bytes): Item | undefined {
+    this.#encodeDraft(key);
     if (this.#showsStoredValue(key)) {
       this.#noteRead(key, 'row');
       this.needsValues = true;
@@ -398,6 +428,21 @@ export class View {
     this.#contentBytes.set(key, bytes);
   }
 
+  #keepDraft(key: Bytes, draft: Draft): void {
+    this.#drafts.set(key, draft);
+    if (this.#drafts.size <= DRAFTS_MAX) return;
+    const [oldestKey] = this.#drafts.keys();
+    this.#encodeDraft(oldestKey!);
+    this.#drafts.delete(oldestKey!);
+  }
+
+  #encodeDraft(key: Bytes): void {
+    if (!this.#unencodedDrafts.delete(key)) return;
+    const value = encodeString(this.#drafts.get(key)!.encode());
+    this.writes.set(key, { ...this.writes.get(key)!, value });
+    this.#noteContent(key, value.length);
+  }
+
   #handOut(key: Bytes): MemberMap | Sequence {
     const members = this.#collections.get(key)!;
     this.#sizesBefore.set(key, members.size);
@@ -416,7 +461,8 @@ export class View {
 
   #open<Type extends CollectionType>(key: Bytes, type: Type, content: Bytes | Members): MemberMap<Type> {
     return new MemberMap(
-      memberTreeOf(key, type, content, (ids) => this.#pagesOf(key, ids), this.#rows.decoder),
+      memberTreeOf(key, type, content, (ids) => this.#pagesOf(key, ids), this.#rows),
+      this.#rows.scoreCache,
     );
   }
 
@@ -458,9 +504,11 @@ export class View {
     this.#noteContent(key, Math.max(0, members.addedBytes));
   }
 
-  #forgetCollection(key: Bytes): void {
+  #forgetDecoded(key: Bytes): void {
     this.#collections.delete(key);
     this.#unencoded.delete(key);
+    this.#drafts.delete(key);
+    this.#unencodedDrafts.delete(key);
   }
 
   #peek(key: Bytes): Item | undefined {

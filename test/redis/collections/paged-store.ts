@@ -3,14 +3,16 @@ import { pageIndexIn } from '../../../lib/protocol/pages.ts';
 import type { Words } from '../../../lib/evaluator/resp/words.ts';
 import type { Reply } from '../../../lib/evaluator/resp/reply.ts';
 import { evaluate } from '../../../lib/evaluator/run/evaluate.ts';
+import type { ScoreCache } from '../../../lib/evaluator/stored/score-cache.ts';
 import type { WrittenItem } from '../../../lib/evaluator/view/view.ts';
 
 /** Runs commands on the one key `k`, which it keeps in memory. As for a gateway, no page is at hand at first. */
 export class PagedStore {
   value: string | undefined;
   readonly pages = new Map<string, string>();
-  /** What the last transaction has cost. */
-  cost = { readBytes: 0, writtenBytes: 0 };
+  /** What the last transaction has cost. `pageReadCount` counts each decoding of a page in its last evaluation. */
+  cost = { readBytes: 0, writtenBytes: 0, evaluationCount: 0, pageReadCount: 0 };
+  scoreCache: ScoreCache | undefined;
   readonly #leafBytes: number;
   readonly #isAllowed: boolean;
 
@@ -27,15 +29,18 @@ export class PagedStore {
     const item = this.value === undefined ? undefined : { value: this.value, position: '1' };
     const paging = { isAllowed: this.#isAllowed, leafBytes: this.#leafBytes, prefix: 'redis/0/' };
     const pages = new Map<string, string>();
-    for (;;) {
-      const rows = { items: new Map([['k', item]]), nowMs: 0, pages, paging };
+    for (let evaluationCount = 1; ; evaluationCount += 1) {
+      let pageReadCount = 0;
+      const awaitPages = (_key: string, ids: readonly string[]): void => void (pageReadCount += ids.length);
+      const { scoreCache } = this;
+      const rows = { items: new Map([['k', item]]), nowMs: 0, pages, awaitPages, paging, scoreCache };
       const { results, writes, removals, missingPages } = evaluate([{ commands }], rows);
       for (const id of missingPages.get('k') ?? []) {
         expect(this.pages.has(id), `the page ${id} is stored`).to.equal(true);
         pages.set(id, this.pages.get(id)!);
       }
       if (missingPages.size > 0) continue;
-      this.cost = { readBytes: sizeOf(item?.value, pages), writtenBytes: 0 };
+      this.cost = { readBytes: sizeOf(item?.value, pages), writtenBytes: 0, evaluationCount, pageReadCount };
       // The primary sweeps the pages of a collection that was deleted.
       if (removals.has('k')) this.pages.clear();
       if (writes.has('k')) this.#write(writes.get('k'));

@@ -1,0 +1,47 @@
+import { LIMITS } from '../../base/limits.ts';
+import { type Bytes, ReplyError } from '../resp/reply.ts';
+import type { Draft } from '../view/view.ts';
+
+/** A string of which commands read and write parts. A transaction copies it for its first write, and not for each. */
+export class StringDraft implements Draft {
+  /** A buffer has zeros behind the string's end. */
+  #content: Bytes | Buffer;
+  #length: number;
+
+  constructor(value: Bytes = '') {
+    this.#content = value;
+    this.#length = value.length;
+  }
+
+  get length(): number {
+    return this.#length;
+  }
+
+  /** Returns the bytes from `start` to before `end`, as far as the string has them. Neither may be negative. */
+  slice(start: number, end: number): Bytes {
+    const content = this.#content;
+    if (typeof content === 'string') return content.slice(start, end);
+    return content.toString('latin1', start, Math.min(end, this.#length));
+  }
+
+  /** Pads the string with zeros up to the offset. @throws ReplyError if it would grow too long. */
+  write(offset: number, part: Bytes): void {
+    const length = Math.max(this.#length, offset + part.length);
+    if (length > LIMITS.valueBytesMax) throw new ReplyError('ERR string exceeds maximum allowed size');
+    this.#bufferFor(length).write(part, offset, 'latin1');
+    this.#length = length;
+  }
+
+  encode(): Bytes {
+    return this.slice(0, this.#length);
+  }
+
+  /** A buffer that is too short grows by half, so that many appends take linear time. */
+  #bufferFor(length: number): Buffer {
+    const content = this.#content;
+    if (typeof content !== 'string' && content.length >= length) return content;
+    const buffer = Buffer.alloc(typeof content === 'string' ? length : Math.ceil(1.5 * length));
+    buffer.write(this.encode(), 'latin1');
+    return (this.#content = buffer);
+  }
+}

@@ -1,0 +1,190 @@
+import { expect } from 'chai';
+import * as fc from 'fast-check';
+import type { Reply } from '../../../lib/evaluator/resp/reply.ts';
+import type { Words } from '../../../lib/evaluator/resp/words.ts';
+import { ScoreCache } from '../../../lib/evaluator/stored/score-cache.ts';
+import { effort } from '../../support/effort.ts';
+import { PagedStore } from './paged-store.ts';
+
+type Model = Map<string, number>;
+
+/** A command, with what it does to a plain map. */
+interface Step {
+  readonly words: Words;
+  readonly apply: (model: Model) => Reply;
+}
+
+const CACHE_BYTES = 10_000_000;
+
+function ranked(model: Model): string[] {
+  return [...model]
+    .sort(([name, one], [otherName, other]) => one - other || (name < otherName ? -1 : 1))
+    .map(([name]) => name);
+}
+
+function removeAll(model: Model, names: readonly string[]): number {
+  return names.filter((name) => model.delete(name)).length;
+}
+
+function textOf(score: number): string {
+  return String(score).replace('Infinity', 'inf');
+}
+
+function storeOfJobs(scoreOf: (index: number) => number): PagedStore {
+  const store = new PagedStore(2_000);
+  const pairs = Array.from({ length: 3_000 }, (_, index) => [String(scoreOf(index)), jobAt(index)]);
+  store.run(['zadd', 'k', ...pairs.flat()]);
+  return store;
+}
+
+function jobAt(index: number): string {
+  return `job:${String(index).padStart(4, '0')}`.padEnd(100, '.');
+}
+
+describe('the order of a sorted set', () => {
+  const name = fc.nat(150).map((index) => `m${index}`);
+  const score = fc.oneof(
+    { weight: 5, arbitrary: fc.integer({ min: -20, max: 20 }) },
+    fc.constantFrom(-Infinity, Infinity, 0, 7, Number.MIN_VALUE, -Number.MAX_VALUE, 1 + Number.EPSILON),
+  );
+  const span = fc.tuple(score, fc.boolean(), score, fc.boolean()).map(([min, isMinOpen, max, isMaxOpen]) => ({
+    bounds: [(isMinOpen ? '(' : '') + textOf(min), (isMaxOpen ? '(' : '') + textOf(max)],
+    within: (model: Model) =>
+      ranked(model).filter((each) => {
+        const own = model.get(each)!;
+        return (isMinOpen ? own > min : own >= min) && (isMaxOpen ? own < max : own <= max);
+      }),
+  }));
+  const adding = (minLength: number, maxLength: number): fc.Arbitrary<Step> =>
+    fc.array(fc.tuple(score, name), { minLength, maxLength, size: 'max' }).map((pairs) => ({
+      words: ['zadd', 'k', ...pairs.flatMap(([each, member]) => [textOf(each), member])],
+      apply: (model) =>
+        -model.size + pairs.reduce((all, [each, member]) => all.set(member, each), model).size,
+    }));
+  const step: fc.Arbitrary<Step> = fc.oneof(
+    adding(1, 4),
+    name.map((one): Step => ({ words: ['zrem', 'k', one], apply: (model) => removeAll(model, [one]) })),
+    name.map((one): Step => ({
+      words: ['zrank', 'k', one],
+      apply: (model) => (model.has(one) ? ranked(model).indexOf(one) : null),
+    })),
+    span.map(({ bounds, within }): Step => ({
+      words: ['zcount', 'k', ...bounds],
+      apply: (model) => within(model).length,
+    })),
+    fc
+      .tuple(span, fc.nat(12), fc.integer({ min: -1, max: 6 }), fc.boolean())
+      .map(([{ bounds, within }, offset, count, isReversed]): Step => ({
+        words: [
+          ...(isReversed
+            ? ['zrevrangebyscore', 'k', ...bounds.toReversed()]
+            : ['zrangebyscore', 'k', ...bounds]),
+          ...`limit ${offset} ${count}`.split(' '),
+        ],
+        apply: (model) =>
+          (isReversed ? within(model).reverse() : within(model)).slice(
+            offset,
+            count < 0 ? undefined : offset + count,
+          ),
+      })),
+    fc.tuple(fc.nat(100), fc.nat(5)).map(([start, more]): Step => ({
+      words: ['zrange', 'k', String(start), String(start + more)],
+      apply: (model) => ranked(model).slice(start, start + more + 1),
+    })),
+    fc.nat(3).map((last): Step => ({
+      words: ['zremrangebyrank', 'k', '0', String(last)],
+      apply: (model) => removeAll(model, ranked(model).slice(0, last + 1)),
+    })),
+  );
+
+  it('is that of a plain map, with and without a cache of scores', () => {
+    const transactions = fc.array(fc.array(step, { minLength: 1, maxLength: 6 }), {
+      maxLength: 12,
+      size: 'max',
+    });
+    const sizes = fc.tuple(fc.constantFrom(1, 60, 200, 16_000), fc.constantFrom(0, 20_000, CACHE_BYTES));
+    const property = fc.property(
+      sizes,
+      adding(30, 200),
+      transactions,
+      ([leafBytes, cacheBytes], first, later) => {
+        const store = new PagedStore(leafBytes);
+        if (cacheBytes > 0) store.scoreCache = new ScoreCache(cacheBytes);
+        const model: Model = new Map();
+        for (const steps of [[first], ...later]) {
+          expect(store.run(...steps.map(({ words }) => words))).to.deep.equal(
+            steps.map(({ apply }) => apply(model)),
+          );
+        }
+      },
+    );
+    fc.assert(property, { numRuns: effort({ quick: 60, full: 600 }), includeErrorInReport: true });
+  });
+
+  it('decodes each page at most twice for many pops, and asks for their pages in a few evaluations', () => {
+    const store = storeOfJobs((index) => index);
+    const pageCount = store.pages.size;
+    const replies = store.run(...Array.from({ length: 500 }, () => ['zpopmin', 'k']));
+    expect(replies.at(-1)).to.deep.equal([jobAt(499), { double: 499 }]);
+    expect(store.cost.pageReadCount).to.be.at.most(2 * pageCount);
+    expect(store.cost.evaluationCount).to.be.below(12);
+  });
+
+  it('decodes each page once for many ranks', () => {
+    const store = storeOfJobs((index) => index);
+    store.run(
+      ...Array.from({ length: 100 }, (_, index) => ['zrange', 'k', `${1_000 + index}`, `${1_000 + index}`]),
+    );
+    expect(store.cost.pageReadCount).to.be.at.most(store.pages.size);
+  });
+
+  it('reads only the leaves of the answer once the cache knows the scores', () => {
+    const store = storeOfJobs((index) => index);
+    store.scoreCache = new ScoreCache(CACHE_BYTES);
+    store.run(['zrange', 'k', '0', '-1']);
+    const expected = {
+      'zrangebyscore k 1500 1500': [jobAt(1_500)],
+      'zrange k 1400 1401': [jobAt(1_400), jobAt(1_401)],
+      'zcount k 1000 (2000': 1_000,
+      [`zrank k ${jobAt(1_700)}`]: 1_700,
+      'zremrangebyscore k 1500 1500': 1,
+    };
+    for (const [command, reply] of Object.entries(expected)) {
+      expect(store.run(command.split(' '))).to.deep.equal([reply]);
+      expect(store.cost.pageReadCount, command).to.be.at.most(4);
+    }
+  });
+
+  it('reads only one leaf for an end of many equal scores once the cache knows them', () => {
+    const store = storeOfJobs(() => 7);
+    store.scoreCache = new ScoreCache(CACHE_BYTES);
+    store.run(['zrange', 'k', '0', '-1']);
+    const replies = store.run(
+      ['zrangebyscore', 'k', '-inf', '9', 'limit', '0', '1'],
+      ['zrange', 'k', '-1', '-1'],
+    );
+    expect(replies).to.deep.equal([[jobAt(0)], [jobAt(2_999)]]);
+    expect(store.cost.pageReadCount).to.equal(2);
+  });
+
+  it('reports a damaged leaf to each command that needs it', () => {
+    const store = storeOfJobs((index) => index);
+    const [id, leaf] = [...store.pages].find(([, page]) => page.includes(jobAt(5)))!;
+    store.pages.set(id, leaf.slice(0, -5));
+    const whole = ['zrange', 'k', '0', '-1'];
+    for (const reply of store.run(whole, whole))
+      expect(reply).to.have.property('error').that.includes('is damaged');
+  });
+});
+
+describe('the cache of scores', () => {
+  it('keeps the leaves that are in use, and drops others when it is full', () => {
+    const { leaves } = new ScoreCache(100_000);
+    const known = { scores: new Float64Array(100), lowest: ['a', 0], highest: ['b', 0] } as const;
+    for (let index = 0; index < 100; index += 1) {
+      leaves.set(String(index), known);
+      expect(leaves.get('0')).to.equal(known);
+    }
+    expect([leaves.get('1'), leaves.get('99')]).to.deep.equal([undefined, known]);
+  });
+});
