@@ -1,0 +1,78 @@
+/** The two things that `npm run bench:commands` compares. Each transaction finds the keys as they were filled. */
+import type { Redis } from 'ioredis';
+import { COMMAND_LIMITS } from '../../../lib/evaluator/limits.ts';
+import { isErrorReply } from '../../../lib/evaluator/resp/reply.ts';
+import type { Words } from '../../../lib/evaluator/resp/words.ts';
+import { evaluate } from '../../../lib/evaluator/run/evaluate.ts';
+import type { Interpreter, Listing, Rows, StoredItem } from '../../../lib/evaluator/view/view.ts';
+
+/** Runs a transaction, and returns its time in ms. */
+export type Subject = (commands: readonly Words[]) => number | Promise<number>;
+
+class TooSlow extends Error {}
+
+/** A transaction that takes longer is ended, and counts as endless. */
+const MS_MAX = 5_000;
+const NO_KEYS: Listing = { cursor: '0', keys: [] };
+
+/** Measures the processor time of `evaluate`, with all pages at hand but none decoded. */
+export function evaluatorWith(filling: readonly Words[], interpreter: Interpreter): Subject {
+  const keys = ['absent', 'other', ...filling.map(([, key]) => key!)];
+  const items = new Map<string, StoredItem | undefined>(keys.map((key) => [key, undefined]));
+  const pages = new Map<string, string>();
+  const listings = Object.assign(new Map<string, Listing>(), { get: () => NO_KEYS });
+  const paging = { isAllowed: true, leafBytes: COMMAND_LIMITS.leafBytes, prefix: 'redis/0/' };
+  const rows: Rows = { items, pages, listings, paging, nowMs: Date.now() };
+  for (const key of new Set(keys)) {
+    const item = evaluate([{ commands: filling.filter((words) => words[1] === key) }], rows).writes.get(key);
+    items.set(key, item && { value: item.value, position: '1' });
+    item?.pages?.forEach((page, id) => pages.set(id, page));
+  }
+  return (commands) => {
+    const endMs = performance.now() + MS_MAX;
+    const afterCommand = (): void => {
+      if (performance.now() > endMs) throw new TooSlow();
+    };
+    const before = process.threadCpuUsage();
+    try {
+      const [replies] = evaluate([{ commands }], rows, { interpreter, afterCommand }).results;
+      const { user, system } = process.threadCpuUsage(before);
+      if (replies === undefined) throw new Error(`${commands[0]!.join(' ')} has missed a key`);
+      const failure = replies.filter(isErrorReply).find(({ error }) => !error.startsWith('NOSCRIPT'));
+      if (failure !== undefined) throw new Error(`${commands[0]!.join(' ')} has failed: ${failure.error}`);
+      return (user + system) / 1_000;
+    } catch (error) {
+      if (error instanceof TooSlow) return Infinity;
+      throw error;
+    }
+  };
+}
+
+/** Measures the time of EXEC, as Valkey reports it. Valkey keeps the filled keys in this database, and runs in database 0. */
+export async function valkeyWith(
+  filling: readonly Words[],
+  valkey: Redis,
+  database: number,
+): Promise<Subject> {
+  const keys = new Set(filling.map(([, key]) => key!));
+  const send = async (commands: readonly Words[]): Promise<void> => {
+    const pipeline = valkey.pipeline();
+    for (const [name, ...args] of commands) pipeline.call(name!.toUpperCase(), [...args]);
+    await pipeline.exec();
+  };
+  await send([['select', String(database)], ...filling]);
+  return async (commands) => {
+    const used = [...new Set(commands[0])].filter((word) => keys.has(word));
+    await send([
+      ['select', String(database)],
+      ...used.map((key) => ['copy', key, key, 'db', '0']),
+      ['select', '0'],
+      ['config', 'resetstat'],
+      ['multi'],
+      ...commands,
+      ['exec'],
+      ['flushdb', 'sync'],
+    ]);
+    return Number(/cmdstat_exec:calls=1,usec=(\d+)/.exec(await valkey.info('commandstats'))![1]) / 1_000;
+  };
+}
