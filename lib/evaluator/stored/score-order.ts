@@ -174,8 +174,9 @@ export class ScoreOrder {
     const candidates = this.#sliceOf({ ...selection, offset: 0, count: reach }).map(([, score]) => score);
     for (const { known } of leaves) {
       const within = scoresWithin(known, span);
-      for (const score of isReversed ? within.subarray(-reach) : within.subarray(0, reach))
+      for (const score of isReversed ? within.subarray(-reach) : within.subarray(0, reach)) {
         candidates.push(score);
+      }
     }
     const scores = inOrder(Float64Array.from(candidates), isReversed).subarray(0, reach);
     if (scores.length <= offset) return { ...selection, count: 0 };

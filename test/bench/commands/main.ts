@@ -27,8 +27,9 @@ const NOISE = 2;
 
 const names = process.argv.slice(2).map((name) => name.toLowerCase());
 const cases = CASES.filter((each) => names.length === 0 || names.includes(commandNameOf(each)));
-if (missingCommands().length > 0)
+if (missingCommands().length > 0) {
   throw new Error(`cases.ts lacks these commands: ${missingCommands().join()}`);
+}
 
 await using server = await spawnValkey(tmpdir());
 const valkey = new Redis(server.port, '127.0.0.1');
@@ -41,8 +42,9 @@ for (const [index, size] of SIZES.entries()) {
   valkeys.push(await valkeyWith(filling, valkey, index + 1));
 }
 const rows: Row[] = [];
-for (const each of cases)
+for (const each of cases) {
   rows.push(rowOf(each, await growthOf(each, evaluators), await growthOf(each, valkeys)));
+}
 valkey.disconnect();
 const head = [
   'command',

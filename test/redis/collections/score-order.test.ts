@@ -172,8 +172,9 @@ describe('the order of a sorted set', () => {
     const [id, leaf] = [...store.pages].find(([, page]) => page.includes(jobAt(5)))!;
     store.pages.set(id, leaf.slice(0, -5));
     const whole = ['zrange', 'k', '0', '-1'];
-    for (const reply of store.run(whole, whole))
+    for (const reply of store.run(whole, whole)) {
       expect(reply).to.have.property('error').that.includes('is damaged');
+    }
   });
 });
 
