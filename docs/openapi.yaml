@@ -260,7 +260,8 @@ paths:
           description: |
             Waits until no other caller has the turn for a key that the batch writes with a condition. After a `412`, the
             primary keeps the turn for the given time, at most 1 s. The next batch names it, as in `50ms; id=ID`, or gives it
-            back with `0ms; id=ID`. This header is experimental, and may change with any release.
+            back with `0ms; id=ID`. With `1000ms; id=ID; renew`, a batch only extends the turn, for up to 30 s in all.
+            This header is experimental, and may change with any release.
           schema: { type: string, examples: [50ms] }
       requestBody:
         required: true

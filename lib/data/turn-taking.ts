@@ -33,11 +33,15 @@ export class TurnTaking {
 
   async execute(
     writes: readonly BatchWrite[],
-    { id, lengthMs }: TurnRequest,
+    { id, lengthMs, isRenewal }: TurnRequest,
     caller: Batch['caller'],
     execute: ExecuteBatch,
   ): Promise<BatchResult> {
     const turns = this.#turns;
+    if (isRenewal) {
+      turns.renew(id!, lengthMs);
+      return execute(writes);
+    }
     if (lengthMs === 0) {
       const unused = id === undefined ? undefined : turns.resume(id, []);
       if (unused !== undefined) turns.end(unused);

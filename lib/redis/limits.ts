@@ -25,14 +25,20 @@ export const GATEWAY_LIMITS = {
   memoryBytes: 256 * MIB,
   /** This bounds the pages that one transaction reads. */
   readPageBytesMax: 128 * MIB,
-  /** A script that only removes may delete this many keys, and a lone command may read them. Neither is atomic then. */
+  /** A lone command may read this many keys. It is not atomic then. */
   bulkKeysMax: 250_000,
   cursorsMax: 10_000,
-  script: { stepsMax: 10_000_000, msMax: 1_000 },
-  /** These limits apply to a script that reads much. It runs in a second thread. */
-  longScript: { stepsMax: 200_000_000, msMax: 10_000 },
+  script: { lua: { stepsMax: 10_000_000, memoryMib: 64 }, msMax: 1_000 },
+  /** These limits apply to a script that reads much, or a transaction of many scripts. It runs in a second thread. */
+  longScript: { lua: { stepsMax: 200_000_000, memoryMib: 256 }, msMax: 10_000 },
+  /** A script that has turned out to use more keys than a batch may run for this long. */
+  bulkScriptMsMax: 60_000,
   /** The thread of whole reads runs no Lua, and the size of a collection bounds its work. */
   wholeRead: { msMax: 600_000 },
+  /** Commands that take longer in the main thread start over in the thread of whole reads. */
+  mainThreadMsMax: 50,
+  /** A part of a pipeline has at most this many scripts, and a transaction with more counts as a long script. */
+  scriptsMax: 32,
   /** A transaction is tried at most this often while others change its keys. */
   attemptsMax: 200,
 } as const;

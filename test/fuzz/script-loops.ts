@@ -70,7 +70,7 @@ export const scripts: FuzzTarget = {
   name: 'scripts',
   cases: 250,
   open: async () => {
-    const interpreter = await loadInterpreter(STEPS_MAX);
+    const interpreter = await loadInterpreter({ stepsMax: STEPS_MAX, memoryMib: 64 });
     const run = (source: string, bounds = WIDEST_BOUNDS): Evaluation =>
       evaluate([{ commands: [['eval', source, '0']] }], ROWS, { interpreter, bounds });
     return {

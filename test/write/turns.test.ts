@@ -12,4 +12,43 @@ describe('the queues of turns', () => {
     turns.end(taken[0]!);
     expect(await turns.take(['further'])).not.to.equal(undefined);
   });
+
+  describe('S6, a turn that is renewed', () => {
+    let clock: FakeClock;
+    let turns: Turns;
+    let id: string;
+
+    beforeEach(async () => {
+      clock = new FakeClock();
+      turns = new Turns({ clock, random: new SeededRandom(1) });
+      id = turns.keep((await turns.take(['key']))!, 1_000);
+    });
+
+    async function renewFor(durationMs: number): Promise<void> {
+      for (let passedMs = 0; passedMs < durationMs; passedMs += 500) {
+        turns.renew(id, 1_000);
+        await clock.advance(500);
+      }
+    }
+
+    it('turns others away, instead of letting them go ahead without a turn', async () => {
+      const waiting = turns.take(['key']).catch((error: unknown) => error);
+      await renewFor(2_000);
+      expect(await waiting).to.have.property('code', 'overloaded');
+      expect(turns.resume(id, [])).not.to.equal(undefined);
+    });
+
+    it('lapses a second after its last renewal', async () => {
+      await renewFor(2_000);
+      await clock.advance(500);
+      expect(turns.isTaken('key')).to.equal(false);
+    });
+
+    it('lapses after half a minute', async () => {
+      await renewFor(30_000);
+      expect(turns.isTaken('key')).to.equal(true);
+      await renewFor(1_500);
+      expect(turns.isTaken('key')).to.equal(false);
+    });
+  });
 });

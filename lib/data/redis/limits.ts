@@ -15,7 +15,12 @@ export const REDIS_LIMITS = {
   keysMax: 2_048,
   /** A round that goes beyond one of these limits moves from the main thread to another. */
   mainThread: { commandBytesMax: 64 * KIB, readBytesMax: 128 * KIB, msMax: 5 },
-  scriptThread: { stepsMax: 1_000_000, msMax: 100, countsWaits: true, heapMibMax: 128 },
+  scriptThread: {
+    lua: { stepsMax: 1_000_000, memoryMib: 64 },
+    msMax: 100,
+    countsWaits: true,
+    heapMibMax: 128,
+  },
   /** This thread runs no Lua, and the limits above bound its work. */
   commandThread: { msMax: 1_000, countsWaits: true, heapMibMax: 128 },
 } as const;

@@ -42,8 +42,11 @@ export const HEAVY_COMMANDS: ReadonlySet<string> = new Set([
 ]);
 const { replyBytesMax, heldBytesMax, keysMax } = REDIS_LIMITS;
 const BOUNDS = { replyBytesMax, heldBytesMax, keysMax };
-/** A thread does not wait for the rows that its commands only delete, so it may need a further run. */
-const RUNS_MAX = 3;
+/**
+ * Each row that a thread waits for costs about as much as a short script. So the first runs wait for only a few rows,
+ * and find the others in a void run. No run waits for the rows that its commands only delete.
+ */
+const WAITS_BY_RUN = [8, 8, Infinity, Infinity, Infinity];
 
 export class RoundEvaluator {
   readonly #clock: Clock;
@@ -166,18 +169,20 @@ async function evaluateIn(
   for (const { keys } of calls) keys.forEach((key) => table.read(key));
   const fetch: Fetch = async (miss) => {
     if ('listing' in miss) throw new Declined('listing');
-    const pageIds = 'pageIds' in miss ? miss.pageIds : undefined;
-    await table.prefetch(miss.key, pageIds);
-    if (pageIds === undefined) return { items: new Map([[miss.key, table.read(miss.key)]]) };
-    table.readPages(miss.key, pageIds);
-    return { pages: new Map(pageIds.map((id) => [id, table.pages.get(id)!])) };
+    if ('keys' in miss) {
+      for (const key of miss.keys) await table.prefetch(key);
+      return { items: new Map(miss.keys.map((key) => [key, table.read(key)])) };
+    }
+    await table.prefetch(miss.key, miss.pageIds);
+    table.readPages(miss.key, miss.pageIds);
+    return { pages: new Map(miss.pageIds.map((id) => [id, table.pages.get(id)!])) };
   };
-  for (let runCount = 0; runCount < RUNS_MAX; runCount += 1) {
-    const evaluation = await thread.evaluate(transactions, rows, { fetch, bounds: BOUNDS });
+  for (const waitsMax of WAITS_BY_RUN) {
+    const evaluation = await thread.evaluate(transactions, rows, { fetch, waitsMax, bounds: BOUNDS });
     if (!evaluation.isVoid && evaluation.missingPages.size === 0) {
       return { evaluation, rows, lsns: table.lsns };
     }
-    for (const key of evaluation.reads.keys()) table.read(key);
+    await table.readMissed([...evaluation.reads.keys()], waitsMax === Infinity);
   }
   throw new Declined('too-large');
 }

@@ -52,6 +52,17 @@ export class TableRows {
     return item;
   }
 
+  /**
+   * Reads the rows that a void run has asked for.
+   * @param areCertain false if the run may have asked for keys that the real one won't. Those may lie beyond the token.
+   */
+  async readMissed(keys: readonly Bytes[], areCertain: boolean): Promise<void> {
+    const isWanted = (key: Bytes): boolean => areCertain || this.#grant.covers(this.#layout.storedKey(key));
+    const missed = keys.filter((key) => !this.items.has(key) && isWanted(key));
+    await this.#engine.prefetchFromDisk(missed.map((key) => this.#layout.storedKey(key)));
+    for (const key of missed) this.read(key);
+  }
+
   /** @throws RowChanged if a page is gone, because another write has replaced its head; the errors of `read`. */
   readPages(key: Bytes, ids: readonly string[]): void {
     for (const id of ids.filter((each) => !this.pages.has(each))) {

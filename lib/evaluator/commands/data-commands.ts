@@ -6,7 +6,7 @@ import { SET_COMMANDS } from './sets.ts';
 import { SORTED_SET_COMMANDS } from './sorted-sets.ts';
 import { STREAM_COMMANDS } from './streams.ts';
 import type { Words } from '../resp/words.ts';
-import { type Bytes, OK, type Reply, ReplyError } from '../resp/reply.ts';
+import { type Bytes, LimitError, OK, type Reply, ReplyError } from '../resp/reply.ts';
 import {
   type Arguments,
   type DataCommand,
@@ -84,6 +84,7 @@ export function runCommand(view: View, words: Words): Reply {
     reply = command.run(view, argumentsOf(words), nameOf(words));
   } catch (error) {
     if (!(error instanceof ReplyError) || error instanceof SplitAndRetry) throw error;
+    if (error instanceof LimitError) view.metLimit = error.message;
     reply = { error: error.message };
   }
   checkBounds(view);

@@ -1,5 +1,5 @@
 import { COMMAND_LIMITS } from '../limits.ts';
-import { type Bytes, ReplyError } from '../resp/reply.ts';
+import { type Bytes, LimitError } from '../resp/reply.ts';
 
 const TOKEN = /\[\^?(?:\\.|[^\]])*\]?|\\.|./gs;
 const CLASS_MEMBER = /\\(.)|([^\]])-([^\]])|([^\]])/gs;
@@ -12,7 +12,7 @@ export class Glob {
 
   constructor(pattern: Bytes) {
     if (pattern.length > COMMAND_LIMITS.patternBytesMax) {
-      throw new ReplyError(`ERR the pattern has more than ${COMMAND_LIMITS.patternBytesMax} bytes`);
+      throw new LimitError(`ERR the pattern has more than ${COMMAND_LIMITS.patternBytesMax} bytes`);
     }
     this.prefix = /^[^*?[\\\x80-\xff]{0,256}/.exec(pattern)![0];
     this.#tokens = Array.from(pattern.matchAll(TOKEN), ([token]) => (token === '*' ? token : testOf(token)));

@@ -1,5 +1,5 @@
 import { LIMITS } from '../../base/limits.ts';
-import { type Bytes, ReplyError } from '../resp/reply.ts';
+import { type Bytes, LimitError } from '../resp/reply.ts';
 import type { Draft } from '../view/view.ts';
 
 /** A string of which commands read and write parts. A transaction copies it for its first write, and not for each. */
@@ -27,7 +27,7 @@ export class StringDraft implements Draft {
   /** Pads the string with zeros up to the offset. @throws ReplyError if it would grow too long. */
   write(offset: number, part: Bytes): void {
     const length = Math.max(this.#length, offset + part.length);
-    if (length > LIMITS.valueBytesMax) throw new ReplyError('ERR string exceeds maximum allowed size');
+    if (length > LIMITS.valueBytesMax) throw new LimitError('ERR string exceeds maximum allowed size');
     this.#bufferFor(length).write(part, offset, 'latin1');
     this.#length = length;
   }

@@ -4,7 +4,8 @@
  */
 import assert from 'node:assert';
 import { extname, join } from 'node:path';
-import { type LuaEngine, type ReplyValue, load } from 'lua-redis-wasm';
+import { fileURLToPath } from 'node:url';
+import { type LuaEngine, LuaWasmModule, type ReplyValue, load } from 'lua-redis-wasm';
 import { readWhole } from '../../env/disk/disk.ts';
 import { RealDisk } from '../../env/disk/real-disk.ts';
 import type { Bytes, RespVersion } from '../resp/reply.ts';
@@ -17,6 +18,12 @@ export interface Host {
   readonly onSetResp: (version: RespVersion) => void;
 }
 
+export interface LuaLimits {
+  readonly stepsMax: number;
+  /** This is a multiple of 8 below 1,024. Lua's stack takes 2 MiB of it. */
+  readonly memoryMib: number;
+}
+
 /** bin/build copies the Lua files of this folder to dist/. */
 const SHIMS_DIRECTORY = join(import.meta.dirname, 'shims');
 const LARGE_STACK_MODULE = join(SHIMS_DIRECTORY, `large-stack${extname(import.meta.filename)}`);
@@ -25,8 +32,12 @@ const SHIMMED_TABLES = ['_G', 'getmetatable(_G)', 'string', 'math', 'struct', 'c
 /** The offset of the field `readonly` in Lua's `struct Table`. package.json pins the library's version for it. */
 const READONLY_OFFSET_BYTES = 8;
 
-export async function loadEngine(host: Host, stepsMax: number): Promise<LuaEngine> {
+export async function loadEngine(host: Host, { stepsMax, memoryMib }: LuaLimits): Promise<LuaEngine> {
   const library = await load({
+    wasmBytes: withMemory(
+      await readWhole(new RealDisk(), fileURLToPath(LuaWasmModule.defaultWasmPath())),
+      memoryMib,
+    ),
     modulePath: LARGE_STACK_MODULE,
     limits: { maxFuel: stepsMax },
   });
@@ -38,6 +49,16 @@ export async function loadEngine(host: Host, stepsMax: number): Promise<LuaEngin
   });
   await installShims(engine);
   return engine;
+}
+
+/** The library's memory has a fixed size of 64 MiB. This function changes that size in its binary. */
+function withMemory(wasm: Buffer, memoryMib: number): Buffer {
+  // The section has an id, a length, the count of memories, a flag for a maximum, and two sizes in LEB128.
+  const sectionOf = (mib: number): Buffer => Buffer.of(5, 6, 1, 1, 0x80, mib / 8, 0x80, mib / 8);
+  const start = wasm.indexOf(sectionOf(64));
+  assert(start > 0, 'lua-redis-wasm has changed its memory');
+  sectionOf(memoryMib).copy(wasm, start);
+  return wasm;
 }
 
 async function installShims(engine: LuaEngine): Promise<void> {

@@ -1,10 +1,10 @@
 /** Runs Lua 5.1 on a view, with the results that Valkey gives. */
 import type { ReplyValue } from 'lua-redis-wasm';
-import { LIMITS } from '../../base/limits.ts';
 import type { Words } from '../resp/words.ts';
 import { type Bytes, type Reply, ReplyError, type RespVersion } from '../resp/reply.ts';
 import type { Interpreter, View } from '../view/view.ts';
-import { loadEngine } from './engine.ts';
+import { CompiledScripts } from './compiled-scripts.ts';
+import { type LuaLimits, loadEngine } from './engine.ts';
 import { formatDouble } from '../resp/format-double.ts';
 import { runFromScript } from './script-calls.ts';
 import { type Script, parseShebang } from './shebang.ts';
@@ -24,8 +24,9 @@ interface Run extends Script {
 const END_OF_RUN: Reply = { status: 'the run is void' };
 const IDLE_CALLS_MAX = 100;
 
-export async function loadInterpreter(stepsMax: number): Promise<Interpreter> {
+export async function loadInterpreter(limits: LuaLimits): Promise<Interpreter> {
   let run: Run;
+  const compiled = new CompiledScripts();
   const hostFunctions: Readonly<Record<string, (...args: Bytes[]) => Bytes>> = {
     formatInteger,
     parseUnsigned,
@@ -40,7 +41,7 @@ export async function loadInterpreter(stepsMax: number): Promise<Interpreter> {
         run.respVersion = version;
       },
     },
-    stepsMax,
+    limits,
   );
   return (view, { source, keys, args, seed, isReadOnly }) => {
     try {
@@ -56,14 +57,14 @@ export async function loadInterpreter(stepsMax: number): Promise<Interpreter> {
       if (error instanceof ReplyError) return { error: error.message };
       throw error;
     }
-    const argv = [...args, run.body, String(seed)];
+    const argv = [...args, ...compiled.argumentsFor(run.body), String(seed)];
     const result = engine.evalWithArgs('return __run_script()', keys.map(bufferOf), argv.map(bufferOf));
     if (run.failure !== undefined && !view.isVoid) throw run.failure.error;
     if (Array.isArray(result)) return fromLua(result.values());
     // A limit that a void run exceeds says nothing about the run on the real rows.
     if (view.isVoid) return null;
     // A script that fails keeps its writes, as in Redis. One that is cut off must not, since it has not chosen to end.
-    throw new Error(`it has used up its ${stepsMax} steps`);
+    throw new Error(`it has used up its ${limits.stepsMax} steps`);
   };
 }
 
@@ -82,16 +83,16 @@ function answerCall(run: Run, words: Words): ReplyValue {
 
 /**
  * Ends the run at a missing page. After a missing row, the run goes on only while it names further keys, and only
- * until they fill a request. So a script that goes through thousands of keys does not need a round trip for each.
+ * until it has found enough. So a script that goes through thousands of keys does not need a round trip for each.
  */
 function replyOrEnd(run: Run, words: Words): Reply {
   const { view } = run;
-  const { unread, removals, pageMissCount } = view;
+  const { unread, pageMissCount } = view;
   const unreadCount = unread.size;
   const reply = runFromScript(view, words, run.isReadOnly);
   if (!view.isVoid) return reply;
   run.idleCallCount = unread.size > unreadCount ? 0 : run.idleCallCount + 1;
-  const findsKeys = run.idleCallCount <= IDLE_CALLS_MAX && unread.size - removals.size < LIMITS.readKeysMax;
+  const findsKeys = run.idleCallCount <= IDLE_CALLS_MAX && !view.hasFoundEnough;
   return findsKeys && view.pageMissCount === pageMissCount ? reply : END_OF_RUN;
 }
 

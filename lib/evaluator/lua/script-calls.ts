@@ -1,4 +1,3 @@
-import { LIMITS } from '../../base/limits.ts';
 import { fitsArity, nameOf } from '../commands/command.ts';
 import { DATA_COMMANDS, runCommand } from '../commands/data-commands.ts';
 import { SESSION_COMMAND_NAMES, unknownCommand } from '../commands/unsupported.ts';
@@ -28,7 +27,7 @@ export function runFromScript(view: View, words: Words, isReadOnly: boolean): Re
     return { error: 'ERR Write commands are not allowed from read-only scripts.' };
   }
   const reply = runCommand(view, words);
-  return sizeOfReply(reply) > LIMITS.valueBytesMax
-    ? { error: 'ERR the reply is too large for a script' }
-    : reply;
+  // The reply is copied on its way into Lua.
+  checkBounds(view, sizeOfReply(reply));
+  return reply;
 }

@@ -37,6 +37,9 @@ export const OK: Reply = { status: 'OK' };
 /** Ends a command with an error reply. The message begins with a code, such as `ERR`. */
 export class ReplyError extends Error {}
 
+/** Ends a command that exceeds a limit which Redis does not have. */
+export class LimitError extends ReplyError {}
+
 /** Returns a reply that is text for people. */
 export function plainText(text: Bytes): Reply {
   return { verbatim: text, format: 'txt' };

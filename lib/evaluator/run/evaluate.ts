@@ -7,6 +7,13 @@ import { dataCommandOf, runCommand } from '../commands/data-commands.ts';
 import { isEval } from '../lua/script-cache.ts';
 import { type Audience, type Counts, type Interpreter, type Rows, View } from '../view/view.ts';
 import { type Bounds, checkBounds, checkFitsBatch, checkReplyBytes } from '../view/bounds.ts';
+import { limitWarning } from './limit-warning.ts';
+
+/** Each part is the JSON of the `Removal`s of one batch. */
+export interface BulkRemovals {
+  readonly partsBefore: readonly string[];
+  readonly partsAfter: readonly string[];
+}
 
 export interface Transaction {
   readonly commands: readonly Words[];
@@ -49,6 +56,10 @@ export interface Evaluation extends Pick<
   readonly reports: readonly TransactionReport[];
   /** True if a row, a value or a listing was missing. */
   readonly isVoid: boolean;
+  /** True if a void run was ended because it had found `Rows.unreadMax` keys. */
+  readonly isCutShort: boolean;
+  /** This is set if the transaction exceeds a batch. The other fields then have only its guarded keys. */
+  readonly bulk?: BulkRemovals;
   readonly hasWholeRead: boolean;
   readonly usesTime: boolean;
 }
@@ -110,8 +121,10 @@ function runTransaction(
   view.seed = seed;
   view.counts = { hits: 0, misses: 0 };
   view.hasTaken = false;
-  view.changedKeys.clear();
-  const messageCount = view.messages.length;
+  view.metLimit = undefined;
+  view.hasWritten = false;
+  view.hasUndeclaredWrites = false;
+  view.declaredKeys = commands.some(isEval) ? new Set(namedKeysOf(commands)) : undefined;
   let surplusBytes = 0;
   const run = (words: Words): Reply => {
     const reply = runCommand(view, words);
@@ -123,14 +136,15 @@ function runTransaction(
   };
   const isUnchanged = [...(watched ?? [])].every(([key, position]) => view.isAt(key, position));
   const replies = isUnchanged ? commands.map(run) : undefined;
-  const hasPublished = view.messages.length > messageCount;
-  const report = {
-    ...view.counts,
-    hasWritten: hasPublished || view.changedKeys.values().some((key) => view.writes.has(key)),
-    hasUndeclaredWrites: commands.some(isEval) && (hasPublished || !namesAll(commands, view.changedKeys)),
-    returnsData: surplusBytes > 0 && !view.hasTaken,
-  };
+  warnOfLimit(view, commands);
+  const { counts, hasWritten, hasUndeclaredWrites, hasTaken } = view;
+  const report = { ...counts, hasWritten, hasUndeclaredWrites, returnsData: surplusBytes > 0 && !hasTaken };
   return { replies, report };
+}
+
+function warnOfLimit({ metLimit, warnings }: View, commands: readonly Words[]): void {
+  const warning = metLimit === undefined ? undefined : limitWarning(commands, metLimit);
+  if (warning !== undefined) warnings.add(warning);
 }
 
 /** A void evaluation leaves out the values that it has written, which would only be copied between threads. */
@@ -150,11 +164,12 @@ function evaluationOf(view: View, outcomes: readonly Outcome[]): Evaluation {
     warnings,
     messages: isVoid ? [] : view.messages,
     isVoid: unread.size > 0,
+    isCutShort: view.hasFoundEnough,
     hasWholeRead,
     usesTime,
   };
 }
 
-function namesAll(commands: readonly Words[], keys: ReadonlySet<Bytes>): boolean {
-  return keys.isSubsetOf(new Set(commands.flatMap((words) => keysOf(dataCommandOf(words), words))));
+export function namedKeysOf(commands: readonly Words[]): Bytes[] {
+  return commands.flatMap((words) => keysOf(dataCommandOf(words), words));
 }

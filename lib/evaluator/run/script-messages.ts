@@ -1,36 +1,46 @@
 /** Defines what `ScriptThread` and its worker send each other. */
+import type { LuaLimits } from '../lua/engine.ts';
 import type { Bytes } from '../resp/reply.ts';
-import type { Evaluation, Transaction } from './evaluate.ts';
-import type { ListingResult, Rows } from '../view/view.ts';
+import type { Evaluation } from './evaluate.ts';
+import type { NamedTransactions } from './sent-scripts.ts';
+import type { ListingResult, Rows, StoredItem } from '../view/view.ts';
 import type { Bounds } from '../view/bounds.ts';
 
 export interface WorkerData {
   /** The main thread sets this cell to 1 when it has answered a miss. */
   readonly isAnswered: Int32Array;
-  /** Before each message, the worker puts the processor time that it has used so far into this cell. */
+  /** The worker's processor time so far, as of its last message and as of the start of its last script. */
   readonly pausedAtCpuMs: Float64Array;
-  /** The number of Lua steps that a script may take. If it is undefined, the worker loads no Lua. */
-  readonly stepsMax: number | undefined;
+  readonly scriptAtCpuMs: Float64Array;
+  /** If this is undefined, the worker loads no Lua. */
+  readonly lua: LuaLimits | undefined;
 }
 
-export interface ScriptRequest {
-  readonly transactions: readonly Transaction[];
+export interface ScriptRequest extends NamedTransactions {
   readonly rows: Rows & { readonly pages?: ReadonlyMap<string, Bytes> };
   readonly bounds: Bounds | undefined;
-  /** If true, the worker sends a `Miss` for what `rows` lacks, and sleeps until it gets the answer. */
-  readonly waitsForRows: boolean;
+  /**
+   * If this is set, the worker sends a `Miss` for each page that `rows` lacks, and for this many rows and listings.
+   * It sleeps until it gets the answer.
+   */
+  readonly waitsMax: number | undefined;
+  /**
+   * With this id, the transaction may exceed a batch (see bulk-script.ts). The worker then fetches all rows that a
+   * void run has missed, and keeps them for the next request with the same id.
+   */
+  readonly bulkId: string | undefined;
 }
 
-/** A key that a script reads, pages of a key, or the name of a listing. */
+/** Keys that a script reads, pages of a key, or the name of a listing. */
 export type Miss =
-  | { readonly key: Bytes }
-  | { readonly key: Bytes; readonly pageIds: readonly string[] }
+  | { readonly keys: readonly Bytes[]; readonly needsValues: boolean }
+  | { readonly key: Bytes; readonly head: StoredItem; readonly pageIds: readonly string[] }
   | { readonly listing: string };
 
 /** An empty answer tells the worker to finish without asking again. */
 export interface Fetched {
   readonly items?: Rows['items'];
-  readonly pages?: ReadonlyMap<string, Bytes>;
+  readonly pages?: ReadonlyMap<string, Bytes | undefined>;
   readonly listing?: ListingResult;
 }
 

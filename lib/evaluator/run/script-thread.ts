@@ -8,26 +8,32 @@ import { setFlagsFromString } from 'node:v8';
 import { Worker } from 'node:worker_threads';
 import { messageOf } from '../../base/errors.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
+import type { LuaLimits } from '../lua/engine.ts';
 import { SplitAndRetry } from '../resp/split-and-retry.ts';
 import type { Bounds } from '../view/bounds.ts';
 import type { Evaluation, Transaction } from './evaluate.ts';
 import { cpuMsOf, setScriptDeadline } from './script-deadline.ts';
 import type { Fetch, Fetched, ScriptRequest, WorkerData, WorkerMessage } from './script-messages.ts';
+import { type NamedTransactions, SentScripts } from './sent-scripts.ts';
 
 export interface ThreadSettings {
-  /** A thread without this limit loads no Lua. */
-  readonly stepsMax?: number;
-  /** This time starts anew with each row that a script has waited for, unless `countsWaits` is set. */
+  /** A thread without these limits loads no Lua. */
+  readonly lua?: LuaLimits;
+  /** This time starts anew with each script. So it does with each row that a script has waited for, unless `countsWaits` is set. */
   readonly msMax: number;
   readonly countsWaits?: boolean;
-  /** This bounds the memory outside Lua, which has 64 MiB. */
+  /** This bounds the memory outside Lua. */
   readonly heapMibMax?: number;
 }
 
 export interface EvaluationOptions {
   readonly signal?: AbortSignal | undefined;
-  /** With this function, a script waits for a row that it misses. */
+  /** With this function, the commands wait for the pages that they miss, and for `waitsMax` rows. By default, that is all. */
   readonly fetch?: Fetch;
+  readonly waitsMax?: number;
+  /** This replaces the thread's usual time limit. */
+  readonly msMax?: number | undefined;
+  readonly bulkId?: ScriptRequest['bulkId'];
   readonly bounds?: Bounds;
 }
 
@@ -43,7 +49,9 @@ export class ScriptThread {
   readonly #settings: ThreadSettings;
   readonly #isAnswered = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
   readonly #pausedAtCpuMs = new Float64Array(new SharedArrayBuffer(Float64Array.BYTES_PER_ELEMENT));
+  readonly #scriptAtCpuMs = new Float64Array(new SharedArrayBuffer(Float64Array.BYTES_PER_ELEMENT));
   #worker: Worker | undefined;
+  #sentScripts = new SentScripts();
   /** Resolves when the thread has started, or has loaded a new interpreter. */
   #ready: Promise<unknown> | undefined;
   #lastCall: Promise<unknown> = Promise.resolve();
@@ -60,11 +68,22 @@ export class ScriptThread {
   evaluate(
     transactions: readonly Transaction[],
     rows: ScriptRequest['rows'],
-    { signal, fetch, bounds }: EvaluationOptions = {},
+    {
+      signal,
+      fetch,
+      waitsMax = Infinity,
+      bulkId,
+      bounds,
+      msMax = this.#settings.msMax,
+    }: EvaluationOptions = {},
   ): Promise<Evaluation> {
     const call = this.#lastCall.then(() => {
       signal?.throwIfAborted();
-      return this.#call({ transactions, rows, bounds, waitsForRows: fetch !== undefined }, fetch);
+      return this.#call(
+        transactions,
+        { rows, bounds, waitsMax: fetch && waitsMax, bulkId },
+        { fetch, msMax },
+      );
     });
     // The caller handles the error. The next call only waits for its turn.
     this.#lastCall = call.catch(() => {});
@@ -90,15 +109,24 @@ export class ScriptThread {
     await worker?.terminate();
   }
 
-  async #call(request: ScriptRequest, fetch: Fetch | undefined): Promise<Evaluation> {
+  /** Ends the thread after the calls so far, which gives the memory of a large one back to the system. */
+  release(): void {
+    this.#lastCall = this.#lastCall.then(() => this.stop());
+  }
+
+  async #call(
+    transactions: readonly Transaction[],
+    request: Omit<ScriptRequest, keyof NamedTransactions>,
+    { fetch, msMax }: { readonly fetch: Fetch | undefined; readonly msMax: number },
+  ): Promise<Evaluation> {
     const worker = await this.untilReady();
     const late = Promise.withResolvers<never>();
     // The time may run out while the script waits for a row.
     late.promise.catch(() => {});
-    let deadline = this.#startDeadline(worker, late.reject);
+    let deadline = this.#startDeadline(worker, msMax, late.reject);
     let failure: { readonly error: unknown } | undefined;
     try {
-      worker.postMessage(request);
+      worker.postMessage({ ...request, ...this.#sentScripts.name(transactions) } satisfies ScriptRequest);
       for (;;) {
         const message = await this.#nextMessage(worker, late.promise);
         if (!('miss' in message)) return this.#evaluationIn(message, worker, failure);
@@ -108,7 +136,7 @@ export class ScriptThread {
           failure = { error };
           return {};
         });
-        if (this.#settings.countsWaits !== true) deadline = this.#startDeadline(worker, late.reject);
+        if (this.#settings.countsWaits !== true) deadline = this.#startDeadline(worker, msMax, late.reject);
         worker.postMessage(answer);
         Atomics.store(this.#isAnswered, 0, 1);
         Atomics.notify(this.#isAnswered, 0);
@@ -119,7 +147,9 @@ export class ScriptThread {
   }
 
   #start(): Worker {
-    const { stepsMax, heapMibMax } = this.#settings;
+    const { lua, heapMibMax } = this.#settings;
+    this.#sentScripts = new SentScripts();
+    this.#scriptAtCpuMs[0] = 0;
     // V8's flag would override `resourceLimits`. The threads that already run keep the limit that it gave them.
     if (heapMibMax !== undefined) setFlagsFromString('--max-old-space-size=0');
     const worker = new Worker(join(import.meta.dirname, `script-worker${extname(import.meta.filename)}`), {
@@ -127,7 +157,8 @@ export class ScriptThread {
       workerData: {
         isAnswered: this.#isAnswered,
         pausedAtCpuMs: this.#pausedAtCpuMs,
-        stepsMax,
+        scriptAtCpuMs: this.#scriptAtCpuMs,
+        lua,
       } satisfies WorkerData,
       ...(heapMibMax !== undefined && { resourceLimits: { maxOldGenerationSizeMb: heapMibMax } }),
     });
@@ -150,13 +181,12 @@ export class ScriptThread {
     this.#ready.catch(() => {});
   }
 
-  #startDeadline(worker: Worker, onLate: (error: Error) => void): Timer {
-    const { msMax } = this.#settings;
+  #startDeadline(worker: Worker, msMax: number, onLate: (error: Error) => void): Timer {
     const startCpuMs = this.#pausedAtCpuMs[0]!;
     // A thread that has ended will never finish its script.
     const usedCpuMs = (): Promise<number> =>
       worker.cpuUsage().then(
-        (usage) => cpuMsOf(usage) - startCpuMs,
+        (usage) => cpuMsOf(usage) - Math.max(startCpuMs, this.#scriptAtCpuMs[0]!),
         () => Infinity,
       );
     // After a stall of this process, an answer that is already there gets its turn first.

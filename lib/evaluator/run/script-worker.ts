@@ -3,39 +3,43 @@ import { flushCompileCache } from 'node:module';
 import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';
 import { messageOf } from '../../base/errors.ts';
 import { KIB, MIB } from '../../base/limits.ts';
-import { type Reply, type RespVersion, encodeReply, isErrorReply, sizeOfReply } from '../resp/reply.ts';
-import { evaluate } from './evaluate.ts';
+import {
+  type Bytes,
+  type Reply,
+  type RespVersion,
+  encodeReply,
+  isErrorReply,
+  sizeOfReply,
+} from '../resp/reply.ts';
+import { divideBulk, fitsBatch } from './bulk-script.ts';
+import { type Evaluation, type Transaction, evaluate, namedKeysOf } from './evaluate.ts';
+import { FetchedRows } from './fetched-rows.ts';
 import { SplitAndRetry } from '../resp/split-and-retry.ts';
 import { ScoreCache } from '../stored/score-cache.ts';
-import type { Interpreter, Rows } from '../view/view.ts';
+import type { Interpreter, StoredItem } from '../view/view.ts';
 import { cpuMsOf } from './script-deadline.ts';
 import type { Fetched, Miss, ScriptRequest, WorkerData, WorkerMessage } from './script-messages.ts';
+import { ReceivedScripts } from './sent-scripts.ts';
 
 const SMALL_REPLY_BYTES_MAX = 16 * KIB;
 /** This is enough for the scores of the largest sorted set. */
 const SCORE_CACHE_BYTES_MAX = 32 * MIB;
 
 const port = parentPort!;
-const { isAnswered, pausedAtCpuMs, stepsMax } = workerData as WorkerData;
+const { isAnswered, pausedAtCpuMs, scriptAtCpuMs, lua } = workerData as WorkerData;
 const scoreCache = new ScoreCache(SCORE_CACHE_BYTES_MAX);
-
-/** A map that tries to fetch an entry before it says that there is none. */
-class FetchingMap<Value> extends Map<string, Value> {
-  fetch = (_key: string): void => {};
-
-  override get(key: string): Value | undefined {
-    if (!this.has(key)) this.fetch(key);
-    return super.get(key);
-  }
-}
+const scripts = new ReceivedScripts();
+/** This has the rows of the last script that has exceeded a batch, under its `bulkId`. */
+const bulkItems = new Map<string, Map<Bytes, StoredItem | undefined>>();
 
 void prepare();
 
 async function prepare(): Promise<void> {
-  const interpreter =
-    stepsMax === undefined
-      ? undefined
-      : await (await import('../lua/interpreter.ts')).loadInterpreter(stepsMax);
+  const loaded = lua && (await (await import('../lua/interpreter.ts')).loadInterpreter(lua));
+  const interpreter: Interpreter = (view, call) => {
+    scriptAtCpuMs[0] = cpuMsOf(process.threadCpuUsage());
+    return loaded!(view, call);
+  };
   port.on('message', function onRequest(request: ScriptRequest): void {
     const message = answerTo(request, interpreter);
     send(message);
@@ -48,15 +52,13 @@ async function prepare(): Promise<void> {
   send('ready');
 }
 
-function answerTo(
-  { transactions, rows, bounds, waitsForRows }: ScriptRequest,
-  interpreter: Interpreter | undefined,
-): WorkerMessage {
+function answerTo(request: ScriptRequest, interpreter: Interpreter): WorkerMessage {
+  const transactions = scripts.resolve(request);
   try {
-    const evaluation = evaluate(
+    const evaluation = evaluateFetching(
       transactions,
-      { ...(waitsForRows ? fetching(rows) : rows), scoreCache },
-      { interpreter, bounds },
+      { ...request, rows: { ...request.rows, scoreCache } },
+      interpreter,
     );
     const results = evaluation.results.map((replies, index) =>
       replies?.map((reply) => encodedIfLarge(reply, transactions[index]!.version)),
@@ -67,34 +69,32 @@ function answerTo(
   }
 }
 
+function evaluateFetching(
+  transactions: readonly Transaction[],
+  { rows, bounds, waitsMax, bulkId }: ScriptRequest,
+  interpreter: Interpreter,
+): Evaluation {
+  if (waitsMax === undefined) return evaluate(transactions, rows, { interpreter, bounds });
+  const items = bulkItems.get(bulkId ?? '') ?? new Map<Bytes, StoredItem | undefined>();
+  const fetched = new FetchedRows(rows, waitsMax, items, waitForAnswer);
+  const evaluation = evaluate(transactions, fetched.rows, { interpreter, bounds });
+  if (bulkId === undefined || fitsBatch(evaluation)) return evaluation;
+  bulkItems.clear();
+  bulkItems.set(bulkId, items);
+  fetched.fetchMissed(evaluation);
+  const declared = transactions.flatMap(({ commands, watched }) => [
+    ...(watched?.keys() ?? []),
+    ...namedKeysOf(commands),
+  ]);
+  return divideBulk(evaluation, { items, given: rows.items, declared });
+}
+
 /** The main thread would take long to receive and encode a reply of many items, but not to pass on one string. */
 function encodedIfLarge(reply: Reply, version: RespVersion | undefined): Reply {
   if (version === undefined || isErrorReply(reply) || sizeOfReply(reply) <= SMALL_REPLY_BYTES_MAX) {
     return reply;
   }
   return { encoded: encodeReply(reply, version) };
-}
-
-function fetching(rows: ScriptRequest['rows']): Rows {
-  const items = new FetchingMap(rows.items);
-  const listings = new FetchingMap(rows.listings);
-  const pages = new Map(rows.pages);
-  let mayAsk = true;
-  const ask = (miss: Miss): Fetched => {
-    const fetched = mayAsk ? waitForAnswer(miss) : {};
-    mayAsk = Object.keys(fetched).length > 0;
-    return fetched;
-  };
-  items.fetch = (key) => ask({ key }).items?.forEach((item, each) => items.set(each, item));
-  listings.fetch = (name) => {
-    const { listing } = ask({ listing: name });
-    if (listing !== undefined) listings.set(name, listing);
-  };
-  const awaitPages: Rows['awaitPages'] = (key, ids) => {
-    const pageIds = ids.filter((id) => !pages.has(id));
-    if (pageIds.length > 0) ask({ key, pageIds }).pages?.forEach((value, id) => pages.set(id, value));
-  };
-  return { ...rows, items, listings, pages, awaitPages };
 }
 
 /** Lua's calls of the host are synchronous, so the whole thread sleeps. */

@@ -28,7 +28,7 @@ export const WIDEST_BOUNDS: Bounds = {
   keysMax: COMMAND_LIMITS.keysMax,
 };
 
-/** @param comingBytes the size of a command that is about to run. @throws SplitAndRetry. */
+/** @param comingBytes the size of a command or a reply that is about to be copied. @throws SplitAndRetry. */
 export function checkBounds(
   { bounds, heldBytes, valueCount, reads, writes }: Bounded,
   comingBytes = 0,

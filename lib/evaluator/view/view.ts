@@ -5,6 +5,7 @@
  * commands have asked for, so that the caller can fetch it and start over.
  */
 import { hash } from 'node:crypto';
+import { LIMITS } from '../../base/limits.ts';
 import {
   type CollectionType,
   type MarkedType,
@@ -39,6 +40,8 @@ export interface Item {
 
 export interface StoredItem extends Item {
   readonly position: string;
+  /** True if the row was read without its value. */
+  readonly lacksValue?: true;
 }
 
 export interface WrittenItem extends Item, Partial<Omit<WrittenCollection, 'value'>> {
@@ -78,6 +81,8 @@ export interface Rows extends Caches {
   readonly nowMs: number;
   /** True if the items were read without their values, which then look empty. */
   readonly lacksValues?: boolean;
+  /** A script's void run ends once it has missed this many rows. By default, they fill one request. */
+  readonly unreadMax?: number;
   /** The time that TIME tells the first command. By default, this is `nowMs`. */
   readonly nowUs?: number;
   /** The listings by their names in `View.missingListings`. They are no part of a transaction's conditions. */
@@ -128,7 +133,7 @@ export const SEED_COUNT = 2 ** 31;
 /** This odd step keeps the seeds of a transaction's scripts far apart. */
 const SEED_STEP = 0x4f1bbcdd;
 
-/** A command that asks for more pages than this at once is a whole read. So many leaves have up to 1 MiB. */
+/** Commands that ask for more pages than this are a whole read. So many leaves have up to 1 MiB. */
 const SMALL_READ_PAGES_MAX = 64;
 /** A key or a message takes about this much memory on top of its bytes. */
 const ENTRY_BYTES = 200;
@@ -157,8 +162,14 @@ export class View {
   audience: Audience | undefined;
   /** Each transaction has counts of its own. */
   counts: Counts = { hits: 0, misses: 0 };
-  /** The keys that the running transaction has written or deleted. */
-  readonly changedKeys = new Set<Bytes>();
+  /** The keys that the running transaction names, if it has a script. */
+  declaredKeys: ReadonlySet<Bytes> | undefined;
+  /** True if the running transaction has changed a key, or has published. */
+  hasWritten = false;
+  /** True if it has a script and has published, or may have changed a key that it does not name. */
+  hasUndeclaredWrites = false;
+  /** The error of the last limit that a command of the running transaction has met. */
+  metLimit: Bytes | undefined;
   /** True if the running transaction has taken members out of a collection. */
   hasTaken = false;
   /** About how much memory the keys, the written values, the added members and the messages take. */
@@ -187,6 +198,8 @@ export class View {
   readonly #sizesBefore = new Map<Bytes, number>();
   /** The part of `heldBytes` that the content of each written key takes. */
   readonly #contentBytes = new Map<Bytes, number>();
+  /** The pages that the commands have asked for in the main thread. */
+  readonly #pageIds = new Set<string>();
   readonly #rows: Rows;
   readonly #interpreter: Interpreter | undefined;
 
@@ -201,6 +214,11 @@ export class View {
   /** True once something was missing, so that neither the replies nor the writes count. */
   get isVoid(): boolean {
     return this.unread.size > 0 || this.pageMissCount > 0;
+  }
+
+  /** True if a void run should end, so that the rows which it has missed so far are read. */
+  get hasFoundEnough(): boolean {
+    return this.unread.size >= (this.#rows.unreadMax ?? LIMITS.readKeysMax);
   }
 
   /** The number of keys that have a new value. */
@@ -349,23 +367,27 @@ export class View {
   /** Returns whether the key existed. */
   delete(key: Bytes): boolean {
     this.removals.add(key);
-    this.changedKeys.add(key);
+    this.#checkDeclared(key);
+    const isWritten = this.writes.has(key);
+    if (!isWritten) this.#noteRead(key, 'existence');
     // A script does not wait for this row, because one that deletes thousands of keys would wait for each.
-    if (!this.writes.has(key) && !this.#rows.items.has(key)) {
-      this.#noteRead(key, 'existence');
+    if (!isWritten && !this.#rows.items.has(key)) {
       this.unread.add(key);
       return false;
     }
-    if (!this.has(key)) return false;
+    if ((isWritten ? this.writes : this.#rows.items).get(key) === undefined) return false;
     this.#forgetDecoded(key);
     this.heldBytes -= this.#contentBytes.get(key) ?? 0;
     this.#contentBytes.delete(key);
     this.writes.set(key, undefined);
+    this.hasWritten = true;
     return true;
   }
 
   publish(message: Message): void {
     this.messages.push(message);
+    this.hasWritten = true;
+    this.hasUndeclaredWrites = this.declaredKeys !== undefined;
     this.heldBytes += message.channel.length + message.payload.length + ENTRY_BYTES;
   }
 
@@ -411,16 +433,20 @@ export class View {
       this.needsValues = true;
       if (this.#rows.lacksValues === true) this.unread.add(key);
     }
-    return this.#peek(key);
+    const item = this.#peek(key);
+    if (!this.#showsStoredValue(key) || this.#rows.items.get(key)?.lacksValue !== true) return item;
+    this.unread.add(key);
+    return undefined;
   }
 
   #noteRead(key: Bytes, dependency: Dependency): void {
-    this.#noteKey(key);
-    if (dependency === 'row' || !this.reads.has(key)) this.reads.set(key, dependency);
+    const before = this.reads.get(key);
+    if (before === undefined) this.heldBytes += key.length + ENTRY_BYTES;
+    if (before !== 'row') this.reads.set(key, dependency);
   }
 
-  #noteKey(key: Bytes): void {
-    if (!this.reads.has(key) && !this.writes.has(key)) this.heldBytes += key.length + ENTRY_BYTES;
+  #checkDeclared(key: Bytes): void {
+    this.hasUndeclaredWrites ||= this.declaredKeys?.has(key) === false;
   }
 
   #noteContent(key: Bytes, bytes: number): void {
@@ -482,7 +508,8 @@ export class View {
 
   #pagesOf(key: Bytes, ids: readonly string[]): Bytes[] | undefined {
     const { pages, awaitPages, isMainThread = false } = this.#rows;
-    this.hasWholeRead ||= isMainThread && ids.length > SMALL_READ_PAGES_MAX;
+    if (isMainThread) for (const id of ids.slice(0, SMALL_READ_PAGES_MAX + 1)) this.#pageIds.add(id);
+    this.hasWholeRead ||= this.#pageIds.size > SMALL_READ_PAGES_MAX;
     awaitPages?.(key, ids);
     const values = ids.map((id) => (this.hasWholeRead ? undefined : pages?.get(id)));
     if (values.every((value) => value !== undefined)) return values;
@@ -524,8 +551,9 @@ export class View {
 
   #write(key: Bytes, item: WrittenItem): void {
     if ((item.deadlineMs ?? Infinity) <= this.nowMs) return void this.delete(key);
-    this.#noteKey(key);
-    this.changedKeys.add(key);
+    if (!this.reads.has(key) && !this.writes.has(key)) this.heldBytes += key.length + ENTRY_BYTES;
+    this.#checkDeclared(key);
+    this.hasWritten = true;
     this.writes.set(key, item);
   }
 }

@@ -6,6 +6,7 @@ import { KIB, MIB } from '../../base/limits.ts';
 import type { Timer } from '../../env/time/clock.ts';
 import { Caller } from '../caller.ts';
 import { nameOf } from '../../evaluator/commands/command.ts';
+import { dataCommandOf } from '../../evaluator/commands/data-commands.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import { type Words, sizeOfWords } from '../../evaluator/resp/words.ts';
 import { type Bytes, type Reply, encodeReply, isErrorReply } from '../../evaluator/resp/reply.ts';
@@ -259,9 +260,11 @@ export class Connection implements ConnectionControl, MemoryHolder {
     const { commandBytesMax, commandBytesBeforeAuthMax } = GATEWAY_LIMITS;
     const bytesMax = session.isAuthenticated ? commandBytesMax : commandBytesBeforeAuthMax;
     const commands: Words[] = [];
+    let scriptCount = 0;
     this.#runningBytes = 0;
     while (
       !this.isEnding &&
+      scriptCount < GATEWAY_LIMITS.scriptsMax &&
       commands.length < PIPELINE_COMMANDS_MAX &&
       this.#runningBytes < PIPELINE_BYTES_MAX
     ) {
@@ -273,6 +276,7 @@ export class Connection implements ConnectionControl, MemoryHolder {
       commands.push(this.#inbox.take());
       this.#runningBytes += sizeOfWords(next.words);
       if (!joins) break;
+      if (dataCommandOf(next.words).flags.includes('script_runner')) scriptCount += 1;
     }
     this.#startedMs = this.#parts.clock.monotonicMs();
     this.#running = commands;

@@ -9,13 +9,13 @@ const PERIOD_MS = 3_600_000;
 /** Clients can invent any number of commands, so the gateway logs only this many different warnings a period. */
 const WARNINGS_MAX = 1_000;
 
-/** Returns a function that logs each different warning once an hour. */
-export function throttledWarnings(clock: Clock, log: GatewayLog): (message: string) => void {
+/** Returns a function that logs each different warning once an hour, or one for each topic. */
+export function throttledWarnings(clock: Clock, log: GatewayLog): (message: string, topic?: string) => void {
   const logged = new Set<string>();
-  return (message) => {
-    if (logged.has(message) || logged.size === WARNINGS_MAX) return;
+  return (message, topic = message) => {
+    if (logged.has(topic) || logged.size === WARNINGS_MAX) return;
     if (logged.size === 0) clock.setTimer(PERIOD_MS, () => logged.clear());
-    logged.add(message);
+    logged.add(topic);
     log.warn(message);
   };
 }

@@ -6,7 +6,7 @@ import { dataCommandOf } from '../../evaluator/commands/data-commands.ts';
 import { isFeatureProbe, unknownCommand } from '../../evaluator/commands/unsupported.ts';
 import { isUnknownOutcome } from '../caller.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
-import { type Words, sizeOfWords } from '../../evaluator/resp/words.ts';
+import type { Words } from '../../evaluator/resp/words.ts';
 import { type Bytes, type Reply, ReplyError } from '../../evaluator/resp/reply.ts';
 import { evaluate } from '../../evaluator/run/evaluate.ts';
 import type { Rows, StoredItem } from '../../evaluator/view/view.ts';
@@ -77,7 +77,9 @@ function dispatch(session: Session, words: Words): Reply | Promise<Reply> {
     if (command.flags.includes('no_multi')) {
       throw session.refusal(`ERR Command '${name}' not allowed inside a transaction`);
     }
-    return addToMulti(multi, words, sizeOfWords(context.scripts.resolve(words)));
+    // This remembers the script of an EVAL, and refuses one that is too large.
+    context.scripts.resolve(words);
+    return addToMulti(session, multi, words);
   }
   if (command.serve !== undefined) return command.serve(session, argumentsOf(words));
   if ('readsOneValue' in command && !session.isWorker) return readOneValue(session, words);

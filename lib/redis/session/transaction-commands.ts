@@ -23,11 +23,10 @@ function begin(session: Session): Reply {
   return OK;
 }
 
-/** @param wordBytes the size of the command, with the source of its script. */
-export function addToMulti(multi: Multi, words: Words, wordBytes: number): Reply {
-  const bytes = multi.bytes + wordBytes;
+export function addToMulti(session: Session, multi: Multi, words: Words): Reply {
+  const bytes = multi.bytes + sizeOfWords(words);
   if (bytes > GATEWAY_LIMITS.commandBytesMax) {
-    throw new ReplyError(`ERR the transaction has more than ${GATEWAY_LIMITS.commandBytesMax} bytes`);
+    throw session.refusal(`ERR the transaction has more than ${GATEWAY_LIMITS.commandBytesMax} bytes`);
   }
   multi.bytes = bytes;
   multi.commands.push(words);

@@ -10,6 +10,7 @@ import {
   PositionLost,
   isShiplogError,
 } from '../../client/index.ts';
+import { TURN_MS_MAX, type TurnRequest } from '../../protocol/turn-document.ts';
 import type { NearCache } from '../near-cache/near-cache.ts';
 import { Channels } from './channels.ts';
 import { type BreakerParts, CircuitBreaker } from './circuit-breaker.ts';
@@ -120,12 +121,12 @@ export class Cluster {
     return written;
   }
 
-  /** Ends a turn with a batch that writes nothing. Its answer does not matter, because the turn lapses anyway. */
-  giveTurnBack({ id, key }: GrantedTurn): void {
-    const options = { timeout: PROBE_TIMEOUT, signal: this.#parts.closed };
-    this.#client
-      .batchOnTerms([{ check: key, ifAbsent: true }], { turn: { lengthMs: 0, id } }, options)
-      .catch(() => {});
+  giveTurnBack(turn: GrantedTurn): void {
+    this.#changeTurn(turn, { lengthMs: 0 });
+  }
+
+  renewTurn(turn: GrantedTurn): void {
+    this.#changeTurn(turn, { lengthMs: TURN_MS_MAX, isRenewal: true });
   }
 
   /** Sends one set without a condition. It is ordered and settled like a batch, and costs the primary less. */
@@ -163,6 +164,14 @@ export class Cluster {
       await this.writes.check();
       await this.#client.settle(keys, options);
     });
+  }
+
+  /** Sends a batch that writes nothing. Its answer does not matter, because conditions decide, and a turn lapses anyway. */
+  #changeTurn({ id, key }: GrantedTurn, change: TurnRequest): void {
+    const options = { timeout: PROBE_TIMEOUT, signal: this.#parts.closed };
+    this.#client
+      .batchOnTerms([{ check: key, ifAbsent: true }], { turn: { ...change, id } }, options)
+      .catch(() => {});
   }
 
   #probeWhileIdle(): void {

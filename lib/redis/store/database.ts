@@ -15,11 +15,13 @@ export interface ReadRequest {
   readonly needsValues: boolean;
   /** If this is at most `LIMITS.readKeysMax`, keys that one request can't read are refused. */
   readonly keysMax: number;
+  /** If this is true, the read does not count towards caching its keys. */
+  readonly skipsNearCache?: boolean;
   /** Hears how many bytes have been read so far. */
   readonly hold?: (bytes: number) => void;
 }
 
-export interface FetchedRows extends Rows {
+export interface FetchedRows extends Omit<Rows, 'pages'> {
   /** True if one request has read all rows, so that they are of one position. */
   readonly isSnapshot: boolean;
 }
@@ -130,7 +132,7 @@ export class Database {
   }
 
   #readFromNode(
-    { keys, needsValues, keysMax }: ReadRequest,
+    { keys, needsValues, keysMax, skipsNearCache = false }: ReadRequest,
     storedKeys: readonly string[],
     options: CallOptions,
     take: (start: number, items: readonly (StoredItem | undefined)[]) => void,
@@ -138,7 +140,7 @@ export class Database {
     const parts = { size: LIMITS.readKeysMax, mayShrink: keysMax > LIMITS.readKeysMax, needsValues };
     return this.#readInParts(storedKeys, parts, options, (start, entries) => {
       const items = entries.map((entry, index) => this.#itemOf(keys[start + index]!, entry));
-      for (const [index, item] of items.entries()) {
+      for (const [index, item] of skipsNearCache ? [] : items.entries()) {
         const hasValue = needsValues || item === undefined;
         this.cluster.nearCache?.noteRead(storedKeys[start + index]!, { item, hasValue });
       }

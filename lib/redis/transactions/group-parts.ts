@@ -10,7 +10,7 @@ import type { SizeWatch } from './size-watch.ts';
 import type { WholeReads } from './whole-reads.ts';
 
 /** The parts of a gateway that run a group of jobs. */
-export interface GroupParts extends Pick<Environment, 'clock' | 'random'>, ReadSources {
+export interface GroupParts extends Pick<Environment, 'clock'>, ReadSources {
   readonly cluster: Cluster;
   readonly scripts: ScriptCache;
   readonly scriptThread: ScriptThread;
@@ -22,5 +22,5 @@ export interface GroupParts extends Pick<Environment, 'clock' | 'random'>, ReadS
   readonly dataReturns: DataReturns;
   readonly leafBytes: number;
   readonly stats: GatewayStats;
-  readonly warn: (message: string) => void;
+  readonly warn: (message: string, topic?: string) => void;
 }

@@ -4,10 +4,11 @@
  */
 import { type GrantedTurn, turnIn } from '../../client/borrowing-client.ts';
 import { type CallOptions, PreconditionFailed } from '../../client/index.ts';
-import type { Clock } from '../../env/time/clock.ts';
+import type { Clock, Timer } from '../../env/time/clock.ts';
+import type { Bytes } from '../../evaluator/resp/reply.ts';
 import { isHead } from '../../evaluator/stored/page-refs.ts';
 import type { Rows } from '../../evaluator/view/view.ts';
-import { turnLengthFor } from '../../protocol/turn-document.ts';
+import { TURN_MS_MAX, turnLengthFor } from '../../protocol/turn-document.ts';
 import type { Operation } from '../store/cluster.ts';
 import type { Database } from '../store/database.ts';
 import type { Claim } from '../store/key-claims.ts';
@@ -23,6 +24,8 @@ export interface TurnOptions {
 
 /** The pages of a large collection take about this long to fetch and to rewrite. */
 const PAGES_MS = 50;
+const HELD_KEYS_MAX = 256;
+const RENEWAL_INTERVAL_MS = TURN_MS_MAX / 4;
 
 export class GroupTurn {
   readonly #options: TurnOptions;
@@ -30,6 +33,8 @@ export class GroupTurn {
   readonly #claims = new Map<string, Claim>();
   #granted: GrantedTurn | undefined;
   #attemptStartMs = 0;
+  /** This is set while the group holds a turn of the greatest length, which it renews. */
+  #renewal: Timer | undefined;
 
   constructor(options: TurnOptions) {
     this.#options = options;
@@ -58,17 +63,31 @@ export class GroupTurn {
 
   /** Sends a batch with conditions on these rows. @throws PreconditionFailed, and the group may then hold the turn. */
   async send(operations: readonly Operation[], { items }: Rows): Promise<void> {
-    const { clock, database, call, isWanted, mayFill } = this.#options;
+    const { clock, isWanted } = this.#options;
     const hasPages = items.values().some((item) => isHead(item?.value ?? ''));
     const workedMs = clock.monotonicMs() - this.#attemptStartMs + (hasPages ? PAGES_MS : 0);
-    const turn =
-      isWanted && items.size > 0 ? { lengthMs: turnLengthFor(workedMs), id: this.#granted?.id } : undefined;
-    this.#granted = undefined;
+    await this.#send(operations, isWanted && items.size > 0 ? turnLengthFor(workedMs) : undefined);
+  }
+
+  /** Takes the turn of these keys ahead of long work. Returns false if one of their rows has changed. */
+  async hold(keys: readonly Bytes[], { items }: Rows): Promise<boolean> {
+    const { database, isWanted } = this.#options;
+    if (!isWanted || keys.length === 0 || this.#renewal !== undefined) return true;
+    const checks = keys.slice(0, HELD_KEYS_MAX).map((key): Operation => {
+      const check = database.layout.storedKey(key);
+      const item = items.get(key);
+      return item === undefined ? { check, ifAbsent: true } : { check, ifMatch: item.position };
+    });
+    // Only a batch that fails brings a turn, so its last check contradicts its first.
+    const check = database.layout.storedKey(keys[0]!);
+    const contradiction =
+      items.get(keys[0]!) === undefined ? { check, ifMatch: '*' } : { check, ifAbsent: true as const };
     try {
-      await database.cluster.write(operations, call, { turn, mayFill: mayFill() });
+      await this.#send([...checks, contradiction], TURN_MS_MAX);
+      return true;
     } catch (error) {
-      if (error instanceof PreconditionFailed) this.#granted = turnIn(error);
-      throw error;
+      if (!(error instanceof PreconditionFailed)) throw error;
+      return error.extra['operation'] === checks.length;
     }
   }
 
@@ -89,8 +108,36 @@ export class GroupTurn {
   /** Other gateways would wait until an unused turn lapses. Impatient clients would then cause more such turns. */
   giveBack(): void {
     if (this.#granted !== undefined) this.#options.database.cluster.giveTurnBack(this.#granted);
-    this.#granted = undefined;
+    this.#forget();
     for (const { release } of new Set(this.#claims.values())) release();
     this.#claims.clear();
+  }
+
+  /** Asks for a turn of this length, if there is one. */
+  async #send(operations: readonly Operation[], lengthMs: number | undefined): Promise<void> {
+    const { database, call, mayFill } = this.#options;
+    const turn = lengthMs === undefined ? undefined : { lengthMs, id: this.#granted?.id };
+    this.#forget();
+    try {
+      await database.cluster.write(operations, call, { turn, mayFill: mayFill() });
+    } catch (error) {
+      if (error instanceof PreconditionFailed) this.#granted = turnIn(error);
+      if (this.#granted !== undefined && lengthMs === TURN_MS_MAX) this.#keepRenewing(this.#granted);
+      throw error;
+    }
+  }
+
+  #keepRenewing(granted: GrantedTurn): void {
+    const { clock, database } = this.#options;
+    this.#renewal = clock.setTimer(RENEWAL_INTERVAL_MS, () => {
+      database.cluster.renewTurn(granted);
+      this.#keepRenewing(granted);
+    });
+  }
+
+  #forget(): void {
+    this.#renewal?.cancel();
+    this.#renewal = undefined;
+    this.#granted = undefined;
   }
 }

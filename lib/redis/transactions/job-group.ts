@@ -4,6 +4,7 @@ import { type CallOptions, isShiplogError } from '../../client/index.ts';
 import { brokenOff, optionsUntil } from '../caller.ts';
 import { blindReply } from '../store/batch-operations.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
+import { limitWarning } from '../../evaluator/run/limit-warning.ts';
 import { OK } from '../../evaluator/resp/reply.ts';
 import { blindOperation } from '../store/batch-operations.ts';
 import type { Message } from '../../evaluator/stored/channel-layout.ts';
@@ -17,16 +18,22 @@ import { runOnPrimary } from './primary-run.ts';
 /** Commands that need not be atomic are split after this many conflicts. */
 const DIVISIBLE_ATTEMPTS_MAX = 5;
 
+/** The jobs that have queued behind a group. */
+export interface Followers {
+  /** Adds those that wait only for the group to its jobs, and returns them. */
+  readonly admit: () => readonly Job[];
+  readonly noteProgress: () => void;
+}
+
 export class JobGroup {
   readonly #jobs: readonly Job[];
   readonly #parts: GroupParts;
-  readonly #admitFollowers: () => readonly Job[];
+  readonly #followers: Followers;
   readonly #stopping = new AbortController();
   readonly #options: CallOptions;
 
-  /** @param admitFollowers adds the jobs that wait only for this group to `jobs`, and returns them. */
-  constructor(jobs: readonly Job[], parts: GroupParts, admitFollowers: () => readonly Job[]) {
-    this.#admitFollowers = admitFollowers;
+  constructor(jobs: readonly Job[], parts: GroupParts, followers: Followers) {
+    this.#followers = followers;
     this.#jobs = jobs;
     this.#parts = parts;
     const deadlineMs = (): number => Math.max(...jobs.map(({ caller }) => caller.deadlineMs));
@@ -70,9 +77,17 @@ export class JobGroup {
         await this.#runInHalves(jobs.slice(0, jobs.length >> 1));
         await this.#runInHalves(jobs.slice(jobs.length >> 1));
       } else {
+        if (error instanceof SplitAndRetry) this.#warnOfLimit(jobs[0]!, error);
         for (const job of jobs) job.result.reject(job.hasWrittenPart ? brokenOff(error) : error);
       }
     }
+  }
+
+  /** The caller of a divisible transaction splits it, so that no client meets the limit. */
+  #warnOfLimit({ transaction: { commands, isDivisible } }: Job, { message }: SplitAndRetry): void {
+    const warning = isDivisible ? undefined : limitWarning(commands, message);
+    // The figures of a backlog change with each call, so they don't make a warning new.
+    if (warning !== undefined) this.#parts.warn(warning, warning.replaceAll(/ \d+ /g, ' '));
   }
 
   async #runBlindly(jobs: Job[]): Promise<void> {
@@ -139,11 +154,12 @@ export class JobGroup {
   async #runOnView(jobs: Job[], isWholeGroup: boolean): Promise<void> {
     if (jobs[0]!.mayWrite && (await this.#tryPrimary(jobs))) return;
     const admitFollowers = (): void => {
-      if (isWholeGroup && !this.#stopping.signal.aborted) jobs.push(...this.#admitFollowers());
+      if (isWholeGroup && !this.#stopping.signal.aborted) jobs.push(...this.#followers.admit());
     };
     await new OptimisticRun(jobs, this.#parts, this.#options, {
       attemptsMax: attemptsMaxOf(jobs),
       admitFollowers,
+      noteProgress: this.#followers.noteProgress,
     }).run();
   }
 }

@@ -114,6 +114,13 @@ export class KeyQueues<Job extends QueuedJob> {
     return this.#grow(running, []);
   }
 
+  /** Returns the jobs that wait in the queues of a running group's keys. */
+  waitingBehind(running: readonly Job[]): Job[] {
+    const keys = new Set(running.flatMap(({ queueKeys }) => queueKeys));
+    const places = new Set(keys.values().flatMap((key) => this.#queues.get(key) ?? []));
+    return [...places].filter((place): place is Job => !place.isRunning && !(place instanceof Reservation));
+  }
+
   #grow(running: readonly Job[], candidates: Job[]): Job[] {
     const added: Job[] = [];
     const takenCounts = new Map<string, number>();

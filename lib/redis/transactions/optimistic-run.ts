@@ -6,10 +6,12 @@ import { assert } from '../../base/errors.ts';
 import { type CallOptions, PreconditionFailed } from '../../client/index.ts';
 import { sleep } from '../../env/time/clock.ts';
 import { SplitAndRetry } from '../../evaluator/resp/split-and-retry.ts';
-import { type Evaluation, evaluate } from '../../evaluator/run/evaluate.ts';
+import { type Evaluation, type Transaction, evaluate } from '../../evaluator/run/evaluate.ts';
 import { checkDecodable, checkSizes } from '../../evaluator/view/size-limit.ts';
 import type { Rows } from '../../evaluator/view/view.ts';
-import type { Operation } from '../store/cluster.ts';
+import type { Bytes } from '../../evaluator/resp/reply.ts';
+import { GATEWAY_LIMITS } from '../limits.ts';
+import { removePart } from '../store/bulk-removal.ts';
 import { planCommit } from '../store/commit-plan.ts';
 import type { Database, FetchedRows } from '../store/database.ts';
 import type { GroupParts } from './group-parts.ts';
@@ -26,6 +28,8 @@ export interface Contention {
    * because a single busy key would delay all its jobs.
    */
   readonly admitFollowers?: (() => void) | undefined;
+  /** Gives the jobs that have queued behind the group a whole timeout again. */
+  readonly noteProgress?: (() => void) | undefined;
   /** If this is true, the run gives up once it sees that the jobs write. */
   readonly onlyReads?: boolean | undefined;
 }
@@ -34,6 +38,11 @@ export interface Contention {
 type Outcome = 'done' | 'given-up' | 'whole-read' | 'void' | 'conflict';
 
 const PAUSE_MS_MAX = 10;
+/** Commands with more words than this are not even tried in the main thread. */
+const MAIN_THREAD_WORDS_MAX = 10_000;
+
+/** Ends an evaluation in the main thread. */
+class TooHeavy extends Error {}
 
 export class OptimisticRun {
   readonly #jobs: readonly Job[];
@@ -46,6 +55,11 @@ export class OptimisticRun {
   /** The time of the first evaluation since the last conflict. */
   #firstUs: number | undefined;
   #isWholeRead = false;
+  /** The timeout is for a cluster that fails, and not for large work that advances. */
+  readonly #noteProgress = (): void => {
+    for (const { caller } of this.#jobs.filter(isAwaited)) caller.noteProgress();
+    this.#contention.noteProgress?.();
+  };
 
   /** All jobs have to use one database. */
   constructor(jobs: readonly Job[], parts: GroupParts, options: CallOptions, contention: Contention) {
@@ -55,7 +69,7 @@ export class OptimisticRun {
     this.#options = options;
     this.#contention = contention;
     this.#database = database;
-    this.#readSet = new ReadSet(jobs, parts, options);
+    this.#readSet = new ReadSet(jobs, parts, options, this.#noteProgress);
     const isWanted = mayWrite && contention.admitFollowers !== undefined;
     this.#turn = new GroupTurn({
       clock: parts.clock,
@@ -68,10 +82,17 @@ export class OptimisticRun {
 
   /** Gives each job its result. Returns false if it has given up. @throws SplitAndRetry; the errors of Shiplog's client. */
   async run(): Promise<boolean> {
-    const outcome = await this.#runAttempts().finally(() => this.#turn.giveBack());
+    const outcome = await this.#runAttempts().finally(() => {
+      this.#turn.giveBack();
+      if (this.#usesLongThread && this.#readSet.isLarge) this.#parts.longScriptThread.release();
+    });
     if (outcome !== 'whole-read') return outcome === 'done';
     this.#isWholeRead = true;
     return this.#parts.wholeReads.run(this.#jobs, this.#options.signal!, () => this.run());
+  }
+
+  get #usesLongThread(): boolean {
+    return this.#readSet.isForLongScript && this.#jobs.some((job) => job.hasScript);
   }
 
   async #runAttempts(): Promise<Outcome> {
@@ -113,16 +134,20 @@ export class OptimisticRun {
   /** @throws PreconditionFailed or PageReplaced after a conflict. */
   async #attempt(rows: FetchedRows): Promise<Outcome> {
     const readSet = this.#readSet;
-    checkDecodable(rows);
+    if (!this.#usesLongThread) checkDecodable(rows);
+    else if (this.#contention.onlyReads === true) return 'given-up';
     const commandCount = this.#jobs.reduce((count, job) => count + job.transaction.commands.length, 0);
     let nowUs = this.#parts.commandClock.reserve(rows.nowMs, commandCount);
     const firstUs = (this.#firstUs ??= nowUs);
     for (;;) {
       const jobs = this.#jobs.filter(isAwaited);
       const evaluation = await this.#evaluate(jobs, { ...rows, nowUs });
+      if (evaluation === undefined) return 'whole-read';
       // A time after the read is best, because no row is newer. But a key that is made from it would never be found.
       if (evaluation.usesTime && nowUs !== firstUs && readSet.fallsShortOf(evaluation)) nowUs = firstUs;
       else if (readSet.growFor(evaluation)) {
+        // The next run of such a script takes seconds, in which a busy key is sure to change.
+        if (evaluation.bulk !== undefined && !evaluation.isCutShort) await this.#holdKeys(rows, evaluation);
         return readSet.isBulkRead && !this.#isWholeRead ? 'whole-read' : 'void';
       } else if (evaluation.hasWholeRead) return 'whole-read';
       else if (evaluation.missingPages.size > 0) await readSet.fetchPages(rows, evaluation);
@@ -134,18 +159,51 @@ export class OptimisticRun {
     }
   }
 
-  #evaluate(jobs: readonly Job[], readRows: Rows): Evaluation | Promise<Evaluation> {
+  /** Returns undefined if the commands are too heavy for the main thread. */
+  #evaluate(jobs: readonly Job[], rows: Omit<Rows, 'pages'>): Evaluation | Promise<Evaluation> | undefined {
     const { scriptThread, longScriptThread, wholeReads } = this.#parts;
     const readSet = this.#readSet;
     const transactions = jobs.map((job) => job.transaction);
-    const rows = { ...readRows, pages: readSet.pages.byId };
     const { signal } = this.#options;
-    if (this.#isWholeRead) return wholeReads.thread.evaluate(transactions, rows, { signal });
-    if (!jobs.some((job) => job.hasScript)) {
-      return evaluate(transactions, { ...readRows, pages: readSet.pages, isMainThread: true });
+    if (this.#isWholeRead) {
+      return wholeReads.thread.evaluate(transactions, rows, { signal, ...readSet.optionsForWholeRead() });
     }
-    if (!readSet.isForLongScript) return scriptThread.evaluate(transactions, rows, { signal });
-    return longScriptThread.evaluate(transactions, rows, { signal, fetch: readSet.fetcher(rows) });
+    if (!jobs.some((job) => job.hasScript)) return this.#evaluateHere(transactions, rows);
+    if (readSet.isForLongScript) {
+      return longScriptThread.evaluate(transactions, rows, { signal, ...readSet.optionsForLongScript() });
+    }
+    return scriptThread.evaluate(transactions, { ...rows, pages: readSet.pages.byId }, { signal });
+  }
+
+  #evaluateHere(transactions: readonly Transaction[], rows: Rows): Evaluation | undefined {
+    const { clock } = this.#parts;
+    const commands = transactions.flatMap((transaction) => transaction.commands);
+    const weight = commands.reduce((sum, words) => sum + words.length, 0);
+    if (weight > MAIN_THREAD_WORDS_MAX) return undefined;
+    const endMs = clock.monotonicMs() + GATEWAY_LIMITS.mainThreadMsMax;
+    let leftCount = commands.length;
+    const afterCommand = (): void => {
+      leftCount -= 1;
+      if (leftCount > 0 && clock.monotonicMs() > endMs) throw new TooHeavy();
+    };
+    try {
+      return evaluate(
+        transactions,
+        { ...rows, pages: this.#readSet.pages, isMainThread: true },
+        { afterCommand },
+      );
+    } catch (error) {
+      if (error instanceof TooHeavy) return undefined;
+      throw error;
+    }
+  }
+
+  /** Keeps other writers from the keys that the jobs write or name. Returns false if one of those has changed. */
+  async #holdKeys(rows: Rows, { reads, writes }: Evaluation): Promise<boolean> {
+    const named = new Set(this.#jobs.flatMap((job) => job.keys));
+    const isHeld = (key: Bytes): boolean =>
+      rows.items.has(key) && (named.has(key) || writes.get(key) !== undefined);
+    return writes.size === 0 || this.#turn.hold([...reads.keys().filter(isHeld)], rows);
   }
 
   /** Returns undefined if a job was abandoned before its writes left. The others then have to be evaluated again. */
@@ -162,35 +220,36 @@ export class OptimisticRun {
     const sizeWarnings = checkSizes(rows, writes, sizeWatch.bytesMax);
     // A batch of checks confirms rows of several moments.
     if (changesLog(evaluation) || (reads.size > 0 && !rows.isSnapshot && !this.#readSet.isBulkRead)) {
-      const isLoneScript = jobs.length === 1 && jobs[0]!.hasScript;
-      const { pagesAhead, removalsBefore, guarded, removalsAfter } = planCommit(
-        layout,
-        rows,
-        evaluation,
-        isLoneScript,
-      );
+      const { pagesAhead, guarded } = planCommit(layout, rows, evaluation);
+      const { partsBefore = [], partsAfter = [] } = evaluation.bulk ?? {};
       const claiming = this.#turn.claim(Array.from(writes.keys(), (key) => layout.storedKey(key)));
       // The other group has probably changed the rows. The wait is no work, so it must not lengthen the turn.
       if (claiming !== undefined) return claiming.then(() => 'void');
-      for (const batch of pagesAhead) await cluster.write(batch, this.#options);
-      await this.#removeInParts(jobs[0]!, removalsBefore);
+      // The batches before the guarded one would be wasted if it failed, or would delete what others still use.
+      const hasBatchesAhead = pagesAhead.length + partsBefore.length > 0;
+      if (hasBatchesAhead && !(await this.#holdKeys(rows, evaluation))) return 'conflict';
+      for (const batch of pagesAhead) {
+        await cluster.write(batch, this.#options);
+        this.#noteProgress();
+      }
+      await this.#removeInParts(jobs[0]!, partsBefore);
       if (!jobs.every(isAwaited)) return undefined;
       const operations = [...guarded, ...cluster.channels.operationsOf(messages)];
       if (operations.length > 0) {
         await sendFor(changesLog(evaluation) ? jobs : [], () => this.#turn.send(operations, rows));
       }
-      await this.#removeInParts(jobs[0]!, removalsAfter);
+      await this.#removeInParts(jobs[0]!, partsAfter);
     }
     sizeWatch.noteWritten(sizeWarnings);
     this.#finish(jobs, evaluation);
     return 'done';
   }
 
-  async #removeInParts(job: Job, batches: readonly (readonly Operation[])[]): Promise<void> {
-    for (const batch of batches) {
+  async #removeInParts(job: Job, parts: readonly string[]): Promise<void> {
+    for (const part of parts) {
       job.hasWrittenPart = true;
-      await this.#parts.cluster.write(batch, this.#options);
-      job.caller.noteProgress();
+      await removePart(this.#database, part, this.#options);
+      this.#noteProgress();
     }
   }
 
@@ -211,6 +270,7 @@ export class OptimisticRun {
   }
 }
 
-function changesLog({ writes, messages }: Evaluation): boolean {
-  return writes.size > 0 || messages.length > 0;
+function changesLog({ writes, messages, bulk }: Evaluation): boolean {
+  const partCount = bulk === undefined ? 0 : bulk.partsBefore.length + bulk.partsAfter.length;
+  return writes.size + messages.length + partCount > 0;
 }

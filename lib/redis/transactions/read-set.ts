@@ -1,11 +1,16 @@
 /** What a group of jobs has to read. Each evaluation may show that it needs more: keys, their values, pages or listings. */
 import { LIMITS, MIB } from '../../base/limits.ts';
 import type { CallOptions } from '../../client/index.ts';
+import { type Random, randomId } from '../../env/random.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
+import { COMMAND_LIMITS } from '../../evaluator/limits.ts';
+import { isEval } from '../../evaluator/lua/script-cache.ts';
+import { isOnlyRemoved } from '../../evaluator/run/bulk-script.ts';
 import type { Fetch } from '../../evaluator/run/script-messages.ts';
+import type { EvaluationOptions } from '../../evaluator/run/script-thread.ts';
+import { WIDEST_BOUNDS } from '../../evaluator/view/bounds.ts';
 import { sizeOfWords } from '../../evaluator/resp/words.ts';
 import { type Bytes, ReplyError } from '../../evaluator/resp/reply.ts';
-import { isOnlyRemoved } from '../store/commit-plan.ts';
 import type { Database, FetchedRows, ReadRequest } from '../store/database.ts';
 import type { KeyScans } from '../store/key-scans.ts';
 import type { PageCache } from '../store/page-cache.ts';
@@ -25,8 +30,13 @@ const PAGE_MISSES_MAX = 6;
 const SHORT_SCRIPT_BYTES = MIB;
 /** More keys than this, which are only deleted, are read without their values even if other keys need theirs. */
 const FEW_REMOVALS = 64;
+/** A long script's first run waits for this many rows, one by one, and then only notes the keys that it misses. */
+const FIRST_WAITS_MAX = 64;
+/** Each further run may wait for this many times as many rows, or miss this many times as many. */
+const RUN_GROWTH = 16;
 
 export interface ReadSources {
+  readonly random: Random;
   readonly scans: KeyScans;
   readonly pageCache: PageCache;
 }
@@ -37,8 +47,16 @@ export class ReadSet {
   readonly #database: Database;
   readonly #scans: KeyScans;
   readonly #options: CallOptions;
-  readonly #keys: Set<Bytes>;
-  readonly #removedKeys = new Set<Bytes>();
+  readonly #noteProgress: () => void;
+  #keys: Set<Bytes>;
+  #removedKeys = new Set<Bytes>();
+  readonly #hasManyScripts: boolean;
+  readonly #random: Random;
+  #bulkId: string | undefined;
+  #waitsMax = FIRST_WAITS_MAX;
+  #unreadMax: number = LIMITS.readKeysMax;
+  /** The number and the size of the rows that the thread keeps for a script beyond a batch. */
+  #kept = { count: 0, bytes: 0 };
   #needsValues: boolean;
   #growthCount = 0;
   #pageMissCount = 0;
@@ -47,29 +65,52 @@ export class ReadSet {
   #hasFetched = false;
   readonly #listings = new Map<string, ListingResult>();
   #missingListings: Iterable<[string, ListingRequest]> = [];
-  #listedKeys: readonly Bytes[] = [];
+  #listedBytes = 0;
 
   /** All jobs have to use one database. */
-  constructor(jobs: readonly Job[], { scans, pageCache }: ReadSources, options: CallOptions) {
+  constructor(
+    jobs: readonly Job[],
+    { scans, pageCache, random }: ReadSources,
+    options: CallOptions,
+    noteProgress: () => void,
+  ) {
     this.#jobs = jobs;
+    this.#noteProgress = noteProgress;
     this.#database = jobs[0]!.database;
     this.#scans = scans;
+    this.#random = random;
     this.#options = options;
     this.pages = new ReadPages(this.#database, pageCache, options);
     // Without a script, a first run on no rows is cheap. It shows which keys are read, and not only written.
     const foreseen = jobs.filter((job) => job.hasScript || job.transaction.watched?.size);
     this.#keys = new Set(foreseen.flatMap((job) => job.keys));
-    this.#needsValues = jobs.some(
-      ({ hasScript, keys }) => hasScript && keys.length > 0 && keys.length <= FEW_KEYS,
+    this.#hasManyScripts = foreseen.some(
+      ({ transaction }) => transaction.commands.filter(isEval).length > GATEWAY_LIMITS.scriptsMax,
     );
+    this.#needsValues =
+      this.#hasManyScripts ||
+      jobs.some(({ hasScript, keys }) => hasScript && keys.length > 0 && keys.length <= FEW_KEYS);
   }
 
   /** True if a script reads much, or if further attempts on missing rows would take quadratic time. */
   get isForLongScript(): boolean {
     const growsSlowly = this.#growthCount >= GROWTHS_MAX || this.#pageMissCount >= PAGE_MISSES_MAX;
-    return (
-      growsSlowly || this.pages.bytes > SHORT_SCRIPT_BYTES || this.#removedKeys.size > LIMITS.readKeysMax
-    );
+    const readsMuch = this.pages.bytes > SHORT_SCRIPT_BYTES || this.#unreadMax > LIMITS.readKeysMax;
+    return growsSlowly || readsMuch || this.#hasManyScripts;
+  }
+
+  /** True if the long script's thread has had so much data that it should give its memory back. */
+  get isLarge(): boolean {
+    return this.#exceedsBatch || this.pages.bytes > LIMITS.valueBytesMax;
+  }
+
+  get #exceedsBatch(): boolean {
+    return this.#keys.size + this.#removedKeys.size + this.#kept.count > LIMITS.batchOperationsMax;
+  }
+
+  /** Only a transaction that is alone, and can't be split, may exceed a request or a batch. */
+  get #allowsParts(): boolean {
+    return this.#jobs.length === 1 && this.#jobs[0]!.transaction.isDivisible !== true;
   }
 
   /** True if a lone command, such as SUNION, reads more keys than a batch could confirm. Its rows are of several moments. */
@@ -82,24 +123,25 @@ export class ReadSet {
 
   /** Reads all rows anew, and reads each listing once. @throws SplitAndRetry. */
   async read(): Promise<FetchedRows> {
-    const { transaction, hasScript } = this.#jobs[0]!;
     for (const [name, request] of this.#missingListings) await this.#list(name, request);
     this.#pageMissCount = 0;
     this.#hasFetched = false;
-    const allowsParts = this.#jobs.length === 1 && transaction.isDivisible !== true;
-    const keysMax = allowsParts ? LIMITS.batchOperationsMax : LIMITS.readKeysMax;
-    const removedKeysMax = allowsParts && hasScript ? GATEWAY_LIMITS.bulkKeysMax : keysMax;
+    const keysMax = this.#allowsParts ? LIMITS.batchOperationsMax : LIMITS.readKeysMax;
     // The other keys come last, so that they have the least time to change.
     const removed =
-      this.#removedKeys.size > 0 &&
-      (await this.#read(this.#removedKeys, { needsValues: false, keysMax: removedKeysMax }));
+      this.#removedKeys.size > 0 && (await this.#read(this.#removedKeys, { needsValues: false, keysMax }));
     const kept = await this.#read(this.#keys, {
       needsValues: this.#needsValues,
       keysMax: this.isBulkRead ? GATEWAY_LIMITS.bulkKeysMax : keysMax,
     });
-    const rows = { ...kept, listings: this.#listings, lacksValues: !this.#needsValues };
+    const rows = {
+      ...kept,
+      listings: this.#listings,
+      lacksValues: !this.#needsValues,
+      unreadMax: this.#unreadMax,
+    };
     if (removed === false) return rows;
-    const items = new Map([...removed.items, ...rows.items]);
+    const items = new Map([...withoutValues(removed.items), ...rows.items]);
     return { ...rows, items, nowMs: Math.min(removed.nowMs, rows.nowMs), isSnapshot: false };
   }
 
@@ -110,14 +152,20 @@ export class ReadSet {
 
   /** Adds the rows and listings that an evaluation has asked for. Returns true if it has missed one, and so is void. */
   growFor(evaluation: Evaluation): boolean {
-    const { reads, needsValues, missingListings } = evaluation;
+    const { reads, needsValues, missingListings, bulk } = evaluation;
     const unread = [...reads.keys()].filter((key) => !this.#keys.has(key));
     const removed = new Set(unread.filter((key) => isOnlyRemoved(key, evaluation)));
     const hasManyRemovals = this.#removedKeys.size > 0 || removed.size > FEW_REMOVALS;
     const keyCount = this.#keys.size + this.#removedKeys.size;
     for (const key of unread) (hasManyRemovals && removed.has(key) ? this.#removedKeys : this.#keys).add(key);
     const hasGrown = this.#keys.size + this.#removedKeys.size > keyCount;
-    const hasMissed = hasGrown || missingListings.size > 0 || this.#hasFetched;
+    // The fetched rows of a script beyond a batch stay in its thread, and get no conditions.
+    const hasMissed = hasGrown || missingListings.size > 0 || (bulk ? evaluation.isVoid : this.#hasFetched);
+    const hasScript = this.#jobs.some((job) => job.hasScript);
+    const hasManyKeys = bulk !== undefined || this.#keys.size > LIMITS.batchOperationsMax;
+    if (hasScript && hasManyKeys) this.#forgetUnused(evaluation);
+    if (hasScript && evaluation.isCutShort) this.#unreadMax *= RUN_GROWTH;
+    if (this.#hasFetched) this.#waitsMax = Math.min(RUN_GROWTH * this.#waitsMax, LIMITS.batchOperationsMax);
     const lacksValues = needsValues && !this.#needsValues;
     this.#needsValues ||= needsValues;
     this.#missingListings = missingListings;
@@ -132,44 +180,69 @@ export class ReadSet {
     this.#hold(this.#rowBytes);
   }
 
-  /** Returns the function through which one evaluation gets the rows and listings that it misses. */
-  fetcher(rows: Rows): Fetch {
-    const fetched = new Map<Bytes, StoredItem | undefined>();
+  /** Returns the options with which one run of a long script gets the rows, pages and listings that it misses. */
+  optionsForLongScript(): EvaluationOptions {
     this.#hasFetched = false;
-    let aheadCount = 0;
-    let bytes = 0;
-    return async (miss) => {
-      if ('pageIds' in miss) {
-        await this.pages.load(miss.key, (fetched.get(miss.key) ?? rows.items.get(miss.key))!, miss.pageIds);
-        this.#hold(this.#rowBytes);
-        return { pages: new Map(miss.pageIds.map((id) => [id, this.pages.byId.get(id)!])) };
-      }
-      this.#hasFetched = true;
-      if ('listing' in miss) {
-        return { listing: await this.#list(miss.listing, JSON.parse(miss.listing) as ListingRequest) };
-      }
-      // A script that has listed keys probably goes through all of them.
-      const ahead = this.#listedKeys.slice(aheadCount, aheadCount + LIMITS.readKeysMax - 1);
-      aheadCount += ahead.length;
-      const keys = [...new Set([miss.key, ...ahead])].filter(
-        (key) => !rows.items.has(key) && !fetched.has(key),
-      );
-      checkKeyCount(fetched.size - aheadCount, LIMITS.batchOperationsMax);
-      const request = { keys, needsValues: this.#needsValues, keysMax: LIMITS.batchOperationsMax };
-      const { items } = await this.#database.read(request, this.#options);
-      items.forEach((item, key) => fetched.set(key, item));
-      for (const item of items.values()) bytes += item?.value.length ?? 0;
-      checkReadBytes(bytes);
-      this.#hold(bytes);
-      return { items };
-    };
+    const options = { fetch: this.#fetch, waitsMax: this.#waitsMax };
+    const msMax = this.#exceedsBatch ? GATEWAY_LIMITS.bulkScriptMsMax : undefined;
+    return this.#allowsParts
+      ? { ...options, bulkId: (this.#bulkId ??= randomId(this.#random)), msMax }
+      : { ...options, bounds: { ...WIDEST_BOUNDS, keysMax: LIMITS.readKeysMax } };
   }
 
-  async #read(keySet: ReadonlySet<Bytes>, request: Omit<ReadRequest, 'keys'>): Promise<FetchedRows> {
-    const keys = [...keySet];
+  /** A whole read gets the pages that are at hand in parts, and finds all others in one void run. */
+  optionsForWholeRead(): EvaluationOptions {
+    const fetch: Fetch = async (miss) => ({
+      pages: this.#pagesAtHand('pageIds' in miss ? miss.pageIds : []),
+    });
+    return { fetch, waitsMax: 0 };
+  }
+
+  readonly #fetch: Fetch = async (miss) => {
+    if ('pageIds' in miss) {
+      await this.pages.load(miss.key, miss.head, miss.pageIds).catch((error: unknown) => {
+        // The thread may keep this head, so the next run has to bring the new one.
+        this.#keys.add(miss.key);
+        throw error;
+      });
+      this.#hold(this.#rowBytes);
+      if (miss.pageIds.length > FIRST_WAITS_MAX) this.#noteProgress();
+      return { pages: this.#pagesAtHand(miss.pageIds) };
+    }
+    this.#hasFetched = true;
+    if ('listing' in miss) {
+      return { listing: await this.#list(miss.listing, JSON.parse(miss.listing) as ListingRequest) };
+    }
+    const { keys, needsValues } = miss;
+    const request = { needsValues, keysMax: LIMITS.batchOperationsMax, skipsNearCache: keys.length > 1 };
+    const { items } = await this.#readKeys(keys, request);
+    const kept = this.#kept;
+    kept.count += keys.length;
+    for (const item of items.values()) kept.bytes += item?.value.length ?? 0;
+    checkKeyCount(kept.count, 2 * COMMAND_LIMITS.keysMax);
+    checkReadBytes(kept.bytes);
+    this.#hold(this.#rowBytes);
+    if (keys.length > 1) this.#noteProgress();
+    return { items: needsValues ? items : withoutValues(items) };
+  };
+
+  #pagesAtHand(ids: readonly string[]): Map<string, Bytes | undefined> {
+    return new Map(ids.map((id) => [id, this.pages.get(id)]));
+  }
+
+  #forgetUnused({ reads }: Evaluation): void {
+    this.#keys = this.#keys.intersection(reads).union(new Set(this.#jobs.flatMap((job) => job.keys)));
+    this.#removedKeys = this.#removedKeys.intersection(reads).difference(this.#keys);
+  }
+
+  #read(keys: ReadonlySet<Bytes>, request: Omit<ReadRequest, 'keys'>): Promise<FetchedRows> {
+    return this.#readKeys([...keys], { ...request, hold: this.#hold });
+  }
+
+  async #readKeys(keys: readonly Bytes[], request: Omit<ReadRequest, 'keys'>): Promise<FetchedRows> {
     // A DEL that finds no key writes nothing. A SET that was given up earlier must not land after it.
     if (this.#jobs[0]!.mayWrite && keys.length > 0) await this.#database.settle(keys, this.#options);
-    return this.#database.read({ ...request, keys, hold: this.#hold }, this.#options);
+    return this.#database.read({ ...request, keys }, this.#options);
   }
 
   async #list(name: string, request: ListingRequest): Promise<ListingResult> {
@@ -181,7 +254,7 @@ export class ReadSet {
         read: (start) => start(this.#options),
         hold: this.#hold,
       });
-      this.#listedKeys = this.#listedKeys.concat(result.keys);
+      this.#listedBytes += sizeOfWords(result.keys);
       this.#hold(0);
     } catch (error) {
       // A wrong cursor is the error of one command. An outage fails the whole transaction.
@@ -194,9 +267,13 @@ export class ReadSet {
 
   readonly #hold = (rowBytes: number): void => {
     this.#rowBytes = rowBytes;
-    const bytes = rowBytes + this.pages.bytes;
+    const bytes = rowBytes + this.pages.bytes + this.#kept.bytes;
     const awaited = this.#jobs.filter((job) => !job.isAbandoned);
-    const shareBytes = Math.ceil((bytes + sizeOfWords(this.#listedKeys)) / awaited.length);
+    const shareBytes = Math.ceil((bytes + this.#listedBytes) / awaited.length);
     for (const { caller } of awaited) caller.hold(shareBytes);
   };
+}
+
+function withoutValues(items: Rows['items']): Map<Bytes, StoredItem | undefined> {
+  return new Map(items.entries().map(([key, item]) => [key, item && { ...item, lacksValue: true }]));
 }

@@ -129,7 +129,7 @@ export class TransactionQueue {
   }
 
   #groupOf(jobs: Job[]): JobGroup {
-    const group = new JobGroup(jobs, this.#parts, () => {
+    const admit = (): Job[] => {
       const followers = this.#keyQueues.extendGroup(jobs);
       for (const job of followers) {
         this.#candidates.delete(job);
@@ -137,7 +137,11 @@ export class TransactionQueue {
       }
       jobs.push(...followers);
       return followers;
-    });
+    };
+    const noteProgress = (): void => {
+      for (const { caller } of this.#keyQueues.waitingBehind(jobs)) caller.noteProgress();
+    };
+    const group = new JobGroup(jobs, this.#parts, { admit, noteProgress });
     for (const job of jobs) this.#running.set(job, group);
     return group;
   }

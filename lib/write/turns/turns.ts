@@ -2,6 +2,7 @@
  * Lets the callers that compete for a key have it one after another. Each key has a queue, and a caller has its turn
  * while it is the first in the queues of all its keys. README.md in this folder has the rules.
  */
+import { expectedError } from '../../base/errors.ts';
 import type { Environment } from '../../env/environment.ts';
 import { randomId } from '../../env/random.ts';
 import type { Timer } from '../../env/time/clock.ts';
@@ -13,10 +14,14 @@ export interface Turn {
   begin?: (() => void) | undefined;
   /** Ends the wait, or the turn that was kept for the caller. */
   timer?: Timer;
+  /** The time of the first renewal, if there was one. */
+  renewedMs?: number;
 }
 
 /** A client takes a node for silent after 2 s, so no batch waits as long. */
 const WAIT_MS_MAX = 1_500;
+/** Renewals keep a turn for at most this long. */
+const RENEWED_MS_MAX = 30_000;
 const TURNS_MAX = 4_096;
 
 export class Turns {
@@ -51,32 +56,42 @@ export class Turns {
     return this.#queues.has(key);
   }
 
-  /** Waits for all these keys at once. Resolves with undefined if the wait is too long, or too many callers wait. */
+  /**
+   * Waits for all these keys at once. Resolves with undefined if the wait is too long, or too many callers wait.
+   * @throws ShiplogError `overloaded` after too long a wait for a renewed turn, whose work the caller would spoil.
+   */
   async take(keys: readonly string[]): Promise<Turn | undefined> {
     if (this.#count >= TURNS_MAX) return undefined;
     const turn: Turn = { keys: new Set() };
     this.#count += 1;
     this.#enqueue(turn, keys);
     if (this.#isFirst(turn)) return turn;
-    return new Promise((resolve) => {
+    return new Promise((resolve, reject) => {
       turn.begin = () => resolve(turn);
       turn.timer = this.#environment.clock.setTimer(WAIT_MS_MAX, () => {
+        const isBehindLongWork = keys.some((key) => this.#queues.get(key)![0]!.renewedMs !== undefined);
         this.end(turn);
-        resolve(undefined);
+        if (!isBehindLongWork) return resolve(undefined);
+        reject(expectedError('overloaded', 'nothing was written: a long transaction has the key; try again'));
       });
     });
   }
 
   /** Keeps a turn for its caller's next batch, but no longer than `lengthMs`. Returns the id for `resume`. */
   keep(turn: Turn, lengthMs: number): string {
-    const { clock, random } = this.#environment;
-    const id = randomId(random);
+    const id = randomId(this.#environment.random);
     this.#kept.set(id, turn);
-    turn.timer = clock.setTimer(lengthMs, () => {
-      this.#kept.delete(id);
-      this.end(turn);
-    });
+    this.#endAfter(id, turn, lengthMs);
     return id;
+  }
+
+  /** Keeps a turn for `lengthMs` from now on, unless it has lapsed, or has been renewed for too long. */
+  renew(id: string, lengthMs: number): void {
+    const turn = this.#kept.get(id);
+    const nowMs = this.#environment.clock.monotonicMs();
+    if (turn === undefined || nowMs - (turn.renewedMs ??= nowMs) > RENEWED_MS_MAX) return;
+    turn.timer!.cancel();
+    this.#endAfter(id, turn, lengthMs);
   }
 
   /** Gives the keys to the next callers. Call it once for each turn that is not kept. */
@@ -93,6 +108,13 @@ export class Turns {
         next.begin = undefined;
       }
     }
+  }
+
+  #endAfter(id: string, turn: Turn, lengthMs: number): void {
+    turn.timer = this.#environment.clock.setTimer(lengthMs, () => {
+      this.#kept.delete(id);
+      this.end(turn);
+    });
   }
 
   #enqueue(turn: Turn, keys: readonly string[]): void {

@@ -33,7 +33,7 @@ if (missingCommands().length > 0) {
 
 await using server = await spawnValkey(tmpdir());
 const valkey = new Redis(server.port, '127.0.0.1');
-const interpreter = await loadInterpreter(STEPS_MAX);
+const interpreter = await loadInterpreter({ stepsMax: STEPS_MAX, memoryMib: 256 });
 const evaluators: Subject[] = [];
 const valkeys: Subject[] = [];
 for (const [index, size] of SIZES.entries()) {

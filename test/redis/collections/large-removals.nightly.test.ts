@@ -61,8 +61,9 @@ describeOnBothPaths('a script that deletes more keys than a batch takes', (path)
     expect(await rig.wire.call('scard', 'tag')).to.equal(`:${NAMES.length}`);
   });
 
-  it('writes nothing if it also sets a key, because that has to be atomic', async () => {
-    expect(await flush("redis.call('set', 'done', 1)")).to.match(/^-ERR nothing was written/);
+  it('deletes nothing before its guarded batch if it also sets a key', async () => {
+    rig.link.answers = (request) => (GUARDED_BATCH.test(request) ? problem(507, 'disk-full') : undefined);
+    expect(await flush("redis.call('set', 'done', 1)")).to.match(/^-ERR disk-full/);
     expect(await rig.wire.call('dbsize')).to.equal(`:${NAMES.length + 1}`);
   });
 });

@@ -12,7 +12,7 @@ describe('the Lua interpreter', () => {
   let interpreter: Interpreter;
 
   before(async () => {
-    interpreter = await loadInterpreter(GATEWAY_LIMITS.script.stepsMax);
+    interpreter = await loadInterpreter(GATEWAY_LIMITS.script.lua);
   });
 
   function run(source: string, seed = 1): string {
@@ -36,7 +36,7 @@ describe('the Lua interpreter', () => {
         callHost: () => null,
         onSetResp: (chosen) => void (version = chosen),
       },
-      1_000_000,
+      GATEWAY_LIMITS.script.lua,
     );
     const seenIn = (chosen: RespVersion): string =>
       bytesOf(engine.eval(`redis.setresp(${chosen}) return cjson.encode(redis.call('any'))`) as Buffer);
@@ -55,6 +55,16 @@ describe('the Lua interpreter', () => {
     const expected = run(probe);
     run("cjson.encode_number_precision(3) redis.setresp(3) collectgarbage('setpause', 900) error()");
     expect(run(probe)).to.equal(expected);
+  });
+
+  it('tells scripts apart after it has dropped the compiled ones', () => {
+    const padding = `--${'x'.repeat(200_000)}`;
+    const sources = ['', 'syntax error', ...[1, 2, 3, 4, 5].map((number) => `return ${number} ${padding}`)];
+    const replies = sources.map((source) => run(source));
+    expect(replies.toSpliced(1, 1)).to.deep.equal(['_', ':1', ':2', ':3', ':4', ':5']);
+    expect(sources.flatMap((source) => [run(source), run(source)])).to.deep.equal(
+      replies.flatMap((reply) => [reply, reply]),
+    );
   });
 
   it('compiles a script with a shebang without running it', () => {

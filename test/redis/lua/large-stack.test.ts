@@ -7,7 +7,7 @@ const ENGINE = new URL('../../../lib/evaluator/lua/engine.ts', import.meta.url).
 const THREAD = `
   const { parentPort, workerData } = require('node:worker_threads');
   import(workerData.engine).then(async ({ loadEngine }) => {
-    const engine = await loadEngine({ runCommand: () => null, callHost: () => null, onSetResp() {} });
+    const engine = await loadEngine({ runCommand: () => null, callHost: () => null, onSetResp() {} }, { memoryMib: 64 });
     try {
       engine.evalWithArgs(workerData.source);
       parentPort.postMessage('no error');

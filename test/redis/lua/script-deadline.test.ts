@@ -1,5 +1,6 @@
 import { expect } from 'chai';
-import { setScriptDeadline } from '../../../lib/evaluator/run/script-deadline.ts';
+import { RealClock } from '../../../lib/env/time/real-clock.ts';
+import { cpuMsOf, setScriptDeadline } from '../../../lib/evaluator/run/script-deadline.ts';
 import type { Fetch } from '../../../lib/evaluator/run/script-messages.ts';
 import { ScriptThread } from '../../../lib/evaluator/run/script-thread.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
@@ -39,9 +40,32 @@ describe('the time limit of a script', () => {
     expect(clock.monotonicMs() - startMs).to.equal(5_000);
   });
 
+  it('gives each script of a transaction the whole time (slow)', async () => {
+    const thread = new ScriptThread(new RealClock(), {
+      lua: { stepsMax: 1e9, memoryMib: 64 },
+      msMax: 60_000,
+    });
+    const run = (count: number, msMax?: number): Promise<unknown> => {
+      const commands = Array.from({ length: count }, () => ['eval', 'for i = 1, 2e6 do end', '0']);
+      return thread.evaluate([{ commands }], { items: new Map(), nowMs: 0 }, { msMax });
+    };
+    const worker = await thread.untilReady();
+    try {
+      const before = await worker.cpuUsage();
+      await run(1);
+      await run(24, 6 * cpuMsOf(await worker.cpuUsage(before)));
+    } finally {
+      await thread.stop();
+    }
+  });
+
   it('does not count the work of the main thread (slow)', async () => {
     const clock = new FakeClock();
-    const thread = new ScriptThread(clock, { stepsMax: 1_000_000, msMax: 300, countsWaits: true });
+    const thread = new ScriptThread(clock, {
+      lua: { stepsMax: 1_000_000, memoryMib: 64 },
+      msMax: 300,
+      countsWaits: true,
+    });
     const fetchAfterOtherWork: Fetch = async () => {
       const start = process.threadCpuUsage();
       while (process.threadCpuUsage(start).user < 400_000);

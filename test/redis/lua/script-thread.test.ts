@@ -11,7 +11,7 @@ describe('the thread for scripts', () => {
   let thread: ScriptThread;
 
   beforeEach(() => {
-    thread = new ScriptThread(new FakeClock(), { stepsMax: 1_000_000, msMax: 1_000 });
+    thread = new ScriptThread(new FakeClock(), { lua: { stepsMax: 1_000_000, memoryMib: 64 }, msMax: 1_000 });
   });
   afterEach(async () => {
     sandbox.restore();
@@ -43,7 +43,7 @@ describe('the thread for scripts', () => {
     const notify = sandbox.spy(Atomics, 'notify');
     const wakesThread = (): boolean => Atomics.notify(...notify.firstCall.args) === 1;
     const fetch: Fetch = async (miss) => {
-      const { key } = miss as { key: string };
+      const key = (miss as { keys: readonly string[] }).keys[0]!;
       if (key === 'second') {
         await eventually(wakesThread);
         // Only a thread that has gone back to sleep can be woken again.

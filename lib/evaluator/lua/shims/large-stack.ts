@@ -13,13 +13,12 @@ import { KIB, MIB } from '../../../base/limits.ts';
 
 /**
  * Lua stops at 200 nested C calls, and at 8,000 values of one C function. Both at once take 1.3 MiB. Only error
- * handlers can go deeper, because they run on top of the failed call. The stack is part of Lua's 64 MiB.
+ * handlers can go deeper, because they run on top of the failed call. The stack is part of Lua's memory.
  */
 const STACK_BYTES = 2 * MIB;
 const STACK_ALIGNMENT_BYTES = 16;
 /** The stack's lowest bytes. They are more than any C function's frame, so an overflow can't skip them. */
 const GUARD = Buffer.alloc(4 * KIB, 0xa5);
-const OUT_OF_MEMORY = "it has used up Lua's 62 MiB of memory";
 
 interface Instance {
   readonly exports: { readonly _emscripten_stack_restore: (stackPointer: number) => void };
@@ -49,9 +48,9 @@ export default async function createModule(options: EmscriptenOptions): Promise<
   let isOutOfMemory = false;
   const refuseGrowth = (): never => {
     isOutOfMemory = true;
-    throw new Error(OUT_OF_MEMORY);
+    throw outOfMemory(module);
   };
-  const module = await original.default({
+  const module: EmscriptenModule = await original.default({
     ...options,
     instantiateWasm: (imports, onInstance) => {
       imports.env['emscripten_resize_heap'] = refuseGrowth;
@@ -71,9 +70,13 @@ export default async function createModule(options: EmscriptenOptions): Promise<
   checkAfterScripts(module, () => {
     if (!GUARD.equals(guard)) throw new Error("it has overflowed Lua's C stack");
     // The library turns the error into an error reply if it occurs while a script calls a command.
-    if (isOutOfMemory) throw new Error(OUT_OF_MEMORY);
+    if (isOutOfMemory) throw outOfMemory(module);
   });
   return module;
+}
+
+function outOfMemory({ HEAPU8 }: EmscriptenModule): Error {
+  return new Error(`it has used up Lua's ${(HEAPU8.length - STACK_BYTES) / MIB} MiB of memory`);
 }
 
 /** Lets `check` throw after each script, so that no other runs in a damaged interpreter. */

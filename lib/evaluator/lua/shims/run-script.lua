@@ -1,5 +1,5 @@
 -- Runs one script, and converts its result or its error to the flat list that `fromLua` in values.ts reads.
--- The host calls `__run_script`, with the source and the seed at the end of ARGV.
+-- The host calls `__run_script`, with the source, its number and the seed at the end of ARGV.
 
 local inputs = ...
 local currentLine, withScriptLine = inputs.errors.currentLine, inputs.errors.withScriptLine
@@ -82,14 +82,16 @@ local function describeError(problem)
   return message:match('%Z*') .. ' script: on @user_script:' .. currentLine() .. '.'
 end
 
--- The collector may drop a compiled script, so that this table takes no memory from a running one.
-local compiledScripts = setmetatable({}, {__mode = 'v'})
+-- Each entry is a compiled script, or the message of its syntax error.
+local compiledScripts = {}
 
-local function compile(source)
-  local script, syntaxError = compiledScripts[source], nil
-  if not script then script, syntaxError = loadstring(source, '@user_script') end
-  compiledScripts[source] = script
-  return script, syntaxError
+-- The host sends a script's source only with a new number, and begins again at 1 when the scripts take much memory.
+local function compile(number, source)
+  if source == '' then return compiledScripts[number] end
+  if number == '1' then compiledScripts = {} end
+  local script, syntaxError = loadstring(source, '@user_script')
+  compiledScripts[number] = script or syntaxError
+  return compiledScripts[number]
 end
 
 function globals.__run_script()
@@ -99,8 +101,9 @@ function globals.__run_script()
   end
   resetRespVersion()
   randomseed(table.remove(ARGV))
-  local script, syntaxError = compile(table.remove(ARGV))
-  if not script then return {{'error', 'ERR Error compiling script (new function): ' .. syntaxError}} end
+  local number, source = table.remove(ARGV), table.remove(ARGV)
+  local script = compile(number, source)
+  if type(script) == 'string' then return {{'error', 'ERR Error compiling script (new function): ' .. script}} end
   local isOk, result = rawXpcall(function() return appendReply({}, script(), 1) end, describeError)
   if isOk then return result end
   raiseIfLimit(result)

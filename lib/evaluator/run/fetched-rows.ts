@@ -1,0 +1,111 @@
+/** The rows and pages that an evaluation in a thread asks the main thread for, while it runs. */
+import { LIMITS } from '../../base/limits.ts';
+import type { Bytes } from '../resp/reply.ts';
+import type { Rows, StoredItem } from '../view/view.ts';
+import type { Evaluation } from './evaluate.ts';
+import type { Fetched, Miss, ScriptRequest } from './script-messages.ts';
+
+type Items = Map<Bytes, StoredItem | undefined>;
+
+/** This many leaves have about 4 MiB, which the main thread copies in a few milliseconds. */
+const PART_PAGES = 256;
+
+/** A map that tries to fetch an entry before it says that there is none. */
+class FetchingMap<Value> extends Map<string, Value> {
+  readonly #fetched: ReadonlyMap<string, Value>;
+  readonly #onMiss: (key: string) => void;
+
+  /** @param onMiss adds the key to `fetched`, if it can. */
+  constructor(fetched: ReadonlyMap<string, Value>, onMiss: (key: string) => void) {
+    super();
+    this.#fetched = fetched;
+    this.#onMiss = onMiss;
+  }
+
+  override has(key: string): boolean {
+    return this.#fetched.has(key);
+  }
+
+  override get(key: string): Value | undefined {
+    if (!this.#fetched.has(key)) this.#onMiss(key);
+    return this.#fetched.get(key);
+  }
+}
+
+export class FetchedRows {
+  readonly rows: Rows;
+  readonly #items: Items;
+  readonly #pages: Map<string, Bytes | undefined>;
+  readonly #waitForAnswer: (miss: Miss) => Fetched;
+  #mayAsk = true;
+
+  /**
+   * @param waitsMax the number of rows and listings for which the evaluation waits. Further ones look missing.
+   * @param items takes the given and the fetched rows. It may hold those of earlier evaluations.
+   */
+  constructor(
+    given: ScriptRequest['rows'],
+    waitsMax: number,
+    items: Items,
+    waitForAnswer: (miss: Miss) => Fetched,
+  ) {
+    given.items.forEach((item, key) =>
+      items.set(key, given.lacksValues && item ? { ...item, lacksValue: true } : item),
+    );
+    this.#items = items;
+    this.#pages = new Map(given.pages);
+    this.#waitForAnswer = waitForAnswer;
+    const listings = new Map(given.listings);
+    let waitCount = 0;
+    const mayWait = (): boolean => (waitCount += 1) <= waitsMax;
+    this.rows = {
+      ...given,
+      items: new FetchingMap(items, (key) => {
+        if (mayWait()) this.#fetchRows([key], true);
+      }),
+      listings: new FetchingMap(listings, (name) => {
+        const { listing } = mayWait() ? this.#ask({ listing: name }) : {};
+        if (listing !== undefined) listings.set(name, listing);
+      }),
+      pages: this.#pages,
+      awaitPages: (key, ids) => this.#fetchPages(key, ids),
+    };
+  }
+
+  /** Fetches all rows that a void evaluation has missed, in requests of the largest size. */
+  fetchMissed({ reads, isVoid }: Evaluation): void {
+    if (!isVoid) return;
+    const withValues: Bytes[] = [];
+    const withoutValues: Bytes[] = [];
+    for (const [key, dependency] of reads) {
+      const isKnown = this.#items.has(key);
+      if (dependency === 'existence') {
+        if (!isKnown) withoutValues.push(key);
+      } else if (!isKnown || this.#items.get(key)?.lacksValue === true) withValues.push(key);
+    }
+    for (const keys of partsOf(withValues, LIMITS.readKeysMax)) this.#fetchRows(keys, true);
+    for (const keys of partsOf(withoutValues, LIMITS.readKeysMax)) this.#fetchRows(keys, false);
+  }
+
+  #fetchRows(keys: readonly Bytes[], needsValues: boolean): void {
+    this.#ask({ keys, needsValues }).items?.forEach((item, key) => this.#items.set(key, item));
+  }
+
+  #fetchPages(key: Bytes, ids: readonly string[]): void {
+    const lacking = ids.filter((id) => !this.#pages.has(id));
+    for (const pageIds of partsOf(lacking, PART_PAGES)) {
+      const { pages } = this.#ask({ key, head: this.rows.items.get(key)!, pageIds });
+      for (const id of pageIds) this.#pages.set(id, pages?.get(id));
+    }
+  }
+
+  #ask(miss: Miss): Fetched {
+    const fetched = this.#mayAsk ? this.#waitForAnswer(miss) : {};
+    this.#mayAsk = Object.keys(fetched).length > 0;
+    return fetched;
+  }
+}
+
+function* partsOf<Item>(items: readonly Item[], size: number): Generator<Item[], void> {
+  for (let start = 0; start < items.length; start += size) yield items.slice(start, start + size);
+}
