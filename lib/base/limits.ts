@@ -178,6 +178,11 @@ export const LIMITS = {
    * replica would have to start again from a snapshot.
    */
   diskFreeBytesForReaders: 256 * MIB,
+  /**
+   * If free disk space falls below this value, the node is short of space. It then keeps only the log that SQLite,
+   * a follower or the archive needs, and ends segments and runs checkpoints early, so that the log's space returns soon.
+   */
+  diskFreeBytesShort: 48 * MIB,
   /** The interval between retries of a write that found the disk full. */
   diskFullRetryMs: 1_000,
   /** Both ends of a replication stream send something at least this often. */

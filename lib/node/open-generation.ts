@@ -30,6 +30,7 @@ import { Lender, type LendingTerms } from '../write/loans/lender.ts';
 import type { RecallGate } from '../write/loans/recall-gate.ts';
 import { PageKeeper } from '../write/pages/page-keeper.ts';
 import { BoundGuard } from '../write/queues/bound-guard.ts';
+import { DiskGuard } from '../write/queues/disk-guard.ts';
 import { missingArchiveCheck } from './archive-standby.ts';
 import { Archiving, type ArchivingOptions } from './archiving.ts';
 import type { LiveNodeOptions, NodeOptions } from './node-options.ts';
@@ -118,6 +119,7 @@ export class OpenGeneration {
       table: engine.table,
       pageKeeper: this.pageKeeper,
       boundGuard: this.#boundGuard,
+      diskGuard: new DiskGuard(),
       clock: environment.clock,
       metrics,
       logger,
@@ -125,7 +127,7 @@ export class OpenGeneration {
       queueBytesMax,
       admitLargeFrame: () => this.downstream?.knownWrites.admit('largeFrames'),
       renewer: options.node.logTouchedValues === true ? undefined : this.#newRenewer(),
-      refusalOfPuts: () => engine.diskReserve.refusal(),
+      diskShortage: () => engine.diskReserve.shortage(),
     });
     this.lender = new Lender({
       clock: environment.clock,

@@ -1,12 +1,15 @@
 /**
- * Reserves the last free space of the disk for deletes.
+ * Reserves the last free space of the disk for the writes that free it.
  *
- * A delete frees space in the end, but first it needs space in the log and in SQLite's WAL. So once only the
- * reserve is left, a primary refuses all writes except deletes. A replica refuses nothing, because it must
+ * A delete or a worker's take frees space in the end, but first it needs space in the log and in SQLite's WAL. So
+ * once only the reserve is left, a primary refuses ordinary writes. A replica refuses nothing, because it must
  * apply what the primary commits.
+ *
+ * A node that is short of space also removes log that it would otherwise keep (see wal/retention.ts). That space
+ * joins the reserve, so that workers can use it and senders can't fill it.
  */
 import { ShiplogError } from '../base/errors.ts';
-import { MIB } from '../base/limits.ts';
+import { LIMITS, MIB } from '../base/limits.ts';
 import type { Store } from './table/store.ts';
 import type { VisibleTable } from './table/visible-table.ts';
 
@@ -15,16 +18,47 @@ export interface DiskReserveOptions {
   readonly table: Pick<VisibleTable, 'unappliedBytes'>;
   /** Asks the file system how many bytes are free now. */
   readonly freeBytes: () => Promise<number>;
-  /** Called whenever a write is refused because only the space reserved for deletes is left. */
+  /** Returns the size of the log, or Infinity if the log has never lost a segment. */
+  readonly shortenedLogBytes: () => number;
+  /** The amount of log that the node keeps while it has space. */
+  readonly retentionBytesMin: number;
+  /** Gives the store a moment to apply the pending operations. Never rejects. */
+  readonly applyPending: () => Promise<void>;
+  /** Called whenever the primary finds that only the reserve is left. */
   readonly onRefused: () => void;
 }
 
-const DELETES_BYTES = 16 * MIB;
+/** Describes a disk whose free space is near the reserve, or within it. */
+export interface DiskShortage {
+  /** The error for ordinary writes, if only the reserve is left. */
+  readonly refusal: ShiplogError | undefined;
+  /** Returns true if writes of this kind and of this size in the log may use the reserve. */
+  hasRoom(use: ReserveUse, bytes: number): boolean;
+}
+
+/**
+ * The shares of the reserve's two parts that each kind of write must leave free. Deletes may use all of it.
+ * write/queues/README.md describes the kinds, and gives the reasons for their order.
+ */
+const SHARES_LEFT = {
+  upkeep: { base: 7 / 8, log: 1 / 2 },
+  move: { base: 5 / 8, log: 0 },
+  removal: { base: 4 / 8, log: 0 },
+  return: { base: 3 / 8, log: 0 },
+} as const;
+
+export type ReserveUse = keyof typeof SHARES_LEFT;
+
+const BASE_BYTES = 16 * MIB;
+/** A shortage begins this far above the reserve, so that the primary sees the takes that precede the first refusal. */
+const APPROACH_BYTES = 16 * MIB;
 /**
  * Each byte that the store has not applied yet costs disk space three times: in the log, in SQLite's WAL and
  * in the database file.
  */
 const COPIES = 3;
+/** Fewer pending bytes are not worth a wait for the store. */
+const AWAITED_BYTES_MIN = MIB / 4;
 
 export class DiskReserve {
   readonly #options: DiskReserveOptions;
@@ -33,33 +67,56 @@ export class DiskReserve {
     this.#options = options;
   }
 
-  /**
-   * Checks whether the disk is so full that only deletes may be written.
-   * @returns a `disk-full` error with which to refuse other writes, or undefined if there is enough space.
-   * The result is a promise only if space may be low, because the free space must then be measured again.
-   */
-  refusal(): Promise<ShiplogError | undefined> | undefined {
-    return this.#leftOf(this.#options.store.freeBytes) >= DELETES_BYTES ? undefined : this.#measure();
+  /** Returns undefined if the disk is known to have room. Otherwise the free space is measured again. */
+  shortage(): Promise<DiskShortage> | undefined {
+    const spareBytes = this.#leftOf(this.#options.store.freeBytes) - BASE_BYTES - APPROACH_BYTES;
+    const isAmple =
+      spareBytes >= LIMITS.retentionBytesMin || spareBytes >= this.#missingLogBytes(this.#logShareBytes());
+    return isAmple ? undefined : this.#measure();
   }
 
-  async #measure(): Promise<ShiplogError | undefined> {
-    const { store, freeBytes, onRefused } = this.#options;
+  async #measure(): Promise<DiskShortage> {
+    const { store, table, applyPending, onRefused } = this.#options;
+    let leftBytes = await this.#measureLeftBytes();
+    // The estimate for pending operations is high, so a burst waits for the store before it is refused.
+    if (leftBytes < BASE_BYTES && table.unappliedBytes >= AWAITED_BYTES_MIN) {
+      await applyPending();
+      leftBytes = await this.#measureLeftBytes();
+    }
     // Deleting every row takes no more space than the table's size, so the reserve need not be larger.
-    const keptBytes = Math.min(DELETES_BYTES, store.sizeBytes());
+    const baseBytes = Math.min(BASE_BYTES, store.sizeBytes());
+    const logShareBytes = this.#logShareBytes();
+    const hasRoom: DiskShortage['hasRoom'] = (use, bytes) => {
+      const { base, log } = SHARES_LEFT[use];
+      return leftBytes - COPIES * bytes >= base * baseBytes + this.#missingLogBytes(log * logShareBytes);
+    };
+    const reserveBytes = baseBytes + this.#missingLogBytes(logShareBytes);
+    if (leftBytes >= reserveBytes) return { refusal: undefined, hasRoom };
+    onRefused();
+    const message = `the last ${Math.ceil(reserveBytes / MIB)} MiB of the disk are left for deletes and for the workers of queues, which free it`;
+    return { refusal: new ShiplogError('disk-full', message, { retryAfterS: 5 }), hasRoom };
+  }
+
+  async #measureLeftBytes(): Promise<number> {
+    const { store, freeBytes } = this.#options;
     // The next checkpoint will extend the database file, so do not count that space as free. The checkpoint
     // must not fail: without it, neither the log nor SQLite's WAL can shrink.
     const growthBytes = store.growthBytes();
-    if (this.#leftOf((await freeBytes()) - growthBytes) >= keptBytes) return undefined;
-    onRefused();
-    return new ShiplogError(
-      'disk-full',
-      `the last ${Math.ceil(keptBytes / MIB)} MiB of the disk are left for deletes, which free it`,
-      { retryAfterS: 5 },
-    );
+    return this.#leftOf((await freeBytes()) - growthBytes);
   }
 
   /** Estimates the free space that remains once the store has applied all pending operations. */
   #leftOf(freeBytes: number): number {
     return freeBytes - COPIES * this.#options.table.unappliedBytes;
+  }
+
+  /** Returns the space that belongs to the log. Writing a table takes at least half its size in log. */
+  #logShareBytes(): number {
+    const { store, retentionBytesMin } = this.#options;
+    return Math.min(retentionBytesMin, LIMITS.retentionBytesMin, store.sizeBytes() / 2);
+  }
+
+  #missingLogBytes(wantedBytes: number): number {
+    return Math.max(0, wantedBytes - this.#options.shortenedLogBytes());
   }
 }

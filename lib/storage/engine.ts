@@ -13,7 +13,7 @@ import { retryWhileDiskFull } from '../env/disk/disk-full-retry.ts';
 import type { EpochHistory, LogPoint } from '../protocol/epoch-history.ts';
 import { ShiplogError, isDiskFull } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
-import type { Timer } from '../env/time/clock.ts';
+import { type Timer, deadlineAfter } from '../env/time/clock.ts';
 import { setRestTimer } from '../env/time/ticks.ts';
 import { Committer } from './committer.ts';
 import { DiskReserve } from './disk-reserve.ts';
@@ -80,6 +80,8 @@ export interface EngineOptions {
 }
 
 const RETENTION_INTERVAL_MS = 60_000;
+/** On a nearly full disk, a group of writes waits at most this long for the store. */
+const APPLY_TIMEOUT_MS = 2_000;
 /**
  * During the log replay at startup, at most this many bytes may wait in memory to be applied to SQLite. The
  * limit equals the largest backlog of a running node: `unappliedBytesMax` plus one commit of maximum size.
@@ -126,7 +128,8 @@ export class Engine implements HotReads {
       logger,
       metrics,
       onApplied: () => {
-        this.#checkpointer.noteApplied();
+        if (isShortOfSpace(store)) this.#checkpointer.request();
+        else this.#checkpointer.noteApplied();
         this.tableHealth.noteApplied();
         options.onApplied();
       },
@@ -161,6 +164,10 @@ export class Engine implements HotReads {
       store,
       table: this.table,
       freeBytes: this.#freeBytes,
+      shortenedLogBytes: () =>
+        wal.start.lsn > options.current.base.lsn ? wal.bytesAfter(wal.start.lsn) : Infinity,
+      retentionBytesMin: options.node.retention.bytesMin,
+      applyPending: () => this.#applyPending(),
       onRefused: () => this.#noteDiskFull(),
     });
     const { scrubIntervalMs } = options.node;
@@ -219,6 +226,7 @@ export class Engine implements HotReads {
         applied: store.applied,
         checkpointedLsn: checkpointed?.lsn ?? base.lsn,
         segmentBytes,
+        isShortOfSpace: () => isShortOfSpace(store),
       });
       const ackBound = await AckBoundFile.open({
         disk: environment.disk,
@@ -329,6 +337,14 @@ export class Engine implements HotReads {
     }
   };
 
+  async #applyPending(): Promise<void> {
+    const { clock } = this.#options.node.environment;
+    const deadline = deadlineAfter(clock, APPLY_TIMEOUT_MS, () => new Error('the store is slow'));
+    // The table logs why it can't apply, and the reserve goes on counting what is pending.
+    await this.table.appliedOrFull(this.visibleLsn, deadline.signal).catch(() => {});
+    deadline.cancel();
+  }
+
   /** True if another process's lock on the table stops writes, or soon will. */
   get isLockedOut(): boolean {
     const { foreignLock } = this.store;
@@ -400,4 +416,8 @@ export class Engine implements HotReads {
       () => this.store.close({ isProcessEnding: this.#options.isEnding() }),
     ]);
   }
+}
+
+function isShortOfSpace({ freeBytes }: Store): boolean {
+  return freeBytes < LIMITS.diskFreeBytesShort;
 }

@@ -52,20 +52,17 @@ export interface ResultCallbacks<Result> {
 
 /** A quota that is used up. */
 export interface ReachedQuota {
-  /**
-   * @param isTake true if the request takes jobs from a queue, which may exceed the quota a little.
-   * @throws ShiplogError `quota-exceeded` unless the quota allows this growth.
-   */
-  admit(growth: Growth, isTake?: boolean): void;
+  /** @throws ShiplogError `quota-exceeded` unless the quota allows this growth. */
+  admit(growth: Growth, workerWrite?: WorkerWrite): void;
 }
+
+/** These writes of a queue's worker may exceed a quota a little. A take includes the storing of a taken job. */
+export type WorkerWrite = 'take' | 'upkeep';
 
 /** A quota that is used up, or nearly so. It keeps its last part for the workers of job queues: see queues/README.md. */
 export interface TightQuota {
-  /**
-   * Returns true if the request takes jobs, or stores jobs that a worker has taken.
-   * @throws ShiplogError `quota-exceeded` for a push that the quota has no room for.
-   */
-  review(change: PagedChange): boolean;
+  /** @throws ShiplogError `quota-exceeded` for a push that the quota has no room for. */
+  review(change: PagedChange, isMerged: boolean): WorkerWrite | undefined;
 }
 
 /** A request whose operations are written atomically, with consecutive LSNs. */
@@ -99,6 +96,8 @@ export interface Commit extends ResultCallbacks<CommitOutcome> {
   readonly reachedQuota?: ReachedQuota | undefined;
   /** Only batches need this, because gateways and imports write lists in no other way. */
   readonly tightQuota?: TightQuota | undefined;
+  /** True if the request is known to merge several transactions, which its sender can send apart. */
+  readonly isMerged?: boolean;
   /** With this tree, the keeper of pages checks the deletes of its orphans without a walk through all of it. */
   readonly walkedTree?: WalkedTree | undefined;
   /**

@@ -16,6 +16,7 @@ import { type Clock, nextTurn } from '../env/time/clock.ts';
 import type { Logger } from '../env/observe/logger.ts';
 import type { Metrics } from '../env/observe/metrics.ts';
 import type { Committer } from '../storage/committer.ts';
+import type { DiskShortage } from '../storage/disk-reserve.ts';
 import { isLargeFrame } from '../storage/wal/frame.ts';
 import type { FrameSource } from '../storage/wal/wal.ts';
 import {
@@ -42,13 +43,8 @@ export interface GroupCommitOptions extends WriteGroupOptions {
    * Returns the size limit of the queue. The limit may change while the node runs, so every write calls this.
    */
   readonly queueBytesMax: () => number;
-  /**
-   * Checks whether the disk is so full that only deletes are allowed.
-   * @returns undefined if the disk is known to have room. Otherwise it returns a promise that resolves to:
-   * - the error with which to refuse writes, if the disk is too full
-   * - undefined, if the disk has room after all
-   */
-  readonly refusalOfPuts?: () => Promise<ShiplogError | undefined> | undefined;
+  /** Returns undefined if the disk is known to have room, and otherwise measures its free space. */
+  readonly diskShortage?: () => Promise<DiskShortage> | undefined;
 }
 
 /**
@@ -86,11 +82,8 @@ export class GroupCommit {
   #endRest: (() => void) | undefined;
   #isRunning = false;
   #isClosed = false;
-  /**
-   * The error that refuses all writes except deletes. It is set only when the disk is nearly full. The queue
-   * updates this field before it forms each group of writes.
-   */
-  #refusalOfPuts: ShiplogError | undefined;
+  /** This is set only while the disk is nearly full. The queue updates it before it forms each group. */
+  #shortage: DiskShortage | undefined;
   #nextWarningMs = Number.NEGATIVE_INFINITY;
   readonly #becameIdle = new Broadcast();
   /** The callbacks of `whenFlushed`, each with the entry that was the last in the queue. */
@@ -152,7 +145,7 @@ export class GroupCommit {
     // If only the disk can still fail a put, a client that awaits no sync need not wait for a group either.
     if (commit.awaitsSync || commit.isBatch || !(entry instanceof QueuedPuts)) return;
     if (
-      (commit.request ?? commit.reachedQuota ?? this.#refusalOfPuts) === undefined &&
+      (commit.request ?? commit.reachedQuota ?? this.#shortage?.refusal) === undefined &&
       !entry.concernsPages
     ) {
       commit.onResult({ outcome: 'accepted', isWritten: [true] });
@@ -162,7 +155,7 @@ export class GroupCommit {
   #isFill({ commit: { fill, reachedQuota } }: QueueEntry): boolean {
     return (
       fill !== undefined &&
-      (reachedQuota ?? this.#refusalOfPuts) === undefined &&
+      (reachedQuota ?? this.#shortage?.refusal) === undefined &&
       this.#queueBytes <= FILL_QUEUE_BYTES_MAX &&
       this.#queueOperations <= FILL_QUEUE_OPERATIONS_MAX &&
       fill.isAllowed() &&
@@ -223,8 +216,8 @@ export class GroupCommit {
   async #run(): Promise<void> {
     while (this.#queue.length > 0) {
       if (!this.#isAwaited) await this.#rest();
-      const checking = this.#options.refusalOfPuts?.();
-      this.#refusalOfPuts = checking && (await checking);
+      const checking = this.#options.diskShortage?.();
+      this.#shortage = checking && (await checking);
       const epoch = this.#options.writableEpoch();
       if (epoch === undefined) {
         this.#rejectQueue(new ShiplogError('not-primary', 'this node is not the primary (any more)'));
@@ -280,7 +273,7 @@ export class GroupCommit {
 
   /** Moves as many entries as fit from the queue into a new group. */
   #formGroup(): WriteGroup {
-    const group = new WriteGroup(this.#options, this.#options.committer.endLsn, this.#refusalOfPuts);
+    const group = new WriteGroup(this.#options, this.#options.committer.endLsn, this.#shortage);
     let takenCount = 0;
     for (const entry of this.#queue) {
       try {

@@ -12,12 +12,14 @@ import { concernsPages, decodeOperations, encodeOperations } from '../protocol/o
 import type { WalkedTree } from '../protocol/page-walk.ts';
 import type { AliasedRequest } from '../protocol/requested-operation.ts';
 import { type KeyedRow, rowOf } from '../protocol/row.ts';
+import type { DiskShortage } from '../storage/disk-reserve.ts';
 import type { VisibleTable } from '../storage/table/visible-table.ts';
 import { isLargeFrame } from '../storage/wal/frame.ts';
 import type { Commit, CommitOutcome, FinalOutcome, SharingRequest } from './commit-request.ts';
 import type { PageKeeper } from './pages/page-keeper.ts';
 import { PagedChange } from './pages/paged-change.ts';
 import type { BoundGuard } from './queues/bound-guard.ts';
+import type { DiskGuard } from './queues/disk-guard.ts';
 import { mayConcernQueues } from './queues/queue-flow.ts';
 import type { Renewer } from './renewer.ts';
 import { recordsOf, replayedOutcome } from './stored-outcome.ts';
@@ -50,6 +52,7 @@ export interface WriteGroupOptions {
   readonly table: VisibleTable;
   readonly pageKeeper: PageKeeper;
   readonly boundGuard: BoundGuard;
+  readonly diskGuard: DiskGuard;
   /** @throws ShiplogError `outdated-member` unless every reader of the log knows large frames. */
   readonly admitLargeFrame: () => void;
   /** Without a renewer, every touch is logged with its value. */
@@ -70,7 +73,7 @@ export class WriteGroup {
   /** The end of the log before this group. */
   readonly afterLsn: number;
   readonly #options: WriteGroupOptions;
-  readonly #refusalOfPuts: Error | undefined;
+  readonly #shortage: DiskShortage | undefined;
   #endLsn: number;
   #bytes = 0;
   /** The last write of each key, except for the writes that are still in `#unindexed`. */
@@ -82,12 +85,11 @@ export class WriteGroup {
   /** The requests that wait for the sync, each with its outcome or with the record of its first attempt. */
   readonly #waiting: { readonly commit: Commit; readonly result: FinalOutcome | IdempotencyRecord }[] = [];
 
-  /** @param refusalOfPuts the error for all writes except deletes, if the disk is nearly full. */
-  constructor(options: WriteGroupOptions, afterLsn: number, refusalOfPuts: Error | undefined) {
+  constructor(options: WriteGroupOptions, afterLsn: number, shortage: DiskShortage | undefined) {
     this.#options = options;
     this.afterLsn = afterLsn;
     this.#endLsn = afterLsn;
-    this.#refusalOfPuts = refusalOfPuts;
+    this.#shortage = shortage;
   }
 
   /** The LSN that the group's last operation so far will have. */
@@ -135,13 +137,15 @@ export class WriteGroup {
       return true;
     }
     if (commit.sharedBy !== undefined && this.#failIfRepeated(commit, commit.sharedBy)) return true;
-    if (this.#refusalOfPuts !== undefined && !entry.onlyDeletes) throw this.#refusalOfPuts;
+    const refusal = this.#shortage?.refusal;
+    if (refusal !== undefined && !commit.isBatch && !entry.onlyDeletes) throw refusal;
 
     const decision = this.#keepPages(commit, entry.decide(this));
     const records = recordsOf(commit, decision.outcome);
     const recordPayload = records.length > 0 ? encodeOperations(records) : undefined;
     const bytes = decision.payload.length + (recordPayload?.length ?? 0);
     if (!this.#hasRoom(bytes)) return false;
+    this.#keepReserve(entry, decision, bytes);
     this.#keepLimits(commit, decision);
     if (isLargeFrame(bytes)) this.#options.admitLargeFrame();
 
@@ -192,16 +196,29 @@ export class WriteGroup {
     };
   }
 
+  /** @throws ShiplogError `disk-full`. */
+  #keepReserve(entry: QueueEntry, decision: Decision, bytes: number): void {
+    const shortage = this.#shortage;
+    const { isBatch, isMerged = false } = entry.commit;
+    if (shortage === undefined || !isBatch) return;
+    if (shortage.refusal === undefined && !mayConcernQueues(decision.payload)) return;
+    const change = this.#changeOf(decision);
+    const groupBytes = this.#bytes + bytes;
+    this.#options.diskGuard.review(
+      { change, isMerged, onlyDeletes: entry.onlyDeletes, groupBytes },
+      shortage,
+    );
+  }
+
   /** @throws ShiplogError `evictable-queue` or `quota-exceeded`. */
-  #keepLimits({ isBatch, reachedQuota, tightQuota }: Commit, decision: Decision): void {
+  #keepLimits({ isBatch, isMerged = false, reachedQuota, tightQuota }: Commit, decision: Decision): void {
     const { boundGuard } = this.#options;
-    const guardsQueues =
-      isBatch && (boundGuard.hasBounds || tightQuota !== undefined) && mayConcernQueues(decision.payload);
-    if (!guardsQueues && reachedQuota === undefined) return;
+    const guardsQueues = isBatch && (boundGuard.hasBounds || tightQuota !== undefined);
+    if (reachedQuota === undefined && !(guardsQueues && mayConcernQueues(decision.payload))) return;
     const change = this.#changeOf(decision);
     if (guardsQueues) boundGuard.review(change);
-    const isTake = guardsQueues && tightQuota?.review(change);
-    reachedQuota?.admit(change.growth(), isTake);
+    const workerWrite = tightQuota?.review(change, isMerged);
+    reachedQuota?.admit(change.growth(), workerWrite);
   }
 
   #changeOf(decision: Decision, walkedTree?: WalkedTree): PagedChange {

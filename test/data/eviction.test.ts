@@ -12,6 +12,7 @@ import { boundsIn } from '../../lib/server/config/eviction-option.ts';
 import { executeSingle } from '../support/execute.ts';
 import type { Machine } from '../support/memory-cluster.ts';
 import { UndoPair, del, engineOf, failureOf, put } from './past/undo-pair.ts';
+import { onlyDeletes } from '../support/only-deletes.ts';
 
 const LIVE = {
   readyLagMs: 5_000,
@@ -190,7 +191,7 @@ describe('eviction', () => {
   it('goes on while the disk takes only deletes', async () => {
     await fill(30);
     const refusal = new ShiplogError('disk-full', 'the rest of the disk is left for deletes');
-    engineOf(pair.primary).diskReserve.refusal = () => Promise.resolve(refusal);
+    engineOf(pair.primary).diskReserve.shortage = () => onlyDeletes(refusal);
     expect(await failureOf(pair.write(entry('k/new')))).to.equal(refusal);
     await bind('k/=2000B');
     expect(present(keysOf(30))).to.have.length(19);

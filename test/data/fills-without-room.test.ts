@@ -6,6 +6,7 @@ import { boundsIn } from '../../lib/server/config/eviction-option.ts';
 import { put } from '../support/log-writer.ts';
 import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
 import { engineOf } from './past/undo-pair.ts';
+import { onlyDeletes } from '../support/only-deletes.ts';
 
 const LIVE = {
   readyLagMs: 5_000,
@@ -51,7 +52,7 @@ describe('a write that could be a fill', () => {
     expect(await answerTo('cache/a')).to.equal('memory');
     await cluster.clock.advance(2_000);
     const refusal = new ShiplogError('disk-full', 'the rest of the disk is left for deletes');
-    engineOf(primary).diskReserve.refusal = () => Promise.resolve(refusal);
+    engineOf(primary).diskReserve.shortage = () => onlyDeletes(refusal);
     expect(await answerTo('outside/a')).to.equal('disk-full');
     expect(await answerTo('cache/b')).to.equal('disk-full');
   });

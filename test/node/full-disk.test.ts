@@ -15,6 +15,7 @@ import { executeBatch } from '../../lib/data/write-api.ts';
 import { engineOf } from '../data/past/undo-pair.ts';
 import { executeRedis, newRequest } from '../data/redis/redis-request.ts';
 import type { DiskCall, DiskFault } from '../support/memory-disk.ts';
+import { onlyDeletes } from '../support/only-deletes.ts';
 
 /** Clients whose batches share a group: a frame for each. */
 async function putTogether(cluster: MemoryCluster, machine: Machine, round: number): Promise<void> {
@@ -36,8 +37,8 @@ describe('a primary whose disk fills during a Redis call', () => {
       const machine = cluster.machine('primary', {}, { intercept });
       await machine.start();
       const refusal = new ShiplogError('disk-full', 'the rest of the disk is left for deletes');
-      engineOf(machine).diskReserve.refusal = () =>
-        isFull && where === 'the reserve' ? Promise.resolve(refusal) : undefined;
+      engineOf(machine).diskReserve.shortage = () =>
+        isFull && where === 'the reserve' ? onlyDeletes(refusal) : undefined;
       const run = async (command: string, request = newRequest()): Promise<string> =>
         (await cluster.clock.until(executeRedis(machine.node.writes, [command], { request }))).text;
       await run('rpush jobs first second third');

@@ -19,6 +19,7 @@ import {
   collectionOf,
   withoutPageKeeper,
 } from '../support/paged-collection.ts';
+import { onlyDeletes } from '../support/only-deletes.ts';
 
 const SWEPT_MS = 18_000;
 
@@ -217,7 +218,10 @@ describe('pages on a node', () => {
     expect(await pageCountAfter(0)).to.equal(3);
     const { store, diskReserve } = engineOf(cluster.primary);
     const full = new DiskFullError('no space left');
-    const stubs = [stub(store, 'apply').rejects(full), stub(diskReserve, 'refusal').resolves(full)];
+    const stubs = [
+      stub(store, 'apply').rejects(full),
+      stub(diskReserve, 'shortage').returns(onlyDeletes(full)),
+    ];
     await cluster.write(del('k'));
     await cluster.clock.advance(SWEPT_MS);
     expect(cluster.primary.get(keyOf('one'))).to.equal(undefined);

@@ -159,6 +159,7 @@ describeOnBothPaths('a blocked command', (path) => {
       const [impatient, patient] = [await block('brpop jobs 2'), await block('brpop jobs 0')];
       await eventually(async () => rig.countRequests(WRITES) > 0);
       expect(await rig.clock.stepUntil(impatient.reply)).to.equal('*-1');
+      expect(rig.local.log.join()).to.include(`its pop has failed with the error ${code}`);
       rig.link.refuse(undefined);
       expect(await rig.clock.stepUntil(patient.reply)).to.equal('*2 $4 jobs $1 a');
     });

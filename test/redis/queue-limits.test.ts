@@ -7,7 +7,11 @@ import { GatewayRig } from './gateway-rig.ts';
 import { type WritePath, describeOnBothPaths } from './write-paths.ts';
 
 const QUOTA_BYTES = 1_024 * KIB;
-const TENANTS = ['primary', 'optimistic'].flatMap((path) => [`${path}-nearly`, `${path}-full`]);
+const TENANTS = ['primary', 'optimistic'].flatMap((path) => [
+  `${path}-nearly`,
+  `${path}-full`,
+  `${path}-upkeep`,
+]);
 const tokenOf = (name: string): string => name.padEnd(32, '0');
 const PUSH_REFUSED = /^-ERR quota-exceeded: .* pushes to lists fail from nine tenths/;
 
@@ -16,6 +20,7 @@ const RESERVE = `local job = redis.call('LPOP', KEYS[1])
   redis.call('ZADD', KEYS[2], 1, job .. string.rep(' ', 200)) return job`;
 const MOVE_DUE = `local job = redis.call('ZPOPMIN', KEYS[1])[1]
   redis.call('RPUSH', KEYS[2], job) return redis.call('RPUSH', KEYS[3], string.rep('n', 200))`;
+const LOCK = "return redis.call('SET', KEYS[1], 'holder', 'PX', 60000)";
 
 const sidekiqJob = (jid: string, more = {}): string => JSON.stringify({ class: 'Mail', jid, ...more });
 const celeryTask = (id: string, retries = 0): string =>
@@ -198,7 +203,25 @@ describe('job queues', () => {
       await wire.call('hset', 'unacked', 'tag', `[${celeryTask('taken')}]`);
       expect(await wire.call('exec')).to.equal('*2 :1 :1');
       expect(await wire.call('zadd', 'retry', '1', sidekiqJob('new'))).to.include('quota-exceeded');
-      expect(await wire.call('hset', 'unacked', 'other', 'value')).to.include('quota-exceeded');
+    });
+
+    it('let workers move a job between sorted sets, and add a little upkeep for each take', async () => {
+      const name = `${path}-upkeep`;
+      await using rig = await start(path, `${name}/`, name);
+      const { wire } = rig;
+      await wire.call('zadd', 'reserved', '1', 'job');
+      await wire.call('rpush', 'wait', 'a');
+      await fillQuota(name, 1.2);
+      const release = "redis.call('ZREM', KEYS[1], 'job') return redis.call('ZADD', KEYS[2], 1, ARGV[1])";
+      expect(await wire.call('eval', release, '2', 'reserved', 'delayed', 'j'.repeat(20 * KIB))).to.equal(
+        ':1',
+      );
+      expect(await wire.call('sadd', 'workers', 'w'.repeat(10 * KIB))).to.equal(':1');
+      expect(await wire.call('eval', LOCK, '1', 'lock')).to.equal('+OK');
+      expect(await wire.call('mset', 'a', '1', 'b', '2')).to.include('quota-exceeded');
+      const note = ['hset', 'unacked', 'other', 'v'.repeat(10 * KIB)];
+      expect(await wire.call(...note)).to.include('quota-exceeded');
+      expect([await wire.call('lpop', 'wait'), await wire.call(...note)]).to.deep.equal(['$1 a', ':1']);
     });
   });
 });

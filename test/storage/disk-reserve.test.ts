@@ -8,6 +8,8 @@ function roomUnderTest(state: {
   tableBytes?: number;
   freeNowBytes?: number;
   growthBytes?: number;
+  shortenedLogBytes?: number;
+  isStoreQuick?: boolean;
 }) {
   const {
     freeBytes,
@@ -15,37 +17,46 @@ function roomUnderTest(state: {
     tableBytes = GIB,
     freeNowBytes = freeBytes,
     growthBytes = 0,
+    shortenedLogBytes = Infinity,
+    isStoreQuick = false,
   } = state;
   const asked = { disk: 0, log: 0 };
+  const table = { unappliedBytes };
   const room = new DiskReserve({
     store: { freeBytes, sizeBytes: () => tableBytes, growthBytes: () => growthBytes },
-    table: { unappliedBytes },
+    table,
+    shortenedLogBytes: () => shortenedLogBytes,
+    retentionBytesMin: 256 * MIB,
+    applyPending: async () => {
+      if (isStoreQuick) table.unappliedBytes = 0;
+    },
     freeBytes: () => {
       asked.disk += 1;
       return Promise.resolve(freeNowBytes);
     },
     onRefused: () => void (asked.log += 1),
   });
-  return { room, asked };
+  const refusal = async (): Promise<Error | undefined> => (await room.shortage())?.refusal;
+  return { room, refusal, asked };
 }
 
 describe('DiskReserve', () => {
   it('refuses nothing while there is plenty, and does not ask the disk', () => {
     const { room, asked } = roomUnderTest({ freeBytes: GIB });
-    expect([room.refusal(), asked.disk]).to.deep.equal([undefined, 0]);
+    expect([room.shortage(), asked.disk]).to.deep.equal([undefined, 0]);
   });
 
-  it('refuses all but deletes once only the reserve is left, and triggers retention', async () => {
-    const { room, asked } = roomUnderTest({ freeBytes: 15 * MIB });
-    expect(await room.refusal()).to.include({ code: 'disk-full' });
+  it('refuses ordinary writes once only the reserve is left, and triggers retention', async () => {
+    const { refusal, asked } = roomUnderTest({ freeBytes: 15 * MIB });
+    expect(await refusal()).to.include({ code: 'disk-full' });
     expect(asked.log).to.equal(1);
   });
 
   it('counts what the table does not have yet', async () => {
-    expect(await roomUnderTest({ freeBytes: 100 * MIB, unappliedBytes: 40 * MIB }).room.refusal()).to.include(
-      { code: 'disk-full' },
-    );
-    expect(await roomUnderTest({ freeBytes: 100 * MIB, unappliedBytes: 20 * MIB }).room.refusal()).to.equal(
+    expect(await roomUnderTest({ freeBytes: 100 * MIB, unappliedBytes: 40 * MIB }).refusal()).to.include({
+      code: 'disk-full',
+    });
+    expect(await roomUnderTest({ freeBytes: 100 * MIB, unappliedBytes: 20 * MIB }).refusal()).to.equal(
       undefined,
     );
   });
@@ -56,15 +67,58 @@ describe('DiskReserve', () => {
         freeBytes: 10 * MIB,
         freeNowBytes: 40 * MIB,
         growthBytes: 30 * MIB,
-      }).room.refusal(),
+      }).refusal(),
     ).to.include({ code: 'disk-full' });
   });
 
+  it('waits for the store before it refuses a burst', async () => {
+    const { refusal } = roomUnderTest({ freeBytes: 100 * MIB, unappliedBytes: 40 * MIB, isStoreQuick: true });
+    expect(await refusal()).to.equal(undefined);
+  });
+
+  it('keeps the space that the log has given up, but no more than half the size of the table', async () => {
+    const isRefused = async (freeMiB: number, logMiB: number, tableBytes = GIB): Promise<boolean> =>
+      (await roomUnderTest({
+        freeBytes: freeMiB * MIB,
+        shortenedLogBytes: logMiB * MIB,
+        tableBytes,
+      }).refusal()) !== undefined;
+    expect([await isRefused(16, 256), await isRefused(216, 56), await isRefused(215, 56)]).to.deep.equal([
+      false,
+      false,
+      true,
+    ]);
+    expect([await isRefused(66, 0, 100 * MIB), await isRefused(65, 0, 100 * MIB)]).to.deep.equal([
+      false,
+      true,
+    ]);
+  });
+
+  it('closes the reserve first to upkeep, and last to the return of a job', async () => {
+    const usesAt = async (freeMiB: number, bytes = 0, shortenedLogBytes = Infinity): Promise<string> => {
+      const shortage = (await roomUnderTest({
+        freeBytes: freeMiB * MIB,
+        shortenedLogBytes,
+      }).room.shortage())!;
+      const uses = ['upkeep', 'move', 'removal', 'return'] as const;
+      return uses.filter((use) => shortage.hasRoom(use, bytes)).join();
+    };
+    expect(await Promise.all([15, 13, 9, 7, 5].map((freeMiB) => usesAt(freeMiB)))).to.deep.equal([
+      'upkeep,move,removal,return',
+      'move,removal,return',
+      'removal,return',
+      'return',
+      '',
+    ]);
+    expect(await usesAt(15, 2 * MIB), 'a write counts three times').to.equal('removal,return');
+    expect(await usesAt(140, 0, 0), "upkeep leaves half of the log's space").to.equal('move,removal,return');
+  });
+
   it('stops refusing when space is free again', async () => {
-    expect(await roomUnderTest({ freeBytes: 0, freeNowBytes: GIB }).room.refusal()).to.equal(undefined);
+    expect(await roomUnderTest({ freeBytes: 0, freeNowBytes: GIB }).refusal()).to.equal(undefined);
   });
 
   it('reserves no more than the size of a small table', async () => {
-    expect(await roomUnderTest({ freeBytes: MIB, tableBytes: 100_000 }).room.refusal()).to.equal(undefined);
+    expect(await roomUnderTest({ freeBytes: MIB, tableBytes: 100_000 }).refusal()).to.equal(undefined);
   });
 });

@@ -7,6 +7,7 @@ import { rejectionOf } from '../env/rejection.ts';
 import { row } from '../support/log-writer.ts';
 import { CommitUnderTest, Gate, watch, writtenAt } from './commit-under-test.ts';
 import { commitBatch, commitPlainBatch } from '../support/execute.ts';
+import { onlyDeletes } from '../support/only-deletes.ts';
 
 const put = (
   key: string,
@@ -101,7 +102,7 @@ describe('a batch of encoded puts in group commit', () => {
 
   it('is refused while the disk has space only for deletes', async () => {
     const test = await CommitUnderTest.create();
-    test.refusalOfPuts = () => Promise.resolve(new ShiplogError('disk-full', 'no room'));
+    test.diskShortage = () => onlyDeletes(new ShiplogError('disk-full', 'no room'));
     expect(
       await rejectionOf(
         test.clock.until(commitPlainBatch(test.groupCommit, puts('a'), { awaitsSync: false })),

@@ -10,6 +10,7 @@ import { GroupCommit, type GroupCommitOptions } from '../../lib/write/group-comm
 import type { CommitCondition, CommitOutcome } from '../../lib/write/commit-request.ts';
 import { PageKeeper } from '../../lib/write/pages/page-keeper.ts';
 import { BoundGuard } from '../../lib/write/queues/bound-guard.ts';
+import { DiskGuard } from '../../lib/write/queues/disk-guard.ts';
 import { ClusterTime } from '../../lib/storage/table/cluster-time.ts';
 import { VisibleTable } from '../../lib/storage/table/visible-table.ts';
 import { type Logger, SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
@@ -73,7 +74,7 @@ export class CommitUnderTest {
   /** The epoch in which writes are taken. */
   epoch: EpochRef | undefined = EPOCH;
   queueBytesMax: number = LIMITS.queueBytesMax;
-  refusalOfPuts: GroupCommitOptions['refusalOfPuts'];
+  diskShortage: GroupCommitOptions['diskShortage'];
   admitLargeFrame: (() => void) | undefined;
   waitForCheckpoint: () => Promise<void> = () => Promise.resolve();
 
@@ -162,6 +163,7 @@ export class CommitUnderTest {
     });
     this.groupCommit = new GroupCommit({
       pageKeeper: new PageKeeper(),
+      diskGuard: new DiskGuard(),
       boundGuard: new BoundGuard(),
       committer: this.committer,
       table: this.table,
@@ -171,7 +173,7 @@ export class CommitUnderTest {
       writableEpoch: () => this.epoch,
       queueBytesMax: () => this.queueBytesMax,
       admitLargeFrame: () => this.admitLargeFrame?.(),
-      refusalOfPuts: () => this.refusalOfPuts?.(),
+      diskShortage: () => this.diskShortage?.(),
     });
   }
 

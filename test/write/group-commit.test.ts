@@ -7,6 +7,7 @@ import { nextEpoch } from '../storage/wal/wal-under-test.ts';
 import { row } from '../support/log-writer.ts';
 import { CommitUnderTest, Gate, watch, absentAt, writtenAt } from './commit-under-test.ts';
 import { commitBatch, commitSingle } from '../support/execute.ts';
+import { onlyDeletes } from '../support/only-deletes.ts';
 
 describe('group commit', () => {
   it('writes and syncs once per group, and the next group gathers meanwhile', async () => {
@@ -317,7 +318,7 @@ describe('group commit', () => {
   it('accepts only deletes while the last disk space is reserved for them', async () => {
     const test = await CommitUnderTest.create();
     await test.clock.until(Promise.all(['a', 'b', 'c'].map((key) => test.put(key, '1'))));
-    test.refusalOfPuts = () => Promise.resolve(new ShiplogError('disk-full', 'the rest is for deletes'));
+    test.diskShortage = () => onlyDeletes(new ShiplogError('disk-full', 'the rest is for deletes'));
     const put = { operation: { kind: 'put', key: 'd', value: '2' } } as const;
     const deletes = (['b', 'c'] as const).map((key) => ({ operation: { kind: 'delete', key } as const }));
     const outcomes = Promise.allSettled([
@@ -344,7 +345,7 @@ describe('group commit', () => {
     expect(await rejectionOf(test.clock.until(untold)), 'also where the sync is not waited for').to.include({
       code: 'disk-full',
     });
-    test.refusalOfPuts = undefined;
+    test.diskShortage = undefined;
     expect(await test.clock.until(test.put('a', '3'))).to.include({ outcome: 'written' });
   });
 

@@ -167,11 +167,13 @@ describe('the keeper of pages', () => {
       expect(pair.primary.get('k')).to.equal(long('s'));
     });
 
-    it('refuses a larger collection, and pages without a collection', async () => {
-      const larger = collectionOf('k', ['w', 'x', 'y', 'z'].map(long));
-      await batch(larger.pages, 'team');
-      for (const operations of [[larger.head], collectionOf('k2', ['x']).pages]) {
-        expect(await failureOf(batch(operations, 'team'))).to.include({ code: 'quota-exceeded' });
+    it('refuses a larger collection, and a new one, with their heads', async () => {
+      for (const { pages, head } of [
+        collectionOf('k', ['w', 'x', 'y', 'z'].map(long)),
+        collectionOf('k2', ['x']),
+      ]) {
+        await batch(pages, 'team');
+        expect(await failureOf(batch([head], 'team'))).to.include({ code: 'quota-exceeded' });
       }
     });
   });

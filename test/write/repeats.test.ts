@@ -6,6 +6,7 @@ import type { ConditionalOperation, CommitCondition } from '../../lib/write/comm
 import { rejectionOf } from '../env/rejection.ts';
 import { CommitUnderTest, watch, absentAt, writtenAt } from './commit-under-test.ts';
 import { commitBatch, commitSingle } from '../support/execute.ts';
+import { onlyDeletes } from '../support/only-deletes.ts';
 
 const request = (id: string, fingerprint = '0'): IdempotentRequest => ({
   requestId: id.repeat(32),
@@ -169,7 +170,7 @@ describe('a retry with an idempotency key', () => {
   it('gets the first result even on a full disk', async () => {
     await submit(put('k'), 'a');
     const full = new Error('full');
-    test.refusalOfPuts = () => Promise.resolve(full as never);
+    test.diskShortage = () => onlyDeletes(full as never);
     const [repeat, other] = [
       watch(commitSingle(test.groupCommit, put('k'), undefined, { request: request('a') })),
       watch(commitSingle(test.groupCommit, put('k'), undefined, { request: request('b') })),

@@ -82,12 +82,10 @@ export class RoundCommits {
       if (isRecorded && returnsData) throw new Declined('returns-data');
       return { request: write.request, outcome: isRecorded ? recordText : undefined };
     });
-    if (!this.#replyBudget.take(sharedBy.flatMap(({ outcome }) => outcome ?? []))) {
-      throw new Declined('reply-budget');
-    }
+    const recordTexts = sharedBy.flatMap(({ outcome }) => outcome ?? []);
+    if (!this.#replyBudget.take(recordTexts, engine.store.freeBytes)) throw new Declined('reply-budget');
     this.#host.admit(durability);
     const mayFill = calls.length === 1 && durability.mayFill === true;
-    const isMerged = calls.length > 1 || calls[0]!.transactions.length > 1;
     const result = await new Promise<CommitOutcome>((onResult, onFailed) => {
       const write: OperationsCommit = {
         kind: 'operations',
@@ -96,7 +94,8 @@ export class RoundCommits {
         isBatch: true,
         awaitsSync: true,
         reachedQuota: target.quotas.reached(grant.quotaName),
-        tightQuota: target.quotas.tight(grant.quotaName, isMerged),
+        tightQuota: target.quotas.tight(grant.quotaName),
+        isMerged: calls.length > 1 || calls[0]!.transactions.length > 1,
         fill: mayFill ? target.fillRules.fillOf(operations, request) : undefined,
         onResult,
         onFailed,

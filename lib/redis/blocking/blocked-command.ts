@@ -5,13 +5,14 @@ import { dataCommandOf } from '../../evaluator/commands/data-commands.ts';
 import { type Reply, type RespVersion, isErrorReply, isNil, stringsOf } from '../../evaluator/resp/reply.ts';
 import type { Words } from '../../evaluator/resp/words.ts';
 import type { Database } from '../store/database.ts';
-import { type FollowedCalls, isRefusal } from './followed-calls.ts';
+import { type FollowedCalls, isRefusal, lacksSpace } from './followed-calls.ts';
 import type { Place, Waiter, WaitingRoom } from './waiting-room.ts';
 
 export interface BlockingParts {
   readonly clock: Clock;
   readonly waitingRoom: WaitingRoom;
   readonly followedCalls: FollowedCalls;
+  readonly warn: (message: string) => void;
 }
 
 export interface BlockedClient {
@@ -150,6 +151,11 @@ export class BlockedCommand implements Waiter {
     }
     if ('replies' in outcome) return outcome;
     if (isRefusal(outcome.error)) throw outcome.error;
+    if (lacksSpace(outcome.error)) {
+      this.#parts.warn(
+        `a blocked command waits, because its pop has failed with the error ${outcome.error.code}`,
+      );
+    }
     return 'failed';
   }
 

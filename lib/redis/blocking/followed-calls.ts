@@ -3,7 +3,7 @@
  * not to a connection: once one is sent, it is followed until its outcome is known, even if its client has left.
  */
 import { messageOf } from '../../base/errors.ts';
-import { isShiplogError } from '../../client/index.ts';
+import { type ShiplogError, isShiplogError } from '../../client/index.ts';
 import { type Clock, nextTurn, sleep } from '../../env/time/clock.ts';
 import { type Reply, ReplyError, isErrorReply } from '../../evaluator/resp/reply.ts';
 import { SplitAndRetry } from '../../evaluator/resp/split-and-retry.ts';
@@ -154,8 +154,12 @@ export class FollowedCalls {
 
 /** Returns true for an error that no wait will mend. A worker outlives all others, also a full disk or quota. */
 export function isRefusal(error: unknown): boolean {
-  if (isShiplogError(error, 'quota-exceeded')) return false;
+  if (lacksSpace(error)) return false;
   if (isShiplogError(error)) return [400, 403, 409, 413].includes(error.status);
   if (error instanceof SplitAndRetry) return !error.message.startsWith('TRYAGAIN');
   return !(error instanceof ReplyError);
+}
+
+export function lacksSpace(error: unknown): error is ShiplogError {
+  return isShiplogError(error, 'disk-full') || isShiplogError(error, 'quota-exceeded');
 }

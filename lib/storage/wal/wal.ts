@@ -20,7 +20,7 @@
 import { Broadcast } from '../../base/async/broadcast.ts';
 import { Watermark } from '../../base/async/watermark.ts';
 import { ShiplogError, assert, messageOf, isDiskFull } from '../../base/errors.ts';
-import { KIB, LIMITS } from '../../base/limits.ts';
+import { KIB, LIMITS, MIB } from '../../base/limits.ts';
 import { type Disk, type DiskFile, writeFully } from '../../env/disk/disk.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Metrics } from '../../env/observe/metrics.ts';
@@ -129,8 +129,13 @@ export interface WalOptions {
    * for a new one. The log never splits a group.
    */
   readonly segmentBytes: number;
+  /** Returns true while segments should end early, because only a closed segment can give its space back. */
+  readonly isShortOfSpace?: () => boolean;
   readonly tailBytesMax?: number;
 }
+
+/** On a disk that is short of space, a segment ends at this size. */
+const SHORT_SEGMENT_BYTES = 2 * MIB;
 
 export class Wal {
   readonly directory: string;
@@ -503,7 +508,10 @@ export class Wal {
   }
 
   #needsRotation(sources: readonly FrameSource[]): boolean {
-    return !this.#activeTakes(sources) || this.#segments.at(-1)!.sizeBytes >= this.#options.segmentBytes;
+    if (!this.#activeTakes(sources)) return true;
+    const { segmentBytes, isShortOfSpace } = this.#options;
+    const { sizeBytes } = this.#segments.at(-1)!;
+    return sizeBytes >= segmentBytes || (sizeBytes >= SHORT_SEGMENT_BYTES && isShortOfSpace?.() === true);
   }
 
   /** Returns true if the last segment is writable, and its format allows these frames. */

@@ -8,9 +8,9 @@ import { readableBytes } from '../../base/readable-units.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import type { Quota, QuotaStatus } from '../../protocol/quota.ts';
-import type { ReachedQuota, TightQuota } from '../commit-request.ts';
+import type { ReachedQuota, TightQuota, WorkerWrite } from '../commit-request.ts';
 import type { Growth, PagedChange } from '../pages/paged-change.ts';
-import { flowOf, isTake } from '../queues/queue-flow.ts';
+import { UPKEEP_BYTES_MAX, flowOf, isTake, isUpkeep } from '../queues/queue-flow.ts';
 import { TakenJobs, countNotedJobs } from '../queues/taken-jobs.ts';
 import type { MeteredPrefixes } from './metered-prefixes.ts';
 
@@ -24,21 +24,30 @@ export interface QuotaKeeperOptions {
 interface QuotaState extends Quota {
   refusals: number;
   nextWarningMs: number;
-  /** The pages that have come ahead of their heads in the period that ends at `untilMs`. */
-  ahead: { readonly untilMs: number; bytes: number };
+  period: Period;
   readonly takenJobs: TakenJobs;
+}
+
+/** What a full quota has admitted in the period that ends at `untilMs`. */
+interface Period {
+  readonly untilMs: number;
+  /** The size of the pages that have come ahead of their heads. */
+  readonly aheadBytes: number;
+  readonly upkeepBytes: number;
 }
 
 const WARNING_INTERVAL_MS = 60_000;
 /** A removal may rewrite a whole collection. The sweeper deletes unused pages within one period. */
 const AHEAD_BYTES_PER_PERIOD = 128 * MIB;
-const AHEAD_PERIOD_MS = 20_000;
+const PERIOD_MS = 20_000;
 /** From this share of a quota on, the keeper follows taken jobs, so that it knows them when pushes begin to fail. */
 const TIGHT_SHARE = 0.8;
 const PUSH_SHARE = 0.9;
 const TAKE_EXCESS_SHARE = 0.1;
 /** The meters lag, so producers can overrun a small quota by more than its share. */
 const TAKE_EXCESS_BYTES_MIN = 64 * MIB;
+/** Upkeep leaves half of the excess to the takes, which free the quota. */
+const USABLE_EXCESS: Readonly<Record<WorkerWrite, number>> = { take: 1, upkeep: 0.5 };
 
 const FULL = {
   warning: 'a token has reached its quota, and may add no data',
@@ -64,7 +73,7 @@ export class QuotaKeeper {
     const stateOf = (quota: Quota): QuotaState => ({
       refusals: 0,
       nextWarningMs: -Infinity,
-      ahead: { untilMs: -Infinity, bytes: 0 },
+      period: newPeriod(-Infinity),
       takenJobs: new TakenJobs(),
       ...this.#states.get(quota.name),
       ...quota,
@@ -81,20 +90,17 @@ export class QuotaKeeper {
     const usedBytes = this.#usedBytes(state);
     return usedBytes < state.quotaBytes
       ? undefined
-      : { admit: (growth, takesJobs) => this.#admit(state, usedBytes, growth, takesJobs) };
+      : { admit: (growth, workerWrite) => this.#admit(state, usedBytes, growth, workerWrite) };
   }
 
-  /**
-   * Returns the quota of this name if it is used up, or nearly so.
-   * @param isMerged true if the request is known to merge several transactions, which its sender can send apart.
-   */
-  tight(name: string | undefined, isMerged = false): TightQuota | undefined {
+  /** Returns the quota of this name if it is used up, or nearly so. */
+  tight(name: string | undefined): TightQuota | undefined {
     const state = name === undefined ? undefined : this.#states.get(name);
     if (state === undefined) return undefined;
     const usedBytes = this.#usedBytes(state);
     return usedBytes < TIGHT_SHARE * state.quotaBytes
       ? undefined
-      : { review: (change) => this.#review(state, usedBytes, change, isMerged) };
+      : { review: (change, isMerged) => this.#review(state, usedBytes, change, isMerged) };
   }
 
   status(): readonly QuotaStatus[] {
@@ -117,33 +123,44 @@ export class QuotaKeeper {
     return bytes;
   }
 
-  #review(state: QuotaState, usedBytes: number, change: PagedChange, isMerged: boolean): boolean {
+  #review(
+    state: QuotaState,
+    usedBytes: number,
+    change: PagedChange,
+    isMerged: boolean,
+  ): WorkerWrite | undefined {
     const flow = flowOf(change);
     state.takenJobs.noteRemoved(change, flow);
-    if (usedBytes < PUSH_SHARE * state.quotaBytes) return false;
+    if (usedBytes < PUSH_SHARE * state.quotaBytes) return undefined;
     if (flow.listKeys.length === 0) {
-      return usedBytes >= state.quotaBytes && !isMerged && countNotedJobs(change) > 0;
+      if (usedBytes < state.quotaBytes || isMerged) return undefined;
+      if (isTake(flow) || countNotedJobs(change) > 0) return 'take';
+      return isUpkeep(change) ? 'upkeep' : undefined;
     }
     // In a merged request, each pop could hide a push, and a take could carry any other write.
     if (isMerged) {
-      if (flow.listGain < 0) return false;
+      if (flow.listGain < 0) return undefined;
     } else {
-      if (isTake(flow)) return true;
-      if (flow.listGain <= 0) return false;
-      if (state.takenJobs.redeem(change, flow) || countNotedJobs(change) >= flow.listGain) return true;
+      if (isTake(flow)) return 'take';
+      if (flow.listGain <= 0) return undefined;
+      if (state.takenJobs.redeem(change, flow) || countNotedJobs(change) >= flow.listGain) return 'take';
     }
     throw this.#refuse(state, usedBytes, FULL_FOR_PUSHES);
   }
 
-  #admit(state: QuotaState, usedBytes: number, { addsData, aheadBytes }: Growth, takesJobs = false): void {
-    const excessBytesMax = Math.max(TAKE_EXCESS_SHARE * state.quotaBytes, TAKE_EXCESS_BYTES_MIN);
-    const mayAdd = takesJobs && usedBytes < state.quotaBytes + excessBytesMax;
+  #admit(state: QuotaState, usedBytes: number, growth: Growth, workerWrite?: WorkerWrite): void {
     const nowMs = this.#options.clock.monotonicMs();
-    if (nowMs >= state.ahead.untilMs) state.ahead = { untilMs: nowMs + AHEAD_PERIOD_MS, bytes: 0 };
-    if ((addsData && !mayAdd) || state.ahead.bytes + aheadBytes > AHEAD_BYTES_PER_PERIOD) {
-      throw this.#refuse(state, usedBytes, FULL);
-    }
-    state.ahead.bytes += Math.max(0, aheadBytes);
+    if (nowMs >= state.period.untilMs) state.period = newPeriod(nowMs + PERIOD_MS);
+    const { period, quotaBytes } = state;
+    const excessShare =
+      (usedBytes - quotaBytes) / Math.max(TAKE_EXCESS_SHARE * quotaBytes, TAKE_EXCESS_BYTES_MIN);
+    const upkeepBytes = period.upkeepBytes + (workerWrite === 'upkeep' ? growth.addedBytes : 0);
+    const aheadBytes = period.aheadBytes + Math.max(0, growth.aheadBytes);
+    const mayAdd = workerWrite !== undefined && excessShare < USABLE_EXCESS[workerWrite];
+    const isBeyondAllowance = upkeepBytes > UPKEEP_BYTES_MAX || aheadBytes > AHEAD_BYTES_PER_PERIOD;
+    if ((growth.addedBytes > 0 && !mayAdd) || isBeyondAllowance) throw this.#refuse(state, usedBytes, FULL);
+    // Each take renews the allowance for upkeep, because each job may need a note and a result.
+    state.period = { ...period, aheadBytes, upkeepBytes: workerWrite === 'take' ? 0 : upkeepBytes };
   }
 
   #refuse(state: QuotaState, usedBytes: number, { warning, advice }: typeof FULL): ShiplogError {
@@ -160,4 +177,8 @@ export class QuotaKeeper {
         `${readableBytes(quotaBytes)}; ${advice}`,
     );
   }
+}
+
+function newPeriod(untilMs: number): Period {
+  return { untilMs, aheadBytes: 0, upkeepBytes: 0 };
 }

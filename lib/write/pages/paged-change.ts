@@ -12,8 +12,8 @@ import { isPageKey, splitPageKey } from '../../protocol/pages.ts';
 import type { Value } from '../../protocol/value.ts';
 
 export interface Growth {
-  /** True if the keys and values take more bytes after the request than before. */
-  readonly addsData: boolean;
+  /** How many more bytes the keys and values take after the request than before, or 0 if they take no more. */
+  readonly addedBytes: number;
   /** The size of the pages that come ahead of a collection's next head. They count when that head follows. */
   readonly aheadBytes: number;
 }
@@ -30,6 +30,7 @@ export class PagedChange {
   readonly #walkedTree: WalkedTree | undefined;
   readonly #trees = new Map<string, ReturnType<typeof compareHeads>>();
   readonly #pagesAfter = new Map<string, NamedPages>();
+  #growth: Growth | undefined;
 
   /** @param walkedTree a tree of any age, whose subtrees need no second walk. */
   constructor(
@@ -104,6 +105,10 @@ export class PagedChange {
 
   /** A page counts with the write of the head that names or frees it, whenever the page itself comes or goes. */
   growth(): Growth {
+    return (this.#growth ??= this.#weigh());
+  }
+
+  #weigh(): Growth {
     const freedKeys: ReadonlySet<string>[] = [];
     let bytes = 0;
     let aheadBytes = 0;
@@ -118,15 +123,14 @@ export class PagedChange {
       }
       const { headKey } = splitPageKey(key);
       if (kind === 'delete' || this.treeOf(headKey).added.keys.has(key)) continue;
-      if (hasIndex(this.rowBefore(headKey)?.value)) aheadBytes += ownBytes;
-      else bytes += ownBytes;
+      aheadBytes += ownBytes;
     }
     // Weighing a page means reading it, so this ends as soon as the answer is clear.
     for (const key of freedKeys.values().flatMap((keys) => keys)) {
       if (bytes <= 0) break;
       bytes -= bytesOf(key, this.rowBefore(key));
     }
-    return { addsData: bytes > 0, aheadBytes };
+    return { addedBytes: Math.max(0, bytes), aheadBytes };
   }
 }
 

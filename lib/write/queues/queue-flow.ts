@@ -1,6 +1,8 @@
 /** Tells from the values before and after a request what it does to job queues. This module is pure. */
-import { COLLECTION_MARK, countMembers, headOf } from '../../protocol/collection-mark.ts';
+import { KIB } from '../../base/limits.ts';
+import { COLLECTION_MARK, type MarkedType, countMembers, headOf } from '../../protocol/collection-mark.ts';
 import { OperationCursor } from '../../protocol/operation-codec.ts';
+import { hasIndex } from '../../protocol/page-walk.ts';
 import type { Value } from '../../protocol/value.ts';
 import type { PagedChange } from '../pages/paged-change.ts';
 
@@ -12,7 +14,11 @@ export interface QueueFlow {
   readonly shortensList: boolean;
   /** How many members the sorted sets that shrink lose. */
   readonly sortedLoss: number;
+  /** How many members the sorted sets that grow gain. */
+  readonly sortedGain: number;
 }
+
+export const UPKEEP_BYTES_MAX = 16 * KIB;
 
 const MARK_BYTES = Buffer.from(COLLECTION_MARK);
 /** Laravel pushes a job to one list, and a notice of it to another. */
@@ -37,6 +43,7 @@ export function flowOf(change: PagedChange): QueueFlow {
   let listGain = 0;
   let shortensList = false;
   let sortedLoss = 0;
+  let sortedGain = 0;
   for (const key of change.writtenKeys) {
     const [before, after] = [change.rowBefore(key)?.value, change.rowAfter(key)?.value];
     if (before === after) continue;
@@ -46,19 +53,37 @@ export function flowOf(change: PagedChange): QueueFlow {
       listGain += gain;
       shortensList ||= gain < 0;
     }
-    const loss = hasType(before, 'zset') ? countOf(before, 'zset') - countOf(after, 'zset') : 0;
-    if (loss > 0) sortedLoss += loss;
+    const gain = countOf(after, 'zset') - countOf(before, 'zset');
+    if (gain < 0) sortedLoss -= gain;
+    else sortedGain += gain;
   }
-  return { listKeys, listGain, shortensList, sortedLoss };
+  return { listKeys, listGain, shortensList, sortedLoss, sortedGain };
 }
 
-/** Returns true if the request takes jobs from lists or moves jobs into them, and brings no new ones. */
-export function isTake({ listKeys, listGain, shortensList, sortedLoss }: QueueFlow): boolean {
+/** Returns true if the request takes jobs from lists, or moves jobs between lists and sorted sets, and brings no new ones. */
+export function isTake({ listKeys, listGain, shortensList, sortedLoss, sortedGain }: QueueFlow): boolean {
+  if (listKeys.length === 0) return sortedGain > 0 && sortedGain <= sortedLoss;
   const hasSource = shortensList || sortedLoss > 0;
-  return listKeys.length > 0 && hasSource && listGain <= ELEMENTS_PER_JOB_MAX * sortedLoss;
+  return hasSource && listGain <= ELEMENTS_PER_JOB_MAX * sortedLoss;
 }
 
-function hasType(value: Value | undefined, type: 'list' | 'zset'): value is string {
+/** Returns true for a write like a heartbeat, a lock or a note: it adds little, and sends no job to a queue. */
+export function isUpkeep(change: PagedChange): boolean {
+  const rows = [...change.writtenKeys].flatMap((key) => change.rowAfter(key) ?? []);
+  // An event in a stream may accompany upkeep, but is no upkeep by itself.
+  const others = rows.filter(({ value }) => !hasType(value, 'stream'));
+  return (
+    !others.some(({ value }) => hasIndex(value) || hasType(value, 'list')) &&
+    others.some(({ value, expiresAtMs }) => typeof expiresAtMs === 'number' || isMarked(value)) &&
+    change.growth().addedBytes <= UPKEEP_BYTES_MAX
+  );
+}
+
+function isMarked(value: Value): boolean {
+  return typeof value === 'string' && value.startsWith(COLLECTION_MARK);
+}
+
+function hasType(value: Value | undefined, type: MarkedType): value is string {
   return typeof value === 'string' && value.startsWith(headOf(type));
 }
 

@@ -126,17 +126,25 @@ describe('Redis commands on the primary', () => {
       ]);
     });
 
+    it('includes all but short replies while the disk is low on space', () => {
+      const budget = new ReplyBudget(new FakeClock());
+      expect([128, 129].map((length) => budget.take(['x'.repeat(length)], 1_000 * KIB))).to.deep.equal([
+        true,
+        false,
+      ]);
+    });
+
     it('includes replies beyond their budget, until small ones or time have made room', () => {
       const clock = new FakeClock();
       const budget = new ReplyBudget(clock);
       const large = ['x'.repeat(129 * KIB)];
       const takeAll = (): number => {
         let count = 0;
-        while (budget.take(large)) count += 1;
+        while (budget.take(large, Infinity)) count += 1;
         return count;
       };
       expect(takeAll()).to.equal(1_024);
-      expect(budget.take(Array<string>(128).fill(''))).to.equal(true);
+      expect(budget.take(Array<string>(128).fill(''), Infinity)).to.equal(true);
       expect(takeAll()).to.equal(1);
       clock.advanceSync(12 * 3_600_000);
       expect(takeAll()).to.equal(512);

@@ -78,13 +78,20 @@ describe('retention', () => {
         planRetention(tenSegments({ neededAfterLsn, freeBytes: LIMITS.diskFreeBytesMin - 301 }), roomy),
       ).to.equal(4);
       expect(
-        planRetention(tenSegments({ neededAfterLsn, freeBytes: 0 }), roomy),
+        planRetention(tenSegments({ neededAfterLsn, freeBytes: LIMITS.diskFreeBytesShort }), roomy),
         'the window stays',
       ).to.equal(8);
       expect(
         planRetention(tenSegments({ neededAfterLsn, freeBytes: 0, checkpointedLsn: 25 }), roomy),
       ).to.equal(2);
     }
+  });
+
+  it('keeps only what a follower needs of the window while the disk is short of space', () => {
+    expect(planRetention(tenSegments({ freeBytes: 0 }), RULES)).to.equal(10);
+    expect(planRetention(tenSegments({ freeBytes: 0, neededAfterLsn: 90 }), RULES)).to.equal(9);
+    expect(planRetention(tenSegments({ freeBytes: 0, neededAfterLsn: 0 }), RULES)).to.equal(8);
+    expect(planRetention(tenSegments({ freeBytes: LIMITS.diskFreeBytesShort - 900 }), RULES)).to.equal(9);
   });
 
   it('keeps log that is being read until the disk is almost full', () => {
@@ -94,7 +101,7 @@ describe('retention', () => {
     expect(planRetention(tenSegments({ ...reader, freeBytes: 0 }), roomy)).to.equal(8);
   });
 
-  it('keeps to its rules whatever they are: oldest first, nothing above the checkpoint, the least window always', () => {
+  it('keeps to its rules whatever they are: oldest first, nothing above the checkpoint, the least window while there is space', () => {
     const nat = fc.nat(2000);
     const closed = fc.array(
       fc.record({ operations: fc.integer({ min: 1, max: 20 }), sizeBytes: fc.nat(300), ms: fc.nat(2000) }),

@@ -13,8 +13,7 @@ describe('a quota that is used up', () => {
       logger: SILENT_LOGGER,
     });
     keeper.apply([{ name: 'team', prefixes: ['a/'], quotaBytes: 100 }]);
-    const admit = (aheadBytes: number): void =>
-      keeper.reached('team')!.admit({ addsData: false, aheadBytes });
+    const admit = (aheadBytes: number): void => keeper.reached('team')!.admit({ addedBytes: 0, aheadBytes });
 
     admit(100 * MIB);
     admit(28 * MIB);
@@ -27,11 +26,12 @@ describe('a quota that is used up', () => {
     expect(keeper.status()[0]).to.include({ refusals: 1 });
   });
 
-  for (const [quotaMib, ceilingMib] of [
-    [1_000, 1_100],
-    [10, 74],
+  for (const [write, quotaMib, ceilingMib] of [
+    ['take', 1_000, 1_100],
+    ['take', 10, 74],
+    ['upkeep', 10, 42],
   ] as const) {
-    it(`Q11: of ${quotaMib} MiB lets takes add data up to ${ceilingMib} MiB`, () => {
+    it(`Q11: of ${quotaMib} MiB lets a worker's ${write} add data up to ${ceilingMib} MiB`, () => {
       let bytes = ceilingMib * MIB - 1;
       const keeper = new QuotaKeeper({
         meters: { choose: () => {}, sizeOf: () => ({ bytes, isCounting: false }) },
@@ -39,11 +39,11 @@ describe('a quota that is used up', () => {
         logger: SILENT_LOGGER,
       });
       keeper.apply([{ name: 'team', prefixes: ['a/'], quotaBytes: quotaMib * MIB }]);
-      const take = (): void => keeper.reached('team')!.admit({ addsData: true, aheadBytes: 0 }, true);
+      const add = (): void => keeper.reached('team')!.admit({ addedBytes: 1, aheadBytes: 0 }, write);
 
-      take();
+      add();
       bytes += 1;
-      expect(take).to.throw().with.property('code', 'quota-exceeded');
+      expect(add).to.throw().with.property('code', 'quota-exceeded');
     });
   }
 });

@@ -1,0 +1,76 @@
+/** lib/write/queues/README.md has the rule Q13. */
+import { expect } from 'chai';
+import { ShiplogError, isDiskFull } from '../../../lib/base/errors.ts';
+import { KIB } from '../../../lib/base/limits.ts';
+import type { ReserveUse } from '../../../lib/storage/disk-reserve.ts';
+import { type Machine, MemoryCluster } from '../../support/memory-cluster.ts';
+import { engineOf } from '../past/undo-pair.ts';
+import { documentOf, executeRedis } from './redis-request.ts';
+
+describe('Q13: a Redis command on a full disk', () => {
+  let cluster: MemoryCluster;
+  let machine: Machine;
+  let lastUse: ReserveUse | undefined;
+  let hasRoom: boolean;
+
+  /** Sends each command as a transaction of one call. Returns the kind as which the call has used the reserve. */
+  async function run(...commands: string[]): Promise<ReserveUse | 'refused' | undefined> {
+    lastUse = undefined;
+    try {
+      const transactions = commands.flatMap((command) => documentOf([command]).transactions);
+      await cluster.clock.until(executeRedis(machine.node.writes, [], { document: { transactions } }));
+      return lastUse;
+    } catch (error) {
+      if (!isDiskFull(error)) throw error;
+      return 'refused';
+    }
+  }
+
+  beforeEach(async () => {
+    cluster = new MemoryCluster();
+    machine = cluster.machine('primary');
+    await machine.start();
+    await run('rpush wait a b c d e');
+    await run(
+      `zadd delayed ${Array.from({ length: 20 }, (_, index) => `1 ${String(index).padEnd(2_000, '-')}`).join(' ')}`,
+    );
+    hasRoom = true;
+    engineOf(machine).diskReserve.shortage = async () => ({
+      refusal: new ShiplogError('disk-full', 'only the reserve is left'),
+      hasRoom: (use) => {
+        lastUse = use;
+        return hasRoom;
+      },
+    });
+  });
+  afterEach(() => machine.stop());
+
+  for (const [use, commands] of [
+    [
+      'removal',
+      ['lpop wait', 'lrem wait 0 c', 'ltrim wait 0 1', 'zpopmin delayed', 'zremrangebyrank delayed 0 9'],
+    ],
+    ['move', ['lmove wait active left left']],
+    ['upkeep', ['sadd workers a', 'zadd taken 1 a', 'set lock a px 1000 nx']],
+    ['refused', ['rpush wait f', 'zadd delayed 2 new', 'xadd events * a b', 'set plain a nx']],
+  ] as const) {
+    it(`counts as ${use}: ${commands.join(', ')}`, async () => {
+      for (const command of commands) expect(await run(command), command).to.equal(use);
+    });
+  }
+
+  it('is no upkeep if it adds much', async () => {
+    expect(await run(`hset results a ${'x'.repeat(17 * KIB)}`)).to.equal('refused');
+  });
+
+  it('is refused if its part of the reserve is used up, unless it only deletes', async () => {
+    hasRoom = false;
+    expect([await run('lpop wait'), await run('del wait')]).to.deep.equal(['refused', undefined]);
+  });
+
+  it('hides no other write behind the pop of another transaction', async () => {
+    expect(await run('lpop wait', 'rpush wait f')).to.equal('refused');
+    expect(await run('lpop wait', 'sadd workers a-new-worker')).to.equal('refused');
+    expect(await run('lpop wait', 'lpop wait')).to.equal('removal');
+  });
+});
