@@ -189,9 +189,11 @@ function search(
   for (let seenCount = 0; seenCount < length && places.length < matchesMax && view.pageMissCount === 0;) {
     const count = Math.min(length - seenCount, FIRST_SEARCH_COUNT + 3 * seenCount);
     const start = from === 'left' ? seenCount : list.size - seenCount - count;
-    const found = list
-      .slice(start, start + count)
-      .flatMap((line, index) => (line === wanted ? start + index : []));
+    const lines = list.slice(start, start + count);
+    const found: number[] = [];
+    for (let index = lines.indexOf(wanted); index >= 0; index = lines.indexOf(wanted, index + 1)) {
+      found.push(start + index);
+    }
     for (const place of from === 'left' ? found : found.reverse()) places.push(place);
     seenCount += count;
   }

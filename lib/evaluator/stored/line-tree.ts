@@ -24,16 +24,17 @@ export class LineTree {
 
   /** Returns the lines from `start` to before `end`, or none if a page is missing. */
   slice(start: number, end: number): Bytes[] {
+    if (end <= 0 || start >= this.size) return [];
     const leaves = this.#leavesWithin(start, end);
     const branches = leaves.map(({ branch }) => branch);
     // A command that looks at one leaf often comes back to it.
     if (branches.length === 1 && !this.tree.open(branches)) return [];
     const lines: Bytes[] = [];
-    for (const leaf of this.tree.read(branches)) {
-      for (const line of leaf) lines.push(line);
-    }
-    const firstPlace = leaves[0]?.start ?? 0;
-    return lines.slice(Math.max(0, start - firstPlace), end - firstPlace);
+    this.tree.read(branches).forEach((leaf, index) => {
+      const leafStart = leaves[index]!.start;
+      for (const line of leaf.slice(Math.max(0, start - leafStart), end - leafStart)) lines.push(line);
+    });
+    return lines;
   }
 
   /** Returns where the leaf with this line begins and ends, without reading that leaf. */
@@ -58,7 +59,7 @@ export class LineTree {
     const from = Math.max(start, 0);
     const removedCount = Math.min(end, branch.count) - from;
     if (branch.height === 0) branch.members = branch.members!.toSpliced(from, removedCount);
-    for (const child of childrenOf({ branch, start: 0 })) {
+    for (const child of childrenWithin({ branch, start: 0 }, start, end)) {
       this.remove(start - child.start, end - child.start, child.branch);
     }
     branch.count -= removedCount;
@@ -69,11 +70,12 @@ export class LineTree {
   insert(place: number, lines: Lines, branch = this.tree.root): void {
     if (lines.length === 0 || !this.tree.open([branch])) return;
     const { height, members, children = [] } = branch;
-    const holder = childrenOf({ branch, start: 0 }).find(
-      (child) => place <= child.start + child.branch.count,
-    );
+    const [holder] =
+      place === 0
+        ? children.map((child) => ({ branch: child, start: 0 }))
+        : childrenWithin({ branch, start: 0 }, place - 1, place);
     if (members !== undefined) {
-      branch.members = [...members.slice(0, place), ...lines, ...members.slice(place)];
+      branch.members = members.slice(0, place).concat(lines, members.slice(place));
     } else if (holder === undefined || (height === 1 && (place === 0 || place === branch.count))) {
       const added = newBranch(height - 1, lines);
       branch.children = place === 0 ? [added, ...children] : [...children, added];
@@ -87,20 +89,23 @@ export class LineTree {
     let level: readonly Placed[] = [{ branch: this.tree.root, start: 0 }];
     for (let height = this.tree.root.height; height > 0; height -= 1) {
       if (!this.tree.open(level.map(({ branch }) => branch))) return [];
-      level = level
-        .flatMap(childrenOf)
-        .filter((child) => Math.max(start, child.start) < Math.min(end, child.start + child.branch.count));
+      level = level.flatMap((parent) => childrenWithin(parent, start, end));
     }
     return level;
   }
 }
 
-function childrenOf({ branch: { children = [] }, start }: Placed): Placed[] {
-  let end = start;
-  return children.map((branch) => {
-    end += branch.count;
-    return { branch, start: end - branch.count };
-  });
+/** Returns the children that have a line from `start` to before `end`. */
+function childrenWithin(parent: Placed, start: number, end: number): Placed[] {
+  const within: Placed[] = [];
+  let childStart = parent.start;
+  for (const branch of parent.branch.children ?? []) {
+    if (childStart >= end) break;
+    const childEnd = childStart + branch.count;
+    if (Math.max(start, childStart) < Math.min(end, childEnd)) within.push({ branch, start: childStart });
+    childStart = childEnd;
+  }
+  return within;
 }
 
 function newBranch(height: number, lines: Lines): Branch<Lines> {

@@ -102,7 +102,7 @@ export class ScoreOrder {
     const throughCount = this.count({ minScore: -Infinity, maxScore: score });
     if (this.#missedCount > 0) return 0;
     const leaves = this.#descend(() => this.#unreadAround(tied)) ?? [];
-    this.#readLeaves(leaves.filter(({ known }) => scoresWithin(known, tied).length > 0).map(branchOf));
+    this.#readLeaves(leaves.filter((leaf) => hasScoreWithin(leaf, tied)).map(branchOf));
     const [, end] = this.#placesOf(tied);
     return throughCount - (end - this.#sorted.countBefore(isBelow(member)));
   }
@@ -172,7 +172,8 @@ export class ScoreOrder {
     const { span, offset, count, isReversed } = selection;
     const reach = offset + count;
     const candidates = this.#sliceOf({ ...selection, offset: 0, count: reach }).map(([, score]) => score);
-    for (const { known } of leaves) {
+    const withinSpan = leaves.filter((leaf) => hasScoreWithin(leaf, span));
+    for (const { known } of withinSpan) {
       const within = scoresWithin(known, span);
       for (const score of isReversed ? within.subarray(-reach) : within.subarray(0, reach)) {
         candidates.push(score);
@@ -182,7 +183,7 @@ export class ScoreOrder {
     if (scores.length <= offset) return { ...selection, count: 0 };
     const [first, last] = [scores[offset]!, scores.at(-1)!];
     const selected = { minScore: Math.min(first, last), maxScore: Math.max(first, last) };
-    const holders = leaves.filter(({ known }) => scoresWithin(known, selected).length > 0);
+    const holders = withinSpan.filter((leaf) => hasScoreWithin(leaf, selected));
     if (!this.#readLeaves(withoutLateLeaves(holders, selection).map(branchOf))) return undefined;
     return { ...selection, span: selected, offset: offset - scores.indexOf(first) };
   }
@@ -212,24 +213,24 @@ export class ScoreOrder {
     if (leaves.length === 0) return true;
     // A command that looks at one leaf often changes it next.
     if (leaves.length === 1 && !this.#tree.open(leaves)) return false;
-    const found = new Map<Branch, Scored[]>();
+    const added: Scored[] = [];
+    let foundCount = 0;
     for (let start = 0; start < leaves.length; start += BATCH_LEAVES) {
-      const batch = leaves.slice(start, start + BATCH_LEAVES);
-      this.#tree.read(batch).forEach((members, index) => {
-        found.set(batch[index]!, [...(members as Members<'zset'>)]);
+      this.#tree.read(leaves.slice(start, start + BATCH_LEAVES)).forEach((members, index) => {
+        const { ref, isChanged } = leaves[start + index]!;
+        const scored = [...(members as Members<'zset'>)];
+        if (ref !== undefined && !isChanged) this.#cache?.leaves.set(ref.id, scoresOf(scored));
+        for (const member of scored) added.push(member);
+        foundCount += 1;
       });
     }
-    const added: Scored[] = [];
-    for (const [leaf, members] of found) {
-      if (leaf.ref !== undefined && !leaf.isChanged) this.#cache?.leaves.set(leaf.ref.id, scoresOf(members));
-      for (const member of members) added.push(member);
-      this.#read.add(leaf);
-    }
+    if (foundCount < leaves.length) return false;
+    for (const leaf of leaves) this.#read.add(leaf);
     if (added.length > this.#sorted.size) {
       this.#sorted = new ChunkedList(this.#sorted.slice().concat(added).sort(compare));
     } else for (const member of added) this.#sorted.insert(isBelow(member), [member]);
     this.#unread = this.#unread.filter((each) => !this.#read.has(each));
-    return found.size === leaves.length;
+    return true;
   }
 
   #unreadAround(span: Span): Branch[] {
@@ -293,11 +294,13 @@ function scoresOf(members: readonly Scored[]): LeafScores {
   };
 }
 
-const NO_SCORES = new Float64Array();
+function hasScoreWithin({ known: { scores } }: KnownLeaf, span: Span): boolean {
+  const first = scores[countBefore(scores, (score) => score < span.minScore)];
+  return first !== undefined && first <= span.maxScore;
+}
 
 function scoresWithin({ scores }: LeafScores, { minScore, maxScore }: Span): Float64Array {
   const start = countBefore(scores, (score) => score < minScore);
-  if (start === scores.length || scores[start]! > maxScore) return NO_SCORES;
   return scores.subarray(
     start,
     countBefore(scores, (score) => score <= maxScore),

@@ -33,10 +33,10 @@ export function evaluatorWith(filling: readonly Words[], interpreter: Interprete
     const afterCommand = (): void => {
       if (performance.now() > endMs) throw new TooSlow();
     };
-    const before = process.threadCpuUsage();
+    const before = process.cpuUsage();
     try {
       const [replies] = evaluate([{ commands }], rows, { interpreter, afterCommand }).results;
-      const { user, system } = process.threadCpuUsage(before);
+      const { user, system } = process.cpuUsage(before);
       if (replies === undefined) throw new Error(`${commands[0]!.join(' ')} has missed a key`);
       const failure = replies.filter(isErrorReply).find(({ error }) => !error.startsWith('NOSCRIPT'));
       if (failure !== undefined) throw new Error(`${commands[0]!.join(' ')} has failed: ${failure.error}`);
