@@ -2,6 +2,7 @@ import { expect } from 'chai';
 import * as fc from 'fast-check';
 import type { Words } from '../../../lib/evaluator/resp/words.ts';
 import type { Reply } from '../../../lib/evaluator/resp/reply.ts';
+import { evaluate } from '../../../lib/evaluator/run/evaluate.ts';
 import { PagedStore } from './paged-store.ts';
 
 const LEAF_BYTES = 16 * 1024;
@@ -103,6 +104,29 @@ describe('a collection in pages', () => {
       cursor = next;
     } while (cursor !== '0');
     expect(seen.sort()).to.deep.equal(names(3_500).sort());
+  });
+
+  it('is not read whole for its intersection with a smaller set', () => {
+    const [large, small] = [new PagedStore(2_000), new PagedStore(2_000)];
+    large.run(['sadd', 'k', ...names(2_000)]);
+    small.run(['sadd', 'k', 'member:7']);
+    const items = new Map(
+      Object.entries({ large, small }).map(([key, { value }]) => [key, { value: value!, position: '1' }]),
+    );
+    const { missingPages } = evaluate([{ commands: [['sinter', 'large', 'small']] }], { items, nowMs: 0 });
+    expect(missingPages.get('large')?.size).to.equal(1);
+  });
+
+  it('gives each member to one SPOP between other changes of the same transaction', () => {
+    const store = new PagedStore(200);
+    store.run(['sadd', 'k', ...names(50)]);
+    const turns = names(50, 50).flatMap((each) => [
+      ['spop', 'k'],
+      ['sadd', 'k', each, 'other'],
+      ['srem', 'k', 'other'],
+    ]);
+    const replies = store.run(...turns, ...names(50).map(() => ['spop', 'k']));
+    expect(replies.filter((reply) => typeof reply === 'string')).to.have.members(names(100));
   });
 
   it('gives each member to one SPOP, without reading the others', () => {

@@ -2,8 +2,11 @@ import { expect } from 'chai';
 import * as fc from 'fast-check';
 import type { Reply } from '../../../lib/evaluator/resp/reply.ts';
 import type { Words } from '../../../lib/evaluator/resp/words.ts';
+import type { Fetch } from '../../../lib/evaluator/run/script-messages.ts';
+import { ScriptThread } from '../../../lib/evaluator/run/script-thread.ts';
 import { ScoreCache } from '../../../lib/evaluator/stored/score-cache.ts';
 import { effort } from '../../support/effort.ts';
+import { FakeClock } from '../../support/fake-clock.ts';
 import { PagedStore } from './paged-store.ts';
 
 type Model = Map<string, number>;
@@ -179,6 +182,37 @@ describe('the order of a sorted set', () => {
 });
 
 describe('the cache of scores', () => {
+  it('lets a thread search a set that it may read only in parts', async () => {
+    const store = storeOfJobs((index) => index);
+    const rows = { items: new Map([['k', { value: store.value!, position: '1' }]]), nowMs: 0 };
+    let pageCount = 0;
+    const fetch: Fetch = (miss) => {
+      const { pageIds } = miss as { readonly pageIds: readonly string[] };
+      pageCount += pageIds.length;
+      if (pageCount > 170) return Promise.reject(new Error('too many pages'));
+      return Promise.resolve({ pages: new Map(pageIds.map((id) => [id, store.pages.get(id)!])) });
+    };
+    const thread = new ScriptThread(new FakeClock(), { msMax: 1_000 });
+    const search = (): Promise<unknown> => {
+      pageCount = 0;
+      return thread.evaluate([{ commands: [['zrangebyscore', 'k', '1500', '1500']] }], rows, { fetch }).then(
+        ({ results }) => results[0],
+        ({ message }: Error) => message,
+      );
+    };
+    try {
+      const found = [[jobAt(1_500)]];
+      expect([await search(), await search(), await search()]).to.deep.equal([
+        'too many pages',
+        found,
+        found,
+      ]);
+      expect(pageCount).to.equal(1);
+    } finally {
+      await thread.stop();
+    }
+  });
+
   it('keeps the leaves that are in use, and drops others when it is full', () => {
     const { leaves } = new ScoreCache(100_000);
     const known = { scores: new Float64Array(100), lowest: ['a', 0], highest: ['b', 0] } as const;
