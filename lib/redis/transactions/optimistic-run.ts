@@ -111,8 +111,9 @@ export class OptimisticRun {
           `TRYAGAIN nothing was written: the keys changed during each of ${attemptsMax} attempts`,
         );
       }
-      if (this.#turn.isHeld) admitFollowers?.();
-      else await sleep(clock, random.uniform() * Math.min(conflictCount, PAUSE_MS_MAX));
+      if (!this.#turn.isHeld) await sleep(clock, random.uniform() * Math.min(conflictCount, PAUSE_MS_MAX));
+      // Only a job that is alone may exceed a batch.
+      else if (!this.#usesLongThread) admitFollowers?.();
     }
     return 'done';
   }
