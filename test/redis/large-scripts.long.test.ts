@@ -91,6 +91,21 @@ describe('a large script', () => {
     expect(await rig.wire.call('llen', 'waiting')).to.equal(':340');
   });
 
+  it('writes more pages than a batch could check', async () => {
+    await using small = await GatewayRig.start(node, { leafBytes: 64 });
+    const script = "for i = 1, 17000 do redis.call('rpush', KEYS[1], ('x'):rep(20) .. i) end return 1";
+    const replies = await small.wire.pipeline([
+      ['multi'],
+      ...Array<string[]>(33).fill(['eval', 'return 1', '0']),
+      ['eval', script, '1', 'list'],
+      ['exec'],
+    ]);
+    expect([replies.at(-1)!.slice(0, 3), await small.wire.call('llen', 'list')]).to.deep.equal([
+      '*34',
+      ':17000',
+    ]);
+  });
+
   it('counts once in a transaction that calls it many times', async () => {
     const script = `return redis.call('incr', KEYS[1]) -- ${'x'.repeat(200_000)}`;
     await rig.wire.call('script', 'load', script);

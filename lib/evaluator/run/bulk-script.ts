@@ -51,10 +51,10 @@ export function isOnlyRemoved(key: Bytes, { reads, writes, removals }: Evaluatio
   return removals.has(key) && reads.get(key) === 'existence' && writes.get(key) === undefined;
 }
 
-/** A new page takes one operation of the batch, and a message takes two. */
+/** A message takes two operations of the batch. A new page takes one, but most of many go ahead of it. */
 function roomForKeys({ writes, messages }: Evaluation): number {
   const pageCount = writes.values().reduce((count, item) => count + (item?.pages?.size ?? 0), 0);
-  return LIMITS.batchOperationsMax - pageCount - 2 * messages.length;
+  return LIMITS.batchOperationsMax - Math.min(pageCount, PART_OPERATIONS) - 2 * messages.length;
 }
 
 function guardedKeys(evaluation: Evaluation, { items, given, declared }: BulkKeys, room: number): Set<Bytes> {

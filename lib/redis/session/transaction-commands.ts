@@ -10,6 +10,9 @@ import type { TransactionResult } from '../../evaluator/run/evaluate.ts';
 import { errorReply } from './error-reply.ts';
 import { type Commands, type Multi, type Session, sessionCommand } from './session.ts';
 
+const QUEUED: Reply = { status: 'QUEUED' };
+const QUEUED_PER_TURN = 256;
+
 export const TRANSACTION_COMMANDS: Commands = {
   multi: sessionCommand(1, begin),
   exec: sessionCommand(1, execute, 'ends_multi'),
@@ -23,14 +26,15 @@ function begin(session: Session): Reply {
   return OK;
 }
 
-export function addToMulti(session: Session, multi: Multi, words: Words): Reply {
+export function addToMulti(session: Session, multi: Multi, words: Words): Reply | Promise<Reply> {
   const bytes = multi.bytes + sizeOfWords(words);
   if (bytes > GATEWAY_LIMITS.commandBytesMax) {
     throw session.refusal(`ERR the transaction has more than ${GATEWAY_LIMITS.commandBytesMax} bytes`);
   }
   multi.bytes = bytes;
-  multi.commands.push(words);
-  return { status: 'QUEUED' };
+  // Queueing waits for nothing, so a long transaction would keep other connections waiting.
+  const mayGoOn = multi.commands.push(words) % QUEUED_PER_TURN !== 0;
+  return mayGoOn ? QUEUED : session.context.untilTurnEnds().then(() => QUEUED);
 }
 
 async function execute(session: Session): Promise<Reply> {

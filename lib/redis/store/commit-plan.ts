@@ -1,5 +1,6 @@
 /** Arranges the writes of an evaluation in batches. Almost always, that is one guarded batch. This module is pure. */
 import { MIB } from '../../base/limits.ts';
+import type { Bytes } from '../../evaluator/resp/reply.ts';
 import { PART_OPERATIONS } from '../../evaluator/run/bulk-script.ts';
 import type { Evaluation } from '../../evaluator/run/evaluate.ts';
 import type { Rows } from '../../evaluator/view/view.ts';
@@ -7,54 +8,65 @@ import { conditionalOperations } from './batch-operations.ts';
 import type { Operation } from './cluster.ts';
 import { type KeyLayout, sendable } from '../../evaluator/stored/key-layout.ts';
 
-type Batches = readonly (readonly Operation[])[];
-
 export interface CommitPlan {
-  /** New pages that do not fit into the guarded batch. No reader finds them before it, and it checks that they exist. */
-  readonly pagesAhead: Batches;
+  /**
+   * New pages that do not fit into the guarded batch. No reader finds them before it, and it checks that they exist.
+   * Each function makes one batch, so that the work is spread over the requests.
+   */
+  readonly pagesAhead: readonly (() => Operation[])[];
   readonly guarded: readonly Operation[];
 }
 
-/** Batches of this size hold up the writes of other clients only briefly. */
-const PART_BYTES = 4 * MIB;
+interface NewPage {
+  readonly key: string;
+  readonly value: Bytes;
+}
+
+/** New pages of this size go into the guarded batch, which holds up the writes of other clients only briefly. */
+const GUARDED_PAGE_BYTES_MAX = 4 * MIB;
+const PART_BYTES = MIB;
 
 export function planCommit(layout: KeyLayout, rows: Rows, evaluation: Evaluation): CommitPlan {
-  const keys = new Set([...evaluation.reads.keys(), ...evaluation.writes.keys()]);
-  return withPages(layout, evaluation, conditionalOperations(layout, [...keys], rows, evaluation));
-}
-
-function withPages(
-  layout: KeyLayout,
-  { writes }: Evaluation,
-  headOperations: readonly Operation[],
-): CommitPlan {
-  const puts: { readonly set: string; readonly value: string | Uint8Array }[] = [];
-  const deletes: Operation[] = [];
+  const { reads, writes } = evaluation;
+  const heads = conditionalOperations(
+    layout,
+    [...new Set([...reads.keys(), ...writes.keys()])],
+    rows,
+    evaluation,
+  );
+  const pages: NewPage[] = [];
+  const replacedKeys: string[] = [];
   for (const [key, item] of writes) {
-    item?.pages?.forEach((value, id) => puts.push({ set: layout.pageKey(key, id), value: sendable(value) }));
-    item?.replacedIds?.forEach((id) => deletes.push({ del: layout.pageKey(key, id) }));
+    item?.pages?.forEach((value, id) => pages.push({ key: layout.pageKey(key, id), value }));
+    item?.replacedIds?.forEach((id) => replacedKeys.push(layout.pageKey(key, id)));
   }
-  if (puts.length === 0 && deletes.length === 0) return { pagesAhead: [], guarded: headOperations };
-  const parts = inParts(puts);
-  const ahead = parts.length > 1 ? parts : [];
-  const checks = (): Operation[] => puts.map(({ set }) => ({ check: set, ifMatch: '*' }));
-  const operations = [...(ahead.length === 0 ? puts : checks()), ...headOperations];
+  const goAhead = inParts(pages, GUARDED_PAGE_BYTES_MAX).length > 1;
+  // A primary sweeps the oldest pages first, and only one of release 0.31 needs these checks at all.
+  const forPages = goAhead
+    ? pages.slice(0, PART_OPERATIONS).map(({ key }): Operation => ({ check: key, ifMatch: '*' }))
+    : pages.map(putOf);
   // The primary sweeps the replaced pages that this batch has no room for.
-  const hasRoom = operations.length + deletes.length <= PART_OPERATIONS;
-  return { pagesAhead: ahead, guarded: hasRoom ? [...operations, ...deletes] : operations };
+  const hasRoom = forPages.length + heads.length + replacedKeys.length <= PART_OPERATIONS;
+  return {
+    pagesAhead: goAhead ? inParts(pages, PART_BYTES).map((part) => () => part.map(putOf)) : [],
+    guarded: [...forPages, ...heads, ...(hasRoom ? replacedKeys.map((del) => ({ del })) : [])],
+  };
 }
 
-function inParts(operations: readonly Operation[]): Batches {
-  const parts: Operation[][] = [];
+function putOf({ key, value }: NewPage): Operation {
+  return { set: key, value: sendable(value) };
+}
+
+function inParts(pages: readonly NewPage[], partBytes: number): NewPage[][] {
+  const parts: NewPage[][] = [];
   let bytes = Infinity;
-  for (const operation of operations) {
-    const valueBytes = 'value' in operation ? operation.value.length : 0;
-    if (bytes + valueBytes > PART_BYTES || parts.at(-1)!.length === PART_OPERATIONS) {
+  for (const page of pages) {
+    if (bytes + page.value.length > partBytes || parts.at(-1)!.length === PART_OPERATIONS) {
       parts.push([]);
       bytes = 0;
     }
-    parts.at(-1)!.push(operation);
-    bytes += valueBytes;
+    parts.at(-1)!.push(page);
+    bytes += page.value.length;
   }
   return parts;
 }

@@ -229,8 +229,8 @@ export class OptimisticRun {
       // The batches before the guarded one would be wasted if it failed, or would delete what others still use.
       const hasBatchesAhead = pagesAhead.length + partsBefore.length > 0;
       if (hasBatchesAhead && !(await this.#holdKeys(rows, evaluation))) return 'conflict';
-      for (const batch of pagesAhead) {
-        await cluster.write(batch, this.#options);
+      for (const makeBatch of pagesAhead) {
+        await cluster.write(makeBatch(), this.#options);
         this.#noteProgress();
       }
       await this.#removeInParts(jobs[0]!, partsBefore);

@@ -5,6 +5,7 @@ import type { Bytes, Reply } from '../../evaluator/resp/reply.ts';
 import type { Words } from '../../evaluator/resp/words.ts';
 import {
   EVALUATOR_VERSION,
+  REDIS_BODY_BYTES_MAX,
   type RedisRequest,
   type RedisResults,
   type RedisTransaction,
@@ -22,6 +23,7 @@ export async function runOnPrimary(
   parts: GroupParts,
   options: CallOptions,
 ): Promise<boolean> {
+  if (isTooLarge(given)) return false;
   const { cluster } = parts;
   const allowsPages = await cluster.allowsPages();
   let sendsScripts = false;
@@ -57,6 +59,17 @@ export async function runOnPrimary(
       if (jobs.some((job) => job.isBesideAbandoned)) return false;
     }
   }
+}
+
+/** Encoding a request only to find that it is too large would hold up other clients. */
+function isTooLarge(jobs: readonly Job[]): boolean {
+  let bytes = 0;
+  for (const words of jobs.flatMap(({ transaction }) => transaction.commands)) {
+    // JSON puts each word in quotes, with a comma behind it. A script goes by its SHA-1.
+    for (const word of isEval(words) ? words.slice(2) : words) bytes += word.length + 3;
+    if (bytes > REDIS_BODY_BYTES_MAX) return true;
+  }
+  return false;
 }
 
 function noteUndeclaredWrites(jobs: readonly Job[], scripts: ScriptCache): void {
