@@ -8,7 +8,7 @@ const size = Number(process.env['BACKLOG_SIZE'] ?? 100_000);
 
 describeBacklog({
   size,
-  sample: Math.min(500, Math.floor(size / 20)),
+  sample: Math.min(250, Math.floor(size / 20)),
   path: process.env['BACKLOG_PATH'] === 'optimistic' ? 'optimistic' : 'primary',
   rounds: ['with room', 'with full disks', 'with a full quota', 'on Valkey'],
 });

@@ -68,7 +68,8 @@ const sidekiq: Library = {
 
 const laravel: Library = {
   name: 'Laravel',
-  command: () => ['php', 'laravel_calls.php'],
+  // PHP would otherwise stop reading its input after an idle minute.
+  command: () => ['php', '-d', 'default_socket_timeout=-1', 'laravel_calls.php'],
   shares: { waiting: 1 / 2, delayed: 1 / 2, reserved: 0 },
   async workOff({ counts, sample, step }) {
     await step('work', sample, (runs) => {

@@ -44,6 +44,7 @@ const QUEUE_TOKEN = 'queues'.padEnd(32, '0');
 const JOBS_BYTES = 2.5 * KIB;
 const FILLER_JOB = 'f'.repeat(2 * KIB);
 const FILLER_JOBS_PER_PUSH = 128;
+const FILLER_POP_COUNT = 200;
 
 export async function startWithRoom(options: StoreOptions): Promise<Store> {
   return startPair(await createCluster(options), options);
@@ -77,7 +78,7 @@ export async function startWithFullDisks(options: StoreOptions): Promise<Store> 
   }
   async function empty(): Promise<void> {
     const freeBytesMin = (length * FILLER_JOB.length) / 2 + Math.min(...disks.map((disk) => disk.freeBytes));
-    const count = Math.ceil(length / 500);
+    const count = Math.ceil(length / FILLER_POP_COUNT);
     while (length > 0) length -= (await client.lpop('filler', count))!.length;
     expect(await client.exists('filler')).to.equal(0);
     await eventually(() => disks.every((disk) => disk.freeBytes > freeBytesMin), 60_000);
