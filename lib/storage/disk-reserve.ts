@@ -79,7 +79,8 @@ export class DiskReserve {
     const { store, table, applyPending, onRefused } = this.#options;
     let leftBytes = await this.#measureLeftBytes();
     // The estimate for pending operations is high, so a burst waits for the store before it is refused.
-    if (leftBytes < BASE_BYTES && table.unappliedBytes >= AWAITED_BYTES_MIN) {
+    const mayLackRoom = leftBytes - COPIES * LIMITS.groupBytesMax < BASE_BYTES;
+    if (mayLackRoom && table.unappliedBytes >= AWAITED_BYTES_MIN) {
       await applyPending();
       leftBytes = await this.#measureLeftBytes();
     }

@@ -76,6 +76,11 @@ describe('DiskReserve', () => {
     expect(await refusal()).to.equal(undefined);
   });
 
+  it('waits for the store if a large write could otherwise find no room', async () => {
+    const { room } = roomUnderTest({ freeBytes: 44 * MIB, unappliedBytes: 8 * MIB, isStoreQuick: true });
+    expect((await room.shortage())!.hasRoom('move', 4 * MIB)).to.equal(true);
+  });
+
   it('keeps the space that the log has given up, but no more than half the size of the table', async () => {
     const isRefused = async (freeMiB: number, logMiB: number, tableBytes = GIB): Promise<boolean> =>
       (await roomUnderTest({

@@ -30,7 +30,7 @@ export class DiskGuard {
     if (flow.listKeys.length > 0) {
       return flow.listGain > 0 && this.#takenJobs.redeem(change, flow) ? 'return' : undefined;
     }
-    if (addedBytes === 0) return aheadBytes > 0 ? 'upkeep' : 'removal';
+    if (addedBytes === 0) return aheadBytes > 0 ? 'move' : 'removal';
     if (countNotedJobs(change) > 0) return 'return';
     return isUpkeep(change) ? 'upkeep' : undefined;
   }

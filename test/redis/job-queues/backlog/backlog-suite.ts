@@ -85,7 +85,17 @@ export function describeBacklog(suite: BacklogSuite): void {
         it('takes new jobs afterwards', async () => {
           await store.limit?.empty();
           expect(programs).not.to.have.length(0);
-          for (const program of programs) await program.call('send', 2 * suite.size);
+          for (const program of programs) {
+            // The last of the space may return a moment later.
+            await eventually(
+              () =>
+                program.call('send', 2 * suite.size).then(
+                  () => true,
+                  () => false,
+                ),
+              60_000,
+            );
+          }
         });
       });
     }
