@@ -65,6 +65,12 @@ describe('a large script', () => {
     expect(await rig.stored('job16000')).to.equal('new');
   });
 
+  it('G10: waits for only a few rows one by one, if it finds the others together', async () => {
+    const script = "for i = 1, 90000 do redis.call('exists', i) end return 1";
+    expect(await rig.wire.call('eval', script, '0')).to.equal(':1');
+    expect(rig.countRequests(/^(GET \/get|POST \/mget)/)).to.be.below(400);
+  });
+
   it('G12: holds the turn of its keys ahead of its last run, and renews it', async () => {
     await addJobs(1_000);
     rig.link.holds = /^POST \/batch {"operations":\[{"check":"[^"]*finished"/;
@@ -76,6 +82,19 @@ describe('a large script', () => {
     await eventually(async () => rig.countRequests(RENEWAL) === 2);
     await rig.link.deliver();
     expect(await reply).to.equal(':1000');
+  });
+
+  it('is logged if it takes so long that a library may lose a lock', async () => {
+    await addJobs(1_000);
+    rig.link.holds = GUARDED_BATCH;
+    const reply = trim(17);
+    await rig.link.untilHolding();
+    rig.clock.advanceSync(21_000);
+    await rig.link.deliver();
+    expect([await reply, ...rig.local.log]).to.deep.equal([
+      ':1000',
+      `the script ${hash('sha1', TRIM)} has taken 21 s, in which a lock of its caller may have expired`,
+    ]);
   });
 
   it('moves more members at once than one value may hold', async () => {
@@ -96,7 +115,7 @@ describe('a large script', () => {
     const script = "for i = 1, 17000 do redis.call('rpush', KEYS[1], ('x'):rep(20) .. i) end return 1";
     const replies = await small.wire.pipeline([
       ['multi'],
-      ...Array<string[]>(33).fill(['eval', 'return 1', '0']),
+      ...Array.from({ length: 33 }, () => ['eval', 'return 1', '0']),
       ['eval', script, '1', 'list'],
       ['exec'],
     ]);

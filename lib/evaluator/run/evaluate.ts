@@ -56,8 +56,8 @@ export interface Evaluation extends Pick<
   readonly reports: readonly TransactionReport[];
   /** True if a row, a value or a listing was missing. */
   readonly isVoid: boolean;
-  /** True if a void run was ended because it had found `Rows.unreadMax` keys. */
-  readonly isCutShort: boolean;
+  /** The number of rows and listings that were missing. */
+  readonly unreadCount: number;
   /** This is set if the transaction exceeds a batch. The other fields then have only its guarded keys. */
   readonly bulk?: BulkRemovals;
   readonly hasWholeRead: boolean;
@@ -164,7 +164,7 @@ function evaluationOf(view: View, outcomes: readonly Outcome[]): Evaluation {
     warnings,
     messages: isVoid ? [] : view.messages,
     isVoid: unread.size > 0,
-    isCutShort: view.hasFoundEnough,
+    unreadCount: unread.size,
     hasWholeRead,
     usesTime,
   };

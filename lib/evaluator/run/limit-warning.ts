@@ -11,12 +11,13 @@ const NAMES_MAX = 5;
  */
 export function limitWarning(commands: readonly Words[], error: string): string | undefined {
   if (commands.length === 1 && !isEval(commands[0]!)) return undefined;
-  const sources = new Set(commands.filter(isEval).map(([, source]) => source!));
-  const scripts = [...sources.values().take(NAMES_MAX)].map(
-    (source) => `script ${hash('sha1', Buffer.from(source, 'latin1'))}`,
-  );
-  const names = (scripts.length > 0 ? scripts : [...new Set(commands.map(nameOf))].slice(0, NAMES_MAX)).join(
-    ', ',
-  );
-  return `${commands.length > 1 ? 'a transaction with' : 'the'} ${names} has met a limit: ${error}`;
+  return `${describeTransaction(commands)} has met a limit: ${error}`;
+}
+
+/** Names the scripts of a transaction by their SHA-1, or else its commands. */
+export function describeTransaction(commands: readonly Words[]): string {
+  const sources = [...new Set(commands.filter(isEval).map(([, source]) => source!))].slice(0, NAMES_MAX);
+  const scripts = sources.map((source) => `script ${hash('sha1', Buffer.from(source, 'latin1'))}`);
+  const names = scripts.length > 0 ? scripts : [...new Set(commands.map(nameOf))].slice(0, NAMES_MAX);
+  return `${commands.length > 1 ? 'a transaction with' : 'the'} ${names.join(', ')}`;
 }

@@ -4,9 +4,10 @@
  */
 import { assert } from '../../base/errors.ts';
 import { type CallOptions, PreconditionFailed } from '../../client/index.ts';
-import { sleep } from '../../env/time/clock.ts';
+import { type Timer, sleep } from '../../env/time/clock.ts';
 import { SplitAndRetry } from '../../evaluator/resp/split-and-retry.ts';
 import { type Evaluation, type Transaction, evaluate } from '../../evaluator/run/evaluate.ts';
+import { describeTransaction } from '../../evaluator/run/limit-warning.ts';
 import { checkDecodable, checkSizes } from '../../evaluator/view/size-limit.ts';
 import type { Rows } from '../../evaluator/view/view.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
@@ -38,6 +39,9 @@ export interface Contention {
 type Outcome = 'done' | 'given-up' | 'whole-read' | 'void' | 'conflict';
 
 const PAUSE_MS_MAX = 10;
+const PROGRESS_INTERVAL_MS = 500;
+/** Locks commonly last half a minute. */
+const SLOW_SCRIPT_MS = 20_000;
 /** Commands with more words than this are not even tried in the main thread. */
 const MAIN_THREAD_WORDS_MAX = 10_000;
 
@@ -82,13 +86,24 @@ export class OptimisticRun {
 
   /** Gives each job its result. Returns false if it has given up. @throws SplitAndRetry; the errors of Shiplog's client. */
   async run(): Promise<boolean> {
+    const startMs = this.#parts.clock.monotonicMs();
     const outcome = await this.#runAttempts().finally(() => {
       this.#turn.giveBack();
-      if (this.#usesLongThread && this.#readSet.isLarge) this.#parts.longScriptThread.release();
+      if (this.#usesLongThread && this.#readSet.isLarge) this.#endLargeScript(startMs);
     });
     if (outcome !== 'whole-read') return outcome === 'done';
     this.#isWholeRead = true;
     return this.#parts.wholeReads.run(this.#jobs, this.#options.signal!, () => this.run());
+  }
+
+  #endLargeScript(startMs: number): void {
+    const { clock, longScriptThread, warn } = this.#parts;
+    longScriptThread.release();
+    const durationMs = clock.monotonicMs() - startMs;
+    if (durationMs < SLOW_SCRIPT_MS) return;
+    const name = describeTransaction(this.#jobs[0]!.transaction.commands);
+    const seconds = Math.round(durationMs / 1_000);
+    warn(`${name} has taken ${seconds} s, in which a lock of its caller may have expired`, `${name} is slow`);
   }
 
   get #usesLongThread(): boolean {
@@ -147,8 +162,10 @@ export class OptimisticRun {
       // A time after the read is best, because no row is newer. But a key that is made from it would never be found.
       if (evaluation.usesTime && nowUs !== firstUs && readSet.fallsShortOf(evaluation)) nowUs = firstUs;
       else if (readSet.growFor(evaluation)) {
-        // The next run of such a script takes seconds, in which a busy key is sure to change.
-        if (evaluation.bulk !== undefined && !evaluation.isCutShort) await this.#holdKeys(rows, evaluation);
+        // The last run of a script beyond a batch takes seconds, in which a busy key is sure to change.
+        // Other writers don't have to wait for the earlier runs.
+        if (readSet.isCutShort) this.#turn.giveBack();
+        else if (evaluation.bulk !== undefined) await this.#holdKeys(rows, evaluation);
         return readSet.isBulkRead && !this.#isWholeRead ? 'whole-read' : 'void';
       } else if (evaluation.hasWholeRead) return 'whole-read';
       else if (evaluation.missingPages.size > 0) await readSet.fetchPages(rows, evaluation);
@@ -171,9 +188,25 @@ export class OptimisticRun {
     }
     if (!jobs.some((job) => job.hasScript)) return this.#evaluateHere(transactions, rows);
     if (readSet.isForLongScript) {
-      return longScriptThread.evaluate(transactions, rows, { signal, ...readSet.optionsForLongScript() });
+      const running = longScriptThread.evaluate(transactions, rows, {
+        signal,
+        ...readSet.optionsForLongScript(),
+      });
+      return readSet.isLarge ? this.#countAsProgress(running) : running;
     }
     return scriptThread.evaluate(transactions, { ...rows, pages: readSet.pages.byId }, { signal });
+  }
+
+  /** The thread has a time limit of its own, which may be longer than the callers' timeout. */
+  async #countAsProgress(running: Promise<Evaluation>): Promise<Evaluation> {
+    const { clock } = this.#parts;
+    let timer: Timer;
+    const note = (): void => {
+      this.#noteProgress();
+      timer = clock.setTimer(PROGRESS_INTERVAL_MS, note);
+    };
+    note();
+    return running.finally(() => timer.cancel());
   }
 
   #evaluateHere(transactions: readonly Transaction[], rows: Rows): Evaluation | undefined {

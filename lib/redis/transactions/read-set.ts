@@ -17,7 +17,7 @@ import type { PageCache } from '../store/page-cache.ts';
 import { checkKeyCount, checkReadBytes } from '../store/request-limits.ts';
 import type { Evaluation } from '../../evaluator/run/evaluate.ts';
 import type { Job } from './job.ts';
-import { ReadPages } from './read-pages.ts';
+import { PageReplaced, ReadPages } from './read-pages.ts';
 import type { ListingRequest, ListingResult, Rows, StoredItem } from '../../evaluator/view/view.ts';
 
 /** A script with at most this many keys probably looks at their values. One with more may only delete them. */
@@ -43,6 +43,8 @@ export interface ReadSources {
 
 export class ReadSet {
   readonly pages: ReadPages;
+  /** True if the last void run was ended before it had named all its keys. */
+  isCutShort = false;
   readonly #jobs: readonly Job[];
   readonly #database: Database;
   readonly #scans: KeyScans;
@@ -50,6 +52,8 @@ export class ReadSet {
   readonly #noteProgress: () => void;
   #keys: Set<Bytes>;
   #removedKeys = new Set<Bytes>();
+  /** The keys whose pages another writer has replaced during the latest run. */
+  readonly #replacedKeys = new Set<Bytes>();
   readonly #hasManyScripts: boolean;
   readonly #random: Random;
   #bulkId: string | undefined;
@@ -164,13 +168,15 @@ export class ReadSet {
     const hasScript = this.#jobs.some((job) => job.hasScript);
     const hasManyKeys = bulk !== undefined || this.#keys.size > LIMITS.batchOperationsMax;
     if (hasScript && hasManyKeys) this.#forgetUnused(evaluation);
-    if (hasScript && evaluation.isCutShort) this.#unreadMax *= RUN_GROWTH;
-    if (this.#hasFetched) this.#waitsMax = Math.min(RUN_GROWTH * this.#waitsMax, LIMITS.batchOperationsMax);
+    if (hasScript) this.#adaptTo(evaluation);
+    const unknownHeads = this.#replacedKeys.difference(this.#keys);
+    for (const key of unknownHeads) this.#keys.add(key);
+    this.#replacedKeys.clear();
     const lacksValues = needsValues && !this.#needsValues;
     this.#needsValues ||= needsValues;
     this.#missingListings = missingListings;
     if (hasMissed) this.#growthCount += 1;
-    return hasMissed || lacksValues;
+    return hasMissed || lacksValues || unknownHeads.size > 0;
   }
 
   /** Fetches the pages that an evaluation of these rows has missed. @throws the errors of `ReadPages.load`. */
@@ -201,9 +207,9 @@ export class ReadSet {
   readonly #fetch: Fetch = async (miss) => {
     if ('pageIds' in miss) {
       await this.pages.load(miss.key, miss.head, miss.pageIds).catch((error: unknown) => {
-        // The thread may keep this head, so the next run has to bring the new one.
-        this.#keys.add(miss.key);
-        throw error;
+        if (!(error instanceof PageReplaced)) throw error;
+        // The run ends as a void one, which keeps what it has found. The next one has to bring the new head.
+        this.#replacedKeys.add(miss.key);
       });
       this.#hold(this.#rowBytes);
       if (miss.pageIds.length > FIRST_WAITS_MAX) this.#noteProgress();
@@ -225,6 +231,15 @@ export class ReadSet {
     if (keys.length > 1) this.#noteProgress();
     return { items: needsValues ? items : withoutValues(items) };
   };
+
+  /** A script that finds many keys at once may find more in its next run. One that finds few follows a chain, and has to wait. */
+  #adaptTo({ unreadCount }: Evaluation): void {
+    this.isCutShort = unreadCount >= this.#unreadMax;
+    if (this.isCutShort) this.#unreadMax *= RUN_GROWTH;
+    else if (this.#hasFetched && unreadCount < this.#waitsMax) {
+      this.#waitsMax = Math.min(RUN_GROWTH * this.#waitsMax, LIMITS.batchOperationsMax);
+    }
+  }
 
   #pagesAtHand(ids: readonly string[]): Map<string, Bytes | undefined> {
     return new Map(ids.map((id) => [id, this.pages.get(id)]));
