@@ -57,6 +57,7 @@ export class ReadSet {
   readonly #hasManyScripts: boolean;
   readonly #random: Random;
   #bulkId: string | undefined;
+  #exceedsBatch = false;
   #waitsMax = FIRST_WAITS_MAX;
   #unreadMax: number = LIMITS.readKeysMax;
   /** The number and the size of the rows that the thread keeps for a script beyond a batch. */
@@ -106,10 +107,6 @@ export class ReadSet {
   /** True if the long script's thread has had so much data that it should give its memory back. */
   get isLarge(): boolean {
     return this.#exceedsBatch || this.pages.bytes > LIMITS.valueBytesMax;
-  }
-
-  get #exceedsBatch(): boolean {
-    return this.#keys.size + this.#removedKeys.size + this.#kept.count > LIMITS.batchOperationsMax;
   }
 
   /** Only a transaction that is alone, and can't be split, may exceed a request or a batch. */
@@ -233,7 +230,8 @@ export class ReadSet {
   };
 
   /** A script that finds many keys at once may find more in its next run. One that finds few follows a chain, and has to wait. */
-  #adaptTo({ unreadCount }: Evaluation): void {
+  #adaptTo({ unreadCount, bulk }: Evaluation): void {
+    this.#exceedsBatch ||= bulk !== undefined;
     this.isCutShort = unreadCount >= this.#unreadMax;
     if (this.isCutShort) this.#unreadMax *= RUN_GROWTH;
     else if (this.#hasFetched && unreadCount < this.#waitsMax) {
