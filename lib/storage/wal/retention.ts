@@ -58,7 +58,8 @@ export interface RetentionState extends LogNeeds {
  * - The newer segments total at least `bytesMin`, and the segment is older than `msMax`.
  * - The newer segments total at least `bytesMin`, and the disk is low on space.
  *
- * The log itself must not fill the disk either. While the disk is short of space, only a follower keeps a segment.
+ * The log itself must not fill the disk either. While the disk is short of space, only a follower keeps a segment,
+ * or a `bytesMin` above the default, with which an operator has asked for that log.
  */
 export function planRetention(state: RetentionState, rules: RetentionRules): number {
   let newerBytes =
@@ -69,8 +70,8 @@ export function planRetention(state: RetentionState, rules: RetentionRules): num
     newerBytes -= segment.sizeBytes;
     if (segment.lastLsn > state.checkpointedLsn) break;
     const ageMs = state.nowMs - segment.endedMs;
-    const isInWindow =
-      freeBytes >= LIMITS.diskFreeBytesShort && (newerBytes < rules.bytesMin || ageMs < rules.msMin);
+    const keepsWindow = freeBytes >= LIMITS.diskFreeBytesShort || rules.bytesMin > LIMITS.retentionBytesMin;
+    const isInWindow = keepsWindow && (newerBytes < rules.bytesMin || ageMs < rules.msMin);
     const isNeeded = state.neededAfterLsn !== null && segment.lastLsn > state.neededAfterLsn;
     const isRead = state.readAfterLsn !== null && segment.lastLsn > state.readAfterLsn;
     const isLowOnSpace = freeBytes < (isRead ? LIMITS.diskFreeBytesForReaders : LIMITS.diskFreeBytesMin);

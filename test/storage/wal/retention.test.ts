@@ -87,6 +87,11 @@ describe('retention', () => {
     }
   });
 
+  it('keeps a window that is larger than the default even on a full disk', () => {
+    const rules = { ...RULES, bytesMin: LIMITS.retentionBytesMin + 1, bytesMax: LIMITS.retentionBytesMax };
+    expect(planRetention(tenSegments({ freeBytes: 0 }), rules)).to.equal(0);
+  });
+
   it('keeps only what a follower needs of the window while the disk is short of space', () => {
     expect(planRetention(tenSegments({ freeBytes: 0 }), RULES)).to.equal(10);
     expect(planRetention(tenSegments({ freeBytes: 0, neededAfterLsn: 90 }), RULES)).to.equal(9);
