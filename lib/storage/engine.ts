@@ -80,8 +80,8 @@ export interface EngineOptions {
 }
 
 const RETENTION_INTERVAL_MS = 60_000;
-/** On a nearly full disk, a group of writes waits at most this long for the store. */
-const APPLY_TIMEOUT_MS = 2_000;
+/** On a nearly full disk, a group of writes waits at most this long for the store. A client takes 2 s for silence. */
+const APPLY_TIMEOUT_MS = 1_000;
 /**
  * During the log replay at startup, at most this many bytes may wait in memory to be applied to SQLite. The
  * limit equals the largest backlog of a running node: `unappliedBytesMax` plus one commit of maximum size.

@@ -124,8 +124,16 @@ async function workOff(library: Library, { suite, store: { limit }, program, cli
       counts[states[0]![0]]! += 1;
       return false;
     } catch (error) {
-      expect(String(error)).to.include(limit!.code);
-      return true;
+      if (!String(error).includes('outcome-unknown')) {
+        expect(String(error)).to.include(limit!.code);
+        return true;
+      }
+      // A slow disk or a handover makes the gateway repeat its request. If the repeat is refused, the first attempt may still count.
+      const state = states[0]![0];
+      const count = ((await program.call('count')) as Counts)[state]!;
+      expect(count - counts[state]!, `the jobs that were added by ${String(error)}`).to.be.oneOf([0, 1]);
+      counts[state] = count;
+      return false;
     }
   }
 

@@ -73,10 +73,12 @@ export async function startWithFullDisks(options: StoreOptions): Promise<Store> 
     try {
       for (;;) length = await client.rpush('filler', ...jobs);
     } catch (error) {
-      expect(String(error)).to.include('disk-full');
+      // The outcome is unknown if a slow disk has made the gateway repeat its request, and the repeat was refused.
+      expect(String(error)).to.match(/disk-full|outcome-unknown/);
     }
   }
   async function empty(): Promise<void> {
+    length = await client.llen('filler');
     const freeBytesMin = (length * FILLER_JOB.length) / 2 + Math.min(...disks.map((disk) => disk.freeBytes));
     const count = Math.ceil(length / FILLER_POP_COUNT);
     while (length > 0) length -= (await client.lpop('filler', count))!.length;
