@@ -170,3 +170,23 @@ export type ErrorCode = keyof typeof ERROR_KINDS;
 export function isErrorCode(code: unknown): code is ErrorCode {
   return typeof code === 'string' && Object.hasOwn(ERROR_KINDS, code);
 }
+
+/**
+ * Says why a working node has refused a write. Other writes may succeed meanwhile, so a request that merges several is
+ * worth halving. A wait may mend a lack of `space`, but never a fault of the `request`.
+ */
+export type Refusal = 'request' | 'space';
+
+const SPACE_CODES: readonly ErrorCode[] = ['disk-full', 'quota-exceeded'];
+/** These go by the status, so that a client also knows the codes of newer nodes. */
+const REQUEST_STATUSES = [400, 403, 409, 413];
+
+/** Returns undefined for an error that any other write would meet too, such as an outage or a wrong configuration. */
+export function refusalFor(error: {
+  readonly code: ErrorCode;
+  readonly status: number;
+}): Refusal | undefined {
+  if (error.code === 'bad-config') return undefined;
+  if (SPACE_CODES.includes(error.code)) return 'space';
+  return REQUEST_STATUSES.includes(error.status) ? 'request' : undefined;
+}

@@ -6,7 +6,7 @@
  */
 import { AssertionError } from 'node:assert';
 import { CodedError, isShiplogError, type ErrorDetails } from './coded-error.ts';
-import { ERROR_KINDS, type ErrorCode } from './error-codes.ts';
+import { ERROR_KINDS, type ErrorCode, type Refusal, refusalFor } from './error-codes.ts';
 
 export { isShiplogError } from './coded-error.ts';
 export { ERROR_KINDS, type ErrorCode, isErrorCode } from './error-codes.ts';
@@ -38,6 +38,10 @@ export class DiskFullError extends ShiplogError {
 /** Returns true for any `disk-full` error. The full disk may be this node's or a peer's. */
 export function isDiskFull(error: unknown): error is ShiplogError {
   return isShiplogError(error, 'disk-full');
+}
+
+export function refusalOf(error: unknown): Refusal | undefined {
+  return isShiplogError(error) ? refusalFor(error) : undefined;
 }
 
 /** Returns true if a client may see the error's message. The message of any other error is only logged. */

@@ -5,6 +5,7 @@
 import { isShiplogError } from '../base/coded-error.ts';
 import { GATEWAYS_ROUTE, type GatewayReport } from '../protocol/gateway-document.ts';
 import type { LoanAnswer, LoanPoll } from '../protocol/loan-document.ts';
+import { type QueueRole, ROLE_HEADER } from '../protocol/redis-document.ts';
 import type { TurnRequest } from '../protocol/turn-document.ts';
 import type { BatchWritten, CallOptions, ReadValue, Written } from './call-types.ts';
 import {
@@ -37,6 +38,7 @@ export interface BatchTerms {
   readonly turn?: TurnRequest | undefined;
   /** Lets the primary answer at `ack=memory`, if the batch is a fill. */
   readonly mayFill?: boolean;
+  readonly role?: QueueRole | undefined;
   /** Under this prefix, the batch is ordered like a script: it waits only for writes that may have been given up. */
   readonly anyKeyUnder?: string | undefined;
 }
@@ -62,7 +64,7 @@ export class BorrowingClient extends Client {
   /** Works like `batch`, with the terms that only a gateway sets. */
   async batchOnTerms(
     operations: Parameters<typeof batch>[0],
-    { turn, mayFill = false, anyKeyUnder }: BatchTerms,
+    { turn, mayFill = false, role, anyKeyUnder }: BatchTerms,
     options: CallOptions,
   ): Promise<BatchWritten> {
     let plain = batch(operations, {});
@@ -70,6 +72,7 @@ export class BorrowingClient extends Client {
       const keys = keysWrittenBy(operations).filter((key) => !key.startsWith(anyKeyUnder));
       plain = { ...plain, anyKeyUnder, writtenKeys: () => keys };
     }
+    if (role !== undefined) plain = { ...plain, headers: { ...plain.headers, [ROLE_HEADER]: role } };
     const call = mayFill ? askingForFill(plain) : plain;
     return this.#noteFill(
       await this.session.run(turn === undefined ? call : askingForTurn(call, turn), options),

@@ -7,7 +7,7 @@ import type { IdempotentRequest } from '../protocol/idempotency-record.ts';
 import type { KeyRange } from '../protocol/key-range.ts';
 import type { EncodedPuts } from '../protocol/operation-codec.ts';
 import type { Position } from '../protocol/position.ts';
-import type { DeclineReason, RedisRequest } from '../protocol/redis-document.ts';
+import type { DeclineReason, QueueRole, RedisRequest } from '../protocol/redis-document.ts';
 import type { AliasedRequest, RequestedOperation } from '../protocol/requested-operation.ts';
 import type { SyncTimes } from '../storage/wal/sync-timeline.ts';
 import type { PlainSetCommit, ResultCallbacks, SyncListener } from '../write/commit-request.ts';
@@ -145,6 +145,7 @@ export interface Batch extends WriteOptions, ResultCallbacks<BatchResult> {
   readonly awaitsSync?: boolean | undefined;
   /** If present, the batch waits for its turn, and a failed condition grants one. */
   readonly turn?: TurnRequest | undefined;
+  readonly role?: QueueRole | undefined;
   /** A caller that has hung up gets no turn. */
   readonly caller?: { readonly isGone: boolean } | undefined;
 }

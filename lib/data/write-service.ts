@@ -287,7 +287,7 @@ export class WriteService implements Writes {
   }
 
   async #executeBatch(
-    { writes: batch, durability, awaitsSync, request, quotaName, turn }: Batch,
+    { writes: batch, durability, awaitsSync, request, quotaName, turn, role }: Batch,
     onWritten?: () => void,
   ): Promise<BatchResult> {
     // Slow down bulk imports (the only batches that set `awaitsSync`) while storage is behind. They wait
@@ -319,6 +319,7 @@ export class WriteService implements Writes {
         request,
         reachedQuota,
         tightQuota: quotas.tight(quotaName),
+        role,
         fill,
         failsForGood: turn && ((index: number) => failsForGood(writes[index]!.condition)),
         onResult,

@@ -17,6 +17,28 @@ export const LEAF_BYTES_MAX = 16 * 1024;
 /** With this header, the primary logs its answer even if it has written nothing. */
 export const RECORD_HEADER = 'shiplog-record';
 
+/** A gateway's own batch has its `QueueRole` in this header. */
+export const ROLE_HEADER = 'shiplog-queue-role';
+
+/** A worker may store the jobs that it has taken when space runs out. A gateway of release 0.33 names no role. */
+export type QueueRole = 'worker' | 'sender';
+
+export function isQueueRole(value: unknown): value is QueueRole {
+  return value === 'worker' || value === 'sender';
+}
+
+/** Returns the role of writes that share a request. It is a worker's only if all of them are. */
+export function sharedRoleOf(roles: readonly (QueueRole | undefined)[]): QueueRole | undefined {
+  if (roles.includes('sender')) return 'sender';
+  return roles.includes(undefined) ? undefined : 'worker';
+}
+
+/**
+ * Says what a transaction has done to lists and sorted sets. It has `taken` elements if it has got them in its replies,
+ * and otherwise only `removed` them. It has `asked` for one if its pops have found nothing.
+ */
+export type Take = 'taken' | 'removed' | 'asked';
+
 export interface RedisRequest {
   readonly version: number;
   /** The prefix of the database. */
@@ -26,6 +48,7 @@ export interface RedisRequest {
   readonly allowsPages: boolean;
   readonly leafBytes: number;
   readonly collectionBytesMax?: number | undefined;
+  readonly role?: QueueRole | undefined;
   readonly transactions: readonly RedisTransaction[];
   /** The sources of the scripts come only after the primary has asked for them. */
   readonly scripts?: readonly string[] | undefined;
@@ -59,6 +82,8 @@ export interface RedisResponse {
 export interface RedisResults {
   /** Each transaction has a reply for each command, or null if a watched key has changed. */
   readonly results: readonly (readonly RedisReply[] | null)[];
+  /** This has an entry for each transaction, unless all would be null. */
+  readonly takes?: readonly (Take | null)[];
   /** These count the keys that reading commands have found and missed. */
   readonly hits?: number;
   readonly misses?: number;

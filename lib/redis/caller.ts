@@ -3,6 +3,7 @@ import { messageOf } from '../base/errors.ts';
 import { type CallOptions, OutcomeUnknown } from '../client/index.ts';
 import type { Clock, Timer } from '../env/time/clock.ts';
 import { ReplyError, bytesOfText } from '../evaluator/resp/reply.ts';
+import type { QueueRole } from '../protocol/redis-document.ts';
 
 /** A call of the cluster gets this long after the deadline to fail with its own error, which names the cause. */
 const GRACE_MS = 100;
@@ -29,6 +30,8 @@ type Abandon = () => boolean;
 export class Caller {
   readonly #clock: Clock;
   #timeoutMs: number;
+  /** The role of the transactions that start from now on. */
+  role: QueueRole = 'sender';
   /** Counts the bytes that the running command has gathered against the gateway's memory. */
   readonly hold: (bytes: number) => void;
   /** The later of the command's arrival and the last success, so that a long pipeline does not time itself out. */

@@ -4,6 +4,7 @@ import type { CountRefusal } from '../protocol/increment.ts';
 import type { DataOperation } from '../protocol/operation.ts';
 import type { ByteRange, EncodedPuts, ValueRange } from '../protocol/operation-codec.ts';
 import type { WalkedTree } from '../protocol/page-walk.ts';
+import type { QueueRole } from '../protocol/redis-document.ts';
 import type { AliasedRequest, RequestedOperation } from '../protocol/requested-operation.ts';
 import type { Growth, PagedChange } from './pages/paged-change.ts';
 
@@ -98,6 +99,8 @@ export interface Commit extends ResultCallbacks<CommitOutcome> {
   readonly tightQuota?: TightQuota | undefined;
   /** True if the request is known to merge several transactions, which its sender can send apart. */
   readonly isMerged?: boolean;
+  /** Only gateways name a role. */
+  readonly role?: QueueRole | undefined;
   /** With this tree, the keeper of pages checks the deletes of its orphans without a walk through all of it. */
   readonly walkedTree?: WalkedTree | undefined;
   /**

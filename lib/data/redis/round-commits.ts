@@ -2,7 +2,7 @@
 import { ShiplogError } from '../../base/errors.ts';
 import type { Metrics } from '../../env/observe/metrics.ts';
 import type { Clock } from '../../env/time/clock.ts';
-import type { DeclineReason } from '../../protocol/redis-document.ts';
+import { type DeclineReason, sharedRoleOf } from '../../protocol/redis-document.ts';
 import type { RequestedOperation } from '../../protocol/requested-operation.ts';
 import type { Engine } from '../../storage/engine.ts';
 import type { CommitOutcome, OperationsCommit } from '../../write/commit-request.ts';
@@ -96,6 +96,7 @@ export class RoundCommits {
         reachedQuota: target.quotas.reached(grant.quotaName),
         tightQuota: target.quotas.tight(grant.quotaName),
         isMerged: calls.length > 1 || calls[0]!.transactions.length > 1,
+        role: sharedRoleOf(calls.map((call) => call.write.document.role)),
         fill: mayFill ? target.fillRules.fillOf(operations, request) : undefined,
         onResult,
         onFailed,

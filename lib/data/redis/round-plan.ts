@@ -89,6 +89,7 @@ function answersOf(calls: readonly RedisCall[], { evaluation, rows }: EvaluatedR
       results: transactions.map(
         ({ version }, index) => results[start + index]?.map((reply) => replyOf(reply, version!)) ?? null,
       ),
+      ...(own.some(({ take }) => take !== undefined) && { takes: own.map(({ take }) => take ?? null) }),
       ...(messages.length > 0 && { hasMessages: true }),
     };
     const answer: RedisResults = {

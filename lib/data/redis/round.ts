@@ -1,5 +1,5 @@
 /** Runs one round: it evaluates the calls ahead of the write queue, which checks their rows. README.md has the rules. */
-import { type ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
+import { isShiplogError, messageOf, refusalOf } from '../../base/errors.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Metrics } from '../../env/observe/metrics.ts';
 import type { Clock } from '../../env/time/clock.ts';
@@ -107,7 +107,7 @@ export class Round {
   /** A round that fails is halved, so that only the call at fault is declined or refused. */
   async #recover(error: unknown): Promise<void> {
     const calls = this.#calls;
-    if (isShiplogError(error) && !mayBeOneCallsFault(error)) {
+    if (isShiplogError(error) && refusalOf(error) === undefined) {
       for (const call of calls) call.outcome.reject(error);
     } else if (calls.length > 1 && !(error instanceof ScriptEnded)) {
       await new Round(calls.slice(0, calls.length >> 1), this.#parts).run();
@@ -134,8 +134,4 @@ export class Round {
     });
     return 'failed';
   }
-}
-
-function mayBeOneCallsFault({ status }: ShiplogError): boolean {
-  return [400, 403, 409, 413, 507].includes(status);
 }

@@ -1,7 +1,7 @@
 /** The commands that run on a view. Each serves a lone call, MULTI and Lua alike. */
 import { HASH_COMMANDS } from './hashes.ts';
 import { LIST_COMMANDS } from './lists.ts';
-import { POP_COMMANDS } from './pops.ts';
+import { POP_COMMANDS, isPop } from './pops.ts';
 import { SET_COMMANDS } from './sets.ts';
 import { SORTED_SET_COMMANDS } from './sorted-sets.ts';
 import { STREAM_COMMANDS } from './streams.ts';
@@ -79,6 +79,7 @@ export function runCommand(view: View, words: Words): Reply {
   if (command.flags.includes('readonly') && !command.flags.includes('script_runner')) {
     for (const key of keysOf(command, words)) view.counts[view.has(key) ? 'hits' : 'misses'] += 1;
   }
+  view.hasPopped ||= isPop(words);
   let reply: Reply;
   try {
     reply = command.run(view, argumentsOf(words), nameOf(words));

@@ -14,6 +14,7 @@ import {
   type KeyRange,
   TWO_KEYS,
   WRITE,
+  nameOf,
   parseCount,
   syntaxError,
   wrongArity,
@@ -50,6 +51,10 @@ export const POP_COMMANDS: DataCommands = {
   bzpopmin: blockingPopScored({ isHighest: false }),
   bzpopmax: blockingPopScored({ isHighest: true }),
 };
+
+export function isPop(words: Words): boolean {
+  return Object.hasOwn(POP_COMMANDS, nameOf(words));
+}
 
 /** LPOP key [count] */
 function popping(end: ListEnd): DataCommand {

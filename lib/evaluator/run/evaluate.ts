@@ -1,4 +1,5 @@
 /** Works out what transactions reply and write. This module is pure, so it can run in any thread, and again. */
+import type { Take } from '../../protocol/redis-document.ts';
 import { SplitAndRetry } from '../resp/split-and-retry.ts';
 import type { Words } from '../resp/words.ts';
 import { type Bytes, type Reply, type RespVersion, sizeOfReply } from '../resp/reply.ts';
@@ -39,6 +40,7 @@ export interface TransactionReport extends Readonly<Counts> {
   readonly hasUndeclaredWrites: boolean;
   /** True if its replies hold more than the short results of writes, and it has taken no member out of a collection. */
   readonly returnsData: boolean;
+  readonly take: Take | undefined;
 }
 
 export interface Evaluation extends Pick<
@@ -121,6 +123,8 @@ function runTransaction(
   view.seed = seed;
   view.counts = { hits: 0, misses: 0 };
   view.hasTaken = false;
+  view.hasShortenedQueue = false;
+  view.hasPopped = false;
   view.metLimit = undefined;
   view.hasWritten = false;
   view.hasUndeclaredWrites = false;
@@ -138,8 +142,14 @@ function runTransaction(
   const replies = isUnchanged ? commands.map(run) : undefined;
   warnOfLimit(view, commands);
   const { counts, hasWritten, hasUndeclaredWrites, hasTaken } = view;
-  const report = { ...counts, hasWritten, hasUndeclaredWrites, returnsData: surplusBytes > 0 && !hasTaken };
-  return { replies, report };
+  const returnsData = surplusBytes > 0 && !hasTaken;
+  const take = takeOf(view, surplusBytes > 0);
+  return { replies, report: { ...counts, hasWritten, hasUndeclaredWrites, returnsData, take } };
+}
+
+function takeOf({ hasPopped, hasShortenedQueue }: View, hasLongReplies: boolean): Take | undefined {
+  if (!hasShortenedQueue) return hasPopped ? 'asked' : undefined;
+  return hasPopped || hasLongReplies ? 'taken' : 'removed';
 }
 
 function warnOfLimit({ metLimit, warnings }: View, commands: readonly Words[]): void {

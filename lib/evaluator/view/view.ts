@@ -172,6 +172,10 @@ export class View {
   metLimit: Bytes | undefined;
   /** True if the running transaction has taken members out of a collection. */
   hasTaken = false;
+  /** True if that collection was a list or a sorted set. */
+  hasShortenedQueue = false;
+  /** True if the running transaction has run a pop or a move, even one that has found nothing. */
+  hasPopped = false;
   /** About how much memory the keys, the written values, the added members and the messages take. */
   heldBytes = 0;
   readonly bounds: Bounds;
@@ -300,7 +304,10 @@ export class View {
 
   /** Writes what `members` or `sequence` has returned, and keeps the deadline. Only a stream may stay empty. */
   saveMembers(key: Bytes, members: MemberMap | Sequence): void {
-    if (members === this.#collections.get(key)) this.hasTaken ||= members.size < this.#sizesBefore.get(key)!;
+    if (members === this.#collections.get(key) && members.size < this.#sizesBefore.get(key)!) {
+      this.hasTaken = true;
+      this.hasShortenedQueue ||= members.type === 'list' || members.type === 'zset';
+    }
     this.#setCollection(key, members, this.deadlineMsOf(key));
   }
 

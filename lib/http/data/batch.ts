@@ -4,6 +4,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { parseTtl } from '../../protocol/expiry.ts';
 import { type ByteRange, type EncodedPuts, OperationCursor } from '../../protocol/operation-codec.ts';
 import { type Position, formatPosition, parsePosition } from '../../protocol/position.ts';
+import { ROLE_HEADER, isQueueRole } from '../../protocol/redis-document.ts';
 import {
   EXPIRY_FIELDS,
   putIn,
@@ -60,12 +61,14 @@ function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
     call.noteKey(key);
   });
   call.hasBinaryValue = !('payload' in writes) && writes.some(({ operation }) => setsBinaryValue(operation));
+  const role = request.head.headers[ROLE_HEADER];
   return () => ({
     kind: 'batch',
     writes,
     durability: request.head.writing.durability,
     quotaName: request.grant.quotaName,
     turn: request.head.turn,
+    role: isQueueRole(role) ? role : undefined,
     caller: request.requester,
     request: call.idempotentRequestOf([body!]),
     onResult: (result) => call.respond(withReplay(answerTo(result, writes, call.visiblePosition()), result)),

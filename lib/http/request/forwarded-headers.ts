@@ -11,6 +11,7 @@ const REQUEST_HEADERS = [
   'if-match',
   'if-none-match',
   'shiplog-fill',
+  'shiplog-queue-role',
   'shiplog-sees-fills',
   'shiplog-turn',
   'traceparent',

@@ -4,7 +4,12 @@ import { LIMITS } from '../../base/limits.ts';
 import { type DocumentShape, type JsonObject, parseJsonObject } from '../../protocol/json-document.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
 import { PAGE_MARK } from '../../protocol/pages.ts';
-import { LEAF_BYTES_MAX, REDIS_BODY_BYTES_MAX, type RedisRequest } from '../../protocol/redis-document.ts';
+import {
+  LEAF_BYTES_MAX,
+  REDIS_BODY_BYTES_MAX,
+  type RedisRequest,
+  isQueueRole,
+} from '../../protocol/redis-document.ts';
 
 const SHAPE: DocumentShape = { depthMax: 6, entriesMax: REDIS_BODY_BYTES_MAX / 2 };
 const NOT_BYTES = /[\u0100-\uffff]/;
@@ -26,6 +31,7 @@ function isRequest(body: JsonObject): boolean {
     allowsPages,
     leafBytes,
     collectionBytesMax = 1,
+    role = 'sender',
     transactions,
     scripts = [],
   } = body;
@@ -36,6 +42,7 @@ function isRequest(body: JsonObject): boolean {
     typeof allowsPages === 'boolean' &&
     isIntegerIn(leafBytes, 1, LEAF_BYTES_MAX) &&
     isIntegerIn(collectionBytesMax, 1, 4 * LIMITS.valueBytesMax) &&
+    isQueueRole(role) &&
     isListOf(transactions, isTransaction) &&
     isListOf(scripts, isBytes)
   );

@@ -2,7 +2,7 @@
  * Runs the commands of blocked clients, and the commands that undo or note their pops. These calls belong to the gateway,
  * not to a connection: once one is sent, it is followed until its outcome is known, even if its client has left.
  */
-import { messageOf } from '../../base/errors.ts';
+import { messageOf, refusalOf } from '../../base/errors.ts';
 import { type ShiplogError, isShiplogError } from '../../client/index.ts';
 import { type Clock, nextTurn, sleep } from '../../env/time/clock.ts';
 import { type Reply, ReplyError, isErrorReply } from '../../evaluator/resp/reply.ts';
@@ -47,6 +47,7 @@ export class FollowedCalls {
   start(transaction: Transaction, database: Database): FollowedCall {
     const { clock, queue } = this.#parts;
     const caller = new Caller(clock, FOLLOW_MS, () => {});
+    caller.role = 'worker';
     caller.noteProgress();
     this.#callers.add(caller);
     const { result, job } = queue.start(transaction, caller, database);
@@ -154,12 +155,11 @@ export class FollowedCalls {
 
 /** Returns true for an error that no wait will mend. A worker outlives all others, also a full disk or quota. */
 export function isRefusal(error: unknown): boolean {
-  if (lacksSpace(error)) return false;
-  if (isShiplogError(error)) return [400, 403, 409, 413].includes(error.status);
+  if (isShiplogError(error)) return refusalOf(error) === 'request' || error.code === 'bad-config';
   if (error instanceof SplitAndRetry) return !error.message.startsWith('TRYAGAIN');
   return !(error instanceof ReplyError);
 }
 
 export function lacksSpace(error: unknown): error is ShiplogError {
-  return isShiplogError(error, 'disk-full') || isShiplogError(error, 'quota-exceeded');
+  return refusalOf(error) === 'space';
 }

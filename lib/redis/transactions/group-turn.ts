@@ -2,7 +2,7 @@
  * Sends the conditional batches of one group, and holds the turn that a failed batch brings. The primary then keeps the
  * group's keys for its next batch. lib/write/turns/README.md has the rules.
  */
-import { type GrantedTurn, turnIn } from '../../client/borrowing-client.ts';
+import { type BatchTerms, type GrantedTurn, turnIn } from '../../client/borrowing-client.ts';
 import { type CallOptions, PreconditionFailed } from '../../client/index.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
@@ -19,7 +19,7 @@ export interface TurnOptions {
   readonly call: CallOptions;
   /** If this is false, the group never asks for a turn. */
   readonly isWanted: boolean;
-  readonly mayFill: () => boolean;
+  readonly terms: () => BatchTerms;
 }
 
 /** The pages of a large collection take about this long to fetch and to rewrite. */
@@ -115,11 +115,11 @@ export class GroupTurn {
 
   /** Asks for a turn of this length, if there is one. */
   async #send(operations: readonly Operation[], lengthMs: number | undefined): Promise<void> {
-    const { database, call, mayFill } = this.#options;
+    const { database, call, terms } = this.#options;
     const turn = lengthMs === undefined ? undefined : { lengthMs, id: this.#granted?.id };
     this.#forget();
     try {
-      await database.cluster.write(operations, call, { turn, mayFill: mayFill() });
+      await database.cluster.write(operations, call, { ...terms(), turn });
     } catch (error) {
       if (error instanceof PreconditionFailed) this.#granted = turnIn(error);
       if (this.#granted !== undefined && lengthMs === TURN_MS_MAX) this.#keepRenewing(this.#granted);

@@ -1,4 +1,5 @@
 /** Runs jobs as one batch: at once if all their writes are blind, and otherwise on the primary or in an `OptimisticRun`. */
+import { refusalOf } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { type CallOptions, isShiplogError } from '../../client/index.ts';
 import { brokenOff, optionsUntil } from '../caller.ts';
@@ -170,8 +171,7 @@ function attemptsMaxOf(jobs: readonly Job[]): number {
 }
 
 function mayBeOneJobsFault(error: unknown): boolean {
-  if (!isShiplogError(error)) return error instanceof SplitAndRetry;
-  return error.code !== 'bad-config' && [400, 403, 409, 507].includes(error.status);
+  return error instanceof SplitAndRetry || refusalOf(error) !== undefined;
 }
 
 /**

@@ -9,6 +9,7 @@ import type { Words } from '../../evaluator/resp/words.ts';
 import type { Database } from '../store/database.ts';
 import type { KeyLayout } from '../../evaluator/stored/key-layout.ts';
 import type { Transaction, TransactionResult } from '../../evaluator/run/evaluate.ts';
+import { type QueueRole, type Take, sharedRoleOf } from '../../protocol/redis-document.ts';
 import type { QueuedJob } from './key-queues.ts';
 
 /** A transaction on its way through the queue. */
@@ -16,6 +17,7 @@ export class Job implements QueuedJob {
   readonly transaction: Transaction;
   readonly database: Database;
   readonly caller: Caller;
+  readonly role: QueueRole;
   readonly result = Promise.withResolvers<TransactionResult>();
   /** The keys that the commands name, and those that are watched. A script may use others too. */
   readonly keys: Words;
@@ -36,6 +38,8 @@ export class Job implements QueuedJob {
   hasUndeclaredWrites = false;
   /** True if the job has started beside an abandoned job, which its undeclared writes could overtake. */
   isBesideAbandoned = false;
+  /** This is set together with the result. */
+  take: Take | undefined;
   ticket = 0;
   isRunning = false;
 
@@ -50,6 +54,7 @@ export class Job implements QueuedJob {
     this.transaction = transaction;
     this.database = database;
     this.caller = caller;
+    this.role = caller.role;
     this.keys = [...keys];
     this.mayWrite = definitions.some(({ flags }) => flags.includes('write'));
     this.queueKeys = this.mayWrite ? this.keys.map((key) => layout.prefix + key) : [];
@@ -84,6 +89,10 @@ export function mayFill(jobs: readonly Job[]): boolean {
   return jobs.every(
     ({ transaction }) => !transaction.watched?.size && transaction.commands.every(mayBePartOfFill),
   );
+}
+
+export function roleOf(jobs: readonly Job[]): QueueRole | undefined {
+  return sharedRoleOf(jobs.map(({ role }) => role));
 }
 
 /** Sends the batch that holds the writes of these jobs. A job that is abandoned meanwhile has an unknown outcome. */

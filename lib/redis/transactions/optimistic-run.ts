@@ -17,7 +17,7 @@ import { planCommit } from '../store/commit-plan.ts';
 import type { Database, FetchedRows } from '../store/database.ts';
 import type { GroupParts } from './group-parts.ts';
 import { GroupTurn } from './group-turn.ts';
-import { type Job, isAwaited, mayFill, sendFor } from './job.ts';
+import { type Job, isAwaited, mayFill, roleOf, sendFor } from './job.ts';
 import { PageReplaced } from './read-pages.ts';
 import { ReadSet } from './read-set.ts';
 
@@ -80,7 +80,7 @@ export class OptimisticRun {
       database,
       call: options,
       isWanted,
-      mayFill: () => mayFill(jobs),
+      terms: () => ({ mayFill: mayFill(jobs), role: roleOf(jobs) }),
     });
   }
 
@@ -299,6 +299,7 @@ export class OptimisticRun {
     for (const [index, job] of jobs.entries()) {
       stats.noteReads(reports[index]!);
       if (job.mayWrite) dataReturns.note(job.transaction, reports[index]!);
+      job.take = reports[index]!.take;
       job.result.resolve(results[index]);
     }
   }

@@ -11,7 +11,7 @@ import {
   type RedisTransaction,
 } from '../../protocol/redis-document.ts';
 import type { GroupParts } from './group-parts.ts';
-import { type Job, isAwaited, mayFill, sendFor } from './job.ts';
+import { type Job, isAwaited, mayFill, roleOf, sendFor } from './job.ts';
 
 /**
  * Gives each job its result. Returns false if nothing was written, and the gateway has to run the jobs itself.
@@ -96,6 +96,7 @@ function requestOf(
     allowsPages,
     leafBytes,
     collectionBytesMax: sizeWatch.bytesMax,
+    role: roleOf(jobs),
     transactions: jobs.map((job) => transactionOf(job, scripts)),
     scripts: sendsScripts ? sourcesOf(jobs) : undefined,
   };
@@ -124,11 +125,12 @@ function sourcesOf(jobs: readonly Job[]): Bytes[] {
 }
 
 function finish(jobs: readonly Job[], answer: RedisResults, { stats, sizeWatch, warn }: GroupParts): void {
-  const { results, warnings = [], sizeWarnings = [] } = answer;
+  const { results, takes, warnings = [], sizeWarnings = [] } = answer;
   stats.noteReads(answer);
   sizeWatch.noteWritten(sizeWarnings);
   for (const warning of warnings) warn(warning);
   for (const [index, job] of jobs.entries()) {
+    job.take = takes?.[index] ?? undefined;
     job.result.resolve((results[index] as Reply[] | null) ?? undefined);
   }
 }

@@ -308,7 +308,8 @@ describe('Redis commands on the primary', () => {
         const request = newRequest();
         const [first, retry] = [await run(commands, { request }), await run(commands, { request })];
         expect(first.declined).to.equal(undefined);
-        expect(JSON.parse(retry.text)).to.deep.equal({ results: JSON.parse(first.text).results });
+        const { results, takes } = JSON.parse(first.text);
+        expect(JSON.parse(retry.text)).to.deep.equal({ results, ...(takes && { takes }) });
       }
     });
   });
