@@ -4,6 +4,7 @@
  */
 import { isShiplogError } from '../base/coded-error.ts';
 import { GATEWAYS_ROUTE, type GatewayReport } from '../protocol/gateway-document.ts';
+import type { LineAnswer } from '../protocol/line-document.ts';
 import type { LoanAnswer, LoanPoll } from '../protocol/loan-document.ts';
 import { type QueueRole, ROLE_HEADER } from '../protocol/redis-document.ts';
 import type { TurnRequest } from '../protocol/turn-document.ts';
@@ -17,7 +18,13 @@ import {
   keysWrittenBy,
   set,
 } from './calls/calls.ts';
-import { type RedisResult, type RedisTerms, redisCall } from './calls/redis-call.ts';
+import {
+  type RedisResult,
+  type RedisTerms,
+  linePoll,
+  placeSettlement,
+  redisCall,
+} from './calls/redis-call.ts';
 import { askingForTurn } from './calls/turn.ts';
 import { Client, type ConnectOptions } from './client.ts';
 import { OutcomeUnknown, httpStatusOf } from './errors.ts';
@@ -104,6 +111,23 @@ export class BorrowingClient extends Client {
     const result = await this.session.run(redisCall(body, terms), options);
     if (result.isFill) this.session.nodes.readAtWriter();
     return result;
+  }
+
+  newPlaceId(): string {
+    return this.session.nodes.newIdempotencyKey();
+  }
+
+  pollLine(body: string, options: CallOptions): Promise<LineAnswer | undefined> {
+    return this.session.run(linePoll(body), options);
+  }
+
+  settlePlace(id: string, body: string, options: CallOptions): Promise<RedisResult> {
+    return this.session.run(placeSettlement(id, body), options);
+  }
+
+  /** Returns true if a write of these keys was given up, and may still happen. */
+  hasGivenUp(keys: readonly string[]): boolean {
+    return this.session.nodes.unsettled.hasGivenUp(keys);
   }
 
   /** Works like `entriesBytes`, but also takes the answer of a node that is not in step. */

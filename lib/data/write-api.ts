@@ -5,6 +5,7 @@ import type { TransportResponse } from '../env/network/transport.ts';
 import type { AckLevel, ReachedAck } from '../protocol/ack-level.ts';
 import type { IdempotentRequest } from '../protocol/idempotency-record.ts';
 import type { KeyRange } from '../protocol/key-range.ts';
+import type { LinePoll, PlaceDocument } from '../protocol/line-document.ts';
 import type { EncodedPuts } from '../protocol/operation-codec.ts';
 import type { Position } from '../protocol/position.ts';
 import type { DeclineReason, QueueRole, RedisRequest } from '../protocol/redis-document.ts';
@@ -99,7 +100,7 @@ export interface WriteRouting {
   forwardJob(primaryUrl: string, job: ForwardedJob): Promise<TransportResponse>;
 }
 
-export type WriteRequest = PlainSet | SingleWrite | Batch | RedisWrite;
+export type WriteRequest = PlainSet | SingleWrite | Batch | RedisCallWrite;
 
 /**
  * A write of one value, without a condition. This common case has its own type for
@@ -151,8 +152,22 @@ export interface Batch extends WriteOptions, ResultCallbacks<BatchResult> {
 }
 
 /** Redis transactions that a gateway lets the primary evaluate: see redis/README.md. */
-export interface RedisWrite extends ResultCallbacks<RedisResult> {
+export interface RedisCallWrite extends RedisWrite, ResultCallbacks<RedisResult> {
   readonly kind: 'redis';
+  /** A poll has no transactions. */
+  readonly poll?: PollWrite | undefined;
+}
+
+export interface PollWrite extends Omit<LinePoll, 'places'> {
+  readonly places: readonly PlaceWrite[];
+  readonly caller: { readonly isGone: boolean; onGone(listener: () => void): () => void };
+}
+
+export interface PlaceWrite extends Omit<PlaceDocument, 'request'> {
+  readonly write: RedisWrite;
+}
+
+export interface RedisWrite {
   readonly document: RedisRequest;
   readonly grant: KeyGrant;
   readonly durability: WriteDurability;
@@ -180,6 +195,8 @@ export interface RedisResult {
   /** This is null for a fill, and for an answer that rests on no data. */
   readonly position: Position | null;
   readonly evaluationMs: number;
+  /** How long a poll has waited for outcomes. That time is no latency. */
+  readonly heldMs?: number | undefined;
   readonly declined?: DeclineReason | undefined;
 }
 

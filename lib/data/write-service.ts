@@ -59,8 +59,8 @@ import type {
   KeyRemoval,
   PlainSet,
   PlainSetListener,
+  RedisCallWrite,
   RedisResult,
-  RedisWrite,
   SingleWrite,
   UnderQuota,
   WriteDurability,
@@ -362,7 +362,7 @@ export class WriteService implements Writes {
     throw error;
   }
 
-  async #executeRedis(write: RedisWrite): Promise<RedisResult> {
+  async #executeRedis(write: RedisCallWrite): Promise<RedisResult> {
     const { durability, request } = write;
     const redisCalls = await (this.#redisCalls ??= this.#loadRedisCalls());
     if (this.#role.isPrimaryChanging) await this.#role.untilRoleSettled();
@@ -387,9 +387,10 @@ export class WriteService implements Writes {
   /** The evaluator loads on demand, so that a node without gateways spends no memory on it. */
   async #loadRedisCalls(): Promise<RedisCalls> {
     const { RedisCalls } = await import('./redis/redis-calls.ts');
-    const { clock, logger, metrics } = this.#host;
+    const { clock, random, logger, metrics } = this.#host;
     return new RedisCalls({
       clock,
+      random,
       logger,
       metrics,
       turns: this.#turns,

@@ -62,6 +62,8 @@ export interface RedisTransaction {
   readonly seed: number;
   readonly respVersion: 2 | 3;
   readonly audience?: RedisAudience | undefined;
+  /** True for a pipeline. The primary serves blocked commands between its commands too. */
+  readonly isDivisible?: true | undefined;
   /** With this promise, the primary declines a script that publishes, or writes a key that the commands do not name. */
   readonly declaresWrites?: true | undefined;
 }
@@ -109,6 +111,7 @@ export const DECLINE_REASONS = [
   'listing',
   'token',
   'contended',
+  'refused',
   'failed',
 ] as const;
 

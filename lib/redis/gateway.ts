@@ -10,6 +10,7 @@ import { randomId } from '../env/random.ts';
 import { nextTurn } from '../env/time/clock.ts';
 import { DecodeCache } from '../evaluator/stored/decode-cache.ts';
 import { FollowedCalls } from './blocking/followed-calls.ts';
+import { Places } from './blocking/places.ts';
 import { WaitingRoom } from './blocking/waiting-room.ts';
 import { DataReturns } from './transactions/data-returns.ts';
 import { SizeWatch } from './transactions/size-watch.ts';
@@ -147,11 +148,13 @@ export class Gateway {
 
   /** Closes no connection. @throws ShiplogError `bad-config`, with nothing changed. */
   reconfigure({ urls, access = {}, password }: GatewaySettings): void {
+    const isMove = urls.join() !== this.#urls.join();
+    if (isMove) this.#parts.places.leaveCluster();
     this.#client.reconfigure(urls, access);
     this.#watchClient.reconfigure(urls, access);
     this.#reports.useNodes(urls, access);
     const { cluster, feed, surveys } = this.#parts;
-    if (urls.join() !== this.#urls.join()) cluster.noteMove();
+    if (isMove) cluster.noteMove();
     feed.reconnect();
     surveys.rejoin();
     this.#urls = urls;
@@ -170,7 +173,7 @@ export class Gateway {
       commands: stats.commands,
       uptimeMs: clock.monotonicMs() - this.#startedMs,
       connections: this.#connections.size,
-      blockedClients: this.#parts.waitingRoom.size,
+      blockedClients: this.#parts.waitingRoom.waiterCount,
       bufferedBytes: budget.totalBytes,
       bufferedBytesMax: budget.bytesMax,
       canRead: cluster.reads.isAvailable,
@@ -195,8 +198,9 @@ export class Gateway {
       await Promise.all(connections.map(({ ended }) => ended));
       for (const timer of timers) timer.cancel();
     }
-    this.#parts.waitingRoom.close();
-    await this.#parts.followedCalls.close(timeoutMs);
+    const endMs = clock.monotonicMs() + timeoutMs;
+    await this.#parts.waitingRoom.close(timeoutMs);
+    await this.#parts.followedCalls.close(endMs - clock.monotonicMs());
     this.#closed.abort();
     const threads = [scriptThread, longScriptThread, wholeReads.thread];
     await Promise.all([cluster.nearCache?.close(), ...threads.map((thread) => thread.stop())]);
@@ -254,6 +258,8 @@ export class Gateway {
     const subscriptions = new Subscriptions({ clock, stats, bytesMax: MESSAGE_SHARE * budget.bytesMax });
     const watchParts = { clock, watchClient: this.#watchClient, cluster, warn, closed };
     const queue = new TransactionQueue(groupParts);
+    const places = new Places({ ...groupParts, client: this.#client, queue, closed });
+    const followedCalls = new FollowedCalls({ clock, queue, stats, warn });
     let turnEnd: Promise<void> | undefined;
     return {
       ...groupParts,
@@ -263,8 +269,9 @@ export class Gateway {
       databases,
       cursors,
       queue,
-      waitingRoom: new WaitingRoom({ clock, warn, watch: (options) => this.#client.watch(options) }),
-      followedCalls: new FollowedCalls({ clock, queue, stats, warn }),
+      places,
+      followedCalls,
+      waitingRoom: new WaitingRoom({ clock, places, followedCalls, warn }),
       commands: COMMANDS,
       subscriptions,
       feed: new MessageFeed({ ...watchParts, subscriptions }),

@@ -7,9 +7,6 @@ import { GatewayRig, WRITES } from './gateway-rig.ts';
 import type { Wire } from './wire.ts';
 import { describeOnBothPaths } from './write-paths.ts';
 
-const WATCHES = /^GET \/watch/;
-const LOOKS = /^(POST \/(batch|redis|mget)|GET \/get\/.*(jobs|other))/;
-
 describeOnBothPaths('a blocked command', (path) => {
   let cluster: TestCluster;
   let node: NodeProcess;
@@ -50,19 +47,10 @@ describeOnBothPaths('a blocked command', (path) => {
     await eventually(async () => !figures().canRead && !figures().canWrite);
   }
 
-  /** Waits until the watch of `jobs` runs, and the looks that it has caused have ended. */
-  async function untilQuiet(): Promise<void> {
-    await eventually(async () => {
-      const countBefore = rig.countRequests(LOOKS);
-      const { reply } = await block('brpop jobs 1');
-      await rig.wire.call('get', 'unrelated');
-      rig.clock.advanceSync(1_300);
-      await reply;
-      return rig.countRequests(LOOKS) === countBefore;
-    });
-  }
+  /** Without a place on the primary, a command looks again only when the gateway's time passes. */
+  const served = <Reply>(reply: Promise<Reply>): Promise<Reply> => rig.clock.stepUntil(reply);
 
-  it('is woken by a push, a move or a script on another gateway (Q4)', async () => {
+  it('is woken by a push, a move or a script on another gateway (L1, L8)', async () => {
     await producer.call('rpush', 'source', 'moved');
     const writes = [
       ['lpush', 'jobs', 'pushed'],
@@ -73,52 +61,35 @@ describeOnBothPaths('a blocked command', (path) => {
     for (const words of writes) {
       const { reply } = await block('brpop other jobs 0');
       await producer.call(...words);
-      replies.push((await reply).split(' ').at(-1));
+      replies.push((await served(reply)).split(' ').at(-1));
     }
     expect(replies).to.deep.equal(['pushed', 'moved', 'scripted']);
   });
 
-  it('gets a push that comes between its look and its watch (Q4)', async () => {
-    rig.link.holds = WATCHES;
-    const { reply } = await block('brpop jobs 0');
-    await rig.link.untilHolding();
-    await producer.call('lpush', 'jobs', 'a');
-    rig.link.deliver().catch(() => {});
-    expect(await reply).to.equal('*2 $4 jobs $1 a');
-  });
-
-  it('waits for more keys than one watch takes (Q4)', async () => {
+  it('waits for many keys (L1, L8)', async () => {
     const keys = Array.from({ length: 250 }, (_, index) => `jobs:${index}`);
     const { reply } = await block(`blpop ${keys.join(' ')} 0`);
-    await eventually(async () => rig.countRequests(WATCHES) === 3);
     await producer.call('lpush', 'jobs:249', 'a');
-    expect(await reply).to.equal('*2 $8 jobs:249 $1 a');
+    expect(await served(reply)).to.equal('*2 $8 jobs:249 $1 a');
   });
 
-  it('is served in the order of arrival, also by one push of many elements (Q4)', async () => {
+  it('is served in the order of arrival, also by one push of many elements (L1, L8)', async () => {
     const waiting = [];
     for (let count = 0; count < 12; count += 1) waiting.push(await block('blpop jobs 0'));
-    // A slow node may not have answered each waiter's first look yet. This pop returns only after it has.
-    await rig.wire.call('lpop', 'jobs');
-    await untilQuiet();
     const elements = waiting.map((_, index) => `job${index}`);
     await producer.call('rpush', 'jobs', ...elements);
-    const replies = await Promise.all(waiting.map(({ reply }) => reply));
+    const replies = await served(Promise.all(waiting.map(({ reply }) => reply)));
     expect(replies.map((reply) => reply.split(' ').at(-1))).to.deep.equal(elements);
   });
 
-  it('asks no node while its queue is quiet, and waits beyond --timeout (Q4)', async () => {
-    await untilQuiet();
-    const countBefore = rig.countRequests(LOOKS);
+  it('waits beyond --timeout (Q5)', async () => {
     const { reply } = await block('brpop jobs 0');
     rig.clock.advanceSync(60_000);
-    await rig.wire.call('ping');
-    expect(rig.countRequests(LOOKS)).to.equal(countBefore);
     await producer.call('lpush', 'jobs', 'a');
-    expect(await reply).to.equal('*2 $4 jobs $1 a');
+    expect(await served(reply)).to.equal('*2 $4 jobs $1 a');
   });
 
-  it('first sends the earlier replies of its pipeline, and then runs the later commands (Q4)', async () => {
+  it('first sends the earlier replies of its pipeline, and then runs the later commands (Q5)', async () => {
     const wire = await rig.send('echo early\r\nbzpopmin jobs 100\r\nincr later\r\n');
     await eventually(async () => wire.socket.bytesRead > 0 && figures().blockedClients === 1);
     rig.clock.advanceSync(100_300);
@@ -133,10 +104,11 @@ describeOnBothPaths('a blocked command', (path) => {
       await block('xread block 0 streams jobs $'),
       await block('xread block 0 streams jobs 1-1'),
     ];
-    await eventually(async () => rig.countRequests(WATCHES) > 0);
+    await eventually(async () => rig.countRequests(/jobs/) > 0);
+    await rig.wire.call('xlen', 'jobs');
     await producer.call('xadd', 'jobs', '2-1', 'f', 'v');
     const entry = '*1 *2 $4 jobs *1 *2 $3 2-1 *2 $1 f $1 v';
-    expect(await Promise.all(readers.map(({ reply }) => reply))).to.deep.equal([entry, entry]);
+    expect(await served(Promise.all(readers.map(({ reply }) => reply)))).to.deep.equal([entry, entry]);
   });
 
   it('answers nil in an outage, and is served after it (Q5)', async () => {
@@ -236,7 +208,7 @@ describeOnBothPaths('a blocked command', (path) => {
 
   it('takes nothing once its client has closed its side (Q6)', async () => {
     const wire = await rig.send('brpop jobs 0\r\n');
-    await untilQuiet();
+    await eventually(async () => rig.countRequests(/jobs/) > 0);
     wire.socket.end();
     expect(await wire.closed).to.equal('*-1\r\n');
     await producer.call('lpush', 'jobs', 'a');
@@ -267,29 +239,28 @@ describeOnBothPaths('a blocked command', (path) => {
   }
 
   it('puts the elements of several clients that have left back in their order (Q6)', async () => {
-    await producer.call('rpush', 'jobs', 'a', 'b', 'c');
-    const first = await rig.sendAndHold('rpush jobs d\r\n');
-    const blocked = [await block('blpop jobs 0'), await block('blpop jobs 0')];
-    await rig.link.deliver(WRITES);
-    await first.take(1);
+    await producer.call('rpush', 'jobs', 'a', 'b', 'c', 'd');
+    rig.link.holds = WRITES;
+    const blocked = [await block('blpop jobs 0'), await block('blpop jobs 0'), await block('blpop jobs 0')];
+    await rig.link.untilHolding();
+    // A line without places begins with one look, and doubles them once that has found an element.
+    if (path === 'optimistic') await rig.link.deliver(WRITES);
+    else await rig.link.deliver(/"number":1/);
     await rig.link.untilHolding();
     for (const { wire } of blocked) wire.socket.destroy();
     await eventually(async () => figures().blockedClients === 0);
     await rig.link.deliver();
-    await eventually(async () => figures().returnedElements === 2);
-    expect(await producer.call('lrange', 'jobs', '0', '-1')).to.equal('*4 $1 a $1 b $1 c $1 d');
+    const left = path === 'optimistic' ? ['b', 'c', 'd'] : ['a', 'b', 'c', 'd'];
+    await eventually(async () => figures().returnedElements === left.length - 1);
+    expect((await producer.call('lrange', 'jobs', '0', '-1')).match(/[a-d]/g)).to.deep.equal(left);
   });
 
-  it('wakes the next command if it takes from another key than the one that has woken it (Q4)', async () => {
+  it('is served from its second key while an older command takes from another (L1, L8)', async () => {
     const { reply: first } = await block('brpop other jobs 0');
     const { reply: next } = await block('brpop jobs 0');
-    await untilQuiet();
-    rig.link.holds = WRITES;
-    await producer.call('rpush', 'jobs', 'a');
-    await rig.link.untilHolding();
-    await producer.call('rpush', 'other', 'b');
-    await rig.link.deliver();
-    expect([await first, await next]).to.deep.equal(['*2 $5 other $1 b', '*2 $4 jobs $1 a']);
+    await producer.call('eval', "redis.call('rpush', 'jobs', 'a') redis.call('rpush', 'other', 'b')", '0');
+    const replies = await served(Promise.all([first, next]));
+    expect(replies).to.deep.equal(['*2 $5 other $1 b', '*2 $4 jobs $1 a']);
   });
 
   it('loses its connection at a stop, which waits for the element on its way back (Q6)', async () => {

@@ -1,5 +1,11 @@
 import { once } from 'node:events';
-import { type IncomingMessage, type ServerResponse, createServer, request } from 'node:http';
+import {
+  type ClientRequest,
+  type IncomingMessage,
+  type ServerResponse,
+  createServer,
+  request,
+} from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { pipeline } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
@@ -37,6 +43,11 @@ export class FaultyLink implements AsyncDisposable {
   answers: (request: string) => CannedAnswer | undefined = () => undefined;
   /** Requests that match stay under way until `deliver`, even if their sender gives up. */
   holds: RegExp | undefined;
+  /** Answers that match stay under way until `deliver`. */
+  holdsAnswers: RegExp | undefined;
+  /** The next answer that matches is lost with its connection. */
+  losesAnswer: RegExp | undefined;
+  readonly #forwarded = new Set<ClientRequest>();
   readonly #nodeUrl: string;
   readonly #path: WritePath;
   readonly #server = createServer(
@@ -75,6 +86,11 @@ export class FaultyLink implements AsyncDisposable {
     for (const { response } of this.#held) response.destroy();
   }
 
+  /** Closes the connections on which the node has yet to answer. */
+  breakConnections(): void {
+    for (const forwarded of this.#forwarded) forwarded.destroy();
+  }
+
   /** Resolves when the node has answered the held requests. */
   async deliver(holdsNext?: RegExp): Promise<void> {
     this.holds = holdsNext;
@@ -97,13 +113,21 @@ export class FaultyLink implements AsyncDisposable {
     const send = async (): Promise<void> => {
       const { method, headers, url } = incoming;
       const forwarded = request(this.#nodeUrl + url!, { method, headers }).end(body);
+      this.#forwarded.add(forwarded.once('close', () => this.#forwarded.delete(forwarded)));
       const [answer] = (await once(forwarded, 'response')) as [IncomingMessage];
       if (url!.startsWith('/watch')) {
         return void pipeline(answer, response.writeHead(answer.statusCode!, answer.headers), () => {});
       }
       const answerBody = await buffer(answer);
       if (this.#path === 'optimistic' && url!.includes('facts=true')) hideRedisRoute(answerBody);
-      response.writeHead(answer.statusCode!, answer.headers).end(answerBody);
+      const respond = async (): Promise<void> =>
+        void response.writeHead(answer.statusCode!, answer.headers).end(answerBody);
+      if (this.losesAnswer?.test(answerBody.toString()) === true) {
+        this.losesAnswer = undefined;
+        response.destroy();
+      } else if (this.holdsAnswers?.test(answerBody.toString()) === true) {
+        this.#held.push({ response, send: respond });
+      } else await respond();
     };
     if (this.holds?.test(text) === true) this.#held.push({ response, send });
     else await send();

@@ -1,4 +1,5 @@
 /** Describes the request with which a gateway lets the primary evaluate its transactions. */
+import type { LineAnswer } from '../../protocol/line-document.ts';
 import { RECORD_HEADER, REDIS_ROUTE, type RedisResponse } from '../../protocol/redis-document.ts';
 import { unexpected } from '../errors.ts';
 import { type Call, askingForFill, document } from './calls.ts';
@@ -26,6 +27,30 @@ export const REDIS_PROBE: Call<unknown> = {
   headers: { 'content-type': 'application/json' },
   body: '{}',
 };
+
+/** The result is undefined if the primary is of a release that keeps no lines. */
+export function linePoll(body: string): Call<LineAnswer | undefined> {
+  const plain = document<{ readonly answer?: LineAnswer | RedisResponse['answer'] } | null>(REDIS_ROUTE);
+  return {
+    ...REDIS_PROBE,
+    body,
+    isWrite: true,
+    mayLackRoute: true,
+    // A poll must not queue behind the writes that it waits for.
+    lane: 'lock',
+    read: (bytes, headers) => {
+      const { answer } = plain.read(bytes, headers) ?? {};
+      if (answer === undefined) unexpected('other JSON', 'an answer to a poll');
+      return 'outcomes' in answer ? answer : undefined;
+    },
+  };
+}
+
+/** Sends the request of a place by itself. Its answer is recorded, so that the place has only this outcome. */
+export function placeSettlement(id: string, body: string): Call<RedisResult> {
+  const call = redisCall(body, { keys: [], anyKeyUnder: undefined, mayFill: false });
+  return { ...call, idempotencyKey: id, headers: { ...call.headers, [RECORD_HEADER]: 'true' } };
+}
 
 export function redisCall(body: string, { keys, anyKeyUnder, mayFill }: RedisTerms): Call<RedisResult> {
   const plain = document<Partial<RedisResponse> | null>(REDIS_ROUTE);

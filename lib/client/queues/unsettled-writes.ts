@@ -89,6 +89,10 @@ export class UnsettledWrites {
     this.#running.add(keys, ended);
   }
 
+  hasGivenUp(keys: readonly string[]): boolean {
+    return this.#keyCount > 0 && this.#givenUpWrites(keys).size > 0;
+  }
+
   /** Returns true if a write of these keys has to call `settle` first. */
   delays(keys: readonly string[], anyKeyUnder?: string): boolean {
     if (this.#keyCount > KEYS_MAX || this.#running.hasAny(keys)) return true;

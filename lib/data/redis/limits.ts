@@ -3,6 +3,10 @@ import { KIB, MIB } from '../../base/limits.ts';
 /** The limits of one round. The primary splits a round that exceeds one, and declines a single call. */
 export const REDIS_LIMITS = {
   callsMax: 64,
+  /** A round takes up to this many places along that wait for its keys. */
+  companionsMax: 128,
+  /** This bounds the memory of all places of one token. */
+  placeBytesPerTokenMax: 128 * MIB,
   scriptsMax: 256,
   /** A round is evaluated at most this often while others change its keys. */
   attemptsMax: 5,

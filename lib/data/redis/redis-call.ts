@@ -27,22 +27,29 @@ export interface RedisOutcome {
   /** The answer rests on the log through this LSN. A fill has none yet, and an unrecorded refusal rests on nothing. */
   readonly lsn: number | 'fill' | undefined;
   readonly declined?: DeclineReason | undefined;
+  readonly heldMs?: number;
 }
 
 /** One request of a gateway on its way through the primary. */
 export class RedisCall implements RoundMember {
   readonly write: RedisWrite;
   readonly layout: KeyLayout;
-  readonly transactions: readonly Transaction[];
+  transactions: readonly Transaction[];
   /** The keys that the commands name or watch. A script may use others too. */
   readonly keys: readonly Bytes[];
   readonly storedKeys: readonly string[];
   readonly queueKeys: readonly string[];
   readonly scriptCount: number = 0;
   readonly bytes: number = 0;
-  readonly outcome = Promise.withResolvers<RedisOutcome>();
+  /** False if no earlier attempt can have left a record. */
+  mayHaveRecord = true;
+  isAnswered = false;
+  isDeclined = false;
+  /** Is called as soon as the call has its outcome or its error. */
+  onAnswered: (() => void) | undefined;
   /** The time that the evaluations of this call's rounds have taken. */
   evaluationMs = 0;
+  readonly #outcome = Promise.withResolvers<RedisOutcome>();
 
   /** All commands have to be known, with the right number of words. */
   constructor(write: RedisWrite, transactions: readonly Transaction[]) {
@@ -63,6 +70,27 @@ export class RedisCall implements RoundMember {
     this.storedKeys = this.keys.map((key) => layout.storedKey(key));
     // Scripts that declare no keys queue together, because they would otherwise spoil each other's attempts.
     this.queueKeys = keys.size > 0 ? this.storedKeys : [layout.prefix];
+  }
+
+  get outcome(): Promise<RedisOutcome> {
+    return this.#outcome.promise;
+  }
+
+  resolve(outcome: RedisOutcome): void {
+    this.#outcome.resolve(outcome);
+    this.isDeclined ||= outcome.declined !== undefined;
+    this.#noteAnswered();
+  }
+
+  reject(error: unknown): void {
+    this.#outcome.reject(error);
+    this.#noteAnswered();
+  }
+
+  #noteAnswered(): void {
+    if (this.isAnswered) return;
+    this.isAnswered = true;
+    this.onAnswered?.();
   }
 
   /** Calls share a view only if the same rules hold for all their keys. Two attempts of one request never do. */

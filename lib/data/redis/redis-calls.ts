@@ -1,14 +1,19 @@
 /** Takes the Redis transactions of gateways, and declines those that the primary should not run. README.md has the rules. */
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Metrics } from '../../env/observe/metrics.ts';
-import { fitsArity, nameOf } from '../../evaluator/commands/command.ts';
-import { DATA_COMMANDS } from '../../evaluator/commands/data-commands.ts';
+import type { Random } from '../../env/random.ts';
+import { type Blocking, argumentsOf, fitsArity, nameOf } from '../../evaluator/commands/command.ts';
+import { DATA_COMMANDS, dataCommandOf } from '../../evaluator/commands/data-commands.ts';
+import { ReplyError } from '../../evaluator/resp/reply.ts';
 import type { Words } from '../../evaluator/resp/words.ts';
 import type { Transaction } from '../../evaluator/run/evaluate.ts';
 import { EVALUATOR_VERSION } from '../../protocol/redis-document.ts';
 import type { Turns } from '../../write/turns/turns.ts';
-import type { RedisWrite } from '../write-api.ts';
+import type { PlaceWrite, RedisCallWrite, RedisWrite } from '../write-api.ts';
 import { REDIS_LIMITS } from './limits.ts';
+import { LinePolls } from './line/line-polls.ts';
+import { Lines } from './line/lines.ts';
+import { Place } from './line/place.ts';
 import { PrimaryScripts } from './primary-scripts.ts';
 import { Declined, RedisCall, type RedisOutcome } from './redis-call.ts';
 import { type CommitHost, RoundCommits } from './round-commits.ts';
@@ -17,8 +22,12 @@ import { Round, type RoundParts } from './round.ts';
 import { Rounds } from './rounds.ts';
 
 export interface RedisHost extends CommitHost {
+  readonly random: Random;
   readonly logger: Logger;
-  readonly metrics: Pick<Metrics, 'redisTransactions' | 'redisDeclined' | 'redisEvaluationSeconds'>;
+  readonly metrics: Pick<
+    Metrics,
+    'redisTransactions' | 'redisDeclined' | 'redisEvaluationSeconds' | 'redisPlaces'
+  >;
   readonly turns: Turns;
   /** Returns false if this primary runs no Redis commands for such a request at the moment. */
   readonly isOpenFor: (write: RedisWrite) => boolean;
@@ -28,9 +37,10 @@ export class RedisCalls {
   readonly #host: RedisHost;
   readonly #parts: RoundParts;
   readonly #rounds: Rounds<RedisCall>;
+  readonly #polls: LinePolls;
 
   constructor(host: RedisHost) {
-    const { clock, logger, metrics, turns } = host;
+    const { clock, random, logger, metrics, turns, isOpenFor } = host;
     const scripts = new PrimaryScripts(clock);
     this.#host = host;
     this.#parts = {
@@ -42,21 +52,32 @@ export class RedisCalls {
       evaluator: new RoundEvaluator(clock),
       commits: new RoundCommits(host),
     };
-    this.#rounds = new Rounds(clock, (calls) => new Round(calls, this.#parts).run());
+    this.#rounds = new Rounds(clock, {
+      keysOf: (call) => lines.keysOf(call),
+      run: (members, keys) => lines.runRound(members, keys, (calls) => new Round(calls, this.#parts).run()),
+    });
+    const lines: Lines = new Lines(clock, this.#rounds, metrics.redisPlaces);
+    const placeOf = (write: PlaceWrite, sinceMs: number): Place => this.#placeOf(write, sinceMs);
+    this.#polls = new LinePolls({ clock, random, lines, commits: this.#parts.commits, isOpenFor, placeOf });
   }
 
   /** @throws ShiplogError with the codes of `Writes.execute`, or `prefix-required`. */
-  async execute(write: RedisWrite): Promise<RedisOutcome & { readonly evaluationMs: number }> {
+  async execute(write: RedisCallWrite): Promise<RedisOutcome & { readonly evaluationMs: number }> {
+    if (write.poll !== undefined) {
+      return { ...(await this.#polls.answer(write, write.poll)), evaluationMs: 0 };
+    }
     let call;
     try {
-      call = this.#admit(write);
+      if (!this.#host.isOpenFor(write)) throw new Declined('closed');
+      call = new RedisCall(write, this.#transactionsOf(write));
+      checkAdmission(call);
       this.#rounds.add(call);
     } catch (error) {
       if (!(error instanceof Declined)) throw error;
       call = new RedisCall(write, []);
       void this.#parts.commits.decline(call, error.reason);
     }
-    const outcome = await call.outcome.promise;
+    const outcome = await call.outcome;
     if (outcome.declined === undefined) {
       this.#host.metrics.redisTransactions.increment(call.transactions.length);
     }
@@ -64,36 +85,59 @@ export class RedisCalls {
   }
 
   stop(): Promise<void> {
+    this.#polls.endAll();
     return this.#parts.evaluator.stop();
   }
 
   /** @throws Declined. */
-  #admit(write: RedisWrite): RedisCall {
-    const { document, grant } = write;
+  #placeOf(placeWrite: PlaceWrite, sinceMs: number): Place {
+    const [transaction, ...others] = this.#transactionsOf(placeWrite.write);
+    const blocking = others.length === 0 ? blockingOf(transaction) : undefined;
+    if (blocking === undefined) throw new Declined('failed');
+    const place = new Place(placeWrite, transaction!, blocking, sinceMs);
+    checkAdmission(place);
+    return place;
+  }
+
+  /** @throws Declined. */
+  #transactionsOf(write: RedisWrite): Transaction[] {
+    const { version, transactions } = write.document;
     const isKnown =
-      document.version === EVALUATOR_VERSION &&
-      document.transactions.every(({ commands }) => commands.every(isCommand));
-    if (!isKnown || !this.#host.isOpenFor(write)) throw new Declined('closed');
+      version === EVALUATOR_VERSION && transactions.every(({ commands }) => commands.every(isCommand));
+    if (!isKnown) throw new Declined('closed');
     const { scripts } = this.#parts;
     scripts.checkBans([write]);
     scripts.learn(write);
-    const transactions = document.transactions.map(
-      ({ commands, watched, seed, respVersion, audience }): Transaction => ({
-        commands: commands.map((words) => scripts.resolve(words, write)),
-        watched: new Map(watched.map(([key, position]) => [key, position ?? undefined])),
-        seed,
-        version: respVersion,
-        audience,
-      }),
-    );
-    const call = new RedisCall(write, transactions);
-    if (call.scriptCount > REDIS_LIMITS.scriptsMax || call.keys.length > REDIS_LIMITS.keysMax) {
-      throw new Declined('too-large');
-    }
-    // A gateway settles a request with one of its keys, or else with the prefix. So its token has to cover those.
-    if (!call.queueKeys.every((key) => grant.covers(key))) throw new Declined('token');
-    for (const key of call.storedKeys) write.noteKey(key);
-    return call;
+    return transactions.map(({ commands, watched, seed, respVersion, audience, isDivisible }) => ({
+      commands: commands.map((words) => scripts.resolve(words, write)),
+      watched: new Map(watched.map(([key, position]) => [key, position ?? undefined])),
+      seed,
+      version: respVersion,
+      audience,
+      isDivisible,
+    }));
+  }
+}
+
+/** @throws Declined. */
+function checkAdmission({ write, scriptCount, queueKeys, storedKeys }: RedisCall): void {
+  if (scriptCount > REDIS_LIMITS.scriptsMax || storedKeys.length > REDIS_LIMITS.keysMax) {
+    throw new Declined('too-large');
+  }
+  // A gateway settles a request with one of its keys, or else with the prefix. So its token has to cover those.
+  if (!queueKeys.every((key) => write.grant.covers(key))) throw new Declined('token');
+  for (const key of storedKeys) write.noteKey(key);
+}
+
+/** Returns undefined unless the transaction is one valid command that waits. */
+function blockingOf(transaction: Transaction | undefined): Blocking | undefined {
+  if (transaction?.commands.length !== 1 || transaction.watched!.size > 0) return undefined;
+  const words = transaction.commands[0]!;
+  try {
+    return dataCommandOf(words).blocks?.(argumentsOf(words));
+  } catch (error) {
+    if (error instanceof ReplyError) return undefined;
+    throw error;
   }
 }
 

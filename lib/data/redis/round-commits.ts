@@ -41,16 +41,17 @@ export class RoundCommits {
    * Answers a call from the record of its earlier attempt. Returns false if reads show no such record.
    * @throws ShiplogError `not-primary`.
    */
-  replay({ write: { request }, outcome }: RedisCall): boolean {
+  replay(call: RedisCall): boolean {
+    const { request } = call.write;
     const { table } = this.target().engine;
     for (const id of [request.requestId, ...(request.aliasIds ?? [])]) {
       const record = table.idempotencyRecordOf(id);
       if (record === undefined) continue;
       try {
         checkIsRetry(request, record);
-        outcome.resolve({ text: record.outcome, isRecorded: true, lsn: record.lsn });
+        call.resolve({ text: record.outcome, isRecorded: true, lsn: record.lsn });
       } catch (error) {
-        outcome.reject(error);
+        call.reject(error);
       }
       return true;
     }
@@ -64,8 +65,7 @@ export class RoundCommits {
    * @throws Declined; the errors of `Writes.execute`.
    */
   async commit(
-    calls: readonly RedisCall[],
-    { operations, answers, writtenKeys, messageKeys }: RoundPlan,
+    { calls, operations, answers, writtenKeys, messageKeys }: RoundPlan,
     engine: Engine,
     reservation?: Reservation,
     declined?: DeclineReason,
@@ -108,8 +108,8 @@ export class RoundCommits {
       return result.index < 0 ? [] : [operations[result.index]!.operation.key];
     }
     const lsn = result.outcome === 'accepted' ? 'fill' : result.endLsn;
-    for (const [index, { outcome }] of calls.entries()) {
-      outcome.resolve({
+    for (const [index, call] of calls.entries()) {
+      call.resolve({
         text: answers[index]!.text,
         isRecorded: sharedBy[index]!.outcome !== undefined,
         lsn,
@@ -123,21 +123,26 @@ export class RoundCommits {
   async decline(call: RedisCall, reason: DeclineReason): Promise<void> {
     const text = JSON.stringify({ declined: reason });
     const answers = [{ text, recordText: text, hasWritten: false, returnsData: false }];
-    const plan = { operations: noChange(call.layout), answers, writtenKeys: [], messageKeys: [] };
+    const plan = {
+      calls: [call],
+      operations: noChange(call.layout),
+      answers,
+      writtenKeys: [],
+      messageKeys: [],
+    };
     try {
       if (this.replay(call)) return;
       this.#host.metrics.redisDeclined(reason).increment();
       if (!call.write.needsRecord) {
-        return call.outcome.resolve({ text, isRecorded: false, lsn: undefined, declined: reason });
+        return call.resolve({ text, isRecorded: false, lsn: undefined, declined: reason });
       }
       // Only the record of another attempt can make this commit fail.
-      const isRepeated =
-        (await this.commit([call], plan, this.target().engine, undefined, reason)) !== undefined;
+      const isRepeated = (await this.commit(plan, this.target().engine, undefined, reason)) !== undefined;
       if (isRepeated && !this.replay(call)) {
         throw new ShiplogError('overloaded', 'the request has a twin; try again');
       }
     } catch (error) {
-      call.outcome.reject(error);
+      call.reject(error);
     }
   }
 }

@@ -13,6 +13,8 @@ import { Declined, type RedisCall } from './redis-call.ts';
 import type { EvaluatedRound } from './round-evaluator.ts';
 
 export interface RoundPlan {
+  /** The calls that get an answer. A place that goes on waiting is not among them. */
+  readonly calls: readonly RedisCall[];
   /** There is at least one operation. Each row that the commands have looked at has a condition. */
   readonly operations: readonly ConditionalOperation[];
   readonly answers: readonly PlannedAnswer[];
@@ -36,7 +38,8 @@ export interface PlannedAnswer {
 export function planRound(calls: readonly RedisCall[], round: EvaluatedRound): RoundPlan {
   const { layout, write } = calls[0]!;
   checkDeclarations(calls, round);
-  const answers = answersOf(calls, round);
+  const answered = answersOf(calls, round);
+  const answers = [...answered.values()];
   const operations = operationsOf(layout, round);
   const channels = new ChannelLayout(write.document.channelPrefix);
   const messages = round.evaluation.messages.map((message) => channels.stored(message));
@@ -53,6 +56,7 @@ export function planRound(calls: readonly RedisCall[], round: EvaluatedRound): R
   const writtenKeys = Array.from(round.evaluation.writes.keys(), (key) => layout.storedKey(key));
   const messageKeys = messages.map(({ key }) => key);
   return {
+    calls: [...answered.keys()],
     operations: operations.length > 0 ? operations : noChange(layout),
     answers,
     writtenKeys,
@@ -75,13 +79,19 @@ function checkDeclarations(calls: readonly RedisCall[], { evaluation }: Evaluate
 }
 
 /** The warnings concern the whole round, so only the first call gets them. */
-function answersOf(calls: readonly RedisCall[], { evaluation, rows }: EvaluatedRound): PlannedAnswer[] {
+function answersOf(
+  calls: readonly RedisCall[],
+  { evaluation, rows }: EvaluatedRound,
+): Map<RedisCall, PlannedAnswer> {
   const { results, reports, warnings, writes, messages } = evaluation;
   const sizeWarnings = checkSizes(rows, writes, calls[0]!.write.document.collectionBytesMax);
   let end = 0;
-  return calls.map(({ transactions }, callIndex) => {
+  const answers = new Map<RedisCall, PlannedAnswer>();
+  for (const call of calls) {
+    const { transactions } = call;
     const start = end;
     end += transactions.length;
+    if (transactions[0]?.wait !== undefined && results[start] === undefined) continue;
     const own = reports.slice(start, end);
     const hits = own.reduce((sum, each) => sum + each.hits, 0);
     const misses = own.reduce((sum, each) => sum + each.misses, 0);
@@ -96,16 +106,17 @@ function answersOf(calls: readonly RedisCall[], { evaluation, rows }: EvaluatedR
       ...record,
       ...(hits > 0 && { hits }),
       ...(misses > 0 && { misses }),
-      ...(callIndex === 0 && warnings.size > 0 && { warnings: [...warnings] }),
-      ...(callIndex === 0 && sizeWarnings.length > 0 && { sizeWarnings }),
+      ...(answers.size === 0 && warnings.size > 0 && { warnings: [...warnings] }),
+      ...(answers.size === 0 && sizeWarnings.length > 0 && { sizeWarnings }),
     };
-    return {
+    answers.set(call, {
       text: JSON.stringify(answer),
       recordText: JSON.stringify(record),
       hasWritten: own.some(({ hasWritten }) => hasWritten),
       returnsData: own.some(({ returnsData }) => returnsData),
-    };
-  });
+    });
+  }
+  return answers;
 }
 
 function replyOf(reply: Reply, version: RespVersion): RedisReply {

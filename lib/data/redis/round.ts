@@ -11,6 +11,7 @@ import type { Reservation } from '../../write/loans/recall-gate.ts';
 import type { Turns } from '../../write/turns/turns.ts';
 import type { RedisWrite } from '../write-api.ts';
 import { REDIS_LIMITS } from './limits.ts';
+import { Place } from './line/place.ts';
 import type { PrimaryScripts } from './primary-scripts.ts';
 import { Declined, type RedisCall } from './redis-call.ts';
 import type { RoundCommits } from './round-commits.ts';
@@ -43,17 +44,25 @@ export class Round {
     this.#turnKeys = new Set(calls.flatMap(({ storedKeys }) => storedKeys));
   }
 
-  /** Gives each call its outcome or its error. Never rejects. */
+  /** Gives each call its outcome or its error, except the places that go on waiting. Never rejects. */
   async run(): Promise<void> {
     try {
       for (let attemptCount = 0; attemptCount < REDIS_LIMITS.attemptsMax; attemptCount += 1) {
-        this.#calls = this.#calls.filter((call) => !this.#parts.commits.replay(call));
-        if (this.#calls.length === 0 || (await this.#attempt())) return;
+        const isReplayed = (call: RedisCall): boolean =>
+          (call.mayHaveRecord || attemptCount > 0) && this.#parts.commits.replay(call);
+        this.#calls = this.#calls.filter((call) => !call.isAnswered && !isReplayed(call));
+        if (this.#calls.length > 0 && !(await this.#attempt())) continue;
+        for (const place of this.#places) place.noteWaiting();
+        return;
       }
       throw new Declined('contended');
     } catch (error) {
       await this.#recover(error);
     }
+  }
+
+  get #places(): Place[] {
+    return this.#calls.filter((call) => call instanceof Place);
   }
 
   get #scriptedWrites(): RedisWrite[] {
@@ -71,10 +80,11 @@ export class Round {
       if (this.#reservedKeys.size > 0) reservation = target.gate.reserve([...this.#reservedKeys]);
       if (reservation !== undefined) await reservation.ready;
       const plan = await this.#plan(target.engine);
+      if (plan.calls.length === 0) return true;
       const undeclared = plan.writtenKeys.filter((key) => !this.#turnKeys.has(key));
       for (const key of undeclared) this.#turnKeys.add(key);
       if (undeclared.some((key) => turns.isTaken(key))) return false;
-      const changedKeys = await commits.commit(this.#calls, plan, target.engine, reservation);
+      const changedKeys = await commits.commit(plan, target.engine, reservation);
       if (changedKeys === undefined) return true;
       for (const key of [...changedKeys, ...plan.writtenKeys]) this.#reservedKeys.add(key);
     } catch (error) {
@@ -106,17 +116,36 @@ export class Round {
 
   /** A round that fails is halved, so that only the call at fault is declined or refused. */
   async #recover(error: unknown): Promise<void> {
-    const calls = this.#calls;
+    const places = this.#places;
+    const calls = this.#calls.filter((call) => !(call instanceof Place));
+    const run = (part: readonly RedisCall[]): Promise<void> => new Round(part, this.#parts).run();
     if (isShiplogError(error) && refusalOf(error) === undefined) {
-      for (const call of calls) call.outcome.reject(error);
-    } else if (calls.length > 1 && !(error instanceof ScriptEnded)) {
-      await new Round(calls.slice(0, calls.length >> 1), this.#parts).run();
-      await new Round(calls.slice(calls.length >> 1), this.#parts).run();
-    } else if (isShiplogError(error)) calls[0]!.outcome.reject(error);
-    else {
-      const reason = this.#reasonFor(error);
-      await Promise.all(calls.map((call) => this.#parts.commits.decline(call, reason)));
-    }
+      for (const call of calls) call.reject(error);
+      for (const place of places) place.mayHaveRecord = true;
+    } else if (calls.length === 0) await this.#recoverPlaces(places, error);
+    else if (error instanceof ScriptEnded) await this.#decline(calls, error);
+    else if (calls.length > 1) {
+      await run([...calls.slice(0, calls.length >> 1), ...places]);
+      await run([...calls.slice(calls.length >> 1), ...places]);
+    } else if (places.length > 0) {
+      await run(places);
+      await run(calls);
+    } else if (isShiplogError(error)) calls[0]!.reject(error);
+    else await this.#decline(calls, error);
+  }
+
+  /** The gateway of the place at fault takes the element itself. Younger places would fail at it too, so they wait. */
+  async #recoverPlaces(places: readonly Place[], error: unknown): Promise<void> {
+    if (places.length <= 1) return this.#decline(places, error);
+    const older = places.slice(0, places.length >> 1);
+    await new Round(older, this.#parts).run();
+    if (older.some(({ isDeclined }) => isDeclined)) return;
+    await new Round(places.slice(older.length), this.#parts).run();
+  }
+
+  async #decline(calls: readonly RedisCall[], error: unknown): Promise<void> {
+    const reason = this.#reasonFor(error);
+    await Promise.all(calls.map((call) => this.#parts.commits.decline(call, reason)));
   }
 
   #reasonFor(error: unknown): DeclineReason {
@@ -129,6 +158,7 @@ export class Round {
       return 'script-limit';
     }
     if (error instanceof SplitAndRetry) return 'too-large';
+    if (isShiplogError(error)) return 'refused';
     logger.warn('Redis commands have failed on the primary, so their gateway runs them', {
       error: messageOf(error),
     });

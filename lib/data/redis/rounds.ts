@@ -8,21 +8,30 @@ import { REDIS_LIMITS } from './limits.ts';
 export interface RoundMember {
   readonly queueKeys: readonly string[];
   readonly scriptCount: number;
+  /** A call that has got its answer while it waited needs no round. */
+  readonly isAnswered?: boolean;
   mayShareWith(other: this): boolean;
+}
+
+export interface RoundHost<Call> {
+  /** Returns the keys that the round of a call needs. */
+  keysOf(call: Call): readonly string[];
+  /** Resolves when reads show the round's writes. It never rejects. */
+  run(calls: readonly Call[], keys: ReadonlySet<string>): Promise<void>;
 }
 
 export class Rounds<Call extends RoundMember> {
   readonly #clock: Pick<Clock, 'defer'>;
-  readonly #run: (calls: readonly Call[]) => Promise<void>;
+  readonly #host: RoundHost<Call>;
   /** The keys of the rounds that are running. */
   readonly #busyKeys = new Set<string>();
+  #urgent: Call[] = [];
   #waiting: Call[] = [];
   #isDue = false;
 
-  /** @param run resolves when reads show the round's writes. It never rejects. */
-  constructor(clock: Pick<Clock, 'defer'>, run: (calls: readonly Call[]) => Promise<void>) {
+  constructor(clock: Pick<Clock, 'defer'>, host: RoundHost<Call>) {
     this.#clock = clock;
-    this.#run = run;
+    this.#host = host;
   }
 
   add(call: Call): void {
@@ -30,22 +39,31 @@ export class Rounds<Call extends RoundMember> {
     this.#schedule();
   }
 
+  /** Adds a call ahead of all that `add` has brought. */
+  addFirst(call: Call): void {
+    this.#urgent.push(call);
+    this.#schedule();
+  }
+
   /** The calls that arrive in one turn of the event loop may share a round. */
   #schedule(): void {
-    if (this.#isDue || this.#waiting.length === 0) return;
+    if (this.#isDue || this.#urgent.length + this.#waiting.length === 0) return;
     this.#isDue = true;
     this.#clock.defer(() => {
       this.#isDue = false;
-      const { rounds, waiting } = planRounds(this.#waiting, this.#busyKeys);
-      this.#waiting = waiting;
-      for (const calls of rounds) void this.#start(calls);
+      const calls = [...this.#urgent, ...this.#waiting].filter(({ isAnswered }) => !isAnswered);
+      const keys = new Map(calls.map((call) => [call, this.#host.keysOf(call)]));
+      const { rounds, waiting } = planRounds(calls, this.#busyKeys, (call) => keys.get(call)!);
+      const urgent = new Set(this.#urgent);
+      this.#urgent = waiting.filter((call) => urgent.has(call));
+      this.#waiting = waiting.slice(this.#urgent.length);
+      for (const round of rounds) void this.#start(round, new Set(round.flatMap((call) => keys.get(call)!)));
     });
   }
 
-  async #start(calls: readonly Call[]): Promise<void> {
-    const keys = calls.flatMap(({ queueKeys }) => queueKeys);
+  async #start(calls: readonly Call[], keys: ReadonlySet<string>): Promise<void> {
     for (const key of keys) this.#busyKeys.add(key);
-    await this.#run(calls);
+    await this.#host.run(calls, keys);
     for (const key of keys) this.#busyKeys.delete(key);
     this.#schedule();
   }
@@ -55,15 +73,18 @@ export class Rounds<Call extends RoundMember> {
 export function planRounds<Call extends RoundMember>(
   calls: readonly Call[],
   busyKeys: ReadonlySet<string>,
+  keysOf = (call: Call): readonly string[] => call.queueKeys,
 ): { readonly rounds: Call[][]; readonly waiting: Call[] } {
   const rounds: Call[][] = [];
   const waiting: Call[] = [];
   /** Maps each key to the list that has its latest call. */
   const lists = new Map<string, Call[]>();
   const listFor = (call: Call): Call[] => {
-    if (call.queueKeys.some((key) => busyKeys.has(key))) return waiting;
+    if (keysOf(call).some((key) => busyKeys.has(key))) return waiting;
     const [earlier, ...others] = new Set(
-      call.queueKeys.map((key) => lists.get(key)).filter((list) => list !== undefined),
+      keysOf(call)
+        .map((key) => lists.get(key))
+        .filter((list) => list !== undefined),
     );
     if (earlier === undefined) return rounds[rounds.push([]) - 1]!;
     return others.length === 0 && earlier !== waiting && mayJoin(call, earlier) ? earlier : waiting;
@@ -71,7 +92,7 @@ export function planRounds<Call extends RoundMember>(
   for (const call of calls) {
     const list = listFor(call);
     list.push(call);
-    for (const key of call.queueKeys) lists.set(key, list);
+    for (const key of keysOf(call)) lists.set(key, list);
   }
   return { rounds, waiting };
 }

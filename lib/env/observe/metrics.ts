@@ -12,6 +12,10 @@ export interface ReadableCounter extends Counter {
   readonly total: number;
 }
 
+export interface Gauge {
+  add(count: number): void;
+}
+
 export interface Histogram {
   observe(value: number): void;
 }
@@ -36,6 +40,7 @@ export interface Metrics extends Instruments {
   callSeconds(call: string): BulkHistogram;
   /** Returns the counter of the gateways' requests that this node has declined for one reason. */
   redisDeclined(reason: string): Counter;
+  readonly redisPlaces: Gauge;
   /** Sets the function that supplies the gauges on each scrape. */
   readGaugesFrom(read: () => NodeGauges): void;
   /** Returns all metrics in Prometheus' text format. */

@@ -73,8 +73,14 @@ export function createMetrics({ clock, defaultMetrics }: PrometheusMetricsOption
     ],
   ]);
 
+  let placeCount = 0;
+  addSource('places', () => [
+    ['shiplog_redis_places', 'Places that gateways keep here for their blocked commands.', placeCount],
+  ]);
+
   return {
     ...instruments,
+    redisPlaces: { add: (count) => void (placeCount += count) },
     redisDeclined: (reason) => ({
       increment: (count = 1) => void declinedCounts.set(reason, (declinedCounts.get(reason) ?? 0) + count),
     }),

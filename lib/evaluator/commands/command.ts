@@ -50,11 +50,13 @@ export interface DataCommand extends CommandSpec {
   readonly blocks?: (args: Arguments) => Blocking | undefined;
 }
 
-/** What a gateway has to know of a command that may wait. The command's own `run` never waits, and replies nil. */
+/** What gateway and primary have to know of a command that may wait. The command's own `run` never waits, and replies nil. */
 export interface Blocking {
   /** The command waits for a member of this type in one of these keys. */
   readonly type: MarkedType;
   readonly keys: Words;
+  /** These arguments do the same as the given ones. Commands that differ only in their timeouts may share them. */
+  readonly args: Words;
   /** This is Infinity for a command that waits for ever. */
   readonly timeoutMs: number;
   /** A command that takes a member has this. It gets the strings of the reply, and returns a command that undoes it. */

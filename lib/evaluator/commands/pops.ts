@@ -91,6 +91,7 @@ function blockingPop(end: ListEnd): DataCommand {
     blocks: (args) => ({
       type: 'list',
       keys: args.slice(0, -1),
+      args: withoutTimeout(args),
       timeoutMs: parseTimeoutMs(args),
       undo: (keyAndElement) => [PUSH_AT[end], ...keyAndElement],
     }),
@@ -105,6 +106,10 @@ function fromFirstKey(args: Words, take: (key: Bytes) => readonly Reply[]): Repl
     if (taken.length > 0) return [key, ...taken];
   }
   return NULL_ARRAY;
+}
+
+function withoutTimeout(args: Words): Words {
+  return [...args.slice(0, -1), '0'];
 }
 
 /** The last argument is the timeout, in seconds. */
@@ -159,6 +164,7 @@ function blockingMove(arity: number, parse: (args: Arguments) => Move): DataComm
       return {
         type: 'list',
         keys: [source],
+        args: withoutTimeout(args),
         timeoutMs: parseTimeoutMs(args),
         undo: ([element]) => ['eval', UNDO_MOVE, '2', source, destination, PUSH_AT[from], count, element!],
       };
@@ -200,6 +206,7 @@ function blockingPopScored({ isHighest }: { readonly isHighest: boolean }): Data
     blocks: (args) => ({
       type: 'zset',
       keys: args.slice(0, -1),
+      args: withoutTimeout(args),
       timeoutMs: parseTimeoutMs(args),
       undo: ([key, name, score]) => ['zadd', key!, 'NX', score!, name!],
     }),

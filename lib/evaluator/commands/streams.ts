@@ -210,5 +210,11 @@ function blockingOfRead(args: Arguments): Blocking | undefined {
       ...ids.map((id, index) => pinnedId(id, replies[index]!)),
     ],
   };
-  return { type: 'stream', keys, timeoutMs, ...(ids.some((id) => id === '$' || id === '+') && { pinning }) };
+  return {
+    type: 'stream',
+    keys,
+    args,
+    timeoutMs,
+    ...(ids.some((id) => id === '$' || id === '+') && { pinning }),
+  };
 }

@@ -2,13 +2,14 @@
 import type { Take } from '../../protocol/redis-document.ts';
 import { SplitAndRetry } from '../resp/split-and-retry.ts';
 import type { Words } from '../resp/words.ts';
-import { type Bytes, type Reply, type RespVersion, sizeOfReply } from '../resp/reply.ts';
+import { type Bytes, type Reply, type RespVersion, isNil, sizeOfReply } from '../resp/reply.ts';
 import { keysOf } from '../commands/command.ts';
 import { dataCommandOf, runCommand } from '../commands/data-commands.ts';
 import { isEval } from '../lua/script-cache.ts';
 import { type Audience, type Counts, type Interpreter, type Rows, View } from '../view/view.ts';
 import { type Bounds, checkBounds, checkFitsBatch, checkReplyBytes } from '../view/bounds.ts';
 import { limitWarning } from './limit-warning.ts';
+import { type Wait, Waiters } from './waiters.ts';
 
 /** Each part is the JSON of the `Removal`s of one batch. */
 export interface BulkRemovals {
@@ -27,9 +28,10 @@ export interface Transaction {
   /** The protocol of the client, in which a thread encodes large replies. */
   readonly version?: RespVersion | undefined;
   readonly audience?: Audience | undefined;
+  readonly wait?: Wait | undefined;
 }
 
-/** One reply for each command, or undefined if a watched key has changed. */
+/** One reply for each command, or undefined if a watched key has changed, or a blocked command goes on waiting. */
 export type TransactionResult = Reply[] | undefined;
 
 /** Says what one transaction has done. */
@@ -82,6 +84,17 @@ interface Outcome {
 
 /** A command that may write is expected to reply with a status, a number or a few of those. */
 const SHORT_REPLY_BYTES = 40;
+const STILL_WAITING: Outcome = {
+  replies: undefined,
+  report: {
+    hits: 0,
+    misses: 0,
+    hasWritten: false,
+    hasUndeclaredWrites: false,
+    returnsData: false,
+    take: undefined,
+  },
+};
 
 /**
  * Runs the transactions one after another, so that each sees the writes of those before it.
@@ -100,7 +113,7 @@ export function evaluate(
     afterCommand?.();
   };
   try {
-    const outcomes = transactions.map((transaction) => runTransaction(view, transaction, noteReply));
+    const outcomes = runAll(view, transactions, noteReply);
     if (!view.isVoid) {
       view.encodeCollections();
       checkBounds(view);
@@ -114,21 +127,57 @@ export function evaluate(
   }
 }
 
-function runTransaction(
+function runAll(
   view: View,
-  { commands, watched, seed = 0, audience }: Transaction,
+  transactions: readonly Transaction[],
   noteReply: (bytes: number) => void,
-): Outcome {
-  view.audience = audience;
-  view.seed = seed;
-  view.counts = { hits: 0, misses: 0 };
-  view.hasTaken = false;
-  view.hasShortenedQueue = false;
-  view.hasPopped = false;
-  view.metLimit = undefined;
-  view.hasWritten = false;
-  view.hasUndeclaredWrites = false;
-  view.declaredKeys = commands.some(isEval) ? new Set(namedKeysOf(commands)) : undefined;
+): Outcome[] {
+  const outcomes = transactions.map(() => STILL_WAITING);
+  const waiters = new Waiters(view, transactions, (index) => {
+    // A waiter may run between two commands of a pipeline, which then goes on with its own state.
+    const interrupted = stateIn(view);
+    const outcome = runTransaction(view, transactions[index]!, noteReply);
+    Object.assign(view, interrupted);
+    if (isNil(outcome.replies![0]!)) return false;
+    outcomes[index] = outcome;
+    return true;
+  });
+  waiters.serveDue();
+  for (const [index, transaction] of transactions.entries()) {
+    if (transaction.wait !== undefined) continue;
+    outcomes[index] = runTransaction(view, transaction, (bytes) => {
+      noteReply(bytes);
+      if (transaction.isDivisible === true) waiters.serveChanged();
+    });
+    waiters.serveChanged();
+  }
+  return outcomes;
+}
+
+/** Returns the fields of a view that belong to the running transaction, as they are at its start. */
+function firstStateOf({ commands, seed = 0, audience }: Transaction): Partial<View> {
+  return {
+    audience,
+    seed,
+    counts: { hits: 0, misses: 0 },
+    hasTaken: false,
+    hasShortenedQueue: false,
+    hasPopped: false,
+    metLimit: undefined,
+    hasWritten: false,
+    hasUndeclaredWrites: false,
+    declaredKeys: commands.some(isEval) ? new Set(namedKeysOf(commands)) : undefined,
+  };
+}
+
+function stateIn(view: View): Partial<View> {
+  const names = Object.keys(firstStateOf({ commands: [] })) as (keyof View)[];
+  return Object.fromEntries(names.map((name) => [name, view[name]]));
+}
+
+function runTransaction(view: View, transaction: Transaction, noteReply: (bytes: number) => void): Outcome {
+  const { commands, watched } = transaction;
+  Object.assign(view, firstStateOf(transaction));
   let surplusBytes = 0;
   const run = (words: Words): Reply => {
     const reply = runCommand(view, words);

@@ -159,6 +159,8 @@ export class View {
   /** What the gateway should log, such as a script's call of a command that it lacks. */
   readonly warnings = new Set<Bytes>();
   readonly messages: Message[] = [];
+  /** While commands wait in this view, it notes here the keys that have got a new value. */
+  changedKeys: Set<Bytes> | undefined;
   audience: Audience | undefined;
   /** Each transaction has counts of its own. */
   counts: Counts = { hits: 0, misses: 0 };
@@ -561,6 +563,7 @@ export class View {
     if (!this.reads.has(key) && !this.writes.has(key)) this.heldBytes += key.length + ENTRY_BYTES;
     this.#checkDeclared(key);
     this.hasWritten = true;
+    this.changedKeys?.add(key);
     this.writes.set(key, item);
   }
 }

@@ -1,5 +1,7 @@
 /** `POST /redis` lets the primary evaluate a gateway's transactions. protocol/redis-document.ts has its messages. */
 import { ShiplogError } from '../../base/errors.ts';
+import type { PollWrite } from '../../data/write-api.ts';
+import type { LinePoll } from '../../protocol/line-document.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
 import { RECORD_HEADER, REDIS_BODY_BYTES_MAX } from '../../protocol/redis-document.ts';
 import { UsualAnswer, writtenKind } from '../answer/data-answer.ts';
@@ -29,18 +31,35 @@ function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
   const { head, grant } = request;
   // A body that has arrived with its head has passed no bound yet.
   if (body!.end - body!.start > BOUNDS.bytesMax) throw BOUNDS.tooLarge(`${body!.end - body!.start} bytes`);
-  const document = redisRequestIn(body!);
-  return () => ({
-    kind: 'redis',
-    document,
+  const { line, ...document } = redisRequestIn(body!);
+  const terms = {
     grant,
     durability: head.writing.durability,
+    noteKey: (key: string) => call.noteKey(key),
+  };
+  const pollOf = ({ places, ...poll }: LinePoll): PollWrite => ({
+    ...poll,
+    places: places.map(({ request: text, ...place }) => {
+      const placeBody = rangeOf(text);
+      const ids = call.idempotentRequestOf([placeBody], place.id)!;
+      return {
+        ...place,
+        write: { ...terms, document: redisRequestIn(placeBody), request: ids, needsRecord: false },
+      };
+    }),
+    caller: request.requester,
+  });
+  return () => ({
+    kind: 'redis',
+    ...terms,
+    document,
     request: call.idempotentRequestOf([body!])!,
     // A replica may repeat a forwarded request, and the gateway would not know of that attempt.
     needsRecord: head.isForwarded || head.headers[RECORD_HEADER] !== undefined,
-    noteKey: (key) => call.noteKey(key),
-    onResult: ({ text, isRecorded, ack, position, evaluationMs, declined }) => {
+    poll: line && pollOf(line),
+    onResult: ({ text, isRecorded, ack, position, evaluationMs, declined, heldMs = 0 }) => {
       request.redis = { evaluationMs, declined };
+      request.beganMs += heldMs;
       const response = rangeOf(`{"isRecorded":${isRecorded},"answer":${text}}\n`);
       call.respond(
         new UsualAnswer(writtenKind(ack, 'json'), position ?? call.visiblePosition(), undefined, response),

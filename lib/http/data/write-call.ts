@@ -118,8 +118,11 @@ export class WriteCall implements PlainSetListener, ForwardListener {
   }
 
   /** Returns what identifies this write across retries, or undefined if it has no idempotency key. */
-  idempotentRequestOf(content: RequestContent): AliasedRequest | undefined {
-    const { idempotencyKey, head, grant } = this.request;
+  idempotentRequestOf(
+    content: RequestContent,
+    idempotencyKey = this.request.idempotencyKey,
+  ): AliasedRequest | undefined {
+    const { head, grant } = this.request;
     if (idempotencyKey === undefined) return undefined;
     const form = this.#calls.node.writes.mayOrderRequestIds() ? 'ordered' : 'hashed';
     return idempotentRequestOf(idempotencyKey, head, content, form, grant.namespace);

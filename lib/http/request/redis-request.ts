@@ -2,6 +2,7 @@
 import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { type DocumentShape, type JsonObject, parseJsonObject } from '../../protocol/json-document.ts';
+import { type LinePoll, POLL_PLACES_MAX } from '../../protocol/line-document.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
 import { PAGE_MARK } from '../../protocol/pages.ts';
 import {
@@ -12,12 +13,17 @@ import {
 } from '../../protocol/redis-document.ts';
 
 const SHAPE: DocumentShape = { depthMax: 6, entriesMax: REDIS_BODY_BYTES_MAX / 2 };
+const PLACE_ID = /^[\w.-]{1,255}$/;
 const NOT_BYTES = /[\u0100-\uffff]/;
 /** The stored form of a long key needs room behind the prefix. */
 const PREFIX_BYTES_MAX = LIMITS.keyBytesMax - 128;
 
 /** @throws ShiplogError `bad-request`, or the errors of `parseJsonObject`. */
-export function redisRequestIn({ bytes, start, end }: ByteRange): RedisRequest {
+export function redisRequestIn({
+  bytes,
+  start,
+  end,
+}: ByteRange): RedisRequest & { readonly line?: LinePoll } {
   const body = parseJsonObject(bytes.subarray(start, end), 'the body', SHAPE);
   if (!isRequest(body)) throw new ShiplogError('bad-request', "the body is not a gateway's request");
   return body as unknown as RedisRequest;
@@ -34,6 +40,7 @@ function isRequest(body: JsonObject): boolean {
     role = 'sender',
     transactions,
     scripts = [],
+    line,
   } = body;
   return (
     isIntegerIn(version, 1, Number.MAX_SAFE_INTEGER) &&
@@ -44,7 +51,30 @@ function isRequest(body: JsonObject): boolean {
     isIntegerIn(collectionBytesMax, 1, 4 * LIMITS.valueBytesMax) &&
     isQueueRole(role) &&
     isListOf(transactions, isTransaction) &&
-    isListOf(scripts, isBytes)
+    isListOf(scripts, isBytes) &&
+    (line === undefined || isPoll(line))
+  );
+}
+
+function isPoll(value: unknown): boolean {
+  const { session, number, places, withdrawals } = (value ?? {}) as JsonObject;
+  return (
+    isBytes(session) &&
+    isIntegerIn(number, 0, Number.MAX_SAFE_INTEGER) &&
+    isListOf(places, isPlace) &&
+    places.length <= POLL_PLACES_MAX &&
+    isListOf(withdrawals, isBytes)
+  );
+}
+
+function isPlace(value: unknown): boolean {
+  const { id, request, waitedMs, isRepeated } = (value ?? {}) as JsonObject;
+  return (
+    typeof id === 'string' &&
+    PLACE_ID.test(id) &&
+    isBytes(request) &&
+    isIntegerIn(waitedMs, 0, Number.MAX_SAFE_INTEGER) &&
+    typeof isRepeated === 'boolean'
   );
 }
 
@@ -55,6 +85,7 @@ function isTransaction(value: unknown): boolean {
     seed,
     respVersion,
     audience,
+    isDivisible = true,
     declaresWrites = true,
   } = (value ?? {}) as JsonObject;
   return (
@@ -62,6 +93,7 @@ function isTransaction(value: unknown): boolean {
     isListOf(watched, isWatch) &&
     isIntegerIn(seed, 0, 2 ** 31) &&
     (respVersion === 2 || respVersion === 3) &&
+    isDivisible === true &&
     declaresWrites === true &&
     (audience === undefined || isAudience(audience))
   );

@@ -4,7 +4,7 @@
  */
 import { messageOf, refusalOf } from '../../base/errors.ts';
 import { type ShiplogError, isShiplogError } from '../../client/index.ts';
-import { type Clock, nextTurn, sleep } from '../../env/time/clock.ts';
+import { type Clock, sleep } from '../../env/time/clock.ts';
 import { type Reply, ReplyError, isErrorReply } from '../../evaluator/resp/reply.ts';
 import { SplitAndRetry } from '../../evaluator/resp/split-and-retry.ts';
 import type { Words } from '../../evaluator/resp/words.ts';
@@ -37,7 +37,6 @@ export class FollowedCalls {
   readonly #callers = new Set<Caller>();
   /** The calls and returns that have not ended. */
   readonly #pending = new Set<Promise<unknown>>();
-  readonly #returns: { readonly words: Words; readonly database: Database }[] = [];
   #hasGivenUp = false;
 
   constructor(parts: FollowParts) {
@@ -69,16 +68,17 @@ export class FollowedCalls {
     return { replies, withdraw };
   }
 
-  /** Takes over a call whose client has stopped waiting. `undoOf` returns the command that puts back what it took. */
-  adopt(call: FollowedCall, database: Database, undoOf: (reply: Reply) => Words | undefined): void {
-    call.withdraw();
-    const undo = ([reply]: readonly Reply[]): void => {
-      const words = undoOf(reply!);
-      if (words === undefined || this.#returns.push({ words, database }) > 1) return;
-      this.#track(nextTurn(this.#parts.clock).then(() => this.#returnAll()));
-    };
-    // A call that has failed has taken nothing, or has reported its loss.
-    this.#track(call.replies.then(undo, () => {}));
+  /**
+   * Runs commands that undo pops, in this order, until the cluster takes them.
+   * @returns a promise for their first attempt. Workers must not wait any longer, because only they may make room.
+   */
+  putBack(undos: readonly Words[], database: Database): Promise<unknown> {
+    const firstCalls = undos.map((words) => {
+      const call = this.start({ commands: [words] }, database);
+      this.#track(this.#return(call, words, database));
+      return call.replies;
+    });
+    return Promise.allSettled(firstCalls);
   }
 
   /**
@@ -123,18 +123,12 @@ export class FollowedCalls {
     }
   }
 
-  /** The members go back in the reverse order of their pops, which restores the order of their list. */
-  async #returnAll(): Promise<void> {
-    const returns = this.#returns.splice(0).reverse();
-    await Promise.all(returns.map(({ words, database }) => this.#return(words, database)));
-  }
-
   /** Tries until the cluster takes the command, for instance after an outage or a full quota. */
-  async #return(words: Words, database: Database): Promise<void> {
+  async #return(first: FollowedCall, words: Words, database: Database): Promise<void> {
     const { clock, stats, warn } = this.#parts;
-    while (!this.#hasGivenUp) {
+    for (let call = first; ; call = this.start({ commands: [words] }, database)) {
       try {
-        const [reply] = await this.start({ commands: [words] }, database).replies;
+        const [reply] = await call.replies;
         if (isErrorReply(reply!)) return this.#noteLoss(reply.error);
         stats.counts.returnedElements += 1;
         return;
@@ -142,9 +136,9 @@ export class FollowedCalls {
         if (isUnknownOutcome(error)) return;
         warn(`an element whose client has left can't go back yet: ${messageOf(error)}`);
         await sleep(clock, RETRY_MS);
+        if (this.#hasGivenUp) return this.#noteLoss('the gateway has stopped');
       }
     }
-    this.#noteLoss('the gateway has stopped');
   }
 
   #noteLoss(cause: unknown): void {

@@ -3,11 +3,17 @@
  * error would end the worker, and might lose the task. So these transactions wait as BRPOP does.
  */
 import { nameOf } from '../../evaluator/commands/command.ts';
-import type { Reply } from '../../evaluator/resp/reply.ts';
+import type { Reply, RespVersion } from '../../evaluator/resp/reply.ts';
 import type { Words } from '../../evaluator/resp/words.ts';
 import type { Caller } from '../caller.ts';
-import type { BlockedClient } from './blocked-command.ts';
+import type { Database } from '../store/database.ts';
 import type { FollowedCalls } from './followed-calls.ts';
+
+interface BlockedClient {
+  readonly database: Database;
+  readonly version: RespVersion;
+  readonly interrupted: AbortSignal;
+}
 
 /** The keys may have a prefix, which Celery calls `global_keyprefix`. */
 export function isTaskNote(commands: readonly Words[]): boolean {

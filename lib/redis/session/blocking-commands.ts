@@ -21,10 +21,11 @@ async function serve(session: Session, command: DataCommand, name: string, args:
   const words = [name, ...args];
   const blocking = command.blocks!(args);
   if (blocking === undefined) return (await session.execute({ commands: [words] }))![0]!;
-  const client = { database, version, interrupted: connection.interrupted };
+  const blocked = new BlockedCommand(name, blocking, database, version);
+  const waiting = context.waitingRoom.wait(blocked, connection.interrupted);
   session.isBlocked = true;
   // The wait does not count against the timeout of the commands behind this one.
-  const reply = await new BlockedCommand(words, blocking, client, context).run().finally(() => {
+  const reply = await waiting.finally(() => {
     session.isBlocked = false;
     caller.noteProgress();
   });

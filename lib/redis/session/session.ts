@@ -1,4 +1,5 @@
-import type { BlockingParts } from '../blocking/blocked-command.ts';
+import type { LineParts } from '../blocking/line.ts';
+import type { WaitingRoom } from '../blocking/waiting-room.ts';
 import type { Caller } from '../caller.ts';
 import type { DecodeCache } from '../../evaluator/stored/decode-cache.ts';
 import type { SizeWatch } from '../transactions/size-watch.ts';
@@ -32,7 +33,8 @@ import type { Listing, ListingRequest } from '../../evaluator/view/view.ts';
 import { WORKER_TIMEOUT_MS, outlastOutage, takesJob, takesJobInScript } from './workers.ts';
 
 /** What all sessions of a gateway share. */
-export interface GatewayContext extends BlockingParts {
+export interface GatewayContext extends LineParts {
+  readonly waitingRoom: WaitingRoom;
   readonly version: string;
   /** Names this gateway for people. */
   readonly name: string;

@@ -156,6 +156,18 @@ export class Cluster {
     return count;
   }
 
+  /** Asks with a batch that writes nothing. */
+  takesWrites(): Promise<boolean> {
+    return this.countCopies(0, { timeout: PROBE_TIMEOUT, signal: this.#parts.closed }).then(
+      () => true,
+      () => false,
+    );
+  }
+
+  hasGivenUp(keys: readonly string[]): boolean {
+    return this.#client.hasGivenUp(keys);
+  }
+
   /** Resolves when no earlier write of these keys can land any more. */
   async settle(keys: readonly string[] | { readonly prefix: string }, options: CallOptions): Promise<void> {
     if (this.writes.isAvailable) return this.#client.settle(keys, options);

@@ -93,6 +93,13 @@ export class KeyQueues<Job extends QueuedJob> {
     return [...this.#withdraw(reservation), ...this.#heldBack];
   }
 
+  /** Returns true if a client that may have left has a write in the queue of one of these keys. */
+  hasAbandoned(keys: readonly string[]): boolean {
+    const isAbandoned = (place: Job | Reservation): boolean =>
+      place instanceof Reservation || this.#abandoned.has(place);
+    return keys.some((key) => this.#queues.get(key)?.some(isAbandoned));
+  }
+
   /** Returns the ends of the reservations that come before this caller's next command. */
   reservationsAhead(caller: object): Promise<void>[] {
     const ticket = this.#reservations.get(caller)?.ticket ?? Infinity;

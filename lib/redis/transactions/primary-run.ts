@@ -10,6 +10,7 @@ import {
   type RedisResults,
   type RedisTransaction,
 } from '../../protocol/redis-document.ts';
+import type { Database } from '../store/database.ts';
 import type { GroupParts } from './group-parts.ts';
 import { type Job, isAwaited, mayFill, roleOf, sendFor } from './job.ts';
 
@@ -84,26 +85,37 @@ function undeclaredPrefixOf(jobs: readonly Job[]): string | undefined {
   return jobs.some((job) => job.publishes) ? cluster.channels.layout.prefix : undefined;
 }
 
-function requestOf(
-  jobs: readonly Job[],
-  { cluster, leafBytes, sizeWatch, scripts }: GroupParts,
-  { allowsPages, sendsScripts }: { readonly allowsPages: boolean; readonly sendsScripts: boolean },
-): RedisRequest {
+/** Returns the fields that all requests for one database have in common. */
+export function requestHeadOf(
+  { layout }: Database,
+  { cluster, leafBytes, sizeWatch }: GroupParts,
+  allowsPages: boolean,
+): Omit<RedisRequest, 'transactions'> {
   return {
     version: EVALUATOR_VERSION,
-    prefix: jobs[0]!.database.layout.prefix,
+    prefix: layout.prefix,
     channelPrefix: cluster.channels.layout.prefix,
     allowsPages,
     leafBytes,
     collectionBytesMax: sizeWatch.bytesMax,
+  };
+}
+
+function requestOf(
+  jobs: readonly Job[],
+  parts: GroupParts,
+  { allowsPages, sendsScripts }: { readonly allowsPages: boolean; readonly sendsScripts: boolean },
+): RedisRequest {
+  return {
+    ...requestHeadOf(jobs[0]!.database, parts, allowsPages),
     role: roleOf(jobs),
-    transactions: jobs.map((job) => transactionOf(job, scripts)),
+    transactions: jobs.map((job) => transactionOf(job, parts.scripts)),
     scripts: sendsScripts ? sourcesOf(jobs) : undefined,
   };
 }
 
 function transactionOf(job: Job, scripts: ScriptCache): RedisTransaction {
-  const { commands, watched = [], seed = 0, version = 2, audience } = job.transaction;
+  const { commands, watched = [], seed = 0, version = 2, audience, isDivisible } = job.transaction;
   const withSha = (words: Words): Words => (isEval(words) ? words.with(1, scripts.shaOf(words[1]!)) : words);
   return {
     commands: commands.map(withSha),
@@ -111,6 +123,7 @@ function transactionOf(job: Job, scripts: ScriptCache): RedisTransaction {
     seed,
     respVersion: version,
     audience,
+    isDivisible: isDivisible || undefined,
     declaresWrites: declaresWrites(job) || undefined,
   };
 }

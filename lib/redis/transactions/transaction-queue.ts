@@ -8,7 +8,7 @@
 import { assert } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
 import type { Caller } from '../caller.ts';
-import { sizeOfWords } from '../../evaluator/resp/words.ts';
+import { type Words, sizeOfWords } from '../../evaluator/resp/words.ts';
 import type { Database } from '../store/database.ts';
 import type { Transaction, TransactionResult } from '../../evaluator/run/evaluate.ts';
 import { JobGroup } from './job-group.ts';
@@ -62,6 +62,12 @@ export class TransactionQueue {
 
   release(caller: Caller): void {
     this.#considerAll(this.#keyQueues.release(caller));
+  }
+
+  /** Returns true if a write of these keys may be on its way although its client has left. */
+  hasAbandoned({ layout, cluster }: Database, keys: Words): boolean {
+    const isQueued = this.#keyQueues.hasAbandoned(keys.map((key) => layout.prefix + key));
+    return isQueued || cluster.hasGivenUp(keys.map((key) => layout.storedKey(key)));
   }
 
   /** A write that does not pass through this queue calls this first. @throws the errors of `Caller.wait`. */

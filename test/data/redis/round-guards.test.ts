@@ -25,8 +25,14 @@ describe('a round of Redis commands', () => {
     const write = { document: documentOf([]), grant: Grant.ANONYMOUS, durability: {}, request: newRequest() };
     const call = new RedisCall(write as unknown as RedisWrite, []);
     const answers = [{ text: '', recordText: '', hasWritten: true, returnsData: false }];
-    const plan = { operations: noChange(call.layout), answers, writtenKeys: [], messageKeys: [] };
-    const failure = await commits.commit([call], plan, {} as Engine).catch((error: unknown) => error);
+    const plan = {
+      calls: [call],
+      operations: noChange(call.layout),
+      answers,
+      writtenKeys: [],
+      messageKeys: [],
+    };
+    const failure = await commits.commit(plan, {} as Engine).catch((error: unknown) => error);
     expect(failure).to.have.property('code', 'not-primary');
   });
 

@@ -1,0 +1,149 @@
+/** Answers the polls of gateways: it puts their places into the lines, and returns the outcomes. */
+import { ShiplogError, isShiplogError } from '../../../base/errors.ts';
+import { KIB } from '../../../base/limits.ts';
+import { type Random, randomId } from '../../../env/random.ts';
+import type { Clock } from '../../../env/time/clock.ts';
+import type { Engine } from '../../../storage/engine.ts';
+import type { KeyGrant, PlaceWrite, PollWrite, RedisWrite } from '../../write-api.ts';
+import { REDIS_LIMITS } from '../limits.ts';
+import { Declined, RedisCall, type RedisOutcome } from '../redis-call.ts';
+import type { RoundCommits } from '../round-commits.ts';
+import { LineSession, type NamedOutcome } from './line-session.ts';
+import type { Lines } from './lines.ts';
+import type { Place } from './place.ts';
+
+export interface PollParts {
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly lines: Lines;
+  readonly commits: Pick<RoundCommits, 'target' | 'decline'>;
+  readonly isOpenFor: (write: RedisWrite) => boolean;
+  /** @throws Declined. */
+  readonly placeOf: (write: PlaceWrite, sinceMs: number) => Place;
+}
+
+/** A session or a place takes about this much memory on top of its request. */
+const ENTRY_BYTES = 2 * KIB;
+const FAILED: RedisOutcome = { text: '{"declined":"failed"}', isRecorded: false, lsn: undefined };
+
+export class LinePolls {
+  readonly #parts: PollParts;
+  readonly #sessions = new Map<string, LineSession>();
+  /** The memory that the sessions and places of each token take. */
+  readonly #usedBytes = new WeakMap<KeyGrant, number>();
+  #followed: { readonly engine: Engine; readonly stop: () => void } | undefined;
+
+  constructor(parts: PollParts) {
+    this.#parts = parts;
+  }
+
+  /** @throws ShiplogError `not-primary` or `overloaded`. */
+  async answer(write: RedisWrite, poll: PollWrite): Promise<RedisOutcome> {
+    const { engine } = this.#parts.commits.target();
+    if (this.#followed?.engine !== engine) this.endAll();
+    const session = this.#sessions.get(poll.session);
+    if (session === undefined || !(await session.takeTurn(poll.number))) {
+      return answerOf(this.#open(write.grant, engine), [], engine);
+    }
+    // A gateway that has got a new token takes new places, so that none outlives the old token's rights.
+    const isOpen = this.#parts.isOpenFor(write);
+    for (const place of session.places.values()) {
+      if (!isOpen) this.#parts.lines.withdraw(place, 'closed');
+      else if (place.write.grant !== write.grant) this.#parts.lines.withdraw(place, 'withdrawn');
+    }
+    for (const each of poll.places) this.#present(each, session, isOpen, engine);
+    for (const id of poll.withdrawals) {
+      const place = session.places.get(id);
+      if (place !== undefined) this.#parts.lines.withdraw(place, 'withdrawn');
+    }
+    const { clock } = this.#parts;
+    const startMs = clock.monotonicMs();
+    const outcomes = await session.nextOutcomes(poll.caller);
+    const answer = session.isEnded ? answerOf('', [], engine) : answerOf(poll.session, outcomes, engine);
+    return { ...answer, heldMs: clock.monotonicMs() - startMs };
+  }
+
+  endAll(): void {
+    for (const session of this.#sessions.values()) session.end();
+  }
+
+  /** Returns the id of a new session. */
+  #open(grant: KeyGrant, engine: Engine): string {
+    if (!this.#hasRoom(grant)) {
+      throw new ShiplogError('overloaded', 'this token has too many blocked commands');
+    }
+    const id = randomId(this.#parts.random);
+    const onEnd = (): void => {
+      this.#count(grant, -ENTRY_BYTES);
+      this.#sessions.delete(id);
+      if (this.#sessions.size > 0) return;
+      this.#followed!.stop();
+      this.#followed = undefined;
+    };
+    this.#count(grant, ENTRY_BYTES);
+    this.#sessions.set(id, new LineSession(this.#parts.clock, onEnd));
+    this.#followed ??= {
+      engine,
+      stop: engine.committer.onCommitted((batches) => {
+        // A node that leads again later must not serve the places that its successor has ended.
+        if (this.#isPrimary()) this.#parts.lines.noteCommit(batches);
+        else this.endAll();
+      }),
+    };
+    return id;
+  }
+
+  #present(placeWrite: PlaceWrite, session: LineSession, isOpen: boolean, engine: Engine): void {
+    const { lines, commits, placeOf } = this.#parts;
+    const { id, write, waitedMs } = placeWrite;
+    if (session.places.has(id)) return;
+    let call: RedisCall;
+    try {
+      const place = (call = placeOf(placeWrite, session.sinceMsOf(waitedMs)));
+      const bytes = ENTRY_BYTES + 2 * place.bytes;
+      const refusal = isOpen ? (this.#hasRoom(write.grant) ? undefined : 'too-large') : 'closed';
+      this.#count(write.grant, bytes);
+      void Promise.allSettled([place.outcome]).then(() => this.#count(write.grant, -bytes));
+      session.places.set(id, place);
+      lines.enter(place, engine);
+      if (refusal !== undefined) lines.withdraw(place, refusal);
+    } catch (error) {
+      if (!(error instanceof Declined)) throw error;
+      call = new RedisCall(write, []);
+      void commits.decline(call, error.reason);
+    }
+    call.outcome.then(
+      (outcome) => session.noteOutcome(id, outcome),
+      // Only a node that has lost its role does not know whether the place has a record.
+      (error: unknown) =>
+        isShiplogError(error, 'not-primary') ? session.end() : session.noteOutcome(id, FAILED),
+    );
+  }
+
+  #isPrimary(): boolean {
+    try {
+      return this.#parts.commits.target().engine === this.#followed?.engine;
+    } catch {
+      return false;
+    }
+  }
+
+  #hasRoom(grant: KeyGrant): boolean {
+    return (this.#usedBytes.get(grant) ?? 0) < REDIS_LIMITS.placeBytesPerTokenMax;
+  }
+
+  #count(grant: KeyGrant, bytes: number): void {
+    this.#usedBytes.set(grant, (this.#usedBytes.get(grant) ?? 0) + bytes);
+  }
+}
+
+/** An outcome without a record rests on all that reads show, so it waits like a read while the primary is in doubt. */
+function answerOf(session: string, outcomes: readonly NamedOutcome[], engine: Engine): RedisOutcome {
+  const lsns = outcomes.map(([, { lsn }]) => (typeof lsn === 'number' ? lsn : engine.visibleLsn));
+  const texts = outcomes.map(([id, { text }]) => `[${JSON.stringify(id)},${text}]`);
+  return {
+    text: `{"session":"${session}","outcomes":[${texts.join()}]}`,
+    isRecorded: outcomes.some(([, { isRecorded }]) => isRecorded),
+    lsn: outcomes.length > 0 ? Math.max(...lsns) : undefined,
+  };
+}

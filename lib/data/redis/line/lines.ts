@@ -1,0 +1,151 @@
+/** Keeps a line of places for each key, and decides which places a round serves. lib/redis/blocking/README.md has the rules. */
+import type { Gauge } from '../../../env/observe/metrics.ts';
+import type { Clock } from '../../../env/time/clock.ts';
+import type { Bytes } from '../../../evaluator/resp/reply.ts';
+import { OperationCursor } from '../../../protocol/operation-codec.ts';
+import type { Batch } from '../../../protocol/operation.ts';
+import type { Engine } from '../../../storage/engine.ts';
+import { REDIS_LIMITS } from '../limits.ts';
+import type { RedisCall } from '../redis-call.ts';
+import type { Rounds } from '../rounds.ts';
+import { Place } from './place.ts';
+
+/** A place whose round has failed looks again after this time. */
+const RETRY_MS = 250;
+
+export class Lines {
+  readonly #clock: Clock;
+  readonly #rounds: Pick<Rounds<RedisCall>, 'add' | 'addFirst'>;
+  readonly #placeCount: Gauge;
+  /** The places of each stored key. The oldest comes first. */
+  readonly #lines = new Map<string, Place[]>();
+
+  constructor(clock: Clock, rounds: Pick<Rounds<RedisCall>, 'add' | 'addFirst'>, placeCount: Gauge) {
+    this.#clock = clock;
+    this.#rounds = rounds;
+    this.#placeCount = placeCount;
+  }
+
+  /** The place begins with a look, unless its keys are plainly missing. It leaves when it has an outcome. */
+  enter(place: Place, engine: Engine): void {
+    this.#placeCount.add(1);
+    for (const key of place.lineKeys) {
+      const line = this.#lines.get(key) ?? [];
+      line.splice(line.findLastIndex(({ sinceMs }) => sinceMs <= place.sinceMs) + 1, 0, place);
+      this.#lines.set(key, line);
+    }
+    place.onAnswered = () => this.#leave(place);
+    if (!place.mayHaveRecord && areMissing(place.lineKeys, engine)) return place.noteWaiting();
+    place.isDue = true;
+    this.#rounds.add(place);
+  }
+
+  /** Ends a place without a reply, unless the round that it is in or waits for gives it one. */
+  withdraw(place: Place, ending: NonNullable<Place['ending']>): void {
+    place.ending ??= ending;
+    this.#endIfWithdrawn(place);
+  }
+
+  /** Makes the places of each key that these batches put look again, whoever has written it. */
+  noteCommit(batches: readonly Batch[]): void {
+    if (this.#lines.size === 0) return;
+    for (const { payload } of batches) {
+      for (const operation = new OperationCursor(payload); operation.next();) {
+        if (!operation.isPut && !operation.isRenewal) continue;
+        const key = payload.toString('utf8', operation.keyStart, operation.valueStart);
+        this.#lines.get(key)?.forEach((place) => this.#makeDue(place));
+      }
+    }
+  }
+
+  /** Returns the keys that a round needs for this call: its own, and those of the places that it may serve. */
+  keysOf({ queueKeys }: RedisCall): readonly string[] {
+    if (!queueKeys.some((key) => this.#lines.has(key))) return queueKeys;
+    const keys = new Set(queueKeys);
+    const places = new Set<Place>();
+    for (const key of keys) {
+      for (const place of this.#lines.get(key) ?? []) {
+        if (places.add(place).size > REDIS_LIMITS.companionsMax) return [...keys];
+        for (const each of place.queueKeys) keys.add(each);
+      }
+    }
+    return [...keys];
+  }
+
+  /**
+   * Runs a round for these calls, together with the oldest places of its keys.
+   * @param run gets the places behind the other calls, in the order of their age.
+   */
+  async runRound(
+    members: readonly RedisCall[],
+    keys: ReadonlySet<string>,
+    run: (calls: readonly RedisCall[]) => Promise<void>,
+  ): Promise<void> {
+    const servedKeys = this.#placesFor(members, keys);
+    if (servedKeys.size === 0) return run(members);
+    const places = [...servedKeys.keys()].sort((one, other) => one.sinceMs - other.sinceMs);
+    for (const place of places) place.enterRound(servedKeys.get(place)!);
+    await run([...members.filter((call) => !(call instanceof Place)), ...places]);
+    for (const place of places) this.#leaveRound(place);
+  }
+
+  /** Returns the places of a round, each with the keys from which it may be served. None overtakes an older place. */
+  #placesFor(members: readonly RedisCall[], keys: ReadonlySet<string>): Map<Place, readonly Bytes[]> {
+    const due = members.filter((call) => call instanceof Place);
+    const companions = new Map<Place, Set<string>>();
+    const mayJoin = (place: Place): boolean =>
+      !place.isDue &&
+      companions.size < REDIS_LIMITS.companionsMax &&
+      place.mayShareWith(members[0]!) &&
+      place.queueKeys.every((key) => keys.has(key));
+    for (const key of keys) {
+      for (const place of this.#lines.get(key) ?? []) {
+        if (due.includes(place)) continue;
+        if (!companions.has(place) && !mayJoin(place)) break;
+        companions.set(place, (companions.get(place) ?? new Set()).add(key));
+      }
+    }
+    const servedKeys = new Map<Place, readonly Bytes[]>(due.map((place) => [place, place.blocking.keys]));
+    for (const [place, storedKeys] of companions) {
+      const isAtFront = (key: Bytes): boolean => storedKeys.has(place.layout.storedKey(key));
+      servedKeys.set(place, place.blocking.keys.filter(isAtFront));
+    }
+    return servedKeys;
+  }
+
+  #leaveRound(place: Place): void {
+    place.isInRound = false;
+    this.#endIfWithdrawn(place);
+    if (place.isAnswered || (!place.owesLook && !place.mayHaveRecord)) return;
+    this.#clock.setTimer(RETRY_MS, () => this.#makeDue(place));
+  }
+
+  #makeDue(place: Place): void {
+    if (place.isDue || place.isAnswered) return;
+    place.isDue = true;
+    this.#rounds.addFirst(place);
+  }
+
+  #endIfWithdrawn(place: Place): void {
+    const { ending, isDue, isInRound, mayHaveRecord } = place;
+    if (ending === undefined || isDue || isInRound || mayHaveRecord) return;
+    const text = JSON.stringify(ending === 'withdrawn' ? null : { declined: ending });
+    place.resolve({ text, isRecorded: false, lsn: undefined });
+  }
+
+  #leave(place: Place): void {
+    this.#placeCount.add(-1);
+    for (const key of place.lineKeys) {
+      const line = this.#lines.get(key)!;
+      line.splice(line.indexOf(place), 1);
+      if (line.length === 0) this.#lines.delete(key);
+    }
+  }
+}
+
+/** Returns false if only the disk could tell. */
+function areMissing(keys: readonly string[], engine: Engine): boolean {
+  const prefetching = engine.prefetchFromDisk(keys);
+  prefetching?.catch(() => {});
+  return prefetching === undefined && keys.every((key) => engine.table.get(key) === undefined);
+}

@@ -1,0 +1,51 @@
+import type { Blocking } from '../../../evaluator/commands/command.ts';
+import type { Words } from '../../../evaluator/resp/words.ts';
+import type { Transaction } from '../../../evaluator/run/evaluate.ts';
+import type { DeclineReason } from '../../../protocol/redis-document.ts';
+import type { PlaceWrite } from '../../write-api.ts';
+import { RedisCall } from '../redis-call.ts';
+
+/** A blocked command in the lines of its keys. It is a call that may pass through many rounds before it has an outcome. */
+export class Place extends RedisCall {
+  readonly blocking: Blocking;
+  /** The stored keys in whose lines the place stands. */
+  readonly lineKeys: readonly string[];
+  /** The monotonic time at which the command has begun to wait. */
+  readonly sinceMs: number;
+  /** A due place waits for a round of its own. Any place may also join the round of a call on its keys. */
+  isDue = false;
+  isInRound = false;
+  /** True once a round has left the place without a reply. */
+  hasWaited = false;
+  /** True if the place has to look at its keys in its present round, until it has done so. */
+  owesLook = false;
+  /** This is set if the place has to end without a reply, as soon as no round can give it one. */
+  ending: DeclineReason | 'withdrawn' | undefined;
+
+  constructor({ write, isRepeated }: PlaceWrite, command: Transaction, blocking: Blocking, sinceMs: number) {
+    super(write, [command]);
+    this.blocking = blocking;
+    this.lineKeys = [...new Set(blocking.keys)].map((key) => this.layout.storedKey(key));
+    this.sinceMs = sinceMs;
+    this.mayHaveRecord = isRepeated;
+  }
+
+  /** @param keys the keys from which the round may serve this place. */
+  enterRound(keys: Words): void {
+    // The first look of a new place comes before its withdrawal, or a short wait would miss the jobs that are there.
+    const takesNothing = this.ending !== undefined && (this.ending !== 'withdrawn' || this.mayHaveRecord);
+    const dueLook = this.hasWaited ? 'again' : 'first';
+    const look = this.isDue && !takesNothing ? dueLook : 'none';
+    const wait = { type: this.blocking.type, keys: takesNothing ? [] : keys, look } as const;
+    this.transactions = [{ ...this.transactions[0]!, wait }];
+    this.owesLook = this.isDue;
+    this.isDue = false;
+    this.isInRound = true;
+  }
+
+  /** Notes that a round has found neither a record nor a reply for this place. */
+  noteWaiting(): void {
+    this.hasWaited = true;
+    this.owesLook = this.mayHaveRecord = false;
+  }
+}
