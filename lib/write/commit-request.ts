@@ -63,8 +63,10 @@ export type WorkerWrite = 'take' | 'upkeep';
 /** A quota that is used up, or nearly so. It keeps its last part for the workers of job queues: see queues/README.md. */
 export interface TightQuota {
   /** @throws ShiplogError `quota-exceeded` for a push that the quota has no room for. */
-  review(change: PagedChange, isMerged: boolean): WorkerWrite | undefined;
+  review(change: PagedChange, origin: Origin): WorkerWrite | undefined;
 }
+
+export type Origin = Pick<Commit, 'isMerged' | 'role'>;
 
 /** A request whose operations are written atomically, with consecutive LSNs. */
 export interface Commit extends ResultCallbacks<CommitOutcome> {

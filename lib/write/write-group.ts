@@ -199,25 +199,26 @@ export class WriteGroup {
   /** @throws ShiplogError `disk-full`. */
   #keepReserve(entry: QueueEntry, decision: Decision, bytes: number): void {
     const shortage = this.#shortage;
-    const { isBatch, isMerged = false } = entry.commit;
+    const { isBatch, isMerged = false, role } = entry.commit;
     if (shortage === undefined || !isBatch) return;
     if (shortage.refusal === undefined && !mayConcernQueues(decision.payload)) return;
     const change = this.#changeOf(decision);
     const groupBytes = this.#bytes + bytes;
     this.#options.diskGuard.review(
-      { change, isMerged, onlyDeletes: entry.onlyDeletes, groupBytes },
+      { change, isMerged, role, onlyDeletes: entry.onlyDeletes, groupBytes, nowMs: this.nowMs() },
       shortage,
     );
   }
 
   /** @throws ShiplogError `evictable-queue` or `quota-exceeded`. */
-  #keepLimits({ isBatch, isMerged = false, reachedQuota, tightQuota }: Commit, decision: Decision): void {
+  #keepLimits(commit: Commit, decision: Decision): void {
+    const { isBatch, reachedQuota, tightQuota } = commit;
     const { boundGuard } = this.#options;
     const guardsQueues = isBatch && (boundGuard.hasBounds || tightQuota !== undefined);
     if (reachedQuota === undefined && !(guardsQueues && mayConcernQueues(decision.payload))) return;
     const change = this.#changeOf(decision);
     if (guardsQueues) boundGuard.review(change);
-    const workerWrite = tightQuota?.review(change, isMerged);
+    const workerWrite = tightQuota?.review(change, commit);
     reachedQuota?.admit(change.growth(), workerWrite);
   }
 

@@ -8,10 +8,10 @@ import { readableBytes } from '../../base/readable-units.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import type { Quota, QuotaStatus } from '../../protocol/quota.ts';
-import type { ReachedQuota, TightQuota, WorkerWrite } from '../commit-request.ts';
+import type { Origin, ReachedQuota, TightQuota, WorkerWrite } from '../commit-request.ts';
 import type { Growth, PagedChange } from '../pages/paged-change.ts';
 import { UPKEEP_BYTES_MAX, flowOf, isTake, isUpkeep } from '../queues/queue-flow.ts';
-import { TakenJobs, countNotedJobs } from '../queues/taken-jobs.ts';
+import { TakenJobs } from '../queues/taken-jobs.ts';
 import type { MeteredPrefixes } from './metered-prefixes.ts';
 
 export interface QuotaKeeperOptions {
@@ -40,7 +40,7 @@ const WARNING_INTERVAL_MS = 60_000;
 /** A removal may rewrite a whole collection. The sweeper deletes unused pages within one period. */
 const AHEAD_BYTES_PER_PERIOD = 128 * MIB;
 const PERIOD_MS = 20_000;
-/** From this share of a quota on, the keeper follows taken jobs, so that it knows them when pushes begin to fail. */
+/** From this share of a quota on, the keeper counts taken jobs, so that it knows of them when pushes begin to fail. */
 const TIGHT_SHARE = 0.8;
 const PUSH_SHARE = 0.9;
 const TAKE_EXCESS_SHARE = 0.1;
@@ -100,7 +100,7 @@ export class QuotaKeeper {
     const usedBytes = this.#usedBytes(state);
     return usedBytes < TIGHT_SHARE * state.quotaBytes
       ? undefined
-      : { review: (change, isMerged) => this.#review(state, usedBytes, change, isMerged) };
+      : { review: (change, origin) => this.#review(state, usedBytes, change, origin) };
   }
 
   status(): readonly QuotaStatus[] {
@@ -127,14 +127,17 @@ export class QuotaKeeper {
     state: QuotaState,
     usedBytes: number,
     change: PagedChange,
-    isMerged: boolean,
+    { isMerged = false, role }: Origin,
   ): WorkerWrite | undefined {
     const flow = flowOf(change);
-    state.takenJobs.noteRemoved(change, flow);
+    const nowMs = this.#options.clock.monotonicMs();
+    const hasSpareRoom = excessShareOf(state, usedBytes) < USABLE_EXCESS.upkeep;
+    const storesTakenJob = (): boolean => state.takenJobs.admits(flow, role, nowMs, hasSpareRoom);
+    state.takenJobs.note(flow, nowMs);
     if (usedBytes < PUSH_SHARE * state.quotaBytes) return undefined;
     if (flow.listKeys.length === 0) {
       if (usedBytes < state.quotaBytes || isMerged) return undefined;
-      if (isTake(flow) || countNotedJobs(change) > 0) return 'take';
+      if (isTake(flow) || storesTakenJob()) return 'take';
       return isUpkeep(change) ? 'upkeep' : undefined;
     }
     // In a merged request, each pop could hide a push, and a take could carry any other write.
@@ -143,7 +146,7 @@ export class QuotaKeeper {
     } else {
       if (isTake(flow)) return 'take';
       if (flow.listGain <= 0) return undefined;
-      if (state.takenJobs.redeem(change, flow) || countNotedJobs(change) >= flow.listGain) return 'take';
+      if (storesTakenJob()) return 'take';
     }
     throw this.#refuse(state, usedBytes, FULL_FOR_PUSHES);
   }
@@ -151,9 +154,8 @@ export class QuotaKeeper {
   #admit(state: QuotaState, usedBytes: number, growth: Growth, workerWrite?: WorkerWrite): void {
     const nowMs = this.#options.clock.monotonicMs();
     if (nowMs >= state.period.untilMs) state.period = newPeriod(nowMs + PERIOD_MS);
-    const { period, quotaBytes } = state;
-    const excessShare =
-      (usedBytes - quotaBytes) / Math.max(TAKE_EXCESS_SHARE * quotaBytes, TAKE_EXCESS_BYTES_MIN);
+    const { period } = state;
+    const excessShare = excessShareOf(state, usedBytes);
     const upkeepBytes = period.upkeepBytes + (workerWrite === 'upkeep' ? growth.addedBytes : 0);
     const aheadBytes = period.aheadBytes + Math.max(0, growth.aheadBytes);
     const mayAdd = workerWrite !== undefined && excessShare < USABLE_EXCESS[workerWrite];
@@ -177,6 +179,11 @@ export class QuotaKeeper {
         `${readableBytes(quotaBytes)}; ${advice}`,
     );
   }
+}
+
+/** Returns the share of the workers' excess that is in use. It is negative below the quota. */
+function excessShareOf({ quotaBytes }: Quota, usedBytes: number): number {
+  return (usedBytes - quotaBytes) / Math.max(TAKE_EXCESS_SHARE * quotaBytes, TAKE_EXCESS_BYTES_MIN);
 }
 
 function newPeriod(untilMs: number): Period {

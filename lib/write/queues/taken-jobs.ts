@@ -1,93 +1,40 @@
 /**
- * Recognizes the writes with which Sidekiq and Celery store a job that they have taken. They remove a job in one call,
- * and store it in the next: as a due job, a retry, or a task under way. Neither repeats a write that is refused, so the
- * job would be lost.
- *
- * A stored member is a JSON string, so the patterns expect the quotes of a job's own JSON to be escaped.
+ * Decides which writes may store a job that a worker has taken. Some workers remove a job in one call, and store it in
+ * the next: as a due job, a retry, or a task under way. They lose the job if that write is refused.
  */
-import { type MarkedType, markedTypeOf } from '../../protocol/collection-mark.ts';
-import type { PagedChange } from '../pages/paged-change.ts';
+import type { QueueRole } from '../../protocol/redis-document.ts';
 import type { QueueFlow } from './queue-flow.ts';
 
-/** Sidekiq calls a job's id `jid`. Celery repeats a task's id as `correlation_id`. */
-const JOB_ID = /(?<=\\"(?:jid|correlation_id)\\": ?\\")[\w-]{1,64}/g;
-/** Only workers write these marks. They need no memory, so they also work for a job that was taken long ago. */
-const NOTE_MARKS: Readonly<Partial<Record<MarkedType, RegExp>>> = {
-  // Sidekiq keeps failed jobs in sorted sets.
-  zset: /\\"retry_count\\":/g,
-  // Celery keeps unacknowledged tasks in a hash, and pushes a failed task again.
-  hash: /\\"delivery_tag\\":/g,
-  list: /\\"retries\\": ?[1-9]/g,
-};
-/** A request that moves more jobs comes from no worker, and its pages stay unread. */
-const JOBS_PER_REQUEST_MAX = 1_024;
-const REMEMBERED_JOBS_MAX = 65_536;
+const COUNTED_JOBS_MAX = 256;
+/** A request without a role may be a worker's for this long after a take. */
+const TAKE_MEMORY_MS = 600_000;
 
 export class TakenJobs {
-  /** The ids of the jobs that have left a list or a sorted set lately, oldest first. */
-  readonly #ids = new Set<string>();
+  /** So many taken jobs may still be stored. The counts are apart, so that pushes can't use up the room for retries. */
+  readonly #counts = { list: 0, sorted: 0 };
+  #lastTakeMs = -Infinity;
 
-  /** Remembers the jobs that a request removes. */
-  noteRemoved(change: PagedChange, { listGain, sortedLoss }: QueueFlow): void {
-    if (Math.max(sortedLoss, Math.abs(listGain)) > JOBS_PER_REQUEST_MAX) return;
-    // A collection that does not shrink counts too, because a round may remove one job from it and add another.
-    for (const key of change.writtenKeys) {
-      const type = typeOf(change.rowBefore(key)?.value);
-      if (type !== 'list' && type !== 'zset') continue;
-      const { before, after } = jobIdsAround(change, key);
-      // The id is copied, because a match would keep its whole page in memory.
-      for (const id of before.difference(after)) this.#ids.add(Buffer.from(id).toString());
-    }
-    if (this.#ids.size <= REMEMBERED_JOBS_MAX) return;
-    for (const id of this.#ids.values().take(JOBS_PER_REQUEST_MAX)) this.#ids.delete(id);
+  /** Counts the jobs that a request removes. */
+  note({ listGain, sortedGain, sortedLoss }: QueueFlow, nowMs: number): void {
+    // A round may remove one job from a sorted set and add another to a list, so each kind counts by itself.
+    const count = Math.max(0, -listGain) + Math.max(0, sortedLoss - sortedGain);
+    if (count === 0) return;
+    this.#lastTakeMs = nowMs;
+    this.#counts.list = Math.min(this.#counts.list + count, COUNTED_JOBS_MAX);
+    this.#counts.sorted = Math.min(this.#counts.sorted + count, COUNTED_JOBS_MAX);
   }
 
-  /** Returns true if a request pushes only remembered jobs, and then forgets them. */
-  redeem(change: PagedChange, { listKeys, listGain }: QueueFlow): boolean {
-    if (this.#ids.size === 0 || listGain > JOBS_PER_REQUEST_MAX) return false;
-    const ids = listKeys.flatMap((key) => {
-      const { before, after } = jobIdsAround(change, key);
-      return [...after.difference(before).intersection(this.#ids)];
-    });
-    if (ids.length < listGain) return false;
-    for (const id of ids) this.#ids.delete(id);
+  /**
+   * Returns true if the request may use the workers' reserve.
+   * @param hasSpareRoom true while the reserve is so large that the jobs need not be counted.
+   */
+  admits(flow: QueueFlow, role: QueueRole | undefined, nowMs: number, hasSpareRoom: boolean): boolean {
+    const [kind, count] =
+      flow.listGain > 0 ? (['list', flow.listGain] as const) : (['sorted', flow.sortedGain] as const);
+    if (role === 'sender' || count === 0) return false;
+    if (hasSpareRoom && (role === 'worker' || nowMs - this.#lastTakeMs < TAKE_MEMORY_MS)) return true;
+    if (count > this.#counts[kind]) return false;
+    this.#counts[kind] -= count;
     return true;
   }
-}
-
-/** Counts the jobs with a worker's mark that a request adds. */
-export function countNotedJobs(change: PagedChange): number {
-  let count = 0;
-  for (const key of change.writtenKeys) {
-    const type = typeOf(change.rowAfter(key)?.value);
-    const mark = type && NOTE_MARKS[type];
-    if (mark === undefined) continue;
-    const { before, after } = matchesAround(change, key, mark);
-    count += after.length - before.length;
-  }
-  return count;
-}
-
-function typeOf(value: unknown): MarkedType | undefined {
-  return typeof value === 'string' ? markedTypeOf(value) : undefined;
-}
-
-function jobIdsAround(change: PagedChange, headKey: string): Record<'before' | 'after', ReadonlySet<string>> {
-  const { before, after } = matchesAround(change, headKey, JOB_ID);
-  return { before: new Set(before), after: new Set(after) };
-}
-
-/** Searches those parts of a collection that the request replaces, and their replacements. */
-function matchesAround(
-  change: PagedChange,
-  headKey: string,
-  pattern: RegExp,
-): Record<'before' | 'after', readonly string[]> {
-  const { added, removed } = change.treeOf(headKey);
-  const matchesIn = (value: unknown): readonly string[] =>
-    (typeof value === 'string' && value.match(pattern)) || [];
-  return {
-    before: [headKey, ...removed.keys].flatMap((key) => matchesIn(change.rowBefore(key)?.value)),
-    after: [headKey, ...added.keys].flatMap((key) => matchesIn(change.rowAfter(key)?.value)),
-  };
 }

@@ -2,6 +2,7 @@
 import { expect } from 'chai';
 import { ShiplogError, isDiskFull } from '../../../lib/base/errors.ts';
 import { KIB } from '../../../lib/base/limits.ts';
+import type { QueueRole } from '../../../lib/protocol/redis-document.ts';
 import type { ReserveUse } from '../../../lib/storage/disk-reserve.ts';
 import { type Machine, MemoryCluster } from '../../support/memory-cluster.ts';
 import { engineOf } from '../past/undo-pair.ts';
@@ -11,14 +12,15 @@ describe('Q13: a Redis command on a full disk', () => {
   let cluster: MemoryCluster;
   let machine: Machine;
   let lastUse: ReserveUse | undefined;
-  let hasRoom: boolean;
+  let hasRoom: (use: ReserveUse) => boolean;
+  let role: QueueRole | undefined;
 
   /** Sends each command as a transaction of one call. Returns the kind as which the call has used the reserve. */
   async function run(...commands: string[]): Promise<ReserveUse | 'refused' | undefined> {
     lastUse = undefined;
     try {
       const transactions = commands.flatMap((command) => documentOf([command]).transactions);
-      await cluster.clock.until(executeRedis(machine.node.writes, [], { document: { transactions } }));
+      await cluster.clock.until(executeRedis(machine.node.writes, [], { document: { transactions, role } }));
       return lastUse;
     } catch (error) {
       if (!isDiskFull(error)) throw error;
@@ -30,16 +32,17 @@ describe('Q13: a Redis command on a full disk', () => {
     cluster = new MemoryCluster();
     machine = cluster.machine('primary');
     await machine.start();
+    role = 'sender';
     await run('rpush wait a b c d e');
     await run(
       `zadd delayed ${Array.from({ length: 20 }, (_, index) => `1 ${String(index).padEnd(2_000, '-')}`).join(' ')}`,
     );
-    hasRoom = true;
+    hasRoom = () => true;
     engineOf(machine).diskReserve.shortage = async () => ({
       refusal: new ShiplogError('disk-full', 'only the reserve is left'),
       hasRoom: (use) => {
         lastUse = use;
-        return hasRoom;
+        return hasRoom(use);
       },
     });
   });
@@ -64,8 +67,31 @@ describe('Q13: a Redis command on a full disk', () => {
   });
 
   it('is refused if its part of the reserve is used up, unless it only deletes', async () => {
-    hasRoom = false;
+    hasRoom = () => false;
     expect([await run('lpop wait'), await run('del wait')]).to.deep.equal(['refused', undefined]);
+  });
+
+  it("W4: counts as a return if it is a worker's push or retry", async () => {
+    role = 'worker';
+    expect([await run('rpush wait f'), await run('zadd delayed 2 new')]).to.deep.equal(['return', 'return']);
+  });
+
+  it('W4: may store only as many jobs as were taken, once the reserve runs low', async () => {
+    role = 'worker';
+    hasRoom = (use) => use !== 'upkeep';
+    await run('lpop wait 2');
+    expect([await run('rpush wait a b'), await run('rpush wait c')]).to.deep.equal(['return', 'refused']);
+    expect([await run('zadd delayed 2 a 2 b'), await run('zadd delayed 2 c')]).to.deep.equal([
+      'return',
+      'refused',
+    ]);
+  });
+
+  it("W4: counts as a worker's after a take, if its gateway names no role", async () => {
+    role = undefined;
+    expect(await run('rpush wait f')).to.equal('refused');
+    await run('lpop wait');
+    expect([await run('rpush wait f'), await run('rpush wait g')]).to.deep.equal(['return', 'return']);
   });
 
   it('hides no other write behind the pop of another transaction', async () => {
