@@ -29,7 +29,9 @@ type Abandon = () => boolean;
 
 export class Caller {
   readonly #clock: Clock;
-  #timeoutMs: number;
+  readonly #usualTimeoutMs: number;
+  /** Commands get at least this long while it is set, because they are to outlast an outage. */
+  patienceMs = 0;
   /** The role of the transactions that start from now on. */
   role: QueueRole = 'sender';
   /** Counts the bytes that the running command has gathered against the gateway's memory. */
@@ -38,12 +40,12 @@ export class Caller {
   #sinceMs = -Infinity;
   #hasHungUp = false;
   #giveUp: (() => void) | undefined;
-  /** One timer serves many commands, because the deadline only moves forward. */
+  /** One timer serves many commands, because it never waits longer than the usual timeout. */
   #timer: Timer | undefined;
 
   constructor(clock: Clock, timeoutMs: number, hold: (bytes: number) => void) {
     this.#clock = clock;
-    this.#timeoutMs = timeoutMs;
+    this.#usualTimeoutMs = timeoutMs;
     this.hold = hold;
   }
 
@@ -58,11 +60,6 @@ export class Caller {
   /** Gives the running command a whole timeout again, because a part of it has succeeded. */
   noteProgress(): void {
     this.#sinceMs = this.#clock.monotonicMs();
-  }
-
-  /** Gives this and all later commands at least this long. */
-  extendTimeout(timeoutMs: number): void {
-    this.#timeoutMs = Math.max(this.#timeoutMs, timeoutMs);
   }
 
   hangUp(): void {
@@ -108,11 +105,16 @@ export class Caller {
     );
   }
 
+  get #timeoutMs(): number {
+    return Math.max(this.#usualTimeoutMs, this.patienceMs);
+  }
+
   #watchDeadline(): void {
     this.#timer = undefined;
     if (this.#giveUp === undefined) return;
     const leftMs = this.deadlineMs + GRACE_MS - this.#clock.monotonicMs();
-    if (leftMs > 0) this.#timer = this.#clock.setTimer(leftMs, () => this.#watchDeadline());
+    const delayMs = Math.min(leftMs, this.#usualTimeoutMs + GRACE_MS);
+    if (leftMs > 0) this.#timer = this.#clock.setTimer(delayMs, () => this.#watchDeadline());
     else this.#giveUp();
   }
 

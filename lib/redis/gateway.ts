@@ -282,6 +282,7 @@ export class Gateway {
       }),
       sessions: () => Array.from(this.#connections, ({ session }) => session),
       decodeCache: new DecodeCache(() => DECODED_SHARE * cacheBytesMax()),
+      workers: new WeakMap(),
       census: new KeyspaceCensus(clock, databases),
       budget,
       password: () => this.#password && bytesOfText(this.#password),

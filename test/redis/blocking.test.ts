@@ -39,14 +39,6 @@ describeOnBothPaths('a blocked command', (path) => {
     return { wire, reply };
   }
 
-  /** A revoked token begins an outage at once. */
-  async function beginOutage(): Promise<void> {
-    rig.link.answers = () => problem(401, 'unauthorized');
-    await rig.wire.call('get', 'probe');
-    await rig.wire.call('set', 'probe', '');
-    await eventually(async () => !figures().canRead && !figures().canWrite);
-  }
-
   /** Without a place on the primary, a command looks again only when the gateway's time passes. */
   const served = <Reply>(reply: Promise<Reply>): Promise<Reply> => rig.clock.stepUntil(reply);
 
@@ -136,75 +128,6 @@ describeOnBothPaths('a blocked command', (path) => {
       expect(await rig.clock.stepUntil(patient.reply)).to.equal('*2 $4 jobs $1 a');
     });
   }
-
-  const NOTE = ['zadd unacked_index 1 tag', 'hset unacked tag task'];
-  for (const [what, commands, status, code] of [
-    ['note', NOTE, 503, 'no-primary'],
-    ['note', NOTE, 507, 'disk-full'],
-    ['acknowledgement', ['zrem unacked_index old', 'hdel unacked old'], 503, 'no-primary'],
-  ] as const) {
-    it(`lets Celery's ${what} of a task wait beyond --timeout, through ${code} (Q5)`, async () => {
-      await producer.call('zadd', 'unacked_index', '1', 'old');
-      await producer.call('hset', 'unacked', 'old', 'task');
-      rig.link.answers = (request) => (WRITES.test(request) ? problem(status, code) : undefined);
-      const wire = rig.connect();
-      for (const command of ['multi', ...commands]) {
-        await wire.call(...command.split(' '));
-      }
-      const reply = wire.call('exec');
-      await eventually(async () => rig.countRequests(WRITES) > 0);
-      rig.clock.advanceSync(20_000);
-      expect(await rig.clock.stepUntil(rig.wire.call('set', 'other', 'value'))).to.match(/^-ERR/);
-      rig.link.refuse(undefined);
-      expect(await rig.clock.stepUntil(reply)).to.equal('*2 :1 :1');
-    });
-  }
-
-  it("writes Celery's note after its client has left (Q5)", async () => {
-    rig.link.refuse(WRITES);
-    const wire = await rig.send('multi\r\nzadd unacked_index 1 tag\r\nhset unacked tag task\r\nexec\r\n');
-    await eventually(async () => rig.countRequests(WRITES) > 0);
-    await rig.halfClose(wire);
-    expect(await rig.clock.stepUntil(wire.closed)).to.include('ERR outcome-unknown');
-    rig.link.refuse(undefined);
-    await rig.clock.stepUntil(eventually(async () => (await rig.stored('unacked')) !== undefined));
-  });
-
-  it("lets a worker's other commands wait for the end of an outage (Q5)", async () => {
-    await producer.call('lpush', 'jobs', 'a');
-    const [writing, reading] = [rig.connect(), rig.connect()];
-    for (const worker of [writing, reading]) await worker.call('lpop', 'other');
-    await beginOutage();
-    const replies = Promise.all([writing.call('lpop', 'jobs'), reading.call('get', 'setting')]);
-    expect(await rig.clock.stepUntil(rig.wire.call('get', 'setting'))).to.include('no node serves');
-    rig.clock.advanceSync(60_000);
-    rig.link.refuse(undefined);
-    expect(await rig.clock.stepUntil(replies)).to.deep.equal(['$1 a', '$-1']);
-  });
-
-  it('takes a connection whose script pops a list for a worker, as Laravel needs (Q5)', async () => {
-    const worker = rig.connect();
-    await worker.call('eval', "return redis.call('lpop', KEYS[1])", '1', 'other');
-    await producer.call('lpush', 'jobs', 'a');
-    await beginOutage();
-    const reply = worker.call('llen', 'jobs');
-    expect(await rig.clock.stepUntil(rig.wire.call('get', 'setting'))).to.include('no node serves');
-    rig.clock.advanceSync(60_000);
-    rig.link.refuse(undefined);
-    expect(await rig.clock.stepUntil(reply)).to.equal(':1');
-  });
-
-  it('does not repeat the write of a worker that has left in an outage (G5)', async () => {
-    const worker = rig.connect();
-    await worker.call('lpop', 'jobs');
-    await beginOutage();
-    worker.socket.end('set state old\r\n');
-    expect(await rig.clock.stepUntil(worker.closed)).to.match(/^-ERR/);
-    rig.link.refuse(undefined);
-    await rig.clock.stepUntil(eventually(async () => figures().canWrite));
-    await rig.clock.advance(1_000);
-    expect(await rig.stored('state')).to.equal(undefined);
-  });
 
   it('takes nothing once its client has closed its side (Q6)', async () => {
     const wire = await rig.send('brpop jobs 0\r\n');

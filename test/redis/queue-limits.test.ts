@@ -4,6 +4,7 @@ import { expect } from 'chai';
 import { KIB } from '../../lib/base/limits.ts';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 import { GatewayRig } from './gateway-rig.ts';
+import type { Wire } from './wire.ts';
 import { type WritePath, describeOnBothPaths } from './write-paths.ts';
 
 const QUOTA_BYTES = 1_024 * KIB;
@@ -11,6 +12,7 @@ const TENANTS = ['primary', 'optimistic'].flatMap((path) => [
   `${path}-nearly`,
   `${path}-full`,
   `${path}-upkeep`,
+  `${path}-stores`,
 ]);
 const tokenOf = (name: string): string => name.padEnd(32, '0');
 const PUSH_REFUSED = /^-ERR quota-exceeded: .* pushes to lists fail from nine tenths/;
@@ -22,9 +24,8 @@ const MOVE_DUE = `local job = redis.call('ZPOPMIN', KEYS[1])[1]
   redis.call('RPUSH', KEYS[2], job) return redis.call('RPUSH', KEYS[3], string.rep('n', 200))`;
 const LOCK = "return redis.call('SET', KEYS[1], 'holder', 'PX', 60000)";
 
-const sidekiqJob = (jid: string, more = {}): string => JSON.stringify({ class: 'Mail', jid, ...more });
-const celeryTask = (id: string, retries = 0): string =>
-  `{"headers": {"retries": ${retries}}, "properties": {"correlation_id": "${id}", "delivery_tag": "tag"}}`;
+/** The fields of this job are those that libraries give to a job which has failed. */
+const FAILED_JOB = JSON.stringify({ jid: 'a', retries: 1, retry_count: 1, delivery_tag: 'tag' }, null, 1);
 
 describe('job queues', () => {
   let cluster: TestCluster;
@@ -104,6 +105,8 @@ describe('job queues', () => {
   describeOnBothPaths('Q11, at nine tenths of a quota', (path) => {
     const name = `${path}-nearly`;
     let rig: GatewayRig;
+    /** This worker has taken its jobs while the quota had room. */
+    let early: Wire;
 
     before(async () => {
       rig = await start(path, `${name}/`, name);
@@ -112,8 +115,10 @@ describe('job queues', () => {
         'wait',
         ...Array.from({ length: 200 }, (_, index) => String(index).padEnd(300)),
       );
-      await rig.wire.call('zadd', 'schedule', '1', sidekiqJob('due'), '2', sidekiqJob('later'));
-      await rig.wire.call('lpush', 'celery', celeryTask('first'));
+      await rig.wire.call('zadd', 'schedule', '1', 'due', '2', 'later');
+      await rig.wire.call('rpush', 'mail', 'a', 'b', 'c', 'd');
+      early = rig.connect();
+      await early.call('lpop', 'mail', '2');
       await fillQuota(name, 0.9);
     });
     after(() => rig[Symbol.asyncDispose]());
@@ -125,37 +130,32 @@ describe('job queues', () => {
       expect(await rig.wire.call('xadd', 'events', '1-1', 'a', 'b')).to.equal('$3 1-1');
     });
 
-    it("take the job that Sidekiq's scheduler has just removed, once, and no other", async () => {
-      expect(await rig.wire.call('zrem', 'schedule', sidekiqJob('due'))).to.equal(':1');
-      const push = (jid: string, key = 'mail'): Promise<string> =>
-        rig.wire.call('lpush', key, sidekiqJob(jid, { at: 1 }));
-      expect(await push('later')).to.match(PUSH_REFUSED);
-      expect(await push('due')).to.equal(':1');
-      expect(await push('due', 'other')).to.match(PUSH_REFUSED);
+    it('W4: take no job from a sender, whatever its fields', async () => {
+      expect(await rig.connect().call('lpush', 'mail', FAILED_JOB)).to.match(PUSH_REFUSED);
     });
 
-    it('take back a job that a worker has popped, as at its stop', async () => {
-      const job = await rig.wire.call('rpop', 'mail');
-      expect(job).to.include('"due"');
-      expect(await rig.wire.call('rpush', 'mail', sidekiqJob('due'))).to.equal(':1');
-      expect(await rig.wire.call('rpop', 'celery')).to.include('"first"');
-      expect(await rig.wire.call('lpush', 'celery', celeryTask('second'))).to.match(PUSH_REFUSED);
-      expect(await rig.wire.call('lpush', 'celery', celeryTask('first'))).to.equal(':1');
+    it('W4: take back the jobs that a worker has popped long ago, as at its stop, but no job for another list', async () => {
+      for (let count = 0; count < 8; count += 1) await early.call('ping');
+      expect(await early.call('lpush', 'other', 'new')).to.match(PUSH_REFUSED);
+      expect(await early.call('lpush', 'mail', 'b', 'a')).to.equal(':4');
     });
 
-    it('take a due job whose removal has shared its request with a new job', async () => {
-      const swap = "redis.call('ZADD', KEYS[1], 3, ARGV[2]) return redis.call('ZREM', KEYS[1], ARGV[1])";
-      expect(
-        await rig.wire.call('eval', swap, '1', 'schedule', sidekiqJob('later'), sidekiqJob('new')),
-      ).to.equal(':1');
-      expect(await rig.wire.call('lpush', 'swapped', sidekiqJob('later'))).to.equal(':1');
+    it('W4: take a due job from the connection that has just removed it, and from no other', async () => {
+      const scheduler = rig.connect();
+      expect(await scheduler.call('zrem', 'schedule', 'due')).to.equal(':1');
+      expect(await rig.connect().call('lpush', 'due', 'due')).to.match(PUSH_REFUSED);
+      expect(await scheduler.call('lpush', 'due', 'due')).to.equal(':1');
+      for (let count = 0; count < 8; count += 1) await scheduler.call('ping');
+      expect(await scheduler.call('lpush', 'due', 'new')).to.match(PUSH_REFUSED);
     });
 
-    it("take Celery's retry of a task, whenever that was popped", async () => {
-      expect(await rig.wire.call('lpush', 'retried', celeryTask('old', 1))).to.equal(':1');
-      expect(await rig.wire.call('lpush', 'retried', celeryTask('old', 2), celeryTask('new'))).to.match(
-        PUSH_REFUSED,
-      );
+    it('W4: take one retry on another connection for each job of a blocked pop, but not from a busy sender', async () => {
+      const [sender, child] = [rig.connect(), rig.connect()];
+      expect(await sender.call('lpush', 'retried', 'new')).to.match(PUSH_REFUSED);
+      expect(await rig.connect().call('brpop', 'mail', '1')).to.equal('*2 $4 mail $1 d');
+      expect(await sender.call('lpush', 'retried', 'new')).to.match(PUSH_REFUSED);
+      expect(await child.call('lpush', 'retried', 'd')).to.equal(':1');
+      expect(await child.call('lpush', 'retried', 'new')).to.match(PUSH_REFUSED);
     });
 
     if (path === 'optimistic') return;
@@ -182,27 +182,30 @@ describe('job queues', () => {
       expect(await wire.call('eval', RESERVE, '2', 'wait', 'reserved')).to.equal('$1 a');
       expect(await wire.call('eval', MOVE_DUE, '3', 'delayed', 'wait', 'notify')).to.equal(':1');
       expect(await wire.call('lmove', 'wait', 'active', 'left', 'left')).to.equal('$1 b');
-      expect(await wire.call('rpush', 'wait', 'd')).to.match(PUSH_REFUSED);
+      expect(await rig.connect().call('rpush', 'wait', 'd')).to.match(PUSH_REFUSED);
       expect(await wire.call('xadd', 'events', '*', 'a', 'b')).to.include('quota-exceeded');
       const addsMore = "redis.call('ZPOPMIN', KEYS[1]) redis.call('RPUSH', KEYS[2], 1, 2, 3)";
-      expect(await wire.call('eval', addsMore, '2', 'reserved', 'wait')).to.match(PUSH_REFUSED);
+      expect(await rig.connect().call('eval', addsMore, '2', 'reserved', 'wait')).to.match(PUSH_REFUSED);
     });
 
-    it('let Sidekiq note a failed job and Celery a task that it has taken, but schedule no new job', async () => {
-      const name = `${path}-full`;
+    it('W4: let a worker store a failed job or a note, but let no sender schedule a job', async () => {
+      const name = `${path}-stores`;
       await using rig = await start(path, `${name}/`, name);
       const { wire } = rig;
+      await wire.call('rpush', 'wait', 'a', 'b');
+      await wire.call('lpop', 'wait');
       await fillQuota(name, 1.2);
       // These jobs are large, so that the sorted set gets pages.
       for (let count = 0; count < 20; count += 1) {
-        const job = sidekiqJob(`failed${count}`, { retry_count: 0, args: 'a'.repeat(2_000) });
-        expect(await wire.call('zadd', 'retry', '1', job)).to.equal(':1');
+        expect(await wire.call('zadd', 'retry', '1', String(count).padEnd(2_000))).to.equal(':1');
       }
-      await wire.call('multi');
-      await wire.call('zadd', 'unacked_index', '1', 'tag');
-      await wire.call('hset', 'unacked', 'tag', `[${celeryTask('taken')}]`);
-      expect(await wire.call('exec')).to.equal('*2 :1 :1');
-      expect(await wire.call('zadd', 'retry', '1', sidekiqJob('new'))).to.include('quota-exceeded');
+      expect(await rig.connect().call('zadd', 'retry', '1', FAILED_JOB)).to.include('quota-exceeded');
+      await wire.call('brpop', 'wait', '1');
+      const other = rig.connect();
+      await other.call('multi');
+      await other.call('zadd', 'times', '1', 'tag');
+      await other.call('hset', 'tasks', 'tag', 't'.repeat(20 * KIB));
+      expect(await other.call('exec')).to.equal('*2 :1 :1');
     });
 
     it('let workers move a job between sorted sets, and add a little upkeep for each take', async () => {

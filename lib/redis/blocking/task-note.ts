@@ -1,8 +1,10 @@
 /**
- * Runs the transactions with which Celery notes a task that BRPOP has just given it, and later removes that note. An
- * error would end the worker, and might lose the task. So these transactions wait as BRPOP does.
+ * Runs the transaction with which a worker notes a job that a blocked pop has just given it, on another connection. The
+ * job is stored nowhere else, so the note outlasts an outage, a lack of space and its client.
  */
-import { nameOf } from '../../evaluator/commands/command.ts';
+import { type DataCommands, nameOf } from '../../evaluator/commands/command.ts';
+import { HASH_COMMANDS } from '../../evaluator/commands/hashes.ts';
+import { SORTED_SET_COMMANDS } from '../../evaluator/commands/sorted-sets.ts';
 import type { Reply, RespVersion } from '../../evaluator/resp/reply.ts';
 import type { Words } from '../../evaluator/resp/words.ts';
 import type { Caller } from '../caller.ts';
@@ -15,14 +17,15 @@ interface BlockedClient {
   readonly interrupted: AbortSignal;
 }
 
-/** The keys may have a prefix, which Celery calls `global_keyprefix`. */
-export function isTaskNote(commands: readonly Words[]): boolean {
-  if (commands.length !== 2) return false;
-  const [first, second] = commands as readonly [Words, Words];
+export function changesHashOrSortedSet(words: Words): boolean {
+  return isOf(HASH_COMMANDS, words) || isOf(SORTED_SET_COMMANDS, words);
+}
+
+/** A note keeps the job in a hash, and its time in a sorted set. */
+export function mayBeTaskNote(commands: readonly Words[]): boolean {
   return (
-    ['zadd hset', 'zrem hdel'].includes(`${nameOf(first)} ${nameOf(second)}`) &&
-    first[1]!.endsWith('unacked_index') &&
-    second[1]!.endsWith('unacked')
+    commands.every(changesHashOrSortedSet) &&
+    [HASH_COMMANDS, SORTED_SET_COMMANDS].every((table) => commands.some((words) => isOf(table, words)))
   );
 }
 
@@ -46,4 +49,8 @@ export async function writeTaskNote(
     () => replies,
     () => true,
   );
+}
+
+function isOf(table: DataCommands, words: Words): boolean {
+  return table[nameOf(words)]?.flags.includes('write') === true;
 }

@@ -3,16 +3,17 @@ import { checkDecodable } from '../../evaluator/view/size-limit.ts';
 import { decodeString, typeOf } from '../../evaluator/stored/stored-value.ts';
 import { argumentsOf, fitsArity, keysOf, nameOf, wrongArity } from '../../evaluator/commands/command.ts';
 import { dataCommandOf } from '../../evaluator/commands/data-commands.ts';
+import { isPop } from '../../evaluator/commands/pops.ts';
 import { isFeatureProbe, unknownCommand } from '../../evaluator/commands/unsupported.ts';
 import { isUnknownOutcome } from '../caller.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import type { Words } from '../../evaluator/resp/words.ts';
-import { type Bytes, type Reply, ReplyError } from '../../evaluator/resp/reply.ts';
+import { type Bytes, type Reply, ReplyError, isErrorReply, isNil } from '../../evaluator/resp/reply.ts';
 import { evaluate } from '../../evaluator/run/evaluate.ts';
 import type { Rows, StoredItem } from '../../evaluator/view/view.ts';
 import { executeInParts } from './bulk-commands.ts';
 import { errorReply } from './error-reply.ts';
-import type { Session } from './session.ts';
+import type { Command, Session } from './session.ts';
 import { checkListening } from './subscriber-commands.ts';
 import { addToMulti } from './transaction-commands.ts';
 
@@ -81,13 +82,27 @@ function dispatch(session: Session, words: Words): Reply | Promise<Reply> {
     context.scripts.resolve(words);
     return addToMulti(session, multi, words);
   }
+  if (command.flags.includes('blocking')) return serveBlocking(session, command, words);
   if (command.serve !== undefined) return command.serve(session, argumentsOf(words));
-  if ('readsOneValue' in command && !session.isWorker) return readOneValue(session, words);
+  if ('readsOneValue' in command && !session.queueUse.awaitsJobs) return readOneValue(session, words);
   if (name === 'mget') {
     return repliesFromCopies(session, [words])?.[0] ?? executeInParts(session, command, words);
   }
   if (command.flags.includes('divisible')) return executeInParts(session, command, words);
   return session.execute({ commands: [context.scripts.resolve(words)] }).then((replies) => replies![0]!);
+}
+
+/** Notes that the connection waits for jobs, and whether it has got one. */
+async function serveBlocking(session: Session, command: Command, words: Words): Promise<Reply> {
+  const { queueUse, workers, connection } = session;
+  const args = argumentsOf(words);
+  queueUse.hasBlocked ||= dataCommandOf(words).blocks!(args) !== undefined;
+  if (!isPop(words)) return command.serve!(session, args);
+  queueUse.noteTake('asked', keysOf(dataCommandOf(words), words));
+  workers.add(connection.interrupted);
+  const reply = await command.serve!(session, args);
+  if (!isNil(reply) && !isErrorReply(reply)) workers.noteJob();
+  return reply;
 }
 
 /** Lone reads are the most common commands, so they skip the queue. A hit in the near cache waits for nothing. */

@@ -115,7 +115,8 @@ function client(session: Session, [subcommand, ...args]: Arguments): Reply | Pro
 
 /** The PING of a subscriber or a worker works in an outage too, because its client would give up after an error. */
 async function servePing(session: Session, args: Words): Promise<Reply> {
-  if (session.subscriber.count === 0 && !session.isWorker) await session.context.cluster.reads.check();
+  const { subscriber, queueUse } = session;
+  if (subscriber.count === 0 && !queueUse.awaitsJobs) await session.context.cluster.reads.check();
   const reply = ping(args);
   return session.onlyListens ? ['pong', args[0] ?? ''] : reply;
 }

@@ -63,6 +63,6 @@ export function channelRefusalOf({ cluster }: PublishingParts, error: unknown): 
   return bytesOfText(`NOPERM pub/sub needs a gateway whose access token covers the prefix ${prefix}`);
 }
 
-function isPublish(words: Words): boolean {
+export function isPublish(words: Words): boolean {
   return nameOf(words) === 'publish';
 }

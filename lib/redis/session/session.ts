@@ -30,7 +30,8 @@ import type { ScanCursors } from '../store/scan-cursors.ts';
 import type { Transaction, TransactionResult } from '../../evaluator/run/evaluate.ts';
 import type { TransactionQueue } from '../transactions/transaction-queue.ts';
 import type { Listing, ListingRequest } from '../../evaluator/view/view.ts';
-import { WORKER_TIMEOUT_MS, outlastOutage, takesJob, takesJobInScript } from './workers.ts';
+import { WORKER_PATIENCE_MS, runPatiently } from './patient-run.ts';
+import { BlockingWorkers, QueueUse } from './workers.ts';
 
 /** What all sessions of a gateway share. */
 export interface GatewayContext extends LineParts {
@@ -53,6 +54,8 @@ export interface GatewayContext extends LineParts {
   readonly feed: MessageFeed;
   readonly surveys: Surveys;
   readonly sessions: () => readonly Session[];
+  /** A database gets its entry with its first use. */
+  readonly workers: WeakMap<Database, BlockingWorkers>;
   readonly stats: GatewayStats;
   readonly census: KeyspaceCensus;
   readonly figures: () => GatewayFigures;
@@ -121,8 +124,7 @@ export class Session {
   lastCommand = 'NULL';
   lastCommandMs: number;
   isBlocked = false;
-  /** True once the client has asked for a job. */
-  isWorker = false;
+  readonly queueUse = new QueueUse();
   version: RespVersion = 2;
   databaseIndex = 0;
   name: Bytes = '';
@@ -149,6 +151,12 @@ export class Session {
     return this.context.databases.get(this.databaseIndex);
   }
 
+  get workers(): BlockingWorkers {
+    const { context, database } = this;
+    if (!context.workers.has(database)) context.workers.set(database, new BlockingWorkers(context.clock));
+    return context.workers.get(database)!;
+  }
+
   get isInTransaction(): boolean {
     return this.multi !== undefined || this.watched.size > 0;
   }
@@ -166,27 +174,14 @@ export class Session {
 
   noteCommand(name: string, nowMs: number): void {
     this.lastCommandMs = nowMs;
-    if (name === this.lastCommand) return;
     this.lastCommand = name;
-    if (takesJob(name)) this.#becomeWorker();
-  }
-
-  #becomeWorker(): void {
-    this.isWorker = true;
-    this.caller.extendTimeout(WORKER_TIMEOUT_MS);
+    this.queueUse.noteCommand();
+    this.caller.patienceMs = this.queueUse.awaitsJobs ? WORKER_PATIENCE_MS : 0;
   }
 
   execute(transaction: Transaction): Promise<TransactionResult> {
-    const { context, caller, connection } = this;
-    if (!this.isWorker && transaction.commands.some(takesJobInScript)) this.#becomeWorker();
-    const runOnce = (each: Transaction): Promise<TransactionResult> =>
-      context.queue.execute({ ...each, version: this.version }, caller, this.database);
     const run = (each: Transaction): Promise<TransactionResult> =>
-      this.isWorker
-        ? outlastOutage({ clock: context.clock, caller, interrupted: connection.interrupted }, () =>
-            runOnce(each),
-          )
-        : runOnce(each);
+      runPatiently(this, { ...each, version: this.version });
     return transaction.commands.some(mayPublish)
       ? executePublishing(this, transaction, run)
       : run(transaction);

@@ -2,7 +2,7 @@ import { messageOf } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { ALL_KEYS, argumentsOf, nameOf } from '../../evaluator/commands/command.ts';
 import { DATA_COMMANDS, UNWATCH } from '../../evaluator/commands/data-commands.ts';
-import { isTaskNote, writeTaskNote } from '../blocking/task-note.ts';
+import { mayBeTaskNote, writeTaskNote } from '../blocking/task-note.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import { type Words, sizeOfWords } from '../../evaluator/resp/words.ts';
 import { OK, type Reply, ReplyError } from '../../evaluator/resp/reply.ts';
@@ -61,7 +61,7 @@ async function runQueued(
 ): Promise<TransactionResult> {
   const { commands: table, scripts, followedCalls } = session.context;
   const { interrupted } = session.connection;
-  if (isTaskNote(queued) && watched.size === 0 && !interrupted.aborted) {
+  if (session.workers.haveJustGotJob && mayBeTaskNote(queued) && watched.size === 0 && !interrupted.aborted) {
     const { database, version, caller } = session;
     return writeTaskNote(queued, { database, version, interrupted, caller }, followedCalls);
   }

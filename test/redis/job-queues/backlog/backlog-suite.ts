@@ -74,10 +74,11 @@ export function describeBacklog(suite: BacklogSuite): void {
         for (const [database, library] of LIBRARIES.entries()) {
           it(`is worked off by ${library.name}, which loses no job and leaves no key`, async () => {
             const program = resources.use(new LibraryProgram(library.command(), store.port, database));
+            const sender = resources.use(new LibraryProgram(library.command(), store.port, database));
             const client = new Redis({ port: store.port, host: '127.0.0.1', db: database });
             resources.defer(() => client.disconnect());
-            programs.push(program);
-            await workOff(library, { suite, store, program, client });
+            programs.push(sender);
+            await workOff(library, { suite, store, program, sender, client });
             expect((await client.keys('*')).filter((key) => !library.ownKeys?.test(key))).to.deep.equal([]);
           });
         }
@@ -106,11 +107,16 @@ interface Parts {
   readonly suite: BacklogSuite;
   readonly store: Store;
   readonly program: LibraryProgram;
+  /** This program takes no job, because a connection that has taken one may use the workers' reserve. */
+  readonly sender: LibraryProgram;
   /** A second client, whose GETs run beside each step. */
   readonly client: Redis;
 }
 
-async function workOff(library: Library, { suite, store: { limit }, program, client }: Parts): Promise<void> {
+async function workOff(
+  library: Library,
+  { suite, store: { limit }, program, sender, client }: Parts,
+): Promise<void> {
   const { size, sample } = suite;
   const states = Object.entries(library.shares);
   const counts: Counts = Object.fromEntries(states.map(([state, share]) => [state, share * size]));
@@ -120,7 +126,7 @@ async function workOff(library: Library, { suite, store: { limit }, program, cli
   async function isSenderRefused(): Promise<boolean> {
     await limit!.fill();
     try {
-      await program.call('send', (nextNumber += 1));
+      await sender.call('send', (nextNumber += 1));
       counts[states[0]![0]]! += 1;
       return false;
     } catch (error) {

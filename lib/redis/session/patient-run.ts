@@ -1,0 +1,92 @@
+/**
+ * Runs a session's transactions, and repeats those that must outlast an outage or a lack of space. Many workers exit at
+ * an error reply, and no user waits for them. ../README.md has the rules W1 to W4.
+ */
+import { refusalOf } from '../../base/errors.ts';
+import { isShiplogError } from '../../client/index.ts';
+import { type Clock, sleep } from '../../env/time/clock.ts';
+import { nameOf } from '../../evaluator/commands/command.ts';
+import { dataCommandOf } from '../../evaluator/commands/data-commands.ts';
+import { isPop } from '../../evaluator/commands/pops.ts';
+import type { Words } from '../../evaluator/resp/words.ts';
+import type { Transaction, TransactionResult } from '../../evaluator/run/evaluate.ts';
+import { changesHashOrSortedSet } from '../blocking/task-note.ts';
+import { type Caller, isUnknownOutcome } from '../caller.ts';
+import { Outage } from '../store/circuit-breaker.ts';
+import type { Database } from '../store/database.ts';
+import type { TransactionQueue } from '../transactions/transaction-queue.ts';
+import { isPublish } from './publishing.ts';
+import type { BlockingWorkers, QueueUse } from './workers.ts';
+
+export const WORKER_PATIENCE_MS = 600_000;
+/** Nodes remember the outcome of a request for twice as long. */
+const PUBLISH_PATIENCE_MS = 12 * 3_600_000;
+const RETRY_MS = 250;
+
+export interface PatientSession {
+  readonly context: { readonly clock: Clock; readonly queue: TransactionQueue };
+  readonly caller: Caller;
+  readonly connection: { readonly interrupted: AbortSignal };
+  readonly database: Database;
+  readonly queueUse: QueueUse;
+  readonly workers: BlockingWorkers;
+}
+
+/** @throws the errors of `TransactionQueue.execute`. */
+export async function runPatiently(
+  session: PatientSession,
+  transaction: Transaction,
+): Promise<TransactionResult> {
+  const { context, caller, connection, queueUse, workers } = session;
+  const { commands } = transaction;
+  const { patienceMs } = caller;
+  caller.patienceMs = Math.max(patienceMs, patienceFor(session, commands));
+  caller.role = queueUse.roleFor(commands);
+  try {
+    for (;;) {
+      const { result, job } = context.queue.start(transaction, caller, session.database);
+      try {
+        const replies = await result;
+        if (job.take !== undefined) queueUse.noteTake(job.take, job.keys);
+        return replies;
+      } catch (error) {
+        const lacksSpace = refusalOf(error) === 'space';
+        // A client that has left gets no repeat, which could overtake its next write.
+        if (connection.interrupted.aborted) throw error;
+        if (
+          lacksSpace &&
+          caller.role === 'sender' &&
+          job.blindWrites === undefined &&
+          workers.redeemJob(queueUse)
+        ) {
+          caller.role = 'worker';
+          continue;
+        }
+        const mayPass = isOutage(error) || (lacksSpace && commands.every(removesMember));
+        if (caller.patienceMs === 0 || !mayPass) throw error;
+        await sleep(context.clock, RETRY_MS, connection.interrupted).catch(() => {});
+        if (connection.interrupted.aborted || context.clock.monotonicMs() >= caller.deadlineMs) throw error;
+      }
+    }
+  } finally {
+    caller.patienceMs = patienceMs;
+  }
+}
+
+function patienceFor({ queueUse, workers }: PatientSession, commands: readonly Words[]): number {
+  const writes = commands.filter((words) => dataCommandOf(words).flags.includes('write'));
+  if (writes.length === 0) return 0;
+  if (writes.every(isPublish)) return PUBLISH_PATIENCE_MS;
+  const isWorkers =
+    queueUse.hasPopped || writes.some(isPop) || (workers.arePresent && writes.every(changesHashOrSortedSet));
+  return isWorkers ? WORKER_PATIENCE_MS : 0;
+}
+
+function removesMember(words: Words): boolean {
+  return ['hdel', 'zrem'].includes(nameOf(words));
+}
+
+function isOutage(error: unknown): boolean {
+  if (error instanceof Outage) return true;
+  return isShiplogError(error) && !isUnknownOutcome(error) && [502, 503, 504].includes(error.status);
+}
