@@ -5,7 +5,7 @@
 import type { DeclineReason, RedisResults } from './redis-document.ts';
 
 /** The primary answers a poll after this time, even if no place has an outcome. */
-export const POLL_HOLD_MS = 750;
+export const POLL_HOLD_MS = 1_000;
 /** A session and its places end this long after its last poll has arrived. */
 export const SESSION_LIFE_MS = 2_000;
 /** A poll brings at most this many new places. */

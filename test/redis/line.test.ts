@@ -326,13 +326,16 @@ describe('the line of blocked commands', () => {
       expect(replies.map(elementIn)).to.deep.equal(elements);
     });
 
-    it('ends many timeouts with one withdrawal', async () => {
+    it('ends many short timeouts with one withdrawal, and long ones with none', async () => {
       const timed = await addGateway({ hasFakeClock: true });
       await blockMany(timed, 16, 'blpop jobs 0');
-      const wires = await blockMany(timed, 30, 'blpop jobs 2');
+      const wires = await blockMany(timed, 30, 'blpop jobs 0.5');
+      const patient = await blockMany(timed, 30, 'blpop jobs 2');
       await untilPlaces(16);
-      timed.clock.advanceSync(2_100);
+      timed.clock.advanceSync(600);
       for (const wire of wires) expect(await nextReply(wire)).to.equal('*-1');
+      timed.clock.advanceSync(1_500);
+      for (const wire of patient) expect(await nextReply(wire)).to.equal('*-1');
       const withdrawals = timed.link.requests.filter((request) => WITHDRAWALS.test(request));
       expect(withdrawals.join().match(/"withdrawals":\[[^\]]*\]/g)).to.match(/^"withdrawals":\["[^"]*"\]$/);
     });

@@ -81,6 +81,8 @@ export class Round {
       if (reservation !== undefined) await reservation.ready;
       const plan = await this.#plan(target.engine);
       if (plan.calls.length === 0) return true;
+      // A place ends with its session, which may have happened while the round has waited.
+      if (plan.calls.some(({ isAnswered }) => isAnswered)) return false;
       const undeclared = plan.writtenKeys.filter((key) => !this.#turnKeys.has(key));
       for (const key of undeclared) this.#turnKeys.add(key);
       if (undeclared.some((key) => turns.isTaken(key))) return false;

@@ -1,6 +1,6 @@
 /** One blocked command of a client, from its arrival to its reply. */
-import type { Clock, Timer } from '../../env/time/clock.ts';
 import type { Reply } from '../../evaluator/resp/reply.ts';
+import type { Alarms, Sleeper } from './alarms.ts';
 
 /** What a waiter asks of the line in which it stands. */
 export interface WaiterLine {
@@ -15,29 +15,30 @@ const FIRST_LOOK_MS = 1_000;
 /** Longer timeouts end on a grid, as in Redis, so that one wake-up of the gateway answers many idle workers. */
 const GRID_MS = 100;
 const GRID_TIMEOUT_MS_MIN = 500;
-/** Timers take no longer delays. */
-const TIMER_MS_MAX = 2 ** 31 - 1;
 
-export class Waiter {
+export class Waiter implements Sleeper {
   readonly startMs: number;
+  /** True if, at the timeout, the line's places have had enough time to find any element that was there. */
+  readonly waitsLong: boolean;
   /** Its line sets this field and the next. */
   line!: WaiterLine;
   ticket = 0;
   isExpired = false;
-  readonly #clock: Clock;
+  readonly #alarms: Alarms;
   readonly #interrupted: AbortSignal;
   readonly #result = Promise.withResolvers<Reply | undefined>();
-  #timer: Timer | undefined;
+  #alarmMs: number;
 
   /** @param interrupted aborts when the client closes its side, or the gateway stops. */
-  constructor(clock: Clock, timeoutMs: number, interrupted: AbortSignal) {
-    this.startMs = clock.monotonicMs();
-    this.#clock = clock;
+  constructor(alarms: Alarms, startMs: number, timeoutMs: number, interrupted: AbortSignal) {
+    const endMs = startMs + timeoutMs;
+    this.startMs = startMs;
+    this.waitsLong = timeoutMs >= FIRST_LOOK_MS;
+    this.#alarms = alarms;
     this.#interrupted = interrupted;
+    this.#alarmMs = timeoutMs < GRID_TIMEOUT_MS_MIN ? endMs : GRID_MS * Math.ceil(endMs / GRID_MS);
     interrupted.addEventListener('abort', this);
-    const endMs = this.startMs + timeoutMs;
-    if (timeoutMs === Infinity) return;
-    this.#expireAt(timeoutMs < GRID_TIMEOUT_MS_MIN ? endMs : GRID_MS * Math.ceil(endMs / GRID_MS));
+    if (timeoutMs !== Infinity) alarms.add(this.#alarmMs, this);
   }
 
   /** Resolves with undefined if the timeout or an interruption has come first. */
@@ -60,21 +61,16 @@ export class Waiter {
     this.resolve(undefined);
   }
 
-  #expireAt(endMs: number): void {
-    const delayMs = endMs - this.#clock.monotonicMs();
-    this.#timer = this.#clock.setTimer(Math.min(delayMs, TIMER_MS_MAX), () => {
-      if (delayMs > TIMER_MS_MAX) return this.#expireAt(endMs);
-      const graceEndMs = Math.max(endMs + GRACE_MS, this.startMs + FIRST_LOOK_MS);
-      this.#timer = this.#clock.setTimer(graceEndMs - this.#clock.monotonicMs(), () =>
-        this.resolve(undefined),
-      );
-      this.isExpired = true;
-      this.line.expire(this);
-    });
+  onAlarm(): void {
+    if (this.isExpired) return this.resolve(undefined);
+    this.isExpired = true;
+    this.#alarmMs = Math.max(this.#alarmMs + GRACE_MS, this.startMs + FIRST_LOOK_MS);
+    this.#alarms.add(this.#alarmMs, this);
+    this.line.expire(this);
   }
 
   #leave(): void {
-    this.#timer?.cancel();
+    this.#alarms.delete(this.#alarmMs, this);
     this.#interrupted.removeEventListener('abort', this);
     this.line.remove(this);
   }

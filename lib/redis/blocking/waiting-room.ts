@@ -4,6 +4,7 @@ import { type Reply, ReplyError } from '../../evaluator/resp/reply.ts';
 import type { Words } from '../../evaluator/resp/words.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import type { Database } from '../store/database.ts';
+import { Alarms } from './alarms.ts';
 import type { BlockedCommand } from './blocked-command.ts';
 import { Line, type LineHost, type LineParts } from './line.ts';
 import { Waiter } from './waiter.ts';
@@ -14,6 +15,7 @@ const LOOKS_PER_MS_MAX = 4;
 
 export class WaitingRoom implements LineHost {
   readonly #parts: LineParts;
+  readonly #alarms: Alarms;
   /** Each line has its name here, unless it serves one client alone. */
   readonly #names = new Map<Line, string | undefined>();
   readonly #lines = new Map<string, Line>();
@@ -25,6 +27,7 @@ export class WaitingRoom implements LineHost {
 
   constructor(parts: LineParts) {
     this.#parts = parts;
+    this.#alarms = new Alarms(parts.clock);
   }
 
   get waiterCount(): number {
@@ -43,7 +46,7 @@ export class WaitingRoom implements LineHost {
   wait(command: BlockedCommand, interrupted: AbortSignal): Promise<Reply | undefined> {
     if (interrupted.aborted) return Promise.resolve(undefined);
     const line = this.#lineOf(command);
-    const waiter = new Waiter(this.#parts.clock, command.blocking.timeoutMs, interrupted);
+    const waiter = new Waiter(this.#alarms, this.#parts.clock.monotonicMs(), command.blocking.timeoutMs, interrupted);
     line.add(waiter);
     return waiter.reply;
   }
