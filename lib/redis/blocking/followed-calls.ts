@@ -1,5 +1,5 @@
 /**
- * Runs the commands of blocked clients, and the commands that undo or note their pops. These calls belong to the gateway,
+ * Runs the looks of blocked clients, and the commands that undo or note their pops. These calls belong to the gateway,
  * not to a connection: once one is sent, it is followed until its outcome is known, even if its client has left.
  */
 import { messageOf, refusalOf } from '../../base/errors.ts';

@@ -135,7 +135,8 @@ export class Line implements WaiterLine {
     const { takes, isFirstLook } = this.command;
     const hasLookedItself = !takes && !isFirstLook;
     for (const waiter of this.#expired) {
-      const hasSeenEmpty = waiter.ticket <= this.#emptyTicket || (waiter.waitsLong && this.#standing.length > 0);
+      const hasSeenEmpty =
+        waiter.ticket <= this.#emptyTicket || (waiter.waitsLong && this.#standing.length > 0);
       const mayLeave = hasSeenEmpty && this.#attemptCount < this.#waiters.size;
       if (!mayLeave && !hasLookedItself) return;
       waiter.resolve(undefined);

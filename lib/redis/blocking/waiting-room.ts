@@ -1,7 +1,9 @@
 /** Holds the lines of a gateway, and keeps later pops of a key behind the elements that may still come back to it. */
 import { Broadcast } from '../../base/async/broadcast.ts';
+import { isPop } from '../../evaluator/commands/pops.ts';
 import { type Reply, ReplyError } from '../../evaluator/resp/reply.ts';
 import type { Words } from '../../evaluator/resp/words.ts';
+import { namedKeysOf } from '../../evaluator/run/evaluate.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import type { Database } from '../store/database.ts';
 import { Alarms } from './alarms.ts';
@@ -46,15 +48,22 @@ export class WaitingRoom implements LineHost {
   wait(command: BlockedCommand, interrupted: AbortSignal): Promise<Reply | undefined> {
     if (interrupted.aborted) return Promise.resolve(undefined);
     const line = this.#lineOf(command);
-    const waiter = new Waiter(this.#alarms, this.#parts.clock.monotonicMs(), command.blocking.timeoutMs, interrupted);
+    const waiter = new Waiter(
+      this.#alarms,
+      this.#parts.clock.monotonicMs(),
+      command.blocking.timeoutMs,
+      interrupted,
+    );
     line.add(waiter);
     return waiter.reply;
   }
 
-  /** Returns a promise only if an element of these keys may still come back. A pop has to wait for it. */
-  untilSettled(database: Database, keys: Words): Promise<void> | undefined {
-    if (!this.#mayComeBack(database, keys)) return undefined;
-    return this.#settled.next().then(() => this.untilSettled(database, keys));
+  /** Returns a promise only if these commands pop a key to which an element may still come back. */
+  untilSettled(database: Database, commands: readonly Words[]): Promise<void> | undefined {
+    if (this.#unsettled.size === 0 || !this.#mayComeBack(database, namedKeysOf(commands.filter(isPop)))) {
+      return undefined;
+    }
+    return this.#settled.next().then(() => this.untilSettled(database, commands));
   }
 
   /** Waits until no element is on its way, but at most for this time. No command may wait any more. */

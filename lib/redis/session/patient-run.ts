@@ -11,6 +11,7 @@ import { isPop } from '../../evaluator/commands/pops.ts';
 import type { Words } from '../../evaluator/resp/words.ts';
 import type { Transaction, TransactionResult } from '../../evaluator/run/evaluate.ts';
 import { changesHashOrSortedSet } from '../blocking/task-note.ts';
+import type { WaitingRoom } from '../blocking/waiting-room.ts';
 import { type Caller, isUnknownOutcome } from '../caller.ts';
 import { Outage } from '../store/circuit-breaker.ts';
 import type { Database } from '../store/database.ts';
@@ -24,7 +25,11 @@ const PUBLISH_PATIENCE_MS = 12 * 3_600_000;
 const RETRY_MS = 250;
 
 export interface PatientSession {
-  readonly context: { readonly clock: Clock; readonly queue: TransactionQueue };
+  readonly context: {
+    readonly clock: Clock;
+    readonly queue: TransactionQueue;
+    readonly waitingRoom: WaitingRoom;
+  };
   readonly caller: Caller;
   readonly connection: { readonly interrupted: AbortSignal };
   readonly database: Database;
@@ -44,6 +49,8 @@ export async function runPatiently(
   caller.role = queueUse.roleFor(commands);
   try {
     for (;;) {
+      const settling = context.waitingRoom.untilSettled(session.database, commands);
+      if (settling !== undefined) await caller.wait(() => settling);
       const { result, job } = context.queue.start(transaction, caller, session.database);
       try {
         const replies = await result;
