@@ -14,6 +14,7 @@ import type { Transaction, TransactionResult } from '../../evaluator/run/evaluat
 import { JobGroup } from './job-group.ts';
 import { Job } from './job.ts';
 import { type KeyClaim, KeyQueues } from './key-queues.ts';
+import { ReturningCallers } from './returning-callers.ts';
 import type { GroupParts } from './group-parts.ts';
 import { SEED_COUNT } from '../../evaluator/view/view.ts';
 
@@ -25,12 +26,14 @@ const SHARED_COLLECTIONS_MAX = 32;
 export class TransactionQueue {
   readonly #parts: GroupParts;
   readonly #keyQueues = new KeyQueues<Job>();
+  readonly #returning: ReturningCallers;
   readonly #running = new Map<Job, JobGroup>();
   /** The jobs that may be able to start at the end of this turn of the event loop. */
   readonly #candidates = new Set<Job>();
 
   constructor(parts: GroupParts) {
     this.#parts = parts;
+    this.#returning = new ReturningCallers(parts.clock);
   }
 
   /** @throws SplitAndRetry; the errors of `Caller.wait` and of the client. */
@@ -78,6 +81,7 @@ export class TransactionQueue {
 
   #add(job: Job): Promise<TransactionResult> {
     if (job.mayWrite) this.#keyQueues.add(job);
+    if (isEvaluatedWrite(job)) this.#returning.noteArrival(job);
     this.#consider(job);
     return job.result.promise;
   }
@@ -130,8 +134,13 @@ export class TransactionQueue {
   }
 
   async #run(jobs: Job[]): Promise<void> {
+    const { clock } = this.#parts;
+    const startMs = clock.monotonicMs();
     await this.#groupOf(jobs).run();
-    for (const job of jobs) this.#remove(job);
+    const release = (): void => jobs.forEach((job) => this.#remove(job));
+    if (!jobs.some(isEvaluatedWrite)) return release();
+    const waitingCount = this.#keyQueues.waitingBehind(jobs).length;
+    this.#returning.hold(jobs, waitingCount, clock.monotonicMs() - startMs, release);
   }
 
   #groupOf(jobs: Job[]): JobGroup {
@@ -174,4 +183,9 @@ export class TransactionQueue {
     this.#candidates.delete(job);
     if (job.mayWrite) this.#considerAll(this.#keyQueues.remove(job));
   }
+}
+
+/** Blind writes are cheap, and share their batches across keys anyway. */
+function isEvaluatedWrite(job: Job): boolean {
+  return job.mayWrite && job.blindWrites === undefined;
 }
