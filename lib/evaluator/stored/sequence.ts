@@ -7,11 +7,13 @@
  * Most pushes and pops change only the head. An end that outgrows a leaf *spills* into the middle, and an end that has
  * run out takes the next leaf. So the work at an end does not depend on the length.
  */
+import { KIB } from '../../base/limits.ts';
 import type { SequenceType } from '../../protocol/collection-mark.ts';
 import type { Bytes } from '../resp/reply.ts';
 import { ChunkedList } from './chunked-list.ts';
 import { LineTree } from './line-tree.ts';
 import { decodeIndex } from './page-refs.ts';
+import { type ChangedQueue, pageSizeOf } from './page-size.ts';
 import { type PageSource, PageTree, decodingOf } from './page-tree.ts';
 import {
   EMPTY_HEAD,
@@ -26,6 +28,7 @@ import { type Line, TreeWriter, type WrittenCollection, entriesMaxFor } from './
 /** Each write logs the whole head, so its ends and its index are this much smaller than the pages of other types. */
 const HEAD_SHARE = 1 / 4;
 const HEAD_ENTRIES_MIN = 2;
+const QUEUE_PAGE_BYTES_MIN = 5 * KIB;
 /** A line takes about this much memory on top of its bytes. */
 const LINE_BYTES = 32;
 
@@ -125,19 +128,23 @@ export class Sequence {
 
   /**
    * Returns the stored form. The sequence is of no further use afterwards.
-   * @param pageBytes the size of a leaf of the other types.
+   * @param pageBytesMax the size of a leaf of the other types.
    * @param mayBeginPaging false if a sequence without pages has to stay one value.
    */
-  write(pageBytes: number, mayBeginPaging: boolean): WrittenCollection {
-    const leafBytes = Math.ceil(pageBytes * HEAD_SHARE);
+  write(pageBytesMax: number, mayBeginPaging: boolean, queue?: ChangedQueue): WrittenCollection {
+    // An approximate trim removes the same entries as in Redis only while a stream has no pages.
+    const bytesMin = this.type === 'stream' && this.#middle.size === 0 ? pageBytesMax : QUEUE_PAGE_BYTES_MIN;
+    const { bytes: pageBytes, fillMin } = pageSizeOf(this.#middle.tree.root, queue, [bytesMin, pageBytesMax]);
+    const endBytes = Math.ceil(pageBytes * HEAD_SHARE);
     const [front, back] = [this.#front.slice(), this.#back.slice()];
-    const isSmall = (): boolean => sizeOfLines(front) + sizeOfLines(back) <= 2 * leafBytes;
-    if (this.#middle.size > 0 || (mayBeginPaging && !isSmall())) this.#spill(front, back, leafBytes);
-    const entriesMax = entriesMaxFor(pageBytes);
+    const isSmall = (): boolean => sizeOfLines(front) + sizeOfLines(back) <= 2 * endBytes;
+    if (this.#middle.size > 0 || (mayBeginPaging && !isSmall())) this.#spill(front, back, endBytes);
     const writer = new TreeWriter(this.#middle.tree, {
-      leafBytes,
-      entriesMax,
-      headEntriesMax: Math.max(HEAD_ENTRIES_MIN, entriesMax * HEAD_SHARE),
+      // Smaller ends leave room for the line that has made one spill.
+      leafBytes: Math.min(2 * endBytes, Math.ceil(pageBytesMax * HEAD_SHARE)),
+      entriesMax: entriesMaxFor(pageBytes),
+      headEntriesMax: Math.max(HEAD_ENTRIES_MIN, entriesMaxFor(pageBytesMax) * HEAD_SHARE),
+      fillMin,
       linesOf: (lines) => lines.map(lineOf),
       encodeLeaf: (lines) => encodeSequenceLeaf(this.type, lines, (this.#serial += 1) - 1),
     });

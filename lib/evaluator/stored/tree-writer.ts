@@ -28,6 +28,8 @@ export interface TreeFormat<Leaf> {
   /** These bound the entries of an index page, and of the head. */
   readonly entriesMax: number;
   readonly headEntriesMax: number;
+  /** A changed page joins a neighbour if it is no fuller than this. */
+  readonly fillMin: number;
   /** Returns the members of a leaf in their stored order. */
   readonly linesOf: (leaf: Leaf) => readonly Line[];
   readonly encodeLeaf: (texts: readonly Bytes[]) => Bytes;
@@ -47,8 +49,6 @@ interface Level<Item extends Summary, Leaf = never> {
 /** An entry of an index takes about 60 bytes, so an index page is about a quarter as large as a leaf. */
 const LEAF_BYTES_PER_ENTRY = 256;
 const ENTRIES_MAX_MIN = 4;
-/** A changed page that is no fuller than this joins a neighbour. */
-const FILL_MIN = 0.25;
 const NO_PAGES: ReadonlyMap<string, Bytes> = new Map();
 
 export function entriesMaxFor(leafBytes: number): number {
@@ -130,7 +130,7 @@ export class TreeWriter<Leaf> {
       return this.#tree.open([branch]) ? level.itemsOf(branch) : [];
     };
     const isSparse = (items: readonly Item[]): boolean =>
-      items.length > 0 && weigh(items, level) <= FILL_MIN * level.weightMax;
+      items.length > 0 && weigh(items, level) <= this.#format.fillMin * level.weightMax;
     let run: Item[] = [];
     let lastKept: Branch<Leaf> | undefined;
     for (const sibling of siblings) {

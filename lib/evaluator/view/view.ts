@@ -15,6 +15,7 @@ import {
 import { type Caches, MemberMap, memberTreeOf } from '../stored/member-map.ts';
 import { writeMembers } from '../stored/member-writer.ts';
 import { isHead, measure } from '../stored/page-refs.ts';
+import { asQueue } from '../stored/page-size.ts';
 import { Sequence } from '../stored/sequence.ts';
 import {
   type Contents,
@@ -333,10 +334,11 @@ export class View {
     for (const key of this.#unencoded) {
       if (this.missingPages.size > 0) return;
       const members = this.#collections.get(key)!;
+      const queue = asQueue(members, this.writes.get(key)!.deadlineMs);
       const written =
         members instanceof Sequence
-          ? members.write(paging!.leafBytes, mayHavePages(key, paging))
-          : writeMembers(members.tree, paging!.leafBytes, mayHavePages(key, paging));
+          ? members.write(paging!.leafBytes, mayHavePages(key, paging), queue)
+          : writeMembers(members.tree, paging!.leafBytes, mayHavePages(key, paging), queue);
       this.writes.set(key, { ...this.writes.get(key)!, ...written });
       const pageBytes = written.pages.values().reduce((bytes, page) => bytes + page.length, 0);
       this.#noteContent(key, written.value.length + pageBytes);

@@ -3,6 +3,7 @@ import { KIB } from '../../base/limits.ts';
 import { COLLECTION_MARK, type MarkedType, countMembers, headOf } from '../../protocol/collection-mark.ts';
 import { OperationCursor } from '../../protocol/operation-codec.ts';
 import { hasIndex } from '../../protocol/page-walk.ts';
+import { validIndexIn } from '../../protocol/pages.ts';
 import type { Value } from '../../protocol/value.ts';
 import type { PagedChange } from '../pages/paged-change.ts';
 
@@ -20,6 +21,7 @@ export interface QueueFlow {
 
 export const UPKEEP_BYTES_MAX = 16 * KIB;
 
+const SMALL_SET_BYTES_MAX = 32 * KIB;
 const MARK_BYTES = Buffer.from(COLLECTION_MARK);
 /** Laravel pushes a job to one list, and a notice of it to another. */
 const ELEMENTS_PER_JOB_MAX = 2;
@@ -73,10 +75,17 @@ export function isUpkeep(change: PagedChange): boolean {
   // An event in a stream may accompany upkeep, but is no upkeep by itself.
   const others = rows.filter(({ value }) => !hasType(value, 'stream'));
   return (
-    !others.some(({ value }) => hasIndex(value) || hasType(value, 'list')) &&
+    !others.some(({ value }) => isLarge(value) || hasType(value, 'list')) &&
     others.some(({ value, expiresAtMs }) => typeof expiresAtMs === 'number' || isMarked(value)) &&
     change.growth().addedBytes <= UPKEEP_BYTES_MAX
   );
+}
+
+/** A sorted set may have pages while it is still small. */
+function isLarge(value: Value): boolean {
+  if (!hasIndex(value)) return false;
+  const entries = hasType(value, 'zset') ? validIndexIn(value)?.entries : undefined;
+  return (entries?.reduce((sum, [, , , bytes]) => sum + Number(bytes), 0) ?? Infinity) > SMALL_SET_BYTES_MAX;
 }
 
 function isMarked(value: Value): boolean {

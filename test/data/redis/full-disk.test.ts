@@ -62,6 +62,14 @@ describe('Q13: a Redis command on a full disk', () => {
     });
   }
 
+  it('is upkeep in a small sorted set that has pages', async () => {
+    const members = Array.from({ length: 50 }, (_, index) => `1 ${String(index).padEnd(100, '-')}`);
+    expect([await run(`zadd beats ${members.join(' ')}`), await run('zadd beats 2 new')]).to.deep.equal([
+      'upkeep',
+      'upkeep',
+    ]);
+  });
+
   it('is no upkeep if it adds much', async () => {
     expect(await run(`hset results a ${'x'.repeat(17 * KIB)}`)).to.equal('refused');
   });

@@ -9,6 +9,7 @@ import type { WrittenItem } from '../../../lib/evaluator/view/view.ts';
 /** Runs commands on the one key `k`, which it keeps in memory. As for a gateway, no page is at hand at first. */
 export class PagedStore {
   value: string | undefined;
+  deadlineMs: number | undefined;
   readonly pages = new Map<string, string>();
   /** What the last transaction has cost. `pageReadCount` counts each decoding of a page in its last evaluation. */
   cost = { readBytes: 0, writtenBytes: 0, evaluationCount: 0, pageReadCount: 0 };
@@ -25,8 +26,15 @@ export class PagedStore {
     return pageIndexIn(this.value ?? '')?.height ?? 0;
   }
 
+  get storedBytes(): number {
+    return sizeOf(this.value, this.pages);
+  }
+
   run(...commands: readonly Words[]): Reply[] {
-    const item = this.value === undefined ? undefined : { value: this.value, position: '1' };
+    const item =
+      this.value === undefined
+        ? undefined
+        : { value: this.value, position: '1', deadlineMs: this.deadlineMs };
     const paging = { isAllowed: this.#isAllowed, leafBytes: this.#leafBytes, prefix: 'redis/0/' };
     const pages = new Map<string, string>();
     for (let evaluationCount = 1; ; evaluationCount += 1) {

@@ -1,0 +1,130 @@
+import { expect } from 'chai';
+import * as fc from 'fast-check';
+import type { Words } from '../../../lib/evaluator/resp/words.ts';
+import { PagedStore } from './paged-store.ts';
+
+const LEAF_BYTES = 16 * 1024;
+
+function jobs(count: number, length: number, from = 0): string[] {
+  return Array.from({ length: count }, (_, index) => `${from + index}:`.padEnd(length, '.'));
+}
+
+function zadd(members: readonly string[]): Words {
+  return ['zadd', 'k', ...members.flatMap((member) => [String(parseInt(member)), member])];
+}
+
+/** Runs each command by itself, and returns the bytes that one writes on average. */
+function meanWrittenBytes(store: PagedStore, commands: readonly Words[]): number {
+  let bytes = 0;
+  for (const words of commands) {
+    store.run(words);
+    bytes += store.cost.writtenBytes;
+  }
+  return bytes / commands.length;
+}
+
+/** Returns a store whose collection has the large pages of an import, or of an earlier release. */
+function withLargePages(words: Words): PagedStore {
+  const store = new PagedStore(LEAF_BYTES);
+  store.run(words, ['pexpire', 'k', '1000']);
+  return store;
+}
+
+describe('the pages of a queue', () => {
+  it('keep a change of a short sorted set small', () => {
+    for (const count of [1_000, 8_000]) {
+      const store = new PagedStore(LEAF_BYTES);
+      for (let from = 0; from < count; from += 500) store.run(zadd(jobs(500, 10, from)));
+      const adds = jobs(50, 10, count).map((job) => zadd([job]));
+      expect(meanWrittenBytes(store, adds), `${count} members`).to.be.below(3_500);
+    }
+  });
+
+  it('keep a push and a pop of a short list small', () => {
+    for (const count of [30, 500]) {
+      const store = new PagedStore(LEAF_BYTES);
+      store.run(['lpush', 'k', ...jobs(count, 200)]);
+      const turns = jobs(100, 200).flatMap((job) => [
+        ['lpush', 'k', job],
+        ['rpop', 'k'],
+      ]);
+      expect(meanWrittenBytes(store, turns), `${count} jobs`).to.be.below(2_500);
+    }
+  });
+
+  it('keep an entry of a stream small, which begins its pages only beyond 8 KiB', () => {
+    const store = new PagedStore(LEAF_BYTES);
+    const adds = jobs(300, 60).map((job) => ['xadd', 'k', '*', 'job', job]);
+    meanWrittenBytes(store, adds.slice(0, 100));
+    expect(store.height).to.equal(0);
+    expect(meanWrittenBytes(store, adds)).to.be.below(1_800);
+  });
+
+  it('grow with the queue, so that a long one has about as many as any other collection', () => {
+    const store = new PagedStore(LEAF_BYTES);
+    for (let from = 0; from < 6_000; from += 300) store.run(zadd(jobs(300, 500, from)));
+    expect(store.pages.size).to.be.below(1.6 * withLargePages(zadd(jobs(6_000, 500))).pages.size);
+  });
+
+  it('are not for a hash, a set, or a key with a deadline', () => {
+    const members = jobs(70, 100);
+    const heightAfter = (words: Words): number => {
+      const store = new PagedStore(LEAF_BYTES);
+      store.run(words);
+      return store.height;
+    };
+    const [push, sadd, hset] = ['rpush', 'sadd', 'hset'].map((verb) => [verb, 'k', ...members]);
+    expect([push!, zadd(members), sadd!, hset!].map(heightAfter)).to.deep.equal([1, 1, 0, 0]);
+    expect([push!, zadd(members)].map((words) => withLargePages(words).height)).to.deep.equal([0, 0]);
+  });
+
+  it('are not split by a removal, which a full disk would then refuse', () => {
+    for (const count of [200, 1_000]) {
+      const store = withLargePages(zadd(jobs(count, 100)));
+      const bytesBefore = store.storedBytes;
+      store.run(['zpopmin', 'k']);
+      expect(store.storedBytes).to.be.below(bytesBefore);
+    }
+  });
+
+  const changes: Record<string, readonly [command: fc.Arbitrary<Words>, wholeRead: Words]> = {
+    'sorted set': [
+      fc.oneof(
+        fc.tuple(fc.nat(200), fc.nat(900)).map(([count, from]) => zadd(jobs(count + 1, 150, from))),
+        fc
+          .tuple(fc.nat(200), fc.nat(900))
+          .map(([count, from]) => ['zrem', 'k', ...jobs(count + 1, 150, from)]),
+        fc.nat(40).map((count) => ['zpopmin', 'k', String(count)]),
+      ),
+      ['zrange', 'k', '0', '-1', 'withscores'],
+    ],
+    list: [
+      fc.oneof(
+        fc
+          .tuple(fc.constantFrom('lpush', 'rpush'), fc.nat(60), fc.nat(1_500))
+          .map(([verb, count, length]) => [verb, 'k', ...jobs(count + 1, length)]),
+        fc
+          .tuple(fc.constantFrom('lpop', 'rpop'), fc.nat(30))
+          .map(([verb, count]) => [verb, 'k', String(count)]),
+        fc.nat(90).map((index) => ['lset', 'k', String(index), 'changed']),
+      ),
+      ['lrange', 'k', '0', '-1'],
+    ],
+  };
+  for (const [type, [command, wholeRead]] of Object.entries(changes)) {
+    it(`give the replies of one value in a ${type} whose pages have mixed sizes`, () => {
+      const steps = fc.array(fc.tuple(command, fc.boolean()), { maxLength: 30, size: 'max' });
+      const property = fc.property(steps, (some) => {
+        const paged = new PagedStore(LEAF_BYTES);
+        const whole = new PagedStore(LEAF_BYTES, false);
+        for (const [words, hasDeadline] of some) {
+          paged.deadlineMs = hasDeadline ? 1_000 : undefined;
+          expect(paged.run(words)).to.deep.equal(whole.run(words));
+          expect([...paged.pages.keys()]).to.include.members(paged.reachedIds());
+        }
+        expect(paged.run(wholeRead)).to.deep.equal(whole.run(wholeRead));
+      });
+      fc.assert(property, { numRuns: 10, includeErrorInReport: true });
+    });
+  }
+});
