@@ -18,7 +18,7 @@ export const REDIS_LIMITS = {
   heldBytesMax: 4 * MIB,
   keysMax: 2_048,
   /** A round that goes beyond one of these limits moves from the main thread to another. */
-  mainThread: { commandBytesMax: 64 * KIB, readBytesMax: 128 * KIB, msMax: 5 },
+  mainThread: { commandBytesMax: 64 * KIB, readBytesMax: 128 * KIB, pagesMax: 32, msMax: 5 },
   scriptThread: {
     lua: { stepsMax: 1_000_000, memoryMib: 64 },
     msMax: 100,

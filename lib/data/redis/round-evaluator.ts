@@ -47,6 +47,7 @@ const BOUNDS = { replyBytesMax, heldBytesMax, keysMax };
  * and find the others in a void run. No run waits for the rows that its commands only delete.
  */
 const WAITS_BY_RUN = [8, 8, Infinity, Infinity, Infinity];
+const WAITS_PER_SCRIPT = 3;
 
 export class RoundEvaluator {
   readonly #clock: Clock;
@@ -101,7 +102,7 @@ export class RoundEvaluator {
 
   /** Returns undefined if the work turns out to be too heavy for the main thread. */
   #evaluateHere({ transactions, commandCount, table, rows }: Work): EvaluatedRound | undefined {
-    const { readBytesMax, msMax } = REDIS_LIMITS.mainThread;
+    const { readBytesMax, pagesMax, msMax } = REDIS_LIMITS.mainThread;
     const endMs = this.#clock.monotonicMs() + msMax;
     const checkSize = (): void => {
       if (table.bytes > readBytesMax) throw new TooHeavy();
@@ -112,10 +113,11 @@ export class RoundEvaluator {
       return item;
     });
     const awaitPages = (key: Bytes, ids: readonly string[]): void => {
-      const isWholeRead = ids.length * rows.paging!.leafBytes > readBytesMax;
-      if (isWholeRead || table.prefetch(key, ids) !== undefined) throw new TooHeavy();
-      table.readPages(key, ids);
-      checkSize();
+      if (ids.length > pagesMax || table.prefetch(key, ids) !== undefined) throw new TooHeavy();
+      for (const id of ids) {
+        table.readPages(key, [id]);
+        checkSize();
+      }
     };
     let leftCount = commandCount;
     const afterCommand = (): void => {
@@ -177,7 +179,10 @@ async function evaluateIn(
     table.readPages(miss.key, miss.pageIds);
     return { pages: new Map(miss.pageIds.map((id) => [id, table.pages.get(id)!])) };
   };
-  for (const waitsMax of WAITS_BY_RUN) {
+  // A further run repeats all scripts, so each script justifies some more waits.
+  const scriptCount = calls.reduce((count, call) => count + call.scriptCount, 0);
+  for (const waitCount of WAITS_BY_RUN) {
+    const waitsMax = waitCount + WAITS_PER_SCRIPT * scriptCount;
     const evaluation = await thread.evaluate(transactions, rows, { fetch, waitsMax, bounds: BOUNDS });
     if (!evaluation.isVoid && evaluation.missingPages.size === 0) {
       return { evaluation, rows, lsns: table.lsns };

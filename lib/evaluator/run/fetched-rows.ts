@@ -1,6 +1,7 @@
 /** The rows and pages that an evaluation in a thread asks the main thread for, while it runs. */
 import { LIMITS } from '../../base/limits.ts';
 import type { Bytes } from '../resp/reply.ts';
+import type { Generations } from '../stored/score-cache.ts';
 import type { Rows, StoredItem } from '../view/view.ts';
 import type { Evaluation } from './evaluate.ts';
 import type { Fetched, Miss, ScriptRequest } from './script-messages.ts';
@@ -36,17 +37,20 @@ export class FetchedRows {
   readonly rows: Rows;
   readonly #items: Items;
   readonly #pages: Map<string, Bytes | undefined>;
+  readonly #writtenPages: Generations<Bytes>;
   readonly #waitForAnswer: (miss: Miss) => Fetched;
   #mayAsk = true;
 
   /**
    * @param waitsMax the number of rows and listings for which the evaluation waits. Further ones look missing.
    * @param items takes the given and the fetched rows. It may hold those of earlier evaluations.
+   * @param writtenPages the pages that earlier evaluations have passed to `keepPages`.
    */
   constructor(
     given: ScriptRequest['rows'],
     waitsMax: number,
     items: Items,
+    writtenPages: Generations<Bytes>,
     waitForAnswer: (miss: Miss) => Fetched,
   ) {
     given.items.forEach((item, key) =>
@@ -54,6 +58,7 @@ export class FetchedRows {
     );
     this.#items = items;
     this.#pages = new Map(given.pages);
+    this.#writtenPages = writtenPages;
     this.#waitForAnswer = waitForAnswer;
     const listings = new Map(given.listings);
     let waitCount = 0;
@@ -87,12 +92,29 @@ export class FetchedRows {
     for (const keys of partsOf(withoutValues, LIMITS.readKeysMax)) this.#fetchRows(keys, false);
   }
 
+  /** The next change of a queue needs the pages of the last. A page's id is the hash of its content, so none goes stale. */
+  keepPages({ writes }: Evaluation): void {
+    for (const [key, item] of writes) {
+      item?.pages?.forEach((page, id) => this.#writtenPages.set(this.#nameOf(key, id), page));
+    }
+  }
+
+  /** A page serves only its own key, which the token has to cover. */
+  #nameOf(key: Bytes, id: string): string {
+    return JSON.stringify([this.rows.paging?.prefix, key, id]);
+  }
+
   #fetchRows(keys: readonly Bytes[], needsValues: boolean): void {
     this.#ask({ keys, needsValues }).items?.forEach((item, key) => this.#items.set(key, item));
   }
 
   #fetchPages(key: Bytes, ids: readonly string[]): void {
-    const lacking = ids.filter((id) => !this.#pages.has(id));
+    const lacking: string[] = [];
+    for (const id of ids.filter((each) => !this.#pages.has(each))) {
+      const written = this.#writtenPages.get(this.#nameOf(key, id));
+      if (written === undefined) lacking.push(id);
+      else this.#pages.set(id, written);
+    }
     for (const pageIds of partsOf(lacking, PART_PAGES)) {
       const { pages } = this.#ask({ key, head: this.rows.items.get(key)!, pageIds });
       for (const id of pageIds) this.#pages.set(id, pages?.get(id));

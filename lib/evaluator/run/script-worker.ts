@@ -15,7 +15,7 @@ import { divideBulk, fitsBatch } from './bulk-script.ts';
 import { type Evaluation, type Transaction, evaluate, namedKeysOf } from './evaluate.ts';
 import { FetchedRows } from './fetched-rows.ts';
 import { SplitAndRetry } from '../resp/split-and-retry.ts';
-import { ScoreCache } from '../stored/score-cache.ts';
+import { Generations, ScoreCache } from '../stored/score-cache.ts';
 import type { Interpreter, StoredItem } from '../view/view.ts';
 import { cpuMsOf } from './script-deadline.ts';
 import type { Fetched, Miss, ScriptRequest, WorkerData, WorkerMessage } from './script-messages.ts';
@@ -24,10 +24,12 @@ import { ReceivedScripts } from './sent-scripts.ts';
 const SMALL_REPLY_BYTES_MAX = 16 * KIB;
 /** This is enough for the scores of the largest sorted set. */
 const SCORE_CACHE_BYTES_MAX = 32 * MIB;
+const WRITTEN_PAGE_BYTES_MAX = 4 * MIB;
 
 const port = parentPort!;
 const { isAnswered, pausedAtCpuMs, scriptAtCpuMs, lua } = workerData as WorkerData;
 const scoreCache = new ScoreCache(SCORE_CACHE_BYTES_MAX);
+const writtenPages = new Generations<Bytes>(WRITTEN_PAGE_BYTES_MAX, (page) => page.length + KIB);
 const scripts = new ReceivedScripts();
 /** This has the rows of the last script that has exceeded a batch, under its `bulkId`. */
 const bulkItems = new Map<string, Map<Bytes, StoredItem | undefined>>();
@@ -76,8 +78,9 @@ function evaluateFetching(
 ): Evaluation {
   if (waitsMax === undefined) return evaluate(transactions, rows, { interpreter, bounds });
   const items = bulkItems.get(bulkId ?? '') ?? new Map<Bytes, StoredItem | undefined>();
-  const fetched = new FetchedRows(rows, waitsMax, items, waitForAnswer);
+  const fetched = new FetchedRows(rows, waitsMax, items, writtenPages, waitForAnswer);
   const evaluation = evaluate(transactions, fetched.rows, { interpreter, bounds });
+  fetched.keepPages(evaluation);
   if (bulkId === undefined || fitsBatch(evaluation)) return evaluation;
   bulkItems.clear();
   bulkItems.set(bulkId, items);

@@ -34,7 +34,7 @@ export class ScoreCache {
 }
 
 /** Keeps the entries that were used last. When the young ones fill half of the memory, the old ones are dropped. */
-class Generations<Value> {
+export class Generations<Value> {
   readonly #youngBytesMax: number;
   readonly #sizeOf: (value: Value) => number;
   #young = new Map<string, Value>();

@@ -1,6 +1,8 @@
 import { expect } from 'chai';
 import { createSandbox } from 'sinon';
-import type { Fetch } from '../../../lib/evaluator/run/script-messages.ts';
+import type { Words } from '../../../lib/evaluator/resp/words.ts';
+import type { Evaluation } from '../../../lib/evaluator/run/evaluate.ts';
+import type { Fetch, Miss } from '../../../lib/evaluator/run/script-messages.ts';
 import { ScriptThread } from '../../../lib/evaluator/run/script-thread.ts';
 import { eventually } from '../../support/cluster.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
@@ -37,6 +39,26 @@ describe('the thread for scripts', () => {
       program,
     );
     expect(output).to.contain('it has used up the memory of its thread');
+  });
+
+  it('asks for no page that it has written, unless another key or database names it', async () => {
+    const misses: Miss[] = [];
+    const fetch: Fetch = async (miss) => {
+      misses.push(miss);
+      return {};
+    };
+    const run = (prefix: string, value: string | undefined, words: Words): Promise<Evaluation> => {
+      const items = new Map([[words[1]!, value === undefined ? undefined : { value, position: '1' }]]);
+      const paging = { isAllowed: true, leafBytes: 16, prefix };
+      return thread.evaluate([{ commands: [words] }], { items, nowMs: 0, paging }, { fetch });
+    };
+    const { writes } = await run('0/', undefined, ['rpush', 'k', ...'a b c d e f g h i j'.split(' ')]);
+    const head = writes.get('k')!.value;
+    expect((await run('0/', head, ['lindex', 'k', '4'])).results).to.deep.equal([['e']]);
+    expect(misses).to.have.length(0);
+    await run('1/', head, ['lindex', 'k', '4']);
+    await run('0/', head, ['lindex', 'other', '4']);
+    expect(misses).to.have.length(2);
   });
 
   it('keeps waiting for a row if the wake-up for the previous row comes late', async () => {
