@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import { requires } from '../../support/requires.ts';
 import { playRound } from './play-round.ts';
 import { roundOf } from './round.ts';
-import { MS_PER_VARIANT, REPLAYED_SEED, seedsFor } from './seeds.ts';
+import { REPLAYED_SEED, msPerVariantOf, seedsFor } from './seeds.ts';
 import { TwinServers } from './twin-servers.ts';
 import { VARIANTS } from './variants.ts';
 
@@ -14,7 +14,7 @@ describe('three gateways on a pair', () => {
 
   for (const variant of VARIANTS) {
     it(`answer as one Valkey does ${variant.title}`, async function () {
-      this.timeout(this.timeout() + (MS_PER_VARIANT ?? 0));
+      this.timeout(this.timeout() + (msPerVariantOf(VARIANTS) ?? 0));
       await using servers = await TwinServers.start(variant);
       let roundCount = 0;
       for (const seed of seedsFor(variant)) {

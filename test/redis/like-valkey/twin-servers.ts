@@ -73,6 +73,23 @@ export class TwinServers implements AsyncDisposable {
     return servers;
   }
 
+  /** Opens a further connection to a gateway, and its twin. The caller closes both. */
+  connect(gateway: number): TwinWires {
+    const { own, valkey } = this.wires[gateway]!;
+    return { own: new Wire(own.socket.remotePort!), valkey: new Wire(valkey.socket.remotePort!) };
+  }
+
+  /** Returns the number of places in the primary's lines. */
+  async placeCount(): Promise<number> {
+    return Number(/^shiplog_redis_places\S* (\d+)/m.exec(await this.#metrics())?.[1] ?? 0);
+  }
+
+  /** Returns the number of blocked clients on all gateways. */
+  async blockedClientCount(): Promise<number> {
+    const infos = await Promise.all(this.wires.map(({ own }) => own.call('info', 'clients')));
+    return infos.reduce((sum, info) => sum + Number(/blocked_clients:(\d+)/.exec(info)![1]), 0);
+  }
+
   async sendToAll(commands: readonly (readonly string[])[]): Promise<void> {
     await Promise.all(
       this.wires.flatMap(({ own, valkey }) => [own.pipeline(commands), valkey.pipeline(commands)]),
@@ -94,7 +111,7 @@ export class TwinServers implements AsyncDisposable {
   async figures(): Promise<Readonly<Record<Figure, number>>> {
     let nearCacheHits = 0;
     for (const gateway of this.wires.keys()) nearCacheHits += await this.nearCacheHitsOf(gateway);
-    const metrics = await (await fetch(`${this.#primary.url}/metrics`)).text();
+    const metrics = await this.#metrics();
     const countOf = (pattern: RegExp): number => Number(pattern.exec(metrics)?.[1] ?? 0);
     return {
       nearCacheHits,
@@ -110,5 +127,9 @@ export class TwinServers implements AsyncDisposable {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.#resources.disposeAsync();
+  }
+
+  async #metrics(): Promise<string> {
+    return (await fetch(`${this.#primary.url}/metrics`)).text();
   }
 }

@@ -75,3 +75,15 @@ export const VARIANTS: readonly Variant[] = [
     roundCount: 25,
   },
 ];
+
+/** Only the primary's lines keep the order of blocked clients, so these variants have no optimistic runs. */
+export const BLOCKED_VARIANTS: readonly Variant[] = [
+  { title: 'with the default settings', figures: [], absentFigures: [], roundCount: 10 },
+  {
+    title: 'with a page for each member',
+    gatewayFlags: () => ['--page-size', '1'],
+    figures: [],
+    absentFigures: [],
+    roundCount: 4,
+  },
+];
