@@ -16,6 +16,7 @@ import { LAUNCHER } from '../../support/program.ts';
 /** A collection of more than twice this size gets pages. */
 const PAGE_FLAGS = ['--page-size', '64'];
 const LAST_VERSION_WITHOUT_PAGES = '0.30.0';
+const LAST_RELEASE_WITHOUT_LINE: Release = { version: '0.33.0', commit: '13bfbd07' };
 
 type ConnectOptions = Pick<RedisOptions, 'db' | 'lazyConnect' | 'retryStrategy' | 'enableReadyCheck'>;
 
@@ -45,6 +46,8 @@ export interface SiteGateways {
   readonly previous: LocalGateway;
   /** Runs the release before the last. */
   readonly oldest: LocalGateway;
+  /** Runs the release whose blocked commands keep no place at the primary. Only `TORTURE_OLD_QUEUES` starts it. */
+  readonly withoutLine: LocalGateway | undefined;
 }
 
 export async function startGateways(
@@ -70,10 +73,10 @@ export async function startGateways(
     const server = await start(name, [program], ['--port', String(port), ...flags]);
     return { name, server, port, connect: (options) => new Redis({ ...options, host: '127.0.0.1', port }) };
   };
-  const released = (release: Release): Promise<LocalGateway> => {
+  const released = (release: Release, name = release.version): Promise<LocalGateway> => {
     const { version } = release;
-    const program = checkOut(release, workbench.path(`release-${version}`));
-    return local(version, program, version === LAST_VERSION_WITHOUT_PAGES ? [] : PAGE_FLAGS);
+    const program = checkOut(release, workbench.path(`release-${name}`));
+    return local(name, program, version === LAST_VERSION_WITHOUT_PAGES ? [] : PAGE_FLAGS);
   };
   const distant = async (name: string): Promise<RemoteGateway> => {
     const { address, launcher } = await network.addMachine();
@@ -81,15 +84,16 @@ export async function startGateways(
     const server = await start(name, [...launcher, LAUNCHER], ['--socket', path, ...PAGE_FLAGS]);
     return { name, server, address, connect: (options) => new Redis({ ...options, path }) };
   };
-  const [one, two, remote, tenant, previous, oldest] = await Promise.all([
+  const [one, two, remote, tenant, previous, oldest, withoutLine] = await Promise.all([
     local('one'),
     local('two'),
     distant('three'),
     local('tenant', LAUNCHER, ['--prefix', TENANT_PREFIX, ...PAGE_FLAGS]),
     released(releases()[0]!),
     released(releases().find(({ version }) => version === LAST_VERSION_WITHOUT_PAGES)!),
+    process.env['TORTURE_OLD_QUEUES'] ? released(LAST_RELEASE_WITHOUT_LINE, 'without-line') : undefined,
   ]);
-  return { current: [one, two], remote, tenant, previous, oldest };
+  return { current: [one, two], remote, tenant, previous, oldest, withoutLine };
 }
 
 /** Returns the gateways that share the site's keys, and know queues and messages. */

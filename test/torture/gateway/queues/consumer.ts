@@ -9,6 +9,7 @@ import { type Gateway, connectOnce } from '../gateways.ts';
 import type { LedgerClient } from '../pages/ledger-client.ts';
 import type { Miss, Take } from './queue-check.ts';
 import type { QueueKind } from './queue-kinds.ts';
+import type { Wait } from './sleep-check.ts';
 
 export const QUEUE_DATABASE = 8;
 const WORK_MS_MAX = 300;
@@ -25,6 +26,8 @@ export interface ConsumerOptions {
   readonly gateway: Gateway;
   /** Another client of the same gateway. */
   readonly witness: LedgerClient;
+  /** False for a gateway of release 0.33, whose later pops may overtake a job that it returns. */
+  readonly keepsOrder: boolean;
   readonly kind: QueueKind;
   readonly key: string;
   /** An impatient consumer ends each wait soon, by a timeout or a half-close. Any other waits for ever. */
@@ -42,9 +45,11 @@ interface Call {
 export class Consumer {
   readonly takes: Take[] = [];
   readonly misses: Miss[] = [];
+  readonly waits: Wait[] = [];
   readonly #options: ConsumerOptions;
   readonly #running: Promise<void>;
   #call: Call | undefined;
+  #waitingSinceMs: number | undefined;
   #isStopping = false;
 
   /** Starts the work. */
@@ -68,6 +73,7 @@ export class Consumer {
 
   stop(): Promise<void> {
     this.#isStopping = true;
+    this.#endWait(performance.now());
     this.leave('half-close');
     return this.#running;
   }
@@ -87,7 +93,7 @@ export class Consumer {
 
   /** Returns false if the consumer has left its connection. */
   async #take(redis: Redis): Promise<boolean> {
-    const { kind, key, isImpatient, random } = this.#options;
+    const { gateway, keepsOrder, kind, key, isImpatient, random } = this.#options;
     const patienceMs = PATIENCE_MS_MIN + random.below(PATIENCE_MS_MAX - PATIENCE_MS_MIN);
     const halfCloses = isImpatient && random.chance(HALF_CLOSE_SHARE);
     const hasTimeout = isImpatient && !halfCloses;
@@ -96,6 +102,7 @@ export class Consumer {
     const timer = halfCloses ? setTimeout(() => this.leave('half-close'), patienceMs) : undefined;
     const sentMs = performance.now();
     this.#call = call;
+    this.#waitingSinceMs ??= sentMs;
     const reply = await redis.call(name, args).catch((error: Error) => error);
     const answeredMs = performance.now();
     this.#call = undefined;
@@ -107,14 +114,28 @@ export class Consumer {
     const isCounted = !this.#isStopping || call.departure !== 'half-close';
     const seenMs = (await call.seenMs) ?? Infinity;
     if (!isMiss) {
-      this.takes.push({ job: kind.jobIn(reply), sentMs, answeredMs, isAfterLeaving: answeredMs > seenMs });
+      this.#endWait(answeredMs);
+      this.takes.push({
+        job: kind.jobIn(reply),
+        gateway: gateway.name,
+        sentMs,
+        answeredMs,
+        isAfterLeaving: answeredMs > seenMs,
+      });
     } else if (isCounted) {
       const isInDoubt = reply !== null && hasLeft && call.departure !== 'half-close';
-      this.misses.push({ sentMs, ...(isInDoubt && { goneMs: seenMs }) });
+      const barrier = { gateway: gateway.name, sinceMs: hasLeft ? seenMs : answeredMs };
+      this.misses.push({ sentMs, ...(isInDoubt && { goneMs: seenMs }), ...(keepsOrder && { barrier }) });
     }
     if (reply instanceof ReplyError || (reply instanceof Error && !hasLeft)) throw reply;
     if (reply === null && !hasTimeout && !hasLeft) throw new Error(`${name} without a timeout answered nil`);
     return !hasLeft;
+  }
+
+  #endWait(untilMs: number): void {
+    const fromMs = this.#waitingSinceMs;
+    if (fromMs !== undefined) this.waits.push({ gateway: this.#options.gateway.name, fromMs, untilMs });
+    this.#waitingSinceMs = undefined;
   }
 
   /** The gateway answers these pings after it has read the departure, and after any reply that has crossed it. */

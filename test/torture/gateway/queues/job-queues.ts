@@ -5,7 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 
 import { within } from '../../rig/within.ts';
-import { queueingGatewaysOf } from '../gateways.ts';
+import { type Gateway, queueingGatewaysOf } from '../gateways.ts';
 import type { LedgerClient } from '../pages/ledger-client.ts';
 import { type Lane, insist } from '../site/lane.ts';
 import { Consumer, QUEUE_DATABASE } from './consumer.ts';
@@ -18,6 +18,7 @@ import {
   vanishedPushes,
 } from './queue-check.ts';
 import { QUEUE_GROUPS, type QueueKind } from './queue-kinds.ts';
+import { type Span, type Wait, calmSpansOf, checkSleep, lengthOf } from './sleep-check.ts';
 
 /** Crashing consumers are patient, except that all of them hang up at one moment. */
 const TEMPERS = ['patient', 'impatient', 'crashing'] as const;
@@ -35,6 +36,11 @@ const QUEUE_PAUSE_MS_MAX = 100;
 /** This outlasts several faults. */
 const DELIVERY_MS_MAX = 60_000;
 const DELIVERY_POLL_INTERVAL_MS = 200;
+const PROBE_PAUSE_MS_MAX = 400;
+/** This bound and the next grow on a slow machine. */
+const PROBE_GAP_MS_MAX = 1_000;
+/** The place of a gateway that has fallen silent lasts for 2 s. */
+const SLEEP_MS_MAX = 3_000;
 
 interface Queue {
   readonly kind: QueueKind;
@@ -47,16 +53,15 @@ interface Clients {
   readonly witnesses: readonly LedgerClient[];
 }
 
-type UsedQueue = Queue & QueueHistory;
+type UsedQueue = Queue & QueueHistory & { readonly waits: readonly Wait[] };
 
 export async function useQueues(lane: Lane): Promise<void> {
-  const connect = (): readonly LedgerClient[] =>
-    lane.connect(QUEUE_DATABASE, queueingGatewaysOf(lane.gateways));
+  const connect = (): readonly LedgerClient[] => lane.connect(QUEUE_DATABASE, gatewaysOf(lane));
   const witnesses = connect();
   const reader = witnesses[0]!;
   const used: UsedQueue[] = [];
   let count = 0;
-  await Promise.all(
+  const working = Promise.all(
     QUEUE_GROUPS.map((kinds) => {
       const clients = { producers: connect(), witnesses };
       return lane.repeat(QUEUE_PAUSE_MS_MAX, async () => {
@@ -65,11 +70,14 @@ export async function useQueues(lane: Lane): Promise<void> {
       });
     }),
   );
+  const [calmSpans] = await Promise.all([probe(lane, connect()), working]);
+  const sleepMsMax = lane.slowness * SLEEP_MS_MAX;
   // Only now has each late push or return landed.
   let vanishedCount = 0;
   for (const queue of used) {
     const content = await contentOf(lane, reader, queue);
-    for (const finding of checkQueue(queue, content)) reader.report(finding);
+    const findings = [...checkQueue(queue, content), ...checkSleep(queue, content, calmSpans, sleepMsMax)];
+    for (const finding of findings) reader.report(finding);
     vanishedCount += vanishedPushes(queue, content).length;
   }
   const misses = used.flatMap((queue) => queue.misses);
@@ -77,17 +85,35 @@ export async function useQueues(lane: Lane): Promise<void> {
   lane.tally.notes.push(
     `${used.length} queues: ${misses.length} blocked calls ended without a job; ` +
       `${doubtCount} of them hung up without reading, and ${vanishedCount} jobs vanished`,
+    `sleeping workers were judged in ${calmSpans.filter((span) => lengthOf(span) > sleepMsMax).length} calm times of more than ${Math.round(sleepMsMax)} ms`,
   );
+}
+
+function gatewaysOf({ gateways }: Lane): Gateway[] {
+  return [...queueingGatewaysOf(gateways), ...(gateways.withoutLine ? [gateways.withoutLine] : [])];
+}
+
+/** Keeps writing through each gateway, and returns the times in which all of them could. */
+async function probe({ repeat, slowness }: Lane, clients: readonly LedgerClient[]): Promise<Span[]> {
+  const probes = clients.map(async (client) => {
+    const timesMs: number[] = [];
+    await repeat(PROBE_PAUSE_MS_MAX, async () => {
+      if (await client.send('SET', `probe:${client.gatewayName}`, '')) timesMs.push(performance.now());
+    });
+    return timesMs;
+  });
+  return calmSpansOf(await Promise.all(probes), slowness * PROBE_GAP_MS_MAX);
 }
 
 async function useQueue(lane: Lane, { producers, witnesses }: Clients, queue: Queue): Promise<UsedQueue> {
   const { random, tally } = lane;
   const temper = random.pick(TEMPERS);
   const consumers = Array.from({ length: 1 + random.below(CONSUMERS_MAX) }, () => {
-    const gateway = random.pick(queueingGatewaysOf(lane.gateways));
+    const gateway = random.pick(gatewaysOf(lane));
     const witness = witnesses.find(({ gatewayName }) => gatewayName === gateway.name)!;
     const isImpatient = temper === 'impatient';
-    return new Consumer({ ...queue, gateway, witness, isImpatient, random: random.fork() });
+    const keepsOrder = gateway !== lane.gateways.withoutLine;
+    return new Consumer({ ...queue, gateway, witness, keepsOrder, isImpatient, random: random.fork() });
   });
   const pushes: Push[] = [];
   const history = (): UsedQueue => ({
@@ -95,6 +121,7 @@ async function useQueue(lane: Lane, { producers, witnesses }: Clients, queue: Qu
     pushes,
     takes: consumers.flatMap(({ takes }) => takes),
     misses: consumers.flatMap(({ misses }) => misses),
+    waits: consumers.flatMap(({ waits }) => waits),
   });
   try {
     await Promise.all([
@@ -119,7 +146,7 @@ async function produce({ random }: Lane, client: LedgerClient, queue: Queue, pus
     const [name, ...args] = random.chance(SCRIPT_SHARE) ? ['EVAL', SCRIPT, '1', key, ...words] : words;
     const sentMs = performance.now();
     const outcome = await client.write(key, (redis) => redis.call(name, args));
-    pushes.push({ job, producer, sentMs, outcome });
+    pushes.push({ job, producer, sentMs, answeredMs: performance.now(), outcome });
   }
 }
 

@@ -15,10 +15,12 @@ const push = (job: string, sentMs: number, outcome: Outcome = 'acknowledged'): P
   job,
   producer: job[0]!,
   sentMs,
+  answeredMs: sentMs + 1,
   outcome,
 });
 const take = (job: string, sentMs: number, answeredMs = sentMs + 1): Take => ({
   job,
+  gateway: 'one',
   sentMs,
   answeredMs,
   isAfterLeaving: false,
@@ -96,6 +98,22 @@ describe('the queue judge of the gateway campaign', () => {
     expect(verdictOf({ takes: REVERSED, misses: [{ sentMs: 35 }] })).to.have.length(1);
     const pushes = [push('a1', 10), push('a2', 20), push('a3', 21)];
     expect(verdictOf({ pushes, takes: [take('a3', 25), ...BOTH], misses })).to.have.length(1);
+  });
+
+  it('lets no such call explain a job that a later pop of its own gateway has overtaken', () => {
+    const verdictWith = (gateway: string, sinceMs: number): string[] =>
+      verdictOf({ takes: REVERSED, misses: [{ sentMs: 15, barrier: { gateway, sinceMs } }] });
+    expect(verdictWith('one', 25)).to.deep.equal([
+      'misplaced: taken after a later job of the same producer: a1',
+    ]);
+    expect([verdictWith('two', 25), verdictWith('one', 35)]).to.deep.equal([[], []]);
+  });
+
+  it('gives each late job the call that can explain it', () => {
+    const pushes = [push('a1', 10), push('a2', 20), push('b1', 10), push('b2', 20)];
+    const takes = [...REVERSED, { ...take('b2', 32), gateway: 'two' }, take('b1', 42)];
+    const misses = [{ sentMs: 15 }, { sentMs: 15, barrier: { gateway: 'two', sinceMs: 25 } }];
+    expect(verdictOf({ pushes, takes, misses })).to.deep.equal([]);
   });
 
   it('awaits a job that still waits, but none that a hang-up may have cost', () => {

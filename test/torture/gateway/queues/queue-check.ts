@@ -1,4 +1,4 @@
-/** Judges the history of one queue, by rules Q4 to Q6 of the gateway. These functions are pure. */
+/** Judges the history of one queue, by the rules of blocked commands. These functions are pure. */
 import type { Finding } from '../../checks/history-check.ts';
 import type { Outcome } from '../key-check.ts';
 
@@ -6,12 +6,14 @@ export interface Push {
   readonly job: string;
   readonly producer: string;
   readonly sentMs: number;
+  readonly answeredMs: number;
   readonly outcome: Outcome;
 }
 
 /** A blocking call that has received a job. */
 export interface Take {
   readonly job: string;
+  readonly gateway: string;
   readonly sentMs: number;
   readonly answeredMs: number;
   /** True if the reply came after the gateway had certainly seen the consumer leave. */
@@ -23,6 +25,8 @@ export interface Miss {
   readonly sentMs: number;
   /** Set if the consumer hung up without reading to the end. The gateway had seen it leave by this time. */
   readonly goneMs?: number;
+  /** Pops that this gateway gets after this time wait for the return. A gateway of release 0.33 makes no such promise. */
+  readonly barrier?: { readonly gateway: string; readonly sinceMs: number };
 }
 
 export interface QueueHistory {
@@ -94,32 +98,48 @@ function unreportedMoves({ takes, misses }: QueueHistory, { moved = [] }: QueueC
   return moved.filter((job) => !takes.some((take) => take.job === job)).slice(misses.length);
 }
 
-/** A returned job may come late. So each call that has ended without a job explains one job that it could have held. */
+/**
+ * A returned job may come late. So each call that has ended without a job explains one job that it could have held,
+ * unless a later pop of its own gateway has overtaken that job.
+ */
 function overtakenJobs({ pushes, takes, misses }: QueueHistory): string[] {
   const overtaken = [...Map.groupBy(pushes, ({ producer }) => producer).values()].flatMap((ownPushes) => {
     const ownTakes = ownPushes.flatMap(({ job }) => takes.find((take) => take.job === job) ?? []);
     return ownTakes.flatMap(({ job, sentMs }, index) => {
-      const overtakenMs = Math.min(...ownTakes.slice(index + 1).map(({ answeredMs }) => answeredMs));
-      return overtakenMs < sentMs ? [{ job, overtakenMs }] : [];
+      const overtakers = ownTakes.slice(index + 1).filter(({ answeredMs }) => answeredMs < sentMs);
+      const overtakenMs = Math.min(...overtakers.map(({ answeredMs }) => answeredMs));
+      return overtakers.length > 0 ? [{ job, overtakers, overtakenMs }] : [];
     });
   });
-  const earliestFirst = overtaken.toSorted((one, other) => one.overtakenMs - other.overtakenMs);
-  return unexplained(earliestFirst, misses, ({ overtakenMs }, { sentMs }) => sentMs <= overtakenMs);
+  return unexplained(
+    overtaken,
+    misses,
+    ({ overtakers, overtakenMs }, miss) =>
+      miss.sentMs <= overtakenMs && !overtakers.every((take) => isBehind(take, miss)),
+  );
 }
 
-/** Uses each miss for at most one job. The jobs that the fewest misses explain have to come first. */
+function isBehind({ gateway, sentMs }: Take, { barrier }: Miss): boolean {
+  return gateway === barrier?.gateway && sentMs > barrier.sinceMs;
+}
+
+/** Uses each miss for at most one job, and explains as many jobs as possible. The first jobs are preferred. */
 function unexplained<Suspect extends { readonly job: string }>(
   suspects: readonly Suspect[],
   misses: readonly Miss[],
   explains: (suspect: Suspect, miss: Miss) => boolean,
 ): string[] {
-  const unused = [...misses];
-  return suspects.flatMap((suspect) => {
-    const index = unused.findIndex((miss) => explains(suspect, miss));
-    if (index < 0) return [suspect.job];
-    unused.splice(index, 1);
-    return [];
-  });
+  const explained = new Map<Miss, Suspect>();
+  // A job may take the miss of another job, if that one finds a further miss.
+  const assign = (suspect: Suspect, tried: Set<Miss>): boolean =>
+    misses.some((miss) => {
+      if (tried.has(miss) || !explains(suspect, miss)) return false;
+      tried.add(miss);
+      if (explained.has(miss) && !assign(explained.get(miss)!, tried)) return false;
+      explained.set(miss, suspect);
+      return true;
+    });
+  return suspects.filter((suspect) => !assign(suspect, new Set())).map(({ job }) => job);
 }
 
 function repeated(jobs: readonly string[]): string[] {
