@@ -8,6 +8,7 @@ import type { LineAnswer } from '../protocol/line-document.ts';
 import type { LoanAnswer, LoanPoll } from '../protocol/loan-document.ts';
 import { type QueueRole, ROLE_HEADER } from '../protocol/redis-document.ts';
 import type { TurnRequest } from '../protocol/turn-document.ts';
+import { WRITE_KINDS, type WriteKind } from '../protocol/write-level.ts';
 import type { BatchWritten, CallOptions, ReadValue, Written } from './call-types.ts';
 import {
   type Call,
@@ -89,6 +90,10 @@ export class BorrowingClient extends Client {
   /** Returns whether the nodes' release has the route of `runRedis`. The primary may still decline each request. */
   runsRedisCommands(): Promise<boolean> {
     return this.session.nodes.facts.hasRedisRoute();
+  }
+
+  async allMembersKnow(kind: WriteKind): Promise<boolean> {
+    return (await this.session.nodes.facts.lowestWriteLevel()) >= WRITE_KINDS[kind].level;
   }
 
   /** Returns for each URL whether it leads to the route of `runRedis`. It writes nothing, and never rejects. */

@@ -100,7 +100,7 @@ export interface WriteHost
    */
   readonly requireSupport: (kind: 'expiry' | 'answers' | 'binary' | 'pages') => void;
   /** Returns whether every member is new enough for this kind of log record. */
-  readonly isSupported: (kind: 'orderedIds' | 'redisCalls') => boolean;
+  readonly isSupported: (kind: 'orderedIds' | 'redisCalls' | 'groups') => boolean;
 }
 
 type RoleSettling = Pick<WriteRouter, 'isPrimaryChanging' | 'untilRoleSettled'>;
@@ -396,6 +396,7 @@ export class WriteService implements Writes {
       turns: this.#turns,
       writable: (operations) => this.#writable(operations, undefined),
       admit: (durability) => void this.#admitSynced(durability),
+      allowsGroups: () => this.#host.isSupported('groups'),
       isOpenFor: ({ durability }) => this.#runsRedisAt(durability),
     });
   }

@@ -38,5 +38,11 @@ export function countMembers(stored: string): number {
   if (start === -1) return count;
   // Each member begins a line, and so does the closing bracket.
   for (let at = start + 1; at !== -1; at = stored.indexOf('\n', at + 1)) count += 1;
-  return count - 1;
+  return count - 1 - (groupLinesIn(stored) ?? 0);
+}
+
+/** Returns how many lines of a stream belong to its consumer groups, or undefined if it has none. */
+export function groupLinesIn(stored: string): number | undefined {
+  const [, count] = /,"groupLines":(\d+)/.exec(stored.slice(stored.lastIndexOf('\n]'))) ?? [];
+  return count === undefined ? undefined : Number(count);
 }

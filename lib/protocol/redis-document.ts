@@ -6,7 +6,7 @@
 export const REDIS_ROUTE = '/redis';
 
 /** Raise this number whenever a command is added or changes, so that gateway and primary never disagree on one. */
-export const EVALUATOR_VERSION = 2;
+export const EVALUATOR_VERSION = 3;
 
 /** A gateway runs larger work itself. */
 export const REDIS_BODY_BYTES_MAX = 1024 * 1024;

@@ -35,6 +35,8 @@ export const WRITE_KINDS = {
    * format changes. But as the primary, it could not answer a retry.
    */
   redisCalls: { level: 9, what: 'Redis commands on the primary' },
+  /** Streams with consumer groups. An older release stores them whole, but as the primary it could not serve them. */
+  groups: { level: 10, what: 'consumer groups' },
 } as const satisfies Readonly<Record<string, { readonly level: number; readonly what: string }>>;
 
 export type WriteKind = keyof typeof WRITE_KINDS;

@@ -271,7 +271,7 @@ export class Gateway {
       queue,
       places,
       followedCalls,
-      waitingRoom: new WaitingRoom({ clock, places, followedCalls, warn }),
+      waitingRoom: new WaitingRoom({ clock, timeoutMs, places, followedCalls, warn }),
       commands: COMMANDS,
       subscriptions,
       feed: new MessageFeed({ ...watchParts, subscriptions }),

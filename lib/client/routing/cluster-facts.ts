@@ -67,6 +67,11 @@ export class ClusterFacts {
     return (await this.#recent()).hasRedisRoute === true;
   }
 
+  /** Nodes up to 0.33 do not tell it. */
+  async lowestWriteLevel(): Promise<number> {
+    return (await this.#recent()).lowestWriteLevel ?? 0;
+  }
+
   /** Drops the facts, also those that are on their way, because they may be another cluster's. */
   forget(): void {
     this.#latest = this.#sampling = undefined;

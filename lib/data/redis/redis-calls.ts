@@ -29,6 +29,7 @@ export interface RedisHost extends CommitHost {
     'redisTransactions' | 'redisDeclined' | 'redisEvaluationSeconds' | 'redisPlaces'
   >;
   readonly turns: Turns;
+  readonly allowsGroups: () => boolean;
   /** Returns false if this primary runs no Redis commands for such a request at the moment. */
   readonly isOpenFor: (write: RedisWrite) => boolean;
 }
@@ -49,7 +50,7 @@ export class RedisCalls {
       metrics,
       turns,
       scripts,
-      evaluator: new RoundEvaluator(clock),
+      evaluator: new RoundEvaluator(clock, host.allowsGroups),
       commits: new RoundCommits(host),
     };
     this.#rounds = new Rounds(clock, {

@@ -65,12 +65,11 @@ export class RoundCommits {
    * @throws Declined; the errors of `Writes.execute`.
    */
   async commit(
-    { calls, operations, answers, writtenKeys, messageKeys }: RoundPlan,
+    { write: { grant, durability }, calls, operations, answers, writtenKeys, messageKeys }: RoundPlan,
     engine: Engine,
     reservation?: Reservation,
     declined?: DeclineReason,
   ): Promise<readonly string[] | undefined> {
-    const { grant, durability, request } = calls[0]!.write;
     for (const key of [...writtenKeys, ...messageKeys]) grant.checkKey(key);
     const target = this.#host.writable(operations.map(({ operation }) => operation));
     if (target.engine !== engine) {
@@ -85,7 +84,7 @@ export class RoundCommits {
     const recordTexts = sharedBy.flatMap(({ outcome }) => outcome ?? []);
     if (!this.#replyBudget.take(recordTexts, engine.store.freeBytes)) throw new Declined('reply-budget');
     this.#host.admit(durability);
-    const mayFill = calls.length === 1 && durability.mayFill === true;
+    const mayFill = calls.length === 1 && calls[0]!.write.durability.mayFill === true;
     const result = await new Promise<CommitOutcome>((onResult, onFailed) => {
       const write: OperationsCommit = {
         kind: 'operations',
@@ -95,9 +94,9 @@ export class RoundCommits {
         awaitsSync: true,
         reachedQuota: target.quotas.reached(grant.quotaName),
         tightQuota: target.quotas.tight(grant.quotaName),
-        isMerged: calls.length > 1 || calls[0]!.transactions.length > 1,
+        isMerged: calls.flatMap((call) => call.transactions).length > 1,
         role: sharedRoleOf(calls.map((call) => call.write.document.role)),
-        fill: mayFill ? target.fillRules.fillOf(operations, request) : undefined,
+        fill: mayFill ? target.fillRules.fillOf(operations, calls[0]!.write.request) : undefined,
         onResult,
         onFailed,
       };
@@ -124,6 +123,7 @@ export class RoundCommits {
     const text = JSON.stringify({ declined: reason });
     const answers = [{ text, recordText: text, hasWritten: false, returnsData: false }];
     const plan = {
+      write: call.write,
       calls: [call],
       operations: noChange(call.layout),
       answers,

@@ -37,6 +37,9 @@ export const HEAVY_COMMANDS: ReadonlySet<string> = new Set([
   'sscan',
   'zscan',
   'srandmember',
+  'hrandfield',
+  'zrandmember',
+  'setbit',
   'setrange',
   'bitfield',
 ]);
@@ -51,13 +54,15 @@ const WAITS_PER_SCRIPT = 3;
 
 export class RoundEvaluator {
   readonly #clock: Clock;
+  readonly #allowsGroups: () => boolean;
   readonly #commandClock: CommandClock;
   readonly #scriptThreads: ScriptThreads;
   readonly #commandThread: ScriptThread;
 
   /** The threads start with the first work for them. */
-  constructor(clock: Clock) {
+  constructor(clock: Clock, allowsGroups: () => boolean) {
     this.#clock = clock;
+    this.#allowsGroups = allowsGroups;
     this.#commandClock = new CommandClock(clock);
     this.#scriptThreads = new ScriptThreads(clock);
     this.#commandThread = new ScriptThread(clock, REDIS_LIMITS.commandThread);
@@ -90,7 +95,7 @@ export class RoundEvaluator {
     const nowMs = engine.timeOfDay.shownDeadline(engine.table.nowMs())!;
     const nowUs = this.#commandClock.reserve(nowMs, commandCount);
     const table = new TableRows(engine, layout, write.grant);
-    const paging = { isAllowed: allowsPages, leafBytes, prefix };
+    const paging = { isAllowed: allowsPages, allowsGroups: this.#allowsGroups(), leafBytes, prefix };
     return {
       calls,
       transactions,

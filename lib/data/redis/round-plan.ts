@@ -8,11 +8,14 @@ import type { RedisReply, RedisResults } from '../../protocol/redis-document.ts'
 import type { RequestedOperation } from '../../protocol/requested-operation.ts';
 import { type Value, valueOf } from '../../protocol/value.ts';
 import type { CommitCondition, ConditionalOperation } from '../../write/commit-request.ts';
+import type { RedisWrite } from '../write-api.ts';
 import { REDIS_LIMITS } from './limits.ts';
 import { Declined, type RedisCall } from './redis-call.ts';
 import type { EvaluatedRound } from './round-evaluator.ts';
 
 export interface RoundPlan {
+  /** All calls of a round have the token and the ack level of this request. */
+  readonly write: RedisWrite;
   /** The calls that get an answer. A place that goes on waiting is not among them. */
   readonly calls: readonly RedisCall[];
   /** There is at least one operation. Each row that the commands have looked at has a condition. */
@@ -56,6 +59,7 @@ export function planRound(calls: readonly RedisCall[], round: EvaluatedRound): R
   const writtenKeys = Array.from(round.evaluation.writes.keys(), (key) => layout.storedKey(key));
   const messageKeys = messages.map(({ key }) => key);
   return {
+    write,
     calls: [...answered.keys()],
     operations: operations.length > 0 ? operations : noChange(layout),
     answers,

@@ -80,7 +80,8 @@ export class Round {
       if (this.#reservedKeys.size > 0) reservation = target.gate.reserve([...this.#reservedKeys]);
       if (reservation !== undefined) await reservation.ready;
       const plan = await this.#plan(target.engine);
-      if (plan.calls.length === 0) return true;
+      // A place that goes on waiting may still have created its consumer.
+      if (plan.calls.length + plan.writtenKeys.length === 0) return true;
       // A place ends with its session, which may have happened while the round has waited.
       if (plan.calls.some(({ isAnswered }) => isAnswered)) return false;
       const undeclared = plan.writtenKeys.filter((key) => !this.#turnKeys.has(key));

@@ -93,10 +93,16 @@ function parseField(type: Bytes, offset: Bytes): Field {
       'ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.',
     );
   }
-  const unitBits = offset.startsWith('#') ? widthBits : 1;
-  const offsetBits = unitBits * Number(parseInteger(offset.replace(/^#/, ''), BAD_OFFSET));
-  if (offsetBits < 0 || offsetBits > OFFSET_BITS_MAX) throw new ReplyError(BAD_OFFSET);
+  const offsetBits = offset.startsWith('#')
+    ? parseBitOffset(offset.slice(1), widthBits)
+    : parseBitOffset(offset);
   return { isSigned, widthBits, offsetBits };
+}
+
+export function parseBitOffset(text: Bytes, unitBits = 1): number {
+  const offsetBits = unitBits * Number(parseInteger(text, BAD_OFFSET));
+  if (offsetBits < 0 || offsetBits > OFFSET_BITS_MAX) throw new ReplyError(BAD_OFFSET);
+  return offsetBits;
 }
 
 /** SET returns the old number, and INCRBY the new one. */

@@ -61,6 +61,8 @@ export interface Blocking {
   readonly timeoutMs: number;
   /** A command that takes a member has this. It gets the strings of the reply, and returns a command that undoes it. */
   readonly undo?: (taken: Words) => Words;
+  /** True if the command notes what it gets as delivered, which nothing undoes. It fails when its key is deleted. */
+  readonly delivers?: true;
   /** A command whose arguments refer to the moment of its arrival has this. */
   readonly pinning?: Pinning;
 }
@@ -101,9 +103,14 @@ export function keysOf({ keys = ONE_KEY }: CommandSpec, words: Words): Words {
   return step === 1 ? range : range.filter((_, index) => index % step === 0);
 }
 
+/** Returns the keys of arguments that begin with their number. */
+export function countedKeys([count, ...rest]: Words): Words {
+  return Number(count) >= 0 && Number(count) <= rest.length ? rest.slice(0, Number(count)) : [];
+}
+
 /** Returns true for a write that names no keys: a flush, or a script that declares none. */
 export function mayWriteAnyKey(command: CommandSpec, words: Words): boolean {
-  const namesKeys = command.keys !== NO_KEYS && typeof command.keys !== 'function';
+  const namesKeys = command.keys !== NO_KEYS && !command.flags.includes('script_runner');
   return !namesKeys && command.flags.includes('write') && keysOf(command, words).length === 0;
 }
 
@@ -123,6 +130,11 @@ export function wrongArity(name: string): ReplyError {
   return new ReplyError(`ERR wrong number of arguments for '${name}' command`);
 }
 
+/** Quotes a word for an error. As in Redis, it ends at its first zero byte. */
+export function quoted(word: Bytes): string {
+  return `'${word.split('\0', 1)[0]}'`;
+}
+
 export function syntaxError(): ReplyError {
   return new ReplyError('ERR syntax error');
 }
@@ -134,6 +146,12 @@ export function isInt64(value: bigint): boolean {
 export function parseInteger(text: Bytes, message = 'ERR value is not an integer or out of range'): bigint {
   if (/^(?:0|-?[1-9]\d{0,18})$/.test(text) && isInt64(BigInt(text))) return BigInt(text);
   throw new ReplyError(message);
+}
+
+export function parsePositive(text: Bytes, message: string): number {
+  const count = parseCount(text, message);
+  if (count === 0) throw new ReplyError(message);
+  return count;
 }
 
 export function parseCount(text: Bytes, message = 'ERR value is out of range, must be positive'): number {

@@ -3,6 +3,7 @@ import { HASH_COMMANDS } from './hashes.ts';
 import { LIST_COMMANDS } from './lists.ts';
 import { POP_COMMANDS, isPop } from './pops.ts';
 import { SET_COMMANDS } from './sets.ts';
+import { SORTED_COMBINATION_COMMANDS } from './sorted-combinations.ts';
 import { SORTED_SET_COMMANDS } from './sorted-sets.ts';
 import { STREAM_COMMANDS } from './streams.ts';
 import type { Words } from '../resp/words.ts';
@@ -11,6 +12,7 @@ import {
   type Arguments,
   type DataCommand,
   NO_KEYS,
+  countedKeys,
   keysOf,
   nameOf,
   argumentsOf,
@@ -21,7 +23,10 @@ import { SplitAndRetry } from '../resp/split-and-retry.ts';
 import { checkBounds } from '../view/bounds.ts';
 import type { View } from '../view/view.ts';
 import { BIT_FIELD_COMMANDS } from './bit-fields.ts';
+import { BITMAP_COMMANDS } from './bitmaps.ts';
 import { COUNTER_COMMANDS } from './counters.ts';
+import { GROUP_ADMIN_COMMANDS } from './group-admin.ts';
+import { GROUP_DELIVERY_COMMANDS } from './group-deliveries.ts';
 import { HYPERLOGLOG_COMMANDS } from './hyperloglogs.ts';
 import { KEY_COMMANDS } from './keys.ts';
 import { LISTING_COMMANDS } from './listings.ts';
@@ -34,7 +39,7 @@ export const UNWATCH: DataCommand = { arity: 1, flags: ['noscript'], keys: NO_KE
 const EVAL: DataCommand = {
   arity: -3,
   flags: ['write', 'script_runner', 'noscript'],
-  keys: keysOfScript,
+  keys: (args) => countedKeys(args.slice(1)),
   run: evaluateScript,
 };
 const EVAL_RO: DataCommand = { ...EVAL, flags: ['readonly', 'script_runner', 'noscript'] };
@@ -48,11 +53,15 @@ export const DATA_COMMANDS: ReadonlyMap<string, DataCommand> = new Map(
     ...STRING_COMMANDS,
     ...COUNTER_COMMANDS,
     ...BIT_FIELD_COMMANDS,
+    ...BITMAP_COMMANDS,
     ...HYPERLOGLOG_COMMANDS,
     ...COLLECTION_COMMANDS,
     ...LIST_COMMANDS,
     ...POP_COMMANDS,
+    ...SORTED_COMBINATION_COMMANDS,
     ...STREAM_COMMANDS,
+    ...GROUP_ADMIN_COMMANDS,
+    ...GROUP_DELIVERY_COMMANDS,
     ...KEY_COMMANDS,
     ...LISTING_COMMANDS,
     ...MESSAGE_COMMANDS,
@@ -95,10 +104,6 @@ export function runCommand(view: View, words: Words): Reply {
 export function ping(args: Words): Reply {
   if (args.length > 1) throw wrongArity('ping');
   return args[0] ?? { status: 'PONG' };
-}
-
-function keysOfScript([, count, ...rest]: Words): Words {
-  return Number(count) >= 0 && Number(count) <= rest.length ? rest.slice(0, Number(count)) : [];
 }
 
 function evaluateScript(view: View, [source, count, ...rest]: Arguments, name: string): Reply {

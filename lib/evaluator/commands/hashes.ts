@@ -2,6 +2,7 @@ import { type Arguments, type DataCommands, WRITE, parseInteger, wrongArity } fr
 import { checkedSum, formatDecimal, parseDecimal } from './counters.ts';
 import { type Bytes, OK, type Reply } from '../resp/reply.ts';
 import type { View } from '../view/view.ts';
+import { drawingWithContents } from './draws.ts';
 import { reading, removing, scanning } from './members.ts';
 
 export const HASH_COMMANDS: DataCommands = {
@@ -19,6 +20,7 @@ export const HASH_COMMANDS: DataCommands = {
   hkeys: reading('hash', 2, (fields) => fields.keys()),
   hvals: reading('hash', 2, (fields) => fields.entries().map(([, value]) => value)),
   hstrlen: reading('hash', 3, (fields, [name]) => fields.get(name)?.length ?? 0),
+  hrandfield: drawingWithContents('hash', 'WITHVALUES'),
   hscan: scanning('hash'),
 };
 

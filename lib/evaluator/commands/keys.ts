@@ -36,15 +36,19 @@ const DELETE: DataCommand = {
   blind: (keys) => keys.map((key) => ({ kind: 'del', key })),
 };
 
+const EXISTS: DataCommand = {
+  arity: -2,
+  flags: ['readonly', 'divisible'],
+  keys: ALL_KEYS,
+  run: (view, keys) => keys.filter((key) => view.has(key)).length,
+};
+
 export const KEY_COMMANDS: DataCommands = {
   del: DELETE,
   unlink: DELETE,
-  exists: {
-    arity: -2,
-    flags: ['readonly', 'divisible'],
-    keys: ALL_KEYS,
-    run: (view, keys) => keys.filter((key) => view.has(key)).length,
-  },
+  exists: EXISTS,
+  // No key keeps a time of its last use.
+  touch: EXISTS,
   type: { arity: 2, flags: READ, run: (view, [key]) => ({ status: view.typeOf(key) }) },
   memory: { arity: -2, flags: READ, keys: keysOfMemory, run: memoryUsage },
   rename: { arity: 3, flags: WRITE, keys: TWO_KEYS, run: rename },

@@ -14,8 +14,10 @@ import {
   type KeyRange,
   TWO_KEYS,
   WRITE,
+  countedKeys,
   nameOf,
   parseCount,
+  parsePositive,
   syntaxError,
   wrongArity,
 } from './command.ts';
@@ -30,12 +32,34 @@ interface Move {
   readonly to: ListEnd;
 }
 
+/** Says how LMPOP or ZMPOP takes members, and puts them back. */
+interface ManyPop {
+  readonly type: 'list' | 'zset';
+  readonly ends: Words;
+  readonly take: (view: View, key: Bytes, end: string, count: number) => Reply[];
+  readonly undo: (key: Bytes, end: string, taken: Words) => Words;
+}
+
 const NULL_ARRAY: Reply = { isNullArray: true };
 const BLOCKING_WRITE: readonly CommandFlag[] = ['write', 'blocking'];
 const KEYS_BEFORE_TIMEOUT: KeyRange = { first: 1, last: -2, step: 1 };
 const PUSH_AT = { left: 'lpush', right: 'rpush' } as const;
 /** Moves an element back, unless another client has taken it from the destination meanwhile. */
 const UNDO_MOVE = `if redis.call('lrem', KEYS[2], ARGV[2], ARGV[3]) == 1 then redis.call(ARGV[1], KEYS[1], ARGV[3]) end`;
+
+const FROM_LISTS: ManyPop = {
+  type: 'list',
+  ends: ['left', 'right'],
+  take: (view, key, end, count) => pop(view, key, end as ListEnd, count),
+  undo: (key, end, elements) => [PUSH_AT[end as ListEnd], key, ...elements.toReversed()],
+};
+const FROM_SORTED_SETS: ManyPop = {
+  type: 'zset',
+  ends: ['min', 'max'],
+  take: (view, key, end, count) => popScored(view, key, end === 'max', count).map(scoredReply),
+  // Each score has to stand in front of its name.
+  undo: (key, _end, namesAndScores) => ['zadd', key, 'NX', ...namesAndScores.toReversed()],
+};
 
 export const POP_COMMANDS: DataCommands = {
   lpop: popping('left'),
@@ -50,6 +74,10 @@ export const POP_COMMANDS: DataCommands = {
   zpopmax: poppingScored({ isHighest: true }),
   bzpopmin: blockingPopScored({ isHighest: false }),
   bzpopmax: blockingPopScored({ isHighest: true }),
+  lmpop: poppingMany(FROM_LISTS),
+  zmpop: poppingMany(FROM_SORTED_SETS),
+  blmpop: blockingPopMany(FROM_LISTS),
+  bzmpop: blockingPopMany(FROM_SORTED_SETS),
 };
 
 export function isPop(words: Words): boolean {
@@ -211,4 +239,56 @@ function blockingPopScored({ isHighest }: { readonly isHighest: boolean }): Data
       undo: ([key, name, score]) => ['zadd', key!, 'NX', score!, name!],
     }),
   };
+}
+
+/** LMPOP and ZMPOP: count key [key ...] end [COUNT count] */
+function poppingMany(kind: ManyPop): DataCommand {
+  return { arity: -4, flags: WRITE, keys: countedKeys, run: (view, args) => popMany(view, kind, args) };
+}
+
+/** BLMPOP and BZMPOP have their timeout in front of those arguments. */
+function blockingPopMany(kind: ManyPop): DataCommand {
+  return {
+    arity: -5,
+    flags: BLOCKING_WRITE,
+    keys: (args) => countedKeys(args.slice(1)),
+    run(view, [timeout, ...args]) {
+      parseMany(kind, args);
+      parseTimeoutMs([timeout]);
+      return popMany(view, kind, args);
+    },
+    blocks([timeout, ...args]) {
+      const { keys, end } = parseMany(kind, args);
+      return {
+        type: kind.type,
+        keys,
+        args: ['0', ...args],
+        timeoutMs: parseTimeoutMs([timeout]),
+        undo: ([key, ...taken]) => kind.undo(key!, end, taken),
+      };
+    },
+  };
+}
+
+function popMany(view: View, kind: ManyPop, args: Words): Reply {
+  const { keys, end, count } = parseMany(kind, args);
+  for (const key of keys) {
+    const taken = kind.take(view, key, end, count);
+    if (taken.length > 0) return [key, taken];
+  }
+  return NULL_ARRAY;
+}
+
+function parseMany(
+  { ends }: ManyPop,
+  [keyCountText, ...words]: Words,
+): { keys: Words; end: string; count: number } {
+  const keyCount = parsePositive(keyCountText!, 'ERR numkeys should be greater than 0');
+  const [endText = '', option, countText, ...surplus] = words.slice(keyCount);
+  const end = endText.toLowerCase();
+  const hasCount = option?.toUpperCase() === 'COUNT' && countText !== undefined;
+  if (!ends.includes(end) || (option !== undefined && !hasCount)) throw syntaxError();
+  const count = hasCount ? parsePositive(countText, 'ERR count should be greater than 0') : 1;
+  if (surplus.length > 0) throw syntaxError();
+  return { keys: words.slice(0, keyCount), end, count };
 }

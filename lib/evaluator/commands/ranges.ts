@@ -1,16 +1,22 @@
-/** The ranges of a sorted set, by rank and by score. */
+/** The ranges of a sorted set, by rank, by score and by name. */
 import { parseInteger, parsePlaces, syntaxError } from './command.ts';
 import type { Words } from '../resp/words.ts';
 import { type Bytes, ReplyError } from '../resp/reply.ts';
 import type { MemberMap } from '../stored/member-map.ts';
 import type { Scored } from '../stored/score-cache.ts';
-import { ALL_SCORES, type Span } from '../stored/score-order.ts';
+import { ALL_SCORES, type Span, compareScored } from '../stored/score-order.ts';
 
 /** Selects members, and puts them in order. */
 export type Range = (members: MemberMap<'zset'>) => Scored[];
 
 export interface RangeKind {
-  readonly isByScore: boolean;
+  readonly by: 'rank' | 'score' | 'name';
+  readonly isReversed: boolean;
+}
+
+interface Part {
+  readonly offset: number;
+  readonly count: number;
   readonly isReversed: boolean;
 }
 
@@ -61,40 +67,71 @@ export function parseSpan(minText: Bytes, maxText: Bytes): Span {
   };
 }
 
+/** Pages keep no order of names, so this reads the whole set. Redis defines such a range only where all scores are equal. */
+export function nameRange(minText: Bytes, maxText: Bytes): Range {
+  const [isAboveMin, isBelowMax] = [parseNameBound(minText, 'min'), parseNameBound(maxText, 'max')];
+  return (members) =>
+    members
+      .entries()
+      .filter(([name]) => isAboveMin(name) && isBelowMax(name))
+      .sort(compareScored);
+}
+
 /**
- * start stop [BYSCORE] [REV] [LIMIT offset count] [WITHSCORES]
- * @param fixed is the kind of a command whose name says it, and which then takes neither BYSCORE nor REV.
+ * start stop [BYSCORE | BYLEX] [REV] [LIMIT offset count] [WITHSCORES]
+ * @param fixed is the kind of a command whose name says it, and which then takes no option for that.
  */
 export function parseRangeQuery(
   [start, stop, ...options]: Words,
   fixed: RangeKind | undefined,
+  { allowsScores = true } = {},
 ): { readonly range: Range; readonly hasScores: boolean } {
-  let { isByScore, isReversed } = fixed ?? { isByScore: false, isReversed: false };
+  let { by, isReversed } = fixed ?? { by: 'rank', isReversed: false };
   let hasScores = false;
   let offset = 0;
   let count = -1;
   for (let index = 0; index < options.length; index += 1) {
     const name = options[index]!.toUpperCase();
-    if (name === 'WITHSCORES') hasScores = true;
+    if (name === 'WITHSCORES' && allowsScores) hasScores = true;
     else if (name === 'LIMIT' && index + 2 < options.length) {
       offset = Number(parseInteger(options[index + 1]!));
       count = Number(parseInteger(options[index + 2]!));
       index += 2;
     } else if (fixed !== undefined) throw syntaxError();
     else if (name === 'REV' && !isReversed) isReversed = true;
-    else if (name === 'BYSCORE' && !isByScore) isByScore = true;
-    else if (name === 'BYLEX') throw new ReplyError("ERR Shiplog's gateway has no ranges BYLEX");
+    else if (name === 'BYSCORE' && by === 'rank') by = 'score';
+    else if (name === 'BYLEX' && by === 'rank') by = 'name';
     else throw syntaxError();
   }
-  if (!isByScore && count !== -1) {
+  if (by === 'rank' && count !== -1) {
     throw new ReplyError(
       'ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX',
     );
   }
+  if (by === 'name' && hasScores) {
+    throw new ReplyError('ERR syntax error, WITHSCORES not supported in combination with BYLEX');
+  }
+  if (by === 'rank') return { range: rankRange(start!, stop!, isReversed), hasScores };
   const [min, max] = isReversed ? [stop!, start!] : [start!, stop!];
-  if (!isByScore) return { range: rankRange(start!, stop!, isReversed), hasScores };
-  const selection = { span: parseSpan(min, max), offset, count: count < 0 ? Infinity : count, isReversed };
-  return { range: (members) => (offset < 0 ? [] : members.order.select(selection)), hasScores };
+  const part = { offset, count: count < 0 ? Infinity : count, isReversed };
+  const range = by === 'score' ? partOfSpan(parseSpan(min, max), part) : partOf(nameRange(min, max), part);
+  return { range: (members) => (offset < 0 ? [] : range(members)), hasScores };
+}
+
+function partOfSpan(span: Span, part: Part): Range {
+  return (members) => members.order.select({ span, ...part });
+}
+
+function partOf(range: Range, { offset, count, isReversed }: Part): Range {
+  return (members) => (isReversed ? range(members).reverse() : range(members)).slice(offset, offset + count);
+}
+
+/** A bound is `-` or `+`, or a name behind `[`, or behind `(` to leave that name out. */
+function parseNameBound(text: Bytes, side: 'min' | 'max'): (name: Bytes) => boolean {
+  if (text === '-' || text === '+') return () => (text === '-') === (side === 'min');
+  if (!/^[[(]/.test(text)) throw new ReplyError('ERR min or max not valid string range item');
+  const bound = text.slice(1);
+  return (name) => (name === bound ? text.startsWith('[') : name > bound === (side === 'min'));
 }
 
 /** Returns the lowest double that is higher. The bits of a double, read as an integer, rise with its magnitude. */

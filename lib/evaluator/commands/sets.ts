@@ -6,17 +6,19 @@ import {
   READ,
   TWO_KEYS,
   WRITE,
+  countedKeys,
+  parseCount,
   parseInteger,
+  parsePositive,
   syntaxError,
 } from './command.ts';
 import type { Words } from '../resp/words.ts';
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
 import type { View } from '../view/view.ts';
+import { drawNames } from './draws.ts';
 import { reading, removeMembers, removing, scanning } from './members.ts';
 import type { MemberMap } from '../stored/member-map.ts';
 
-/** SRANDMEMBER with a negative count repeats members, so the size of the set does not bound its reply. */
-const DRAWS_MAX = 100_000;
 const NOT_POSITIVE = 'ERR value is out of range, must be positive';
 
 type Combine = (sets: readonly MemberMap<'set'>[]) => Bytes[];
@@ -43,6 +45,7 @@ export const SET_COMMANDS: DataCommands = {
   sscan: scanning('set'),
   sunion: combining(union),
   sinter: combining(intersection),
+  sintercard: { arity: -3, flags: READ, keys: countedKeys, run: countCommon },
   sdiff: combining(difference),
   sunionstore: storing(union),
   sinterstore: storing(intersection),
@@ -61,41 +64,23 @@ function add(view: View, key: Bytes, names: Words): number {
 
 /** SPOP key [count] */
 function pop(view: View, [key, ...options]: Arguments): Reply {
-  const count = parseCount(options, NOT_POSITIVE);
+  const count = parseDrawCount(options, NOT_POSITIVE);
   if (count !== undefined && count < 0) throw new ReplyError(NOT_POSITIVE);
-  const names = drawDistinct(view, key, count ?? 1);
+  const names = drawNames(view, view.members(key, 'set'), count ?? 1);
   removeMembers(view, key, 'set', names);
   return count === undefined ? (names[0] ?? null) : { set: names };
 }
 
 /** SRANDMEMBER key [count] */
 function draw(view: View, [key, ...options]: Arguments): Reply {
-  const count = parseCount(options);
-  if (count === undefined) return drawDistinct(view, key, 1)[0] ?? null;
-  if (count >= 0) return drawDistinct(view, key, count);
-  if (count < -DRAWS_MAX) throw new ReplyError(`ERR value is out of range, must be at least ${-DRAWS_MAX}`);
-  const members = view.members(key, 'set');
-  if (members.size === 0) return [];
-  return members.keysAt(Array.from({ length: -count }, () => view.randomBelow(members.size)));
+  const count = parseDrawCount(options);
+  const names = drawNames(view, view.members(key, 'set'), count ?? 1);
+  return count === undefined ? (names[0] ?? null) : names;
 }
 
-function parseCount([count, ...rest]: Words, message?: string): number | undefined {
+function parseDrawCount([count, ...rest]: Words, message?: string): number | undefined {
   if (rest.length > 0) throw syntaxError();
   return count === undefined ? undefined : Number(parseInteger(count, message));
-}
-
-/** Makes the first `count` steps of a Fisher-Yates shuffle, and remembers only the places that have moved. */
-function drawDistinct(view: View, key: Bytes, count: number): Bytes[] {
-  const members = view.members(key, 'set');
-  if (count >= members.size) return members.keys();
-  const moved = new Map<number, number>();
-  const places = Array.from({ length: count }, (_, index) => {
-    const drawn = index + view.randomBelow(members.size - index);
-    const place = moved.get(drawn) ?? drawn;
-    moved.set(drawn, moved.get(index) ?? index);
-    return place;
-  });
-  return members.keysAt(places);
 }
 
 function move(view: View, [from, to, name]: Arguments): Reply {
@@ -115,6 +100,18 @@ function combining(combine: Combine): DataCommand {
     keys: ALL_KEYS,
     run: (view, keys) => ({ set: combined(view, keys, combine) }),
   };
+}
+
+/** SINTERCARD count key [key ...] [LIMIT limit] */
+function countCommon(view: View, [countText, ...words]: Arguments): Reply {
+  const count = parsePositive(countText, 'ERR numkeys should be greater than 0');
+  if (count > words.length) throw new ReplyError("ERR Number of keys can't be greater than number of args");
+  let limit = Infinity;
+  for (let index = count; index < words.length; index += 2) {
+    if (words[index]!.toUpperCase() !== 'LIMIT' || index + 1 === words.length) throw syntaxError();
+    limit = parseCount(words[index + 1]!, "ERR LIMIT can't be negative") || Infinity;
+  }
+  return Math.min(combined(view, words.slice(0, count), intersection).length, limit);
 }
 
 /** SUNIONSTORE, SINTERSTORE and SDIFFSTORE: destination key [key ...] */

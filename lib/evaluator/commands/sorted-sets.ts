@@ -3,6 +3,7 @@ import {
   type DataCommand,
   type DataCommands,
   READ,
+  TWO_KEYS,
   WRITE,
   syntaxError,
   wrongArity,
@@ -11,10 +12,12 @@ import type { Words } from '../resp/words.ts';
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
 import type { Scored } from '../stored/score-cache.ts';
 import type { View } from '../view/view.ts';
+import { drawingWithContents } from './draws.ts';
 import { reading, removeMembers, removing, scanning } from './members.ts';
 import {
   type Range,
   type RangeKind,
+  nameRange,
   parseRangeQuery,
   parseScore,
   parseSpan,
@@ -30,6 +33,7 @@ export const SORTED_SET_COMMANDS: DataCommands = {
   zrem: removing('zset'),
   zremrangebyscore: removingRange(scoreRange),
   zremrangebyrank: removingRange(rankRange),
+  zremrangebylex: removingRange(nameRange),
   zscore: reading('zset', 3, (members, [name]) => scoreReply(members.get(name))),
   zmscore: reading('zset', -3, (members, names) => names.map((name) => scoreReply(members.get(name)))),
   zcard: reading('zset', 2, (members) => members.size),
@@ -37,9 +41,14 @@ export const SORTED_SET_COMMANDS: DataCommands = {
   zrank: { arity: -3, flags: READ, readsOneValue: true, run: rank },
   zrevrank: { arity: -3, flags: READ, readsOneValue: true, run: rank },
   zrange: readingRange(undefined),
-  zrevrange: readingRange({ isByScore: false, isReversed: true }),
-  zrangebyscore: readingRange({ isByScore: true, isReversed: false }),
-  zrevrangebyscore: readingRange({ isByScore: true, isReversed: true }),
+  zrevrange: readingRange({ by: 'rank', isReversed: true }),
+  zrangebyscore: readingRange({ by: 'score', isReversed: false }),
+  zrevrangebyscore: readingRange({ by: 'score', isReversed: true }),
+  zrangebylex: readingRange({ by: 'name', isReversed: false }),
+  zrevrangebylex: readingRange({ by: 'name', isReversed: true }),
+  zrangestore: { arity: -5, flags: WRITE, keys: TWO_KEYS, run: storeRange },
+  zlexcount: { arity: 4, flags: READ, readsOneValue: true, run: countNames },
+  zrandmember: drawingWithContents('zset', 'WITHSCORES'),
   zscan: scanning('zset'),
 };
 
@@ -122,6 +131,11 @@ function count(view: View, [key, min, max]: Arguments): Reply {
   return view.members(key, 'zset').order.count(span);
 }
 
+function countNames(view: View, [key, min, max]: Arguments): Reply {
+  const range = nameRange(min, max);
+  return range(view.members(key, 'zset')).length;
+}
+
 /** ZRANK key member [WITHSCORE] */
 function rank(view: View, [key, member, ...options]: Arguments, commandName: string): Reply {
   if (options.length > 1) throw wrongArity(commandName);
@@ -142,9 +156,25 @@ function readingRange(kind: RangeKind | undefined): DataCommand {
     readsOneValue: true,
     run(view, [key, ...words]) {
       const { range, hasScores } = parseRangeQuery(words, kind);
-      const selected = range(view.members(key, 'zset'));
-      if (!hasScores) return selected.map(([name]) => name);
-      return { pairs: selected.map(([name, score]) => [name, scoreReply(score)]) };
+      return scoredReply(range(view.members(key, 'zset')), hasScores);
     },
   };
+}
+
+export function scoredReply(members: readonly Scored[], hasScores: boolean): Reply {
+  if (!hasScores) return members.map(([name]) => name);
+  return { pairs: members.map(([name, score]) => [name, scoreReply(score)]) };
+}
+
+/** ZRANGESTORE destination source start stop [BYSCORE | BYLEX] [REV] [LIMIT offset count] */
+function storeRange(view: View, [destination, source, ...words]: Arguments): Reply {
+  const { range } = parseRangeQuery(words, undefined, { allowsScores: false });
+  return storeScored(view, destination, range(view.members(source, 'zset')));
+}
+
+/** Replaces whatever the key holds, and returns the number of members. The stored form has no negative zero. */
+export function storeScored(view: View, key: Bytes, scored: Iterable<Readonly<Scored>>): number {
+  const members = new Map(Iterator.from(scored).map(([name, score]) => [name, score === 0 ? 0 : score]));
+  view.replaceMembers(key, 'zset', members);
+  return members.size;
 }

@@ -1,6 +1,6 @@
 /** The ids of a stream's entries. An id `MS-SEQUENCE` is one number here, with the milliseconds in its upper 64 bits. */
 import { type Bytes, ReplyError } from '../resp/reply.ts';
-import { decodeEntry } from '../stored/sequence-format.ts';
+import { idIn } from '../stored/sequence-format.ts';
 import type { Sequence } from '../stored/sequence.ts';
 
 export type StreamId = bigint;
@@ -50,23 +50,32 @@ export function lastIdOf({ lastId }: Sequence): StreamId {
 /** Returns undefined behind the last entry, and for an entry whose page is missing. */
 export function idAt(stream: Sequence, place: number): StreamId | undefined {
   const [line] = stream.slice(place, place + 1);
-  return line === undefined ? undefined : parseId(stream.decoding(() => decodeEntry(line)).id);
+  return line === undefined ? undefined : parseId(stream.decoding(() => idIn(line)));
+}
+
+/** Returns how many entries have a lower id. */
+export function placeOf(stream: Sequence, id: StreamId, near: 'oldest' | 'newest'): number {
+  if (id <= 1n) return 0;
+  return id > lastIdOf(stream) ? stream.size : placeAmong(stream, id, [0, stream.size], near);
 }
 
 /**
- * Returns how many entries have a lower id. The search begins at one end, and doubles its steps until it has passed the
- * id. So an id near that end reads only that end.
+ * Returns the place of the first line in a range whose id is not lower. The search begins at one end, and doubles its
+ * steps until it has passed the id. So an id near that end reads only that end.
  */
-export function placeOf(stream: Sequence, id: StreamId, near: 'oldest' | 'newest'): number {
-  if (id <= 1n) return 0;
-  if (id > lastIdOf(stream)) return stream.size;
-  let [low, high] = [0, stream.size];
+export function placeAmong(
+  stream: Sequence,
+  id: StreamId,
+  [start, end]: readonly [number, number],
+  near: 'oldest' | 'newest',
+): number {
+  let [low, high] = [start, end];
   for (let step = 1; low < high; step *= 2) {
     const middle = (low + high) >> 1;
     const place = near === 'oldest' ? Math.min(low + step - 1, middle) : Math.max(high - step, middle);
     const found = idAt(stream, place);
     // After a missing page the evaluation is void, and further guesses would only fetch useless pages.
-    if (found === undefined) return near === 'oldest' ? 0 : stream.size;
+    if (found === undefined) return near === 'oldest' ? start : end;
     if (found < id) low = place + 1;
     else high = place;
   }

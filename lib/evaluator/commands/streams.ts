@@ -1,5 +1,5 @@
-/** The commands of streams, without consumer groups. */
-import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
+/** The commands that add, read and remove the entries of streams. */
+import { type Bytes, OK, type Reply, ReplyError } from '../resp/reply.ts';
 import type { Words } from '../resp/words.ts';
 import { decodeEntry, encodeEntry } from '../stored/sequence-format.ts';
 import type { Sequence } from '../stored/sequence.ts';
@@ -27,19 +27,17 @@ import {
   parseId,
   placeOf,
 } from './stream-ids.ts';
+import { keysOfRead, parseRead } from './stream-reads.ts';
 import { parseTrimming, trim } from './stream-trimming.ts';
 
-interface ReadQuery {
-  readonly keys: Words;
-  readonly ids: Words;
-  readonly count: number;
-  readonly timeoutMs: number | undefined;
-}
+/** The count has to stay exact while further entries are added. */
+const ENTRIES_ADDED_MAX = 2 ** 52;
 
 export const STREAM_COMMANDS: DataCommands = {
   xadd: { arity: -5, flags: WRITE, run: add },
   xtrim: { arity: -4, flags: WRITE, run: trimAlone },
   xdel: { arity: -3, flags: WRITE, run: remove },
+  xsetid: { arity: -3, flags: WRITE, run: setLastId },
   xlen: {
     arity: 2,
     flags: READ,
@@ -48,7 +46,13 @@ export const STREAM_COMMANDS: DataCommands = {
   },
   xrange: readingRange({ isReversed: false }),
   xrevrange: readingRange({ isReversed: true }),
-  xread: { arity: -4, flags: ['readonly', 'blocking'], keys: keysOfRead, run: read, blocks: blockingOfRead },
+  xread: {
+    arity: -4,
+    flags: ['readonly', 'blocking'],
+    keys: (args) => keysOfRead(args, 'xread'),
+    run: read,
+    blocks: blockingOfRead,
+  },
 };
 
 /** XADD key [NOMKSTREAM] [MAXLEN | MINID [= | ~] threshold [LIMIT count]] id field value [field value ...] */
@@ -64,6 +68,7 @@ function add(view: View, [key, ...words]: Arguments): Reply {
   const id = formatId(nextId(view, lastIdOf(stream), idText));
   stream.insert(stream.size, [encodeEntry({ id, fields })]);
   stream.lastId = id;
+  if (stream.ledger !== undefined) stream.ledger.entriesAdded += 1;
   if (trimming !== undefined) trim(stream, trimming);
   view.saveMembers(key, stream);
   return id;
@@ -97,10 +102,56 @@ function remove(view: View, [key, ...idTexts]: Arguments): Reply {
   const sizeBefore = stream.size;
   for (const id of idTexts.map((text) => parseId(text))) {
     const place = placeOf(stream, id, 'oldest');
-    if (idAt(stream, place) === id) stream.remove(place, place + 1);
+    if (idAt(stream, place) !== id) continue;
+    stream.remove(place, place + 1);
+    if (stream.ledger !== undefined && id > parseId(stream.ledger.maxDeletedId)) {
+      stream.ledger.maxDeletedId = formatId(id);
+    }
   }
   if (stream.size < sizeBefore) view.saveMembers(key, stream);
   return sizeBefore - stream.size;
+}
+
+/** XSETID key id [ENTRIESADDED count] [MAXDELETEDID id]. Only a stream with groups keeps the two options. */
+function setLastId(view: View, [key, idText, ...options]: Arguments): Reply {
+  const id = parseId(idText);
+  const { entriesAdded, maxDeletedId } = parseCounters(options, id);
+  const stream = view.sequence(key, 'stream');
+  const { ledger, size } = stream;
+  if (stream.lastId === undefined) throw new ReplyError('ERR no such key');
+  if (id < parseId(ledger?.maxDeletedId ?? '0')) throw tooSmall('The ID', 'current max_deleted_entry_id');
+  if (size > 0 && id < (idAt(stream, size - 1) ?? 0n)) throw tooSmall('The ID', 'the target stream top item');
+  if ((entriesAdded ?? size) < size) throw tooSmall('The entries_added', 'the target stream length');
+  stream.lastId = formatId(id);
+  if (ledger !== undefined) {
+    ledger.entriesAdded = entriesAdded ?? ledger.entriesAdded;
+    if (maxDeletedId > 0n) ledger.maxDeletedId = formatId(maxDeletedId);
+  }
+  view.saveMembers(key, stream);
+  return OK;
+}
+
+function parseCounters(
+  options: Words,
+  lastId: StreamId,
+): { entriesAdded: number | undefined; maxDeletedId: StreamId } {
+  let entriesAdded: number | undefined;
+  let maxDeletedId = 0n;
+  for (let index = 0; index < options.length; index += 2) {
+    const [name, value] = [options[index]!.toUpperCase(), options[index + 1]];
+    if (name === 'ENTRIESADDED' && value !== undefined) {
+      entriesAdded = Math.min(Number(parseInteger(value)), ENTRIES_ADDED_MAX);
+      if (entriesAdded < 0) throw new ReplyError('ERR entries_added must be positive');
+    } else if (name === 'MAXDELETEDID' && value !== undefined) {
+      maxDeletedId = parseId(value);
+      if (lastId < maxDeletedId) throw tooSmall('The ID', 'the provided max_deleted_entry_id');
+    } else throw syntaxError();
+  }
+  return { entriesAdded, maxDeletedId };
+}
+
+function tooSmall(subject: string, bound: string): ReplyError {
+  return new ReplyError(`ERR ${subject} specified in XSETID is smaller than ${bound}`);
 }
 
 /** XRANGE key start end [COUNT count]. XREVRANGE takes the end first. */
@@ -127,57 +178,14 @@ function readingRange({ isReversed }: { readonly isReversed: boolean }): DataCom
   };
 }
 
-function entriesOf(stream: Sequence, start: number, end: number): Reply[] {
+export function entriesOf(stream: Sequence, start: number, end: number): [id: Bytes, fields: Reply][] {
   const entries = stream.decoding(() => stream.slice(start, end).map(decodeEntry));
   return entries.map(({ id, fields }) => [id, [...fields]]);
 }
 
-/** XREAD [COUNT count] [BLOCK ms] STREAMS key [key ...] id [id ...] */
-function parseRead(args: Words): ReadQuery {
-  let count = Infinity;
-  let timeoutMs: number | undefined;
-  for (let index = 0; index + 1 < args.length; index += 2) {
-    const [name, value] = [args[index]!.toUpperCase(), args[index + 1]!];
-    if (name === 'STREAMS') return { ...keysAndIds(args.slice(index + 1)), count, timeoutMs };
-    if (name === 'COUNT') count = parseInteger(value) > 0 ? Number(value) : Infinity;
-    else if (name === 'BLOCK') timeoutMs = parseTimeoutMs(value);
-    else if (name === 'NOACK' || (name === 'GROUP' && index + 2 < args.length)) {
-      throw new ReplyError(
-        `ERR The ${name} option is only supported by XREADGROUP. You called XREAD instead.`,
-      );
-    } else break;
-  }
-  throw syntaxError();
-}
-
-function keysAndIds(words: Words): Pick<ReadQuery, 'keys' | 'ids'> {
-  if (words.length % 2 === 0) {
-    return { keys: words.slice(0, words.length / 2), ids: words.slice(words.length / 2) };
-  }
-  throw new ReplyError(
-    "ERR Unbalanced 'xread' list of streams: for each stream key an ID or '$' must be specified.",
-  );
-}
-
-function parseTimeoutMs(text: Bytes): number {
-  const timeoutMs = Number(parseInteger(text, 'ERR timeout is not an integer or out of range'));
-  if (timeoutMs < 0) throw new ReplyError('ERR timeout is negative');
-  if (timeoutMs >= 2 ** 63) throw new ReplyError('ERR timeout is out of range');
-  return timeoutMs === 0 ? Infinity : timeoutMs;
-}
-
-function keysOfRead(args: Words): Words {
-  try {
-    return parseRead(args).keys;
-  } catch (error) {
-    if (error instanceof ReplyError) return [];
-    throw error;
-  }
-}
-
 /** The id `$` stands for the stream's last id, and `+` for the id before its last entry. */
 function read(view: View, args: Arguments): Reply {
-  const { keys, ids, count } = parseRead(args);
+  const { keys, ids, count } = parseRead(args, 'xread');
   const found: [Reply, Reply][] = [];
   for (const [index, key] of keys.entries()) {
     const stream = view.sequence(key, 'stream');
@@ -196,7 +204,7 @@ function read(view: View, args: Arguments): Reply {
 }
 
 function blockingOfRead(args: Arguments): Blocking | undefined {
-  const { keys, ids, timeoutMs } = parseRead(args);
+  const { keys, ids, timeoutMs } = parseRead(args, 'xread');
   if (timeoutMs === undefined) return undefined;
   const pinnedId = (id: Bytes, lastEntries: Reply): Bytes => {
     const [[lastId] = ['0']] = Array.isArray(lastEntries) ? (lastEntries as [Bytes][]) : [];

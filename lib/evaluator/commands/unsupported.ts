@@ -12,7 +12,6 @@ export const SESSION_COMMAND_NAMES: ReadonlySet<string> = new Set([
 ]);
 
 const FAMILIES: Readonly<Record<string, RegExp>> = {
-  'consumer groups': /^x(group|readgroup|ack|pending|(auto)?claim)$/,
   'sharded channels': /^s(publish|(un)?subscribe)$/,
 };
 

@@ -6,8 +6,8 @@ import type { View } from '../view/view.ts';
 
 /** Marks a transaction that holds one blocked command. It runs only when one of its keys may have something for it. */
 export interface Wait {
-  /** The command waits for a member of this type in one of these keys. */
-  readonly type: MarkedType;
+  /** The command waits for a member of this type in one of these keys. Without a type, any change concerns it. */
+  readonly type: MarkedType | undefined;
   readonly keys: Words;
   /**
    * Says whether the command looks at its keys before any transaction has changed them. Only its first look fails
@@ -58,7 +58,7 @@ export class Waiters {
   }
 
   #fits(key: Bytes, { type }: Wait): boolean {
-    return this.#view.typeOf(key) === type;
+    return type === undefined || this.#view.typeOf(key) === type;
   }
 
   #serve(index: number): void {

@@ -227,7 +227,7 @@ export class ScoreOrder {
     if (foundCount < leaves.length) return false;
     for (const leaf of leaves) this.#read.add(leaf);
     if (added.length > this.#sorted.size) {
-      this.#sorted = new ChunkedList(this.#sorted.slice().concat(added).sort(compare));
+      this.#sorted = new ChunkedList(this.#sorted.slice().concat(added).sort(compareScored));
     } else for (const member of added) this.#sorted.insert(isBelow(member), [member]);
     this.#unread = this.#unread.filter((each) => !this.#read.has(each));
     return true;
@@ -257,13 +257,13 @@ export class ScoreOrder {
 }
 
 /** Orders by score, and equal scores by the bytes of their members. */
-function compare(one: Scored, other: Scored): number {
+export function compareScored(one: Scored, other: Scored): number {
   if (one[1] !== other[1]) return one[1] - other[1];
   return one[0] < other[0] ? -1 : Number(one[0] > other[0]);
 }
 
 function isBelow(member: Scored): (other: Scored) => boolean {
-  return (other) => compare(other, member) < 0;
+  return (other) => compareScored(other, member) < 0;
 }
 
 function has({ minScore, maxScore }: Span, score: number): boolean {
@@ -289,8 +289,8 @@ function inOrder(scores: Float64Array, isReversed: boolean): Float64Array {
 function scoresOf(members: readonly Scored[]): LeafScores {
   return {
     scores: Float64Array.from(members.map(([, score]) => score)).sort(),
-    lowest: members.reduce((one, other) => (compare(one, other) < 0 ? one : other)),
-    highest: members.reduce((one, other) => (compare(one, other) > 0 ? one : other)),
+    lowest: members.reduce((one, other) => (compareScored(one, other) < 0 ? one : other)),
+    highest: members.reduce((one, other) => (compareScored(one, other) > 0 ? one : other)),
   };
 }
 
@@ -316,7 +316,7 @@ function withoutLateLeaves(
   const beginsWithin = (leaf: KnownLeaf): boolean => has(span, firstOf(leaf)[1]);
   const earliest = leaves
     .filter(beginsWithin)
-    .sort((one, other) => (isReversed ? -1 : 1) * compare(firstOf(one), firstOf(other)))
+    .sort((one, other) => (isReversed ? -1 : 1) * compareScored(firstOf(one), firstOf(other)))
     .slice(0, offset + count);
   return [...leaves.filter((leaf) => !beginsWithin(leaf)), ...earliest];
 }

@@ -4,6 +4,7 @@
  */
 import { type SequenceType, headOf } from '../../protocol/collection-mark.ts';
 import type { Bytes } from '../resp/reply.ts';
+import { type Ledger, STREAM_ID, countGroupLines, isCount, ledgerFields, ledgerIn } from './group-format.ts';
 import { type Index, decodeIndex, encodeIndex, isHead } from './page-refs.ts';
 import { decodeBytes, encodeBytes, expectForm, textOf } from './stored-value.ts';
 
@@ -16,6 +17,8 @@ export interface SequenceHead {
   readonly serial: number;
   /** The highest id that a stream has ever had. */
   readonly lastId: Bytes | undefined;
+  /** Only a stream with consumer groups has this. */
+  readonly ledger?: Ledger | undefined;
 }
 
 export const EMPTY_HEAD: SequenceHead = {
@@ -28,12 +31,12 @@ export const EMPTY_HEAD: SequenceHead = {
 
 const SEPARATOR = ',\n';
 const ENDS_FIELD = '\n,"ends":';
-const STREAM_ID = /^\d{1,20}-\d{1,20}$/;
 
 export function encodeSequenceHead(type: SequenceType, head: SequenceHead): Bytes {
-  const { index, front, back, serial, lastId } = head;
-  if (index === undefined) return headOf(type) + encodeLines(back, { lastId });
-  const ends = encodeLines([...front, ...back], { frontCount: front.length, serial, lastId });
+  const { index, front, back, serial, lastId, ledger } = head;
+  const fields = ledger === undefined ? { lastId } : ledgerFields(lastId!, ledger);
+  if (index === undefined) return headOf(type) + encodeLines(back, fields);
+  const ends = encodeLines([...front, ...back], { frontCount: front.length, serial, ...fields });
   return `${headOf(type)}\n${encodeIndex(type, index)}${ENDS_FIELD}${ends}`;
 }
 
@@ -42,12 +45,15 @@ export function decodeSequenceHead(type: SequenceType, stored: Bytes): SequenceH
   const index = isHead(stored) ? decodeIndex(stored) : undefined;
   const start = index === undefined ? headOf(type).length : stored.indexOf(ENDS_FIELD) + ENDS_FIELD.length;
   const { lines, fields } = decodeLines(stored, start);
-  const { frontCount, serial, lastId } =
-    index === undefined ? { ...fields, frontCount: 0, serial: 0 } : fields;
+  const { frontCount, serial } = index === undefined ? { frontCount: 0, serial: 0 } : fields;
+  const ledger = type === 'stream' && 'groups' in fields ? ledgerIn(fields) : undefined;
+  const lastId = fields[ledger === undefined ? 'lastId' : 'topId'];
+  const lineCount = index?.refs.reduce((count, ref) => count + ref.count, lines.length) ?? lines.length;
+  expectForm(countGroupLines(ledger?.groups ?? []) <= lineCount);
   expectForm(isCount(frontCount) && frontCount <= lines.length && isCount(serial));
   if (type === 'stream') expectForm(typeof lastId === 'string' && STREAM_ID.test(lastId));
   else expectForm(lastId === undefined && (index !== undefined || lines.length > 0));
-  return { index, front: lines.slice(0, frontCount), back: lines.slice(frontCount), serial, lastId };
+  return { index, front: lines.slice(0, frontCount), back: lines.slice(frontCount), serial, lastId, ledger };
 }
 
 export function encodeSequenceLeaf(type: SequenceType, lines: readonly Bytes[], serial: number): Bytes {
@@ -89,6 +95,12 @@ export function decodeEntry(line: Bytes): StreamEntry {
   return { id: id!, fields };
 }
 
+/** Returns the id with which the line of an entry or of a pending entry begins. @throws SyntaxError. */
+export function idIn(line: Bytes): Bytes {
+  const id = line.slice(2, line.indexOf('"', 2));
+  return STREAM_ID.test(id) ? id : decodeEntry(line).id;
+}
+
 /** Returns the size that these lines take in a value. */
 export function sizeOfLines(lines: readonly Bytes[]): number {
   return lines.reduce((bytes, line) => bytes + line.length + SEPARATOR.length, 0);
@@ -106,8 +118,4 @@ function decodeLines(stored: Bytes, start: number): { lines: Bytes[]; fields: Re
   expectForm(stored.startsWith('[\n', start) && end > start);
   const fields = JSON.parse(`{${stored.slice(end + 2).replace(/^,/, '')}`) as Record<string, unknown>;
   return { lines: end === start + 1 ? [] : stored.slice(start + 2, end).split(SEPARATOR), fields };
-}
-
-function isCount(value: unknown): value is number {
-  return Number.isSafeInteger(value) && (value as number) >= 0;
 }

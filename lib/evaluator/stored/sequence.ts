@@ -6,11 +6,15 @@
  *
  * Most pushes and pops change only the head. An end that outgrows a leaf *spills* into the middle, and an end that has
  * run out takes the next leaf. So the work at an end does not depend on the length.
+ *
+ * The lines of a stream's consumer groups stand in front of its entries, and have negative places. The ledger counts
+ * them, so it has to follow each change there.
  */
 import { KIB } from '../../base/limits.ts';
 import type { SequenceType } from '../../protocol/collection-mark.ts';
 import type { Bytes } from '../resp/reply.ts';
 import { ChunkedList } from './chunked-list.ts';
+import { type Ledger, countGroupLines } from './group-format.ts';
 import { LineTree } from './line-tree.ts';
 import { decodeIndex } from './page-refs.ts';
 import { type ChangedQueue, pageSizeOf } from './page-size.ts';
@@ -36,6 +40,7 @@ export class Sequence {
   readonly type: SequenceType;
   /** The highest id that a stream has ever had. A list has none, and neither has a stream that does not exist. */
   lastId: Bytes | undefined;
+  ledger: Ledger | undefined;
   /** About how much more memory the lines take than when they were read. Lines that leave the middle still count. */
   addedBytes = 0;
   readonly #key: Bytes;
@@ -59,10 +64,15 @@ export class Sequence {
     this.#back = new ChunkedList(head.back);
     this.#serial = head.serial;
     this.lastId = head.lastId;
+    this.ledger = head.ledger;
   }
 
   get size(): number {
-    return this.#front.size + this.#middle.size + this.#back.size;
+    return this.#front.size + this.#middle.size + this.#back.size - this.groupLineCount;
+  }
+
+  get groupLineCount(): number {
+    return this.ledger === undefined ? 0 : countGroupLines(this.ledger.groups);
   }
 
   /** Turns the SyntaxError of a damaged line into the ReplyError that names the key. */
@@ -70,8 +80,9 @@ export class Sequence {
     return decodingOf(this.#key, this.type, decode);
   }
 
-  /** Returns the lines from `start` to before `end`. It leaves out those of a missing page, which voids the evaluation. */
-  slice(start: number, end: number): Bytes[] {
+  /** Returns the lines from one place to before another. It leaves out those of a missing page, which voids the evaluation. */
+  slice(startPlace: number, endPlace: number): Bytes[] {
+    const [start, end] = [this.groupLineCount + startPlace, this.groupLineCount + endPlace];
     const middleStart = this.#front.size;
     const backStart = middleStart + this.#middle.size;
     return this.#front
@@ -84,15 +95,16 @@ export class Sequence {
 
   /** Returns the start of the end or leaf with this place, or undefined without pages. A removal up to there reads no leaf. */
   boundaryBefore(place: number): number | undefined {
-    const middleStart = this.#front.size;
+    const middleStart = this.#front.size - this.groupLineCount;
     if (this.#middle.size === 0) return undefined;
     if (place < middleStart) return 0;
     if (place >= middleStart + this.#middle.size) return place;
-    return middleStart + this.#middle.leafAround(place - middleStart).start;
+    return Math.max(0, middleStart + this.#middle.leafAround(place - middleStart).start);
   }
 
   /** Puts lines before the one at this place, or at the end if the place is `size`. */
-  insert(place: number, lines: readonly Bytes[]): void {
+  insert(ownPlace: number, lines: readonly Bytes[]): void {
+    const place = this.groupLineCount + ownPlace;
     const middleStart = this.#front.size;
     const backStart = middleStart + this.#middle.size;
     this.addedBytes += memoryOf(lines);
@@ -101,13 +113,14 @@ export class Sequence {
     else this.#middle.insert(place - middleStart, lines);
   }
 
-  /** Removes the lines from `start` to before `end`. */
-  remove(start: number, end: number): void {
-    if (start >= end) return;
+  /** Removes the lines from one place to before another. */
+  remove(startPlace: number, endPlace: number): void {
+    if (startPlace >= endPlace) return;
+    const [start, end] = [this.groupLineCount + startPlace, this.groupLineCount + endPlace];
     const middle = this.#middle;
     const middleStart = this.#front.size;
     const backStart = middleStart + middle.size;
-    const [reachesFront, reachesBack] = [start === 0, end >= this.size];
+    const [reachesFront, reachesBack] = [startPlace <= 0 && start <= middleStart, endPlace >= this.size];
     this.#removeFromEnd(this.#front, start, end);
     this.#removeFromEnd(this.#back, start - backStart, end - backStart);
     let from = Math.max(0, start - middleStart);
@@ -116,7 +129,7 @@ export class Sequence {
     // The rest of a leaf that is cut at an end of the sequence moves into the head, where the next pops find it.
     if (reachesFront) {
       const leafEnd = middle.leafAround(before - 1).end;
-      this.#front = new ChunkedList(middle.slice(before, leafEnd));
+      this.#front = new ChunkedList(this.#front.slice().concat(middle.slice(before, leafEnd)));
       before = leafEnd;
     } else if (reachesBack) {
       const leafStart = middle.leafAround(from).start;
@@ -136,7 +149,7 @@ export class Sequence {
     const bytesMin = this.type === 'stream' && this.#middle.size === 0 ? pageBytesMax : QUEUE_PAGE_BYTES_MIN;
     const { bytes: pageBytes, fillMin } = pageSizeOf(this.#middle.tree.root, queue, [bytesMin, pageBytesMax]);
     const endBytes = Math.ceil(pageBytes * HEAD_SHARE);
-    const [front, back] = [this.#front.slice(), this.#back.slice()];
+    const [front, back] = this.#ends();
     const isSmall = (): boolean => sizeOfLines(front) + sizeOfLines(back) <= 2 * endBytes;
     if (this.#middle.size > 0 || (mayBeginPaging && !isSmall())) this.#spill(front, back, endBytes);
     const writer = new TreeWriter(this.#middle.tree, {
@@ -150,8 +163,21 @@ export class Sequence {
     });
     const index = writer.writeIndex();
     const content = index.refs.length > 0 ? { index, front, back } : { back: [...front, ...back] };
-    const head = { ...EMPTY_HEAD, ...content, serial: this.#serial, lastId: this.lastId };
+    const head = {
+      ...EMPTY_HEAD,
+      ...content,
+      serial: this.#serial,
+      lastId: this.lastId,
+      ledger: this.ledger,
+    };
     return writer.finish(encodeSequenceHead(this.type, head));
+  }
+
+  /** Without pages, the lines of groups count to the front, so that they stay in the head when the entries spill. */
+  #ends(): [front: Bytes[], back: Bytes[]] {
+    const [front, back] = [this.#front.slice(), this.#back.slice()];
+    const movedCount = this.#middle.size === 0 ? this.groupLineCount - front.length : 0;
+    return [front.concat(back.splice(0, Math.max(0, movedCount))), back];
   }
 
   #removeFromEnd(lines: ChunkedList<Bytes>, start: number, end: number): void {
@@ -167,7 +193,13 @@ export class Sequence {
    */
   #spill(front: Bytes[], back: Bytes[], leafBytes: number): void {
     const keptCount = (outermost: Bytes): number => (outermost.length < leafBytes / 2 ? 1 : 0);
-    if (sizeOfLines(front) > leafBytes) this.#middle.insert(0, front.splice(keptCount(front[0]!)));
+    if (sizeOfLines(front) > leafBytes) {
+      // Each delivery changes the line of its consumer, and those lines come first.
+      let bytes = 0;
+      const fittingCount = front.findIndex((line) => (bytes += line.length) > leafBytes / 2);
+      const groupCount = Math.min(this.groupLineCount, fittingCount);
+      this.#middle.insert(0, front.splice(Math.max(keptCount(front[0]!), groupCount)));
+    }
     if (sizeOfLines(back) > leafBytes) {
       this.#middle.insert(this.#middle.size, back.splice(0, back.length - keptCount(back.at(-1)!)));
     }

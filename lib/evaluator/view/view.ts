@@ -70,6 +70,8 @@ export type ListingResult = Listing | { readonly error: Bytes };
 export interface Paging {
   /** False until all readers of the cluster's data know pages. A collection that has pages keeps them. */
   readonly isAllowed: boolean;
+  /** False until all members know consumer groups. A stream that has one may get more. */
+  readonly allowsGroups?: boolean;
   readonly leafBytes: number;
   /** The prefix of the database, which takes a part of each stored key. */
   readonly prefix: string;
@@ -160,7 +162,7 @@ export class View {
   /** What the gateway should log, such as a script's call of a command that it lacks. */
   readonly warnings = new Set<Bytes>();
   readonly messages: Message[] = [];
-  /** While commands wait in this view, it notes here the keys that have got a new value. */
+  /** While commands wait in this view, it notes here the keys that have changed. */
   changedKeys: Set<Bytes> | undefined;
   audience: Audience | undefined;
   /** Each transaction has counts of its own. */
@@ -226,6 +228,10 @@ export class View {
   /** True if a void run should end, so that the rows which it has missed so far are read. */
   get hasFoundEnough(): boolean {
     return this.unread.size >= (this.#rows.unreadMax ?? LIMITS.readKeysMax);
+  }
+
+  get allowsGroups(): boolean {
+    return this.#rows.paging?.allowsGroups === true;
   }
 
   /** The number of keys that have a new value. */
@@ -391,6 +397,7 @@ export class View {
     this.heldBytes -= this.#contentBytes.get(key) ?? 0;
     this.#contentBytes.delete(key);
     this.writes.set(key, undefined);
+    this.changedKeys?.add(key);
     this.hasWritten = true;
     return true;
   }
@@ -512,8 +519,9 @@ export class View {
     if (!isSequenceType(type)) return this.#newMembers(to, type, this.members(from, type).entries());
     const original = this.sequence(from, type);
     const copy = this.#openSequence(to, type, undefined);
-    copy.insert(0, original.slice(0, original.size));
+    copy.insert(0, original.slice(-original.groupLineCount, original.size));
     copy.lastId = original.lastId;
+    copy.ledger = structuredClone(original.ledger);
     return copy;
   }
 

@@ -25,7 +25,12 @@ export class BlockedCommand {
   }
 
   get takes(): boolean {
-    return this.blocking.undo !== undefined;
+    return this.blocking.undo !== undefined || this.blocking.delivers === true;
+  }
+
+  /** A delivery is for the client that has asked for it. If that client has left, the entry stays pending. */
+  get isShared(): boolean {
+    return !this.isFirstLook && this.blocking.delivers !== true;
   }
 
   /** Equal commands have the same name. */

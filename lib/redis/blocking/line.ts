@@ -17,6 +17,8 @@ import type { Waiter, WaiterLine } from './waiter.ts';
 
 export interface LineParts {
   readonly clock: Clock;
+  /** How long other commands wait for the cluster. */
+  readonly timeoutMs: number;
   readonly places: Places;
   readonly followedCalls: FollowedCalls;
   readonly warn: (message: string) => void;
@@ -84,7 +86,7 @@ export class Line implements WaiterLine {
 
   /** True while an element may have left its key for which no waiter is there. */
   get isUnsettled(): boolean {
-    const mayStray = this.command.takes && this.#attemptCount > this.#waiters.size;
+    const mayStray = this.command.blocking.undo !== undefined && this.#attemptCount > this.#waiters.size;
     return mayStray || this.#strays.length > 0 || this.#isReturning;
   }
 
@@ -248,14 +250,18 @@ export class Line implements WaiterLine {
       // As in Redis, a command that already waits goes on waiting if its only key gets another type.
       const hasWaited =
         owner.ticket <= this.#emptyTicket || (!this.command.takes && !this.command.isFirstLook);
-      const isIgnored = hasWaited && this.command.keys.length === 1 && reply.error.startsWith('WRONGTYPE');
+      const isIgnored =
+        hasWaited &&
+        this.command.isShared &&
+        this.command.keys.length === 1 &&
+        reply.error.startsWith('WRONGTYPE');
       return isIgnored || !this.#waiters.has(owner) ? this.#pause() : owner.resolve(reply);
     }
     if (!this.command.takes) return this.#waiters.forEach((waiter) => waiter.resolve(reply));
     const [oldest] = this.#waiters;
     this.#servedCount += 1;
-    if (oldest === undefined) this.#strays.push(reply);
-    else oldest.resolve(reply);
+    if (oldest !== undefined) oldest.resolve(reply);
+    else if (this.command.isShared) this.#strays.push(reply);
   }
 
   #pause(): void {

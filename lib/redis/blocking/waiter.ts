@@ -9,8 +9,14 @@ export interface WaiterLine {
   remove(waiter: Waiter): void;
 }
 
-/** After its timeout, a command waits this long for the cluster, and at least `FIRST_LOOK_MS` from its arrival. */
-const GRACE_MS = 250;
+export interface WaitTimes {
+  readonly startMs: number;
+  readonly timeoutMs: number;
+  /** After its timeout, the command waits this long for the cluster. */
+  readonly graceMs: number;
+}
+
+/** A command waits for the cluster for at least this long from its arrival. */
 const FIRST_LOOK_MS = 1_000;
 /** Longer timeouts end on a grid, as in Redis, so that one wake-up of the gateway answers many idle workers. */
 const GRID_MS = 100;
@@ -27,14 +33,16 @@ export class Waiter implements Sleeper {
   readonly #alarms: Alarms;
   readonly #interrupted: AbortSignal;
   readonly #result = Promise.withResolvers<Reply | undefined>();
+  readonly #graceMs: number;
   #alarmMs: number;
 
   /** @param interrupted aborts when the client closes its side, or the gateway stops. */
-  constructor(alarms: Alarms, startMs: number, timeoutMs: number, interrupted: AbortSignal) {
+  constructor(alarms: Alarms, { startMs, timeoutMs, graceMs }: WaitTimes, interrupted: AbortSignal) {
     const endMs = startMs + timeoutMs;
     this.startMs = startMs;
     this.waitsLong = timeoutMs >= FIRST_LOOK_MS;
     this.#alarms = alarms;
+    this.#graceMs = graceMs;
     this.#interrupted = interrupted;
     this.#alarmMs = timeoutMs < GRID_TIMEOUT_MS_MIN ? endMs : GRID_MS * Math.ceil(endMs / GRID_MS);
     interrupted.addEventListener('abort', this);
@@ -64,7 +72,7 @@ export class Waiter implements Sleeper {
   onAlarm(): void {
     if (this.isExpired) return this.resolve(undefined);
     this.isExpired = true;
-    this.#alarmMs = Math.max(this.#alarmMs + GRACE_MS, this.startMs + FIRST_LOOK_MS);
+    this.#alarmMs = Math.max(this.#alarmMs + this.#graceMs, this.startMs + FIRST_LOOK_MS);
     this.#alarms.add(this.#alarmMs, this);
     this.line.expire(this);
   }

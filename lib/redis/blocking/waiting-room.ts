@@ -14,6 +14,8 @@ import { Waiter } from './waiter.ts';
 /** Without a place, a line looks this often. With very many lines the pause grows, which bounds all looks together. */
 const PAUSE_MS = 200;
 const LOOKS_PER_MS_MAX = 4;
+/** After its timeout, a command waits this long for the cluster. */
+const GRACE_MS = 250;
 
 export class WaitingRoom implements LineHost {
   readonly #parts: LineParts;
@@ -48,10 +50,12 @@ export class WaitingRoom implements LineHost {
   wait(command: BlockedCommand, interrupted: AbortSignal): Promise<Reply | undefined> {
     if (interrupted.aborted) return Promise.resolve(undefined);
     const line = this.#lineOf(command);
+    const { timeoutMs, delivers } = command.blocking;
+    // An entry that arrives after the nil would stay pending, so a consumer waits for the outcome through a failover.
+    const graceMs = delivers ? this.#parts.timeoutMs : GRACE_MS;
     const waiter = new Waiter(
       this.#alarms,
-      this.#parts.clock.monotonicMs(),
-      command.blocking.timeoutMs,
+      { startMs: this.#parts.clock.monotonicMs(), timeoutMs, graceMs },
       interrupted,
     );
     line.add(waiter);
@@ -109,7 +113,7 @@ export class WaitingRoom implements LineHost {
 
   /** @throws ReplyError if the commands of this gateway would wait for too many keys. */
   #lineOf(command: BlockedCommand): Line {
-    const name = command.isFirstLook ? undefined : command.lineName;
+    const name = command.isShared ? command.lineName : undefined;
     const known = name === undefined ? undefined : this.#lines.get(name);
     if (known !== undefined) return known;
     const { blockedKeysMax } = GATEWAY_LIMITS;

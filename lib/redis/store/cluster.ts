@@ -102,6 +102,11 @@ export class Cluster {
     return this.#client.allowsFormat('pages');
   }
 
+  /** Call this together with `allowsPages`. */
+  allowsGroups(): Promise<boolean> {
+    return this.#client.allMembersKnow('groups');
+  }
+
   /**
    * Sends a batch. Shiplog's client sends it after the earlier batches of its keys have ended, or were settled.
    * @throws SplitAndRetry if the operations exceed a batch.

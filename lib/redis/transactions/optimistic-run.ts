@@ -144,7 +144,8 @@ export class OptimisticRun {
     const { cluster, leafBytes } = this.#parts;
     const rows = await this.#readSet.read();
     const { prefix } = this.#database.layout;
-    return { ...rows, paging: { isAllowed: await cluster.allowsPages(), leafBytes, prefix } };
+    const [isAllowed, allowsGroups] = await Promise.all([cluster.allowsPages(), cluster.allowsGroups()]);
+    return { ...rows, paging: { isAllowed, allowsGroups, leafBytes, prefix } };
   }
 
   /** @throws PreconditionFailed or PageReplaced after a conflict. */

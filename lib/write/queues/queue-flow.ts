@@ -1,6 +1,12 @@
 /** Tells from the values before and after a request what it does to job queues. This module is pure. */
 import { KIB } from '../../base/limits.ts';
-import { COLLECTION_MARK, type MarkedType, countMembers, headOf } from '../../protocol/collection-mark.ts';
+import {
+  COLLECTION_MARK,
+  type MarkedType,
+  countMembers,
+  groupLinesIn,
+  headOf,
+} from '../../protocol/collection-mark.ts';
 import { OperationCursor } from '../../protocol/operation-codec.ts';
 import { hasIndex } from '../../protocol/page-walk.ts';
 import { validIndexIn } from '../../protocol/pages.ts';
@@ -17,6 +23,8 @@ export interface QueueFlow {
   readonly sortedLoss: number;
   /** How many members the sorted sets that grow gain. */
   readonly sortedGain: number;
+  /** True if a stream with consumer groups changes, and gets no further entry. */
+  readonly worksOffStream: boolean;
 }
 
 export const UPKEEP_BYTES_MAX = 16 * KIB;
@@ -46,6 +54,7 @@ export function flowOf(change: PagedChange): QueueFlow {
   let shortensList = false;
   let sortedLoss = 0;
   let sortedGain = 0;
+  let worksOffStream = false;
   for (const key of change.writtenKeys) {
     const [before, after] = [change.rowBefore(key)?.value, change.rowAfter(key)?.value];
     if (before === after) continue;
@@ -55,16 +64,20 @@ export function flowOf(change: PagedChange): QueueFlow {
       listGain += gain;
       shortensList ||= gain < 0;
     }
+    if (hasType(before, 'stream') && hasType(after, 'stream') && groupLinesIn(after) !== undefined) {
+      worksOffStream ||= countMembers(after) <= countMembers(before);
+    }
     const gain = countOf(after, 'zset') - countOf(before, 'zset');
     if (gain < 0) sortedLoss -= gain;
     else sortedGain += gain;
   }
-  return { listKeys, listGain, shortensList, sortedLoss, sortedGain };
+  return { listKeys, listGain, shortensList, sortedLoss, sortedGain, worksOffStream };
 }
 
-/** Returns true if the request takes jobs from lists, or moves jobs between lists and sorted sets, and brings no new ones. */
-export function isTake({ listKeys, listGain, shortensList, sortedLoss, sortedGain }: QueueFlow): boolean {
-  if (listKeys.length === 0) return sortedGain > 0 && sortedGain <= sortedLoss;
+/** Returns true if the request takes jobs from lists or streams, or moves jobs between lists and sorted sets, and brings no new ones. */
+export function isTake(flow: QueueFlow): boolean {
+  const { listKeys, listGain, shortensList, sortedLoss, sortedGain, worksOffStream } = flow;
+  if (listKeys.length === 0) return (sortedGain > 0 || worksOffStream) && sortedGain <= sortedLoss;
   const hasSource = shortensList || sortedLoss > 0;
   return hasSource && listGain <= ELEMENTS_PER_JOB_MAX * sortedLoss;
 }

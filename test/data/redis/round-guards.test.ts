@@ -26,6 +26,7 @@ describe('a round of Redis commands', () => {
     const call = new RedisCall(write as unknown as RedisWrite, []);
     const answers = [{ text: '', recordText: '', hasWritten: true, returnsData: false }];
     const plan = {
+      write: call.write,
       calls: [call],
       operations: noChange(call.layout),
       answers,

@@ -10,6 +10,7 @@ const CLOCK_TOLERANCE_SECONDS = 120;
 const isEqual: Comparison = (own, valkeys) => own === valkeys;
 const inAnyOrder = inGroupsOf(1);
 const pairsInAnyOrder = inGroupsOf(2);
+const isSamePending = itemByItem([isEqual, isEqual, isNear(1_000 * CLOCK_TOLERANCE_SECONDS)]);
 
 const COMPARISONS: Readonly<Record<string, Comparison>> = {
   ttl: isNear(CLOCK_TOLERANCE_SECONDS),
@@ -20,6 +21,10 @@ const COMPARISONS: Readonly<Record<string, Comparison>> = {
   // The gateways have a replica, and Valkey has none.
   wait: isNear(1),
   keys: inAnyOrder,
+  hrandfield: inAnyOrder,
+  zrandmember: inAnyOrder,
+  xinfo: (own, valkeys) => withoutFigures(own) === withoutFigures(valkeys),
+  xpending: ofItems((own, valkeys) => own.every((item, index) => isSamePending(item, valkeys[index]!))),
   smembers: inAnyOrder,
   spop: inAnyOrder,
   srandmember: inAnyOrder,
@@ -46,6 +51,17 @@ export function comparisonFor(call: Call, hasPages: boolean): Comparison {
   if (name.startsWith('eval')) return (own, valkeys) => compare(saturated(own), saturated(valkeys));
   if (/^b?z/.test(name)) return (own, valkeys) => compare(withShortScores(own), withShortScores(valkeys));
   return compare;
+}
+
+/**
+ * Leaves out the times, and the figures of XINFO that the manual lists as different. The recorded cases and
+ * `groups.test.ts` cover the counts.
+ */
+function withoutFigures(reply: string): string {
+  return reply
+    .replaceAll(/(radix-tree-\w+|entries-added|entries-read|lag|idle|seen-time)\r\n(:-?\d+|\$-1|_)\r/g, '$1')
+    .replaceAll(/(max-deleted-entry-id)\r\n\$\d+\r\n[\d-]+/g, '$1')
+    .replaceAll(/(inactive\r\n):\d+|:\d{13}\b/g, '$1');
 }
 
 /** What becomes of a Lua number that is too large for an integer depends on the processor. */

@@ -23,6 +23,9 @@ const isWrite: Filter = (name) => hasFlag(name, 'write');
 export const readsKeys: Filter = (name) =>
   hasFlag(name, 'readonly') && fitsScript(name) && COMMANDS.get(name)!.keys !== NO_KEYS;
 
+/** Valkey's WATCH does not notice a change of a stream's groups or of its last id. */
+export const isSeenByWatch: Filter = (name) => !/^x(group|readgroup|ack|(auto)?claim|setid)$/.test(name);
+
 /** Each round has these commands, so that its keys exist, change and are read. */
 const STAPLES: Readonly<Record<Kind, readonly string[]>> = {
   text: ['set', 'setex', 'append', 'get'],
@@ -32,6 +35,7 @@ const STAPLES: Readonly<Record<Kind, readonly string[]>> = {
   zset: ['zadd', 'zincrby', 'zrem', 'zrange'],
   list: ['lpush', 'rpush', 'rpop', 'lrange'],
   stream: ['xadd', 'xadd', 'xdel', 'xrange'],
+  group: ['xadd', 'xreadgroup', 'xreadgroup', 'xack', 'xgroup', 'xinfo'],
 };
 
 /** These commands build on a key's value, so their results show whether a gateway has used an old one. */
@@ -43,6 +47,7 @@ const UPDATES: Readonly<Record<Kind, readonly string[]>> = {
   zset: ['zincrby', 'zadd'],
   list: ['lpush', 'rpush'],
   stream: ['xadd'],
+  group: ['xadd', 'xreadgroup'],
 };
 
 /** A round uses only a few of the commands, because most faults need the same ones to meet again and again. */
@@ -105,6 +110,7 @@ export function readsOf({ name }: Key): Call[] {
     callOf('zrange', name, '0', '-1', 'WITHSCORES'),
     callOf('lrange', name, '0', '-1'),
     callOf('xrange', name, '-', '+'),
+    callOf('xinfo', 'stream', name, 'FULL', 'COUNT', '0'),
   ];
 }
 

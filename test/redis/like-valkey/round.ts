@@ -47,7 +47,11 @@ export function roundOf(seed: number, { nodeFlags }: Variant): Round {
     calls,
   });
 
-  const fillers = random.chance(0.5) ? keys.flatMap((key) => fillersOf(scene, key)) : [];
+  const isFilled = random.chance(0.5);
+  const fillers = [
+    ...keys.filter(({ kind }) => isFilled || kind === 'group').flatMap((key) => fillersOf(scene, key)),
+    ...sideFillersOf(scene),
+  ];
   const steps: Step[] = [{ form: 'opening', exchanges: [atAnyGateway([callOf('flushall'), ...fillers])] }];
   let gateway = 0;
   const addStep = (form: FormName, focus: Pick<Visit, 'subject' | 'featured'>): void => {
@@ -66,7 +70,12 @@ export function roundOf(seed: number, { nodeFlags }: Variant): Round {
   const registers = scene.hyperLogLogKeys.map((key) => callOf('getrange', key, '16', '-1'));
   const lastReads = [
     ...keys.map(readsOf),
-    [callOf('get', scene.floatKey), ...registers, callOf('keys', '*')],
+    [
+      callOf('get', scene.floatKey),
+      callOf('zrange', scene.namesKey, '0', '-1'),
+      ...registers,
+      callOf('keys', '*'),
+    ],
   ];
   steps.push({ form: 'closing', exchanges: lastReads.map(atAnyGateway) });
   return { seed, protocol: random.pick(['2', '3'] as const), keys, steps };
@@ -80,6 +89,18 @@ function featuresOf(kind: Kind | undefined): Feature[] {
   return names.flatMap((_, index) =>
     index % 2 === 0 ? [{ kind, names: names.slice(index, index + 2) }] : [],
   );
+}
+
+/** Some commands have keys of their own. */
+function sideFillersOf({ keys, namesKey, countedStreamKey }: Scene): Call[] {
+  const has = (kind: Kind): boolean => keys.some((key) => key.kind === kind);
+  const names = [...FILLERS, '', 'm', 'n', '\xff'].flatMap((name) => ['0', name]);
+  const counted = [
+    callOf('xgroup', 'create', countedStreamKey, 'g', '0', 'MKSTREAM'),
+    ...['5', '9'].map((id) => callOf('xadd', countedStreamKey, id, 'f', 'v')),
+    callOf('xdel', countedStreamKey, '9'),
+  ];
+  return [...(has('zset') ? [callOf('zadd', namesKey, ...names)] : []), ...(has('group') ? counted : [])];
 }
 
 /** With these members and tiny pages, a collection is a tree of several levels. */
@@ -100,6 +121,23 @@ function fillersOf({ random }: Scene, { name, kind }: Key): Call[] {
       return [callOf('rpush', name, ...Array.from({ length: longCount }, () => random.pick(FILLERS)))];
     case 'stream':
       return [callOf('eval', FILL_STREAM, '1', name, String(longCount))];
+    case 'group':
+      return [
+        callOf('eval', FILL_STREAM, '1', name, String(random.pick([0, 6, longCount]))),
+        ...['g', 'h'].map((group) => callOf('xgroup', 'create', name, group, '0', 'MKSTREAM')),
+        callOf(
+          'xreadgroup',
+          'group',
+          'g',
+          'ann',
+          'count',
+          String(random.pick([3, 9, 150])),
+          'streams',
+          name,
+          '>',
+        ),
+        callOf('xreadgroup', 'group', random.pick(['g', 'h']), 'bob', 'count', '4', 'streams', name, '>'),
+      ];
     default:
       return [];
   }

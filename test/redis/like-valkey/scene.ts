@@ -1,6 +1,7 @@
 import { SeededRandom } from '../../support/seeded-random.ts';
 
-export const QUEUE_KINDS = ['list', 'stream'] as const;
+/** A key of the kind `group` is a stream with consumer groups. */
+export const QUEUE_KINDS = ['list', 'stream', 'group'] as const;
 /** The queues come first, so that the variants which allow them get the seeds that feature them. */
 export const KINDS = [...QUEUE_KINDS, 'text', 'counter', 'hash', 'set', 'zset'] as const;
 export type Kind = (typeof KINDS)[number];
@@ -27,6 +28,9 @@ export class Scene {
   readonly floatKey: string;
   /** Only PFADD and PFMERGE write these keys. */
   readonly hyperLogLogKeys: readonly string[];
+  /** All members of this sorted set have one score, because Valkey defines a range of names only then. */
+  readonly namesKey: string;
+  readonly countedStreamKey: string;
   readonly #mistakeRate: number;
   #lifetimeCount = 0;
   #streamMs = 1_000;
@@ -48,6 +52,8 @@ export class Scene {
       kind: letter === 'a' || hasOneKind ? kindOfA : random.pick(kinds),
     }));
     this.floatKey = `float:${seed}`;
+    this.namesKey = `names:${seed}`;
+    this.countedStreamKey = `counted:${seed}`;
     this.hyperLogLogKeys = [`hll1:${seed}`, `hll2:${seed}`];
     this.#mistakeRate = random.pick([0, 0.03, 0.25]);
   }

@@ -6,6 +6,7 @@ import {
   callOf,
   fitsMulti,
   fitsScript,
+  isSeenByWatch,
   nameOf,
   readsKeys,
   readsOf,
@@ -119,7 +120,7 @@ function watchedTransaction(visit: Visit): Exchange[] {
   const { scene, repertoire } = visit;
   const { random, keys } = scene;
   const watched = random.chance(0.7) ? [random.pick(keys)] : keys;
-  const rival = { gateway: random.below(GATEWAY_COUNT), calls: [repertoire.draw()] };
+  const rival = { gateway: random.below(GATEWAY_COUNT), calls: [repertoire.draw(isSeenByWatch)] };
   return [
     ...atOnce(visit, [callOf('watch', ...watched.map(({ name }) => name))]),
     ...(random.chance(0.6) ? [rival] : []),

@@ -32,7 +32,7 @@ export const VARIANTS: readonly Variant[] = [
     title: 'with the default settings',
     figures: ['nearCacheHits', 'primaryTransactions'],
     absentFigures: ['closedDeclines'],
-    roundCount: 25,
+    roundCount: 32,
   },
   {
     title: 'with a page for each member',

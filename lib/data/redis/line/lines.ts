@@ -35,7 +35,8 @@ export class Lines {
       this.#lines.set(key, line);
     }
     place.onAnswered = () => this.#leave(place);
-    if (!place.mayHaveRecord && areMissing(place.lineKeys, engine)) return place.noteWaiting();
+    const mayHaveReply = place.mayHaveRecord || place.blocking.delivers === true;
+    if (!mayHaveReply && areMissing(place.lineKeys, engine)) return place.noteWaiting();
     place.isDue = true;
     this.#rounds.add(place);
   }
@@ -46,14 +47,17 @@ export class Lines {
     this.#endIfWithdrawn(place);
   }
 
-  /** Makes the places of each key that these batches put look again, whoever has written it. */
+  /** Makes the places of each key that these batches change look again, whoever has written it. */
   noteCommit(batches: readonly Batch[]): void {
     if (this.#lines.size === 0) return;
     for (const { payload } of batches) {
       for (const operation = new OperationCursor(payload); operation.next();) {
-        if (!operation.isPut && !operation.isRenewal) continue;
+        if (!operation.isData) continue;
+        const isDelete = !operation.isPut && !operation.isRenewal;
         const key = payload.toString('utf8', operation.keyStart, operation.valueStart);
-        this.#lines.get(key)?.forEach((place) => this.#makeDue(place));
+        for (const place of this.#lines.get(key) ?? []) {
+          if (!isDelete || place.blocking.delivers) this.#makeDue(place);
+        }
       }
     }
   }

@@ -36,7 +36,8 @@ export class Place extends RedisCall {
     const takesNothing = this.ending !== undefined && (this.ending !== 'withdrawn' || this.mayHaveRecord);
     const dueLook = this.hasWaited ? 'again' : 'first';
     const look = this.isDue && !takesNothing ? dueLook : 'none';
-    const wait = { type: this.blocking.type, keys: takesNothing ? [] : keys, look } as const;
+    const type = this.blocking.delivers ? undefined : this.blocking.type;
+    const wait = { type, keys: takesNothing ? [] : keys, look } as const;
     this.transactions = [{ ...this.transactions[0]!, wait }];
     this.owesLook = this.isDue;
     this.isDue = false;

@@ -1,6 +1,7 @@
 /** Says for each command of the gateway's table how the test generates it, or why it does not. */
 import type { Kind } from '../scene.ts';
 import { HASH_COMMANDS, SET_COMMANDS, SORTED_SET_COMMANDS } from './collections.ts';
+import { GROUP_COMMANDS } from './groups.ts';
 import { KEY_COMMANDS } from './keys.ts';
 import { LIST_COMMANDS } from './lists.ts';
 import type { Generators } from './parts.ts';
@@ -12,6 +13,7 @@ import { COUNTER_COMMANDS, TEXT_COMMANDS } from './strings.ts';
 export const COMMANDS_BY_KIND: Readonly<Record<Kind, Generators>> = {
   list: LIST_COMMANDS,
   stream: STREAM_COMMANDS,
+  group: GROUP_COMMANDS,
   text: TEXT_COMMANDS,
   counter: COUNTER_COMMANDS,
   hash: HASH_COMMANDS,

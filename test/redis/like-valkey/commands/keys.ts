@@ -23,7 +23,7 @@ const type = oneOf('string', 'hash', 'set', 'ZSET', 'list', 'stream');
 
 /** These commands suit a key of any kind. */
 export const KEY_COMMANDS: Generators = {
-  ...each('del unlink exists', some(anyKey)),
+  ...each('del unlink exists touch', some(anyKey)),
   ...each('type persist ttl pttl expiretime pexpiretime', key),
   ...each('rename renamenx', key, mostly(keyOfSameKind, some(anyKey))),
   copy: all(key, keyOfSameKind, mostly(maybe('REPLACE'), some(oneOf('replace', 'what')))),

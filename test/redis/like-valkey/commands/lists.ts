@@ -2,6 +2,7 @@ import {
   type Generators,
   type Part,
   all,
+  countedKeys,
   each,
   key,
   keyOfSameKind,
@@ -19,6 +20,7 @@ const anyPlace: Part = ({ random }) => [String(random.below(400) - 200)];
 const place = mostly(oneOf('0', '1', '-1', '-2', oneOf('9', '-9'), anyPlace), 'x', '-9223372036854775808');
 const count = mostly(oneOf('0', '1', '2', '7', '70'), '-1', 'x');
 const end = mostly(oneOf('LEFT', 'right'), 'up');
+const manyPop = all(countedKeys, end, maybe(mostly(all('COUNT', count), 'COUNT')));
 const searchOption = mostly(oneOf(all('RANK', place), all('count', count), all('MAXLEN', count)), 'RANK');
 
 export const LIST_COMMANDS: Generators = {
@@ -27,6 +29,8 @@ export const LIST_COMMANDS: Generators = {
   ...each('blpop brpop', some(keyOfSameKind), timeout),
   ...each('lrange ltrim', key, oneOf(all(place, place), all(oneOf('0', '3'), oneOf('-1', '-4')))),
   ...each('lset lrem', key, place, element),
+  lmpop: manyPop,
+  blmpop: all(timeout, manyPop),
   llen: key,
   lindex: all(key, place),
   linsert: all(key, mostly(oneOf('BEFORE', 'after'), 'beside'), element, element),

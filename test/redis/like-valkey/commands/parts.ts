@@ -47,6 +47,13 @@ export const keyOfSameKind = mostly(
   anyKey,
 );
 
+/** Draws keys behind their number. */
+export const countedKeys = oneOf(
+  all(mostly('1', '0', '9', 'x'), keyOfSameKind),
+  all('2', keyOfSameKind, keyOfSameKind),
+  all('3', keyOfSameKind, keyOfSameKind, keyOfSameKind),
+);
+
 const smallInteger: Part = ({ random }) => [String(random.below(1_000) - 100)];
 const oddValue = oneOf('', 'text', '01', '+1', ' 1', '1.5', '\xff\r\n\0');
 const extremeInteger = oneOf('9223372036854775807', '-9223372036854775808');

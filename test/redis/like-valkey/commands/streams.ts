@@ -28,10 +28,10 @@ const oddId = oneOf(
   '18446744073709551615-18446744073709551615',
   '18446744073709551616',
 );
-const id = mostly(oldId(''), oddId);
+export const id = mostly(oldId(''), oddId);
 const newId: Part = (scene) => [`${scene.nextStreamMs()}${scene.random.pick(['', '-1', '-*'])}`];
-const start = oneOf('-', id, oldId('('));
-const end = oneOf('+', id, oldId('('));
+export const start = oneOf('-', id, oldId('('));
+export const end = oneOf('+', id, oldId('('));
 const size = mostly(oneOf('0', '1', '3', '18', '150'), '-1', 'x');
 const count = maybe(all('COUNT', size));
 const exactTrim = oneOf(all('MAXLEN', maybe('='), size), all('minid', maybe('='), id));

@@ -52,6 +52,13 @@ const hyperLogLog: Part = ({ random, hyperLogLogKeys }) => [random.pick(hyperLog
 const visitors: Part = ({ random }) =>
   Array.from({ length: random.pick([0, 1, 3, 40]) }, () => `visitor ${random.below(100)}`);
 
+const bit = mostly(oneOf('0', '1'), '2', 'x');
+const bitOffset = mostly(oneOf('0', '6', '7', '8', '21', '300'), '-1', '#1', '4294967296');
+const bitPlace = mostly(oneOf('0', '1', '2', '9', '-1', '-2', '-11', '-99'), 'x');
+const bitRange = maybe(
+  all(bitPlace, maybe(all(bitPlace, maybe(mostly(oneOf('BIT', 'byte'), 'what', all('BIT', 'BIT')))))),
+);
+
 const WHOLE_VALUES: Generators = {
   ...each('get getdel strlen', key),
   ...each('setnx getset', key, value),
@@ -70,6 +77,14 @@ export const TEXT_COMMANDS: Generators = {
   setrange: all(key, offset, value),
   // The first write never fails, because Valkey's WATCH misses the padding by a BITFIELD whose writes all fail.
   bitfield: all(key, oneOf(some(readBits), all(writeBits, some(oneOf(readBits, all(overflow, writeBits)))))),
+  setbit: all(key, bitOffset, bit),
+  getbit: all(key, bitOffset),
+  bitcount: all(key, bitRange),
+  bitpos: all(key, bit, bitRange),
+  bitop: oneOf(
+    all(mostly(oneOf('AND', 'or', 'XOR'), 'NAND'), key, keyOfSameKind, maybe(some(keyOfSameKind))),
+    all('NOT', key, keyOfSameKind, mostly(all(), key)),
+  ),
   bitfield_ro: all(key, some(mostly(readBits, writeBits, overflow))),
 };
 

@@ -1,0 +1,48 @@
+/** Draws random members of a hash, set or sorted set. */
+import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
+import type { Words } from '../resp/words.ts';
+import type { MemberMap } from '../stored/member-map.ts';
+import type { View } from '../view/view.ts';
+import { type DataCommand, READ, parseInteger, syntaxError } from './command.ts';
+
+/** A negative count repeats members, so the size of the collection does not bound the reply. */
+const DRAWS_MAX = 100_000;
+
+/** Draws different members, or with a negative count any members. */
+export function drawNames(view: View, members: MemberMap, count: number): Bytes[] {
+  if (count < -DRAWS_MAX) throw new ReplyError(`ERR value is out of range, must be at least ${-DRAWS_MAX}`);
+  if (count >= members.size || members.size === 0) return members.keys();
+  if (count < 0) return members.keysAt(Array.from({ length: -count }, () => view.randomBelow(members.size)));
+  // This makes the first steps of a Fisher-Yates shuffle, and remembers only the places that have moved.
+  const moved = new Map<number, number>();
+  const places = Array.from({ length: count }, (_, index) => {
+    const drawn = index + view.randomBelow(members.size - index);
+    const place = moved.get(drawn) ?? drawn;
+    moved.set(drawn, moved.get(index) ?? index);
+    return place;
+  });
+  return members.keysAt(places);
+}
+
+/** HRANDFIELD and ZRANDMEMBER: key [count [WITHVALUES | WITHSCORES]] */
+export function drawingWithContents(type: 'hash' | 'zset', option: string): DataCommand {
+  return {
+    arity: -2,
+    flags: READ,
+    run(view, [key, ...words]): Reply {
+      const [countText, ...options]: Words = words;
+      const count = countText === undefined ? undefined : Number(parseInteger(countText));
+      if (options.length > 1 || options.some((each) => each.toUpperCase() !== option)) throw syntaxError();
+      const members = view.members(key, type);
+      const names = drawNames(view, members, count ?? 1);
+      if (count === undefined) return names[0] ?? null;
+      if (options.length === 0) return names;
+      return {
+        pairs: names.map((name) => {
+          const content = members.get(name) ?? null;
+          return [name, typeof content === 'number' ? { double: content } : content];
+        }),
+      };
+    },
+  };
+}
