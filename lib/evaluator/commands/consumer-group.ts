@@ -20,8 +20,6 @@ import type { Sequence } from '../stored/sequence.ts';
 import { type StreamId, idAt, parseId, placeAmong } from './stream-ids.ts';
 
 const SLICE_LINES_MAX = 1_024;
-/** Most acknowledgements concern one of this many newest pending entries. */
-const RECENT_COUNT = 64;
 
 export class ConsumerGroup {
   readonly stream: Sequence;
@@ -181,13 +179,7 @@ export class ConsumerGroup {
 
   #placeOf(id: StreamId): number {
     const start = this.#pendingStart;
-    const end = start + this.head.pendingCount;
-    if (id === 0n || start === end) return start;
-    const recentStart = Math.max(start, end - RECENT_COUNT);
-    const isRecent = id >= (idAt(this.stream, recentStart) ?? 0n);
-    return isRecent
-      ? placeAmong(this.stream, id, [recentStart, end], 'newest')
-      : placeAmong(this.stream, id, [start, recentStart], 'oldest');
+    return id === 0n ? start : placeAmong(this.stream, id, [start, start + this.head.pendingCount], 'newest');
   }
 
   #release({ consumer }: PendingEntry): void {

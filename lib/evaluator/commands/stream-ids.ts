@@ -7,6 +7,9 @@ export type StreamId = bigint;
 
 const PART_BITS = 64n;
 const PART_MAX = (1n << PART_BITS) - 1n;
+/** A search first looks this far from its end. After `GUESSES_MAX` looks, it halves the rest. */
+const END_STEPS = [0, 7, 55];
+const GUESSES_MAX = 12;
 export const ID_MAX: StreamId = idOf(PART_MAX, PART_MAX);
 
 export function idOf(ms: bigint, sequence = 0n): StreamId {
@@ -60,8 +63,8 @@ export function placeOf(stream: Sequence, id: StreamId, near: 'oldest' | 'newest
 }
 
 /**
- * Returns the place of the first line in a range whose id is not lower. The search begins at one end, and doubles its
- * steps until it has passed the id. So an id near that end reads only that end.
+ * Returns the place of the first line in a range whose id is not lower. An id near the given end reads only that end.
+ * Any other is found in a few pages, because ids rise with the time, which tells about where one stands.
  */
 export function placeAmong(
   stream: Sequence,
@@ -70,14 +73,29 @@ export function placeAmong(
   near: 'oldest' | 'newest',
 ): number {
   let [low, high] = [start, end];
-  for (let step = 1; low < high; step *= 2) {
-    const middle = (low + high) >> 1;
-    const place = near === 'oldest' ? Math.min(low + step - 1, middle) : Math.max(high - step, middle);
+  /** The differences between the id and those just outside the range that is left, once they are known. */
+  let below: number | undefined;
+  let above: number | undefined;
+  let wasBelow: boolean | undefined;
+  for (let probeCount = 0; low < high; probeCount += 1) {
+    let offset = (high - low) / 2;
+    const step = END_STEPS[probeCount];
+    if (step !== undefined) {
+      offset = near === 'oldest' ? Math.min(step, offset) : Math.max(high - low - 1 - step, offset);
+    } else if (below === undefined) offset = 0;
+    else if (above === undefined) offset = high - low - 1;
+    else if (probeCount < GUESSES_MAX) offset = ((high - low) * below) / (below + above);
+    const place = Math.min(low + Math.floor(offset), high - 1);
     const found = idAt(stream, place);
     // After a missing page the evaluation is void, and further guesses would only fetch useless pages.
     if (found === undefined) return near === 'oldest' ? start : end;
-    if (found < id) low = place + 1;
-    else high = place;
+    if (found === id) return place;
+    const isBelow = found < id;
+    // An end of the range that stays counts for less, so that the next guess probably lands beyond the id.
+    const weight = isBelow === wasBelow && step === undefined ? 0.5 : 1;
+    if (isBelow) [low, below, above] = [place + 1, Number(id - found), above && weight * above];
+    else [high, above, below] = [place, Number(found - id), below && weight * below];
+    wasBelow = isBelow;
   }
   return low;
 }

@@ -62,6 +62,23 @@ describe('Q13: a Redis command on a full disk', () => {
     });
   }
 
+  it("lets a stream's consumers work it off, and refuses its senders", async () => {
+    const { diskReserve } = engineOf(machine);
+    const shortage = diskReserve.shortage.bind(diskReserve);
+    diskReserve.shortage = async () => undefined;
+    await run('xadd jobs 1 f a', 'xadd jobs 2 f b');
+    diskReserve.shortage = shortage;
+    for (const command of [
+      'xgroup create jobs g 0',
+      'xreadgroup group g ann streams jobs >',
+      'xclaim jobs g bob 0 1',
+    ]) {
+      expect(await run(command), command).to.equal('move');
+    }
+    expect([await run('xack jobs g 1'), await run('xdel jobs 1')]).to.deep.equal(['removal', 'removal']);
+    expect(await run('xadd jobs 3 f c')).to.equal('refused');
+  });
+
   it('is upkeep in a small sorted set that has pages', async () => {
     const members = Array.from({ length: 50 }, (_, index) => `1 ${String(index).padEnd(100, '-')}`);
     expect([await run(`zadd beats ${members.join(' ')}`), await run('zadd beats 2 new')]).to.deep.equal([

@@ -1,0 +1,149 @@
+/** The rules of consumer groups. lib/evaluator/README.md lists them. */
+import { expect } from 'chai';
+import { createRealEnvironment } from '../../lib/env/real-environment.ts';
+import { countMembers } from '../../lib/protocol/collection-mark.ts';
+import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
+import { GatewayRig } from './gateway-rig.ts';
+import type { Wire } from './wire.ts';
+import { describeOnBothPaths } from './write-paths.ts';
+
+const FILL = "for id = 1, ARGV[1] do redis.call('xadd', KEYS[1], id .. '-0', 'f', 'v') end";
+
+describeOnBothPaths('a consumer group', (path) => {
+  let cluster: TestCluster;
+  let node: NodeProcess;
+  let rig: GatewayRig;
+
+  before(async () => {
+    cluster = await TestCluster.create();
+    node = await cluster.start('node');
+  });
+  after(() => cluster.dispose());
+  beforeEach(async () => {
+    rig = await GatewayRig.start(node, { path, hasNearCache: false, environment: createRealEnvironment() });
+  });
+  afterEach(() => rig[Symbol.asyncDispose]());
+
+  const call = (line: string, wire: Wire = rig.wire): Promise<string> => wire.call(...line.split(' '));
+  const fieldIn = (reply: string, name: string): string => new RegExp(`${name} (\\S+)`).exec(reply)![1]!;
+
+  /** Returns once the consumer's first look has created it. */
+  async function block(consumer: string, timeoutMs = 0): Promise<{ wire: Wire; reply: Promise<string> }> {
+    const wire = rig.connect();
+    const reply = call(`xreadgroup group g ${consumer} count 1 block ${timeoutMs} streams s >`, wire);
+    reply.catch(() => {});
+    await eventually(async () => (await call('xinfo consumers s g')).includes(consumer));
+    return { wire, reply };
+  }
+
+  it('C1: goes with its stream when that expires', async () => {
+    await call('xgroup create s g 0 mkstream');
+    await call('pexpire s 1');
+    await eventually(async () => (await call('exists s')) === ':0');
+    await call('xadd s 1 f v');
+    expect(await call('xinfo groups s')).to.equal('*0');
+  });
+
+  it('C2: keeps its pending entries in pages, and only a few in its head (slow)', async () => {
+    await rig.wire.call('eval', FILL, '1', 's', '3000');
+    await call('xgroup create s g 0');
+    await call('xreadgroup group g ann count 2500 streams s >');
+    const lsnBefore = await node.visibleLsn();
+    expect(await call('xack s g 1234')).to.equal(':1');
+    expect((await node.visibleLsn()) - lsnBefore, 'the operations of one acknowledgement').to.be.at.most(10);
+    const head = (await rig.stored('s'))!;
+    expect([head.length < 10_000, countMembers(head)]).to.deep.equal([true, 3_000]);
+    expect(await call('xpending s g')).to.equal('*4 :2499 $3 1-0 $6 2500-0 *1 *2 $3 ann $4 2499');
+  });
+
+  it('C3: leaves a stream without groups in format 3, also after its last group', async () => {
+    await call('xadd s 1 f v');
+    const plain = await rig.stored('s');
+    await call('xgroup create s g 0');
+    await call('xreadgroup group g ann streams s >');
+    expect(await rig.stored('s')).not.to.include('lastId');
+    await call('xgroup destroy s g');
+    expect(await rig.stored('s')).to.equal(plain);
+  });
+
+  it('C4: gives each entry to the oldest of its blocked consumers, and to each other group', async () => {
+    await call('xgroup create s g 0 mkstream');
+    await call('xgroup create s other 0');
+    const replies = [(await block('bob')).reply, (await block('ann')).reply];
+    await call('xadd s 1 f a');
+    await Promise.race(replies);
+    await call('xadd s 2 f b');
+    const values = (await Promise.all(replies)).map((reply) => reply.at(-1));
+    // Without places on the primary, the consumers look by themselves, in no order.
+    expect(path === 'primary' ? values : values.sort()).to.deep.equal(['a', 'b']);
+    expect(await call('xreadgroup group other eve streams s >')).to.match(/a .* b$/);
+  });
+
+  it('C4: writes nothing for a consumer that waits, or finds nothing', async () => {
+    await call('xgroup create s g 0 mkstream');
+    await call('xgroup createconsumer s g ann');
+    const lsnBefore = await node.visibleLsn();
+    expect(await call('xreadgroup group g ann block 20 streams s >')).to.equal('*-1');
+    expect(await call('xreadgroup group g ann streams s 0')).to.equal('*1 *2 $1 s *0');
+    expect(await call('xautoclaim s g ann 0 0')).to.equal('*3 $3 0-0 *0 *0');
+    expect(await node.visibleLsn()).to.equal(lsnBefore);
+  });
+
+  for (const [command, code] of [
+    ['del s', 'NOGROUP'],
+    ['xgroup destroy s g', 'NOGROUP'],
+    ['set s text', 'WRONGTYPE'],
+  ] as const) {
+    it(`C4: ends the wait of a consumer at ${command}`, async () => {
+      await call('xgroup create s g 0 mkstream');
+      const { reply } = await block('ann');
+      await call(command);
+      expect(await reply).to.match(new RegExp(`^-${code}`));
+    });
+  }
+
+  it('C4: leaves an entry pending whose client has left, and gives it to no later call', async () => {
+    await call('xgroup create s g 0 mkstream');
+    await call('xadd s 1 f a');
+    rig.link.holds = path === 'primary' ? /"places":\[\{/ : /^POST \/batch/;
+    const wire = await rig.send('xreadgroup group g ann block 0 streams s >\r\n');
+    await rig.link.untilHolding();
+    wire.socket.destroy();
+    await eventually(async () => rig.local.gateway.figures().blockedClients === 0);
+    await rig.link.deliver();
+    expect(await call('xreadgroup group g ann block 20 streams s >')).to.equal('*-1');
+    expect(await call('xpending s g')).to.match(/^\*4 :1 /);
+  });
+
+  it('counts its lag also after a trim and a deletion, and the entries since its first group', async () => {
+    await rig.wire.call('eval', FILL, '1', 's', '9');
+    await call('xdel s 1');
+    await call('xgroup create s g 0');
+    await call('xreadgroup group g ann count 2 streams s >');
+    await call('xadd s 10 f v');
+    await call('xdel s 7');
+    await call('xtrim s minid 5');
+    const [group, stream] = [await call('xinfo groups s'), await call('xinfo stream s')];
+    expect([fieldIn(group, 'lag'), fieldIn(group, 'entries-read')]).to.deep.equal([':5', ':2']);
+    expect(fieldIn(stream, 'entries-added')).to.equal(':9');
+    expect(stream).to.include('max-deleted-entry-id $3 7-0');
+  });
+});
+
+describe('the first consumer group', () => {
+  it('C3: waits until all members know its format', async () => {
+    const cluster = await TestCluster.create();
+    try {
+      await using rig = await GatewayRig.start(await cluster.start('node'), { path: 'optimistic' });
+      const facts = { position: '1.c04d-1', timeMs: Date.now(), lowestWriteLevel: 9 };
+      const answer = { status: 200, body: JSON.stringify(facts) };
+      rig.link.answers = (request) => (request.startsWith('POST /mget?facts=true') ? answer : undefined);
+      expect(await rig.wire.call('xgroup', 'create', 's', 'g', '0', 'mkstream')).to.include('on all nodes');
+      expect([await rig.stored('s'), rig.local.log.join()]).to.satisfy(
+        ([stored, log]: string[]) => stored === undefined && log!.includes('consumer groups'),
+      );
+    } finally {
+      await cluster.dispose();
+    }
+  });
+});
