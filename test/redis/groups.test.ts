@@ -73,7 +73,7 @@ describeOnBothPaths('a consumer group', (path) => {
     await call('xadd s 1 f a');
     await Promise.race(replies);
     await call('xadd s 2 f b');
-    const values = (await Promise.all(replies)).map((reply) => reply.at(-1));
+    const values = (await Promise.all(replies)).map((reply) => reply.slice(-1));
     // Without places on the primary, the consumers look by themselves, in no order.
     expect(path === 'primary' ? values : values.sort()).to.deep.equal(['a', 'b']);
     expect(await call('xreadgroup group other eve streams s >')).to.match(/a .* b$/);

@@ -33,7 +33,7 @@ describe('Q13: a Redis command on a full disk', () => {
     machine = cluster.machine('primary');
     await machine.start();
     role = 'sender';
-    await run('rpush wait a b c d e');
+    await run('rpush wait a b c d e', 'xadd jobs 1 f a', 'xadd jobs 2 f b');
     await run(
       `zadd delayed ${Array.from({ length: 20 }, (_, index) => `1 ${String(index).padEnd(2_000, '-')}`).join(' ')}`,
     );
@@ -63,11 +63,6 @@ describe('Q13: a Redis command on a full disk', () => {
   }
 
   it("lets a stream's consumers work it off, and refuses its senders", async () => {
-    const { diskReserve } = engineOf(machine);
-    const shortage = diskReserve.shortage.bind(diskReserve);
-    diskReserve.shortage = async () => undefined;
-    await run('xadd jobs 1 f a', 'xadd jobs 2 f b');
-    diskReserve.shortage = shortage;
     for (const command of [
       'xgroup create jobs g 0',
       'xreadgroup group g ann streams jobs >',
