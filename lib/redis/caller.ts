@@ -2,7 +2,7 @@
 import { messageOf } from '../base/errors.ts';
 import { type CallOptions, OutcomeUnknown } from '../client/index.ts';
 import type { Clock, Timer } from '../env/time/clock.ts';
-import { ReplyError, bytesOfText } from '../evaluator/resp/reply.ts';
+import { type Bytes, ReplyError, bytesOfText } from '../evaluator/resp/reply.ts';
 import type { QueueRole } from '../protocol/redis-document.ts';
 
 /** A call of the cluster gets this long after the deadline to fail with its own error, which names the cause. */
@@ -36,6 +36,8 @@ export class Caller {
   role: QueueRole = 'sender';
   /** Counts the bytes that the running command has gathered against the gateway's memory. */
   readonly hold: (bytes: number) => void;
+  /** A tracking client sets this while its commands run, to hear which keys their scripts have read. */
+  onScriptReads: ((keys: Iterable<Bytes>) => void) | undefined;
   /** The later of the command's arrival and the last success, so that a long pipeline does not time itself out. */
   #sinceMs = -Infinity;
   #hasHungUp = false;

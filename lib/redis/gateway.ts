@@ -26,6 +26,7 @@ import { MessageFeed } from './messages/message-feed.ts';
 import { Subscriptions } from './messages/subscriptions.ts';
 import { Surveys } from './messages/surveys.ts';
 import { NearCache } from './near-cache/near-cache.ts';
+import { TrackedKeys } from './near-cache/tracked-keys.ts';
 import { type GatewayLog, throttledWarnings } from './observe/gateway-log.ts';
 import { GatewayReports } from './observe/gateway-reports.ts';
 import { type GatewayFigures, GatewayStats, NO_NEAR_CACHE } from './observe/gateway-stats.ts';
@@ -79,6 +80,9 @@ const DECODED_SHARE = 0.25;
 /** Unread messages may take this share of the memory, so that slow subscribers never make commands wait. */
 const MESSAGE_SHARE = 0.75;
 
+/** The ids of connections begin at a random number below this one, and so fit 32 bits for a long time. */
+const FIRST_IDS = 1_000_000_000;
+
 export class Gateway {
   readonly #client: BorrowingClient;
   readonly #watchClient: Client;
@@ -87,6 +91,8 @@ export class Gateway {
   readonly #connections = new Set<Connection>();
   readonly #closed = new AbortController();
   readonly #startedMs: number;
+  /** Gateways count from different numbers, so that a REDIRECT can't take one's connection for another's. */
+  readonly #idBase: number;
   #urls: readonly string[];
   #password: string | undefined;
 
@@ -104,6 +110,7 @@ export class Gateway {
     this.#urls = urls;
     this.#password = password;
     this.#startedMs = environment.clock.monotonicMs();
+    this.#idBase = Math.floor(environment.random.uniform() * FIRST_IDS);
     this.#parts = this.#assemble(options);
     this.#reports = new GatewayReports({
       id: randomId(environment.random),
@@ -137,7 +144,7 @@ export class Gateway {
   accept(socket: Socket): void {
     const { counts } = this.#parts.stats;
     counts.acceptedConnections += 1;
-    const connection = new Connection(socket, counts.acceptedConnections, this.#parts);
+    const connection = new Connection(socket, this.#idBase + counts.acceptedConnections, this.#parts);
     this.#connections.add(connection);
     void connection.ended.then(() => this.#connections.delete(connection));
     if (this.#connections.size <= GATEWAY_LIMITS.connectionsMax) return;
@@ -225,9 +232,11 @@ export class Gateway {
     const budget = new MemoryBudget(clock, memoryBytesMax ?? GATEWAY_LIMITS.memoryBytes);
     const cacheBytesMax = (): number => CACHE_SHARE * Math.max(0, budget.bytesMax - budget.totalBytes);
     const send = this.#client.poll.bind(this.#client);
+    const bytesMax = (): number => Math.max(0, cacheBytesMax() - trackedKeys.bytes);
     const nearCache = hasNearCache
-      ? new NearCache({ clock, borrowerId: randomId(random), name, send, bytesMax: cacheBytesMax, warn })
+      ? new NearCache({ clock, borrowerId: randomId(random), name, send, bytesMax, warn })
       : undefined;
+    const trackedKeys = new TrackedKeys(clock, nearCache);
     const breakerParts = { clock, log, stats, timeoutMs, closed };
     const cluster = new Cluster(this.#client, nearCache, prefix, { ...breakerParts, warn });
     const cursors = new ScanCursors(prefix, { cluster, clock, warn });
@@ -273,6 +282,7 @@ export class Gateway {
       followedCalls,
       waitingRoom: new WaitingRoom({ clock, timeoutMs, places, followedCalls, warn }),
       commands: COMMANDS,
+      trackedKeys,
       subscriptions,
       feed: new MessageFeed({ ...watchParts, subscriptions }),
       surveys: new Surveys({

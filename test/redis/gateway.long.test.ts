@@ -160,11 +160,12 @@ describe('shiplog redis', () => {
   it('answers an unknown outcome with an error, and keeps the connection', async () => {
     await using impatient = await spawnGateway([node], '--timeout', '500ms');
     using other = new Wire(impatient.port);
+    const id = await other.call('client', 'id');
     node.signal('SIGSTOP');
     try {
       expect(await other.call('get', 'key')).to.match(/^-ERR timeout/);
       expect(await other.call('incr', 'unknown')).to.match(/^-ERR outcome-unknown/);
-      expect(await other.call('client', 'id')).to.equal(':1');
+      expect(await other.call('client', 'id')).to.equal(id);
     } finally {
       node.signal('SIGCONT');
     }

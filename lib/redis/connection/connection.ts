@@ -60,6 +60,9 @@ export class Connection implements ConnectionControl, MemoryHolder {
   #startedMs: number;
   /** When the first reply was sent to a client that had closed its side. */
   #halfClosedReplyMs: number | undefined;
+  /** The messages that wait for the replies of the running commands. Each function sends some. */
+  #heldMessages: (() => void)[] | undefined;
+  #heldMessageBytes = 0;
   #drainTimer: Timer | undefined;
   #silenceTimer: Timer | undefined;
 
@@ -113,14 +116,27 @@ export class Connection implements ConnectionControl, MemoryHolder {
   }
 
   get unsentBytes(): number {
-    return this.#outbox.heldBytes;
+    return this.#outbox.heldBytes + this.#heldMessageBytes;
+  }
+
+  holdMessages(): void {
+    this.#heldMessages ??= [];
   }
 
   push(encoded: Bytes): void {
+    if (this.#heldMessages === undefined) return this.pushAtOnce(encoded);
+    this.#heldMessages.push(() => this.pushAtOnce(encoded));
+    this.#heldMessageBytes += encoded.length;
+  }
+
+  pushAtOnce(encoded: Bytes): void {
     this.#send([{ encoded }]);
   }
 
   pushShared(encoded: Buffer, onSent: () => void): void {
+    if (this.#heldMessages !== undefined) {
+      return void this.#heldMessages.push(() => this.pushShared(encoded, onSent));
+    }
     if (!this.#socket.writable) return onSent();
     this.#parts.stats.counts.sentBytes += encoded.length;
     this.#outbox.sendShared(encoded, onSent);
@@ -182,6 +198,7 @@ export class Connection implements ConnectionControl, MemoryHolder {
     if (this.#phase !== 'closed') return;
     assert(!this.#isServing, 'a connection closes after its last command');
     this.#parts.subscriptions.forget(this.#session.subscriber);
+    this.#session.tracker.stop();
     this.#parts.budget.remove(this);
     this.#ended.resolve();
   }
@@ -296,10 +313,12 @@ export class Connection implements ConnectionControl, MemoryHolder {
     const startMs = clock.monotonicMs();
     const lastName = nameOf(commands.at(-1)!);
     if (this.#parts.commands.has(lastName)) session.noteCommand(lastName, startMs);
+    const run = session.tracker.begin(commands);
     const replies =
       commands.length === 1
         ? [await executeCommand(session, commands[0]!)]
         : await executePipeline(session, commands);
+    session.tracker.end(run, replies);
     if (replies === undefined) {
       this.#halves.push(commands.slice(commands.length >> 1), commands.slice(0, commands.length >> 1));
       if (this.#phase === 'half-closed') this.#reserveKeys();
@@ -308,7 +327,16 @@ export class Connection implements ConnectionControl, MemoryHolder {
     this.#rowBytes = 0;
     session.replyBytes = 0;
     this.#send(replies);
+    this.#releaseMessages();
     this.#count(commands, replies, clock.monotonicMs() - startMs);
+  }
+
+  #releaseMessages(): void {
+    const held = this.#heldMessages;
+    if (held === undefined) return;
+    this.#heldMessages = undefined;
+    this.#heldMessageBytes = 0;
+    for (const send of held) send();
   }
 
   #send(replies: readonly Reply[]): void {

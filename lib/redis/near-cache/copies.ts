@@ -29,6 +29,8 @@ export interface CopiesOptions {
   readonly bytesMax: () => number;
   /** Hears of each copy that is recalled or evicted. */
   readonly onEnd: (key: string, hits: number) => void;
+  /** Hears of the copies that have gone, for whatever reason. */
+  readonly onDrop: (keys: Iterable<string>) => void;
   /** Hears which limit has evicted copies. */
   readonly onLimit: (limit: string) => void;
 }
@@ -72,6 +74,12 @@ export class Copies {
     return copy.row;
   }
 
+  /** Works like `get`, and does not count as a use. */
+  peek(key: string): Row | undefined {
+    const copy = this.#copies.get(key);
+    return copy?.state === 'lent' ? copy.row : undefined;
+  }
+
   /** Returns true for a copy that is lent, and also for one that is only offered. */
   has(key: string): boolean {
     return this.#copies.has(key);
@@ -89,15 +97,16 @@ export class Copies {
     return true;
   }
 
-  /** Keeps a row for the next offers. */
-  add(key: string, row: Row): void {
-    if (!this.#fits(key, row)) return;
+  /** Keeps a row for the next offers. Returns false if it is too large. */
+  add(key: string, row: Row): boolean {
+    if (!this.#fits(key, row)) return false;
     this.giveBack(key);
     this.#copies.set(key, { row, state: 'wanted', wasUsed: true, hits: 0 });
     this.#loanBytes += loanBytesOf(key);
     this.#wantedKeys.add(key);
     this.bytes += bytesOf(key, row);
     this.trim();
+    return true;
   }
 
   /** Drops a copy, and tells the primary with the next poll. */
@@ -162,6 +171,7 @@ export class Copies {
   }
 
   clear(): void {
+    this.#options.onDrop(this.#copies.keys());
     this.#copies.clear();
     this.#wantedKeys.clear();
     this.#returnedKeys.clear();
@@ -202,6 +212,7 @@ export class Copies {
     this.#wantedKeys.delete(key);
     this.bytes -= bytesOf(key, copy.row);
     this.#loanBytes -= loanBytesOf(key);
+    this.#options.onDrop([key]);
   }
 }
 

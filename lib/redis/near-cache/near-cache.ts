@@ -16,6 +16,13 @@ export interface NearCacheOptions extends Pick<LoanPoll, 'borrowerId' | 'name'> 
   readonly warn: (message: string) => void;
 }
 
+/** The keys that tracking clients read or hold. */
+export interface Tracking {
+  has(key: string): boolean;
+  /** Hears of keys whose next change the near cache may miss. */
+  end(keys: Iterable<string>): void;
+}
+
 export interface NearCacheFigures {
   /** The keys that reads have taken from copies. */
   readonly hits: number;
@@ -64,6 +71,7 @@ export class NearCache {
   #pauseMs = PAUSE_MS_MIN;
   #refusal: string | undefined;
   #isPenalized = false;
+  #tracking: Tracking | undefined;
   /** The time at which each limit has last applied. */
   readonly #limitedMs = new Map<string, number>();
 
@@ -72,6 +80,7 @@ export class NearCache {
     this.#copies = new Copies({
       bytesMax: options.bytesMax,
       onEnd: (key, hits) => this.#readCounts.noteEnd(key, hits),
+      onDrop: (keys) => this.#tracking?.end(keys),
       onLimit: (limit) => this.#noteLimit(limit),
     });
   }
@@ -99,18 +108,37 @@ export class NearCache {
     return rows;
   }
 
-  /** Takes note of a row that a node has answered with. One that is read often is offered to the primary. */
+  /** Takes note of a row that a node has answered with. One that is tracked or read often is offered to the primary. */
   noteRead(key: string, row: Row): void {
     this.#counts.misses += 1;
-    if (this.#phase === 'paused' || this.#phase === 'closed') return;
+    if (this.#phase === 'paused' || this.#phase === 'closed') return this.#tracking?.end([key]);
     const nowMs = this.#options.clock.monotonicMs();
     if (!this.#copies.complete(key, row)) {
-      if (this.#hasLeaseAt(nowMs) && this.#endsSoon(row, nowMs)) return;
-      if (!this.#readCounts.note(key, row.item?.position ?? '')) return;
-      this.#copies.add(key, row);
+      if (this.#tracking?.has(key) === true) this.#addTracked(key, row);
+      else if (this.#hasLeaseAt(nowMs) && this.#endsSoon(row, nowMs)) return;
+      else if (this.#readCounts.note(key, row.item?.position ?? '')) this.#copies.add(key, row);
+      else return;
     }
     this.#usedMs = nowMs;
     if (this.#phase === 'idle') void this.#pollWhileUsed();
+  }
+
+  serve(tracking: Tracking): void {
+    this.#tracking = tracking;
+  }
+
+  /** Returns the time until a key expires, or undefined unless it is lent and the lease runs. */
+  lifetimeMsOf(key: string): number | undefined {
+    const nowMs = this.#options.clock.monotonicMs();
+    const row = this.#copies.peek(key);
+    if (row === undefined || !this.#hasLeaseAt(nowMs)) return undefined;
+    return Math.max(0, (row.item?.deadlineMs ?? Infinity) - nowMs - this.#timeOffsetMs);
+  }
+
+  /** Keeps the polls going as a read does. Returns whether the lease runs. */
+  keepLease(): boolean {
+    this.#usedMs = this.#options.clock.monotonicMs();
+    return this.#hasLeaseAt(this.#usedMs);
   }
 
   /** Takes note that the primary has run commands on this key, which have written nothing. */
@@ -140,6 +168,15 @@ export class NearCache {
     this.#phase = 'closed';
     this.#startOver();
     if (hasLoans) await this.#send(false);
+  }
+
+  /** Tracking needs only the loan, so a value that is too large is left out. */
+  #addTracked(key: string, row: Row): void {
+    if (this.#copies.add(key, row)) return;
+    const { item } = row;
+    const isAdded =
+      item !== undefined && this.#copies.add(key, { item: { ...item, value: '' }, hasValue: false });
+    if (!isAdded) this.#tracking!.end([key]);
   }
 
   #hasLeaseAt(nowMs: number): boolean {

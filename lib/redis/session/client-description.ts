@@ -1,5 +1,6 @@
 import { type Bytes, bytesOfText } from '../../evaluator/resp/reply.ts';
 import type { Session } from './session.ts';
+import { redirectIdOf } from './tracking-commands.ts';
 
 /**
  * Returns a connection's line for CLIENT INFO and CLIENT LIST. Libraries parse it, and expect the numbers that Redis
@@ -15,15 +16,21 @@ export function describeClient(session: Session): Bytes {
     `sub=${subscriber.names.channel.size} psub=${subscriber.names.pattern.size} ssub=0`,
     `multi=${session.multi?.commands.length ?? -1} watch=${session.watched.size}`,
     'qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 obl=0 oll=0 omem=0 tot-mem=0 events=r',
-    `cmd=${session.lastCommand} user=default redir=-1 resp=${session.version}`,
+    `cmd=${session.lastCommand} user=default redir=${redirectIdOf(session)} resp=${session.version}`,
     `lib-name=${oneWord(library.name)} lib-ver=${oneWord(library.version)}`,
     `gateway=${oneWord(bytesOfText(context.name))}`,
   ];
   return `${fields.join(' ')}\n`;
 }
 
-function flagsOf({ subscriber, multi, isBlocked }: Session): string {
-  const flags = [subscriber.count > 0 && 'P', multi !== undefined && 'x', isBlocked && 'b'];
+function flagsOf({ subscriber, multi, isBlocked, tracker }: Session): string {
+  const flags = [
+    subscriber.count > 0 && 'P',
+    multi !== undefined && 'x',
+    isBlocked && 'b',
+    tracker.options !== undefined && 't',
+    tracker.isRedirectBroken && 'R',
+  ];
   return flags.filter((flag) => flag !== false).join('') || 'N';
 }
 

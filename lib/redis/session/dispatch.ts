@@ -30,6 +30,8 @@ export async function executeCommand(session: Session, words: Words): Promise<Re
 /** Returns whether a command may run in one transaction with its neighbours in a pipeline. */
 export function joinsPipeline(session: Session, words: Words): boolean {
   if (!session.isAuthenticated || session.multi !== undefined || session.onlyListens) return false;
+  // CLIENT CACHING applies to one command.
+  if (session.tracker.hasCachingChoice) return false;
   const command = session.context.commands.get(nameOf(words));
   return command !== undefined && command.serve === undefined && fitsArity(command, words);
 }

@@ -9,6 +9,7 @@ import { describeClient } from './client-description.ts';
 import { REDIS_VERSION } from './info.ts';
 import { type Commands, type Session, keylessCommand, sessionCommand } from './session.ts';
 import { listClients } from './survey-commands.ts';
+import { chooseCaching, describeTracking, redirectIdOf, setTracking } from './tracking-commands.ts';
 import { endTransaction } from './transaction-commands.ts';
 
 export const HANDSHAKE_COMMANDS: Commands = {
@@ -23,9 +24,6 @@ export const HANDSHAKE_COMMANDS: Commands = {
   reset: sessionCommand(1, reset, 'no_auth', 'ends_multi'),
   quit: sessionCommand(-1, quit, 'no_auth', 'ends_multi'),
 };
-
-const NO_TRACKING =
-  "ERR unknown subcommand 'TRACKING': turn off your Redis client's client-side cache, because the gateway's near cache does that job";
 
 /** HELLO [2 | 3 [AUTH user password] [SETNAME name]] */
 function hello(session: Session, [version = String(session.version), ...options]: Words): Reply {
@@ -106,8 +104,13 @@ function client(session: Session, [subcommand, ...args]: Arguments): Reply | Pro
     case 'NO-TOUCH':
       return OK;
     case 'TRACKING':
-      if (/^off$/i.test(args[0] ?? '')) return OK;
-      throw session.refusal(NO_TRACKING);
+      return setTracking(session, args);
+    case 'CACHING':
+      return chooseCaching(session, args);
+    case 'GETREDIR':
+      return redirectIdOf(session);
+    case 'TRACKINGINFO':
+      return describeTracking(session);
     default:
       throw session.unknownSubcommand('CLIENT', subcommand);
   }
@@ -123,6 +126,7 @@ async function servePing(session: Session, args: Words): Promise<Reply> {
 
 function reset(session: Session): Reply {
   session.context.subscriptions.clear(session.subscriber);
+  session.tracker.stop();
   endTransaction(session);
   session.version = 2;
   session.databaseIndex = 0;

@@ -21,19 +21,21 @@ const SECTIONS: Readonly<Record<string, Section>> = {
   Server: ({ uptimeMs }, { version }) => ({
     redis_version: REDIS_VERSION,
     redis_mode: 'standalone',
+    arch_bits: process.arch === 'arm' || process.arch === 'ia32' ? 32 : 64,
     shiplog_version: version,
     uptime_in_seconds: Math.floor(uptimeMs / 1_000),
     uptime_in_days: Math.floor(uptimeMs / 86_400_000),
   }),
-  Clients: ({ connections, blockedClients, subscriptions }) => ({
+  Clients: ({ connections, blockedClients, subscriptions }, { sessions }) => ({
     connected_clients: connections,
     blocked_clients: blockedClients,
+    tracking_clients: sessions().filter(({ tracker }) => tracker.options !== undefined).length,
     pubsub_clients: subscriptions.subscribers,
     maxclients: GATEWAY_LIMITS.connectionsMax,
   }),
   Memory: memory,
   Persistence: () => ({ loading: 0 }),
-  Stats: (figures) => ({
+  Stats: (figures, { trackedKeys }) => ({
     total_connections_received: figures.acceptedConnections,
     total_commands_processed: [...figures.commands.values()].reduce((sum, { calls }) => sum + calls, 0),
     total_net_input_bytes: figures.receivedBytes,
@@ -45,6 +47,7 @@ const SECTIONS: Readonly<Record<string, Section>> = {
     keyspace_misses: figures.misses,
     pubsub_channels: figures.subscriptions.channels,
     pubsub_patterns: figures.subscriptions.patterns,
+    tracking_total_keys: trackedKeys.count,
   }),
   Replication: () => ({ role: 'master' }),
   Commandstats: commandStats,

@@ -14,6 +14,7 @@ import type { Words } from '../../evaluator/resp/words.ts';
 import { type Reply, ReplyError } from '../../evaluator/resp/reply.ts';
 import { info } from './info.ts';
 import { type Command, type Commands, type Session, keylessCommand, sessionCommand } from './session.ts';
+import { NO_KEYSPACE_EVENTS } from './subscriber-commands.ts';
 import { waitForReplicas } from './wait.ts';
 
 const SETTINGS = {
@@ -33,6 +34,9 @@ export const SERVER_COMMANDS: Commands = {
 
 /** CONFIG GET pattern [pattern ...] */
 function config(session: Session, [subcommand, ...patterns]: Arguments): Reply {
+  if (/^set$/i.test(subcommand) && patterns.some((name) => /^notify-keyspace-events$/i.test(name))) {
+    throw session.refusal(`ERR unknown subcommand 'SET' for notify-keyspace-events: ${NO_KEYSPACE_EVENTS}`);
+  }
   if (subcommand.toUpperCase() !== 'GET') throw session.unknownSubcommand('CONFIG', subcommand);
   const isWanted = (name: string): boolean =>
     patterns.some((pattern) => new Glob(pattern.toLowerCase()).matches(name));

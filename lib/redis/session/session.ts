@@ -16,6 +16,7 @@ import type { MessageFeed } from '../messages/message-feed.ts';
 import { type Outlet, Subscriber } from '../messages/subscriber.ts';
 import type { Subscriptions } from '../messages/subscriptions.ts';
 import type { Surveys } from '../messages/surveys.ts';
+import type { TrackedKeys } from '../near-cache/tracked-keys.ts';
 import { executePublishing, mayPublish } from './publishing.ts';
 import type { GatewayFigures, GatewayStats } from '../observe/gateway-stats.ts';
 import type { KeyspaceCensus } from '../store/keyspace-census.ts';
@@ -31,6 +32,7 @@ import type { Transaction, TransactionResult } from '../../evaluator/run/evaluat
 import type { TransactionQueue } from '../transactions/transaction-queue.ts';
 import type { Listing, ListingRequest } from '../../evaluator/view/view.ts';
 import { WORKER_PATIENCE_MS, runPatiently } from './patient-run.ts';
+import { Tracker } from './tracker.ts';
 import { BlockingWorkers, QueueUse } from './workers.ts';
 
 /** What all sessions of a gateway share. */
@@ -51,6 +53,7 @@ export interface GatewayContext extends LineParts {
   readonly scriptThread: ScriptThread;
   readonly sizeWatch: SizeWatch;
   readonly subscriptions: Subscriptions;
+  readonly trackedKeys: TrackedKeys;
   readonly feed: MessageFeed;
   readonly surveys: Surveys;
   readonly sessions: () => readonly Session[];
@@ -97,6 +100,10 @@ export interface ConnectionControl extends Outlet {
   readonly hasMoreInput: boolean;
   /** The client's and the gateway's end of the connection, each as `host:port`. */
   readonly addresses: { readonly remote: string; readonly local: string };
+  /** Holds back the messages for this connection until the running commands have their replies. */
+  holdMessages(): void;
+  /** Works like `push`, but also while messages are held back. */
+  pushAtOnce(encoded: Bytes): void;
   quit(): void;
   /** Ends the connection if the client sends nothing for a while, and then logs the refusal that it may have missed. */
   endUnlessUsed(refusal: string): void;
@@ -125,6 +132,7 @@ export class Session {
   lastCommandMs: number;
   isBlocked = false;
   readonly queueUse = new QueueUse();
+  readonly tracker: Tracker = new Tracker(this);
   version: RespVersion = 2;
   databaseIndex = 0;
   name: Bytes = '';
@@ -182,9 +190,9 @@ export class Session {
   execute(transaction: Transaction): Promise<TransactionResult> {
     const run = (each: Transaction): Promise<TransactionResult> =>
       runPatiently(this, { ...each, version: this.version });
-    return transaction.commands.some(mayPublish)
-      ? executePublishing(this, transaction, run)
-      : run(transaction);
+    if (!transaction.commands.some(mayPublish)) return run(transaction);
+    this.connection.holdMessages();
+    return executePublishing(this, transaction, run);
   }
 
   list(request: ListingRequest): Promise<Listing> {

@@ -14,10 +14,13 @@ export const SUBSCRIBER_COMMANDS: Commands = {
   punsubscribe: sessionCommand(-1, (session, names) => unsubscribe(session, 'pattern', names)),
 };
 
+export const NO_KEYSPACE_EVENTS = 'Shiplog has no keyspace notifications';
+
 /** The confirmations go the way of the messages, so that the two keep their order. */
 const CONFIRMED: Reply = { encoded: '' };
 /** A new subscriber waits this long for the watch to pass the messages that its gateway has published before. */
 const EARLIER_MESSAGES_MS = 1_000;
+const KEYSPACE_CHANNEL = /^__key(space|event|[*?[])/;
 const ALLOWED_WHILE_LISTENING = new Set([...Object.keys(SUBSCRIBER_COMMANDS), 'ping', 'quit', 'reset']);
 
 /** @throws ReplyError if the session only listens, and the command is not for that. */
@@ -42,6 +45,11 @@ async function subscribe(session: Session, kind: SubscriptionKind, names: Words)
     throw isFeatureProbe(['subscribe', ...names]) ? new ReplyError(refusal) : session.refusal(refusal);
   }
   subscriptions.subscribe(subscriber, kind, names);
+  if (names.some((name) => KEYSPACE_CHANNEL.test(name))) {
+    context.warn(
+      `a client has subscribed to __keyspace or __keyevent, and will get no event: ${NO_KEYSPACE_EVENTS}`,
+    );
+  }
   return CONFIRMED;
 }
 

@@ -138,6 +138,8 @@ export class JobGroup {
   async #tryPrimary(jobs: readonly Job[]): Promise<boolean> {
     const { nearCache, primaryRoute } = this.#parts.cluster;
     if (jobs.every(({ transaction }) => this.#parts.dataReturns.expects(transaction))) return false;
+    // The primary does not report which keys a script has read.
+    if (jobs.some((job) => job.hasScript && job.caller.onScriptReads !== undefined)) return false;
     if (!(await primaryRoute.isOpen())) return false;
     const isQuiet = ({ keys, database }: Job): boolean =>
       keys.length > 0 && keys.every((key) => nearCache?.wants(database.layout.storedKey(key)) === true);

@@ -172,6 +172,7 @@ export class OptimisticRun {
       else if (evaluation.missingPages.size > 0) await readSet.fetchPages(rows, evaluation);
       else if (changesLog(evaluation) && this.#contention.onlyReads === true) return 'given-up';
       else {
+        for (const job of jobs) if (job.hasScript) job.caller.onScriptReads?.(evaluation.reads.keys());
         const outcome = await this.#commit(jobs, rows, evaluation);
         if (outcome !== undefined) return outcome;
       }

@@ -32,6 +32,20 @@ describe('Q7: messages', () => {
       await Promise.all([near, far].map((rig) => rig[Symbol.asyncDispose]()));
     });
 
+    it('reach their own publisher after its reply', async () => {
+      using wire = await Listener.on(near.local.port, 'hello', '3');
+      await wire.call('subscribe', 'news');
+      for (const payload of ['small', 'large'.repeat(10_000)]) {
+        for (const commands of [
+          [['multi'], ['publish', 'news', payload], ['exec']],
+          [['eval', PUBLISH, '0', 'new', payload]],
+        ]) {
+          expect((await wire.pipeline(commands)).at(-1)).to.match(/^(\*1\r\n)?:1\r\n$/);
+          expect(await wire.payloads(1)).to.deep.equal([payload]);
+        }
+      }
+    });
+
     it('arrive in order from a lone command, a pipeline, MULTI and Lua, and from any database', async () => {
       await near.wire.pipeline([
         ['publish', 'news', '1'],

@@ -35,6 +35,16 @@ describe('Q8: a subscriber', () => {
     await Promise.all([near, far].map((rig) => rig[Symbol.asyncDispose]()));
   });
 
+  it('shows in the log if it waits for keyspace events', async () => {
+    const warnings = (): string[] =>
+      far.local.log.filter((line) => line.includes('no keyspace notifications'));
+    expect(warnings()).to.have.length(0);
+    await listener.call('psubscribe', '__key*__:*');
+    expect(warnings()).to.have.length(1);
+    expect(await far.wire.call('config', 'set', 'notify-keyspace-events', 'Ex')).to.match(/^-ERR unknown/);
+    expect(warnings()).to.have.length(2);
+  });
+
   it('costs no write and no further watch', async () => {
     for (let task = 0; task < 20; task += 1) {
       using waiter = await Listener.on(far.local.port, 'subscribe', `task${task}`);
@@ -59,8 +69,9 @@ describe('Q8: a subscriber', () => {
       ['hello', '3'],
       ['psubscribe', 'n*'],
     ]);
-    expect(await wire.call('publish', 'news', 'hi')).to.equal('>4 $8 pmessage $2 n* $4 news $2 hi');
-    expect(await wire.take(1)).to.deep.equal([':2\r\n']);
+    expect(await wire.call('publish', 'news', 'hi')).to.equal(':2');
+    expect(await wire.call('ping')).to.equal('>4 $8 pmessage $2 n* $4 news $2 hi');
+    expect(await wire.take(1)).to.deep.equal(['+PONG\r\n']);
   });
 
   it('hears neither another prefix, nor a plain write under its own', async () => {

@@ -1,0 +1,161 @@
+/**
+ * Knows which keys tracking clients hold, and tells them when a key may have changed. A key is borrowed while it is
+ * tracked, so the near cache hears of each write. README.md in this folder has the rules.
+ */
+import type { Clock, Timer } from '../../env/time/clock.ts';
+import type { Bytes } from '../../evaluator/resp/reply.ts';
+import type { NearCache } from './near-cache.ts';
+
+export interface KeyHolder {
+  /** Is called once for each key, which the holder then holds no longer. */
+  invalidate(keys: readonly TrackedKey[]): void;
+}
+
+/** One loan of a key. A read after its end begins a new `TrackedKey`. */
+export interface TrackedKey {
+  readonly storedKey: string;
+  /** The key as clients name it. */
+  readonly name: Bytes;
+  readonly holders: Set<KeyHolder>;
+  /** The number of running commands that read the key. */
+  readerCount: number;
+  state: 'unconfirmed' | 'lent' | 'ended';
+  expiry?: Timer;
+}
+
+const CHECK_INTERVAL_MS = 100;
+/** An offer waits for the running poll, which takes up to half of this time. */
+const LOAN_WAIT_MS = 400;
+/** A timer can't wait for weeks, so a key with a later deadline is invalidated after this time. */
+const EXPIRY_WAIT_MS_MAX = 86_400_000;
+/** A key costs about this much memory beside its names, and so does each of its holders. */
+const KEY_BYTES = 400;
+const HOLDER_BYTES = 100;
+
+export class TrackedKeys {
+  bytes = 0;
+  readonly #clock: Clock;
+  readonly #nearCache: NearCache | undefined;
+  readonly #keys = new Map<string, TrackedKey>();
+  /** The keys that clients hold without a loan, each with the time at which that ends. */
+  readonly #unconfirmed = new Map<TrackedKey, number>();
+  #isCheckDue = false;
+
+  constructor(clock: Clock, nearCache: NearCache | undefined) {
+    this.#clock = clock;
+    this.#nearCache = nearCache;
+    nearCache?.serve({ has: (key) => this.#keys.has(key), end: (keys) => this.#end(keys) });
+  }
+
+  get count(): number {
+    return this.#keys.size;
+  }
+
+  /**
+   * Call this before a command reads the key, and `endRead` after it.
+   * @param passesNearCache is false if the near cache may not see the row that the command reads.
+   * @returns undefined if no loan can cover the read.
+   */
+  beginRead(storedKey: string, name: Bytes, passesNearCache: boolean): TrackedKey | undefined {
+    if (this.#nearCache === undefined) return undefined;
+    if (!passesNearCache && this.#nearCache.lifetimeMsOf(storedKey) === undefined) return undefined;
+    let key = this.#keys.get(storedKey);
+    if (key === undefined) {
+      key = { storedKey, name, holders: new Set(), readerCount: 0, state: 'unconfirmed' };
+      this.#keys.set(storedKey, key);
+      this.bytes += bytesOf(key);
+    }
+    key.readerCount += 1;
+    return key;
+  }
+
+  endRead(key: TrackedKey): void {
+    key.readerCount -= 1;
+    this.#dropIfUnused(key);
+  }
+
+  /** The key must not have ended. */
+  hold(key: TrackedKey, holder: KeyHolder): void {
+    if (!key.holders.has(holder)) this.bytes += HOLDER_BYTES;
+    key.holders.add(holder);
+    if (key.state === 'unconfirmed' && !this.#unconfirmed.has(key)) {
+      this.#unconfirmed.set(key, this.#clock.monotonicMs() + LOAN_WAIT_MS);
+    }
+    this.#scheduleCheck();
+  }
+
+  release(key: TrackedKey, holder: KeyHolder): void {
+    if (key.holders.delete(holder)) this.bytes -= HOLDER_BYTES;
+    this.#dropIfUnused(key);
+  }
+
+  /** Takes note that this gateway has run a write of these keys. Those that were not lent yet have had no recall. */
+  noteWrite(storedKeys: readonly string[]): void {
+    this.#end(storedKeys.filter((key) => this.#nearCache?.lifetimeMsOf(key) === undefined));
+  }
+
+  #scheduleCheck(): void {
+    if (this.#isCheckDue) return;
+    this.#isCheckDue = true;
+    this.#clock.setTimer(CHECK_INTERVAL_MS, () => {
+      this.#isCheckDue = false;
+      this.#check();
+      if (this.#keys.size > 0) this.#scheduleCheck();
+    });
+  }
+
+  #check(): void {
+    const nearCache = this.#nearCache!;
+    const ended: string[] = [];
+    if (!nearCache.keepLease()) {
+      for (const { storedKey, state } of this.#keys.values()) if (state === 'lent') ended.push(storedKey);
+    }
+    for (const [key, untilMs] of this.#unconfirmed) {
+      const lifetimeMs = nearCache.lifetimeMsOf(key.storedKey);
+      if (lifetimeMs !== undefined) this.#confirm(key, lifetimeMs);
+      else if (this.#clock.monotonicMs() >= untilMs) ended.push(key.storedKey);
+    }
+    this.#end(ended);
+  }
+
+  /** Expiry recalls nothing, so a key with a deadline gets a timer. */
+  #confirm(key: TrackedKey, lifetimeMs: number): void {
+    key.state = 'lent';
+    this.#unconfirmed.delete(key);
+    if (lifetimeMs === Infinity) return;
+    const waitMs = Math.min(Math.ceil(lifetimeMs), EXPIRY_WAIT_MS_MAX);
+    key.expiry = this.#clock.setTimer(waitMs, () => this.#end([key.storedKey]));
+  }
+
+  #end(storedKeys: Iterable<string>): void {
+    if (this.#keys.size === 0) return;
+    const byHolder = new Map<KeyHolder, TrackedKey[]>();
+    for (const storedKey of storedKeys) {
+      const key = this.#keys.get(storedKey);
+      if (key === undefined) continue;
+      for (const holder of key.holders) {
+        if (!byHolder.has(holder)) byHolder.set(holder, []);
+        byHolder.get(holder)!.push(key);
+      }
+      this.#drop(key);
+    }
+    for (const [holder, keys] of byHolder) holder.invalidate(keys);
+  }
+
+  #dropIfUnused(key: TrackedKey): void {
+    if (key.state !== 'ended' && key.readerCount === 0 && key.holders.size === 0) this.#drop(key);
+  }
+
+  #drop(key: TrackedKey): void {
+    this.bytes -= bytesOf(key);
+    key.state = 'ended';
+    key.holders.clear();
+    key.expiry?.cancel();
+    this.#keys.delete(key.storedKey);
+    this.#unconfirmed.delete(key);
+  }
+}
+
+function bytesOf({ storedKey, name, holders }: TrackedKey): number {
+  return KEY_BYTES + storedKey.length + name.length + HOLDER_BYTES * holders.size;
+}
