@@ -38,7 +38,7 @@ const packageOf = {
   nft: 'nftables',
   openssl: 'openssl',
   perl: 'perl-base',
-  php: 'php-cli php-redis php-illuminate-cache php-illuminate-redis php-symfony-cache php-symfony-lock php-illuminate-queue php-illuminate-events',
+  php: 'php-cli php-redis php-illuminate-cache php-illuminate-redis php-symfony-cache php-symfony-lock php-illuminate-queue php-illuminate-events php-symfony-messenger php-symfony-redis-messenger',
   postgres: undefined,
   prlimit: 'util-linux',
   prometheus: 'prometheus',

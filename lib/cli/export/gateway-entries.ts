@@ -16,6 +16,8 @@ import { Sequence } from '../../evaluator/stored/sequence.ts';
 import { decodeString, scoreInJson, typeOf } from '../../evaluator/stored/stored-value.ts';
 import { type Bytes, ReplyError, bytesOfText } from '../../evaluator/resp/reply.ts';
 import { KeyLayout, latin1Of } from '../../evaluator/stored/key-layout.ts';
+import type { Ledger } from '../../evaluator/stored/group-format.ts';
+import { type WholeGroup, wholeGroupsOf } from '../collections/stream-groups.ts';
 
 /** The arguments with which Redis' command for adding takes one member, such as a field and its value. */
 export type MemberWords = readonly Bytes[];
@@ -31,6 +33,11 @@ export interface CollectionContent {
   readonly members: Iterable<MemberWords>;
   /** Only a stream has a last id. */
   readonly lastId?: Bytes | undefined;
+  readonly groups?: GroupsContent | undefined;
+}
+
+export interface GroupsContent extends Readonly<Omit<Ledger, 'groups'>> {
+  readonly groups: readonly WholeGroup[];
 }
 
 interface StoredEntry {
@@ -110,6 +117,7 @@ function entryOf(stored: StoredEntry): GatewayEntry {
       type,
       members: checked(stored, membersInOrder(sequence)),
       lastId: sequence.lastId,
+      groups: sequence.ledger && { ...sequence.ledger, groups: wholeGroupsOf(sequence) },
     };
   } catch (error) {
     throw explained(stored, error);

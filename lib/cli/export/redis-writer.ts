@@ -1,15 +1,21 @@
 /**
  * Writes keys to a Redis server, so that its clients see each key either as it was or complete, with its deadline.
  *
- * Keys go in transactions of bounded size. A collection that is too large for one command grows under a
- * temporary name, and a transaction renames it.
+ * Keys go in transactions of bounded size. A collection that is too large for one command, or a stream with consumer
+ * groups, grows under a temporary name, and a transaction renames it.
  */
 import { KIB } from '../../base/limits.ts';
 import type { MarkedType } from '../../protocol/collection-mark.ts';
 import { quotedKey } from '../../evaluator/stored/stored-value.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
-import { type RedisConnection, RedisError, type RedisWrite } from '../import/redis/redis-connection.ts';
+import {
+  type RedisConnection,
+  RedisError,
+  type RedisRefusal,
+  type RedisWrite,
+} from '../import/redis/redis-connection.ts';
 import type { CollectionContent, GatewayEntry, MemberWords } from './gateway-entries.ts';
+import { GroupCopy } from './group-copy.ts';
 
 const ADD_COMMANDS = { hash: 'HSET', set: 'SADD', zset: 'ZADD', list: 'RPUSH' } as const;
 const COUNT_COMMANDS = { hash: 'HLEN', set: 'SCARD', zset: 'ZCARD', list: 'LLEN', stream: 'XLEN' } as const;
@@ -27,6 +33,7 @@ export class RedisWriter {
   readonly #temporarySuffix: string;
   #pending = { commands: [] as RedisWrite[], keyCount: 0, bytes: 0 };
   #keyCount = 0;
+  #countsRefusal: RedisRefusal | undefined;
 
   /** @param id keeps the temporary keys of this export apart from all other keys. */
   constructor(connection: RedisConnection, id: string) {
@@ -63,17 +70,19 @@ export class RedisWriter {
   }
 
   /** Returns the commands that replace the key. For a large collection, it first fills the temporary key. */
-  async #prepareCollection(key: Bytes, { type, members, lastId }: CollectionContent): Promise<RedisWrite[]> {
+  async #prepareCollection(key: Bytes, content: CollectionContent): Promise<RedisWrite[]> {
+    const { type, members, lastId, groups } = content;
+    const groupCopy = groups && new GroupCopy(groups);
     const temporary = key + this.#temporarySuffix;
     const ending = lastId === undefined ? [] : [command('XSETID', [key, lastId])];
     let step: MemberWords[] = [];
     let bytes = 0;
     let memberCount = 0;
-    let isLarge = false;
+    let usesTemporary = groupCopy !== undefined;
     try {
-      for (const words of members) {
+      for (const words of groupCopy?.withPlaceholders(members) ?? members) {
         if (bytes >= STEP_BYTES) {
-          isLarge = true;
+          usesTemporary = true;
           await this.#add(temporary, type, step);
           step = [];
           bytes = 0;
@@ -82,18 +91,39 @@ export class RedisWriter {
         bytes += sizeOf(words);
         memberCount += 1;
       }
-      if (!isLarge) return [command('UNLINK', [key]), ...addCommands(key, type, step), ...ending];
+      if (!usesTemporary) return [command('UNLINK', [key]), ...addCommands(key, type, step), ...ending];
       // A Redis that is short of memory may have evicted the temporary key between two steps.
       if ((await this.#add(temporary, type, step)) !== memberCount) {
         const message = `Redis has lost members of ${quotedKey(key)} during the export: raise its maxmemory`;
         throw new RedisError('failed', message);
       }
+      if (groupCopy !== undefined) await this.#addGroups(temporary, lastId!, groupCopy);
       return [command('RENAME', [temporary, key]), command('PERSIST', [key]), ...ending];
     } catch (error) {
       // The first error says more than one of this call, and the key has a deadline.
-      if (isLarge) await this.#connection.tryCall(command('UNLINK', [temporary])).catch(() => {});
+      if (usesTemporary) await this.#connection.tryCall(command('UNLINK', [temporary])).catch(() => {});
       throw error;
     }
+  }
+
+  async #addGroups(temporary: Bytes, lastId: Bytes, groupCopy: GroupCopy): Promise<void> {
+    let step: RedisWrite[] = [];
+    let bytes = 0;
+    for (const [name, ...words] of groupCopy.commands(temporary, lastId, await this.#hasCounts())) {
+      step.push(command(name, words));
+      bytes += sizeOf(words);
+      if (bytes < STEP_BYTES) continue;
+      await this.#connection.transact(step);
+      [step, bytes] = [[], 0];
+    }
+    await this.#connection.transact(step);
+  }
+
+  /** Redis before 7.0 refuses the option, and a later one misses the key. */
+  async #hasCounts(): Promise<boolean> {
+    const probe = command('XSETID', [`${this.#temporarySuffix}-absent`, '0-0', 'ENTRIESADDED', '0']);
+    this.#countsRefusal ??= (await this.#connection.tryCall(probe)) as RedisRefusal;
+    return !/wrong number of arguments|syntax error/.test(this.#countsRefusal.message);
   }
 
   /** Returns the number of members that the temporary key has now. */

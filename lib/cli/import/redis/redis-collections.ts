@@ -14,6 +14,8 @@ export interface CollectionRules {
   /** The value of --collection-size. */
   readonly bytesMax: number | undefined;
   readonly allowsPages: boolean;
+  /** True if all members of the cluster know consumer groups. */
+  readonly allowsGroups?: boolean;
   /** The prefixes of the bounds that evict keys without a deadline too. */
   readonly evictedPrefixes?: readonly string[];
 }

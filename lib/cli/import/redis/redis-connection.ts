@@ -18,7 +18,9 @@ export type RedisCommand =
   | readonly ['HLEN' | 'SCARD' | 'ZCARD' | 'HGETALL' | 'SMEMBERS', key: Buffer]
   | readonly ['LLEN' | 'XLEN', key: Buffer]
   | readonly ['LRANGE' | 'XRANGE', key: Buffer, ...string[]]
-  | readonly ['XINFO', 'STREAM', key: Buffer]
+  | readonly ['XINFO', 'STREAM' | 'GROUPS', key: Buffer]
+  | readonly ['XINFO', 'CONSUMERS', key: Buffer, group: Buffer]
+  | readonly ['XPENDING', key: Buffer, group: Buffer, ...string[]]
   | readonly ['ZRANGE', key: Buffer, '0', '-1', 'WITHSCORES']
   | readonly ['MEMORY', 'USAGE', key: Buffer, 'SAMPLES', '0']
   | readonly ['DBSIZE']
@@ -31,6 +33,7 @@ export type RedisCommand =
 export type RedisWrite =
   | readonly ['SET' | 'HSET' | 'SADD' | 'ZADD' | 'HLEN' | 'SCARD' | 'ZCARD', ...Buffer[]]
   | readonly ['RPUSH' | 'XADD' | 'XSETID' | 'LLEN' | 'XLEN', ...Buffer[]]
+  | readonly ['XGROUP' | 'XREADGROUP' | 'XCLAIM' | 'XDEL', ...Buffer[]]
   | readonly ['UNLINK' | 'RENAME' | 'EXPIRE' | 'PEXPIREAT' | 'PERSIST' | 'MULTI' | 'EXEC', ...Buffer[]];
 
 export interface RedisTls {

@@ -6,6 +6,7 @@
 import { counted } from '../../../base/counted.ts';
 import { ShiplogError, isShiplogError, messageOf } from '../../../base/errors.ts';
 import type { ImportEnd } from '../../../client/admin/import-upload.ts';
+import { allMembersKnow } from '../../../client/admin/known-writes.ts';
 import { ShiplogClient } from '../../../client/admin/shiplog-client.ts';
 import type { TlsCredentials } from '../../../env/network/tls-credentials.ts';
 import { parseTls } from '../../../server/config/tls-files.ts';
@@ -90,10 +91,12 @@ async function collectionRulesOf(
   { collections, collectionSize, url }: RedisImportOptions,
 ): Promise<CollectionRules | undefined> {
   if (collections === true) {
-    const { formats, bounds = [] } = await new ShiplogClient(connectionOf(context, url)).status();
+    const node = connectionOf(context, url);
+    const { formats, bounds = [] } = await new ShiplogClient(node).status();
     return {
       bytesMax: collectionSize,
       allowsPages: formats?.allowed.includes('pages') === true,
+      allowsGroups: await allMembersKnow(node, 'groups'),
       evictedPrefixes: bounds.filter(({ evictsAll }) => evictsAll).map(({ prefix }) => prefix),
     };
   }

@@ -26,6 +26,7 @@ import { type Members, encodeString } from '../../../evaluator/stored/stored-val
 import { COMMAND_LIMITS } from '../../../evaluator/limits.ts';
 import type { Bytes } from '../../../evaluator/resp/reply.ts';
 import { KeyLayout, isDatabasePrefix, latin1Of } from '../../../evaluator/stored/key-layout.ts';
+import { type WholeGroup, layOutGroups } from '../../collections/stream-groups.ts';
 import type { ImportNotices } from '../import-choices.ts';
 import {
   type CollectionLimit,
@@ -38,6 +39,7 @@ import {
   storedCollection,
 } from './redis-collections.ts';
 import { type RedisCommand, type RedisConnection, RedisRefusal } from './redis-connection.ts';
+import { GroupReader } from './redis-groups.ts';
 import { KeyRefused, type SequenceEnd, ask, linesOfList, readerOf, stepsOf } from './redis-sequences.ts';
 import { type Pages, SequenceBuilder } from './sequence-builder.ts';
 
@@ -71,6 +73,12 @@ interface TypedKey<Type = KeyType> {
 
 interface SizedKey extends TypedKey {
   readonly sizeBytes: number;
+}
+
+interface Groups {
+  readonly whole: readonly WholeGroup[];
+  /** Tells the user what to do if the stream has groups, and they are not in `whole`. */
+  readonly lossHint?: string;
 }
 
 type StoredContent = Pick<RedisEntry, 'value' | 'pages'>;
@@ -114,6 +122,14 @@ const UPGRADE_HINT =
   'Larger collections need pages, which this cluster allows after `shiplog upgrade finish`.';
 const CHANGED_LIST_HINT =
   'A list that has changed may repeat or miss elements: stop the clients of Redis, and import again.';
+const OLD_NODES_HINT =
+  'Consumer groups need release 0.34.0 or later on all nodes: upgrade them, or forget a lost member, and import again.';
+const REFUSED_GROUPS_HINT =
+  'To copy consumer groups, allow the Redis user XINFO and XPENDING, and import again.';
+const LARGE_GROUPS_HINT =
+  'With its pending entries, a stream was too large: acknowledge or trim entries in Redis, and import again.';
+const CHANGED_GROUPS_HINT =
+  'Consumer groups have changed meanwhile: stop the clients of Redis, and import again.';
 const CHANGED = 'changed while it was read in steps';
 const VANISHED = 'expired or deleted during the import';
 const KEY_TOO_LONG = `key longer than ${LIMITS.keyBytesMax} bytes`;
@@ -148,8 +164,9 @@ export class RedisScan {
       const { small, large } = await this.#fittingAmong(wanted);
       for (const keys of groupedBySize(small)) yield await this.#read(keys);
       for (const { key, type, ...rest } of large) {
-        if (isSequenceType(type)) yield* this.#readSequence({ key, type, ...rest });
-        else yield await this.#readLarge({ key, type, ...rest });
+        if (isSequenceType(type)) {
+          yield* this.#readSequence({ key, type, ...rest }, await this.#groupsOf({ key, type }));
+        } else yield await this.#readLarge({ key, type, ...rest });
       }
     } while (cursor !== '0');
   }
@@ -284,17 +301,35 @@ export class RedisScan {
     return [];
   }
 
+  /** A stream whose groups can't be had is still copied, and the import names it. */
+  async #groupsOf({ key, type }: TypedKey<SequenceType>): Promise<Groups> {
+    const { collections, clock } = this.#options;
+    if (type === 'list') return { whole: [] };
+    if (collections?.allowsGroups !== true) return { whole: [], lossHint: OLD_NODES_HINT };
+    try {
+      return { whole: await new GroupReader(this.#connection, key, clock).read() };
+    } catch (error) {
+      if (!(error instanceof KeyRefused)) throw error;
+      const hasChanged = /^(NOGROUP|WRONGTYPE|ERR no such key)/.test(error.message);
+      return { whole: [], lossHint: hasChanged ? CHANGED_GROUPS_HINT : REFUSED_GROUPS_HINT };
+    }
+  }
+
   /** If the sequence is left out after all, the primary sweeps the leaves that went ahead. */
-  async *#readSequence({
-    key,
-    type,
-    limit,
-  }: CountedCollection<SequenceType>): AsyncGenerator<readonly RedisEntry[], void> {
+  async *#readSequence(
+    collection: CountedCollection<SequenceType>,
+    groups: Groups,
+  ): AsyncGenerator<readonly RedisEntry[], void> {
+    const { key, type, limit } = collection;
+    const { heads, lines: groupLines } = layOutGroups(groups.whole);
     const reader = readerOf(this.#connection, key, type);
     const builder = new SequenceBuilder(type, limit);
     try {
-      for await (const lines of stepsOf(reader)) {
+      for await (const lines of stepsOf(reader, groupLines)) {
         const leaves = builder.append(lines, reader.lastId);
+        if (builder.exceedsLimit && heads.length > 0) {
+          return yield* this.#readSequence(collection, { whole: [], lossHint: LARGE_GROUPS_HINT });
+        }
         if (builder.exceedsLimit) return this.#leaveOutSequence(key, type, builder);
         yield this.#entriesOfPages(key, leaves);
       }
@@ -302,10 +337,14 @@ export class RedisScan {
       const askedAtMs = this.#options.clock.wallMs();
       const time = (await ask(this.#connection, [this.#deadlineCommand, key])) as number;
       if (end === undefined || time === NO_KEY) return this.#leaveOut(key, VANISHED);
-      const leaves = builder.append([], end.lastId);
+      const leaves = builder.append(
+        [],
+        end.lastId,
+        heads.length > 0 ? { ...end.counts!, groups: heads } : undefined,
+      );
       const stored = this.#rowOf(key, builder.stored);
       if (stored === undefined) return;
-      this.#noteLosses(key, type, end);
+      this.#noteLosses(key, type, end, groups);
       yield [...this.#entriesOfPages(key, leaves), this.#entryOf(key, stored, time, askedAtMs)];
     } catch (error) {
       if (!(error instanceof KeyRefused)) throw error;
@@ -321,11 +360,13 @@ export class RedisScan {
     }));
   }
 
-  #noteLosses(key: Buffer, type: SequenceType, { hasChanged, hasGroups }: SequenceEnd): void {
+  #noteLosses(key: Buffer, type: SequenceType, { hasChanged, hasGroups }: SequenceEnd, groups: Groups): void {
     const { notices } = this.#options;
     if (hasChanged) notices.add(CHANGED, shownKey(key));
     if (hasChanged && type === 'list') notices.addHint(CHANGED_LIST_HINT);
-    if (hasGroups === true) notices.add('copied without their consumer groups', shownKey(key), Infinity);
+    if (hasGroups !== true || groups.whole.length > 0) return;
+    notices.add('copied without their consumer groups', shownKey(key), Infinity);
+    notices.addHint(groups.lossHint ?? CHANGED_GROUPS_HINT);
   }
 
   /** Takes the reply of `readCommand`. Returns undefined for a key that is left out. */

@@ -3,6 +3,7 @@ import { MIB } from '../../../base/limits.ts';
 import type { SequenceType } from '../../../protocol/collection-mark.ts';
 import { ID_MAX, formatId, parseId } from '../../../evaluator/commands/stream-ids.ts';
 import type { Bytes } from '../../../evaluator/resp/reply.ts';
+import type { Ledger } from '../../../evaluator/stored/group-format.ts';
 import { latin1Of } from '../../../evaluator/stored/key-layout.ts';
 import { encodeElement, encodeEntry, sizeOfLines } from '../../../evaluator/stored/sequence-format.ts';
 import { type RedisCommand, type RedisConnection, RedisRefusal } from './redis-connection.ts';
@@ -13,6 +14,8 @@ export interface SequenceEnd {
   readonly hasChanged: boolean;
   readonly lastId?: Bytes;
   readonly hasGroups?: boolean;
+  /** A stream keeps these only while it has a group. */
+  readonly counts?: Omit<Ledger, 'groups'>;
 }
 
 export interface SequenceReader {
@@ -43,8 +46,14 @@ export function readerOf(connection: RedisConnection, key: Buffer, type: Sequenc
   return type === 'list' ? new ListReader(connection, key) : new StreamReader(connection, key);
 }
 
-/** Yields the lines in order. No step is empty. */
-export async function* stepsOf(reader: SequenceReader): AsyncGenerator<readonly Bytes[], void> {
+/** Yields the lines in order, behind those of a stream's groups. No step is empty. */
+export async function* stepsOf(
+  reader: SequenceReader,
+  groupLines: readonly Bytes[],
+): AsyncGenerator<readonly Bytes[], void> {
+  for (let start = 0; start < groupLines.length; start += STEP.membersMax) {
+    yield groupLines.slice(start, start + STEP.membersMax);
+  }
   for (let count = STEP.firstMembers; ;) {
     const lines = await reader.read(count);
     if (lines.length > 0) yield lines;
@@ -121,16 +130,30 @@ class StreamReader implements SequenceReader {
       if (info.message.includes('no such key')) return undefined;
       throw new KeyRefused(command, info);
     }
-    const field = (name: string): unknown =>
-      info[info.findIndex((item, index) => index % 2 === 0 && String(item) === name) + 1];
-    const lastId = parseId(String(field('last-generated-id')));
+    const fields = fieldsOf(info);
+    const lastId = parseId(String(fields['last-generated-id']));
     return {
-      hasChanged: field('length') !== this.#readCount,
+      hasChanged: fields['length'] !== this.#readCount,
       // A stream that was deleted and made again may have lower ids than those that were read.
       lastId: formatId(lastId > this.#lastId ? lastId : this.#lastId),
-      hasGroups: Number(field('groups')) > 0,
+      hasGroups: Number(fields['groups']) > 0,
+      // Redis before 7.0 has neither field.
+      counts: {
+        entriesAdded: Math.min(
+          Math.max(Number(fields['entries-added'] ?? 0), this.#readCount),
+          Number.MAX_SAFE_INTEGER,
+        ),
+        maxDeletedId: (fields['max-deleted-entry-id'] as Buffer | undefined)?.toString() ?? '0-0',
+      },
     };
   }
+}
+
+/** Takes a reply of XINFO, in which each name is followed by its value. */
+export function fieldsOf(reply: readonly unknown[]): Record<string, unknown> {
+  return Object.fromEntries(
+    reply.flatMap((name, index) => (index % 2 === 0 ? [[String(name), reply[index + 1]]] : [])),
+  );
 }
 
 /** @throws KeyRefused */

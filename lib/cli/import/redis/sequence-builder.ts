@@ -8,6 +8,7 @@ import type { SequenceType } from '../../../protocol/collection-mark.ts';
 import { beginsLikeHead } from '../../../protocol/pages.ts';
 import { COMMAND_LIMITS } from '../../../evaluator/limits.ts';
 import type { Bytes } from '../../../evaluator/resp/reply.ts';
+import type { Ledger } from '../../../evaluator/stored/group-format.ts';
 import { measure } from '../../../evaluator/stored/page-refs.ts';
 import { Sequence } from '../../../evaluator/stored/sequence.ts';
 import type { CollectionLimit } from './redis-collections.ts';
@@ -53,11 +54,13 @@ export class SequenceBuilder {
   /**
    * Adds lines at the end, and returns the leaves that have become final.
    * @param lastId is needed for a stream.
+   * @param ledger comes with the last call, and declares the first lines to be those of its groups.
    */
-  append(lines: readonly Bytes[], lastId?: Bytes): Pages {
+  append(lines: readonly Bytes[], lastId?: Bytes, ledger?: Ledger): Pages {
     const sequence = new Sequence('', this.#type, this.#value, (ids) => ids.map((id) => this.#heldPage(id)));
     sequence.insert(sequence.size, lines);
     sequence.lastId = lastId;
+    sequence.ledger = ledger;
     const { value, pages, replacedIds } = sequence.write(COMMAND_LIMITS.leafBytes, this.#limit.mayHavePages);
     this.#value = value;
     this.#memberCount += lines.length;

@@ -346,15 +346,6 @@ describe('shiplog import redis://…', () => {
       ]);
     });
 
-    it('names each stream whose groups it drops', async () => {
-      const keys = members(7, 2);
-      for (const key of keys) await redis.client.xgroup('CREATE', key, 'group', '$', 'MKSTREAM');
-      await redis.client.xadd('plain', '*', 'a', '1');
-      const { stderr } = await runImport([redis.url, '--collections']);
-      const named = /copied without their consumer groups: (.*)/.exec(stderr)![1]!;
-      expect(JSON.parse(`[${named}]`)).to.have.members(keys);
-    });
-
     it('leaves out a list that a bound would evict', async () => {
       const bounded = await cluster.start('bounded', { evict: 'cache/=1GiB,all' });
       await redis.client.pipeline().rpush('cache/jobs', 'a').sadd('cache/set', 'a').rpush('jobs', 'a').exec();
