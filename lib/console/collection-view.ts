@@ -1,6 +1,7 @@
 import type { CollectionPage, MemberOrder } from '../protocol/collection-document.ts';
 import type { Access } from './access.ts';
 import { digits } from './formats.ts';
+import { groupTable } from './group-table.ts';
 import { LOOKS, cellsOf, nameOf } from './member-cells.ts';
 import { type MemberChange, type MemberRow, changeMember } from './member-change.ts';
 import { MemberDialog } from './member-dialog.ts';
@@ -35,6 +36,7 @@ export class CollectionView {
   readonly #add = button('Add', () => this.#dialog.add(this.#page!.type));
   readonly #table = element('table', {});
   readonly #scroller = element('div', { className: 'members' }, this.#table);
+  readonly #groups = element('div', { className: 'groups', tabIndex: 0 });
   readonly #note = element('p', { role: 'status' });
   readonly #previous = button('Previous', () => void this.#turnTo(this.#starts.slice(0, -1)));
   readonly #next = button('Next', () => void this.#turnTo([...this.#starts, this.#nextStart!]));
@@ -59,6 +61,7 @@ export class CollectionView {
       element('div', { className: 'row' }, this.#title, this.#search, this.#order, this.#add),
       this.#scroller,
       element('div', { className: 'row' }, this.#note, this.#previous, this.#next),
+      this.#groups,
     );
     this.#order.addEventListener('change', () => void this.#turnTo([FIRST_START]));
     this.#search.addEventListener('input', () => {
@@ -89,6 +92,8 @@ export class CollectionView {
     this.#key = key;
     this.#page = page;
     this.#box.hidden = false;
+    this.#groups.hidden = page.groups === undefined;
+    this.#groups.replaceChildren(...(page.groups ? [groupTable(page.groups)] : []));
     const reading = this.#turnTo(this.#starts, { keepsScroll: true });
     // A search may take long, and must not hold up the editor.
     if (this.#search.value === '') await reading;

@@ -27,6 +27,8 @@ export interface CollectionRequest {
   readonly cursor?: string | undefined;
   /** Selects the members that contain this text. The case of ASCII letters does not matter. */
   readonly match?: string | undefined;
+  /** True if the client will follow `groupsCursor`. Nodes up to 0.33 refuse this parameter. */
+  readonly groups?: true | undefined;
 }
 
 export interface MemberPage {
@@ -41,8 +43,24 @@ export interface MemberPage {
   readonly indexes?: readonly number[];
   /** A stream has the highest id that it ever had here. */
   readonly lastId?: string;
+  /** A stream with consumer groups describes the first of them here, but only on its first page. */
+  readonly groups?: readonly GroupSummary[];
+  /** A stream with consumer groups has this cursor. Its pages have the groups' stored lines as their members. */
+  readonly groupsCursor?: string;
+  /** Those pages also have the fields that follow the lines in format 4. */
+  readonly groupFields?: Readonly<Record<string, unknown>>;
   /** The last page lacks this cursor. */
   readonly next?: string;
+}
+
+export interface GroupSummary {
+  readonly name: MemberText;
+  readonly consumerCount: number;
+  /** These are the names of the first consumers. */
+  readonly consumers: readonly MemberText[];
+  readonly pendingCount: number;
+  /** The number of entries that the group has not delivered yet. */
+  readonly lag: number;
 }
 
 /** Names a key as `POST /redis` does. Each character of `name` stands for one byte. */

@@ -1,7 +1,10 @@
 import { counted } from '../base/counted.ts';
 import { readableBytes } from '../base/readable-units.ts';
-import { countMembers, headOf, isSequenceType, markedTypeOf } from './collection-mark.ts';
+import { countMembers, groupLinesIn, headOf, isSequenceType, markedTypeOf } from './collection-mark.ts';
 import { beginsLikeHead, validIndexIn } from './pages.ts';
+
+/** Matches the end of a consumer's line or a pending entry's. No entry of a stream has a number. */
+const GROUP_LINE = /,-?\d+,\d+(?:,"[\d-]+")?\],?$/m;
 
 /**
  * Puts a stored collection, or its beginning, on one line without the mark: `(set) "red", "blue"`.
@@ -10,16 +13,31 @@ import { beginsLikeHead, validIndexIn } from './pages.ts';
 export function collectionPreview(stored: string): string | undefined {
   const type = markedTypeOf(stored);
   if (type === undefined) return undefined;
-  if (beginsLikeHead(stored)) return `(${type}) ${describeHead(stored)}`;
+  const label = type === 'stream' ? labelOfStream(stored) : type;
+  if (beginsLikeHead(stored)) return `(${label}) ${describeHead(stored)}`;
   const lines = stored
     .slice(headOf(type).length)
     .split('\n')
     .map((line) => line.trim())
-    .filter((line) => line !== '');
+    .filter((line) => line !== '' && !(type === 'stream' && GROUP_LINE.test(line)));
   if (lines[0] === '[') lines.shift();
-  const lastId = /"lastId":"([\d-]+)"/.exec(lines.at(-1)?.startsWith(']') ? lines.pop()! : '')?.[1];
-  if (lines.length === 0 && lastId !== undefined) return `(${type}) empty, last id ${lastId}`;
-  return `(${type}) ${lines.join(' ')}`;
+  const lastId = /"(?:lastId|topId)":"([\d-]+)"/.exec(lines.at(-1)?.startsWith(']') ? lines.pop()! : '')?.[1];
+  if (lines.length === 0 && lastId !== undefined) return `(${label}) empty, last id ${lastId}`;
+  return `(${label}) ${lines.join(' ')}`;
+}
+
+/** A stream that is cut off lacks the figures of its groups, but may begin with their lines. */
+function labelOfStream(stored: string): string {
+  if (groupLinesIn(stored) === undefined && !GROUP_LINE.test(stored)) return 'stream';
+  try {
+    const { groups } = JSON.parse(`{${stored.slice(stored.lastIndexOf('\n]') + 3)}`) as {
+      groups: number[][];
+    };
+    const pendingCount = groups.reduce((count, group) => count + Number(group.at(-1)), 0);
+    return `stream, ${counted(groups.length, 'group')}, ${pendingCount} pending`;
+  } catch {
+    return 'stream with groups';
+  }
 }
 
 /** Returns the number of members in a large collection, and their size. Returns undefined for any other text. */

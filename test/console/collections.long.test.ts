@@ -110,6 +110,20 @@ describe('a Redis collection in the console', () => {
     await says('Removed.');
   }
 
+  it("shows a stream's consumer groups, and counts only its entries", async () => {
+    for (const id of [1, 2, 3, 4, 5]) await redis.xadd('mail', `${id}-0`, 'to', `reader${id}@example.com`);
+    await redis.xgroup('CREATE', 'mail', 'senders', '0');
+    await redis.xgroup('CREATE', 'mail', 'audit', '0');
+    for (const name of ['ann', 'bob']) {
+      await redis.xreadgroup('GROUP', 'senders', name, 'COUNT', 1, 'STREAMS', 'mail', '>');
+    }
+    await open('mail');
+    await sees('5 entries');
+    const cells = page.getByRole('table', { name: 'Consumer groups' }).locator('td');
+    expect((await cells.allTextContents()).join('|')).to.equal('audit|none|0|5|senders|ann, bob|2|3');
+    await expectAccessible();
+  });
+
   it('changes the fields of a hash, keeps its deadline, and shows any bytes as text', async () => {
     const html = '<img src=x onerror=alert(1)>';
     await redis.hset(

@@ -19,6 +19,18 @@ describe('the preview of a collection', () => {
     expect(collectionPreview(`${headOf('zset')}[\n["a",1],\n["b`)).to.equal('(zset) ["a",1], ["b');
   });
 
+  it("leaves out the lines of a stream's groups, also if the stream is cut off", () => {
+    const start = `${headOf('stream')}[\n["ann",7,-1,1,"1-1"],\n["1-1","ann",7,1]`;
+    expect(collectionPreview(`${start},\n["2-0","a",",7,1]"],\n["3`)).to.equal(
+      '(stream with groups) ["2-0","a",",7,1]"], ["3',
+    );
+    const closing =
+      '"groupLines":2,"topId":"2-0","entriesAdded":2,"maxDeletedId":"0-0","groups":[["g","1-1",1,1,1]]}';
+    expect(collectionPreview(`${start}\n],${closing}`)).to.equal(
+      '(stream, 1 group, 1 pending) empty, last id 2-0',
+    );
+  });
+
   it('shows a list or stream without its closing line, and the last id of an empty stream', () => {
     expect(collectionPreview(`${headOf('list')}[\n"a",\n"b"\n]}`)).to.equal('(list) "a", "b"');
     expect(collectionPreview(`${headOf('stream')}[\n["1-1","a","1"]\n],"lastId":"2-0"}`)).to.equal(

@@ -49,5 +49,5 @@ export async function membersFromRows(
   return readWholeCollection(async (request) => {
     const page = await readCollection(rows, key, request);
     return page && { ...page, position: head.position };
-  });
+  }, head.value);
 }

@@ -4,6 +4,7 @@
  */
 import { ShiplogError } from '../../base/errors.ts';
 import { type Bytes, ReplyError, bytesOfText } from '../../evaluator/resp/reply.ts';
+import { isCount, ledgerIn } from '../../evaluator/stored/group-format.ts';
 import { bytesOfValue } from '../../evaluator/stored/key-layout.ts';
 import {
   EMPTY_HEAD,
@@ -13,6 +14,7 @@ import {
   encodeEntry,
   encodeSequenceHead,
 } from '../../evaluator/stored/sequence-format.ts';
+import { Sequence } from '../../evaluator/stored/sequence.ts';
 import {
   decodeBytes,
   decodeMembers,
@@ -31,9 +33,10 @@ import {
 } from '../../protocol/collection-mark.ts';
 import { beginsLikeHead, isPageKey } from '../../protocol/pages.ts';
 import { type Value, valueOf } from '../../protocol/value.ts';
+import { areSound, layOutGroups, wholeGroupsOf } from './stream-groups.ts';
 
-/** Matches the start of a JSON object up to its first name, or up to the second one if `jq -S` has sorted a stream. */
-const OPENING = /^\s*\{\s*(?:"lastId"\s*:\s*"[^"]*"\s*,\s*)?("[^"]*")\s*:/;
+/** Matches the start of a JSON object up to its first name, or up to the last one if `jq -S` has sorted a stream. */
+const OPENING = /^\s*\{\s*(?:(?:"lastId"|"entriesAdded"[^]*?"topId")\s*:\s*"[^"]*"\s*,\s*)?("[^"]*")\s*:/;
 
 const ADVICE: Readonly<Record<MarkedType, string>> = {
   hash: 'each name and value needs quotation marks, and no name may stand twice',
@@ -43,6 +46,9 @@ const ADVICE: Readonly<Record<MarkedType, string>> = {
   stream:
     'each entry is an id with names and values in quotation marks, and the ids rise to at most "lastId"',
 };
+const GROUPS_ADVICE =
+  'the lines of its consumer groups come first, in the numbers that "groups" gives; ' +
+  'each entry is an id with names and values in quotation marks, and the ids rise to at most "topId"';
 
 /**
  * Returns a collection in the layout that a gateway writes, and any other value as it is.
@@ -61,7 +67,8 @@ export function storedFormOf(key: string, value: Value): Value {
   } catch (error) {
     if (!(error instanceof SyntaxError || error instanceof ReplyError)) throw error;
     const ofEmpty = type === 'stream' ? '' : `; to empty the ${type}, delete its key`;
-    const message = `the text is no longer a valid ${type}, so nothing was written: ${ADVICE[type]}${ofEmpty}`;
+    const advice = type === 'stream' && content.includes('"topId"') ? GROUPS_ADVICE : ADVICE[type];
+    const message = `the text is no longer a valid ${type}, so nothing was written: ${advice}${ofEmpty}`;
     throw new ShiplogError('bad-request', message, { cause: error });
   }
 }
@@ -74,6 +81,7 @@ export function withoutName(key: string, value: string): string {
 /** @throws SyntaxError, or ReplyError for a stream's id. */
 function laidOut(type: MarkedType, content: Bytes): Bytes {
   const { lastId, ...fields } = JSON.parse(textOf(content)) as Readonly<Record<string, unknown>>;
+  if (type === 'stream' && lastId === undefined && 'groups' in fields) return withGroups(fields);
   const [members, ...others] = Object.values(fields);
   expectForm(Array.isArray(members) && others.length === 0 && (type === 'stream' || lastId === undefined));
   if (!isSequenceType(type)) {
@@ -86,6 +94,31 @@ function laidOut(type: MarkedType, content: Bytes): Bytes {
   // The gateway's own decoder has the last word.
   decodeSequenceHead(type, stored);
   return stored;
+}
+
+/** @throws SyntaxError, or ReplyError for a damaged line or an id. */
+function withGroups(document: Readonly<Record<string, unknown>>): Bytes {
+  const { groupLines, topId, entriesAdded, maxDeletedId, groups, ...rest } = document;
+  const [members, ...others] = Object.values(rest);
+  expectForm(
+    Array.isArray(members) && others.length === 0 && isCount(groupLines) && groupLines <= members.length,
+  );
+  const entries = entryLines(members.slice(groupLines), topId);
+  const givenLines = members.slice(0, groupLines).map((line) => bytesOfText(JSON.stringify(line)));
+  const fields = bytesOfText(JSON.stringify({ groupLines, entriesAdded, maxDeletedId, groups }));
+  const ledger = ledgerIn(JSON.parse(fields) as Record<string, unknown>);
+  const head = { ...EMPTY_HEAD, lastId: topId as Bytes };
+  const given = encodeSequenceHead('stream', { ...head, back: givenLines, ledger });
+  const whole = wholeGroupsOf(new Sequence('', 'stream', given, () => undefined));
+  expectForm(areSound(whole) && parseId(ledger.maxDeletedId) >= 0n);
+  const { heads, lines } = layOutGroups(whole);
+  // Redis refuses a stream that has more entries than were ever added.
+  const counts = { ...ledger, entriesAdded: Math.max(ledger.entriesAdded, entries.length) };
+  return encodeSequenceHead('stream', {
+    ...head,
+    back: lines.concat(entries),
+    ledger: { ...counts, groups: heads },
+  });
 }
 
 /** A gateway finds an entry by a binary search, so the ids have to rise. */

@@ -65,6 +65,7 @@ If a value is not UTF-8, a terminal shows only its size and first bytes, and --j
 
 Of a Redis hash, set, sorted set, list or stream, a terminal shows one member a line, and --json adds "type"
 and "members". A pipe gets one JSON document with all members, also if the collection is stored in pages.
+That document also has a stream's consumer groups, of which a terminal and --json show a summary.
 
 Exit code 75: the node did not reach the --min position in time.
 Exit code 8: the --min position is not in the cluster's history, for example because a failover lost that
@@ -93,6 +94,7 @@ write.`,
           ...about,
           ...(collection && { collection }),
           ...(whole && { type: whole.type, members: whole.members }),
+          ...(whole?.groups && { groups: whole.groups }),
         });
       } else if (whole !== undefined) {
         if (terminal.isInteractive) showMembers(terminal, whole);
@@ -127,7 +129,7 @@ async function membersOf(
     return undefined;
   }
   try {
-    const whole = await readCollection(node, key, { min }).catch(async (error: unknown) => {
+    const whole = await readCollection(node, key, value, { min }).catch(async (error: unknown) => {
       if (isShiplogError(error, 'damages-collection') || isShiplogError(error, 'not-found')) throw error;
       // An older node lacks the route, and a proxy may answer it in any way.
       // This import is lazy because it loads the evaluator.
@@ -145,7 +147,7 @@ async function membersOf(
   }
 }
 
-function showMembers(terminal: Terminal, { type, members }: WholeCollection): void {
+function showMembers(terminal: Terminal, { type, members, groups = [] }: WholeCollection): void {
   const lines = members.map((member) =>
     partsOf(member)
       .map((part) => printable(readableText(part)))
@@ -153,6 +155,10 @@ function showMembers(terminal: Terminal, { type, members }: WholeCollection): vo
   );
   terminal.write(lines.map((line) => `${line}\n`).join(''));
   terminal.note(`(${type}) ${counted(members.length, 'member')}`);
+  for (const { name, consumerCount, pendingCount, lag } of groups) {
+    const figures = `${counted(consumerCount, 'consumer')}, ${pendingCount} pending, lag ${lag}`;
+    terminal.note(`group ${printable(readableText(name))}: ${figures}`);
+  }
 }
 
 function showValue(terminal: Terminal, value: Value): void {

@@ -7,12 +7,17 @@ import {
   type Member,
   PAGE_MEMBERS_MAX,
 } from '../../protocol/collection-document.ts';
-import { headOf } from '../../protocol/collection-mark.ts';
+import { groupLinesIn, headOf } from '../../protocol/collection-mark.ts';
 import type { ReadOptions } from '../call-types.ts';
 import { unexpected } from '../errors.ts';
 import { type Call, document, queryOf } from './calls.ts';
 
-export interface WholeCollection extends Pick<CollectionPage, 'type' | 'members' | 'lastId'> {
+export interface WholeCollection extends Pick<
+  CollectionPage,
+  'type' | 'members' | 'lastId' | 'groups' | 'groupFields'
+> {
+  /** The stored lines of a stream's consumer groups. */
+  readonly groupLines?: readonly Member[];
   /** True if a client has written the key between two pages. */
   readonly hasChanged: boolean;
 }
@@ -36,34 +41,54 @@ export function collectionCall(
 
 /**
  * Reads all members. Those of a sorted set come by their scores.
+ * @param stored is the value of the key, which tells whether to ask for consumer groups.
  * @throws ShiplogError `not-found` if the collection is gone before its last page; the errors of `readPage`.
  */
 export async function readWholeCollection(
   readPage: (request: CollectionRequest) => Promise<CollectionPage | undefined>,
+  stored: string | Uint8Array,
 ): Promise<WholeCollection> {
+  const hasGroups = typeof stored === 'string' && groupLinesIn(stored) !== undefined;
   const pages: CollectionPage[] = [];
-  do {
-    const page = await readPage({ order: 'stored', limit: PAGE_MEMBERS_MAX, cursor: pages.at(-1)?.next });
-    if (page === undefined || page.type !== (pages[0] ?? page).type) {
-      throw new CodedError('not-found', 'the collection was deleted while it was read');
-    }
-    pages.push(page);
-  } while (pages.at(-1)!.next !== undefined);
-  const { type, position, lastId } = pages.at(-1)!;
-  const members = pages.flatMap((page) => page.members);
+  const readFrom = async (start: string | undefined): Promise<Member[]> => {
+    const earlierCount = pages.length;
+    let cursor = start;
+    do {
+      const page = await readPage({
+        order: 'stored',
+        limit: PAGE_MEMBERS_MAX,
+        cursor,
+        groups: hasGroups || undefined,
+      });
+      if (page === undefined || page.type !== (pages[0] ?? page).type) {
+        throw new CodedError('not-found', 'the collection was deleted while it was read');
+      }
+      pages.push(page);
+      cursor = page.next;
+    } while (cursor !== undefined);
+    return pages.slice(earlierCount).flatMap((page) => page.members);
+  };
+  const members = await readFrom(undefined);
+  const { groupsCursor } = pages.at(-1)!;
+  const groupLines = groupsCursor === undefined ? [] : await readFrom(groupsCursor);
+  const { type, position, lastId, groupFields } = pages.at(-1)!;
+  const { groups } = pages[0]!;
   if (type === 'zset') members.sort((one, other) => scoreOf(one) - scoreOf(other) || 0);
   return {
     type,
     members,
     hasChanged: position !== pages[0]!.position,
     ...(lastId !== undefined && { lastId }),
+    ...(groups && { groups }),
+    ...(groupFields && { groupFields, groupLines }),
   };
 }
 
 /** Returns the value that a node would hold if the collection had no pages. */
-export function asOneValue({ type, members, lastId }: WholeCollection): string {
-  const lines = members.map((member) => `\n${JSON.stringify(member)}`);
-  return `${headOf(type)}[${lines.join(',')}\n]${lastId === undefined ? '' : `,"lastId":"${lastId}"`}}`;
+export function asOneValue({ type, members, lastId, groupLines = [], groupFields }: WholeCollection): string {
+  const lines = [...groupLines, ...members].map((member) => `\n${JSON.stringify(member)}`);
+  const closing = JSON.stringify(groupFields ?? { lastId }).slice(1);
+  return `${headOf(type)}[${lines.join(',')}\n]${closing === '}' ? '' : ','}${closing}`;
 }
 
 function scoreOf(member: Member): number {

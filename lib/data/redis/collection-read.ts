@@ -6,6 +6,7 @@ import { KeyLayout, bytesOfValue } from '../../evaluator/stored/key-layout.ts';
 import { typeOf } from '../../evaluator/stored/stored-value.ts';
 import {
   type CollectionRequest,
+  PAGE_MEMBERS_MAX,
   type RedisKey,
   prefixOfHashedKey,
 } from '../../protocol/collection-document.ts';
@@ -84,6 +85,12 @@ function readOnce(
   if (type === 'string') return undefined;
   const source = (ids: readonly string[]): Bytes[] => readPages(ids.map((id) => pageKeyOf(key, id)));
   const page = readMemberPage({ key: bytesOfText(key), type, value, source }, request);
+  // Release 0.33.0 reads whole streams with this limit, and its `get | set` would drop the groups.
+  // After this error, its `get` prints the stored value instead.
+  if (page.groupsCursor !== undefined && request.limit === PAGE_MEMBERS_MAX && request.groups !== true) {
+    const message = `${JSON.stringify(key)} has consumer groups: to read it whole, use release 0.34.0 or later`;
+    throw new ShiplogError('damages-collection', message);
+  }
   return { ...page, position: row.position, ...(redisKey && { redisKey }) };
 }
 

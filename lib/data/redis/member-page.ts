@@ -1,9 +1,11 @@
 /** Reads one page of a collection's members, and opens only the stored pages that hold them. This module is pure. */
 import { unexpectedText } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
+import { ConsumerGroup } from '../../evaluator/commands/consumer-group.ts';
 import { membersAtEnd } from '../../evaluator/commands/ranges.ts';
 import { parseId, placeOf } from '../../evaluator/commands/stream-ids.ts';
 import { type Bytes, bytesOfText } from '../../evaluator/resp/reply.ts';
+import { ledgerFields } from '../../evaluator/stored/group-format.ts';
 import { MemberMap, type MemberTree, memberTreeOf } from '../../evaluator/stored/member-map.ts';
 import { checksumOf } from '../../evaluator/stored/page-refs.ts';
 import { type PageSource, indexFor } from '../../evaluator/stored/page-tree.ts';
@@ -12,6 +14,7 @@ import { Sequence } from '../../evaluator/stored/sequence.ts';
 import { encodeBytes, scoreInJson, textOf } from '../../evaluator/stored/stored-value.ts';
 import type {
   CollectionRequest,
+  GroupSummary,
   Member,
   MemberPage,
   MemberText,
@@ -45,6 +48,10 @@ const SORTED_MEMBERS_MAX = 100_000;
 /** Each request of a search sorts the whole set anew. */
 const SEARCHED_SORTED_MEMBERS_MAX = 20_000;
 const SLICE_LINES_MAX = 1_024;
+const SHOWN_GROUPS_MAX = 100;
+const SHOWN_CONSUMERS_MAX = 10;
+const GROUP_LINES_MAX = 10_000;
+const GROUP_LINES_CURSOR = 'groups-';
 
 /** @throws ReplyError if the collection is damaged; ShiplogError `bad-request` for a wrong cursor. */
 export function readMemberPage(collection: StoredCollection, request: CollectionRequest): MemberPage {
@@ -64,9 +71,40 @@ export function readMemberPage(collection: StoredCollection, request: Collection
 }
 
 function pageOfSequence(sequence: Sequence, request: CollectionRequest): MemberPage {
-  const { type, size, lastId } = sequence;
-  const page = sequence.decoding(() => take(membersOfSequence(sequence, request), request));
-  return { type, count: size, order: request.order, ...page, ...(lastId !== undefined && { lastId }) };
+  const { type, size, lastId, ledger } = sequence;
+  const { order, cursor } = request;
+  const about = { type, count: size, order, ...(lastId !== undefined && { lastId }) };
+  if (type === 'stream' && cursor?.startsWith(GROUP_LINES_CURSOR)) {
+    return { ...about, ...sequence.decoding(() => pageOfGroupLines(sequence, request)) };
+  }
+  const page = { ...about, ...sequence.decoding(() => take(membersOfSequence(sequence, request), request)) };
+  if (ledger === undefined) return page;
+  const groups =
+    cursor === undefined && ConsumerGroup.all(sequence).slice(0, SHOWN_GROUPS_MAX).map(summaryOf);
+  return { ...page, groupsCursor: `${GROUP_LINES_CURSOR}0`, ...(groups && { groups }) };
+}
+
+/** The cursor counts the lines from the first one. */
+function pageOfGroupLines(
+  stream: Sequence,
+  { cursor, limit }: CollectionRequest,
+): Pick<MemberPage, 'members' | 'groupFields' | 'next'> {
+  const { groupLineCount, lastId, ledger } = stream;
+  if (ledger === undefined) return { members: [] };
+  const start = numberIn(cursor!.slice(GROUP_LINES_CURSOR.length));
+  const end = Math.min(groupLineCount, start + Math.min(limit, GROUP_LINES_MAX));
+  const lines = start < end ? stream.slice(start - groupLineCount, end - groupLineCount) : [];
+  return {
+    members: lines.map((line) => JSON.parse(textOf(line)) as Member),
+    groupFields: JSON.parse(textOf(JSON.stringify(ledgerFields(lastId!, ledger)))) as Record<string, unknown>,
+    ...(end < groupLineCount && { next: `${GROUP_LINES_CURSOR}${end}` }),
+  };
+}
+
+function summaryOf(group: ConsumerGroup): GroupSummary {
+  const { name, consumerCount, pendingCount } = group.head;
+  const consumers = group.consumers(SHOWN_CONSUMERS_MAX).map((consumer) => memberTextOf(consumer.name));
+  return { name: memberTextOf(name), consumerCount, consumers, pendingCount, lag: group.lag };
 }
 
 /** A stream's cursor is an id. A list's cursor counts the elements from the end at which the order begins. */
@@ -173,10 +211,12 @@ function take(
 }
 
 function memberOf({ parts }: Found): Member {
-  const texts = parts.map((part) =>
-    typeof part === 'number' ? scoreInJson(part) : (JSON.parse(textOf(encodeBytes(part))) as MemberText),
-  );
+  const texts = parts.map((part) => (typeof part === 'number' ? scoreInJson(part) : memberTextOf(part)));
   return texts.length === 1 ? (texts[0] as MemberText) : texts;
+}
+
+function memberTextOf(bytes: Bytes): MemberText {
+  return JSON.parse(textOf(encodeBytes(bytes))) as MemberText;
 }
 
 function numberIn(cursor = '0'): number {

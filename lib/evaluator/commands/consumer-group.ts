@@ -17,7 +17,7 @@ import {
   encodePending,
 } from '../stored/group-format.ts';
 import type { Sequence } from '../stored/sequence.ts';
-import { type StreamId, idAt, parseId, placeAmong } from './stream-ids.ts';
+import { type StreamId, idAt, parseId, placeAmong, placeOf } from './stream-ids.ts';
 
 const SLICE_LINES_MAX = 1_024;
 
@@ -56,8 +56,13 @@ export class ConsumerGroup {
     if (groups.length === 0) this.stream.ledger = undefined;
   }
 
-  consumers(): Consumer[] {
-    return this.#decoded(this.#start, this.#pendingStart, decodeConsumer);
+  /** Redis derives the lag from its counts, and has none after some deletions. Here it is always counted. */
+  get lag(): number {
+    return this.stream.size - placeOf(this.stream, parseId(this.head.lastId) + 1n, 'newest');
+  }
+
+  consumers(countMax = Infinity): Consumer[] {
+    return this.#decoded(this.#start, Math.min(this.#pendingStart, this.#start + countMax), decodeConsumer);
   }
 
   consumer(name: Bytes): Consumer | undefined {

@@ -16,7 +16,7 @@ import {
   wrongArity,
 } from './command.ts';
 import { ConsumerGroup } from './consumer-group.ts';
-import { ID_MAX, formatId, idAt, parseId, placeOf } from './stream-ids.ts';
+import { ID_MAX, formatId, idAt, parseId } from './stream-ids.ts';
 import { entriesOf } from './streams.ts';
 
 interface Subcommand {
@@ -223,9 +223,7 @@ function describeGroups(view: View, [key]: Arguments): Reply {
   });
 }
 
-/** Redis derives the lag from its counts, and has none after some deletions. Here it is always counted. */
-function progressOf({ stream, head: { lastId, entriesRead } }: ConsumerGroup): Record<string, Reply> {
-  const lag = stream.size - placeOf(stream, parseId(lastId) + 1n, 'newest');
+function progressOf({ lag, head: { lastId, entriesRead } }: ConsumerGroup): Record<string, Reply> {
   return { 'last-delivered-id': lastId, 'entries-read': entriesRead, lag };
 }
 

@@ -14,7 +14,7 @@ import { type Query, quoted } from '../request/query.ts';
 import type { CallContext, DataRequest } from './data-request.ts';
 import { untilEverywhere, untilPrefixShown } from './until-shown.ts';
 
-export const COLLECTION_PARAMETERS = ['order', 'limit', 'cursor', 'match'];
+export const COLLECTION_PARAMETERS = ['order', 'limit', 'cursor', 'match', 'groups'];
 
 export async function collection(request: DataRequest, calls: CallContext): Promise<DataAnswer> {
   const { node, clock, largeAnswers } = calls;
@@ -39,5 +39,11 @@ export function collectionRequestOf(query: Query): CollectionRequest {
   const expected = `a number from 1 to ${PAGE_MEMBERS_MAX}`;
   const limit = Number(query.matching('limit', /^[1-9]\d*$/, expected) ?? PAGE_MEMBERS_MAX);
   if (limit > PAGE_MEMBERS_MAX) throw unexpectedText('limit', query.get('limit')!, expected);
-  return { order, limit, cursor: query.get('cursor'), match: query.get('match') || undefined };
+  return {
+    order,
+    limit,
+    cursor: query.get('cursor'),
+    match: query.get('match') || undefined,
+    ...(query.flag('groups') && { groups: true }),
+  };
 }

@@ -16,6 +16,9 @@ const STORED = {
   list: `${headOf('list')}[\n"né",\n"né",\n{"base64":"/wA="}\n]}`,
   stream: `${headOf('stream')}[\n["9-0","event","né"],\n["10-0","event","b"]\n],"lastId":"11-0"}`,
 };
+const WITH_GROUP =
+  `${headOf('stream')}[\n["Zoë",7,7,2,"8-0"],\n["8-0","Zoë",7,1],\n["9-0","Zoë",7,3],\n["9-0","event","né"]\n],` +
+  '"groupLines":3,"topId":"11-0","entriesAdded":4,"maxDeletedId":"8-0","groups":[["équipe","9-0",null,1,2]]}';
 
 describe('set of a Redis collection', () => {
   const table = new Map<string, string>();
@@ -52,6 +55,34 @@ describe('set of a Redis collection', () => {
       ]) {
         expect(await set(text), text).to.equal(stored);
       }
+    });
+  }
+
+  it('keeps the consumer groups of a stream in any layout of its JSON', async () => {
+    const document = JSON.parse(WITH_GROUP) as object;
+    const sorted = Object.fromEntries(
+      Object.entries(document).sort(([one], [other]) => (one < other ? -1 : 1)),
+    );
+    for (const text of [
+      WITH_GROUP,
+      `${JSON.stringify(document)}\n`,
+      `${JSON.stringify(sorted, null, 2)}\n`,
+      ` ${WITH_GROUP.replaceAll('\n', '\r\n').replaceAll('é', '\\u00e9')}`,
+    ]) {
+      expect(await set(text), text).to.equal(WITH_GROUP);
+    }
+  });
+
+  for (const [flaw, part, replacement] of [
+    ['lacks a line', '["8-0","Zoë",7,1],\n', ''],
+    ['has a pending entry of no consumer', '"9-0","Zoë"', '"9-0","ann"'],
+    ['has a pending entry twice', '"9-0","Zoë"', '"8-0","Zoë"'],
+    ['has a last id above 64 bits', '"9-0",null', '"99999999999999999999-0",null'],
+  ] as const) {
+    it(`refuses a stream whose group ${flaw}`, async () => {
+      const error = await set(WITH_GROUP.replace(part, replacement)).catch(String);
+      expect(error).to.include('the lines of its consumer groups come first');
+      expect(table.size).to.equal(0);
     });
   }
 

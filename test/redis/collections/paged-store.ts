@@ -35,7 +35,12 @@ export class PagedStore {
       this.value === undefined
         ? undefined
         : { value: this.value, position: '1', deadlineMs: this.deadlineMs };
-    const paging = { isAllowed: this.#isAllowed, leafBytes: this.#leafBytes, prefix: 'redis/0/' };
+    const paging = {
+      isAllowed: this.#isAllowed,
+      leafBytes: this.#leafBytes,
+      prefix: 'redis/0/',
+      allowsGroups: true,
+    };
     const pages = new Map<string, string>();
     for (let evaluationCount = 1; ; evaluationCount += 1) {
       let pageReadCount = 0;
