@@ -13,6 +13,7 @@ const TENANTS = ['primary', 'optimistic'].flatMap((path) => [
   `${path}-full`,
   `${path}-upkeep`,
   `${path}-stores`,
+  `${path}-groups`,
 ]);
 const tokenOf = (name: string): string => name.padEnd(32, '0');
 const PUSH_REFUSED = /^-ERR quota-exceeded: .* pushes to lists fail from nine tenths/;
@@ -85,6 +86,27 @@ describe('job queues', () => {
       expect(await rig.wire.call('lmove', 'wait', 'active', 'left', 'left')).to.equal('$1 a');
       expect(await rig.wire.call('lpop', 'wait')).to.equal('$1 b');
       expect(await rig.wire.call('rpush', 'wait', 'c')).to.include('evictable-queue');
+    });
+  });
+
+  describeOnBothPaths('in a consumer group', (path) => {
+    it('count towards the quota with their pending entries, and can be worked off when it is full', async () => {
+      const name = `${path}-groups`;
+      await using rig = await start(path, `${name}/`, name);
+      const call = (line: string): Promise<string> => rig.wire.call(...line.split(' '));
+      await rig.wire.pipeline(
+        Array.from({ length: 200 }, (_, index) => ['xadd', 's', `${index + 1}`, 'f', 'v']),
+      );
+      await call('xgroup create s g 0');
+      await call(`xreadgroup group g ${'c'.repeat(500)} count 199 streams s >`);
+      await eventually(
+        async () => (await node.status()).quotas.find((each) => each.name === name)!.usedBytes > 199 * 500,
+      );
+      await fillQuota(name, 1);
+      await eventually(async () => (await call('xadd s * f v')).includes('quota-exceeded'));
+      expect(await call('xreadgroup group g ann streams s >')).to.include('200-0');
+      expect(await call('xclaim s g ann 0 1 justid')).to.equal('*1 $3 1-0');
+      expect([await call('xack s g 1 200'), await call('xdel s 1 200')]).to.deep.equal([':2', ':2']);
     });
   });
 
