@@ -4,8 +4,11 @@
  */
 import type { DeclineReason, RedisResults } from './redis-document.ts';
 
-/** The primary answers a poll after this time, even if no place has an outcome. */
-export const POLL_HOLD_MS = 1_000;
+/**
+ * The primary answers a poll after this time, even if no place has an outcome. That leaves a slow machine most of a
+ * session's life, and of the time after which Shiplog's client tries another node.
+ */
+export const POLL_HOLD_MS = 500;
 /** A session and its places end this long after its last poll has arrived. */
 export const SESSION_LIFE_MS = 2_000;
 /** A poll brings at most this many new places. */
