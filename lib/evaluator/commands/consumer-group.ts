@@ -26,6 +26,8 @@ export class ConsumerGroup {
   readonly head: GroupHead;
   /** True once the group differs from its stored form. */
   isChanged = false;
+  /** A command mostly goes through its ids in rising order. Each change follows a search, so the index stays right. */
+  #lastSearch: { readonly id: StreamId; readonly index: number } | undefined;
 
   constructor(stream: Sequence, head: GroupHead) {
     this.stream = stream;
@@ -184,7 +186,14 @@ export class ConsumerGroup {
 
   #placeOf(id: StreamId): number {
     const start = this.#pendingStart;
-    return id === 0n ? start : placeAmong(this.stream, id, [start, start + this.head.pendingCount], 'newest');
+    const end = start + this.head.pendingCount;
+    const last = this.#lastSearch;
+    let place = start;
+    if (last !== undefined && id >= last.id)
+      place = placeAmong(this.stream, id, [start + last.index, end], 'oldest');
+    else if (id > 0n) place = placeAmong(this.stream, id, [start, end], 'newest');
+    this.#lastSearch = { id, index: place - start };
+    return place;
   }
 
   #release({ consumer }: PendingEntry): void {
