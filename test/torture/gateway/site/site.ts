@@ -11,6 +11,7 @@ import type { RovingCluster, Seat } from '../../rig/roving-cluster.ts';
 import { within } from '../../rig/within.ts';
 import type { Fault } from '../faults.ts';
 import type { SiteGateways } from '../gateways.ts';
+import { useGroups } from '../groups/consumer-groups.ts';
 import { sendMessages } from '../messages/messages.ts';
 import { OPERATED_DATABASE, type Premises } from '../operator/desk.ts';
 import { operate } from '../operator/operator.ts';
@@ -86,6 +87,7 @@ export class Site implements Disposable {
       fillQuota,
       moveByOldestGateway,
       useQueues,
+      useGroups,
       sendMessages,
       auditPages,
       (lane: Lane) => operate(lane, premises),

@@ -20,6 +20,7 @@ const EVENTS = {
   patientQueues: 'queues with patient consumers',
   impatientQueues: 'with impatient ones',
   crashingQueues: 'with crashing ones',
+  claimedStreams: 'streams with claimed entries',
   messages: 'reads after a message',
   reloads: 'reloads',
   ...Object.fromEntries(OPERATOR_COMMANDS.map((command) => [command, `× shiplog ${command}`])),
