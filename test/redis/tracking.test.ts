@@ -130,6 +130,18 @@ describe('client tracking', () => {
       await expectInvalidation(() => (link.holds = POLLS));
     });
 
+    it('when a failed poll voids the loans, although the next one brings a lease', async () => {
+      await start();
+      await hold();
+      link.answers = (request) => {
+        if (!POLLS.test(request)) return undefined;
+        link.answers = () => undefined;
+        const body = JSON.stringify({ refusal: 'the loans are void' });
+        return { status: 200, headers: { 'content-type': 'application/json' }, body };
+      };
+      await expectInvalidation(() => undefined);
+    });
+
     it('when a reload names other nodes', async () => {
       await start();
       await hold();
@@ -182,17 +194,23 @@ describe('client tracking', () => {
       await expectInvalidation(() => reader.pipeline(commands));
     });
 
-    it('if it has changed while the reply was under way', async () => {
-      await start();
-      link.holdsAnswers = /old/;
-      const reading = get();
-      await link.untilHolding();
-      await other.call('set', 'key', 'new');
-      await other.call('get', 'key');
-      await sleep(QUIET_MS);
-      await link.deliver();
-      await expectInvalidation(() => reading);
-    });
+    const READS = {
+      'a node': [['get', 'key']],
+      'a write on the primary': [['multi'], ['get', 'key'], ['incr', 'n'], ['exec']],
+    };
+    for (const [source, commands] of Object.entries(READS)) {
+      it(`if a newer value is read while the answer of ${source} is under way`, async () => {
+        await start();
+        link.holdsAnswers = /old/;
+        const reading = reader.pipeline(commands);
+        await link.untilHolding();
+        await change();
+        await other.call('get', 'key');
+        await sleep(QUIET_MS);
+        await link.deliver();
+        await expectInvalidation(async () => expect((await reading).at(-1)).to.include('old'));
+      });
+    }
 
     for (const hasNearCache of [true, false]) {
       it(`and before the reply to its own write, ${hasNearCache ? 'with' : 'without'} a near cache`, async () => {
