@@ -25,6 +25,7 @@ import { GATEWAY_PREFIX, prefixOf, storedRows } from '../pages/node-calls.ts';
 import { type PageCensus, censusOf, damageIn } from '../pages/page-check.ts';
 import { useQueues } from '../queues/job-queues.ts';
 import { ReadLoad } from '../reads/read-load.ts';
+import { trackKeys } from '../tracking/tracking.ts';
 import { countLostFills } from './fills.ts';
 import type { Lane } from './lane.ts';
 import { raceForLocks } from './locks.ts';
@@ -89,6 +90,7 @@ export class Site implements Disposable {
       useQueues,
       useGroups,
       sendMessages,
+      trackKeys,
       auditPages,
       (lane: Lane) => operate(lane, premises),
     ];

@@ -22,6 +22,7 @@ const EVENTS = {
   crashingQueues: 'with crashing ones',
   claimedStreams: 'streams with claimed entries',
   messages: 'reads after a message',
+  trackedCopies: 'tracked copies that lasted a second',
   reloads: 'reloads',
   ...Object.fromEntries(OPERATOR_COMMANDS.map((command) => [command, `× shiplog ${command}`])),
 } as const;
