@@ -9,7 +9,7 @@ import { CLUSTER_FAILURE } from '../pages/ledger-client.ts';
 import { type Lane, insist } from '../site/lane.ts';
 import { type Change, type Copy, STALE_MS_MAX, checkCopy } from './copy-check.ts';
 
-const TRACKED_DATABASE = 12;
+const TRACKED_DATABASE = 13;
 const KEYS = ['first', 'second', 'third', 'fourth'];
 const WRITE_PAUSE_MS_MAX = 3_000;
 const READ_PAUSE_MS_MAX = 200;
