@@ -132,6 +132,14 @@ describe('C5: consumer groups in an import and an export', () => {
     expect(await node.get(`${PREFIX}jobs`)).to.include('"lastId":"9-0"');
   });
 
+  it('stay behind, with advice, if the stream fits only without them', async () => {
+    const key = 'no room for pages'.padEnd(1_000, '.');
+    await addStream(valkey.client, key, 12);
+    const flags = ['--collections', '--add-prefix', PREFIX, '--collection-size', '1KiB'];
+    expect((await run(['import', valkey.url, ...flags])).stderr).to.include('With its pending entries');
+    expect(await node.get(PREFIX + key)).to.include('"lastId":"12-0"');
+  });
+
   it('stay behind, with advice, if the Redis user may not read them', async () => {
     const keys = Array.from({ length: 7 }, (_, index) => `jobs ${index}`);
     for (const key of keys) await addStream(valkey.client, key, 9);
