@@ -47,7 +47,7 @@ async function useStream(lane: Lane, producers: readonly LedgerClient[], key: st
   try {
     adds = (await Promise.all(producers.map((client) => produce(lane, client, key)))).flat();
     const isDone = async (): Promise<boolean> => (await contentOf(lane, reader, key)).openIds.size === 0;
-    if (!(await within(DELIVERY_MS_MAX, isDone, DELIVERY_POLL_INTERVAL_MS))) {
+    if (!(await within(DELIVERY_MS_MAX, isDone, lane.slowness * DELIVERY_POLL_INTERVAL_MS))) {
       reader.report({ kind: 'late', key, detail: `still has open entries after ${DELIVERY_MS_MAX} ms` });
     }
   } finally {

@@ -162,7 +162,7 @@ async function awaitDelivery(lane: Lane, client: LedgerClient, history: () => Us
     content = await contentOf(lane, client, history());
     return isDelivered(history(), content);
   };
-  if (await within(DELIVERY_MS_MAX, isDone, DELIVERY_POLL_INTERVAL_MS)) return;
+  if (await within(DELIVERY_MS_MAX, isDone, lane.slowness * DELIVERY_POLL_INTERVAL_MS)) return;
   if (content.waiting.length === 0) return;
   const detail = `has woken no consumer within ${DELIVERY_MS_MAX} ms for ${content.waiting.join(', ')}`;
   client.report({ kind: 'late', key: history().key, detail });

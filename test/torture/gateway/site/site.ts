@@ -48,6 +48,8 @@ const OVERTIME_MS_MAX = 120_000;
 const SWEPT_MS_MAX = 40_000;
 const SWEPT_POLL_INTERVAL_MS = 1_000;
 const PAGED_SHARE_MIN = 0.5;
+/** The judges of these works measure times, and need a steady pace for that. */
+const PACED_WORKS: ReadonlySet<unknown> = new Set([useQueues, useGroups, trackKeys]);
 
 export class Site implements Disposable {
   readonly #cluster: RovingCluster;
@@ -61,6 +63,7 @@ export class Site implements Disposable {
   readonly #closing = new AbortController();
   readonly #runs: readonly Promise<void>[];
   readonly #errors: unknown[] = [];
+  #isFinishing = false;
 
   /** Starts the work. */
   constructor(
@@ -95,7 +98,7 @@ export class Site implements Disposable {
       (lane: Lane) => operate(lane, premises),
     ];
     this.#runs = works.map((work) =>
-      work(this.#newLane(random.fork())).catch((error: unknown) => {
+      work(this.#newLane(random.fork(), { yieldsTime: !PACED_WORKS.has(work) })).catch((error: unknown) => {
         if (!this.#closing.signal.aborted) this.#errors.push(error);
       }),
     );
@@ -119,6 +122,7 @@ export class Site implements Disposable {
    * @throws Error if there is no finding, but the run has not tested what it should.
    */
   async finish({ isThorough }: { readonly isThorough: boolean }): Promise<void> {
+    this.#isFinishing = true;
     const tally = this.#tally;
     const hasFailed = (): boolean => this.findings.length + this.#errors.length > 0;
     if (!hasFailed()) await this.#reads.finish();
@@ -146,9 +150,11 @@ export class Site implements Disposable {
     for (const client of this.#clients) client[Symbol.dispose]();
   }
 
-  #newLane(random: SeededRandom): Lane {
+  /** @param yieldsTime makes the pauses longer still on a slow machine, for as long as rates are judged. */
+  #newLane(random: SeededRandom, { yieldsTime = false } = {}): Lane {
     const { signal } = this.#stopping;
     const slowness = this.#slowness;
+    const pauseFactor = (): number => (yieldsTime && !this.#isFinishing ? slowness ** 2 : slowness);
     return {
       nodeUrls: this.#cluster.urls,
       gateways: this.#gateways,
@@ -167,7 +173,7 @@ export class Site implements Disposable {
         while (!signal.aborted) {
           await step();
           // The signal only cuts the pause short.
-          await sleep(slowness * random.below(pauseMsMax), undefined, { signal }).catch(() => {});
+          await sleep(pauseFactor() * random.below(pauseMsMax), undefined, { signal }).catch(() => {});
         }
       },
     };
