@@ -189,9 +189,11 @@ export class ConsumerGroup {
     const end = start + this.head.pendingCount;
     const last = this.#lastSearch;
     let place = start;
-    if (last !== undefined && id >= last.id)
+    if (last !== undefined && id >= last.id) {
       place = placeAmong(this.stream, id, [start + last.index, end], 'oldest');
-    else if (id > 0n) place = placeAmong(this.stream, id, [start, end], 'newest');
+    } else if (id > 0n) {
+      place = placeAmong(this.stream, id, [start, end], 'newest');
+    }
     this.#lastSearch = { id, index: place - start };
     return place;
   }
