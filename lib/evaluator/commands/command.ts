@@ -34,6 +34,8 @@ export interface CommandSpec {
   readonly flags: readonly CommandFlag[];
   /** By default the first argument is the only key. */
   readonly keys?: KeyRange | ((args: Words) => Words);
+  /** If `keys` is a function, `COMMAND` reports these keys, whose positions don't depend on the arguments. */
+  readonly fixedKeys?: KeyRange;
 }
 
 /** The arguments of a command. Its arity says how many of them are really there. */
@@ -84,7 +86,7 @@ const TTL_MS_MAX = 36_500 * 86_400_000;
 export const READ: readonly CommandFlag[] = ['readonly'];
 export const WRITE: readonly CommandFlag[] = ['write'];
 
-const ONE_KEY: KeyRange = { first: 1, last: 1, step: 1 };
+export const ONE_KEY: KeyRange = { first: 1, last: 1, step: 1 };
 export const NO_KEYS: KeyRange = { first: 0, last: 0, step: 0 };
 export const TWO_KEYS: KeyRange = { first: 1, last: 2, step: 1 };
 export const ALL_KEYS: KeyRange = { first: 1, last: -1, step: 1 };

@@ -7,6 +7,7 @@ import type { View } from '../view/view.ts';
 import {
   type DataCommand,
   type DataCommands,
+  ONE_KEY,
   READ,
   WRITE,
   countedKeys,
@@ -75,6 +76,7 @@ function storing(combine: Combine, options: readonly Option[]): DataCommand {
     arity: -4,
     flags: WRITE,
     keys: ([destination, ...args]) => [destination!, ...countedKeys(args)],
+    fixedKeys: ONE_KEY,
     run: (view, [destination, ...args], name) =>
       storeScored(view, destination, combine(parseQuery(view, args, name, options))),
   };

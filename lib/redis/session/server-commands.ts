@@ -79,7 +79,7 @@ function keysNamedBy(words: Words, commands: ReadonlyMap<string, Command>): Repl
 function describe(name: string, command: Command | undefined): Reply {
   if (command === undefined) return null;
   const range = keyRangeOf(command);
-  const { first, last, step } = range ?? NO_KEYS;
+  const { first, last, step } = range ?? command.fixedKeys ?? NO_KEYS;
   const flags = range === undefined ? [...command.flags, 'movablekeys'] : command.flags;
   const flagSet = { set: flags.map((flag) => ({ status: flag })) };
   // The last four are the ACL categories, tips, key specifications and subcommands.
