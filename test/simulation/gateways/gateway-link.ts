@@ -45,6 +45,10 @@ export class GatewayLink {
     return Promise.resolve(false);
   }
 
+  allMembersKnow(): Promise<boolean> {
+    return Promise.resolve(false);
+  }
+
   /** The judges allow for a batch that lands late. */
   settle(): Promise<void> {
     return Promise.resolve();
