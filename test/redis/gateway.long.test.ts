@@ -94,10 +94,10 @@ describe('shiplog redis', () => {
     for (const key of ['a', 'b']) {
       expect(await wire.call('GEOPOS', key, 'v')).to.match(/^-ERR unknown command 'geopos'/);
     }
-    expect(await wire.call('eval', "return redis.call('xack', 'z', 1, 1)", '0')).to.contain(
+    expect(await wire.call('eval', "return redis.call('geodist', 'z', 1, 1)", '0')).to.contain(
       'unknown command',
     );
-    await eventually(async () => gateway.server.output.includes("'xack'"));
+    await eventually(async () => gateway.server.output.includes("'geodist'"));
     expect(gateway.server.output.match(/'geopos'/g)).to.have.length(1);
   });
 
