@@ -5,7 +5,9 @@ import type { Finding } from '../checks/history-check.ts';
 import { type DataType, HASH, NO_MEMBER, PRESENT, SET, STRING, effectOf } from './data-types.ts';
 import { type Write, checkKey } from './key-check.ts';
 
-const KEYS_PER_READ = 500;
+const STRINGS_PER_READ = 500;
+/** A collection may have many pages, and all reads of a pipeline share the gateway's short timeout. */
+const COLLECTIONS_PER_READ = 50;
 
 export type Members = ReadonlyMap<string, string>;
 
@@ -16,8 +18,9 @@ export async function checkKeys(port: number, writes: readonly Write[]): Promise
     for (const [type, writesOfType] of Map.groupBy(writes, ({ command }) => effectOf(command).type)) {
       const writesByKey = Map.groupBy(writesOfType, ({ command }) => command[1]);
       const allKeys = [...writesByKey.keys()];
-      for (let start = 0; start < allKeys.length; start += KEYS_PER_READ) {
-        const keys = allKeys.slice(start, start + KEYS_PER_READ);
+      const keysPerRead = type === STRING ? STRINGS_PER_READ : COLLECTIONS_PER_READ;
+      for (let start = 0; start < allKeys.length; start += keysPerRead) {
+        const keys = allKeys.slice(start, start + keysPerRead);
         const contents = await read(redis, type, keys);
         findings.push(
           ...keys.flatMap((key, index) => checkKey(key, contents[index]!, writesByKey.get(key)!)),
