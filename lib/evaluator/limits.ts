@@ -19,6 +19,10 @@ export const COMMAND_LIMITS = {
   sequenceMembersMax: 10_000_000,
   /** The size that a page of members may reach. A collection of up to twice this size stays one value. */
   leafBytes: LEAF_BYTES_MAX,
+  /** Work that need not be atomic reads or deletes this many keys in one request, so that other clients come between. */
+  partKeys: 1_000,
+  /** The same for the pages of a collection. This many leaves have up to 1 MiB. */
+  partPages: 64,
   patternBytesMax: KIB,
   scriptBytesMax: MIB,
   cachedScriptBytesMax: 16 * MIB,

@@ -228,7 +228,11 @@ export class WriteGroup {
       if (last === undefined) return this.#options.table.storedRow(key);
       return last.kind === 'put' ? last : undefined;
     };
-    return new PagedChange(operationsOf(decision), rowBefore, walkedTree);
+    const existsBefore = (key: string): boolean => {
+      const last = this.unsyncedWriteOf(key);
+      return last === undefined ? this.#options.table.hasStoredRow(key) : last.kind === 'put';
+    };
+    return new PagedChange(operationsOf(decision), { rowBefore, existsBefore }, walkedTree);
   }
 
   /** Returns true if one of the requests has a record. The answer then waits until reads show that record. */

@@ -200,6 +200,10 @@ export class MemoryStore implements Store {
     return this.#newest.rows.get(key);
   }
 
+  has(key: string): boolean {
+    return this.get(key) !== undefined;
+  }
+
   dueKeys(untilMs: number, after: DueKey | undefined, countMax: number): readonly DueKey[] {
     this.#assertOpen();
     const due = [...this.#newest.rows].flatMap(([key, { expiresAtMs }]) =>

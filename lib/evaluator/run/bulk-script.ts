@@ -5,6 +5,7 @@
  * only delete. The result is small enough to cross to the main thread, however many keys the script has used.
  */
 import { LIMITS } from '../../base/limits.ts';
+import { COMMAND_LIMITS } from '../limits.ts';
 import type { Bytes } from '../resp/reply.ts';
 import { hasNotGrown } from '../view/size-limit.ts';
 import type { Rows } from '../view/view.ts';
@@ -21,8 +22,8 @@ export interface BulkKeys {
   readonly declared: readonly Bytes[];
 }
 
-/** Batches of this size hold up the writes of other clients only briefly. */
-export const PART_OPERATIONS = 4_000;
+/** The guarded batch has room for this many operations on pages. */
+export const PAGE_OPERATIONS_MAX = 4_000;
 /** A script first reads the keys that lead it to all others, so this many of the first get a condition. */
 const FIRST_KEYS = 256;
 
@@ -54,7 +55,7 @@ export function isOnlyRemoved(key: Bytes, { reads, writes, removals }: Evaluatio
 /** A message takes two operations of the batch. A new page takes one, but most of many go ahead of it. */
 function roomForKeys({ writes, messages }: Evaluation): number {
   const pageCount = writes.values().reduce((count, item) => count + (item?.pages?.size ?? 0), 0);
-  return LIMITS.batchOperationsMax - Math.min(pageCount, PART_OPERATIONS) - 2 * messages.length;
+  return LIMITS.batchOperationsMax - Math.min(pageCount, PAGE_OPERATIONS_MAX) - 2 * messages.length;
 }
 
 function guardedKeys(evaluation: Evaluation, { items, given, declared }: BulkKeys, room: number): Set<Bytes> {
@@ -105,7 +106,8 @@ function unchanged(key: Bytes, { reads }: Evaluation, items: Rows['items']): Rem
 
 function inParts(keys: readonly Bytes[], removalsOfKey: (key: Bytes) => Removal[]): string[] {
   const all = keys.flatMap(removalsOfKey);
-  return Array.from({ length: Math.ceil(all.length / PART_OPERATIONS) }, (_, index) =>
-    JSON.stringify(all.slice(index * PART_OPERATIONS, (index + 1) * PART_OPERATIONS)),
+  const { partKeys } = COMMAND_LIMITS;
+  return Array.from({ length: Math.ceil(all.length / partKeys) }, (_, index) =>
+    JSON.stringify(all.slice(index * partKeys, (index + 1) * partKeys)),
   );
 }

@@ -1,5 +1,5 @@
 /** The rows and pages that an evaluation in a thread asks the main thread for, while it runs. */
-import { LIMITS } from '../../base/limits.ts';
+import { COMMAND_LIMITS } from '../limits.ts';
 import type { Bytes } from '../resp/reply.ts';
 import type { Generations } from '../stored/score-cache.ts';
 import type { Rows, StoredItem } from '../view/view.ts';
@@ -7,9 +7,6 @@ import type { Evaluation } from './evaluate.ts';
 import type { Fetched, Miss, ScriptRequest } from './script-messages.ts';
 
 type Items = Map<Bytes, StoredItem | undefined>;
-
-/** This many leaves have about 4 MiB, which the main thread copies in a few milliseconds. */
-const PART_PAGES = 256;
 
 /** A map that tries to fetch an entry before it says that there is none. */
 class FetchingMap<Value> extends Map<string, Value> {
@@ -77,7 +74,7 @@ export class FetchedRows {
     };
   }
 
-  /** Fetches all rows that a void evaluation has missed, in requests of the largest size. */
+  /** Fetches all rows that a void evaluation has missed. */
   fetchMissed({ reads, isVoid }: Evaluation): void {
     if (!isVoid) return;
     const withValues: Bytes[] = [];
@@ -88,8 +85,8 @@ export class FetchedRows {
         if (!isKnown) withoutValues.push(key);
       } else if (!isKnown || this.#items.get(key)?.lacksValue === true) withValues.push(key);
     }
-    for (const keys of partsOf(withValues, LIMITS.readKeysMax)) this.#fetchRows(keys, true);
-    for (const keys of partsOf(withoutValues, LIMITS.readKeysMax)) this.#fetchRows(keys, false);
+    for (const keys of partsOf(withValues, COMMAND_LIMITS.partKeys)) this.#fetchRows(keys, true);
+    for (const keys of partsOf(withoutValues, COMMAND_LIMITS.partKeys)) this.#fetchRows(keys, false);
   }
 
   /** The next change of a queue needs the pages of the last. A page's id is the hash of its content, so none goes stale. */
@@ -115,7 +112,7 @@ export class FetchedRows {
       if (written === undefined) lacking.push(id);
       else this.#pages.set(id, written);
     }
-    for (const pageIds of partsOf(lacking, PART_PAGES)) {
+    for (const pageIds of partsOf(lacking, COMMAND_LIMITS.partPages)) {
       const { pages } = this.#ask({ key, head: this.rows.items.get(key)!, pageIds });
       for (const id of pageIds) this.#pages.set(id, pages?.get(id));
     }

@@ -4,12 +4,14 @@
  * promise.
  */
 import { assert } from '../../base/errors.ts';
+import { MIB } from '../../base/limits.ts';
 import type {
   ForwardListener,
   ForwardedResponse,
   WriteRoute,
 } from '../../cluster/forwarding/forwarded-write.ts';
 import type { PlainSet, PlainSetListener, WriteRequest, WriteResult } from '../../data/write-api.ts';
+import { sleep } from '../../env/time/clock.ts';
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
 import { type ByteRange, textOf } from '../../protocol/operation-codec.ts';
 import type { Position } from '../../protocol/position.ts';
@@ -36,6 +38,8 @@ export type ParseWrite = (call: WriteCall, body: ByteRange | undefined) => Parse
  *   A replica that only forwards the write never calls the function, and so saves that work.
  */
 export type ParsedWrite = PlainSet | (() => WriteRequest);
+
+const LARGE_BODY_BYTES = MIB;
 
 export class WriteCall implements PlainSetListener, ForwardListener {
   readonly request: DataRequest;
@@ -90,6 +94,8 @@ export class WriteCall implements PlainSetListener, ForwardListener {
     if (before?.kind === 'redirect') return this.#dispatch(before, undefined);
     const body = bounds && (await request.body(bounds));
     this.#parsed = parse(this, body);
+    // Parsing and executing a large batch each take long, so other requests get their turn in between.
+    if (body !== undefined && body.end - body.start > LARGE_BODY_BYTES) await sleep(this.#calls.clock, 1);
     await untilShown(request, node, request.head.writing);
     this.#dispatch(await routeOfWrite(request, node), body);
   }

@@ -1,18 +1,24 @@
 import type { Socket } from 'node:net';
+import { MIB } from '../../base/limits.ts';
 import { sizeOfWords } from '../../evaluator/resp/words.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
+
+/** The socket copies what it is given at once, so a large reply goes in parts. */
+const PART_BYTES = MIB;
 
 /** Holds the replies that wait for a full socket. The socket would keep a costly record for each small write. */
 export class ReplyOutbox {
   readonly #socket: Socket;
   readonly #backlog: Bytes[] = [];
   #backlogBytes = 0;
+  /** The rest of the replies that have begun to leave. The backlog comes behind it. */
+  #rest: Bytes = '';
   /** The size of the shared buffers in the socket. Their owner counts each once for all connections. */
   #sharedBytes = 0;
 
   constructor(socket: Socket) {
     this.#socket = socket;
-    socket.on('drain', () => this.flush());
+    socket.on('drain', () => this.#fillSocket());
     socket.on('close', () => this.flush());
   }
 
@@ -21,13 +27,15 @@ export class ReplyOutbox {
   }
 
   get heldBytes(): number {
-    return this.#backlogBytes + Math.max(0, this.#socket.writableLength - this.#sharedBytes);
+    return (
+      this.#backlogBytes + this.#rest.length + Math.max(0, this.#socket.writableLength - this.#sharedBytes)
+    );
   }
 
   send(encoded: Bytes): void {
     this.#backlog.push(encoded);
     this.#backlogBytes += sizeOfWords([encoded]);
-    if (!this.#socket.writableNeedDrain) this.flush();
+    this.#fillSocket();
   }
 
   /** Sends a buffer without a copy. Calls `onSent` when the socket needs it no longer. */
@@ -40,10 +48,24 @@ export class ReplyOutbox {
     });
   }
 
-  /** Hands the backlog to the socket, or drops it if the client has gone. */
+  /** Hands all replies to the socket, or drops them if the client has gone. */
   flush(): void {
-    const backlog = this.#backlog.splice(0);
+    const replies = this.#rest + this.#takeBacklog();
+    this.#rest = '';
+    if (replies !== '' && this.#socket.writable) this.#socket.write(replies, 'latin1');
+  }
+
+  #fillSocket(): void {
+    if (!this.#socket.writable) return this.flush();
+    while (!this.#socket.writableNeedDrain && (this.#rest ||= this.#takeBacklog()) !== '') {
+      const part = this.#rest.slice(0, PART_BYTES);
+      this.#rest = this.#rest.slice(PART_BYTES);
+      this.#socket.write(part, 'latin1');
+    }
+  }
+
+  #takeBacklog(): Bytes {
     this.#backlogBytes = 0;
-    if (backlog.length > 0 && this.#socket.writable) this.#socket.write(backlog.join(''), 'latin1');
+    return this.#backlog.splice(0).join('');
   }
 }

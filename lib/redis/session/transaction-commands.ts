@@ -7,6 +7,7 @@ import { GATEWAY_LIMITS } from '../limits.ts';
 import { type Words, sizeOfWords } from '../../evaluator/resp/words.ts';
 import { OK, type Reply, ReplyError } from '../../evaluator/resp/reply.ts';
 import type { TransactionResult } from '../../evaluator/run/evaluate.ts';
+import { pauseAfter } from '../transactions/large-work.ts';
 import { errorReply } from './error-reply.ts';
 import { type Commands, type Multi, type Session, sessionCommand } from './session.ts';
 
@@ -75,6 +76,8 @@ async function runQueued(
       keylessReplies.set(index, await serving().catch((error: unknown) => errorReply(session, error)));
     }
   }
+  const pausing = pauseAfter(session.context.clock, commands.length);
+  if (pausing !== undefined) await pausing;
   const replies = await session.execute({ commands, watched });
   for (const [index, reply] of keylessReplies) replies?.splice(index, 0, reply);
   return replies;

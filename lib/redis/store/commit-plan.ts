@@ -1,7 +1,8 @@
 /** Arranges the writes of an evaluation in batches. Almost always, that is one guarded batch. This module is pure. */
 import { MIB } from '../../base/limits.ts';
+import { COMMAND_LIMITS } from '../../evaluator/limits.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
-import { PART_OPERATIONS } from '../../evaluator/run/bulk-script.ts';
+import { PAGE_OPERATIONS_MAX } from '../../evaluator/run/bulk-script.ts';
 import type { Evaluation } from '../../evaluator/run/evaluate.ts';
 import type { Rows } from '../../evaluator/view/view.ts';
 import { conditionalOperations } from './batch-operations.ts';
@@ -41,12 +42,13 @@ export function planCommit(layout: KeyLayout, rows: Rows, evaluation: Evaluation
     item?.replacedIds?.forEach((id) => replacedKeys.push(layout.pageKey(key, id)));
   }
   const goAhead = inParts(pages, GUARDED_PAGE_BYTES_MAX).length > 1;
-  // A primary sweeps the oldest pages first, and only one of release 0.31 needs these checks at all.
+  // A primary sweeps the oldest pages first. One of release 0.31 would take a head without them, and it knows no groups.
+  const checkedCount = rows.paging?.allowsGroups === true ? COMMAND_LIMITS.partPages : PAGE_OPERATIONS_MAX;
   const forPages = goAhead
-    ? pages.slice(0, PART_OPERATIONS).map(({ key }): Operation => ({ check: key, ifMatch: '*' }))
+    ? pages.slice(0, checkedCount).map(({ key }): Operation => ({ check: key, ifMatch: '*' }))
     : pages.map(putOf);
   // The primary sweeps the replaced pages that this batch has no room for.
-  const hasRoom = forPages.length + heads.length + replacedKeys.length <= PART_OPERATIONS;
+  const hasRoom = forPages.length + heads.length + replacedKeys.length <= PAGE_OPERATIONS_MAX;
   return {
     pagesAhead: goAhead ? inParts(pages, PART_BYTES).map((part) => () => part.map(putOf)) : [],
     guarded: [...forPages, ...heads, ...(hasRoom ? replacedKeys.map((del) => ({ del })) : [])],
@@ -61,7 +63,7 @@ function inParts(pages: readonly NewPage[], partBytes: number): NewPage[][] {
   const parts: NewPage[][] = [];
   let bytes = Infinity;
   for (const page of pages) {
-    if (bytes + page.value.length > partBytes || parts.at(-1)!.length === PART_OPERATIONS) {
+    if (bytes + page.value.length > partBytes || parts.at(-1)!.length === PAGE_OPERATIONS_MAX) {
       parts.push([]);
       bytes = 0;
     }

@@ -1,6 +1,7 @@
 /** Reads and writes the rows of one numbered database. */
 import { LIMITS } from '../../base/limits.ts';
 import type { CallOptions, KeysDocument, KeysOptions, ReadValue } from '../../client/index.ts';
+import { COMMAND_LIMITS } from '../../evaluator/limits.ts';
 import { pageIdOf } from '../../evaluator/stored/page-refs.ts';
 import type { Row } from '../near-cache/copies.ts';
 import type { Words } from '../../evaluator/resp/words.ts';
@@ -35,9 +36,6 @@ interface Parts {
   readonly needsValues: boolean;
   readonly mayBeStale?: boolean;
 }
-
-/** This many leaves have about 4 MiB. */
-const PART_PAGES = 256;
 
 export class Database {
   readonly cluster: Cluster;
@@ -107,7 +105,7 @@ export class Database {
     take: (id: string, value: Bytes) => void,
   ): Promise<void> {
     const storedKeys = ids.map((id) => this.layout.pageKey(key, id));
-    const parts = { size: PART_PAGES, mayShrink: true, needsValues: true, mayBeStale };
+    const parts = { size: COMMAND_LIMITS.partPages, mayShrink: true, needsValues: true, mayBeStale };
     return this.#readInParts(storedKeys, parts, options, (start, entries) => {
       for (const [index, entry] of entries.entries()) {
         const value = entry && latin1Of(entry.value!);
@@ -137,7 +135,9 @@ export class Database {
     options: CallOptions,
     take: (start: number, items: readonly (StoredItem | undefined)[]) => void,
   ): Promise<void> {
-    const parts = { size: LIMITS.readKeysMax, mayShrink: keysMax > LIMITS.readKeysMax, needsValues };
+    // Only one request reads a snapshot. Keys that need several anyway go in small ones.
+    const size = keys.length > LIMITS.readKeysMax ? COMMAND_LIMITS.partKeys : LIMITS.readKeysMax;
+    const parts = { size, mayShrink: keysMax > LIMITS.readKeysMax, needsValues };
     return this.#readInParts(storedKeys, parts, options, (start, entries) => {
       const items = entries.map((entry, index) => this.#itemOf(keys[start + index]!, entry));
       for (const [index, item] of skipsNearCache ? [] : items.entries()) {

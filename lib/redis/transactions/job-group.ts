@@ -13,6 +13,7 @@ import type { Operation } from '../store/cluster.ts';
 import { SplitAndRetry } from '../../evaluator/resp/split-and-retry.ts';
 import { type Job, isAwaited, mayFill, sendFor } from './job.ts';
 import type { GroupParts } from './group-parts.ts';
+import { itemsOfJobs, pauseAfter } from './large-work.ts';
 import { OptimisticRun } from './optimistic-run.ts';
 import { runOnPrimary } from './primary-run.ts';
 
@@ -68,6 +69,8 @@ export class JobGroup {
 
   /** Jobs that are refused together are halved, so that only the job at fault fails. */
   async #runInHalves(given: readonly Job[]): Promise<void> {
+    const pausing = pauseAfter(this.#parts.clock, itemsOfJobs(given));
+    if (pausing !== undefined) await pausing;
     const jobs = given.filter(isAwaited);
     if (jobs.length === 0) return;
     try {
@@ -126,6 +129,7 @@ export class JobGroup {
       }
     } catch (error) {
       if (jobs.length > 1 || !maySucceedOnView(jobs[0]!, error)) throw error;
+      await pauseAfter(this.#parts.clock, itemsOfJobs(jobs));
       await this.#runOnView(jobs, false);
     }
   }

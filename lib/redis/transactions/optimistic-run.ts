@@ -18,6 +18,7 @@ import type { Database, FetchedRows } from '../store/database.ts';
 import type { GroupParts } from './group-parts.ts';
 import { GroupTurn } from './group-turn.ts';
 import { type Job, isAwaited, mayFill, roleOf, sendFor } from './job.ts';
+import { itemsOfEvaluation, itemsOfJobs, pauseAfter } from './large-work.ts';
 import { PageReplaced } from './read-pages.ts';
 import { ReadSet } from './read-set.ts';
 
@@ -116,6 +117,7 @@ export class OptimisticRun {
     for (let conflictCount = 0; this.#jobs.some(isAwaited);) {
       this.#turn.noteAttempt();
       const rows = await this.#read();
+      await pauseAfter(clock, Math.max(rows.items.size, itemsOfJobs(this.#jobs)));
       const outcome = await this.#attempt(rows).catch((error: unknown) => this.#conflictOf(error, rows));
       if (outcome === 'void') continue;
       if (outcome !== 'conflict') return outcome;
@@ -252,11 +254,16 @@ export class OptimisticRun {
     const { layout } = this.#database;
     const { reads, writes, messages } = evaluation;
     assert(!evaluation.isVoid, 'a void evaluation is never committed');
+    const itemCount = itemsOfEvaluation(evaluation);
+    const pause = (): Promise<void> | undefined => pauseAfter(this.#parts.clock, itemCount);
+    await pause();
     if (!jobs.every(isAwaited)) return undefined;
     const sizeWarnings = checkSizes(rows, writes, sizeWatch.bytesMax);
     // A batch of checks confirms rows of several moments.
     if (changesLog(evaluation) || (reads.size > 0 && !rows.isSnapshot && !this.#readSet.isBulkRead)) {
+      await pause();
       const { pagesAhead, guarded } = planCommit(layout, rows, evaluation);
+      await pause();
       const { partsBefore = [], partsAfter = [] } = evaluation.bulk ?? {};
       const claiming = this.#turn.claim(Array.from(writes.keys(), (key) => layout.storedKey(key)));
       // The other group has probably changed the rows. The wait is no work, so it must not lengthen the turn.
@@ -269,6 +276,7 @@ export class OptimisticRun {
         this.#noteProgress();
       }
       await this.#removeInParts(jobs[0]!, partsBefore);
+      await pause();
       if (!jobs.every(isAwaited)) return undefined;
       const operations = [...guarded, ...cluster.channels.operationsOf(messages)];
       if (operations.length > 0) {
@@ -277,6 +285,9 @@ export class OptimisticRun {
       await this.#removeInParts(jobs[0]!, partsAfter);
     }
     sizeWatch.noteWritten(sizeWarnings);
+    await pause();
+    this.#noteWrites(evaluation);
+    await pause();
     this.#finish(jobs, evaluation);
     return 'done';
   }
@@ -289,14 +300,18 @@ export class OptimisticRun {
     }
   }
 
-  #finish(jobs: readonly Job[], { results, writes, warnings, reports }: Evaluation): void {
-    const { cluster, stats, warn, pageCache, dataReturns } = this.#parts;
+  #noteWrites({ writes }: Evaluation): void {
+    const { cluster, pageCache } = this.#parts;
     for (const [key, item] of writes) {
       cluster.nearCache?.noteWrite(this.#database.layout.storedKey(key));
       if (item !== undefined) cluster.sequenceSupport.noteStored(item.value);
       item?.pages?.forEach((value, id) => pageCache.add(id, value));
       if (item?.replacedIds !== undefined) pageCache.noteReplaced(item.replacedIds);
     }
+  }
+
+  #finish(jobs: readonly Job[], { results, warnings, reports }: Evaluation): void {
+    const { stats, warn, dataReturns } = this.#parts;
     for (const warning of warnings) warn(warning);
     for (const [index, job] of jobs.entries()) {
       stats.noteReads(reports[index]!);

@@ -209,7 +209,7 @@ export class ReadSet {
         this.#replacedKeys.add(miss.key);
       });
       this.#hold(this.#rowBytes);
-      if (miss.pageIds.length > FIRST_WAITS_MAX) this.#noteProgress();
+      if (miss.pageIds.length >= COMMAND_LIMITS.partPages) this.#noteProgress();
       return { pages: this.#pagesAtHand(miss.pageIds) };
     }
     this.#hasFetched = true;

@@ -26,6 +26,7 @@ export class PointReader {
   readonly #database: Database;
   readonly #selectTextAt: Statement<[number, string], StoredRow>;
   readonly #select: Statement<[string], StoredRow & { readonly rowId: number }>;
+  readonly #selectKey: Statement<[string], number>;
   #selectDue: Statement<[number, number, string, number], DueKey> | undefined;
   /**
    * Looks up an idempotency record. The statement can't be prepared until the table of these records exists.
@@ -53,6 +54,7 @@ export class PointReader {
       `SELECT ${TEXT_ROW_FIELDS} FROM kv WHERE rowid = ? AND key = ? AND ${IS_TEXT_ROW}`,
     );
     this.#select = database.prepare(`SELECT rowid AS rowId, ${ROW_FIELDS} FROM kv WHERE key = ?`);
+    this.#selectKey = database.prepare<[string], number>('SELECT 1 FROM kv WHERE key = ?').pluck();
     this.#isInSchema = database
       .prepare<[string], number>('SELECT 1 FROM sqlite_schema WHERE name = ?')
       .pluck();
@@ -73,6 +75,11 @@ export class PointReader {
     if (found === undefined) return undefined;
     this.#hints.set(key, found.rowId);
     return { value: found.value, lsn: found.lsn, expiresAtMs: found.expiresAtMs };
+  }
+
+  has(key: string): boolean {
+    this.#beginReads();
+    return this.#selectKey.get(key) !== undefined;
   }
 
   /**

@@ -282,6 +282,15 @@ export class SqliteStore implements Store {
     }
   }
 
+  /** @throws ShiplogError `store-failed`. */
+  has(key: string): boolean {
+    try {
+      return this.#reader.has(key);
+    } catch (error) {
+      throw storeError(error, `can't read from ${this.#path}`);
+    }
+  }
+
   prefetch(keys: readonly string[]): Promise<void> | undefined {
     return this.#coldReads.prefetch(keys);
   }

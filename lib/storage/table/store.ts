@@ -169,6 +169,9 @@ export interface Store {
   /** Reads a key's row from the table. The call is synchronous because it is on the path of every read. */
   get(key: string): StoredRow | undefined;
 
+  /** Works like `get`, but reads only the index of the keys. */
+  has(key: string): boolean;
+
   /**
    * Loads the rows of these keys into memory, so that `get` does not have to wait for the disk.
    * @returns a promise that never rejects, or undefined if the rows are probably in memory already.

@@ -207,6 +207,13 @@ export class VisibleTable implements Backlog {
     return this.#uncachedRow(key, end, hashOfKey(this.#keyBytes, 0, end));
   }
 
+  /** Works like `storedRow`, but reads no value. */
+  hasStoredRow(key: string): boolean {
+    const end = this.#keyBytes.write(key, 'utf8');
+    const pending = this.#pendingRow(this.#keyBytes, end, hashOfKey(this.#keyBytes, 0, end));
+    return pending === undefined ? this.#options.store.has(key) : pending !== null;
+  }
+
   /**
    * Returns whether a key has been written or deleted since the caller found it in the store.
    * @param foundAtLsn the LSN that the store had applied when the key was found.

@@ -70,7 +70,7 @@ function harmOf(operation: DataOperation, change: PagedChange): string | undefin
 /** The pages that the previous head has named need no check, because this keeper has let none of them go. */
 function hasItsPages(headKey: string, change: PagedChange): boolean {
   const { keys, isComplete } = change.treeOf(headKey).added;
-  return isComplete && keys.values().every((key) => change.rowAfter(key) !== undefined);
+  return isComplete && keys.values().every((key) => change.existsAfter(key));
 }
 
 function isProperPage({ key, value, expiresAtMs }: PutOperation): boolean {

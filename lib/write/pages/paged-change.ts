@@ -23,9 +23,15 @@ interface Row {
   readonly expiresAtMs?: number | null | undefined;
 }
 
-export class PagedChange {
-  /** Returns a key's row as it is before the request, even if it has expired. */
+/** The rows as they are before a request. An expired row still counts. */
+interface EarlierRows {
   readonly rowBefore: (key: string) => Row | undefined;
+  readonly existsBefore: (key: string) => boolean;
+}
+
+export class PagedChange {
+  readonly rowBefore: EarlierRows['rowBefore'];
+  readonly #existsBefore: EarlierRows['existsBefore'];
   readonly #lastWrites: ReadonlyMap<string, DataOperation>;
   readonly #walkedTree: WalkedTree | undefined;
   readonly #trees = new Map<string, ReturnType<typeof compareHeads>>();
@@ -35,12 +41,13 @@ export class PagedChange {
   /** @param walkedTree a tree of any age, whose subtrees need no second walk. */
   constructor(
     operations: readonly DataOperation[],
-    rowBefore: (key: string) => Row | undefined,
+    { rowBefore, existsBefore }: EarlierRows,
     walkedTree?: WalkedTree,
   ) {
     this.#walkedTree = walkedTree;
     this.#lastWrites = new Map(operations.map((operation) => [operation.key, operation]));
     this.rowBefore = rowBefore;
+    this.#existsBefore = existsBefore;
   }
 
   /** The request is atomic, so only its last write of each key counts. */
@@ -57,6 +64,12 @@ export class PagedChange {
     const last = this.#lastWrites.get(key);
     if (last === undefined) return this.rowBefore(key);
     return last.kind === 'put' ? last : undefined;
+  }
+
+  /** Works like `rowAfter`, but reads no value. A new head may name thousands of pages. */
+  existsAfter(key: string): boolean {
+    const last = this.#lastWrites.get(key);
+    return last === undefined ? this.#existsBefore(key) : last.kind === 'put';
   }
 
   /** Returns the pages that the request adds to a key's tree, and those that it takes out. */
@@ -93,7 +106,7 @@ export class PagedChange {
     for (const key of this.writtenKeys) {
       if (!hasIndex(this.rowAfter(key)?.value)) continue;
       const { keys, isComplete } = this.treeOf(key).removed;
-      if (isComplete && keys.values().every((page) => this.rowAfter(page) === undefined)) heads.add(key);
+      if (isComplete && keys.values().every((page) => !this.existsAfter(page))) heads.add(key);
     }
     for (const { key, kind } of this.lastWrites) {
       if (kind !== 'put' || !isPageKey(key)) continue;
