@@ -3,7 +3,7 @@ import { KIB, LIMITS, MIB } from '../../../../lib/base/limits.ts';
 import { SequenceBuilder } from '../../../../lib/cli/import/redis/sequence-builder.ts';
 import { COMMAND_LIMITS } from '../../../../lib/evaluator/limits.ts';
 import { encodeElement } from '../../../../lib/evaluator/stored/sequence-format.ts';
-import { PagedStore } from '../../../redis/collections/paged-store.ts';
+import { PagedStore } from '../../../evaluator/stored/paged-store.ts';
 
 const LIMIT = { bytesMax: 64 * MIB, membersMax: 100_000, mayHavePages: true };
 

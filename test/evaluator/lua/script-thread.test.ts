@@ -6,7 +6,7 @@ import type { Fetch, Miss } from '../../../lib/evaluator/run/script-messages.ts'
 import { ScriptThread } from '../../../lib/evaluator/run/script-thread.ts';
 import { eventually } from '../../support/cluster.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
-import { outputOf } from '../gateway-process.ts';
+import { outputOf } from '../../redis/gateway-process.ts';
 
 describe('the thread for scripts', () => {
   const sandbox = createSandbox();
