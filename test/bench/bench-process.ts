@@ -21,9 +21,9 @@ export class BenchProcess extends TestProcess {
    * @param command program and arguments
    * @param core undefined = any
    */
-  constructor(command: readonly string[], core: number | undefined) {
+  constructor(command: readonly string[], core: number | undefined, input: 'pipe' | 'ignore' = 'ignore') {
     const pinning = CAN_PIN && core !== undefined ? ['taskset', '--cpu-list', String(core)] : [];
-    super([...pinning, ...command], { env: environment() });
+    super([...pinning, ...command], { env: environment(), stdio: [input, 'pipe', 'pipe'] });
   }
 
   /**

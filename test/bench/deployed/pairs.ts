@@ -64,7 +64,8 @@ export async function startShiplogPair(
 
 export async function startGateway(rig: Rig, { target, pids }: Pair): Promise<Pair> {
   const command = [LAUNCHER, 'redis', '--port', '0', '--url', target.url, '--token-file', target.tokenFile!];
-  const gateway = rig.start(command, undefined);
+  const trust = target.url.startsWith('https:') ? ['--ca-file', target.caFile!] : [];
+  const gateway = rig.start([...command, ...trust], undefined);
   const url = (await gateway.readyUrl()).replace('redis:', 'http:');
   return { label: 'gateway', pids: [...pids, gateway.pid], target: { url, protocol: 'resp' } };
 }

@@ -43,8 +43,8 @@ export class Rig {
     rmSync(path, { recursive: true, force: true });
   }
 
-  start(command: readonly string[], core: number | undefined): BenchProcess {
-    const child = new BenchProcess(command, core);
+  start(command: readonly string[], core: number | undefined, input?: 'pipe'): BenchProcess {
+    const child = new BenchProcess(command, core, input);
     this.#running.add(child);
     return child;
   }

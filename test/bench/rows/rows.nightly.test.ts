@@ -24,10 +24,16 @@ const EXPECTED: Readonly<Record<string, readonly RegExp[]>> = {
     (store) => new RegExp(`64 writers: ${store}.*On a slower disk.*64 writers: ${store}.*sync delayed`, 's'),
   ),
   failover: [/stopped cleanly \| \d/, /killed \| \d/, /frozen \| [1-9]/],
-  'redis-gateway': [/a lone GET: gateway \| [1-9]/, /× HTTP/, /\d calls\/s/],
+  'redis-gateway': [/a lone GET: gateway \| [1-9]/, /a lone SET: PostgreSQL/, /\d calls\/s/],
   'shared-key': [/HINCRBY \| 12 \| [1-9]/, /`update` \| 3 \| [1-9]/],
   collections: [/HGETALL \| [1-9][\d,]* \| \d/, /HSET \| [1-9][\d,]* \| \d/, /members makes [1-9]/],
   'large-collections': [/250 \| \d.* ms \| \d.* [1-9][\d.]* kB/, /had [1-9]\d* MiB/],
+  jobs: [
+    /BullMQ \| 30 \| [1-9][^|]*(\| [^| ][^|]*){4}\| \d.* ms/,
+    /Sidekiq \| 3 \| [1-9]/,
+    /Laravel \| 3/,
+    /Celery \| 3/,
+  ],
   'long-queues': [/2,500 \| \d.* ms .* [1-9][\d,]* B \| [1-9][\d,]* B/],
   messages: [/Shiplog \| \d.* ms \| \d.* ms \| \d.* \| [1-9]/, /to 50 subscribers/],
   'single-node': [/GET: Shiplog \| [1-9]/, new RegExp(`SET: ${PEER.name}`)],
@@ -71,7 +77,7 @@ describe('npm run bench', () => {
 
   for (const [name, patterns] of Object.entries(EXPECTED)) {
     it(`measures the row ${name}`, async function () {
-      requires(this, 'redis-server', 'postgres', 'openssl', 'gcc');
+      requires(this, 'redis-server', 'postgres', 'openssl', 'gcc', 'sidekiq', 'php', 'celery');
       expectReport(await runRow(rowsNamed(name)[0]!, options), patterns);
     });
   }

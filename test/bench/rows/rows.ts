@@ -3,6 +3,7 @@ import { assertRealDisk } from '../machine.ts';
 import { collections } from './collections.ts';
 import { deployedPair } from './deployed-pair.ts';
 import { failover } from './failover.ts';
+import { jobLibraries } from './job-libraries.ts';
 import { largeCollections } from './large-collections.ts';
 import { largeTable } from './large-table.ts';
 import { longQueues } from './long-queues.ts';
@@ -25,6 +26,7 @@ export const ROWS: readonly Row[] = [
   sharedKey,
   collections,
   largeCollections,
+  jobLibraries,
   longQueues,
   messages,
   singleNode,

@@ -1,0 +1,34 @@
+<?php
+// A sender or a worker of Laravel's queue. job-program.ts describes the input and the output.
+require 'Illuminate/Container/autoload.php';
+require 'Illuminate/Events/autoload.php';
+require 'Illuminate/Queue/autoload.php';
+require 'Illuminate/Redis/autoload.php';
+
+use Illuminate\Container\Container;
+use Illuminate\Queue\Capsule\Manager;
+use Illuminate\Redis\RedisManager;
+
+[, $role, $url] = $argv;
+$container = new Container();
+$container['redis'] = new RedisManager($container, 'phpredis', ['default' => parse_url($url) + ['read_timeout' => 20]]);
+$queues = new Manager($container);
+$queues->addConnection(['driver' => 'redis', 'queue' => 'default', 'retry_after' => 90, 'block_for' => 5]);
+$queue = $queues->getConnection();
+
+while ($role === 'worker') {
+    if ($job = $queue->pop()) {
+        $job->delete();
+        echo '.';
+    }
+}
+
+while ($line = fgets(STDIN)) {
+    $endTime = microtime(true) + (float) $line;
+    $count = 0;
+    do {
+        $queue->push('Report', str_repeat('x', 160));
+        $count += 1;
+    } while (microtime(true) < $endTime);
+    echo "= $count\n";
+}
