@@ -35,6 +35,7 @@ export type MemberChange =
 type Command = readonly [name: string, ...args: MemberText[]];
 
 const ATTEMPTS_MAX = 10;
+const REPLACED = 'the key was deleted or replaced since you opened it';
 const DECLINES: Partial<Record<DeclineReason, string>> = {
   closed: 'the primary runs no Redis commands now, so use a Redis client',
   'too-large': 'this change is too large for the console, so use a Redis client',
@@ -51,21 +52,35 @@ export async function changeMember(
   shown: CollectionPage,
   change: MemberChange,
 ): Promise<void> {
-  const request: CollectionRequest =
-    change.kind === 'add' ? { order: 'stored', limit: 1 } : change.row.request;
-  let page: CollectionPage | undefined = change.kind === 'add' ? shown : change.row.page;
+  if (change.kind === 'add') return addMember(db, key, shown, change);
+  let page: CollectionPage | undefined = change.row.page;
   for (let attemptCount = 0; attemptCount < ATTEMPTS_MAX; attemptCount += 1) {
-    if (page?.type !== shown.type) throw notWritten('the key was deleted or replaced since you opened it');
-    const replies = await run(db, key, page, commandsFor(change, page));
+    if (page?.type !== shown.type) throw notWritten(REPLACED);
+    const replies = await run(db, key, page, commandsFor(change, page), { isWatched: true });
     if (replies !== null) return checkReplies(change, replies);
-    page = await db.readMembers(key, request);
+    page = await db.readMembers(key, change.row.request);
   }
   throw notWritten('other clients keep changing this key. Try again, or use a Redis client');
 }
 
-function commandsFor(change: MemberChange, page: CollectionPage): readonly Command[] {
+/** An addition overwrites nothing, so it needs no watch. It brings no deleted key back but a list, which workers empty all the time. */
+async function addMember(
+  db: ConsoleClient,
+  key: string,
+  shown: CollectionPage,
+  change: MemberChange & { kind: 'add' },
+): Promise<void> {
+  const page = await db.readMembers(key, { order: 'stored', limit: 1 });
+  if ((page?.type ?? 'list') !== shown.type) throw notWritten(REPLACED);
+  const replies = await run(db, key, shown, [additionOf(shown.type, change)], { isWatched: false });
+  checkReplies(change, replies!);
+}
+
+function commandsFor(
+  change: Exclude<MemberChange, { kind: 'add' }>,
+  page: CollectionPage,
+): readonly Command[] {
   const { type, count } = page;
-  if (change.kind === 'add') return [additionOf(type, change)];
   const index = findAgain(change.row, page);
   const [name] = partsOf(change.row.member) as [MemberText];
   if (change.kind === 'replace') {
@@ -114,17 +129,18 @@ function findAgain(row: MemberRow, page: CollectionPage): number | undefined {
   throw notWritten('another client has changed or moved this member. Copy your text, then reload');
 }
 
-/** Returns null if the key has changed since the page was read. */
+/** Returns null if a watched key has changed since the page was read. */
 async function run(
   db: ConsoleClient,
   key: string,
   { redisKey, position }: CollectionPage,
   commands: readonly Command[],
+  { isWatched }: { readonly isWatched: boolean },
 ): Promise<readonly RedisReply[] | null> {
   const { prefix, name } = redisKey!;
   const transaction = {
     commands: commands.map(([command, ...args]) => [command, name, ...args.map(wordOf)]),
-    watched: [[name, position]],
+    watched: isWatched ? [[name, position] as const] : [],
     seed: 0,
     respVersion: 2,
   } as const;

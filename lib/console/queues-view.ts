@@ -1,14 +1,20 @@
 import { queryOf } from '../client/calls/calls.ts';
-import type { QueueLength, QueuesDocument } from '../protocol/queues-document.ts';
+import {
+  type Queue,
+  type QueuesDocument,
+  backlogOf,
+  byUrgency,
+  isStuck,
+} from '../protocol/queues-document.ts';
 import type { Access } from './access.ts';
 import { addressOfKey } from './address.ts';
 import { digits } from './formats.ts';
-import { byId, element, placeRows, say, shortLink } from './page.ts';
+import { byId, element, placeRows, say, shortLink, visible } from './page.ts';
 import { type LengthSample, type Trend, trendOf } from './queue-trend.ts';
 import type { RedisSites } from './redis-sites.ts';
 
 interface ShownQueue {
-  readonly key: string;
+  readonly queue: Queue;
   readonly label: string;
   readonly samples: readonly LengthSample[];
   readonly trend: Trend | undefined;
@@ -21,7 +27,7 @@ const SVG = 'http://www.w3.org/2000/svg';
 /** A line fills its height only with this many jobs, so that one job does not look like a flood. */
 const SCALE_MIN = 10;
 
-/** Shows the lengths of the sites' job queues, and how they have changed since the page was opened. */
+/** Shows the sites' job queues with their traffic, and how their lengths have changed since the page was opened. */
 export class QueuesView {
   readonly #access: Access;
   readonly #sites: RedisSites;
@@ -47,7 +53,7 @@ export class QueuesView {
         ),
       );
       this.#show(answers.flatMap(({ queues }) => queues));
-      say(note, answers.some(({ isSearching }) => isSearching) ? 'The node is looking for more.' : '');
+      say(note, remarkOn(answers));
     } catch (error) {
       this.#access.report(note, error);
     } finally {
@@ -60,32 +66,38 @@ export class QueuesView {
     this.#show([]);
   }
 
-  #show(queues: readonly QueueLength[]): void {
+  #show(queues: readonly Queue[]): void {
     const databases = new Set(queues.map(({ key }) => this.#sites.databaseOf(key)?.prefix ?? ''));
     const sharedLength = databases.size === 1 ? [...databases][0]!.length : 0;
-    this.#shown = new Map(
-      queues.map((queue) => [queue.key, this.#withSample(queue, queue.key.slice(sharedLength))]),
-    );
-    // Rows move only when a queue begins or ceases to grow, so that a click finds its row.
-    const rank = ({ trend }: ShownQueue): number => (trend?.direction === 'growing' ? 0 : 1);
-    const sorted = [...this.#shown.values()].sort(
-      (one, other) => rank(one) - rank(other) || one.key.localeCompare(other.key),
-    );
-    sorted.forEach(paint);
+    const body = byId('tbody', 'queues');
+    const shown = queues.map((queue) => this.#withSample(queue, queue.key.slice(sharedLength)));
+    const earlierKeys = [...this.#shown.keys()];
+    const placeOf = ({ queue }: ShownQueue): number =>
+      this.#shown.has(queue.key) ? earlierKeys.indexOf(queue.key) : earlierKeys.length;
+    // Rows stay in their places under the pointer, so that a click finds its row.
+    if (body.matches(':hover')) shown.sort((one, other) => placeOf(one) - placeOf(other));
+    else {
+      shown.sort(
+        (one, other) =>
+          Number(isGrowing(other)) - Number(isGrowing(one)) || byUrgency(one.queue, other.queue),
+      );
+    }
+    this.#shown = new Map(shown.map((each) => [each.queue.key, each]));
+    shown.forEach(paint);
     placeRows(
-      byId('tbody', 'queues'),
-      sorted.map(({ row }) => row),
+      body,
+      shown.map(({ row }) => row),
     );
-    byId('section', 'queues-panel').hidden = sorted.length === 0;
+    byId('section', 'queues-panel').hidden = shown.length === 0;
   }
 
-  #withSample({ key, length }: QueueLength, label: string): ShownQueue {
+  #withSample(queue: Queue, label: string): ShownQueue {
     const timeMs = Date.now();
-    const known = this.#shown.get(key);
+    const known = this.#shown.get(queue.key);
     const earlier = known?.samples.filter((sample) => sample.timeMs > timeMs - SPAN_MS) ?? [];
-    const samples = [...earlier, { timeMs, length }];
-    const row = known?.label === label ? known.row : this.#createRow(key, label);
-    return { key, label, samples, trend: trendOf(samples), row };
+    const samples = [...earlier, { timeMs, length: backlogOf(queue) ?? queue.length }];
+    const row = known?.label === label ? known.row : this.#createRow(queue.key, label);
+    return { queue, label, samples, trend: trendOf(samples), row };
   }
 
   #createRow(key: string, label: string): HTMLTableRowElement {
@@ -95,15 +107,52 @@ export class QueuesView {
     chart.ariaHidden = 'true';
     chart.append(document.createElementNS(SVG, 'polyline'));
     const name = shortLink({ name: key, label }, addressOfKey(key), () => this.#open(key));
-    return element('tr', {}, ...[name, '', chart, ''].map((content) => element('td', {}, content)));
+    const cells = ['', chart, '', '', '', ''].map((content) => element('td', {}, content));
+    return element('tr', {}, element('td', {}, name, element('small', {})), ...cells);
   }
 }
 
-function paint({ row, samples, trend }: ShownQueue): void {
-  row.className = trend?.direction ?? '';
-  say(row.cells[1]!, digits(samples.at(-1)!.length));
+function remarkOn(answers: readonly QueuesDocument[]): string {
+  if (answers.some(({ isSearching }) => isSearching)) return 'The node is looking for more.';
+  const isOnReplica = answers.some(({ queues }) => queues.some(({ traffic }) => traffic === undefined));
+  return isOnReplica
+    ? "The primary's console also shows what enters and leaves, and how many workers wait."
+    : '';
+}
+
+/** Only the primary can tell a sorted set of waiting jobs from one of finished jobs. */
+function hasBacklog(queue: Queue): boolean {
+  return backlogOf(queue) !== undefined && (queue.type !== 'zset' || queue.traffic !== undefined);
+}
+
+function isGrowing({ queue, trend }: ShownQueue): boolean {
+  return hasBacklog(queue) && trend?.direction === 'growing';
+}
+
+function paint(shown: ShownQueue): void {
+  const { queue, row, samples, trend } = shown;
+  const { length, groups = [], traffic } = queue;
+  const isOnlyLog = queue.type === 'stream' && groups.length === 0;
+  const isStanding = isGrowing(shown) && isStuck(queue);
+  row.className = hasBacklog(queue) ? (trend?.direction ?? '') : 'record';
+  row.classList.toggle('stuck', isStanding);
+  row.querySelector('small')!.textContent = groups
+    .map(
+      ({ name, lag, pendingCount }) =>
+        `${visible(name)}: lag ${digits(lag)}, ${digits(pendingCount)} pending`,
+    )
+    .join('\n');
+  say(row.cells[1]!, digits(length));
   row.querySelector('polyline')!.setAttribute('points', pointsOf(samples));
-  say(row.cells[3]!, describe(trend));
+  say(row.cells[3]!, isStanding ? 'stuck' : describe(trend));
+  const figures = [
+    traffic?.lastMinute.entered,
+    isOnlyLog ? undefined : traffic?.lastMinute.left,
+    traffic?.waitingCount,
+  ];
+  for (const [index, figure] of figures.entries()) {
+    say(row.cells[4 + index]!, figure === undefined ? '–' : digits(figure));
+  }
 }
 
 /** Fits the samples into a square with sides of 1. */

@@ -4,6 +4,7 @@ import { TableExports, type TableExportsOptions } from './export/table-exports.t
 import { FillReads, type FillReadsHost } from './fill-reads.ts';
 import { Imports } from './import/imports.ts';
 import { type PastHost, PastService } from './past-service.ts';
+import { QueueService } from './queue-service.ts';
 import { type ReadHost, ReadService } from './read-service.ts';
 import { type WatchHost, Watches } from './watch/watches.ts';
 import { type RoutingHost, WriteRouter } from './write-router.ts';
@@ -29,13 +30,15 @@ export interface DataServices {
   readonly watches: Watches;
   readonly imports: Imports;
   readonly past: PastService;
+  readonly queues: QueueService;
 }
 
 export function createDataServices(host: DataHost, exports: TableExportsOptions): DataServices {
   const awaited = new AwaitedPositions(host);
   const reads = new ReadService(host, awaited, new TableExports(exports));
   const routing = new WriteRouter(host, awaited);
-  const writes = new WriteService(host, routing, reads);
+  const queues = new QueueService(host, reads);
+  const writes = new WriteService(host, routing, reads, queues.activity);
   return {
     reads,
     fills: new FillReads(host, reads, routing),
@@ -44,5 +47,6 @@ export function createDataServices(host: DataHost, exports: TableExportsOptions)
     watches: new Watches(host, reads),
     imports: new Imports({ reads, writes }, host.clock),
     past: new PastService(host, writes),
+    queues,
   };
 }

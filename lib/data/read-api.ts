@@ -3,7 +3,6 @@ import type { CollectionPage, CollectionRequest } from '../protocol/collection-d
 import type { KeyDetail, KeyRange, PageRange } from '../protocol/key-range.ts';
 import type { Position } from '../protocol/position.ts';
 import type { RowContent } from '../protocol/row.ts';
-import type { QueuesDocument } from '../protocol/queues-document.ts';
 import type { ValueSummary } from '../protocol/value-summary.ts';
 import type { Value } from '../protocol/value.ts';
 import type { HotReads } from '../storage/hot-reads.ts';
@@ -50,12 +49,6 @@ export interface Reads {
    * @throws ShiplogError `overloaded`, or with the codes of `listKeys`; the signal's reason.
    */
   measureUsage(request: UsageRequest, signal: AbortSignal): Promise<UsageDocument>;
-
-  /**
-   * Returns the lengths of the job queues that this node has found under a prefix so far.
-   * @throws ShiplogError `not-ready`, `disk-full` or `store-failed`.
-   */
-  measureQueues(prefix: string): QueuesDocument;
 
   /**
    * Opens a copy of the table. The copy includes at least every write that clients can already read on this

@@ -7,7 +7,6 @@ import { LIMITS } from '../base/limits.ts';
 import { type ClockCorrections, withShownDeadline } from '../protocol/clock-correction.ts';
 import type { CollectionRequest } from '../protocol/collection-document.ts';
 import { POSITION_ZERO, type Position, formatPosition } from '../protocol/position.ts';
-import type { QueuesDocument } from '../protocol/queues-document.ts';
 import type { KeyedRow, RowContent, StoredRow } from '../protocol/row.ts';
 import { WRITE_KINDS } from '../protocol/write-level.ts';
 import { type Clock, type Deadline, deadlineAfter } from '../env/time/clock.ts';
@@ -28,7 +27,6 @@ import type {
   ShownRange,
   TableExport,
 } from './read-api.ts';
-import { QueueCensus } from './keys/queue-census.ts';
 import { UsageScans } from './keys/usage-scans.ts';
 import type { UsageDocument, UsageRequest } from '../protocol/usage-document.ts';
 
@@ -43,14 +41,12 @@ export class ReadService implements Reads {
   readonly #awaited: AwaitedPositions;
   readonly #exports: TableExports;
   readonly #usageScans: UsageScans;
-  readonly #queues: QueueCensus;
 
   constructor(host: ReadHost, awaited: AwaitedPositions, exports: TableExports) {
     this.#host = host;
     this.#awaited = awaited;
     this.#exports = exports;
     this.#usageScans = new UsageScans(host);
-    this.#queues = new QueueCensus(host.clock);
   }
 
   read(key: string): ReadResult | undefined {
@@ -105,10 +101,6 @@ export class ReadService implements Reads {
   async measureUsage(request: UsageRequest, signal: AbortSignal): Promise<UsageDocument> {
     await this.appliedEngine();
     return this.#usageScans.run(request, signal);
-  }
-
-  measureQueues(prefix: string): QueuesDocument {
-    return this.#queues.measure(this.#host.readableEngine(), prefix);
   }
 
   /**

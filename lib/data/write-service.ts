@@ -47,6 +47,7 @@ import type { RecallWait } from '../write/loans/recall-gate.ts';
 import type { PageHold } from '../write/pages/page-keeper.ts';
 import type { Environment } from '../env/environment.ts';
 import { Turns } from '../write/turns/turns.ts';
+import type { QueueActivity } from './queues/queue-activity.ts';
 import type { RedisCalls, RedisHost } from './redis/redis-calls.ts';
 import type { EngineSource } from './engine-source.ts';
 import { listedOf } from './keys/key-listing.ts';
@@ -114,9 +115,16 @@ export class WriteService implements Writes {
   readonly #reads: Pick<ReadService, 'appliedEngine'>;
   readonly #turnTaking: TurnTaking;
   readonly #turns: Turns;
+  readonly #queueActivity: QueueActivity;
   #redisCalls: Promise<RedisCalls> | undefined;
 
-  constructor(host: WriteHost, role: RoleSettling, reads: Pick<ReadService, 'appliedEngine' | 'read'>) {
+  constructor(
+    host: WriteHost,
+    role: RoleSettling,
+    reads: Pick<ReadService, 'appliedEngine' | 'read'>,
+    queueActivity: QueueActivity,
+  ) {
+    this.#queueActivity = queueActivity;
     this.#host = host;
     this.#role = role;
     this.#reads = reads;
@@ -394,6 +402,7 @@ export class WriteService implements Writes {
       logger,
       metrics,
       turns: this.#turns,
+      queueActivity: this.#queueActivity,
       writable: (operations) => this.#writable(operations, undefined),
       admit: (durability) => void this.#admitSynced(durability),
       allowsGroups: () => this.#host.isSupported('groups'),

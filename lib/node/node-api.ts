@@ -12,6 +12,7 @@ import type { ExecuteWrite } from '../cluster/forwarding/forwarded-write.ts';
 import type { StepReadsApi } from '../cluster/step/step-reads-api.ts';
 import type { NodeImports } from '../data/import/import-api.ts';
 import type { NodePast } from '../data/past/past-api.ts';
+import type { QueueService } from '../data/queue-service.ts';
 import type { Reads, ShownFills } from '../data/read-api.ts';
 import type { NodeWatches } from '../data/watch/watch-api.ts';
 import type { WriteRouting, Writes } from '../data/write-api.ts';
@@ -30,6 +31,7 @@ export interface NodeApi {
   readonly routing: WriteRouting;
   readonly imports: NodeImports;
   readonly past: NodePast;
+  readonly queues: Pick<QueueService, 'measure' | 'measureSites' | 'noteSite'>;
   readonly peers: PeerApi;
   readonly admin: AdminApi;
   readonly report: ReportApi;
@@ -118,7 +120,8 @@ export interface ReportApi {
    * @param lagMsMax the lag that is allowed. It defaults to the node's configured limit.
    */
   readiness(lagMsMax?: number): Verdict;
-  metricsText(): Promise<{ readonly contentType: string; readonly text: string }>;
+  /** @param mayReadKeys if this is false, job queues have numbers instead of their names, unless an option allows those. */
+  metricsText(mayReadKeys: boolean): Promise<{ readonly contentType: string; readonly text: string }>;
 }
 
 export interface Verdict {

@@ -57,6 +57,8 @@ export interface LiveNodeOptions {
   readonly ackMinimum: AckLevel;
   /** If false, this node leaves all Redis commands to the gateways. Default: true. */
   readonly runsRedisCommands?: boolean;
+  /** If true, the metrics name job queues even to a monitor's token. Default: false. */
+  readonly showsQueueNames?: boolean;
   /** The quotas of the access tokens. Default: none. */
   readonly quotas?: readonly Quota[];
   /** The prefixes under which the primary evicts keys. Default: none. */

@@ -1,5 +1,5 @@
 /** Produces a node's status for operators, its health for load balancers, and its gauges for Prometheus. */
-import { messageOf } from '../base/errors.ts';
+import { isShiplogError, messageOf } from '../base/errors.ts';
 import type { Arbitration } from '../cluster/arbitration/arbitration.ts';
 import type { DataReplacement } from '../cluster/bootstrap/data-replacement.ts';
 import type { Failover } from '../cluster/failover/failover.ts';
@@ -13,6 +13,7 @@ import type { Role } from '../cluster/role.ts';
 import type { SalvageKeeper } from '../cluster/salvage/salvage-keeper.ts';
 import type { StepReads } from '../cluster/step/step-reads.ts';
 import { KeyCensus } from '../data/keys/key-census.ts';
+import type { QueueService } from '../data/queue-service.ts';
 import type { FollowerGauges, NodeGauges } from '../env/observe/metrics.ts';
 import { sleep } from '../env/time/clock.ts';
 import type { CheckSource } from '../protocol/check-document.ts';
@@ -21,6 +22,7 @@ import { EpochHistory } from '../protocol/epoch-history.ts';
 import { judgeFormats } from '../protocol/format-gate.ts';
 import type { FormatsStatus } from '../protocol/formats-document.ts';
 import { POSITION_ZERO, epochTagOf, formatPosition } from '../protocol/position.ts';
+import type { Queue } from '../protocol/queues-document.ts';
 import type {
   DiskStatus,
   FollowerStatus,
@@ -37,8 +39,11 @@ import { keepsStep } from '../write/acknowledgements.ts';
 import type { GenerationSlot } from './generation-slot.ts';
 import type { Verdict } from './node-api.ts';
 import type { LiveNodeOptions, NodeOptions } from './node-options.ts';
+import { QueueReadings } from './queue-readings.ts';
 
 const DISK_WAIT_MS = 200;
+/** The lag of a consumer group may need pages from the disk. */
+const QUEUES_WAIT_MS = 2_000;
 
 export interface NodeReportOptions {
   readonly node: NodeOptions;
@@ -59,6 +64,7 @@ export interface NodeReportOptions {
   readonly failover: Pick<Failover, 'failureReason'>;
   readonly arbitration: Pick<Arbitration, 'status'> | undefined;
   readonly snapshots: Pick<SnapshotService, 'tasks'>;
+  readonly queues: Pick<QueueService, 'measureSites'>;
   /** Returns the parts that contribute checks. A part that this node lacks at the moment is undefined. */
   readonly checkSources: () => readonly (CheckSource | undefined)[];
 }
@@ -67,6 +73,7 @@ export class NodeReport {
   readonly #options: NodeReportOptions;
   readonly #startedMs: number;
   readonly #census: KeyCensus;
+  readonly #queueReadings = new QueueReadings();
   /** The free disk space as last reported by the file system, or null if it is unknown. */
   #freeBytes: number | null = null;
 
@@ -314,13 +321,26 @@ export class NodeReport {
 
   // ——— metrics ———
 
-  async metricsText(): Promise<{ contentType: string; text: string }> {
+  async metricsText(mayReadKeys: boolean): Promise<{ contentType: string; text: string }> {
     const { metrics, environment } = this.#options.node;
     await Promise.race([
       Promise.all([this.freshStatus(), this.#census.refresh(this.#options.generation.engine)]),
       sleep(environment.clock, DISK_WAIT_MS),
     ]);
-    return { contentType: metrics.contentType, text: await metrics.text() };
+    const queues = await Promise.race([this.#queues(), sleep(environment.clock, QUEUES_WAIT_MS)]);
+    const showsNames = mayReadKeys || this.#options.live().showsQueueNames === true;
+    const readings = this.#queueReadings.of(queues ?? [], showsNames);
+    return { contentType: metrics.contentType, text: await metrics.text(readings) };
+  }
+
+  /** A node that can't read its table still has its other metrics, which say why. */
+  async #queues(): Promise<readonly Queue[]> {
+    try {
+      return this.role === 'primary' ? (await this.#options.queues.measureSites()).queues : [];
+    } catch (error) {
+      if (isShiplogError(error)) return [];
+      throw error;
+    }
   }
 
   #gauges(): NodeGauges {

@@ -64,6 +64,7 @@ export class Node implements NodeApi {
   readonly routing: NodeApi['routing'];
   readonly imports: NodeApi['imports'];
   readonly past: NodeApi['past'];
+  readonly queues: NodeApi['queues'];
   readonly peers: PeerApi;
   readonly admin: AdminApi;
   readonly report: NodeReport;
@@ -169,6 +170,7 @@ export class Node implements NodeApi {
     this.routing = this.#data.routing;
     this.imports = this.#data.imports;
     this.past = this.#data.past;
+    this.queues = this.#data.queues;
     this.peers = new PeerService({
       role,
       generation,
@@ -241,6 +243,7 @@ export class Node implements NodeApi {
       failover,
       arbitration,
       snapshots: this.#snapshots,
+      queues: this.#data.queues,
       time: this.#cluster.time,
       checkSources: () => [
         // The status lists the checks in this order.

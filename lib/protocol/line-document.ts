@@ -22,6 +22,8 @@ export interface LinePoll {
   readonly places: readonly PlaceDocument[];
   /** The ids of the places that have to end. */
   readonly withdrawals: readonly string[];
+  /** These places stand for further blocked commands, which have none of their own. Only the figures of queues use this. */
+  readonly crowds?: readonly { readonly id: string; readonly count: number }[];
 }
 
 export interface PlaceDocument {

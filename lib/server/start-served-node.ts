@@ -223,5 +223,6 @@ function liveOptions(config: Config): LiveNodeOptions {
     ackMinimum,
     bounds,
     runsRedisCommands: config.runRedisCommands,
+    showsQueueNames: config.showQueueNames,
   };
 }

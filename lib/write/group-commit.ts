@@ -344,7 +344,7 @@ export class GroupCommit {
     return this.#committing?.tidyHeads.get(lastLsn);
   }
 
-  /** Returns true if a fill among these keys, or any fill, has its answer and is not visible yet. */
+  /** Returns true if reads do not show a fill yet that its client has been told of. With `read`, only fills of those keys count. */
   hasUnshownFill(read?: ReadKeys): boolean {
     return this.#unshownFills.has(read);
   }

@@ -208,6 +208,21 @@ describe('a Redis collection in the console', () => {
     expect(await redis.hgetall('reached')).to.deep.equal({ plan: '{}', last: '1' });
   });
 
+  it('adds to a list that workers keep changing, and to one that they have emptied', async () => {
+    await redis.rpush('moving', 'job');
+    await open('moving');
+    await page.route('**/redis*', async (route) => {
+      await redis.rpush('moving', 'other');
+      await route.continue();
+    });
+    await add({ Item: 'by hand' }, 'Add at the tail');
+    await page.unroute('**/redis*');
+    expect(await redis.lrange('moving', 0, -1)).to.deep.equal(['job', 'other', 'by hand']);
+    await redis.del('moving');
+    await add({ Item: 'again' }, 'Add at the tail');
+    expect(await redis.lrange('moving', 0, -1)).to.deep.equal(['again']);
+  });
+
   it('says that a queue is gone if a worker empties it while it loads', async () => {
     await redis.rpush('brief', 'job');
     await page.route(

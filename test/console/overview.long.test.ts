@@ -144,7 +144,7 @@ describe("the console's overview of Redis data", () => {
     await eventually(async () => {
       await shop.call('rpush', `work:${MARKUP}`, 'job'.repeat(50));
       await pause(100);
-      return page.locator('#queues tr:first-child', { hasText: /work:<img.+\+[\d,]+\/min/ }).isVisible();
+      return page.locator('#queues tr:first-child', { hasText: /work:<img.+stuck/ }).isVisible();
     }, 60_000);
     await page.getByRole('row', { name: 'redis/0/user:mail 1,200 steady' }).waitFor();
     // The pages of the long lists are no queues.

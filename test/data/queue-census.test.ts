@@ -30,8 +30,8 @@ describe('the census of queues', () => {
     await cluster.clock.advance(100);
   };
   async function lengths(prefix: string, { node } = primary): Promise<readonly string[]> {
-    await cluster.clock.untilTrue(() => !node.reads.measureQueues(prefix).isSearching);
-    return node.reads.measureQueues(prefix).queues.map(({ key, length }) => `${key} ${length}`);
+    while ((await node.queues.measure(prefix)).isSearching) await cluster.clock.advance(10);
+    return (await node.queues.measure(prefix)).queues.map(({ key, length }) => `${key} ${length}`);
   }
   /** None of these keys is a queue under `a/`. */
   const others = (name: string): readonly DataOperation[] => [
@@ -74,7 +74,7 @@ describe('the census of queues', () => {
     await lengths('a/');
     await cluster.clock.advance(600_000);
     await write(put('a/jobs', valueOf('list', 1)));
-    expect(primary.node.reads.measureQueues('a/')).to.deep.equal({ queues: [], isSearching: true });
+    expect(await primary.node.queues.measure('a/')).to.deep.equal({ queues: [], isSearching: true });
     expect(await lengths('a/')).to.deep.equal(['a/jobs 1']);
   });
 });

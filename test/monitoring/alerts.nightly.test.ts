@@ -6,6 +6,8 @@ import Sqlite from 'better-sqlite3';
 import { expect } from 'chai';
 import dashboard from '../../config/grafana/shiplog.json' with { type: 'json' };
 import { MIB } from '../../lib/base/limits.ts';
+import { spawnGateway } from '../redis/gateway-process.ts';
+import { Wire } from '../redis/wire.ts';
 import { type Flags, type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 import { requires } from '../support/requires.ts';
 import { TestCa } from '../support/test-ca.ts';
@@ -96,16 +98,31 @@ describe('Prometheus, with our configuration and real nodes', () => {
     await cluster.inStep();
   }
 
+  /** Jobs pass through a list and a consumer group, while a worker waits for another list. */
+  async function whileQueuesRun(work: () => Promise<void>): Promise<void> {
+    const tokenFile = join(cluster.directory, 'admin.token');
+    await writeFile(tokenFile, secretOf('admin'));
+    await using gateway = await spawnGateway([a, b], '--token-file', tokenFile, '--ca-file', ca.certFile);
+    using sender = new Wire(gateway.port);
+    using worker = new Wire(gateway.port);
+    worker.socket.write('BRPOP idle 0\r\n');
+    await sender.call('xgroup', 'create', 'mail', 'senders', '$', 'mkstream');
+    const sending = setInterval(() => sender.socket.write('LPUSH jobs a b\r\nRPOP jobs\r\n'), 200);
+    await work().finally(() => clearInterval(sending));
+  }
+
   it('has data for every panel of the dashboard', async () => {
     // The failover panel needs an arbiter, and an obstacle: here a pause.
     await restartBoth({ arbiter: `file://${cluster.directory}/arbiter` });
     await prometheus!.until('shiplog_failover_holders == 2');
     expect(await a.request('POST', '/admin/failover/pause')).to.include({ status: 200 });
-    const queries = dashboard.panels.flatMap(({ targets }) => targets.map(({ expr }) => expr));
+    const queries = dashboard.panels.flatMap(({ targets = [] }) => targets.map(({ expr }) => expr));
     expect(queries).to.have.length.above(10);
-    for (const query of queries) {
-      await prometheus!.until(query.replaceAll('$job', 'shiplog').replaceAll('$__rate_interval', '1m'));
-    }
+    await whileQueuesRun(async () => {
+      for (const query of queries) {
+        await prometheus!.until(query.replaceAll('$job', 'shiplog').replaceAll('$__rate_interval', '1m'));
+      }
+    });
     await restartBoth();
   });
 

@@ -1,4 +1,5 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
+import { takesWrites } from '../../client/admin/find-primary.ts';
 import { ShiplogClient } from '../../client/admin/shiplog-client.ts';
 import type { CommandContext } from '../command-context.ts';
 import { URLS_ARGUMENT, urlsIn, withNodeOptions } from '../arguments/common-options.ts';
@@ -6,6 +7,7 @@ import { defaultUrl, nodeTransport } from '../connection/node-client.ts';
 import { reasonToWithholdToken } from '../connection/withheld-token.ts';
 import { CHECKS_HEADING, checkRow } from '../status/check-remarks.ts';
 import { ClusterChecks } from '../status/cluster-checks.ts';
+import { QUEUE_HEADING, queueRow, remarksOnQueues } from '../status/queue-table.ts';
 import { SlowNodes } from '../status/slow-nodes.ts';
 import { StatusReport } from '../status/status-report.ts';
 import {
@@ -15,6 +17,14 @@ import {
   lacksAccess,
 } from '../status/status-survey.ts';
 import { LiveStatus } from '../status/live-status.ts';
+
+interface StatusFlags {
+  readonly url?: string;
+  readonly check?: boolean;
+  readonly queues?: boolean;
+  readonly json?: boolean;
+  readonly watch?: number | true;
+}
 
 const WATCH_INTERVAL_MS = 1_000;
 /**
@@ -42,6 +52,9 @@ export function addStatusCommand(program: Command, context: CommandContext): voi
         'watch',
       ),
     )
+    .addOption(
+      new Option('--queues', 'list only the job queues of the Redis gateways').conflicts(['watch', 'check']),
+    )
     .addHelpText(
       'after',
       `
@@ -52,11 +65,16 @@ Columns:
   lag        how far a replica is behind; "in step" means that writes wait for this replica
   followers  how many of the node's replicas are connected
 
+Columns of job queues, which need a token that may read all keys:
+  in/min, out/min  how many jobs have entered and left in the last minute
+  workers          how many blocked commands wait for the queue
+
 Examples:
   $ shiplog status
   $ shiplog status http://10.0.0.1:4455
   $ shiplog status http://10.0.0.1:4455 http://10.0.0.2:4455
   $ shiplog status --check
+  $ shiplog status --queues
   $ shiplog status --watch
   $ shiplog status http://10.0.0.1:4455 --watch 5 >> status.log
   $ shiplog status --json | jq '.[].status.positions.visible'
@@ -69,35 +87,48 @@ Exit code 77: a node rejected the access token, or requires a client certificate
 Exit code 1: with --check, a health check failed.
 Exit code 9: with --check, a health check is pending, or a member's checks are unknown.`,
     )
-    .action(
-      async (
-        named: string[],
-        { url, json, watch, check }: { url?: string; check?: boolean; json?: boolean; watch?: number | true },
-      ) => {
-        const urls = [...new Set(url === undefined ? named : [url, ...named])];
-        const asJson = json === true;
-        if (watch !== undefined) {
-          return new LiveStatus(context, {
-            survey: quickSurvey(context, urls),
-            intervalMs: watch === true ? WATCH_INTERVAL_MS : watch,
-            isWhole: urls.length <= 1,
-            asJson,
-          }).run();
-        }
-        const report = new StatusReport(context);
-        const nodes = new SlowNodes(context, (known, slowUrls) => {
-          if (!asJson && check !== true) report.showKnown(known, slowUrls);
-        });
-        const answers = await survey(context, urls, nodes);
-        const checks = new ClusterChecks(answers);
-        if (check === true && !asJson) context.terminal.table(CHECKS_HEADING, checks.all.map(checkRow));
-        if (asJson) context.terminal.json(answers);
-        else report.show(answers, urls.length <= 1);
-        if (answers.some(lacksAccess)) context.exitWith('noPermission');
-        else if (answers.some(({ status }) => status === null)) context.exitWith('unreachable');
-        else if (check === true) exitByVerdict(context, checks);
-      },
-    );
+    .action(async (named: string[], { url, json, watch, check, queues }: StatusFlags) => {
+      const urls = [...new Set(url === undefined ? named : [url, ...named])];
+      const asJson = json === true;
+      if (watch !== undefined) {
+        return new LiveStatus(context, {
+          survey: quickSurvey(context, urls, { asksForQueues: true }),
+          intervalMs: watch === true ? WATCH_INTERVAL_MS : watch,
+          isWhole: urls.length <= 1,
+          asJson,
+        }).run();
+      }
+      if (queues === true) return showQueues(context, urls, asJson);
+      const report = new StatusReport(context);
+      const nodes = new SlowNodes(context, (known, slowUrls) => {
+        if (!asJson && check !== true) report.showKnown(known, slowUrls);
+      });
+      const answers = await survey(context, urls, nodes, { asksForQueues: true });
+      const checks = new ClusterChecks(answers);
+      if (check === true && !asJson) context.terminal.table(CHECKS_HEADING, checks.all.map(checkRow));
+      if (asJson) context.terminal.json(answers);
+      else report.show(answers, urls.length <= 1);
+      if (answers.some(lacksAccess)) context.exitWith('noPermission');
+      else if (answers.some(({ status }) => status === null)) context.exitWith('unreachable');
+      else if (check === true) exitByVerdict(context, checks);
+    });
+}
+
+async function showQueues(context: CommandContext, urls: readonly string[], asJson: boolean): Promise<void> {
+  const nodes = new SlowNodes(context, () => {});
+  const answers = await survey(context, urls, nodes, { asksForQueues: false });
+  const primary = answers.find(({ status }) => status !== null && takesWrites(status));
+  if (primary === undefined) {
+    context.terminal.fail('no primary has answered, and only it knows the queues: run shiplog status');
+    return context.exitWith(answers.some(lacksAccess) ? 'noPermission' : 'unreachable');
+  }
+  const { queues, isSearching } = await nodes.clientAt(primary.url).queues();
+  if (asJson) context.terminal.json(queues);
+  else context.terminal.table(QUEUE_HEADING, queues.map(queueRow));
+  for (const remark of remarksOnQueues([{ ...primary, queues }])) context.terminal.warn(remark);
+  if (isSearching) {
+    context.terminal.note('The primary is still looking for idle queues. Ask again for those.');
+  }
 }
 
 function exitByVerdict(context: CommandContext, { verdict }: ClusterChecks): void {
@@ -111,20 +142,25 @@ async function survey(
   context: CommandContext,
   urls: readonly string[],
   nodes: SlowNodes,
+  options: Pick<StatusSurveyOptions, 'asksForQueues'>,
 ): Promise<readonly NodeAnswer[]> {
   // If the user named no node, check that the default node is up. If it is down, this call throws, and the
   // error message explains how to start or name a node.
   const scope = scopeOf(context, urls);
   if (urls.length === 0 && scope.urls.length === 1) await nodes.clientAt(scope.urls[0]!).status();
-  return new StatusSurvey({ clientAt: (url) => nodes.clientAt(url), ...scope }).ask();
+  return new StatusSurvey({ clientAt: (url) => nodes.clientAt(url), ...scope, ...options }).ask();
 }
 
-export function quickSurvey(context: CommandContext, urls: readonly string[]): StatusSurvey {
+export function quickSurvey(
+  context: CommandContext,
+  urls: readonly string[],
+  options: Pick<StatusSurveyOptions, 'asksForQueues'> = {},
+): StatusSurvey {
   const transport = nodeTransport(context);
   const { clock } = context.environment;
   const clientAt = (url: string): ShiplogClient =>
     new ShiplogClient({ transport, clock, url, timeoutMs: WATCH_TIMEOUT_MS });
-  return new StatusSurvey({ clientAt, ...scopeOf(context, urls) });
+  return new StatusSurvey({ clientAt, ...scopeOf(context, urls), ...options });
 }
 
 function scopeOf(context: CommandContext, urls: readonly string[]): Omit<StatusSurveyOptions, 'clientAt'> {

@@ -8,6 +8,7 @@ import { printable } from '../../env/observe/printable.ts';
 import type { CommandContext } from '../command-context.ts';
 import { sparkline } from '../terminal/sparkline.ts';
 import { remarksOnChecks } from './check-remarks.ts';
+import { QUEUE_HEADING, remarksOnQueues, summaryOfQueues } from './queue-table.ts';
 import type { NodeAnswer, StatusSurvey } from './status-survey.ts';
 import { STATUS_HEADING, STATUS_SPARE, remarksOn, statusRow } from './status-table.ts';
 import { readableDuration } from '../../base/readable-units.ts';
@@ -80,12 +81,18 @@ export class LiveStatus {
       [...STATUS_SPARE, 'role'],
     );
     const { warnings, assurances, bounds } = remarksOnChecks(answers);
-    const remarks = [...remarksOn(answers, this.#options.isWhole), ...bounds, ...warnings, ...assurances].map(
-      printable,
-    );
+    const remarks = [
+      ...remarksOn(answers, this.#options.isWhole),
+      ...remarksOnQueues(answers),
+      ...bounds,
+      ...warnings,
+      ...assurances,
+    ].map(printable);
+    const { rows } = summaryOfQueues(answers);
     return [
       `${this.#time()}, every ${readableDuration(this.#options.intervalMs)}; Ctrl-C ends`,
       table.trimEnd(),
+      ...(rows.length > 0 ? [terminal.tableText(QUEUE_HEADING, rows).trimEnd()] : []),
       ...remarks,
     ].join('\n');
   }
@@ -111,7 +118,12 @@ export class LiveStatus {
     terminal.write([...heading, ...lines].map((row) => `${row.map(printable).join('\t')}\n`).join(''));
     // The archive's summary is left out: it changes with every refresh, and would repeat all remarks.
     const { warnings, assurances } = remarksOnChecks(answers, ['failover']);
-    const remarks = [...remarksOn(answers, this.#options.isWhole), ...warnings, ...assurances];
+    const remarks = [
+      ...remarksOn(answers, this.#options.isWhole),
+      ...remarksOnQueues(answers),
+      ...warnings,
+      ...assurances,
+    ];
     // Print the remarks only if they have changed since the last refresh.
     if (remarks.join('\n') !== this.#lastRemarks) for (const remark of remarks) terminal.warn(remark);
     this.#lastRemarks = remarks.join('\n');

@@ -1,6 +1,7 @@
 import { printable } from '../../env/observe/printable.ts';
 import type { CommandContext } from '../command-context.ts';
 import { remarksOnChecks } from './check-remarks.ts';
+import { QUEUE_HEADING, remarksOnQueues, summaryOfQueues } from './queue-table.ts';
 import type { NodeAnswer } from './status-survey.ts';
 import { STATUS_HEADING, STATUS_SPARE, remarksOn, statusRow } from './status-table.ts';
 import type { Terminal } from '../terminal/terminal.ts';
@@ -34,10 +35,22 @@ export class StatusReport {
    */
   show(answers: readonly NodeAnswer[], isWhole: boolean): void {
     this.#showRowsAndRemarks(answers, isWhole);
+    this.#showQueues(answers);
     const { warnings, assurances, bounds } = remarksOnChecks(answers);
     for (const line of bounds) this.#terminal.note(printable(line));
     for (const line of warnings) this.#terminal.warn(line);
     for (const line of assurances) this.#terminal.success(line);
+  }
+
+  /** Piped output has exactly one row for each node, so the queues then go with the remarks. */
+  #showQueues(answers: readonly NodeAnswer[]): void {
+    const terminal = this.#terminal;
+    const { rows, hints } = summaryOfQueues(answers);
+    if (rows.length === 0) return;
+    if (terminal.isInteractive) terminal.table(QUEUE_HEADING, rows);
+    else terminal.note(terminal.tableText(QUEUE_HEADING, rows).trimEnd());
+    for (const hint of hints) terminal.note(hint);
+    for (const remark of remarksOnQueues(answers)) terminal.warn(remark);
   }
 
   #showRowsAndRemarks(answers: readonly NodeAnswer[], isWhole: boolean): void {

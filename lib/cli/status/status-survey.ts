@@ -3,8 +3,10 @@
  * did not answer, so that they can be listed too.
  */
 import { type ErrorCode, isShiplogError, messageOf } from '../../base/errors.ts';
+import { takesWrites } from '../../client/admin/find-primary.ts';
 import type { StatusDocument } from '../../client/admin/status-document.ts';
 import type { ShiplogClient } from '../../client/admin/shiplog-client.ts';
+import type { Queue } from '../../protocol/queues-document.ts';
 
 export interface NodeAnswer {
   readonly url: string;
@@ -13,6 +15,8 @@ export interface NodeAnswer {
   readonly error?: string;
   /** The error code, if the node itself refused the request, or the token was withheld from it. */
   readonly code?: ErrorCode;
+  /** The primary has its job queues here, if the survey asks for them, and its token may read all keys. */
+  readonly queues?: readonly Queue[];
 }
 
 export interface StatusSurveyOptions {
@@ -21,6 +25,7 @@ export interface StatusSurveyOptions {
   readonly urls: readonly string[];
   /** If true, the survey also asks every cluster member that is listed in a status response. */
   readonly followsMembers: boolean;
+  readonly asksForQueues?: boolean;
   /** Says why a node must not get the user's token. The survey does not ask such a node. */
   readonly reasonToWithholdToken?: (url: string) => string | undefined;
 }
@@ -49,12 +54,28 @@ export class StatusSurvey {
    * named on the command line. If no node answers in a round, the previous list is kept.
    */
   #memberUrls: readonly string[] = [];
+  /** True once the primary has refused the token for its queues. Each further request would fill its log. */
+  #isDeniedQueues = false;
 
   constructor(options: StatusSurveyOptions) {
     this.#options = options;
   }
 
   async ask(): Promise<readonly NodeAnswer[]> {
+    const answers = await this.#askForStatuses();
+    const primary = answers.find(({ status }) => status !== null && takesWrites(status));
+    if (primary === undefined || this.#options.asksForQueues !== true || this.#isDeniedQueues) return answers;
+    try {
+      const { queues } = await this.#options.clientAt(primary.url).queues();
+      return answers.map((answer) => (answer === primary ? { ...answer, queues } : answer));
+    } catch (error) {
+      // The status is of use without the queues, which a primary up to release 0.33 does not describe.
+      this.#isDeniedQueues = isShiplogError(error) && error.status === 403;
+      return answers;
+    }
+  }
+
+  async #askForStatuses(): Promise<readonly NodeAnswer[]> {
     const { urls, followsMembers } = this.#options;
     const first = await this.#askAll([...urls, ...this.#memberUrls]);
     if (!followsMembers) return first;

@@ -9,6 +9,7 @@ import type { AckLevel } from '../../protocol/ack-level.ts';
 import type { FailoverPauseOutcome } from '../../protocol/failover-document.ts';
 import type { PromoteEvent, PromoteOptions } from '../../protocol/promotion-document.ts';
 import type { UsageDocument, UsageRequest } from '../../protocol/usage-document.ts';
+import type { QueuesDocument } from '../../protocol/queues-document.ts';
 import type { TrafficDocument } from '../../protocol/traffic-document.ts';
 import type {
   BatchCheck,
@@ -231,6 +232,13 @@ export class ShiplogClient {
 
   traffic(): Promise<TrafficDocument> {
     return this.#json<TrafficDocument>('/traffic', this.#timeoutMs);
+  }
+
+  /** Describes the job queues of all gateways that use this node. Only the primary knows their traffic. */
+  async queues(): Promise<QueuesDocument> {
+    const document = await this.#json<QueuesDocument>('/queues?sites=true', this.#timeoutMs);
+    if (!Array.isArray(document?.queues)) throw protocolError('the answer does not list the queues');
+    return document;
   }
 
   async status(): Promise<StatusDocument> {

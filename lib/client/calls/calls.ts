@@ -52,8 +52,8 @@ export interface CallRequest extends HttpRequest {
   /** Set this if a proxy or a replica may refuse the route for good. The call then fails at once. */
   readonly mayLackRoute?: true;
   /**
-   * Set this if a node may answer the write without a record, so that another attempt could still be executed. The
-   * function returns the headers that demand a record, or undefined if this result has one.
+   * A node keeps no idempotency record of some answers, so a late first attempt could still run after its retry. Given
+   * such a result, this function returns the headers with which a repeat demands a record. Otherwise it returns undefined.
    */
   readonly headersForRecord?: (result: unknown) => Readonly<Record<string, string>> | undefined;
   /** A write settles earlier writes at its own ack level. */

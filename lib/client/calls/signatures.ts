@@ -159,6 +159,7 @@ export const SINGLE_NODE = {
   resumeFailover: {},
   primaryPosition: {},
   traffic: {},
+  queues: {},
   status: {},
   isHealthy: {},
 } as const satisfies Table;

@@ -57,7 +57,7 @@ export class RedisCalls {
       keysOf: (call) => lines.keysOf(call),
       run: (members, keys) => lines.runRound(members, keys, (calls) => new Round(calls, this.#parts).run()),
     });
-    const lines: Lines = new Lines(clock, this.#rounds, metrics.redisPlaces);
+    const lines: Lines = new Lines(clock, this.#rounds, metrics.redisPlaces, host.queueActivity);
     const placeOf = (write: PlaceWrite, sinceMs: number): Place => this.#placeOf(write, sinceMs);
     this.#polls = new LinePolls({ clock, random, lines, commits: this.#parts.commits, isOpenFor, placeOf });
   }

@@ -8,6 +8,7 @@ import type { Engine } from '../../storage/engine.ts';
 import type { CommitOutcome, OperationsCommit } from '../../write/commit-request.ts';
 import type { Reservation } from '../../write/loans/recall-gate.ts';
 import { checkIsRetry } from '../../write/stored-outcome.ts';
+import type { QueueActivity } from '../queues/queue-activity.ts';
 import type { WriteDurability } from '../write-api.ts';
 import type { WriteTarget } from '../write-target.ts';
 import { Declined, type RedisCall } from './redis-call.ts';
@@ -17,6 +18,7 @@ import { type RoundPlan, noChange } from './round-plan.ts';
 export interface CommitHost {
   readonly clock: Clock;
   readonly metrics: Pick<Metrics, 'redisDeclined'>;
+  readonly queueActivity: QueueActivity;
   /** @throws ShiplogError `not-primary`, or `outdated-member` unless all members know these operations. */
   readonly writable: (operations: readonly RequestedOperation[]) => WriteTarget;
   /** Announces a write. @throws ShiplogError if the cluster has too few replicas for it. */
@@ -65,7 +67,7 @@ export class RoundCommits {
    * @throws Declined; the errors of `Writes.execute`.
    */
   async commit(
-    { write: { grant, durability }, calls, operations, answers, writtenKeys, messageKeys }: RoundPlan,
+    { write: { grant, durability }, calls, operations, answers, writtenKeys, messageKeys, flows }: RoundPlan,
     engine: Engine,
     reservation?: Reservation,
     declined?: DeclineReason,
@@ -106,6 +108,7 @@ export class RoundCommits {
     if (result.outcome === 'precondition-failed') {
       return result.index < 0 ? [] : [operations[result.index]!.operation.key];
     }
+    this.#host.queueActivity.noteFlows(flows);
     const lsn = result.outcome === 'accepted' ? 'fill' : result.endLsn;
     for (const [index, call] of calls.entries()) {
       call.resolve({
@@ -129,6 +132,7 @@ export class RoundCommits {
       answers,
       writtenKeys: [],
       messageKeys: [],
+      flows: [],
     };
     try {
       if (this.replay(call)) return;

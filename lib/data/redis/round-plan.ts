@@ -8,6 +8,7 @@ import type { RedisReply, RedisResults } from '../../protocol/redis-document.ts'
 import type { RequestedOperation } from '../../protocol/requested-operation.ts';
 import { type Value, valueOf } from '../../protocol/value.ts';
 import type { CommitCondition, ConditionalOperation } from '../../write/commit-request.ts';
+import type { KeyFlow } from '../queues/queue-activity.ts';
 import type { RedisWrite } from '../write-api.ts';
 import { REDIS_LIMITS } from './limits.ts';
 import { Declined, type RedisCall } from './redis-call.ts';
@@ -25,6 +26,7 @@ export interface RoundPlan {
   readonly writtenKeys: readonly string[];
   /** The stored keys of the round's messages. They have no rows, so they need no turn. */
   readonly messageKeys: readonly string[];
+  readonly flows: readonly KeyFlow[];
 }
 
 export interface PlannedAnswer {
@@ -65,6 +67,7 @@ export function planRound(calls: readonly RedisCall[], round: EvaluatedRound): R
     answers,
     writtenKeys,
     messageKeys,
+    flows: flowsOf(calls, round),
   };
 }
 
@@ -126,6 +129,21 @@ function answersOf(
 function replyOf(reply: Reply, version: RespVersion): RedisReply {
   if (isErrorReply(reply) || (typeof reply === 'number' && Number.isSafeInteger(reply))) return reply;
   return { encoded: encodeReply(reply, version) };
+}
+
+/** A key with a deadline is no queue. */
+function flowsOf(calls: readonly RedisCall[], { evaluation, rows }: EvaluatedRound): KeyFlow[] {
+  const callOfEach = calls.flatMap((call) => call.transactions.map(() => call));
+  const keyFlows: KeyFlow[] = [];
+  for (const [index, { flows, take }] of evaluation.reports.entries()) {
+    const { layout, write } = callOfEach[index]!;
+    const isByWorker = take === 'taken' || take === 'removed' || write.document.role === 'worker';
+    for (const [key, flow] of flows) {
+      if ((evaluation.writes.get(key) ?? rows.items.get(key))?.deadlineMs !== undefined) continue;
+      keyFlows.push({ ...flow, key: layout.storedKey(key), isByWorker });
+    }
+  }
+  return keyFlows;
 }
 
 /** New pages come before their heads, and the deletes of replaced pages after them. */

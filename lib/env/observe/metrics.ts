@@ -4,6 +4,8 @@
  * Code updates counters and histograms as events happen. One entry in a table below declares each of them.
  * Gauges are read when Prometheus scrapes them, and node-readings.ts names them.
  */
+import type { MetricReading } from './metric-reading.ts';
+
 export interface Counter {
   increment(count?: number): void;
 }
@@ -43,8 +45,8 @@ export interface Metrics extends Instruments {
   readonly redisPlaces: Gauge;
   /** Sets the function that supplies the gauges on each scrape. */
   readGaugesFrom(read: () => NodeGauges): void;
-  /** Returns all metrics in Prometheus' text format. */
-  text(): Promise<string>;
+  /** Returns all metrics in Prometheus' text format, with further readings that depend on the caller. */
+  text(further?: readonly MetricReading[]): Promise<string>;
   readonly contentType: string;
 }
 

@@ -96,9 +96,9 @@ export function createMetrics({ clock, defaultMetrics }: PrometheusMetricsOption
           secondsOf(read()?.getTime()),
         ],
       ]),
-    text: async () => {
+    text: async (further = []) => {
       const readings = [...sources.values()].flatMap((read) => read());
-      return `${await renderReadings(readings)}\n${await histograms.metrics()}`;
+      return `${await renderReadings([...readings, ...further])}\n${await histograms.metrics()}`;
     },
     contentType: METRICS_CONTENT_TYPE,
     close: () => processGauges?.close(),

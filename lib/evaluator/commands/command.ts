@@ -1,5 +1,5 @@
 /** What defines a command, and the parsers of common arguments. */
-import type { MarkedType } from '../../protocol/collection-mark.ts';
+import type { QueueType } from '../../protocol/queues-document.ts';
 import type { Words } from '../resp/words.ts';
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
 import type { View } from '../view/view.ts';
@@ -55,7 +55,7 @@ export interface DataCommand extends CommandSpec {
 /** What gateway and primary have to know of a command that may wait. The command's own `run` never waits, and replies nil. */
 export interface Blocking {
   /** The command waits for a member of this type in one of these keys. */
-  readonly type: MarkedType;
+  readonly type: QueueType;
   readonly keys: Words;
   /** These arguments do the same as the given ones. Commands that differ only in their timeouts may share them. */
   readonly args: Words;

@@ -88,7 +88,8 @@ export function runCommand(view: View, words: Words): Reply {
   if (command.flags.includes('readonly') && !command.flags.includes('script_runner')) {
     for (const key of keysOf(command, words)) view.counts[view.has(key) ? 'hits' : 'misses'] += 1;
   }
-  view.hasPopped ||= isPop(words);
+  view.flows.isPopping = isPop(words);
+  view.hasPopped ||= view.flows.isPopping;
   let reply: Reply;
   try {
     reply = command.run(view, argumentsOf(words), nameOf(words));

@@ -64,6 +64,7 @@ function read(view: View, args: Arguments): Reply {
     group.join(consumer!, nowMsOf(view));
     const entries =
       afterId === undefined ? deliverNew(view, group, query) : deliverAgain(view, group, query, afterId);
+    if (afterId === undefined) view.flows.note(key, 'stream', -entries.length);
     if (entries.length > 0 || afterId !== undefined) found.push([key, entries]);
     save(view, key, group);
   }

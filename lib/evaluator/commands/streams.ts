@@ -71,6 +71,7 @@ function add(view: View, [key, ...words]: Arguments): Reply {
   if (stream.ledger !== undefined) stream.ledger.entriesAdded += 1;
   if (trimming !== undefined) trim(stream, trimming);
   view.saveMembers(key, stream);
+  view.flows.note(key, 'stream', 1);
   return id;
 }
 

@@ -8,6 +8,7 @@ import { dataCommandOf, runCommand } from '../commands/data-commands.ts';
 import { isEval } from '../lua/script-cache.ts';
 import { type Audience, type Counts, type Interpreter, type Rows, View } from '../view/view.ts';
 import { type Bounds, checkBounds, checkFitsBatch, checkReplyBytes } from '../view/bounds.ts';
+import { MemberFlows } from '../view/member-flows.ts';
 import { limitWarning } from './limit-warning.ts';
 import { type Wait, Waiters } from './waiters.ts';
 
@@ -43,6 +44,7 @@ export interface TransactionReport extends Readonly<Counts> {
   /** True if its replies hold more than the short results of writes, and it has taken no member out of a collection. */
   readonly returnsData: boolean;
   readonly take: Take | undefined;
+  readonly flows: MemberFlows['byKey'];
 }
 
 export interface Evaluation extends Pick<
@@ -93,6 +95,7 @@ const STILL_WAITING: Outcome = {
     hasUndeclaredWrites: false,
     returnsData: false,
     take: undefined,
+    flows: new Map(),
   },
 };
 
@@ -160,6 +163,7 @@ function firstStateOf({ commands, seed = 0, audience }: Transaction): Partial<Vi
     audience,
     seed,
     counts: { hits: 0, misses: 0 },
+    flows: new MemberFlows(),
     hasTaken: false,
     hasShortenedQueue: false,
     hasPopped: false,
@@ -193,7 +197,8 @@ function runTransaction(view: View, transaction: Transaction, noteReply: (bytes:
   const { counts, hasWritten, hasUndeclaredWrites, hasTaken } = view;
   const returnsData = surplusBytes > 0 && !hasTaken;
   const take = takeOf(view, surplusBytes > 0);
-  return { replies, report: { ...counts, hasWritten, hasUndeclaredWrites, returnsData, take } };
+  const flows = view.flows.byKey;
+  return { replies, report: { ...counts, hasWritten, hasUndeclaredWrites, returnsData, take, flows } };
 }
 
 function takeOf({ hasPopped, hasShortenedQueue }: View, hasLongReplies: boolean): Take | undefined {

@@ -9,8 +9,9 @@ import type { Bounds } from '../view/bounds.ts';
 export interface WorkerData {
   /** The main thread sets this cell to 1 when it has answered a miss. */
   readonly isAnswered: Int32Array;
-  /** The worker's processor time so far, as of its last message and as of the start of its last script. */
+  /** The worker writes its total processor time here before it sends a message. The next deadline counts from that time. */
   readonly pausedAtCpuMs: Float64Array;
+  /** The worker writes its total processor time here before it starts a script, which thereby gets a deadline of its own. */
   readonly scriptAtCpuMs: Float64Array;
   /** If this is undefined, the worker loads no Lua. */
   readonly lua: LuaLimits | undefined;

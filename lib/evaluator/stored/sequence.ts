@@ -188,8 +188,8 @@ export class Sequence {
   }
 
   /**
-   * Moves lines out of these ends. The outermost line stays in the head unless it is large, so that a full end just
-   * fits into one leaf.
+   * Moves the lines of an end that has outgrown a leaf into the middle. The first or last line of the sequence stays in
+   * the head unless it is large, so that the moved lines fill one leaf, and not a leaf and a bit.
    */
   #spill(front: Bytes[], back: Bytes[], leafBytes: number): void {
     const keptCount = (outermost: Bytes): number => (outermost.length < leafBytes / 2 ? 1 : 0);

@@ -32,6 +32,7 @@ import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
 import type { Message } from '../stored/channel-layout.ts';
 import { KeyLayout } from '../stored/key-layout.ts';
 import { type Bounds, WIDEST_BOUNDS } from './bounds.ts';
+import { MemberFlows } from './member-flows.ts';
 
 export interface Item {
   /** The value in its stored form, which tells its type. */
@@ -165,8 +166,9 @@ export class View {
   /** While commands wait in this view, it notes here the keys that have changed. */
   changedKeys: Set<Bytes> | undefined;
   audience: Audience | undefined;
-  /** Each transaction has counts of its own. */
+  /** Each transaction has counts and flows of its own. */
   counts: Counts = { hits: 0, misses: 0 };
+  flows = new MemberFlows();
   /** The keys that the running transaction names, if it has a script. */
   declaredKeys: ReadonlySet<Bytes> | undefined;
   /** True if the running transaction has changed a key, or has published. */
@@ -313,9 +315,13 @@ export class View {
 
   /** Writes what `members` or `sequence` has returned, and keeps the deadline. Only a stream may stay empty. */
   saveMembers(key: Bytes, members: MemberMap | Sequence): void {
-    if (members === this.#collections.get(key) && members.size < this.#sizesBefore.get(key)!) {
-      this.hasTaken = true;
-      this.hasShortenedQueue ||= members.type === 'list' || members.type === 'zset';
+    const { type, size } = members;
+    const gain = size - (members === this.#collections.get(key) ? this.#sizesBefore.get(key)! : 0);
+    this.#sizesBefore.set(key, size);
+    this.hasTaken ||= gain < 0;
+    if (type === 'list' || type === 'zset') {
+      this.hasShortenedQueue ||= gain < 0;
+      this.flows.note(key, type, gain);
     }
     this.#setCollection(key, members, this.deadlineMsOf(key));
   }

@@ -59,6 +59,13 @@ export class AccessGuard {
     );
   }
 
+  /** Returns whether a request's token has a scope that its route does not need. */
+  hasScope(authorization: string | undefined, wanted: Scope): boolean {
+    if (this.#tokens === undefined) return true;
+    const held = this.#tokens.get(digestOf(secretIn(authorization) ?? ''));
+    return held?.scopes.some((scope) => covers(scope, wanted)) === true;
+  }
+
   /** The labels of all tokens (see `Grant.label`). */
   get labels(): readonly string[] {
     return [...(this.#tokens?.values() ?? [])].map(({ grant }) => grant.label!);

@@ -26,7 +26,7 @@ export const ROUTE_SCOPES: Readonly<Record<string, Scope | 'open'>> = {
   'POST /gateways': 'client-read',
   'GET /gateways': 'client-read',
 
-  // These routes describe the node and its cluster, and reveal no keys or values.
+  // These routes describe the node and its cluster, and reveal no keys or values to a monitor.
   'GET /status': 'monitor',
   'GET /metrics': 'monitor',
 

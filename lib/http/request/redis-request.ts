@@ -57,14 +57,20 @@ function isRequest(body: JsonObject): boolean {
 }
 
 function isPoll(value: unknown): boolean {
-  const { session, number, places, withdrawals } = (value ?? {}) as JsonObject;
+  const { session, number, places, withdrawals, crowds = [] } = (value ?? {}) as JsonObject;
   return (
     isBytes(session) &&
     isIntegerIn(number, 0, Number.MAX_SAFE_INTEGER) &&
     isListOf(places, isPlace) &&
     places.length <= POLL_PLACES_MAX &&
-    isListOf(withdrawals, isBytes)
+    isListOf(withdrawals, isBytes) &&
+    isListOf(crowds, isCrowd)
   );
+}
+
+function isCrowd(value: unknown): boolean {
+  const { id, count } = (value ?? {}) as JsonObject;
+  return isBytes(id) && isIntegerIn(count, 1, 2 ** 32);
 }
 
 function isPlace(value: unknown): boolean {

@@ -43,6 +43,7 @@ export function addGatewayRoutes(router: Router<HttpState>, options: RouteOption
     // The token of any gateway covers its database 0.
     ctx.state.grant.checkKey(`${report.prefix}0/`);
     roster.note(report, ctx.state.grant);
+    options.node.queues.noteSite(report.prefix);
     show(ctx, {});
   });
 

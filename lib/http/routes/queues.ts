@@ -1,4 +1,4 @@
-/** `GET /queues` tells the console the lengths of the job queues under a prefix. */
+/** `GET /queues` describes job queues to the console and `shiplog status`: see protocol/queues-document.ts. */
 import type { Router } from '@koa/router';
 
 import { DATA_HEADERS } from '../answer/data-answer.ts';
@@ -9,10 +9,13 @@ import { stampedRequestOf } from './koa-request.ts';
 export function addQueuesRoute(router: Router<HttpState>, { node }: RouteOptions): void {
   router.get('/queues', async (ctx: HttpContext): Promise<void> => {
     ctx.set(DATA_HEADERS);
-    const request = stampedRequestOf(ctx, node, ['prefix']);
+    const request = stampedRequestOf(ctx, node, ['prefix', 'sites']);
     const { prefix = '' } = request.head.query.keyTexts(['prefix']);
     await untilShown(request, node, request.head.reading);
+    // A limited token has to name a prefix, which then counts.
+    const isForSites = request.head.query.flag('sites') && prefix === '';
+    const document = await (isForSites ? node.queues.measureSites() : node.queues.measure(prefix));
     ctx.type = 'application/json';
-    ctx.body = `${JSON.stringify(node.reads.measureQueues(prefix))}\n`;
+    ctx.body = `${JSON.stringify(document)}\n`;
   });
 }

@@ -28,7 +28,8 @@ export function addStatusRoutes(router: Router<HttpState>, { node: { report } }:
   router.get('/replica', (ctx: HttpContext) => showVerdict(ctx, roleVerdict('replica', readiness(ctx))));
 
   router.get('/metrics', async (ctx: HttpContext) => {
-    const { contentType, text } = await report.metricsText();
+    const mayReadKeys = ctx.state.access().hasScope(ctx.req.headers.authorization, 'client-read');
+    const { contentType, text } = await report.metricsText(mayReadKeys);
     ctx.set({ ...FRESH, 'Content-Type': contentType });
     ctx.body = text;
   });

@@ -192,9 +192,11 @@ export class Line implements WaiterLine {
   }
 
   #takePlace(owner: Waiter): void {
-    const withdraw = this.#parts.places.take(this.command, owner.startMs, (end) =>
-      this.#endPlace(place, end),
-    );
+    const withdraw = this.#parts.places.take(this.command, {
+      startMs: owner.startMs,
+      onEnd: (end) => this.#endPlace(place, end),
+      countCrowd: () => (place === this.#standing.at(-1) ? this.#waiters.size - this.#attemptCount : 0),
+    });
     const place: Attempt = { owner, isLook: false, ticket: 0, withdraw };
     this.#standing.push(place);
   }

@@ -33,11 +33,18 @@ export interface PlaceParts extends GroupParts {
 /** After `empty`, the keys had nothing at the withdrawal. `lapsed` says nothing about them. After `declined`, look. */
 export type PlaceEnd = { readonly reply: Reply } | 'empty' | 'lapsed' | 'declined';
 
-interface Place {
+/** What a place knows of the line that has taken it. */
+export interface PlaceHolder {
+  readonly startMs: number;
+  /** Is called once, and never before `take` has returned. */
+  readonly onEnd: (end: PlaceEnd) => void;
+  /** Returns the number of waiters without a place for which this one stands. */
+  readonly countCrowd: () => number;
+}
+
+interface Place extends PlaceHolder {
   readonly id: string;
   readonly takes: boolean;
-  readonly startMs: number;
-  readonly onEnd: (end: PlaceEnd) => void;
   request?: RedisRequest;
   /** The number of sessions in which the place was sent. */
   sentCount: number;
@@ -81,13 +88,18 @@ export class Places {
     this.#parts = parts;
   }
 
-  /**
-   * Takes a place, and returns the function that withdraws it.
-   * @param onEnd is called once, and never before this method has returned.
-   */
-  take(command: BlockedCommand, startMs: number, onEnd: Place['onEnd']): () => void {
+  /** Takes a place, and returns the function that withdraws it. */
+  take(command: BlockedCommand, { startMs, onEnd, countCrowd }: PlaceHolder): () => void {
     const id = this.#parts.client.newPlaceId();
-    const place: Place = { id, takes: command.takes, startMs, onEnd, sentCount: 0, isWithdrawn: false };
+    const place: Place = {
+      id,
+      takes: command.takes,
+      startMs,
+      onEnd,
+      countCrowd,
+      sentCount: 0,
+      isWithdrawn: false,
+    };
     void this.#requestOf(command)
       .catch(() => undefined)
       .then((request) => {
@@ -185,7 +197,12 @@ export class Places {
     }
     if (this.#unsent.size > 0) this.#pollSoon();
     const number = (this.#session.pollCount += 1);
-    return { session, number, places, withdrawals: this.#withdrawals.splice(0) };
+    const crowds = [];
+    for (const { id, countCrowd } of this.#places.values()) {
+      const count = countCrowd();
+      if (count > 0) crowds.push({ id, count });
+    }
+    return { session, number, places, withdrawals: this.#withdrawals.splice(0), crowds };
   }
 
   #send(line: LinePoll, request: RedisRequest): Promise<LineAnswer | undefined> {

@@ -181,6 +181,15 @@ export const OPTIONS = {
       'run the Redis commands and Lua scripts of gateways on the primary; without this, each gateway runs ' +
       'its own, which is slower for keys that several gateways change',
   }),
+  showQueueNames: option({
+    type: flag(),
+    fallback: false,
+    group: 'node',
+    live: true,
+    description:
+      'label the metrics of job queues with their keys even for a token of the scope monitor, which otherwise ' +
+      'sees numbers',
+  }),
   logLevel: option({
     type: oneOf('error', 'warn', 'info', 'debug'),
     fallback: 'info',

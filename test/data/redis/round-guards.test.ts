@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { QueueActivity } from '../../../lib/data/queues/queue-activity.ts';
 import { RedisCall } from '../../../lib/data/redis/redis-call.ts';
 import { RoundCommits } from '../../../lib/data/redis/round-commits.ts';
 import { noChange } from '../../../lib/data/redis/round-plan.ts';
@@ -17,6 +18,7 @@ describe('a round of Redis commands', () => {
   it('commits nothing into other data than it has read', async () => {
     const current = { engine: {}, gate: { execute: () => expect.fail('the round was committed') } };
     const commits = new RoundCommits({
+      queueActivity: new QueueActivity(new FakeClock()),
       clock: new FakeClock(),
       metrics: { redisDeclined: () => expect.fail('nothing is declined') },
       writable: () => current as unknown as WriteTarget,
@@ -31,7 +33,7 @@ describe('a round of Redis commands', () => {
       operations: noChange(call.layout),
       answers,
       writtenKeys: [],
-      messageKeys: [],
+      messageKeys: [], flows: [],
     };
     const failure = await commits.commit(plan, {} as Engine).catch((error: unknown) => error);
     expect(failure).to.have.property('code', 'not-primary');

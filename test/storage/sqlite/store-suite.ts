@@ -71,6 +71,7 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
       ]);
       expect(store.get('a')).to.deep.equal(row('3', 4));
       expect(store.get('b')).to.deep.equal(row('2', 3));
+      expect([store.has('a'), store.has('c')]).to.deep.equal([true, false]);
       expect(store.applied).to.include({ lsn: 4, chain: log.chain });
       expect(await store.countRows()).to.equal(2);
     });

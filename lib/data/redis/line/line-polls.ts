@@ -56,6 +56,7 @@ export class LinePolls {
       const place = session.places.get(id);
       if (place !== undefined) this.#parts.lines.withdraw(place, 'withdrawn');
     }
+    session.noteCrowds(poll.crowds);
     const { clock } = this.#parts;
     const startMs = clock.monotonicMs();
     const outcomes = await session.nextOutcomes(poll.caller);

@@ -52,6 +52,11 @@ export class LineSession {
     return this.#youngestSinceMs - sinceMs < JITTER_MS ? this.#youngestSinceMs : sinceMs;
   }
 
+  noteCrowds(crowds: PollWrite['crowds'] = []): void {
+    const counts = new Map(crowds.map(({ id, count }) => [id, count]));
+    for (const [id, place] of this.places) place.waiterCount = 1 + (counts.get(id) ?? 0);
+  }
+
   noteOutcome(id: string, outcome: RedisOutcome): void {
     this.places.delete(id);
     this.#outcomes.push([id, outcome]);

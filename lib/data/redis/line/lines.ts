@@ -5,6 +5,7 @@ import type { Bytes } from '../../../evaluator/resp/reply.ts';
 import { OperationCursor } from '../../../protocol/operation-codec.ts';
 import type { Batch } from '../../../protocol/operation.ts';
 import type { Engine } from '../../../storage/engine.ts';
+import type { QueueActivity } from '../../queues/queue-activity.ts';
 import { REDIS_LIMITS } from '../limits.ts';
 import type { RedisCall } from '../redis-call.ts';
 import type { Rounds } from '../rounds.ts';
@@ -17,10 +18,17 @@ export class Lines {
   readonly #clock: Clock;
   readonly #rounds: Pick<Rounds<RedisCall>, 'add' | 'addFirst'>;
   readonly #placeCount: Gauge;
+  readonly #activity: QueueActivity;
   /** The places of each stored key. The oldest comes first. */
   readonly #lines = new Map<string, Place[]>();
 
-  constructor(clock: Clock, rounds: Pick<Rounds<RedisCall>, 'add' | 'addFirst'>, placeCount: Gauge) {
+  constructor(
+    clock: Clock,
+    rounds: Pick<Rounds<RedisCall>, 'add' | 'addFirst'>,
+    placeCount: Gauge,
+    activity: QueueActivity,
+  ) {
+    this.#activity = activity;
     this.#clock = clock;
     this.#rounds = rounds;
     this.#placeCount = placeCount;
@@ -33,6 +41,7 @@ export class Lines {
       const line = this.#lines.get(key) ?? [];
       line.splice(line.findLastIndex(({ sinceMs }) => sinceMs <= place.sinceMs) + 1, 0, place);
       this.#lines.set(key, line);
+      this.#activity.noteLine(key, place.blocking.type, line);
     }
     place.onAnswered = () => this.#leave(place);
     const mayHaveReply = place.mayHaveRecord || place.blocking.delivers === true;
@@ -143,6 +152,7 @@ export class Lines {
       const line = this.#lines.get(key)!;
       line.splice(line.indexOf(place), 1);
       if (line.length === 0) this.#lines.delete(key);
+      this.#activity.noteLine(key, place.blocking.type, line);
     }
   }
 }

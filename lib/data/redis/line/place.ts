@@ -15,6 +15,8 @@ export class Place extends RedisCall {
   /** A due place waits for a round of its own. Any place may also join the round of a call on its keys. */
   isDue = false;
   isInRound = false;
+  /** The number of blocked commands for which the place stands, as its gateway has last said. */
+  waiterCount = 1;
   /** True once a round has left the place without a reply. */
   hasWaited = false;
   /** True if the place has to look at its keys in its present round, until it has done so. */

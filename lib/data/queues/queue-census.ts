@@ -1,21 +1,24 @@
 /**
- * Tells the lengths of the job queues under a prefix. A list or stream without a deadline counts as a queue.
+ * Tells the lengths of the job queues under a prefix. A list, sorted set or stream without a deadline counts as a queue.
  *
  * No index has the types of values. So the first question about a prefix starts one search of its keys, and from then
  * on the census learns of new queues from the commits. A later question reads only the queues that are known. Some
  * minutes after the last question, all this work ends.
  */
+import { headOf } from '../../protocol/collection-mark.ts';
 import { OperationCursor } from '../../protocol/operation-codec.ts';
 import type { Batch } from '../../protocol/operation.ts';
-import { SEQUENCE_HEADS } from '../../protocol/queue-warning.ts';
-import type { QueuesDocument } from '../../protocol/queues-document.ts';
+import type { QueueType, QueuesDocument } from '../../protocol/queues-document.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
 import type { Engine } from '../../storage/engine.ts';
-import { KnownQueues } from './known-queues.ts';
+import { KnownQueues, type NamedQueue } from './known-queues.ts';
 
 const IDLE_MS = 600_000;
 const PREFIXES_MAX = 64;
-const HEADS = SEQUENCE_HEADS.map((head) => Buffer.from(head));
+const HEADS = (['list', 'zset', 'stream'] as const).map((type) => ({
+  type,
+  head: Buffer.from(headOf(type)),
+}));
 
 export class QueueCensus {
   readonly #clock: Clock;
@@ -29,11 +32,11 @@ export class QueueCensus {
   }
 
   /** @throws the error of a search that has failed. The next call starts another. */
-  measure(engine: Engine, prefix: string): QueuesDocument {
+  measure(engine: Engine, prefix: string, busy: readonly NamedQueue[]): QueuesDocument {
     this.#follow(engine);
     const known = this.#byPrefix.get(prefix) ?? new KnownQueues(engine, prefix, this.#clock);
     this.#byPrefix.delete(prefix);
-    const queues = known.measure();
+    const queues = known.measure(busy);
     this.#byPrefix.set(prefix, known);
     if (this.#byPrefix.size > PREFIXES_MAX) this.#forget(this.#byPrefix.keys().next().value!);
     return queues;
@@ -53,9 +56,12 @@ export class QueueCensus {
   #note({ payload }: Batch): void {
     const operation = new OperationCursor(payload);
     while (operation.next()) {
-      if (!putsQueue(operation, payload)) continue;
+      const type = queueTypeIn(operation, payload);
+      if (type === undefined) continue;
       const key = payload.toString('utf8', operation.keyStart, operation.valueStart);
-      for (const [prefix, known] of this.#byPrefix) if (key.startsWith(prefix)) known.noteWrite(key);
+      for (const [prefix, known] of this.#byPrefix) {
+        if (key.startsWith(prefix)) known.noteWrite({ key, type });
+      }
     }
   }
 
@@ -71,13 +77,13 @@ export class QueueCensus {
   }
 }
 
-/** For an ordinary value, this reads one byte and allocates nothing. */
-function putsQueue(operation: OperationCursor, payload: Buffer): boolean {
+/** Returns undefined unless the operation puts a queue. For an ordinary value, this reads one byte and allocates nothing. */
+function queueTypeIn(operation: OperationCursor, payload: Buffer): QueueType | undefined {
   const { valueStart, end } = operation;
-  if (payload[valueStart + 2] !== HEADS[0]![2]) return false;
-  if (!operation.isPut || operation.isPagePut || operation.expiresAtMs !== null) return false;
-  for (const head of HEADS) {
-    if (head.compare(payload, valueStart, Math.min(end, valueStart + head.length)) === 0) return true;
+  if (payload[valueStart + 2] !== HEADS[0]!.head[2]) return undefined;
+  if (!operation.isPut || operation.isPagePut || operation.expiresAtMs !== null) return undefined;
+  for (const { type, head } of HEADS) {
+    if (head.compare(payload, valueStart, Math.min(end, valueStart + head.length)) === 0) return type;
   }
-  return false;
+  return undefined;
 }

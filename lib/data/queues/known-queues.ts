@@ -1,0 +1,119 @@
+import { LIMITS } from '../../base/limits.ts';
+import { countMembers, markedTypeOf } from '../../protocol/collection-mark.ts';
+import { boundsOf } from '../../protocol/key-range.ts';
+import type { Queue, QueueType, QueuesDocument } from '../../protocol/queues-document.ts';
+import { type Clock, sleep } from '../../env/time/clock.ts';
+import type { Engine } from '../../storage/engine.ts';
+import type { ListedKey } from '../../storage/table/store.ts';
+
+export type NamedQueue = Pick<Queue, 'key' | 'type'>;
+
+/** A site may have a list for each of its users, so only the longest of each type are kept. */
+const KEPT_MAX: Readonly<Record<QueueType, number>> = { list: 30, zset: 15, stream: 15 };
+/** This many busy queues are shown however short they are. */
+const BUSY_MAX = 20;
+/** Between two measurements, writes can bring the queues up to this number. */
+const CANDIDATES_MAX = 200;
+/** An empty list has no row. It still counts as a queue for this long, because the next job brings it back. */
+const EMPTY_MS = 300_000;
+/** The search pauses this many times as long as each of its pages took. */
+const PAUSE_FACTOR = 3;
+const PAGE = {
+  pages: 'hidden',
+  detail: 'type',
+  limit: LIMITS.listedKeys,
+  bytesMax: LIMITS.readBytesMax,
+  nowMs: undefined,
+  isReverse: false,
+  delimiter: undefined,
+} as const;
+
+/** The longest queues under one prefix. A search for those that exist already begins at once. */
+export class KnownQueues {
+  readonly #engine: Engine;
+  readonly #clock: Clock;
+  /** Each queue has the time at which it was last seen to exist. */
+  readonly #known = new Map<string, { readonly type: QueueType; readonly seenMs: number }>();
+  readonly #ending = new AbortController();
+  #search: 'running' | 'done' | { readonly error: unknown } = 'running';
+
+  constructor(engine: Engine, prefix: string, clock: Clock) {
+    this.#engine = engine;
+    this.#clock = clock;
+    this.#searchUnder(prefix).then(
+      () => (this.#search = 'done'),
+      (error: unknown) => (this.#search = { error }),
+    );
+  }
+
+  noteWrite({ key, type }: NamedQueue): void {
+    if (this.#known.size < CANDIDATES_MAX) this.#known.set(key, { type, seenMs: this.#clock.monotonicMs() });
+  }
+
+  /**
+   * @param busy the queues that are in use, with the busiest first. One whose jobs leave at once never has a row.
+   * @throws the error of the search, if it has failed.
+   */
+  measure(busy: readonly NamedQueue[]): QueuesDocument {
+    if (typeof this.#search === 'object') throw this.#search.error;
+    const shown = busy.slice(0, BUSY_MAX);
+    for (const { key, type } of shown) this.#known.set(key, { type, seenMs: this.#clock.monotonicMs() });
+    const queues = this.#keepLongest(new Set(shown.map(({ key }) => key)));
+    return { queues, isSearching: this.#search === 'running' };
+  }
+
+  endSearch(): void {
+    this.#ending.abort();
+  }
+
+  async #searchUnder(prefix: string): Promise<void> {
+    const { store, table } = this.#engine;
+    const { signal } = this.#ending;
+    await table.appliedOrFull(table.visible.lsn, signal);
+    for (let bounds = boundsOf({ prefix }); ;) {
+      const beganMs = this.#clock.monotonicMs();
+      const { entries, isLast } = await store.keyPage({ ...PAGE, prefix, bounds });
+      signal.throwIfAborted();
+      const found = longestOf(entries.flatMap(queueIn));
+      for (const { key, type } of found) this.#known.set(key, { type, seenMs: beganMs });
+      if (found.length > 0) this.#keepLongest();
+      if (isLast) return;
+      bounds = boundsOf({ prefix, after: entries.at(-1)!.key });
+      await sleep(this.#clock, PAUSE_FACTOR * (this.#clock.monotonicMs() - beganMs), signal);
+    }
+  }
+
+  /** Reads the known queues, and forgets all but those that it returns. */
+  #keepLongest(busyKeys: ReadonlySet<string> = new Set()): readonly Queue[] {
+    const nowMs = this.#clock.monotonicMs();
+    const current = [...this.#known].flatMap(([key, { type: knownType, seenMs }]) => {
+      const row = this.#engine.table.get(key);
+      if (row === undefined) {
+        return nowMs - seenMs < EMPTY_MS ? [{ key, type: knownType, length: 0, seenMs }] : [];
+      }
+      if (row.expiresAtMs !== null || typeof row.value !== 'string') return [];
+      const type = markedTypeOf(row.value);
+      return isQueueType(type) ? [{ key, type, length: countMembers(row.value), seenMs: nowMs }] : [];
+    });
+    const kept = new Set([...longestOf(current), ...current.filter(({ key }) => busyKeys.has(key))]);
+    this.#known.clear();
+    for (const { key, type, seenMs } of kept) this.#known.set(key, { type, seenMs });
+    return Array.from(kept, ({ key, type, length }) => ({ key, type, length }));
+  }
+}
+
+function isQueueType(type: string | undefined): type is QueueType {
+  return type !== undefined && Object.hasOwn(KEPT_MAX, type);
+}
+
+function queueIn({ key, summary, expiresAtMs }: ListedKey): readonly Queue[] {
+  if (summary === undefined || summary.type === 'string' || expiresAtMs !== null) return [];
+  return isQueueType(summary.type) ? [{ key, type: summary.type, length: summary.members }] : [];
+}
+
+function longestOf<Each extends Queue>(queues: readonly Each[]): readonly Each[] {
+  const sorted = queues.toSorted((one, other) => other.length - one.length);
+  return [...Map.groupBy(sorted, ({ type }) => type)].flatMap(([type, some]) =>
+    some.slice(0, KEPT_MAX[type]),
+  );
+}

@@ -1,0 +1,127 @@
+/** Remembers what enters and leaves the queues in the commands that this node runs as the primary, and who waits for them. */
+import type { Clock } from '../../env/time/clock.ts';
+import type { MemberFlow, QueueTraffic, QueueType } from '../../protocol/queues-document.ts';
+
+/** What one transaction has done to a stored key. */
+export interface KeyFlow extends MemberFlow {
+  readonly key: string;
+  readonly isByWorker: boolean;
+}
+
+interface Line {
+  readonly type: QueueType;
+  readonly places: readonly { readonly waiterCount: number }[];
+}
+
+interface Slot {
+  readonly number: number;
+  entered: number;
+  left: number;
+}
+
+interface Tally {
+  readonly type: QueueType;
+  readonly total: { entered: number; left: number; popped: number };
+  /** The slots of the last minute that have seen a flow. The newest comes last. */
+  slots: Slot[];
+  hasSender: boolean;
+}
+
+const SLOT_MS = 5_000;
+const SLOTS_PER_MINUTE = 60_000 / SLOT_MS;
+/** A site may have a list for each of its users. At twice this number, the quieter half is forgotten. */
+const KEPT_COUNT = 1_000;
+
+export class QueueActivity {
+  readonly #clock: Clock;
+  #tallies = new Map<string, Tally>();
+  readonly #lines = new Map<string, Line>();
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  noteFlows(flows: readonly KeyFlow[]): void {
+    for (const { key, type, entered, left, popped, isByWorker } of flows) {
+      const tally = this.#tallyFor(key, type);
+      const slot = this.#currentSlotOf(tally);
+      slot.entered += entered;
+      slot.left += left;
+      tally.total.entered += entered;
+      tally.total.left += left;
+      tally.total.popped += popped;
+      tally.hasSender ||= entered > 0 && !isByWorker;
+    }
+    if (this.#tallies.size >= 2 * KEPT_COUNT) this.#forgetQuietest();
+  }
+
+  /** @param places is read only when a caller asks, so the counts of its places may still change. */
+  noteLine(key: string, type: QueueType, places: Line['places']): void {
+    if (places.length === 0) this.#lines.delete(key);
+    else this.#lines.set(key, { type, places });
+  }
+
+  /** Returns the keys under a prefix that have waiters, or a flow in the last minute. The busiest comes first. */
+  busiestUnder(prefix: string): { readonly key: string; readonly type: QueueType }[] {
+    return [...new Map<string, { readonly type: QueueType }>([...this.#lines, ...this.#tallies])]
+      .filter(([key]) => key.startsWith(prefix))
+      .map(([key, { type }]) => ({ key, type, weight: this.#weightOf(key) }))
+      .filter(({ weight }) => weight > 0)
+      .sort((one, other) => other.weight - one.weight);
+  }
+
+  trafficOf(key: string): QueueTraffic {
+    const tally = this.#tallies.get(key);
+    const slots = this.#recent(tally?.slots ?? []);
+    return {
+      total: { entered: 0, left: 0, popped: 0, ...tally?.total },
+      lastMinute: {
+        entered: slots.reduce((sum, { entered }) => sum + entered, 0),
+        left: slots.reduce((sum, { left }) => sum + left, 0),
+      },
+      waitingCount: this.#lines.get(key)?.places.reduce((sum, { waiterCount }) => sum + waiterCount, 0) ?? 0,
+      isFilledByWorkers: tally !== undefined && tally.total.entered > 0 && !tally.hasSender,
+    };
+  }
+
+  get #slotNumber(): number {
+    return Math.floor(this.#clock.monotonicMs() / SLOT_MS);
+  }
+
+  #tallyFor(key: string, type: QueueType): Tally {
+    let tally = this.#tallies.get(key);
+    if (tally?.type !== type) {
+      tally = { type, total: { entered: 0, left: 0, popped: 0 }, slots: [], hasSender: false };
+      this.#tallies.set(key, tally);
+    }
+    return tally;
+  }
+
+  #currentSlotOf(tally: Tally): Slot {
+    const number = this.#slotNumber;
+    if (tally.slots.at(-1)?.number !== number) {
+      tally.slots = [...this.#recent(tally.slots), { number, entered: 0, left: 0 }];
+    }
+    return tally.slots.at(-1)!;
+  }
+
+  #recent(slots: readonly Slot[]): Slot[] {
+    const oldestNumber = this.#slotNumber - SLOTS_PER_MINUTE + 1;
+    return slots.filter(({ number }) => number >= oldestNumber);
+  }
+
+  #weightOf(key: string): number {
+    const { lastMinute, waitingCount } = this.trafficOf(key);
+    return lastMinute.entered + lastMinute.left + waitingCount;
+  }
+
+  /** The totals decide, so that a queue with a few jobs a minute outlasts a flood of keys with one write each. */
+  #forgetQuietest(): void {
+    const weighed = Array.from(this.#tallies, ([key, tally]) => {
+      const { entered, left } = tally.total;
+      return { key, tally, weight: Math.log2(1 + entered + left) + this.#weightOf(key) };
+    });
+    weighed.sort((one, other) => other.weight - one.weight);
+    this.#tallies = new Map(weighed.slice(0, KEPT_COUNT).map(({ key, tally }) => [key, tally]));
+  }
+}
