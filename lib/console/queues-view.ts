@@ -23,6 +23,7 @@ interface ShownQueue {
 
 const SPAN_MS = 300_000;
 const TIMEOUT_MS = 3_000;
+const POINTING_MS = 3_000;
 const SVG = 'http://www.w3.org/2000/svg';
 /** A line fills its height only with this many jobs, so that one job does not look like a flood. */
 const SCALE_MIN = 10;
@@ -34,11 +35,13 @@ export class QueuesView {
   readonly #open: (key: string) => void;
   #shown = new Map<string, ShownQueue>();
   #isAsking = false;
+  #pointedMs = 0;
 
   constructor(access: Access, sites: RedisSites, open: (key: string) => void) {
     this.#access = access;
     this.#sites = sites;
     this.#open = open;
+    byId('tbody', 'queues').addEventListener('pointermove', () => (this.#pointedMs = Date.now()));
   }
 
   async refresh(): Promise<void> {
@@ -74,8 +77,8 @@ export class QueuesView {
     const earlierKeys = [...this.#shown.keys()];
     const placeOf = ({ queue }: ShownQueue): number =>
       this.#shown.has(queue.key) ? earlierKeys.indexOf(queue.key) : earlierKeys.length;
-    // Rows stay in their places under the pointer, so that a click finds its row.
-    if (body.matches(':hover')) shown.sort((one, other) => placeOf(one) - placeOf(other));
+    // Rows stay in their places while the pointer moves over them, so that a click finds its row.
+    if (Date.now() < this.#pointedMs + POINTING_MS) shown.sort((one, other) => placeOf(one) - placeOf(other));
     else {
       shown.sort(
         (one, other) =>

@@ -18,6 +18,8 @@ export interface MemberFlow {
 export interface QueueTraffic {
   readonly total: Omit<MemberFlow, 'type'>;
   readonly lastMinute: Pick<MemberFlow, 'entered' | 'left'>;
+  /** How long ago the first member has entered behind the last one that has left. Without such a member, this is 0. */
+  readonly unservedMs: number;
   /** The number of blocked commands that wait for this key. */
   readonly waitingCount: number;
   /** True if only workers have added members, as they do to a set of finished jobs. */
@@ -48,6 +50,9 @@ export interface QueuesDocument {
   readonly isSearching: boolean;
 }
 
+/** A worker that polls may need this long to notice a job. */
+const UNSERVED_MS_MIN = 5_000;
+
 /** Returns how many members wait for a worker, or undefined if the key only keeps events or results. */
 export function backlogOf({ type, length, groups = [], traffic }: Queue): number | undefined {
   if (type === 'stream') return groups.length === 0 ? undefined : Math.max(...groups.map(({ lag }) => lag));
@@ -63,7 +68,8 @@ export function isStuck(queue: Queue): boolean {
   if (traffic === undefined || !backlogOf(queue) || (type === 'zset' && traffic.total.popped === 0)) {
     return false;
   }
-  return traffic.lastMinute.entered > 0 && traffic.lastMinute.left === 0;
+  const { lastMinute, unservedMs } = traffic;
+  return lastMinute.entered > 0 && lastMinute.left === 0 && unservedMs >= UNSERVED_MS_MIN;
 }
 
 /** Puts stuck queues first, and then the longest backlogs. Keys without a backlog come last. */

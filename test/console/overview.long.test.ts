@@ -149,7 +149,7 @@ describe("the console's overview of Redis data", () => {
     await page.getByRole('row', { name: 'redis/0/user:mail 1,200 steady' }).waitFor();
     // The pages of the long lists are no queues.
     expect([await page.locator('#queues tr').count(), await page.locator('body img').count()]).to.deep.equal([
-      4, 0,
+      5, 0,
     ]);
     await page.locator('#queues').getByRole('link', { name: 'blog/0/comments' }).click();
     await page.waitForURL(/key=blog\/0\/comments/);

@@ -60,6 +60,7 @@ describe('the figures of job queues', () => {
     expect(queue.traffic).to.deep.equal({
       total: { entered: 1, left: 1, popped: 1 },
       lastMinute: { entered: 1, left: 1 },
+      unservedMs: 0,
       waitingCount: 0,
       isFilledByWorkers: false,
     });
@@ -73,12 +74,15 @@ describe('the figures of job queues', () => {
     await eventually(async () => (await queueOf('crowded'))?.traffic!.waitingCount === 40);
   });
 
-  it('call a list stuck, but neither a schedule, a set of finished jobs nor a log of events', async () => {
+  it('call a list stuck, but neither a schedule, a set of finished jobs nor a log of events (slow)', async () => {
     await sender.call('zadd', 'schedule', '1', 'tomorrow');
     await sender.call('xadd', 'events', '*', 'event', 'added');
     await sender.call('rpush', 'active', 'job');
     const finish = "redis.call('zadd', KEYS[2], 1, redis.call('rpop', KEYS[1]))";
     await worker.call('eval', finish, '2', 'active', 'finished');
+    await sender.call('rpush', 'late', 'job');
+    expect(isStuck((await queueOf('late'))!), 'a job that has just come').to.equal(false);
+    await eventually(async () => isStuck((await queueOf('late'))!));
     const names = ['stuck', 'schedule', 'finished', 'events'];
     const queues = await Promise.all(names.map(async (name) => (await queueOf(name))!));
     expect(queues.map(({ length }) => length)).to.deep.equal([3, 1, 1, 1]);
@@ -116,7 +120,8 @@ describe('the figures of job queues', () => {
     );
   });
 
-  it('reach shiplog status, whose piped output keeps one row for each node', async () => {
+  it('reach shiplog status, whose piped output keeps one row for each node (slow)', async () => {
+    await eventually(async () => isStuck((await queueOf('stuck'))!));
     const { stdout, stderr } = await status('admin');
     expect(stdout.trimEnd().split('\n')).to.have.length(3);
     expect(stderr).to.include('redis/0/stuck\t3\t3\t0\t0\t-').and.include('the queue redis/0/stuck grows');
@@ -132,7 +137,7 @@ describe('the figures of job queues', () => {
       .to.match(/shiplog_job_queue_length\{queue="#\d+",type="list"\} 3/)
       .and.not.match(/redis\/0|senders/);
     await primary.kill();
-    await primary.restart({ 'show-queue-names': 'true' });
+    await primary.restart({ 'show-queue-names': true });
     await eventually(async () =>
       (await metricsFor('monitor')).includes('{queue="redis/0/stuck",type="list"} 3'),
     );

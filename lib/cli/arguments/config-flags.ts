@@ -50,7 +50,6 @@ const PLACEHOLDERS: Partial<Record<OptionName, string>> = {
   replicaWrites: 'what',
   evict: 'prefix=size',
   runRedisCommands: 'true|false',
-  showQueueNames: 'true|false',
   logLevel: 'level',
   logFormat: 'format',
 };

@@ -25,6 +25,7 @@ interface Tally {
   /** The slots of the last minute that have seen a flow. The newest comes last. */
   slots: Slot[];
   hasSender: boolean;
+  unservedSinceMs?: number | undefined;
 }
 
 const SLOT_MS = 5_000;
@@ -50,6 +51,7 @@ export class QueueActivity {
       tally.total.entered += entered;
       tally.total.left += left;
       tally.total.popped += popped;
+      tally.unservedSinceMs = left > 0 ? undefined : (tally.unservedSinceMs ?? this.#clock.monotonicMs());
       tally.hasSender ||= entered > 0 && !isByWorker;
     }
     if (this.#tallies.size >= 2 * KEPT_COUNT) this.#forgetQuietest();
@@ -73,12 +75,14 @@ export class QueueActivity {
   trafficOf(key: string): QueueTraffic {
     const tally = this.#tallies.get(key);
     const slots = this.#recent(tally?.slots ?? []);
+    const nowMs = this.#clock.monotonicMs();
     return {
       total: { entered: 0, left: 0, popped: 0, ...tally?.total },
       lastMinute: {
         entered: slots.reduce((sum, { entered }) => sum + entered, 0),
         left: slots.reduce((sum, { left }) => sum + left, 0),
       },
+      unservedMs: Math.round(nowMs - (tally?.unservedSinceMs ?? nowMs)),
       waitingCount: this.#lines.get(key)?.places.reduce((sum, { waiterCount }) => sum + waiterCount, 0) ?? 0,
       isFilledByWorkers: tally !== undefined && tally.total.entered > 0 && !tally.hasSender,
     };

@@ -18,7 +18,8 @@ describe("the runs of a round in the primary's threads", () => {
   });
   afterEach(async () => {
     sandbox.restore();
-    await machine.stop();
+    // The threads end in real time.
+    await cluster.clock.stepUntil(machine.stopping());
   });
 
   it('are one for many scripts that each read a few undeclared keys (slow)', async () => {
