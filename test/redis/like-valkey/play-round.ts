@@ -1,4 +1,5 @@
 import { pause } from '../../support/cluster.ts';
+import type { Wire } from '../wire.ts';
 import { comparisonFor } from './agreement.ts';
 import type { Round } from './round.ts';
 import type { Exchange } from './steps.ts';
@@ -12,6 +13,7 @@ interface Report {
 /** A gateway offers a key with its next poll, which leaves within 200 ms. It may never get the loan. */
 const READS_FOR_COPY_MAX = 12;
 const READ_INTERVAL_MS = 25;
+const NUDGE_INTERVAL_MS = 2_000;
 const WORD_LENGTH_MAX = 400;
 
 /** Plays a round up to its first difference. Returns the story that has led to it, or undefined if there is none. */
@@ -49,7 +51,7 @@ async function playUntilCopy(servers: TwinServers, exchange: Exchange): Promise<
 async function play(servers: TwinServers, { gateway, calls }: Exchange): Promise<Report> {
   const { own, valkey } = servers.wires[gateway]!;
   const commands = calls.map(({ words }) => words);
-  const [replies, expected] = await Promise.all([own.pipeline(commands), valkey.pipeline(commands)]);
+  const [replies, expected] = await Promise.all([own.pipeline(commands), askValkey(valkey, commands)]);
   const lines = [];
   let hasDifference = false;
   for (const [index, call] of calls.entries()) {
@@ -60,6 +62,12 @@ async function play(servers: TwinServers, { gateway, calls }: Exchange): Promise
     hasDifference = true;
   }
   return { lines, hasDifference };
+}
+
+/** Valkey 9.1 sometimes leaves the end of a pipeline in its buffer until more input arrives. It ignores an empty line. */
+function askValkey(valkey: Wire, commands: readonly (readonly string[])[]): Promise<string[]> {
+  const nudging = setInterval(() => valkey.socket.write('\r\n'), NUDGE_INTERVAL_MS);
+  return valkey.pipeline(commands).finally(() => clearInterval(nudging));
 }
 
 function shownWord(word: string): string {
