@@ -30,6 +30,22 @@ describeOnBothPaths('the gateway', (path) => {
     expect(await rig.wire.call('scan', '0')).to.equal('*2 $1 0 *1 $1 k');
   });
 
+  it('names no client in a transaction that a watched key has spoiled', async () => {
+    const naming = [
+      ['multi'],
+      ['client', 'setname', 'ann'],
+      ['client', 'getname'],
+      ['set', 'k', '1'],
+      ['exec'],
+    ];
+    await rig.wire.call('watch', 'k');
+    await rig.connect().call('set', 'k', 'theirs');
+    expect((await rig.wire.pipeline(naming)).at(-1)).to.equal('*-1\r\n');
+    expect(await rig.wire.call('client', 'getname')).to.equal('$-1');
+    await rig.wire.call('watch', 'k');
+    expect((await rig.wire.pipeline(naming)).at(-1)).to.equal('*3\r\n+OK\r\n$3\r\nann\r\n+OK\r\n');
+  });
+
   describe('with many databases', () => {
     beforeEach(async () => {
       for (const index of ['0', '17', '1023']) {

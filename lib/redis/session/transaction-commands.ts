@@ -54,7 +54,10 @@ async function execute(session: Session): Promise<Reply> {
   }
 }
 
-/** Runs the keyless commands first, so that an EVALSHA finds the script that its transaction has loaded before it. */
+/**
+ * Runs the keyless commands first, so that an EVALSHA finds the script that its transaction has loaded before it.
+ * Those about the client's name run last, because a spoiled transaction must not change it.
+ */
 async function runQueued(
   session: Session,
   queued: readonly Words[],
@@ -66,21 +69,31 @@ async function runQueued(
     const { database, version, caller } = session;
     return writeTaskNote(queued, { database, version, interrupted, caller }, followedCalls);
   }
+  const serve = async (words: Words): Promise<Reply> => {
+    try {
+      return await table.get(nameOf(words))!.serve!(session, argumentsOf(words));
+    } catch (error) {
+      return errorReply(session, error);
+    }
+  };
   const commands: Words[] = [];
-  const keylessReplies = new Map<number, Reply>();
+  const keylessReplies = new Map<number, Reply | undefined>();
   for (const [index, words] of queued.entries()) {
     if (DATA_COMMANDS.has(nameOf(words))) commands.push(scripts.resolve(words));
-    else {
-      const serving = async (): Promise<Reply> =>
-        table.get(nameOf(words))!.serve!(session, argumentsOf(words));
-      keylessReplies.set(index, await serving().catch((error: unknown) => errorReply(session, error)));
-    }
+    else keylessReplies.set(index, concernsClientName(words) ? undefined : await serve(words));
   }
   const pausing = pauseAfter(session.context.clock, commands.length);
   if (pausing !== undefined) await pausing;
   const replies = await session.execute({ commands, watched });
-  for (const [index, reply] of keylessReplies) replies?.splice(index, 0, reply);
+  if (replies === undefined) return undefined;
+  for (const [index, reply] of keylessReplies) {
+    replies.splice(index, 0, reply === undefined ? await serve(queued[index]!) : reply);
+  }
   return replies;
+}
+
+function concernsClientName(words: Words): boolean {
+  return nameOf(words) === 'client' && /^[gs]etname$/i.test(words[1]!);
 }
 
 function discard(session: Session): Reply {

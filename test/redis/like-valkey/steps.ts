@@ -155,7 +155,8 @@ function scriptThatLooksFirst(visit: Visit): Exchange[] {
 function scriptThatRelays(visit: Visit): Exchange[] {
   const { random, keys } = visit.scene;
   const relayed = visit.repertoire.draw(fitsScript);
-  const name = random.pick(['eval', 'eval', 'eval_ro']);
+  // Only Valkey's PFCOUNT stores its result, so only Valkey refuses it in a script that may not write.
+  const name = random.pick(nameOf(relayed) === 'pfcount' ? ['eval'] : ['eval', 'eval', 'eval_ro']);
   const wordsFor = (source: string): string[] => [
     name,
     source,

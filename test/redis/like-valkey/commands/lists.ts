@@ -17,7 +17,8 @@ import {
 const large = 'large'.repeat(1_000);
 const element = oneOf('m', 'm', 'n', 'filler3', oneOf('', '\xc3\xa4"\\\n', '\xff\0', large));
 const anyPlace: Part = ({ random }) => [String(random.below(400) - 200)];
-const place = mostly(oneOf('0', '1', '-1', '-2', oneOf('9', '-9'), anyPlace), 'x', '-9223372036854775808');
+const validPlace = oneOf('0', '1', '-1', '-2', oneOf('9', '-9'), anyPlace);
+const place = mostly(validPlace, 'x', '-9223372036854775808');
 const count = mostly(oneOf('0', '1', '2', '7', '70'), '-1', 'x');
 const end = mostly(oneOf('LEFT', 'right'), 'up');
 const manyPop = all(countedKeys, end, maybe(mostly(all('COUNT', count), 'COUNT')));
@@ -28,7 +29,9 @@ export const LIST_COMMANDS: Generators = {
   ...each('lpop rpop', key, mostly(maybe(count), some(count))),
   ...each('blpop brpop', some(keyOfSameKind), timeout),
   ...each('lrange ltrim', key, oneOf(all(place, place), all(oneOf('0', '3'), oneOf('-1', '-4')))),
-  ...each('lset lrem', key, place, element),
+  lrem: all(key, place, element),
+  // Valkey's LSET takes the lowest 64-bit integer for an index that exists.
+  lset: all(key, mostly(validPlace, 'x', '-9223372036854775807'), element),
   lmpop: manyPop,
   blmpop: all(timeout, manyPop),
   llen: key,
