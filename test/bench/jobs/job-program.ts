@@ -79,7 +79,7 @@ export class JobPrograms {
   async run(seconds: number, senderCount: number): Promise<number> {
     const counts = await Promise.all(
       this.#senders.map(async (sender) => {
-        const answer = new RegExp(`(?<=^.{${sender.stdout.length}})= (\\d+)\n`, 's');
+        const answer = new RegExp(`^.{${sender.stdout.length},}?= (\\d+)\n`, 's');
         sender.child.stdin!.write(`${seconds} ${senderCount}\n`);
         return Number((await sender.said(answer))[1]);
       }),

@@ -5,8 +5,8 @@ require 'sidekiq/launcher'
 role, url = ARGV
 $stdout.sync = true
 Redis.silence_deprecations = true
-Sidekiq.redis = { url: url, network_timeout: 20, size: 15 }
 Sidekiq.logger = Sidekiq::Logger.new($stderr, level: :warn)
+Sidekiq.redis = { url: url, network_timeout: 20, size: 15 }
 
 class Report
   include Sidekiq::Job
