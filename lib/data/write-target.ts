@@ -1,6 +1,7 @@
 import type { Engine } from '../storage/engine.ts';
 import type { AckBoundKeeper } from '../write/ack-bound-keeper.ts';
 import type { FillRules } from '../write/fills/fill-rules.ts';
+import type { GroupCommit } from '../write/group-commit.ts';
 import type { QuotaKeeper } from '../write/jobs/quota-keeper.ts';
 import type { RecallGate } from '../write/loans/recall-gate.ts';
 import type { PageKeeper } from '../write/pages/page-keeper.ts';
@@ -9,6 +10,7 @@ import type { PageKeeper } from '../write/pages/page-keeper.ts';
 export interface WriteTarget {
   readonly engine: Engine;
   readonly gate: Pick<RecallGate, 'execute' | 'reserve' | 'holdsWrites' | 'waitOf' | 'whenFlushed'>;
+  readonly groupCommit: Pick<GroupCommit, 'hasUnshownFill' | 'whenFlushed'>;
   readonly pageKeeper: Pick<PageKeeper, 'hold'>;
   readonly ackBoundKeeper: Pick<AckBoundKeeper, 'noteLocalWrite'>;
   readonly quotas: Pick<QuotaKeeper, 'reached' | 'tight'>;

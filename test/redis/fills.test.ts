@@ -1,6 +1,6 @@
 /** Fills, as two gateways and plain HTTP show them. test/data/fills.test.ts has the primary's rules. */
 import { expect } from 'chai';
-import { type NodeProcess, TestCluster } from '../support/cluster.ts';
+import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 import { GatewayRig } from './gateway-rig.ts';
 import { describeOnBothPaths } from './write-paths.ts';
 
@@ -89,6 +89,22 @@ describeOnBothPaths('a cache under an async bound', (path) => {
       });
     }
   }
+
+  it('shows a fill to the first look of a blocked command', async () => {
+    // The first waiters open the gateway's session, which would outlast a fill's rest.
+    using idle = await other.send('blpop idle 0\r\n');
+    for (const key of ['first', 'second', 'third']) {
+      using waiter = other.connect();
+      let reply = '';
+      await rig.wire.call('set', key, 'no list');
+      void waiter.call('blpop', key, '0').then(
+        (text) => (reply = text),
+        () => {},
+      );
+      await eventually(() => reply.includes('WRONGTYPE'));
+    }
+    expect(idle.socket.bytesRead).to.equal(0);
+  });
 
   it('shows a fill to the gateway that has sent it through the replica', async () => {
     const countBefore = await fillCount();

@@ -39,6 +39,8 @@ export class LinePolls {
 
   /** @throws ShiplogError `not-primary` or `overloaded`. */
   async answer(write: RedisWrite, poll: PollWrite): Promise<RedisOutcome> {
+    const filling = this.#untilFillsShown(poll);
+    if (filling !== undefined) await filling;
     const { engine } = this.#parts.commits.target();
     if (this.#followed?.engine !== engine) this.endAll();
     const session = this.#sessions.get(poll.session);
@@ -66,6 +68,14 @@ export class LinePolls {
 
   endAll(): void {
     for (const session of this.#sessions.values()) session.end();
+  }
+
+  /** A place that finds nothing passes no condition in the write queue, so its first look could miss an answered fill. */
+  #untilFillsShown({ places }: PollWrite): Promise<void> | undefined {
+    const { groupCommit } = this.#parts.commits.target();
+    const prefixes = new Set(places.map(({ write }) => write.document.prefix));
+    if (!prefixes.values().some((prefix) => groupCommit.hasUnshownFill({ prefix }))) return undefined;
+    return new Promise((resolve) => groupCommit.whenFlushed(resolve));
   }
 
   /** Returns the id of a new session. */

@@ -30,8 +30,8 @@ export const LIST_COMMANDS: Generators = {
   ...each('blpop brpop', some(keyOfSameKind), timeout),
   ...each('lrange ltrim', key, oneOf(all(place, place), all(oneOf('0', '3'), oneOf('-1', '-4')))),
   lrem: all(key, place, element),
-  // Valkey's LSET takes the lowest 64-bit integer for an index that exists.
-  lset: all(key, mostly(validPlace, 'x', '-9223372036854775807'), element),
+  // Valkey's LSET cuts an index to 32 bits, so a huge one may name an element.
+  lset: all(key, mostly(validPlace, 'x'), element),
   lmpop: manyPop,
   blmpop: all(timeout, manyPop),
   llen: key,
