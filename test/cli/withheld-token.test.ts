@@ -77,11 +77,12 @@ describe('an http:// member that an https:// node lists', () => {
 
   it('gets the token if the user names it', async () => {
     await run('status', secureUrl, plain.url);
-    expect(received).to.deep.equal([`Bearer ${TOKEN}`]);
+    // The command asks the primary for its status, and then for its queues.
+    expect(received).to.deep.equal([`Bearer ${TOKEN}`, `Bearer ${TOKEN}`]);
   });
 
   it('is asked by a command that has no token', async () => {
     await shiplog(['status', secureUrl, '--ca-file', ca.certFile]);
-    expect(received).to.deep.equal([undefined]);
+    expect(received).to.deep.equal([undefined, undefined]);
   });
 });

@@ -124,7 +124,7 @@ describe('wrong arguments', () => {
       samples: {
         ...each('get getBytes', KEY),
         ...each('keys countKeys usage deleteKeys', SELECT),
-        ...each('primaryPosition traffic status isHealthy resumeFailover', NONE),
+        ...each('primaryPosition traffic queues status isHealthy resumeFailover', NONE),
         ...each('rejoin finishUpgrade promote', [[], 'condition']),
         ...COUNTERS,
         set: SET,

@@ -44,5 +44,7 @@ export function remarksOnQueues(answers: readonly NodeAnswer[]): readonly string
   return (queuesIn(answers) ?? [])
     .filter(isStuck)
     .slice(0, SHOWN_MAX)
-    .map(({ key }) => `the queue ${key} grows, and nothing has left it in the last minute: check its workers`);
+    .map(
+      ({ key }) => `the queue ${key} grows, and nothing has left it in the last minute: check its workers`,
+    );
 }

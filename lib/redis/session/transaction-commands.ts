@@ -7,7 +7,7 @@ import { GATEWAY_LIMITS } from '../limits.ts';
 import { type Words, sizeOfWords } from '../../evaluator/resp/words.ts';
 import { OK, type Reply, ReplyError } from '../../evaluator/resp/reply.ts';
 import type { TransactionResult } from '../../evaluator/run/evaluate.ts';
-import { pauseAfter } from '../transactions/large-work.ts';
+import { pauseIn } from '../transactions/large-work.ts';
 import { errorReply } from './error-reply.ts';
 import { type Commands, type Multi, type Session, sessionCommand } from './session.ts';
 
@@ -63,7 +63,8 @@ async function runQueued(
   queued: readonly Words[],
   watched: Session['watched'],
 ): Promise<TransactionResult> {
-  const { commands: table, scripts, followedCalls } = session.context;
+  const { commands: table, scripts, followedCalls, clock } = session.context;
+  const startMs = clock.monotonicMs();
   const { interrupted } = session.connection;
   if (session.workers.haveJustGotJob && mayBeTaskNote(queued) && watched.size === 0 && !interrupted.aborted) {
     const { database, version, caller } = session;
@@ -82,7 +83,7 @@ async function runQueued(
     if (DATA_COMMANDS.has(nameOf(words))) commands.push(scripts.resolve(words));
     else keylessReplies.set(index, concernsClientName(words) ? undefined : await serve(words));
   }
-  const pausing = pauseAfter(session.context.clock, commands.length);
+  const pausing = pauseIn(clock, { startMs, itemCount: commands.length });
   if (pausing !== undefined) await pausing;
   const replies = await session.execute({ commands, watched });
   if (replies === undefined) return undefined;

@@ -13,7 +13,7 @@ import type { Operation } from '../store/cluster.ts';
 import { SplitAndRetry } from '../../evaluator/resp/split-and-retry.ts';
 import { type Job, isAwaited, mayFill, sendFor } from './job.ts';
 import type { GroupParts } from './group-parts.ts';
-import { itemsOfJobs, pauseAfter } from './large-work.ts';
+import { pauseIn, workOf } from './large-work.ts';
 import { OptimisticRun } from './optimistic-run.ts';
 import { runOnPrimary } from './primary-run.ts';
 
@@ -69,7 +69,7 @@ export class JobGroup {
 
   /** Jobs that are refused together are halved, so that only the job at fault fails. */
   async #runInHalves(given: readonly Job[]): Promise<void> {
-    const pausing = pauseAfter(this.#parts.clock, itemsOfJobs(given));
+    const pausing = pauseIn(this.#parts.clock, workOf(given));
     if (pausing !== undefined) await pausing;
     const jobs = given.filter(isAwaited);
     if (jobs.length === 0) return;
@@ -129,7 +129,7 @@ export class JobGroup {
       }
     } catch (error) {
       if (jobs.length > 1 || !maySucceedOnView(jobs[0]!, error)) throw error;
-      await pauseAfter(this.#parts.clock, itemsOfJobs(jobs));
+      await pauseIn(this.#parts.clock, workOf(jobs));
       await this.#runOnView(jobs, false);
     }
   }

@@ -18,6 +18,7 @@ export class Job implements QueuedJob {
   readonly database: Database;
   readonly caller: Caller;
   readonly role: QueueRole;
+  readonly startMs: number;
   readonly result = Promise.withResolvers<TransactionResult>();
   /** The keys that the commands name, and those that are watched. A script may use others too. */
   readonly keys: Words;
@@ -43,7 +44,7 @@ export class Job implements QueuedJob {
   ticket = 0;
   isRunning = false;
 
-  constructor(transaction: Transaction, caller: Caller, database: Database) {
+  constructor(transaction: Transaction, caller: Caller, database: Database, startMs: number) {
     const { layout } = database;
     const { commands, watched } = transaction;
     const definitions = commands.map(dataCommandOf);
@@ -55,6 +56,7 @@ export class Job implements QueuedJob {
     this.database = database;
     this.caller = caller;
     this.role = caller.role;
+    this.startMs = startMs;
     this.keys = [...keys];
     this.mayWrite = definitions.some(({ flags }) => flags.includes('write'));
     this.queueKeys = this.mayWrite ? this.keys.map((key) => layout.prefix + key) : [];

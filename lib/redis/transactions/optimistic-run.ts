@@ -18,7 +18,7 @@ import type { Database, FetchedRows } from '../store/database.ts';
 import type { GroupParts } from './group-parts.ts';
 import { GroupTurn } from './group-turn.ts';
 import { type Job, isAwaited, mayFill, roleOf, sendFor } from './job.ts';
-import { itemsOfEvaluation, itemsOfJobs, pauseAfter } from './large-work.ts';
+import { countItems, pauseIn, workOf } from './large-work.ts';
 import { PageReplaced } from './read-pages.ts';
 import { ReadSet } from './read-set.ts';
 
@@ -117,7 +117,7 @@ export class OptimisticRun {
     for (let conflictCount = 0; this.#jobs.some(isAwaited);) {
       this.#turn.noteAttempt();
       const rows = await this.#read();
-      await pauseAfter(clock, Math.max(rows.items.size, itemsOfJobs(this.#jobs)));
+      await pauseIn(clock, workOf(this.#jobs, rows.items.size));
       const outcome = await this.#attempt(rows).catch((error: unknown) => this.#conflictOf(error, rows));
       if (outcome === 'void') continue;
       if (outcome !== 'conflict') return outcome;
@@ -254,8 +254,8 @@ export class OptimisticRun {
     const { layout } = this.#database;
     const { reads, writes, messages } = evaluation;
     assert(!evaluation.isVoid, 'a void evaluation is never committed');
-    const itemCount = itemsOfEvaluation(evaluation);
-    const pause = (): Promise<void> | undefined => pauseAfter(this.#parts.clock, itemCount);
+    const work = workOf(jobs, countItems(evaluation));
+    const pause = (): Promise<void> | undefined => pauseIn(this.#parts.clock, work);
     await pause();
     if (!jobs.every(isAwaited)) return undefined;
     const sizeWarnings = checkSizes(rows, writes, sizeWatch.bytesMax);

@@ -48,7 +48,12 @@ export class TransactionQueue {
     database: Database,
   ): { readonly result: Promise<TransactionResult>; readonly job: Readonly<Job> } {
     const seed = Math.floor(this.#parts.random.uniform() * SEED_COUNT);
-    const job = new Job({ commands, watched, isDivisible, version, audience, seed }, caller, database);
+    const job = new Job(
+      { commands, watched, isDivisible, version, audience, seed },
+      caller,
+      database,
+      this.#parts.clock.monotonicMs(),
+    );
     job.hasUndeclaredWrites =
       job.hasScript && commands.some((words) => this.#parts.scripts.expectsUndeclaredWrites(words));
     const result = caller.wait(

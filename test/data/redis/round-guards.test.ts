@@ -33,7 +33,8 @@ describe('a round of Redis commands', () => {
       operations: noChange(call.layout),
       answers,
       writtenKeys: [],
-      messageKeys: [], flows: [],
+      messageKeys: [],
+      flows: [],
     };
     const failure = await commits.commit(plan, {} as Engine).catch((error: unknown) => error);
     expect(failure).to.have.property('code', 'not-primary');
