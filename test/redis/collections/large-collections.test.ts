@@ -124,7 +124,8 @@ describeOnBothPaths('large collections in the gateway', (path) => {
     await rig.wire.call('sadd', 'many', ...many);
     const modern = other.connect();
     await modern.call('hello', '3');
-    const pattern = /^POST \/mget([^,]*,){200}/;
+    // A whole read asks for 64 pages at a time.
+    const pattern = /^POST \/mget([^,]*,){60}/;
     other.link.holds = pattern;
     const first = membersOf('many');
     await other.link.untilHolding();
