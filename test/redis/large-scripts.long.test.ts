@@ -81,7 +81,8 @@ describe('a large script', () => {
     rig.clock.advanceSync(600);
     await eventually(async () => rig.countRequests(RENEWAL) === 2);
     await rig.link.deliver();
-    expect(await reply).to.equal(':1000');
+    // Large work that has taken time pauses between its steps.
+    expect(await rig.clock.stepUntil(reply, 1)).to.equal(':1000');
   });
 
   it('is logged if it takes so long that a library may lose a lock', async () => {
@@ -91,9 +92,9 @@ describe('a large script', () => {
     await rig.link.untilHolding();
     rig.clock.advanceSync(21_000);
     await rig.link.deliver();
-    expect([await reply, ...rig.local.log]).to.deep.equal([
-      ':1000',
-      `the script ${hash('sha1', TRIM)} has taken 21 s, in which a lock of its caller may have expired`,
+    expect(await rig.clock.stepUntil(reply, 1)).to.equal(':1000');
+    expect(rig.local.log.map((line) => line.replace(/ \d\d s,/, ' NN s,'))).to.deep.equal([
+      `the script ${hash('sha1', TRIM)} has taken NN s, in which a lock of its caller may have expired`,
     ]);
   });
 

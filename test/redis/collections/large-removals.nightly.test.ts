@@ -51,7 +51,7 @@ describeOnBothPaths('a script that deletes more keys than a batch takes', (path)
       rig.clock.advanceSync(20_000);
       await rig.link.deliver(count < 2 ? /"del"/ : undefined);
     }
-    expect(await reply).to.equal(`:${NAMES.length}`);
+    expect(await rig.clock.stepUntil(reply, 1)).to.equal(`:${NAMES.length}`);
   });
 
   it('keeps the tag if it breaks off, and says that it has to run again', async () => {
