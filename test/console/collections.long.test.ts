@@ -217,9 +217,11 @@ describe('a Redis collection in the console', () => {
     });
     await add({ Item: 'by hand' }, 'Add at the tail');
     await page.unroute('**/redis*');
+    await page.locator('.members').getByText('by hand').waitFor();
     expect(await redis.lrange('moving', 0, -1)).to.deep.equal(['job', 'other', 'by hand']);
     await redis.del('moving');
     await add({ Item: 'again' }, 'Add at the tail');
+    await page.locator('.members').getByText('again').waitFor();
     expect(await redis.lrange('moving', 0, -1)).to.deep.equal(['again']);
   });
 
