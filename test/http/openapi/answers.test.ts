@@ -367,6 +367,6 @@ function parameterNamesInSource(): string[] {
     .map(([, name]) => name!);
   expect(read).to.include.members(['dry-run', 'max_lag', 'skip', 'until']);
   return [...read, ...DATA_CALLS.flatMap(({ parameters = [] }) => parameters)].filter(
-    (name) => !['node', 'order', 'cursor', 'match', 'groups'].includes(name),
+    (name) => !['node', 'order', 'cursor', 'match', 'groups', 'sites'].includes(name),
   );
 }
