@@ -358,7 +358,7 @@ function positionIn(headers: Headers): string {
   return headers.get('shiplog-position')!;
 }
 
-/** Finds the names that lib/http reads from a query, except those that only `/forget` and `/collection/` read. */
+/** Finds the names that lib/http reads from a query, except those that only `/forget`, `/collection/` and `/queues` read. */
 function parameterNamesInSource(): string[] {
   const reading =
     /(?:\b(?:query|asked|parameters)\.(?:get|has)\(|\.(?:flag|matching|durationMs)\(|\(query, )'(.+?)'/g;
