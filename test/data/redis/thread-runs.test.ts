@@ -18,8 +18,7 @@ describe("the runs of a round in the primary's threads", () => {
   });
   afterEach(async () => {
     sandbox.restore();
-    // The threads end in real time.
-    await cluster.clock.stepUntil(machine.stopping());
+    await machine.stop();
   });
 
   it('are one for many scripts that each read a few undeclared keys (slow)', async () => {
