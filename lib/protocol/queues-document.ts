@@ -18,7 +18,7 @@ export interface MemberFlow {
 export interface QueueTraffic {
   readonly total: Omit<MemberFlow, 'type'>;
   readonly lastMinute: Pick<MemberFlow, 'entered' | 'left'>;
-  /** How long ago the first member has entered behind the last one that has left. Without such a member, this is 0. */
+  /** For how long members have been entering while none has left. This is 0 directly after one has left. */
   readonly unservedMs: number;
   /** The number of blocked commands that wait for this key. */
   readonly waitingCount: number;
@@ -69,7 +69,9 @@ export function isStuck(queue: Queue): boolean {
     return false;
   }
   const { lastMinute, unservedMs } = traffic;
-  return lastMinute.entered > 0 && lastMinute.left === 0 && unservedMs >= UNSERVED_MS_MIN;
+  // The primary does not count the pops that a gateway runs itself, but a short queue shows them.
+  const hasLostMembers = lastMinute.left > 0 || backlogOf(queue)! < lastMinute.entered;
+  return lastMinute.entered > 0 && !hasLostMembers && unservedMs >= UNSERVED_MS_MIN;
 }
 
 /** Puts stuck queues first, and then the longest backlogs. Keys without a backlog come last. */
