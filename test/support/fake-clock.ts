@@ -120,6 +120,16 @@ export class FakeClock implements Clock {
     return await promise;
   }
 
+  /** Lets `stepMs` pass in every 5 ms of real time, until the promise settles. Unlike `stepUntil`, it runs what was deferred. */
+  async advanceSlowlyUntil<Value>(promise: Promise<Value>, stepMs = 1): Promise<Value> {
+    const seen = watchSettling(promise);
+    while (!seen.isSettled) {
+      await this.advance(stepMs);
+      await new Promise((resolve) => setTimeout(resolve, 5));
+    }
+    return await promise;
+  }
+
   /** Makes `stepUntil` take no step until `work` has settled, however busy the machine is. */
   holdFor(work: Promise<unknown>): void {
     const release = (): void => {

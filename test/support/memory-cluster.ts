@@ -74,6 +74,13 @@ export class MemoryCluster {
   async stopAll(): Promise<void> {
     for (const machine of this.machines) if (machine.isRunning) await machine.stop();
   }
+
+  /** Stops nodes that have run Lua. Their threads end in real time, which `stopAll` would outrun on a busy machine. */
+  async stopAllWithThreads(): Promise<void> {
+    for (const machine of this.machines) {
+      if (machine.isRunning) await this.clock.advanceSlowlyUntil(machine.stopping(), 10);
+    }
+  }
 }
 
 /** A disk as it was, with what was applied to the tables on it. */

@@ -56,10 +56,7 @@ describe('a round of Redis commands', () => {
     };
     /** The cluster's time passes more slowly than the real one, in which the script's thread works. */
     const step = (): Promise<unknown> => Promise.all([pause(5), clock.advance(1)]);
-    const stepUntil = async (work: Promise<unknown>): Promise<void> => {
-      while ((await Promise.race([work.then(() => 'ended'), step()])) !== 'ended');
-    };
-    await stepUntil(runScript());
+    await clock.advanceSlowlyUntil(runScript());
 
     const lost = await inTurn(0);
     const { lsn } = reads.read('db/k')!.position;
@@ -67,8 +64,8 @@ describe('a round of Redis commands', () => {
     // The pauses are lower bounds, which let the script's thread answer and a wrong write commit.
     for (let passedMs = 0; passedMs < 40; passedMs += 1) await step();
     expect(await inTurn(lsn, 'turn' in lost ? lost.turn.id : undefined)).to.include({ outcome: 'written' });
-    await stepUntil(appending);
+    await clock.advanceSlowlyUntil(appending);
     expect(reads.read('db/k')!.value).to.equal('bc');
-    await cluster.stopAll();
+    await cluster.stopAllWithThreads();
   });
 });

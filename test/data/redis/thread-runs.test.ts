@@ -18,7 +18,7 @@ describe("the runs of a round in the primary's threads", () => {
   });
   afterEach(async () => {
     sandbox.restore();
-    await machine.stop();
+    await cluster.stopAllWithThreads();
   });
 
   it('are one for many scripts that each read a few undeclared keys (slow)', async () => {
