@@ -38,6 +38,8 @@ import { measureSlowness } from './slowness.ts';
 import { writeTokenFiles } from './tokens.ts';
 
 const RECOVERY_POLL_INTERVAL_MS = 200;
+/** At the start, all processes compile their code and all clients begin together, which leaves no idle time. */
+const WARM_UP_MS = 8_000;
 
 export async function runCampaign(context: RowContext): Promise<RowResult> {
   const { workbench, random } = context;
@@ -74,6 +76,7 @@ export async function runCampaign(context: RowContext): Promise<RowResult> {
   while (round < context.rounds && findings.length === 0) {
     round += 1;
     using load = new RedisLoad(ports, round, random, premises.slowness);
+    if (round === 1) await sleep(slowness * WARM_UP_MS);
     const fault = faults[(round - 1) % faults.length]!;
     const roundRecoveries = await disturb(load, fault, premises);
     recoveries.push(...roundRecoveries);
