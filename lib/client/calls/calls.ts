@@ -71,6 +71,12 @@ export interface Call<Result> extends CallRequest {
 /** The amount, the limit and the lifetime of an increment. */
 type Counting = Pick<Extract<BatchOperation, { readonly incr: string }>, 'by' | 'max' | 'ttl' | 'window'>;
 
+/** A set whose caller has encoded the value already. */
+export interface Base64Set {
+  readonly set: string;
+  readonly base64: string;
+}
+
 /** One key in the response of `POST /mget`. For a missing key, `value` is null. */
 type Fetched = ValueFields & Omit<ReadValue, 'value'>;
 
@@ -184,7 +190,7 @@ export function incr(key: string, options: WriteOptions & Counting): Call<Counte
 }
 
 export function batch(
-  operations: readonly (BatchOperation<string | Uint8Array> | BatchCheck)[],
+  operations: readonly (BatchOperation<string | Uint8Array> | BatchCheck | Base64Set)[],
   { ack }: WriteOptions,
 ): Call<BatchWritten> {
   return {

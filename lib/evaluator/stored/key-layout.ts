@@ -73,7 +73,7 @@ export function isDatabasePrefix(prefix: string): boolean {
 
 /** Returns bytes in a form that Shiplog's client stores unchanged. */
 export function sendable(bytes: Bytes): string | Buffer {
-  return NOT_ASCII.test(bytes) ? Buffer.from(bytes, 'latin1') : bytes;
+  return Buffer.byteLength(bytes) === bytes.length ? bytes : Buffer.from(bytes, 'latin1');
 }
 
 /** Returns the bytes of a value that a node holds as text, or as bytes. */
@@ -83,5 +83,5 @@ export function bytesOfValue(value: string | Uint8Array): Bytes {
 }
 
 export function latin1Of(bytes: Uint8Array): Bytes {
-  return Buffer.from(bytes).toString('latin1');
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1');
 }

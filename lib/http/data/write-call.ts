@@ -4,7 +4,6 @@
  * promise.
  */
 import { assert } from '../../base/errors.ts';
-import { MIB } from '../../base/limits.ts';
 import type {
   ForwardListener,
   ForwardedResponse,
@@ -39,7 +38,9 @@ export type ParseWrite = (call: WriteCall, body: ByteRange | undefined) => Parse
  */
 export type ParsedWrite = PlainSet | (() => WriteRequest);
 
-const LARGE_BODY_BYTES = MIB;
+/** A batch that is slow to parse is slow to execute too. It pauses in between, so that other requests get their answers. */
+const SLOW_PARSE_MS = 40;
+const PAUSE_MS = 10;
 
 export class WriteCall implements PlainSetListener, ForwardListener {
   readonly request: DataRequest;
@@ -87,15 +88,15 @@ export class WriteCall implements PlainSetListener, ForwardListener {
    */
   async #beginAsync(parse: ParseWrite, bounds: BodyBounds | undefined): Promise<void> {
     const { request } = this;
-    const { node } = this.#calls;
+    const { node, clock } = this.#calls;
     // Find out where the write goes before reading its body. If this node has to refuse or redirect the
     // write, the client is spared the upload.
     const before = bounds && (await routeOfWrite(request, node));
     if (before?.kind === 'redirect') return this.#dispatch(before, undefined);
     const body = bounds && (await request.body(bounds));
+    const parseStartMs = clock.monotonicMs();
     this.#parsed = parse(this, body);
-    // Parsing and executing a large batch each take long, so other requests get their turn in between.
-    if (body !== undefined && body.end - body.start > LARGE_BODY_BYTES) await sleep(this.#calls.clock, 1);
+    if (clock.monotonicMs() - parseStartMs > SLOW_PARSE_MS) await sleep(clock, PAUSE_MS);
     await untilShown(request, node, request.head.writing);
     this.#dispatch(await routeOfWrite(request, node), body);
   }

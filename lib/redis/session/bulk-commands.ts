@@ -3,6 +3,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { isShiplogError } from '../../client/index.ts';
 import { brokenOff } from '../caller.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
+import { COMMAND_LIMITS } from '../../evaluator/limits.ts';
 import type { Words } from '../../evaluator/resp/words.ts';
 import { type Reply, ReplyError, sizeOfReply } from '../../evaluator/resp/reply.ts';
 import { SplitAndRetry } from '../../evaluator/resp/split-and-retry.ts';
@@ -24,13 +25,17 @@ export async function executeInParts(
 ): Promise<Reply> {
   const isWrite = command.flags.includes('write');
   const replies: Reply[] = [];
-  let partSize: number = isWrite ? LIMITS.batchOperationsMax : LIMITS.readKeysMax;
+  const atomicKeysMax = isWrite ? LIMITS.batchOperationsMax : LIMITS.readKeysMax;
+  // A command that can't be atomic anyway goes in small parts, which hold up other clients only briefly.
+  let partSize: number = keys.length > atomicKeysMax ? COMMAND_LIMITS.partKeys : atomicKeysMax;
+  let replyBytes = 0;
   for (let start = 0; start < keys.length;) {
     const part = keys.slice(start, start + partSize);
     const isDivisible = part.length > 1;
     try {
       const result = await session.execute({ commands: [[name!, ...part]], isDivisible });
       replies.push(result![0]!);
+      replyBytes += sizeOfReply(result![0]!);
       start += part.length;
     } catch (error) {
       if (!(error instanceof SplitAndRetry && isDivisible)) {
@@ -38,7 +43,7 @@ export async function executeInParts(
       }
       partSize = Math.ceil(part.length / 2);
     }
-    session.replyBytes = sizeOfReply(replies);
+    session.replyBytes = replyBytes;
     if (session.replyBytes > GATEWAY_LIMITS.outputBytesMax) {
       throw new ReplyError(`ERR the replies have more than ${GATEWAY_LIMITS.outputBytesMax} bytes`);
     }

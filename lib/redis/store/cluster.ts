@@ -1,6 +1,8 @@
 /** The gateway's only way to the nodes. It fails at once in an outage, and otherwise calls Shiplog's client. */
+import { isUtf8 } from 'node:buffer';
 import { LIMITS } from '../../base/limits.ts';
 import type { BatchTerms, BorrowingClient, GrantedTurn } from '../../client/borrowing-client.ts';
+import type { Base64Set } from '../../client/calls/calls.ts';
 import {
   type BatchCheck,
   type BatchOperation,
@@ -120,7 +122,7 @@ export class Cluster {
     // Batches on one channel do not wait for each other, so that they can share a sync.
     const anyKeyUnder = this.channels.hasMessages(operations) ? this.channels.layout.prefix : undefined;
     const written = await this.writes
-      .run(() => this.#client.batchOnTerms(operations, { ...terms, anyKeyUnder }, options))
+      .run(() => this.#client.batchOnTerms(operations.map(inJsonForm), { ...terms, anyKeyUnder }, options))
       .catch(rethrowForSplit);
     if (anyKeyUnder !== undefined) this.channels.notePublished(written.position);
     return written;
@@ -199,4 +201,13 @@ export class Cluster {
       this.#probeWhileIdle();
     });
   }
+}
+
+/** Encodes a binary value with Node's own functions. The portable ones of Shiplog's client take several times as long. */
+function inJsonForm(operation: Operation): Operation | Base64Set {
+  if (!('set' in operation) || typeof operation.value === 'string') return operation;
+  const { value, ...others } = operation;
+  return Buffer.isBuffer(value) && !isUtf8(value)
+    ? { ...others, base64: value.toString('base64') }
+    : operation;
 }
