@@ -69,7 +69,7 @@ export function isStuck(queue: Queue): boolean {
     return false;
   }
   const { lastMinute, unservedMs } = traffic;
-  // The primary does not count the pops that a gateway runs itself, but a short queue shows them.
+  // The primary counts the pops that a gateway runs itself only at the next push. A short queue shows them earlier.
   const hasLostMembers = lastMinute.left > 0 || backlogOf(queue)! < lastMinute.entered;
   return lastMinute.entered > 0 && !hasLostMembers && unservedMs >= UNSERVED_MS_MIN;
 }

@@ -95,6 +95,23 @@ describe('the figures of job queues', () => {
     ]);
   });
 
+  it('count a pop that the gateway has run itself, at the next push', async () => {
+    // The primary declines a reply of this size.
+    await sender.call('rpush', 'large', 'x'.repeat(200_000), 'second');
+    await sender.call('rpush', 'large', 'third');
+    await worker.call('lpop', 'large');
+    await sender.call('rpush', 'large', 'fourth');
+    await sender.call('rpush', 'large', 'fifth');
+    expect((await queueOf('large'))!.traffic!.total).to.include({ left: 1, popped: 0 });
+  });
+
+  it('count the jobs of a deleted queue as having left, at the next push', async () => {
+    await sender.call('zadd', 'emptied', '1', 'a', '2', 'b');
+    await sender.call('del', 'emptied');
+    await sender.call('zadd', 'emptied', '3', 'c');
+    expect((await queueOf('emptied'))!.traffic!.lastMinute).to.deep.equal({ entered: 3, left: 2 });
+  });
+
   it('leave out a key with a TTL', async () => {
     await sender.pipeline([['multi'], ['zadd', 'limit', '1', 'hit'], ['expire', 'limit', '60'], ['exec']]);
     await sender.call('zrem', 'limit', 'hit');

@@ -6,6 +6,8 @@ import type { MemberFlow, QueueTraffic, QueueType } from '../../protocol/queues-
 export interface KeyFlow extends MemberFlow {
   readonly key: string;
   readonly isByWorker: boolean;
+  /** In a round, the first flow of a list or sorted set has the length that the round has found. */
+  readonly foundLength?: number | undefined;
 }
 
 interface Line {
@@ -25,6 +27,8 @@ interface Tally {
   /** The slots of the last minute that have seen a flow. The newest comes last. */
   slots: Slot[];
   hasSender: boolean;
+  /** The length that the key has, unless a write outside the rounds has changed it. */
+  expectedLength: number;
   unservedSinceMs?: number | undefined;
 }
 
@@ -43,8 +47,12 @@ export class QueueActivity {
   }
 
   noteFlows(flows: readonly KeyFlow[]): void {
-    for (const { key, type, entered, left, popped, isByWorker } of flows) {
-      const tally = this.#tallyFor(key, type);
+    for (const flow of flows) {
+      const tally = this.#tallyFor(flow.key, flow.type);
+      const { entered, popped, isByWorker, foundLength = tally.expectedLength } = flow;
+      // The pops that a gateway runs itself show only in the length.
+      const left = flow.left + Math.max(0, tally.expectedLength - foundLength);
+      tally.expectedLength = foundLength + entered - flow.left;
       const slot = this.#currentSlotOf(tally);
       slot.entered += entered;
       slot.left += left;
@@ -95,7 +103,13 @@ export class QueueActivity {
   #tallyFor(key: string, type: QueueType): Tally {
     let tally = this.#tallies.get(key);
     if (tally?.type !== type) {
-      tally = { type, total: { entered: 0, left: 0, popped: 0 }, slots: [], hasSender: false };
+      tally = {
+        type,
+        total: { entered: 0, left: 0, popped: 0 },
+        slots: [],
+        hasSender: false,
+        expectedLength: 0,
+      };
       this.#tallies.set(key, tally);
     }
     return tally;

@@ -4,6 +4,7 @@ import { type Effect, effectOn } from '../../evaluator/run/effects.ts';
 import { ChannelLayout } from '../../evaluator/stored/channel-layout.ts';
 import { type KeyLayout, sendable } from '../../evaluator/stored/key-layout.ts';
 import { checkSizes } from '../../evaluator/view/size-limit.ts';
+import { countMembers, markedTypeOf } from '../../protocol/collection-mark.ts';
 import type { RedisReply, RedisResults } from '../../protocol/redis-document.ts';
 import type { RequestedOperation } from '../../protocol/requested-operation.ts';
 import { type Value, valueOf } from '../../protocol/value.ts';
@@ -135,15 +136,23 @@ function replyOf(reply: Reply, version: RespVersion): RedisReply {
 function flowsOf(calls: readonly RedisCall[], { evaluation, rows }: EvaluatedRound): KeyFlow[] {
   const callOfEach = calls.flatMap((call) => call.transactions.map(() => call));
   const keyFlows: KeyFlow[] = [];
+  const seenKeys = new Set<string>();
   for (const [index, { flows, take }] of evaluation.reports.entries()) {
     const { layout, write } = callOfEach[index]!;
     const isByWorker = take === 'taken' || take === 'removed' || write.document.role === 'worker';
     for (const [key, flow] of flows) {
       if ((evaluation.writes.get(key) ?? rows.items.get(key))?.deadlineMs !== undefined) continue;
-      keyFlows.push({ ...flow, key: layout.storedKey(key), isByWorker });
+      const hasLength = flow.type !== 'stream' && rows.items.has(key) && !seenKeys.has(key);
+      const foundLength = hasLength ? lengthOf(rows.items.get(key)?.value, flow.type) : undefined;
+      seenKeys.add(key);
+      keyFlows.push({ ...flow, key: layout.storedKey(key), isByWorker, foundLength });
     }
   }
   return keyFlows;
+}
+
+function lengthOf(value: string | undefined, type: KeyFlow['type']): number {
+  return value !== undefined && markedTypeOf(value) === type ? countMembers(value) : 0;
 }
 
 /** New pages come before their heads, and the deletes of replaced pages after them. */
