@@ -26,7 +26,7 @@ export async function restartGateway({ port, server }: GatewayProcess): Promise<
   return startGateway(port, server.child.spawnargs);
 }
 
-async function startGateway(port: number, command: readonly string[]): Promise<GatewayProcess> {
+export async function startGateway(port: number, command: readonly string[]): Promise<GatewayProcess> {
   const server = await ServerProcess.start({ command, isReady: (output) => output.includes('listens at') });
   return { port, server, [Symbol.asyncDispose]: () => server.kill() };
 }
