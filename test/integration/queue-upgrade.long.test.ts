@@ -60,7 +60,8 @@ class QueueApplication implements Application {
   }
 
   async #send(port: number): Promise<void> {
-    for (let number = 1; this.#isSending; number += 1) {
+    while (this.#isSending) {
+      const number = this.sentIds.length;
       const [listId, bullMqId] = [`list-${port}-${number}`, `bullmq-${port}-${number}`];
       await this.#listSender.lpush('jobs', listId);
       await this.#queue.add(bullMqId, {});
