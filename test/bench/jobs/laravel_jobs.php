@@ -11,7 +11,7 @@ use Illuminate\Redis\RedisManager;
 
 [, $role, $url] = $argv;
 $container = new Container();
-$container['redis'] = new RedisManager($container, 'phpredis', ['default' => parse_url($url) + ['read_timeout' => 20]]);
+$container['redis'] = new RedisManager($container, 'phpredis', ['default' => ['scheme' => 'tcp', 'read_timeout' => 20] + parse_url($url)]);
 $queues = new Manager($container);
 $queues->addConnection(['driver' => 'redis', 'queue' => 'default', 'retry_after' => 90, 'block_for' => 5]);
 $queue = $queues->getConnection();
