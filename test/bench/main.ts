@@ -92,7 +92,7 @@ async function measure({ rows, options, saves }: Plan): Promise<void> {
   };
   mkdirSync(options.directory, { recursive: true });
   const { commit, description } = describeMachine(options.directory);
-  const release = `Shiplog ${readVersion()} (commit ${commit})`;
+  const release = `Shiplog ${readVersion()}${hasUnreleasedChanges() ? ' with the unreleased changes' : ''} (commit ${commit})`;
   // The page's first section must go on describing the sections that this run leaves alone.
   const savesPart = saves && rows.length < ROWS.length;
   if (!savesPart) {
@@ -115,4 +115,8 @@ async function measure({ rows, options, saves }: Plan): Promise<void> {
 function readVersion(): string {
   const manifest = readFileSync(new URL('../../package.json', import.meta.url), 'utf8');
   return (JSON.parse(manifest) as { version: string }).version;
+}
+
+function hasUnreleasedChanges(): boolean {
+  return readFileSync(new URL('../../CHANGELOG.md', import.meta.url), 'utf8').includes('\n## Unreleased\n');
 }

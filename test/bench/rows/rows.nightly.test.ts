@@ -28,6 +28,7 @@ const EXPECTED: Readonly<Record<string, readonly RegExp[]>> = {
   'shared-key': [/HINCRBY \| 12 \| [1-9]/, /`update` \| 3 \| [1-9]/],
   collections: [/HGETALL \| [1-9][\d,]* \| \d/, /HSET \| [1-9][\d,]* \| \d/, /members makes [1-9]/],
   'large-collections': [/250 \| \d.* ms \| \d.* [1-9][\d.]* kB/, /had [1-9]\d* MiB/],
+  'large-work': [/MSET of 50 [^|]*(\| \d[^|]* ms ){3}/, /MULTI of 50 /],
   jobs: [
     /BullMQ \| 30 \| [1-9][^|]*(\| [^| ][^|]*){4}\| \d.* ms/,
     /Sidekiq \| 3 \| [1-9]/,

@@ -6,6 +6,7 @@ import { failover } from './failover.ts';
 import { jobLibraries } from './job-libraries.ts';
 import { largeCollections } from './large-collections.ts';
 import { largeTable } from './large-table.ts';
+import { largeWork } from './large-work.ts';
 import { longQueues } from './long-queues.ts';
 import { messages } from './messages.ts';
 import { redisGateway } from './redis-gateway.ts';
@@ -26,6 +27,7 @@ export const ROWS: readonly Row[] = [
   sharedKey,
   collections,
   largeCollections,
+  largeWork,
   jobLibraries,
   longQueues,
   messages,
