@@ -33,6 +33,7 @@ import { Nodes } from './nodes.ts';
 import { type StatusFacts, factsFrom, isRefusalOfCall } from './routing/cluster-facts.ts';
 import { type RouteState, probeRedisRoute } from './routing/route-probe.ts';
 
+export type { Base64Set } from './calls/calls.ts';
 export type { RedisResult, RedisTerms, RouteState, StatusFacts };
 export { type GrantedTurn, turnIn } from './calls/turn.ts';
 

@@ -1,8 +1,7 @@
 /** The gateway's only way to the nodes. It fails at once in an outage, and otherwise calls Shiplog's client. */
 import { isUtf8 } from 'node:buffer';
 import { LIMITS } from '../../base/limits.ts';
-import type { BatchTerms, BorrowingClient, GrantedTurn } from '../../client/borrowing-client.ts';
-import type { Base64Set } from '../../client/calls/calls.ts';
+import type { Base64Set, BatchTerms, BorrowingClient, GrantedTurn } from '../../client/borrowing-client.ts';
 import {
   type BatchCheck,
   type BatchOperation,
