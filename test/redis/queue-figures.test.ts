@@ -105,6 +105,30 @@ describe('the figures of job queues', () => {
     expect((await queueOf('large'))!.traffic!.total).to.include({ left: 1, popped: 0 });
   });
 
+  for (const [name, jobCount] of Object.entries({ short: 4, paged: 40 })) {
+    it(`count the deliveries from a ${name} stream that the gateway has run itself, at the next push`, async () => {
+      const add = (job: string) => sender.call('xadd', name, '*', 'job', job);
+      const read = (count: string) =>
+        worker.call('xreadgroup', 'group', 'all', 'one', 'count', count, 'streams', name, '>');
+      const leftCount = async () => (await queueOf(name))!.traffic!.total.left;
+      await sender.call('xgroup', 'create', name, 'all', '$', 'mkstream');
+      for (let index = 0; index < jobCount; index += 1) await add('x'.repeat(index < 2 ? 200_000 : 500));
+
+      // A new group does not know yet how many entries it has read.
+      await read('1');
+      await add('next');
+      expect(await leftCount()).to.equal(1);
+      await read('2');
+      await add('next');
+      expect(await leftCount()).to.equal(3);
+      // The primary runs this small read, which must count only once.
+      await read('1');
+      await add('next');
+      expect(await leftCount()).to.equal(4);
+      await sender.call('del', name);
+    });
+  }
+
   it('count the jobs of a deleted queue as having left, at the next push', async () => {
     await sender.call('zadd', 'emptied', '1', 'a', '2', 'b');
     await sender.call('del', 'emptied');

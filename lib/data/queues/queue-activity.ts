@@ -8,6 +8,14 @@ export interface KeyFlow extends MemberFlow {
   readonly isByWorker: boolean;
   /** In a round, the first flow of a list or sorted set has the length that the round has found. */
   readonly foundLength?: number | undefined;
+  /** The first flow of a stream has its groups before and after the round. */
+  readonly groups?: { readonly found: readonly GroupProgress[]; readonly written: readonly GroupProgress[] };
+}
+
+interface GroupProgress {
+  readonly name: string;
+  readonly lastId: string;
+  readonly entriesRead: number | null;
 }
 
 interface Line {
@@ -29,6 +37,8 @@ interface Tally {
   hasSender: boolean;
   /** The length that the key has, unless a write outside the rounds has changed it. */
   expectedLength: number;
+  /** The groups of a stream, as the last round has left them. */
+  expectedGroups: readonly GroupProgress[];
   unservedSinceMs?: number | undefined;
 }
 
@@ -49,9 +59,14 @@ export class QueueActivity {
   noteFlows(flows: readonly KeyFlow[]): void {
     for (const flow of flows) {
       const tally = this.#tallyFor(flow.key, flow.type);
-      const { entered, popped, isByWorker, foundLength = tally.expectedLength } = flow;
-      // The pops that a gateway runs itself show only in the length.
-      const left = flow.left + Math.max(0, tally.expectedLength - foundLength);
+      const { entered, popped, isByWorker, groups, foundLength = tally.expectedLength } = flow;
+      // The pops that a gateway runs itself show only in the length, and its deliveries only in the groups.
+      const unseenCount =
+        groups === undefined
+          ? Math.max(0, tally.expectedLength - foundLength)
+          : countDeliveries(tally.expectedGroups, groups.found);
+      const left = flow.left + unseenCount;
+      tally.expectedGroups = groups?.written ?? tally.expectedGroups;
       tally.expectedLength = foundLength + entered - flow.left;
       const slot = this.#currentSlotOf(tally);
       slot.entered += entered;
@@ -109,6 +124,7 @@ export class QueueActivity {
         slots: [],
         hasSender: false,
         expectedLength: 0,
+        expectedGroups: [],
       };
       this.#tallies.set(key, tally);
     }
@@ -142,4 +158,17 @@ export class QueueActivity {
     weighed.sort((one, other) => other.weight - one.weight);
     this.#tallies = new Map(weighed.slice(0, KEPT_COUNT).map(({ key, tally }) => [key, tally]));
   }
+}
+
+/** A group that has moved on without a count of its entries has delivered at least one. */
+function countDeliveries(before: readonly GroupProgress[], after: readonly GroupProgress[]): number {
+  const byName = new Map(before.map((group) => [group.name, group]));
+  let count = 0;
+  for (const { name, lastId, entriesRead } of after) {
+    const earlier = byName.get(name);
+    if (earlier === undefined || earlier.lastId === lastId) continue;
+    if (entriesRead === null || earlier.entriesRead === null) count += 1;
+    else count += Math.max(0, entriesRead - earlier.entriesRead);
+  }
+  return count;
 }

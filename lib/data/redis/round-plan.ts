@@ -2,6 +2,7 @@
 import { type Reply, type RespVersion, encodeReply, isErrorReply } from '../../evaluator/resp/reply.ts';
 import { type Effect, effectOn } from '../../evaluator/run/effects.ts';
 import { ChannelLayout } from '../../evaluator/stored/channel-layout.ts';
+import { groupsIn } from '../../evaluator/stored/group-format.ts';
 import { type KeyLayout, sendable } from '../../evaluator/stored/key-layout.ts';
 import { checkSizes } from '../../evaluator/view/size-limit.ts';
 import { countMembers, markedTypeOf } from '../../protocol/collection-mark.ts';
@@ -141,18 +142,29 @@ function flowsOf(calls: readonly RedisCall[], { evaluation, rows }: EvaluatedRou
     const { layout, write } = callOfEach[index]!;
     const isByWorker = take === 'taken' || take === 'removed' || write.document.role === 'worker';
     for (const [key, flow] of flows) {
-      if ((evaluation.writes.get(key) ?? rows.items.get(key))?.deadlineMs !== undefined) continue;
-      const hasLength = flow.type !== 'stream' && rows.items.has(key) && !seenKeys.has(key);
-      const foundLength = hasLength ? lengthOf(rows.items.get(key)?.value, flow.type) : undefined;
+      const found = rows.items.get(key);
+      const written = evaluation.writes.get(key) ?? found;
+      if (written?.deadlineMs !== undefined) continue;
+      const isFirst = rows.items.has(key) && !seenKeys.has(key);
       seenKeys.add(key);
-      keyFlows.push({ ...flow, key: layout.storedKey(key), isByWorker, foundLength });
+      keyFlows.push({
+        ...flow,
+        key: layout.storedKey(key),
+        isByWorker,
+        ...(isFirst && stateOf(flow.type, found?.value, written?.value)),
+      });
     }
   }
   return keyFlows;
 }
 
-function lengthOf(value: string | undefined, type: KeyFlow['type']): number {
-  return value !== undefined && markedTypeOf(value) === type ? countMembers(value) : 0;
+function stateOf(
+  type: KeyFlow['type'],
+  found: string | undefined,
+  written: string | undefined,
+): Pick<KeyFlow, 'foundLength' | 'groups'> {
+  if (type === 'stream') return { groups: { found: groupsIn(found), written: groupsIn(written) } };
+  return { foundLength: found !== undefined && markedTypeOf(found) === type ? countMembers(found) : 0 };
 }
 
 /** New pages come before their heads, and the deletes of replaced pages after them. */

@@ -1,4 +1,5 @@
 /** Converts between the consumer groups of a stream and their stored form, which is format 4 of FORMAT.md. */
+import { markedTypeOf } from '../../protocol/collection-mark.ts';
 import type { Bytes } from '../resp/reply.ts';
 import { decodeBytes, encodeBytes, expectForm, textOf } from './stored-value.ts';
 
@@ -79,6 +80,19 @@ export function ledgerIn({
   });
   expectForm(groupLines === countGroupLines(groups));
   return { entriesAdded, maxDeletedId, groups };
+}
+
+/** Reads only the groups of a stored stream. Any other value, and a damaged stream, has none. */
+export function groupsIn(stored: string | undefined): readonly GroupHead[] {
+  if (stored === undefined || markedTypeOf(stored) !== 'stream') return [];
+  const start = stored.indexOf('"groupLines":', stored.lastIndexOf('\n]'));
+  if (start === -1) return [];
+  try {
+    return ledgerIn(JSON.parse(`{${stored.slice(start)}`) as Record<string, unknown>).groups;
+  } catch (error) {
+    if (error instanceof SyntaxError) return [];
+    throw error;
+  }
 }
 
 export function encodeConsumer({ name, seenMs, activeMs, pendingCount, lowestId }: Consumer): Bytes {
