@@ -9,6 +9,7 @@ const MOSTLY_IDLE =
 const EXCLUSIVE = 'test/torture/gateway/gateway.long.test.ts';
 /** These files take longest. They start first, in this order, so that the run does not end with one. */
 const LONGEST = [
+  'test/redis/job-queues/backlog.nightly.test.ts',
   'test/docs/docs.test.ts',
   'test/package/installed-package.nightly.test.ts',
   'test/torture/rows.long.test.ts',
