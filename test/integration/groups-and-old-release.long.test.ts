@@ -122,4 +122,12 @@ describe(`C3: release ${EARLIER.version} and streams with consumer groups`, () =
     await earlier.stop();
     expect((await shiplog(['verify', earlier.dataDirectory])).code).to.equal(0);
   }).timeout(90_000);
+
+  it('its node makes `status --queues` ask for an upgrade, and plain `status` still works', async () => {
+    const earlier = await cluster!.start('alone', {}, program);
+    const refused = await shiplog(['status', earlier.url, '--queues']);
+    expect(refused.code).not.to.equal(0);
+    expect(refused.stderr).to.include('too old to describe its queues');
+    expect((await shiplog(['status', earlier.url])).code).to.equal(0);
+  });
 });
