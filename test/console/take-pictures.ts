@@ -18,7 +18,8 @@ import { FIRST_ORDER, fillSite, jobsOf, numbers, visit } from './redis-site.ts';
 const DOCS = join(import.meta.dirname, '../../docs');
 /** The page shows the URLs of the arbiter and the archive, so their directory has a plain name. */
 const DIRECTORY = '/tmp/shop';
-const LOAD_MS = 40_000;
+/** The load lasts longer than a minute, so that the queues' rates no longer include the filling of the site. */
+const LOAD_MS = 70_000;
 const SITE = 'redis/0/';
 const SHOWN_ORDER = `${SITE}order:${FIRST_ORDER + 5}`;
 
@@ -61,21 +62,22 @@ try {
 }
 
 async function takePictures(browser: Browser, url: string, wires: readonly Wire[]): Promise<void> {
-  const viewport = { width: 1_366, height: 1_000 };
+  const viewport = { width: 1_366, height: 800 };
   const wide = await openPage(browser, `${url}/#key=${SITE}bestsellers`, { viewport });
   await wide.getByText('Entries 1 to').waitFor();
   await wide.getByRole('button', { name: 'Watch' }).click();
-  await wide.evaluate('document.activeElement.blur()');
+  await wide.evaluate('document.activeElement.blur(); scrollTo(0, 0)');
   await wide.mouse.move(0, 0);
   await runShop(wires, clientOf(url, 'reports'));
-  await save(wide, 'console');
+  await wide.screenshot({ path: join(DOCS, 'console.png'), fullPage: true });
+  await wide.setViewportSize({ ...viewport, height: 1_000 });
   await wide.goto(`${url}/#key=${SHOWN_ORDER}`);
   await takeDialogs(wide, clientOf(url, 'checkout'));
 
   const phone = { viewport: { width: 400, height: 700 }, colorScheme: 'dark' } as const;
   const narrow = await openPage(browser, `${url}/#prefix=${SITE}:1:`, phone);
   await narrow.getByText('Entries 1 to').waitFor();
-  await save(narrow, 'console-narrow');
+  await narrow.screenshot({ path: join(DOCS, 'console-narrow.png') });
 }
 
 async function takeDialogs(page: Page, db: Client): Promise<void> {
@@ -132,10 +134,6 @@ function clientOf(url: string, name: string): Client {
 
 function tokenOf(name: string): string {
   return name.padEnd(32, '0');
-}
-
-async function save(page: Page, name: string): Promise<void> {
-  await page.screenshot({ path: join(DOCS, `${name}.png`) });
 }
 
 /** Reads at a rate that rises and falls, and moves jobs. */
