@@ -1,6 +1,6 @@
 /** Creates and opens a node's stores: SQLite in production, memory in the simulation. */
 import type { Disk } from '../env/disk/disk.ts';
-import type { IdempotencyBounds } from './sqlite/idempotency-table.ts';
+import type { IdempotencyBounds } from './table/idempotency-bounds.ts';
 import { isAsClosed, markOfClosedTable, markOfTableFile } from './sqlite/closed-table.ts';
 import { lsnOfFileAlone } from './sqlite/file-position.ts';
 import { SqliteStore, createSqliteDatabase, rewindSqliteDatabase } from './sqlite/sqlite-store.ts';

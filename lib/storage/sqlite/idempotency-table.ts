@@ -5,13 +5,9 @@
 import type { Database, Statement } from 'better-sqlite3';
 import { LIMITS } from '../../base/limits.ts';
 import { FINGERPRINT_BYTES, OperationCursor } from '../../protocol/operation-codec.ts';
+import type { IdempotencyBounds } from '../table/idempotency-bounds.ts';
 import { allowIdempotencyRecords, hasIdempotencyRecords } from './schema.ts';
 import type { ShortSleeps } from './short-sleeps.ts';
-
-export interface IdempotencyBounds {
-  readonly keptMs: number;
-  readonly countMax: number;
-}
 
 export const DEFAULT_IDEMPOTENCY_BOUNDS: IdempotencyBounds = {
   keptMs: LIMITS.idempotencyMs,

@@ -34,6 +34,7 @@ import type { Clock } from '../../env/time/clock.ts';
 import { bytesLacking } from '../../env/disk/free-bytes.ts';
 import { makeInPlaceFile } from '../../env/disk/in-place-file.ts';
 import { RealClock } from '../../env/time/real-clock.ts';
+import type { IdempotencyBounds } from '../table/idempotency-bounds.ts';
 import { PointReader } from './point-reader.ts';
 import { ReaderWatch } from './reader-watch.ts';
 import { FOREIGN_LOCK_REMEDY, type ForeignLock } from '../table/foreign-lock.ts';
@@ -54,7 +55,6 @@ import type {
   TableRewind,
   RenewedValueChanges,
 } from '../table/store.ts';
-import type { IdempotencyBounds } from './idempotency-table.ts';
 import { ColdReads } from './cold-reads.ts';
 import { flushingCopy } from './copy-flush.ts';
 import { EarlyFlush } from './early-flush.ts';

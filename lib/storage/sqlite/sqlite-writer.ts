@@ -6,10 +6,11 @@ import { OperationCursor } from '../../protocol/operation-codec.ts';
 import { type KeyedRow, digestOfRow } from '../../protocol/row.ts';
 import { SHORT_TEXT_BYTES_MAX } from '../../base/text-hash.ts';
 import { isText } from '../../base/utf8.ts';
+import type { IdempotencyBounds } from '../table/idempotency-bounds.ts';
 import { RollingDigest } from '../table/rolling-digest.ts';
 import type { RowHints } from './row-hints.ts';
 import type { RowsCheck } from '../table/store.ts';
-import { type IdempotencyBounds, IdempotencyTable, loggedRecordsIn } from './idempotency-table.ts';
+import { IdempotencyTable, loggedRecordsIn } from './idempotency-table.ts';
 import { LastWrites } from './last-writes.ts';
 import { ShortSleeps } from './short-sleeps.ts';
 import {

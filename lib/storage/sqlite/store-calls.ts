@@ -4,6 +4,7 @@
  */
 import type { Epoch, LogPoint } from '../../protocol/epoch-history.ts';
 import type { KeyedRow } from '../../protocol/row.ts';
+import type { IdempotencyBounds } from '../table/idempotency-bounds.ts';
 import type {
   KeyPageRequest,
   ListedRange,
@@ -13,7 +14,6 @@ import type {
   RenewedValueChanges,
 } from '../table/store.ts';
 import type { AppliedRecord } from './applied-record.ts';
-import type { IdempotencyBounds } from './idempotency-table.ts';
 import type { SentKeyPage } from './key-pages.ts';
 import type { RowTuple } from './row-columns.ts';
 import type { EvictionSlice, EvictionSliceRequest } from '../table/eviction-slice.ts';
