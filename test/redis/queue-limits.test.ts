@@ -8,10 +8,12 @@ import type { Wire } from './wire.ts';
 import { type WritePath, describeOnBothPaths } from './write-paths.ts';
 
 const QUOTA_BYTES = 1_024 * KIB;
+const BALLAST_BYTES_MAX = 2_048 * KIB;
 const TENANTS = ['primary', 'optimistic'].flatMap((path) => [
   `${path}-nearly`,
   `${path}-full`,
   `${path}-upkeep`,
+  `${path}-beats`,
   `${path}-stores`,
   `${path}-groups`,
 ]);
@@ -51,7 +53,9 @@ describe('job queues', () => {
 
   async function fillQuota(name: string, share: number): Promise<void> {
     const bytes = Math.ceil(share * QUOTA_BYTES);
-    await node.set(`${name}/ballast`, 'b'.repeat(bytes));
+    for (let offset = 0; offset < bytes; offset += BALLAST_BYTES_MAX) {
+      await node.set(`${name}/ballast${offset}`, 'b'.repeat(Math.min(bytes - offset, BALLAST_BYTES_MAX)));
+    }
     await eventually(
       async () => (await node.status()).quotas.find((each) => each.name === name)!.usedBytes > bytes,
     );
@@ -247,6 +251,14 @@ describe('job queues', () => {
       const note = ['hset', 'unacked', 'other', 'v'.repeat(10 * KIB)];
       expect(await wire.call(...note)).to.include('quota-exceeded');
       expect([await wire.call('lpop', 'wait'), await wire.call(...note)]).to.deep.equal(['$1 a', ':1']);
+    });
+
+    it('take a heartbeat, but no new job, when more than half of the excess is in use', async () => {
+      const name = `${path}-beats`;
+      await using rig = await start(path, `${name}/`, name);
+      await fillQuota(name, 34);
+      expect(await rig.wire.call('hset', 'worker', 'beat', '1')).to.equal(':1');
+      expect(await rig.wire.call('rpush', 'wait', 'a')).to.match(PUSH_REFUSED);
     });
   });
 });

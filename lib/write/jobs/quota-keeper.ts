@@ -25,6 +25,8 @@ interface QuotaState extends Quota {
   refusals: number;
   nextWarningMs: number;
   period: Period;
+  /** How much upkeep has added since the spare room ran out. */
+  overdraftBytes: number;
   readonly takenJobs: TakenJobs;
 }
 
@@ -46,8 +48,13 @@ const PUSH_SHARE = 0.9;
 const TAKE_EXCESS_SHARE = 0.1;
 /** The meters lag, so producers can overrun a small quota by more than its share. */
 const TAKE_EXCESS_BYTES_MIN = 64 * MIB;
-/** Upkeep leaves half of the excess to the takes, which free the quota. */
-const USABLE_EXCESS: Readonly<Record<WorkerWrite, number>> = { take: 1, upkeep: 0.5 };
+/** Half of the excess is spare room for any write of a worker. The rest is for takes, which free the quota. */
+const SPARE_EXCESS_SHARE = 0.5;
+/**
+ * Upkeep may add this much beyond the spare room. One move of many due jobs can fill that room until the sweeper has
+ * deleted their old pages, and heartbeats must go on meanwhile.
+ */
+const OVERDRAFT_BYTES_MAX = 4 * MIB;
 
 const FULL = {
   warning: 'a token has reached its quota, and may add no data',
@@ -74,6 +81,7 @@ export class QuotaKeeper {
       refusals: 0,
       nextWarningMs: -Infinity,
       period: newPeriod(-Infinity),
+      overdraftBytes: 0,
       takenJobs: new TakenJobs(),
       ...this.#states.get(quota.name),
       ...quota,
@@ -88,6 +96,7 @@ export class QuotaKeeper {
     const state = name === undefined ? undefined : this.#states.get(name);
     if (state === undefined) return undefined;
     const usedBytes = this.#usedBytes(state);
+    if (hasSpareRoom(state, usedBytes)) state.overdraftBytes = 0;
     return usedBytes < state.quotaBytes
       ? undefined
       : { admit: (growth, workerWrite) => this.#admit(state, usedBytes, growth, workerWrite) };
@@ -131,8 +140,8 @@ export class QuotaKeeper {
   ): WorkerWrite | undefined {
     const flow = flowOf(change);
     const nowMs = this.#options.clock.monotonicMs();
-    const hasSpareRoom = excessShareOf(state, usedBytes) < USABLE_EXCESS.upkeep;
-    const storesTakenJob = (): boolean => state.takenJobs.admits(flow, role, nowMs, hasSpareRoom);
+    const storesTakenJob = (): boolean =>
+      state.takenJobs.admits(flow, role, nowMs, hasSpareRoom(state, usedBytes));
     state.takenJobs.note(flow, nowMs);
     if (usedBytes < PUSH_SHARE * state.quotaBytes) return undefined;
     if (flow.listKeys.length === 0) {
@@ -155,12 +164,17 @@ export class QuotaKeeper {
     const nowMs = this.#options.clock.monotonicMs();
     if (nowMs >= state.period.untilMs) state.period = newPeriod(nowMs + PERIOD_MS);
     const { period } = state;
-    const excessShare = excessShareOf(state, usedBytes);
-    const upkeepBytes = period.upkeepBytes + (workerWrite === 'upkeep' ? growth.addedBytes : 0);
+    const addedUpkeepBytes = workerWrite === 'upkeep' ? growth.addedBytes : 0;
+    const upkeepBytes = period.upkeepBytes + addedUpkeepBytes;
+    const overdraftBytes = state.overdraftBytes + (hasSpareRoom(state, usedBytes) ? 0 : addedUpkeepBytes);
     const aheadBytes = period.aheadBytes + Math.max(0, growth.aheadBytes);
-    const mayAdd = workerWrite !== undefined && excessShare < USABLE_EXCESS[workerWrite];
-    const isBeyondAllowance = upkeepBytes > UPKEEP_BYTES_MAX || aheadBytes > AHEAD_BYTES_PER_PERIOD;
+    const mayAdd = workerWrite !== undefined && excessShareOf(state, usedBytes) < 1;
+    const isBeyondAllowance =
+      upkeepBytes > UPKEEP_BYTES_MAX ||
+      overdraftBytes > OVERDRAFT_BYTES_MAX ||
+      aheadBytes > AHEAD_BYTES_PER_PERIOD;
     if ((growth.addedBytes > 0 && !mayAdd) || isBeyondAllowance) throw this.#refuse(state, usedBytes, FULL);
+    state.overdraftBytes = overdraftBytes;
     // Each take renews the allowance for upkeep, because each job may need a note and a result.
     state.period = { ...period, aheadBytes, upkeepBytes: workerWrite === 'take' ? 0 : upkeepBytes };
   }
@@ -184,6 +198,10 @@ export class QuotaKeeper {
 /** Returns the share of the workers' excess that is in use. It is negative below the quota. */
 function excessShareOf({ quotaBytes }: Quota, usedBytes: number): number {
   return (usedBytes - quotaBytes) / Math.max(TAKE_EXCESS_SHARE * quotaBytes, TAKE_EXCESS_BYTES_MIN);
+}
+
+function hasSpareRoom(quota: Quota, usedBytes: number): boolean {
+  return excessShareOf(quota, usedBytes) < SPARE_EXCESS_SHARE;
 }
 
 function newPeriod(untilMs: number): Period {

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
-import { MIB } from '../../../lib/base/limits.ts';
+import { KIB, MIB } from '../../../lib/base/limits.ts';
 import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
+import type { WorkerWrite } from '../../../lib/write/commit-request.ts';
 import { QuotaKeeper } from '../../../lib/write/jobs/quota-keeper.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
@@ -29,7 +30,7 @@ describe('a quota that is used up', () => {
   for (const [write, quotaMib, ceilingMib] of [
     ['take', 1_000, 1_100],
     ['take', 10, 74],
-    ['upkeep', 10, 42],
+    ['upkeep', 10, 74],
   ] as const) {
     it(`Q11: of ${quotaMib} MiB lets a worker's ${write} add data up to ${ceilingMib} MiB`, () => {
       let bytes = ceilingMib * MIB - 1;
@@ -46,4 +47,57 @@ describe('a quota that is used up', () => {
       expect(add).to.throw().with.property('code', 'quota-exceeded');
     });
   }
+
+  describe('while workers use half of their excess', () => {
+    const HALF_USED_BYTES = 42 * MIB;
+    let bytes: number;
+    let keeper: QuotaKeeper;
+
+    const add = (write: WorkerWrite, addedBytes: number): void =>
+      keeper.reached('team')?.admit({ addedBytes, aheadBytes: 0 }, write);
+    const beat = (): void => add('upkeep', 1);
+    const reload = (): void => keeper.apply([{ name: 'team', prefixes: ['a/'], quotaBytes: 10 * MIB }]);
+
+    /** A take follows each result, so the allowance of one period never runs out. */
+    function storeResults(totalBytes: number): void {
+      for (let storedBytes = 0; storedBytes < totalBytes; storedBytes += 16 * KIB) {
+        add('upkeep', 16 * KIB);
+        add('take', 1);
+      }
+    }
+
+    beforeEach(() => {
+      bytes = HALF_USED_BYTES;
+      keeper = new QuotaKeeper({
+        meters: { choose: () => {}, sizeOf: () => ({ bytes, isCounting: false }) },
+        clock: new FakeClock(),
+        logger: SILENT_LOGGER,
+      });
+      reload();
+    });
+
+    it('Q11: admits 4 MiB of upkeep in sum, and leaves the rest to takes, also after a reload', () => {
+      storeResults(4 * MIB);
+      reload();
+      expect(beat).to.throw().with.property('code', 'quota-exceeded');
+      expect(() => add('take', MIB)).not.to.throw();
+    });
+
+    it('Q11: does not count the upkeep that came earlier', () => {
+      bytes = HALF_USED_BYTES - 1;
+      storeResults(8 * MIB);
+      bytes = HALF_USED_BYTES;
+      expect(() => storeResults(4 * MIB)).not.to.throw();
+    });
+
+    for (const lowMib of [41, 1]) {
+      it(`Q11: admits upkeep again if the keys took only ${lowMib} MiB in between`, () => {
+        storeResults(4 * MIB);
+        bytes = lowMib * MIB;
+        add('take', 1);
+        bytes = HALF_USED_BYTES;
+        expect(beat).not.to.throw();
+      });
+    }
+  });
 });
