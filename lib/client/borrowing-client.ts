@@ -7,6 +7,7 @@ import { GATEWAYS_ROUTE, type GatewayReport } from '../protocol/gateway-document
 import type { LineAnswer } from '../protocol/line-document.ts';
 import type { LoanAnswer, LoanPoll } from '../protocol/loan-document.ts';
 import { type QueueRole, ROLE_HEADER } from '../protocol/redis-document.ts';
+import type { StagingAnswer, StagingStep, WritingStep } from '../protocol/staging-document.ts';
 import type { TurnRequest } from '../protocol/turn-document.ts';
 import { WRITE_KINDS, type WriteKind } from '../protocol/write-level.ts';
 import type { BatchWritten, CallOptions, ReadValue, Written } from './call-types.ts';
@@ -26,6 +27,7 @@ import {
   placeSettlement,
   redisCall,
 } from './calls/redis-call.ts';
+import { stagingCall, transactionBatch } from './calls/staging.ts';
 import { askingForTurn } from './calls/turn.ts';
 import { Client, type ConnectOptions } from './client.ts';
 import { OutcomeUnknown, httpStatusOf } from './errors.ts';
@@ -48,6 +50,7 @@ export interface BatchTerms {
   /** Lets the primary answer at `ack=memory`, if the batch is a fill. */
   readonly mayFill?: boolean;
   readonly role?: QueueRole | undefined;
+  readonly transaction?: WritingStep | undefined;
   /** Under this prefix, the batch is ordered like a script: it waits only for writes that may have been given up. */
   readonly anyKeyUnder?: string | undefined;
 }
@@ -73,10 +76,10 @@ export class BorrowingClient extends Client {
   /** Works like `batch`, with the terms that only a gateway sets. */
   async batchOnTerms(
     operations: Parameters<typeof batch>[0],
-    { turn, mayFill = false, role, anyKeyUnder }: BatchTerms,
+    { turn, mayFill = false, role, anyKeyUnder, transaction }: BatchTerms,
     options: CallOptions,
   ): Promise<BatchWritten> {
-    let plain = batch(operations, {});
+    let plain = transaction === undefined ? batch(operations, {}) : transactionBatch(transaction, operations);
     if (anyKeyUnder !== undefined) {
       const keys = keysWrittenBy(operations).filter((key) => !key.startsWith(anyKeyUnder));
       plain = { ...plain, anyKeyUnder, writtenKeys: () => keys };
@@ -119,6 +122,14 @@ export class BorrowingClient extends Client {
     return result;
   }
 
+  stage(
+    step: StagingStep,
+    operations: Parameters<typeof batch>[0],
+    options: CallOptions,
+  ): Promise<StagingAnswer> {
+    return this.session.run(stagingCall(step, operations), options).catch(rethrowCause);
+  }
+
   newPlaceId(): string {
     return this.session.nodes.newIdempotencyKey();
   }
@@ -154,10 +165,7 @@ export class BorrowingClient extends Client {
       isWrite: true,
       lane: 'lock',
     };
-    return this.session.run(call, { timeout: POLL_TIMEOUT }).catch((error: unknown) => {
-      // A poll writes nothing, so only the cause is of interest.
-      throw error instanceof OutcomeUnknown ? error.cause : error;
-    });
+    return this.session.run(call, { timeout: POLL_TIMEOUT }).catch(rethrowCause);
   }
 
   /**
@@ -186,6 +194,11 @@ export class BorrowingClient extends Client {
     if (answer.ack === 'memory') this.session.nodes.readAtWriter();
     return answer;
   };
+}
+
+/** A request that writes nothing has no unknown outcome, so only the cause of its failure is of interest. */
+function rethrowCause(error: unknown): never {
+  throw error instanceof OutcomeUnknown ? error.cause : error;
 }
 
 /** Returns true if another server than a node has answered with a success or a redirect. */

@@ -106,7 +106,12 @@ export class Nodes {
     this.#abortGraceMs = options.abortGrace === undefined ? 0 : msOf(options.abortGrace);
     this.#timeoutMs = msOf(timeout ?? '15s');
     const limit = mayQueueCalls() ? LANE_REQUESTS_MAX : Infinity;
-    this.#lanes = { read: new Semaphore(limit), write: new Semaphore(limit), lock: new Semaphore(limit) };
+    this.#lanes = {
+      read: new Semaphore(limit),
+      write: new Semaphore(limit),
+      lock: new Semaphore(limit),
+      transaction: new Semaphore(limit),
+    };
   }
 
   /** @throws ShiplogError `bad-config`, and then changes nothing. */
@@ -190,7 +195,7 @@ export class Nodes {
     const lane = this.#lanes[laneName];
     const needsStep = this.#isFresh && laneName === 'read' && request.mayBeStale !== true;
     const readResponse = needsStep ? this.#unlessStale(read) : read;
-    if (writtenKeys !== undefined && !this.unsettled.isEmpty) {
+    if (writtenKeys !== undefined && laneName !== 'transaction' && !this.unsettled.isEmpty) {
       const keys = writtenKeys();
       if (this.unsettled.delays(keys, anyKeyUnder)) {
         await this.unsettled.settle(keys, request.ack, deadline, anyKeyUnder);

@@ -12,6 +12,7 @@ import type { DeclineReason, QueueRole, RedisRequest } from '../protocol/redis-d
 import type { AliasedRequest, RequestedOperation } from '../protocol/requested-operation.ts';
 import type { SyncTimes } from '../storage/wal/sync-timeline.ts';
 import type { PlainSetCommit, ResultCallbacks, SyncListener } from '../write/commit-request.ts';
+import type { StagingAnswer, StagingStep, WritingStep } from '../protocol/staging-document.ts';
 import type { TurnDocument, TurnRequest } from '../protocol/turn-document.ts';
 import type { PageHold } from '../write/pages/page-keeper.ts';
 import type { RecallWait } from '../write/loans/recall-gate.ts';
@@ -100,7 +101,7 @@ export interface WriteRouting {
   forwardJob(primaryUrl: string, job: ForwardedJob): Promise<TransportResponse>;
 }
 
-export type WriteRequest = PlainSet | SingleWrite | Batch | RedisCallWrite;
+export type WriteRequest = PlainSet | SingleWrite | Batch | StagingRequest | RedisCallWrite;
 
 /**
  * A write of one value, without a condition. This common case has its own type for
@@ -147,8 +148,17 @@ export interface Batch extends WriteOptions, ResultCallbacks<BatchResult> {
   /** If present, the batch waits for its turn, and a failed condition grants one. */
   readonly turn?: TurnRequest | undefined;
   readonly role?: QueueRole | undefined;
+  /** Present if the batch belongs to a large transaction: see write/staging/README.md. */
+  readonly transaction?: WritingStep | undefined;
   /** A caller that has hung up gets no turn. */
   readonly caller?: { readonly isGone: boolean } | undefined;
+}
+
+/** A step of a large transaction that writes nothing yet. */
+export interface StagingRequest extends ResultCallbacks<StagingAnswer> {
+  readonly kind: 'staging';
+  readonly step: StagingStep;
+  readonly writes: readonly BatchWrite[];
 }
 
 /** Redis transactions that a gateway lets the primary evaluate: see redis/README.md. */

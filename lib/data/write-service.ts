@@ -32,6 +32,7 @@ import {
   putsPage,
 } from '../protocol/requested-operation.ts';
 import { isPageKeyAt } from '../protocol/pages.ts';
+import type { StagingAnswer } from '../protocol/staging-document.ts';
 import type { Engine } from '../storage/engine.ts';
 import type { SyncTimes } from '../storage/wal/sync-timeline.ts';
 import type { AckPolicy, AckSettings, AcknowledgementWaiter, ReplicaLevel } from '../write/ack-policy.ts';
@@ -63,6 +64,7 @@ import type {
   RedisCallWrite,
   RedisResult,
   SingleWrite,
+  StagingRequest,
   UnderQuota,
   WriteDurability,
   WriteRequest,
@@ -147,6 +149,8 @@ export class WriteService implements Writes {
         return void this.#executeSingle(write).then(write.onResult, write.onFailed);
       case 'batch':
         return void this.#executeInTurn(write).then(write.onResult, write.onFailed);
+      case 'staging':
+        return void this.#executeStaging(write).then(write.onResult, write.onFailed);
       case 'redis':
         return void this.#executeRedis(write).then(write.onResult, write.onFailed);
       default:
@@ -295,7 +299,7 @@ export class WriteService implements Writes {
   }
 
   async #executeBatch(
-    { writes: batch, durability, awaitsSync, request, quotaName, turn, role }: Batch,
+    { writes: batch, durability, awaitsSync, request, quotaName, turn, role, transaction }: Batch,
     onWritten?: () => void,
   ): Promise<BatchResult> {
     // Slow down bulk imports (the only batches that set `awaitsSync`) while storage is behind. They wait
@@ -305,7 +309,7 @@ export class WriteService implements Writes {
     if (throttled !== undefined) await throttled;
     if (this.#role.isPrimaryChanging) await this.#role.untilRoleSettled();
     const writes = 'payload' in batch ? [] : batch;
-    const { engine, gate, quotas, fillRules } = this.#writable(
+    const { engine, gate, quotas, fillRules, staging } = this.#writable(
       writes.map((write) => write.operation),
       request,
     );
@@ -316,9 +320,10 @@ export class WriteService implements Writes {
       operation: inClusterTime(operation),
       condition: commitCondition(condition, engine),
     }));
-    const fill = this.#mayFill(durability)
-      ? fillRules.fillOf('payload' in batch ? decodedPuts(batch) : operations, request)
-      : undefined;
+    const fill =
+      this.#mayFill(durability) && transaction === undefined
+        ? fillRules.fillOf('payload' in batch ? decodedPuts(batch) : operations, request)
+        : undefined;
     const committing = new Promise<CommitOutcome>((onResult, onFailed) => {
       const reachedQuota = quotas.reached(quotaName);
       const options = {
@@ -336,7 +341,12 @@ export class WriteService implements Writes {
       gate.execute(
         'payload' in batch
           ? { kind: 'puts', puts: batch, ...options }
-          : { kind: 'operations', operations, ...options },
+          : {
+              kind: 'operations',
+              operations,
+              ...options,
+              ...(transaction && staging.commitFieldsOf(transaction)),
+            },
       );
     });
     let result: CommitOutcome;
@@ -346,8 +356,15 @@ export class WriteService implements Writes {
       return this.#failBatch(error, engine, level, durability);
     }
     if (result.outcome !== 'precondition-failed') onWritten?.();
+    const hasCommitted = transaction?.step === 'commit' && result.outcome === 'written';
+    if (hasCommitted) staging.noteCommitted(transaction.id);
     if (result.outcome === 'accepted') return batchResultOf(result, 'memory', engine);
-    const ack = await this.#acknowledged(result.endLsn, level, durability, hasWritten(result));
+    const ack = await this.#acknowledged(
+      result.endLsn,
+      level,
+      durability,
+      hasCommitted || hasWritten(result),
+    );
     if (result.outcome === 'not-counted') {
       throw notCounted(result.refusal, { operation: result.index, key: writes[result.index]!.operation.key });
     }
@@ -368,6 +385,16 @@ export class WriteService implements Writes {
       await this.#acknowledged(engine.visibleLsn, level, durability, false);
     }
     throw error;
+  }
+
+  async #executeStaging({ step, writes }: StagingRequest): Promise<StagingAnswer> {
+    if (this.#role.isPrimaryChanging) await this.#role.untilRoleSettled();
+    const { engine, staging } = this.#writable([], undefined);
+    const operations = writes.map(({ operation, condition }) => ({
+      operation,
+      condition: commitCondition(condition, engine),
+    }));
+    return staging.execute(step, operations);
   }
 
   async #executeRedis(write: RedisCallWrite): Promise<RedisResult> {

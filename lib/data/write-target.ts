@@ -5,6 +5,7 @@ import type { GroupCommit } from '../write/group-commit.ts';
 import type { QuotaKeeper } from '../write/jobs/quota-keeper.ts';
 import type { RecallGate } from '../write/loans/recall-gate.ts';
 import type { PageKeeper } from '../write/pages/page-keeper.ts';
+import type { StagingArea } from '../write/staging/staging-area.ts';
 
 /** The parts of a node's open data through which a write passes. */
 export interface WriteTarget {
@@ -14,5 +15,6 @@ export interface WriteTarget {
   readonly pageKeeper: Pick<PageKeeper, 'hold'>;
   readonly ackBoundKeeper: Pick<AckBoundKeeper, 'noteLocalWrite'>;
   readonly quotas: Pick<QuotaKeeper, 'reached' | 'tight'>;
+  readonly staging: StagingArea;
   readonly fillRules: FillRules;
 }

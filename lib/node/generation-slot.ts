@@ -146,7 +146,8 @@ export class GenerationSlot implements CurrentGeneration {
 
   untilIdle(): Promise<void> {
     if (this.#open === undefined) return Promise.resolve();
-    const { lender, groupCommit } = this.#open;
+    const { lender, groupCommit, staging } = this.#open;
+    staging.endAll();
     return lender.hasLoans ? lender.endLeases().then(() => groupCommit.idle()) : groupCommit.idle();
   }
 

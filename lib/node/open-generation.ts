@@ -29,6 +29,7 @@ import { upkeepQueue } from '../write/jobs/upkeep-queue.ts';
 import { Lender, type LendingTerms } from '../write/loans/lender.ts';
 import type { RecallGate } from '../write/loans/recall-gate.ts';
 import { PageKeeper } from '../write/pages/page-keeper.ts';
+import { StagingArea } from '../write/staging/staging-area.ts';
 import { BoundGuard } from '../write/queues/bound-guard.ts';
 import { DiskGuard } from '../write/queues/disk-guard.ts';
 import { missingArchiveCheck } from './archive-standby.ts';
@@ -91,6 +92,7 @@ const KEEP_ALL: LogNeeds = { neededAfterLsn: 0, readAfterLsn: null };
 export class OpenGeneration {
   readonly engine: Engine;
   readonly groupCommit: GroupCommit;
+  readonly staging: StagingArea;
   readonly lender: Lender;
   /** All writes but those of expiry reach `groupCommit` through this gate. */
   readonly gate: RecallGate;
@@ -139,6 +141,14 @@ export class OpenGeneration {
       terms: options.lendingTerms,
     });
     this.gate = this.lender.gate;
+    this.staging = new StagingArea({
+      clock: environment.clock,
+      metrics,
+      engine,
+      gate: this.gate,
+      diskReserve: engine.diskReserve,
+      epochId: () => engine.history.current!.id,
+    });
     this.ackBoundKeeper = new AckBoundKeeper({
       clock: environment.clock,
       file: engine.ackBound,
@@ -428,6 +438,7 @@ export class OpenGeneration {
     this.dropFollowers(reason);
     this.#downstream = undefined;
     for (const job of this.#jobs) job.stop();
+    this.staging.endAll();
     if (this.lender.hasLoans) await this.lender.endLeases();
     this.engine.beginClose();
     await this.groupCommit.close();

@@ -66,6 +66,8 @@ export interface GatewayOptions extends GatewaySettings {
   readonly collectionBytesMax?: number | undefined;
   /** The size of the pages of large collections. Tests make it tiny, so that most collections have pages. */
   readonly leafBytes?: number | undefined;
+  /** Tests set this tiny limit on the keys of a batch, so that ordinary scripts take the path for large ones. */
+  readonly scriptBatchKeys?: number | undefined;
   readonly log: GatewayLog;
 }
 
@@ -223,6 +225,7 @@ export class Gateway {
     memoryBytesMax,
     collectionBytesMax,
     leafBytes = COMMAND_LIMITS.leafBytes,
+    scriptBatchKeys,
     log,
   }: GatewayOptions): ConnectionParts & GroupParts {
     const { clock, random } = environment;
@@ -249,6 +252,7 @@ export class Gateway {
       warn,
       cluster,
       leafBytes,
+      scriptBatchKeys,
       scans: new KeyScans(cursors),
       scripts,
       dataReturns: new DataReturns(scripts),

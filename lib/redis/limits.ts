@@ -41,4 +41,6 @@ export const GATEWAY_LIMITS = {
   scriptsMax: 32,
   /** A transaction is tried at most this often while others change its keys. */
   attemptsMax: 200,
+  /** The same limit for a script that holds locks on the primary, for which other writers wait. */
+  lockedAttemptsMax: 20,
 } as const;

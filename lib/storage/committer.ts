@@ -12,6 +12,7 @@ import { OperationCursor, operationCount } from '../protocol/operation-codec.ts'
 import { renewedBytesOf } from '../protocol/renewal.ts';
 import type { Metrics } from '../env/observe/metrics.ts';
 import type { Checkpointer } from './table/checkpointer.ts';
+import { INDEXED_OPERATIONS_MIN, type IndexedFrame } from './table/indexed-frame.ts';
 import type { VisibleTable } from './table/visible-table.ts';
 import type { WriteThrottle } from './write-throttle.ts';
 import type { AckBoundFile } from './wal/ack-bound-file.ts';
@@ -97,6 +98,7 @@ export class Committer {
     assert(!this.#isCommitting, 'commits must not overlap');
     this.#isCommitting = true;
     try {
+      const indexed = sources.some(needsIndexAhead) ? await this.#indexAhead(sources) : undefined;
       // Wait for SQLite to catch up with the log, unless the commit contains a control record. Control
       // records begin or end an epoch. A promotion writes them, and must succeed even when a full disk blocks
       // SQLite.
@@ -112,7 +114,7 @@ export class Committer {
         this.#writtenCount += 1;
       }
       if (batches.length === 0) return batches;
-      table.show(batches);
+      table.show(batches, indexed);
       for (const batch of batches) {
         metrics.operationsCommitted.increment(dataOperationCount(batch));
         metrics.batchOperations.observe(operationCount(batch));
@@ -126,6 +128,17 @@ export class Committer {
     } finally {
       this.#isCommitting = false;
     }
+  }
+
+  #indexAhead(sources: readonly FrameSource[]): Promise<IndexedFrame[]> {
+    const payloads = sources
+      .filter(needsIndexAhead)
+      .map((source) =>
+        source.type === 'frame'
+          ? source.bytes.subarray(-source.header.payloadBytes)
+          : Buffer.concat(source.payloads),
+      );
+    return Promise.all(payloads.map((payload) => this.#options.table.indexAhead(payload)));
   }
 
   /** Returns a promise only if the commit has to wait, which few do. */
@@ -150,6 +163,10 @@ export class Committer {
     const withdrawal = this.#options.ackBound?.withdrawal;
     if (withdrawal !== undefined) await withdrawal;
   }
+}
+
+function needsIndexAhead(source: FrameSource): boolean {
+  return (source.type === 'frame' ? source.header : source).operationCount >= INDEXED_OPERATIONS_MIN;
 }
 
 /** Includes the values that renewals leave out, because those enter SQLite's backlog too. */

@@ -9,7 +9,7 @@
  * joins the reserve, so that workers can use it and senders can't fill it.
  */
 import { ShiplogError } from '../base/errors.ts';
-import { LIMITS, MIB } from '../base/limits.ts';
+import { KIB, LIMITS, MIB } from '../base/limits.ts';
 import type { Store } from './table/store.ts';
 import type { VisibleTable } from './table/visible-table.ts';
 
@@ -57,6 +57,8 @@ const APPROACH_BYTES = 16 * MIB;
  * in the database file.
  */
 const COPIES = 3;
+/** At worst, each delete changes a page of its own in the table, and one in the index of deadlines. */
+const WAL_BYTES_PER_DELETE = 8 * KIB;
 /** Fewer pending bytes are not worth a wait for the store. */
 const AWAITED_BYTES_MIN = MIB / 4;
 
@@ -73,6 +75,22 @@ export class DiskReserve {
     const isAmple =
       spareBytes >= LIMITS.retentionBytesMin || spareBytes >= this.#missingLogBytes(this.#logShareBytes());
     return isAmple ? undefined : this.#measure();
+  }
+
+  /**
+   * Returns false if SQLite's WAL might not hold the pages that these deletes change. SQLite applies a frame in one
+   * transaction, so the node would be stuck at that frame, and could not free any space.
+   */
+  hasRoomToDelete({
+    operationCount,
+    bytes,
+  }: {
+    readonly operationCount: number;
+    readonly bytes: number;
+  }): boolean {
+    const { store } = this.#options;
+    const changedBytes = Math.min(store.sizeBytes(), operationCount * WAL_BYTES_PER_DELETE);
+    return operationCount === 0 || this.#leftOf(store.freeBytes) >= bytes + changedBytes;
   }
 
   async #measure(): Promise<DiskShortage> {

@@ -112,6 +112,29 @@ export interface Commit extends ResultCallbacks<CommitOutcome> {
   readonly failsForGood?: ((index: number) => boolean) | undefined;
   /** If the queue takes the request for a fill, it reports `accepted` at once, as if `awaitsSync` were false. */
   readonly fill?: Fill | undefined;
+  /** The locks of the transaction to which this request belongs: see staging/README.md. */
+  readonly ownLocks?: KeyLocks | undefined;
+  /**
+   * Returns the deletes that join this batch in its frame. If it returns undefined, the transaction has been aborted,
+   * and the outcome is `precondition-failed`.
+   * @param ownBytes the size of the batch's own operations in the log.
+   * @throws ShiplogError `batch-too-large`.
+   */
+  readonly stagedDeletes?: (ownBytes: number) => StagedDeletes | undefined;
+}
+
+/** The keys that one transaction has locked against other writers. */
+export interface KeyLocks {
+  isLocked(key: string): boolean;
+}
+
+/** Deletes that are checked and encoded already, so that the queue has no work for each of them. */
+export interface StagedDeletes {
+  readonly payloads: readonly Buffer[];
+  readonly bytes: number;
+  readonly operationCount: number;
+  /** The size of the deleted keys and their values. */
+  readonly freedBytes: number;
 }
 
 export interface SharingRequest {

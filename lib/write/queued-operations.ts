@@ -4,11 +4,9 @@ import type { DataOperation } from '../protocol/operation.ts';
 import { encodeOperations, encodedSize } from '../protocol/operation-codec.ts';
 import { derive, isDerived, sizePlaceholderOf } from '../protocol/requested-operation.ts';
 import type { RowContent } from '../protocol/row.ts';
-import type { FinalOutcome, OperationsCommit } from './commit-request.ts';
+import type { OperationsCommit } from './commit-request.ts';
 import { keysOf } from './loans/held-write.ts';
-import type { Decision, QueueEntry, WriteGroup } from './write-group.ts';
-
-const NO_BYTES = Buffer.alloc(0);
+import { type Decision, type QueueEntry, type WriteGroup, unwritten } from './write-group.ts';
 
 /** A queue entry of operations that depend on the data: deletes, increments, touches, and all with a condition. */
 export class QueuedOperations implements QueueEntry {
@@ -108,10 +106,6 @@ export class QueuedOperations implements QueueEntry {
     const isAffected = this.commit.operations.some(({ operation }) => group.unsyncedWriteOf(operation.key));
     return isAffected ? group.endLsn : group.afterLsn;
   }
-}
-
-function unwritten(outcome: FinalOutcome): Decision {
-  return { outcome, payload: NO_BYTES, operationCount: 0, operations: [] };
 }
 
 /** @throws ShiplogError `batch-too-large`. */

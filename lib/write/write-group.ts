@@ -15,7 +15,7 @@ import { type KeyedRow, rowOf } from '../protocol/row.ts';
 import type { DiskShortage } from '../storage/disk-reserve.ts';
 import type { VisibleTable } from '../storage/table/visible-table.ts';
 import { isLargeFrame } from '../storage/wal/frame.ts';
-import type { Commit, CommitOutcome, FinalOutcome, SharingRequest } from './commit-request.ts';
+import type { Commit, CommitOutcome, FinalOutcome, SharingRequest, StagedDeletes } from './commit-request.ts';
 import type { PageKeeper } from './pages/page-keeper.ts';
 import { PagedChange } from './pages/paged-change.ts';
 import type { BoundGuard } from './queues/bound-guard.ts';
@@ -46,6 +46,7 @@ export interface Decision {
   readonly operations?: readonly DataOperation[];
   /** The heads whose change leaves no orphan. */
   readonly tidyHeads?: ReadonlySet<string>;
+  readonly staged?: StagedDeletes;
 }
 
 export interface WriteGroupOptions {
@@ -66,6 +67,8 @@ interface Frame {
   operationCount: number;
 }
 
+const NO_BYTES = Buffer.alloc(0);
+
 export class WriteGroup {
   readonly frames: Frame[] = [];
   /** The heads whose change leaves no orphan, by the last LSN of their batch's frame. */
@@ -76,6 +79,8 @@ export class WriteGroup {
   readonly #shortage: DiskShortage | undefined;
   #endLsn: number;
   #bytes = 0;
+  /** Staged deletes are too many to index. A later request could not see them, so they end their group. */
+  #hasStagedDeletes = false;
   /** The last write of each key, except for the writes that are still in `#unindexed`. */
   readonly #lastWrites = new Map<string, { readonly operation: DataOperation; readonly lsn: number }>();
   /** Writes are indexed only when a key is looked up, so a group of plain sets decodes nothing. */
@@ -140,14 +145,15 @@ export class WriteGroup {
     const refusal = this.#shortage?.refusal;
     if (refusal !== undefined && !commit.isBatch && !entry.onlyDeletes) throw refusal;
 
-    const decision = this.#keepPages(commit, entry.decide(this));
+    const decision = this.#withStagedDeletes(commit, this.#keepPages(commit, entry.decide(this)));
     const records = recordsOf(commit, decision.outcome);
     const recordPayload = records.length > 0 ? encodeOperations(records) : undefined;
     const bytes = decision.payload.length + (recordPayload?.length ?? 0);
-    if (!this.#hasRoom(bytes)) return false;
+    const frameBytes = bytes + (decision.staged?.bytes ?? 0);
+    if (!this.#hasRoom(frameBytes)) return false;
     this.#keepReserve(entry, decision, bytes);
     this.#keepLimits(commit, decision);
-    if (isLargeFrame(bytes)) this.#options.admitLargeFrame();
+    if (isLargeFrame(frameBytes)) this.#options.admitLargeFrame();
 
     let { outcome } = decision;
     if (!commit.awaitsSync) this.#answerEarly(commit, outcome);
@@ -156,6 +162,10 @@ export class WriteGroup {
       this.#records.set(requestId, { fingerprint, outcome: stored, lsn: this.#endLsn });
       // A request that changes no key rests on its record, because its retry must get the same answer.
       if (decision.operationCount === 0) outcome = { ...outcome, endLsn: this.#endLsn };
+    }
+    if (decision.staged !== undefined && decision.staged.operationCount > 0) {
+      this.#appendStaged(decision.staged, bytes > 0 ? this.frames.at(-1)! : this.#frameFor(true, 0));
+      outcome = { ...outcome, endLsn: this.#endLsn };
     }
     this.#answerWhenDurable(commit, outcome, outcome.endLsn);
     return true;
@@ -172,6 +182,7 @@ export class WriteGroup {
 
   /** An empty group takes a write of any size. */
   #hasRoom(bytes: number): boolean {
+    if (this.#hasStagedDeletes) return false;
     return this.#bytes === 0 || this.#bytes + bytes <= LIMITS.groupBytesMax;
   }
 
@@ -194,6 +205,14 @@ export class WriteGroup {
       operationCount: operations.length,
       operations,
     };
+  }
+
+  /** @throws ShiplogError `batch-too-large`. */
+  #withStagedDeletes({ stagedDeletes }: Commit, decision: Decision): Decision {
+    if (stagedDeletes === undefined || decision.outcome.outcome !== 'written') return decision;
+    const staged = stagedDeletes(decision.payload.length);
+    if (staged !== undefined) return { ...decision, staged };
+    return unwritten({ outcome: 'precondition-failed', index: 0, currentLsn: null, endLsn: this.afterLsn });
   }
 
   /** @throws ShiplogError `disk-full`. */
@@ -232,7 +251,12 @@ export class WriteGroup {
       const last = this.unsyncedWriteOf(key);
       return last === undefined ? this.#options.table.hasStoredRow(key) : last.kind === 'put';
     };
-    return new PagedChange(operationsOf(decision), { rowBefore, existsBefore }, walkedTree);
+    return new PagedChange(
+      operationsOf(decision),
+      { rowBefore, existsBefore },
+      walkedTree,
+      decision.staged?.freedBytes,
+    );
   }
 
   /** Returns true if one of the requests has a record. The answer then waits until reads show that record. */
@@ -287,6 +311,16 @@ export class WriteGroup {
     if (isBatch && decision.tidyHeads !== undefined) this.tidyHeads.set(this.#endLsn, decision.tidyHeads);
   }
 
+  /** The deletes follow the batch's idempotency record, because a retry counts its LSNs back from that record. */
+  #appendStaged({ payloads, operationCount }: StagedDeletes, frame: Frame): void {
+    for (const payload of payloads) frame.payloads.push(payload);
+    frame.operationCount += operationCount;
+    this.#endLsn += operationCount;
+    this.#hasStagedDeletes = true;
+    // The group's touches keep their values, because the renewer would have to look at each delete.
+    this.#options.renewer?.endGroup();
+  }
+
   #frameFor(isBatch: boolean, operationCount: number): Frame {
     const last = this.frames.at(-1);
     const mayShare = last !== undefined && !last.isBatch && !isBatch;
@@ -307,6 +341,11 @@ export class WriteGroup {
     this.#unindexed.length = 0;
     return this.#lastWrites.get(key);
   }
+}
+
+/** Returns the decision for a request that writes nothing. */
+export function unwritten(outcome: FinalOutcome): Decision {
+  return { outcome, payload: NO_BYTES, operationCount: 0, operations: [] };
 }
 
 function operationsOf({ operations, payload, operationCount }: Decision): readonly DataOperation[] {

@@ -47,20 +47,20 @@ describe('a large script', () => {
   const trim = (absentCount: number): Promise<string> =>
     rig.wire.call('eval', TRIM, '2', 'finished', 'events', String(absentCount));
 
-  it('G11: stays one batch if only deletes of missing keys exceed it', async () => {
+  it('needs no staged deletes if only the missing keys exceed a batch', async () => {
     await addJobs(1_000);
     expect([await trim(17), await rig.wire.call('keys', '*')]).to.deep.equal([':1000', '*1 $6 events']);
     expect(rig.countRequests(/^POST \/batch.*"del"/)).to.equal(1);
   });
 
-  it('G11: deletes further keys after its guarded batch, except one that has changed', async () => {
+  it('deletes all its keys at once, ahead of a write that arrives meanwhile', async () => {
     await addJobs(17_000);
     rig.link.holds = GUARDED_BATCH;
     const reply = trim(0);
     await rig.link.untilHolding();
+    const writing = node.set(`${rig.prefix}0/job16000`, 'new');
     expect(await rig.stored('job16000')).to.equal('data');
-    await node.set(`${rig.prefix}0/job16000`, 'new');
-    await rig.link.deliver();
+    await Promise.all([rig.link.deliver(), writing]);
     expect([await reply, await rig.wire.call('dbsize')]).to.deep.equal([':17000', ':2']);
     expect(await rig.stored('job16000')).to.equal('new');
   });

@@ -89,6 +89,11 @@ export function addRedisCommand(program: Command, context: CommandContext): void
         .argParser(integerIn(1, COMMAND_LIMITS.leafBytes))
         .hideHelp(),
     )
+    .addOption(
+      new Option('--script-batch-keys <count>', 'treat a script with more keys as a large one, for tests')
+        .argParser(integerIn(0, COMMAND_LIMITS.partKeys))
+        .hideHelp(),
+    )
     .option(
       '--metrics-port <port>',
       'serve /metrics and /healthz over HTTP on this port (default: off)',

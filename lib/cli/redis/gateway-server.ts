@@ -31,7 +31,13 @@ export const GATEWAY_DEFAULTS = {
 
 export interface GatewayServerOptions extends Pick<
   GatewayOptions,
-  'prefix' | 'hasNearCache' | 'timeoutMs' | 'memoryBytesMax' | 'collectionBytesMax' | 'leafBytes'
+  | 'prefix'
+  | 'hasNearCache'
+  | 'timeoutMs'
+  | 'memoryBytesMax'
+  | 'collectionBytesMax'
+  | 'leafBytes'
+  | 'scriptBatchKeys'
 > {
   readonly settings: LoadedSettings;
   readonly addresses: readonly (ListenAddress | LocalhostAddress)[];

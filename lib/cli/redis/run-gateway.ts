@@ -31,6 +31,7 @@ export interface GatewayFlags {
   readonly nearCache: boolean;
   readonly collectionSize?: number;
   readonly pageSize?: number;
+  readonly scriptBatchKeys?: number;
   readonly metricsHost?: string;
   readonly metricsPort?: number;
 }
@@ -61,6 +62,7 @@ export async function runGateway(context: CommandContext, flags: GatewayFlags): 
     hasNearCache: flags.nearCache,
     collectionBytesMax: flags.collectionSize,
     leafBytes: flags.pageSize,
+    scriptBatchKeys: flags.scriptBatchKeys,
   });
   files.watch(environment, {
     onChange: (settings, source) => {

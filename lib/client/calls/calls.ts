@@ -28,7 +28,7 @@ import { type ValueFields, base64Of, bytesIn, bytesOf, isBytes, sendable, textOf
  * The client limits its requests in flight for each lane separately. So writes that wait for a primary do not
  * hold up reads, and a burst of writes does not hold up the renewal of a lock.
  */
-export type RequestLane = 'read' | 'write' | 'lock';
+export type RequestLane = 'read' | 'write' | 'lock' | 'transaction';
 
 export interface CallRequest extends HttpRequest {
   readonly body?: string | Uint8Array;
@@ -192,12 +192,13 @@ export function incr(key: string, options: WriteOptions & Counting): Call<Counte
 export function batch(
   operations: readonly (BatchOperation<string | Uint8Array> | BatchCheck | Base64Set)[],
   { ack }: WriteOptions,
+  furtherFields?: object,
 ): Call<BatchWritten> {
   return {
     method: 'POST',
     target: `/batch${queryOf({ ack })}`,
     headers: SENDS_JSON,
-    body: JSON.stringify({ operations: operations.map(withoutBytes) }),
+    body: JSON.stringify({ ...furtherFields, operations: operations.map(withoutBytes) }),
     isWrite: true,
     writtenKeys: () => keysWrittenBy(operations),
     ack,

@@ -10,7 +10,8 @@ import { LIMITS } from '../../base/limits.ts';
 import type { Batch } from '../../protocol/operation.ts';
 import { OperationCursor } from '../../protocol/operation-codec.ts';
 import { Notifier } from '../../env/time/notifier.ts';
-import type { Clock } from '../../env/time/clock.ts';
+import { type Clock, sleep } from '../../env/time/clock.ts';
+import { INDEXED_OPERATIONS_MIN } from '../../storage/table/indexed-frame.ts';
 import type { BatchReader } from './batch-reader.ts';
 import { type KeySelection, SelectionIndex } from './key-selection.ts';
 
@@ -39,6 +40,7 @@ export class ChangeFeed {
   readonly #shownLsn: () => number;
   readonly #members = new Set<FeedMember>();
   readonly #index = new SelectionIndex<FeedMember>();
+  readonly #clock: Clock;
   readonly #notifier: Notifier;
   #lsn = 0;
   #isRunning = false;
@@ -46,6 +48,7 @@ export class ChangeFeed {
   constructor({ batches, clock, shownLsn }: ChangeFeedOptions) {
     this.batches = batches;
     this.#shownLsn = shownLsn;
+    this.#clock = clock;
     this.#notifier = new Notifier(clock);
   }
 
@@ -82,6 +85,8 @@ export class ChangeFeed {
     try {
       while (this.#members.size > 0) {
         const throughLsn = this.#shownLsn();
+        // The commit of a huge frame has just taken its time. Heartbeats come first, and then its scan.
+        if (throughLsn - this.#lsn >= INDEXED_OPERATIONS_MIN) await sleep(this.#clock, 1);
         if (throughLsn <= this.#lsn) await this.#notifier.next(LIMITS.heartbeatIntervalMs);
         else await this.batches.read(this.#lsn, (batch) => this.#pass(batch) < throughLsn);
       }

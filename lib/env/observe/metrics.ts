@@ -75,6 +75,7 @@ const COUNTERS = {
     'Keys that gateways have read from copies that this node lent them.',
   ],
   recallWaits: ['shiplog_recall_waits_total', 'Writes that waited until a gateway had dropped its copy.'],
+  stagedCommits: ['shiplog_large_scripts_total', 'Scripts beyond one batch that were committed atomically.'],
   fills: ['shiplog_fills_total', 'Writes under an async bound that were answered before their sync.'],
   redisTransactions: [
     'shiplog_redis_transactions_total',

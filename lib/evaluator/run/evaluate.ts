@@ -9,14 +9,9 @@ import { isEval } from '../lua/script-cache.ts';
 import { type Audience, type Counts, type Interpreter, type Rows, View } from '../view/view.ts';
 import { type Bounds, checkBounds, checkFitsBatch, checkReplyBytes } from '../view/bounds.ts';
 import { MemberFlows } from '../view/member-flows.ts';
+import type { BulkKeys } from './key-parts.ts';
 import { limitWarning } from './limit-warning.ts';
 import { type Wait, Waiters } from './waiters.ts';
-
-/** Each part is the JSON of the `Removal`s of one batch. */
-export interface BulkRemovals {
-  readonly partsBefore: readonly string[];
-  readonly partsAfter: readonly string[];
-}
 
 export interface Transaction {
   readonly commands: readonly Words[];
@@ -65,7 +60,7 @@ export interface Evaluation extends Pick<
   /** The number of rows and listings that were missing. */
   readonly unreadCount: number;
   /** This is set if the transaction exceeds a batch. The other fields then have only its guarded keys. */
-  readonly bulk?: BulkRemovals;
+  readonly bulk?: BulkKeys;
   readonly hasWholeRead: boolean;
   readonly usesTime: boolean;
 }
@@ -232,6 +227,11 @@ function evaluationOf(view: View, outcomes: readonly Outcome[]): Evaluation {
     hasWholeRead,
     usesTime,
   };
+}
+
+/** Returns true if the commands write a key or publish a message. */
+export function changesLog({ writes, messages, bulk }: Evaluation): boolean {
+  return writes.size + messages.length > 0 || bulk?.parts.some(({ isDeleted }) => isDeleted) === true;
 }
 
 export function namedKeysOf(commands: readonly Words[]): Bytes[] {

@@ -89,6 +89,14 @@ export class FetchedRows {
     for (const keys of partsOf(withoutValues, COMMAND_LIMITS.partKeys)) this.#fetchRows(keys, false);
   }
 
+  /** Replaces rows that are out of date. A row that was read without its value is read that way again. */
+  fetchAgain(keys: readonly Bytes[]): void {
+    const needsValue = (key: Bytes): boolean => this.#items.get(key)?.lacksValue !== true;
+    for (const [needsValues, alike] of Map.groupBy(keys, needsValue)) {
+      for (const part of partsOf(alike, COMMAND_LIMITS.partKeys)) this.#fetchRows(part, needsValues);
+    }
+  }
+
   /** The next change of a queue needs the pages of the last. A page's id is the hash of its content, so none goes stale. */
   keepPages({ writes }: Evaluation): void {
     for (const [key, item] of writes) {

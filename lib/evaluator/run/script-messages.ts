@@ -25,11 +25,16 @@ export interface ScriptRequest extends NamedTransactions {
    * It sleeps until it gets the answer.
    */
   readonly waitsMax: number | undefined;
-  /**
-   * With this id, the transaction may exceed a batch (see bulk-script.ts). The worker then fetches all rows that a
-   * void run has missed, and keeps them for the next request with the same id.
-   */
-  readonly bulkId: string | undefined;
+  /** If this is set, the transaction may exceed a batch (see bulk-script.ts). */
+  readonly bulk: BulkRequest | undefined;
+}
+
+export interface BulkRequest {
+  /** The worker fetches all rows that a void run has missed, and keeps them for the next request with the same id. */
+  readonly id: string;
+  readonly batchKeysMax: number;
+  /** The kept rows of these keys are out of date. */
+  readonly changedKeys: readonly Bytes[];
 }
 
 /** Keys that a script reads, pages of a key, or the name of a listing. */

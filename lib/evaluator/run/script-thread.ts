@@ -33,7 +33,7 @@ export interface EvaluationOptions {
   readonly waitsMax?: number;
   /** This replaces the thread's usual time limit. */
   readonly msMax?: number | undefined;
-  readonly bulkId?: ScriptRequest['bulkId'];
+  readonly bulk?: ScriptRequest['bulk'];
   readonly bounds?: Bounds;
 }
 
@@ -72,18 +72,14 @@ export class ScriptThread {
       signal,
       fetch,
       waitsMax = Infinity,
-      bulkId,
+      bulk,
       bounds,
       msMax = this.#settings.msMax,
     }: EvaluationOptions = {},
   ): Promise<Evaluation> {
     const call = this.#lastCall.then(() => {
       signal?.throwIfAborted();
-      return this.#call(
-        transactions,
-        { rows, bounds, waitsMax: fetch && waitsMax, bulkId },
-        { fetch, msMax },
-      );
+      return this.#call(transactions, { rows, bounds, waitsMax: fetch && waitsMax, bulk }, { fetch, msMax });
     });
     // The caller handles the error. The next call only waits for its turn.
     this.#lastCall = call.catch(() => {});

@@ -31,7 +31,7 @@ const { isAnswered, pausedAtCpuMs, scriptAtCpuMs, lua } = workerData as WorkerDa
 const scoreCache = new ScoreCache(SCORE_CACHE_BYTES_MAX);
 const writtenPages = new Generations<Bytes>(WRITTEN_PAGE_BYTES_MAX, (page) => page.length + KIB);
 const scripts = new ReceivedScripts();
-/** This has the rows of the last script that has exceeded a batch, under its `bulkId`. */
+/** This has the rows of the last script that has exceeded a batch, under the id of its `BulkRequest`. */
 const bulkItems = new Map<string, Map<Bytes, StoredItem | undefined>>();
 
 void prepare();
@@ -73,23 +73,24 @@ function answerTo(request: ScriptRequest, interpreter: Interpreter): WorkerMessa
 
 function evaluateFetching(
   transactions: readonly Transaction[],
-  { rows, bounds, waitsMax, bulkId }: ScriptRequest,
+  { rows, bounds, waitsMax, bulk }: ScriptRequest,
   interpreter: Interpreter,
 ): Evaluation {
   if (waitsMax === undefined) return evaluate(transactions, rows, { interpreter, bounds });
-  const items = bulkItems.get(bulkId ?? '') ?? new Map<Bytes, StoredItem | undefined>();
+  const items = bulkItems.get(bulk?.id ?? '') ?? new Map<Bytes, StoredItem | undefined>();
   const fetched = new FetchedRows(rows, waitsMax, items, writtenPages, waitForAnswer);
+  if (bulk !== undefined) fetched.fetchAgain(bulk.changedKeys.filter((key) => !rows.items.has(key)));
   const evaluation = evaluate(transactions, fetched.rows, { interpreter, bounds });
   fetched.keepPages(evaluation);
-  if (bulkId === undefined || fitsBatch(evaluation)) return evaluation;
+  if (bulk === undefined || fitsBatch(evaluation, bulk.batchKeysMax)) return evaluation;
   bulkItems.clear();
-  bulkItems.set(bulkId, items);
+  bulkItems.set(bulk.id, items);
   fetched.fetchMissed(evaluation);
   const declared = transactions.flatMap(({ commands, watched }) => [
     ...(watched?.keys() ?? []),
     ...namedKeysOf(commands),
   ]);
-  return divideBulk(evaluation, { items, given: rows.items, declared });
+  return divideBulk(evaluation, { items, given: rows.items, declared }, bulk.batchKeysMax);
 }
 
 /** The main thread would take long to receive and encode a reply of many items, but not to pass on one string. */

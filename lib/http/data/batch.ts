@@ -11,7 +11,8 @@ import {
   type RequestedOperation,
   setsBinaryValue,
 } from '../../protocol/requested-operation.ts';
-import type { BatchResult, BatchWrite, WriteCondition } from '../../data/write-api.ts';
+import { type StagingStep, type WritingStep, isStagingStep } from '../../protocol/staging-document.ts';
+import type { BatchResult, BatchWrite, StagingRequest, WriteCondition } from '../../data/write-api.ts';
 import {
   type DataAnswer,
   UsualAnswer,
@@ -21,6 +22,7 @@ import {
   writtenKind,
 } from '../answer/data-answer.ts';
 import { ByteWriter } from '../answer/byte-writer.ts';
+import { rangeOf } from '../answer/json-value.ts';
 import {
   type DocumentShape,
   type JsonObject,
@@ -34,9 +36,16 @@ import { UNCONDITIONAL } from '../request/conditions.ts';
 import { COUNTING_PARAMETERS, countIn, lifetimeIn } from '../request/counting.ts';
 import { plainSetsIn } from '../request/plain-sets.ts';
 import { checkIdempotencyKey } from '../request/idempotency-key.ts';
+import { transactionStepIn } from '../request/transaction-step.ts';
 import type { CallContext, DataRequest } from './data-request.ts';
-import { ENTRIES_PER_ITEM, boundsOf, checkEach, listOf } from './many-keys.ts';
+import { ENTRIES_PER_ITEM, boundsOf, checkEach, documentIn, listOf } from './many-keys.ts';
 import { type ParsedWrite, WriteCall } from './write-call.ts';
+
+interface ParsedBatch {
+  readonly writes: readonly BatchWrite[] | EncodedPuts;
+  /** Present if the batch belongs to a gateway's large transaction. */
+  readonly step?: StagingStep | WritingStep | undefined;
+}
 
 const BOUNDS = boundsOf(LIMITS.batchBodyBytesMax);
 
@@ -55,11 +64,13 @@ export function admitBatch({ head }: DataRequest): void {
 
 function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
   const { request } = call;
-  const writes = plainSetsIn(body!) ?? batchIn(body!);
+  const puts = plainSetsIn(body!);
+  const { writes, step }: ParsedBatch = puts ? { writes: puts } : batchIn(body!, request.grant.namespace);
   forEachKey(writes, (key) => {
     request.grant.checkKey(key);
     call.noteKey(key);
   });
+  if (isStagingStep(step)) return () => stagingRequestOf(call, step, writes as readonly BatchWrite[]);
   call.hasBinaryValue = !('payload' in writes) && writes.some(({ operation }) => setsBinaryValue(operation));
   const role = request.head.headers[ROLE_HEADER];
   return () => ({
@@ -67,6 +78,7 @@ function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
     writes,
     durability: request.head.writing.durability,
     quotaName: request.grant.quotaName,
+    transaction: step,
     turn: request.head.turn,
     role: isQueueRole(role) ? role : undefined,
     caller: request.requester,
@@ -74,6 +86,19 @@ function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
     onResult: (result) => call.respond(withReplay(answerTo(result, writes, call.visiblePosition()), result)),
     onFailed: (error) => call.onFailed(error),
   });
+}
+
+function stagingRequestOf(call: WriteCall, step: StagingStep, writes: readonly BatchWrite[]): StagingRequest {
+  return {
+    kind: 'staging',
+    step,
+    writes,
+    onResult: (answer) => {
+      const body = rangeOf(`${JSON.stringify(answer)}\n`);
+      call.respond(new UsualAnswer(writtenKind('memory', 'json'), call.visiblePosition(), undefined, body));
+    },
+    onFailed: (error) => call.onFailed(error),
+  };
 }
 
 function forEachKey(
@@ -198,12 +223,11 @@ const EXAMPLE = '{"operations":[{"set":"key","value":"text"},{"del":"key"}]}';
  * Parses the body of a batch.
  * @throws ShiplogError that says which operation is invalid, and why.
  */
-function batchIn(body: ByteRange): readonly BatchWrite[] {
-  return checkEach(
-    listOf(body, SHAPE, 'operations', LIMITS.batchOperationsMax, EXAMPLE),
-    'operations',
-    writeOf,
-  );
+function batchIn(body: ByteRange, namespace: string): ParsedBatch {
+  const { transaction, ...document } = documentIn(body, SHAPE);
+  const step = transaction === undefined ? undefined : transactionStepIn(transaction, namespace);
+  const list = listOf(document, 'operations', LIMITS.batchOperationsMax, EXAMPLE, isStagingStep(step));
+  return { writes: checkEach(list, 'operations', writeOf), step };
 }
 
 const CONDITION_FIELDS = ['ifMatch', 'ifAbsent'];

@@ -1,6 +1,12 @@
 /** Parses the JSON bodies of `/batch` and `/mget`. */
 import { ShiplogError } from '../../base/errors.ts';
-import { type DocumentShape, checkFields, kindOf, parseJsonObject } from '../../protocol/json-document.ts';
+import {
+  type DocumentShape,
+  type JsonObject,
+  checkFields,
+  kindOf,
+  parseJsonObject,
+} from '../../protocol/json-document.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
 import type { BodyBounds } from '../request/body-bounds.ts';
 
@@ -24,19 +30,22 @@ export function boundsOf(bytesMax: number): BodyBounds {
   };
 }
 
+/** @throws the errors of `parseJsonObject`. */
+export function documentIn({ bytes, start, end }: ByteRange, shape: DocumentShape): JsonObject {
+  return parseJsonObject(bytes.subarray(start, end), 'the body', shape);
+}
+
 /**
  * Returns the list that is the only field of a JSON body.
- * @throws ShiplogError `bad-request`, `batch-too-large`, or the errors of `parseJsonObject`.
+ * @throws ShiplogError `bad-request` or `batch-too-large`.
  */
 export function listOf(
-  { bytes, start, end }: ByteRange,
-  shape: DocumentShape,
+  document: JsonObject,
   name: string,
   countMax: number,
   example: string,
   mayBeEmpty = false,
 ): readonly unknown[] {
-  const document = parseJsonObject(bytes.subarray(start, end), 'the body', shape);
   checkFields(document, [name], 'the body');
   const list = document[name];
   if (!Array.isArray(list)) {

@@ -17,7 +17,7 @@ import { type DocumentShape, checkKey } from '../../protocol/json-document.ts';
 import { type Value, isBinary } from '../../protocol/value.ts';
 import { OWN_WRITE_LEVEL } from '../../protocol/write-level.ts';
 import type { CallContext, DataNode, DataRequest } from './data-request.ts';
-import { ENTRIES_PER_ITEM, boundsOf, checkEach, listOf } from './many-keys.ts';
+import { ENTRIES_PER_ITEM, boundsOf, checkEach, documentIn, listOf } from './many-keys.ts';
 import {
   isReplicated,
   replicatedPosition,
@@ -163,5 +163,6 @@ const EXAMPLE = '{"keys":["one","two"]}';
  * @throws ShiplogError that says which key is invalid, and why.
  */
 function keysIn(body: ByteRange, mayBeEmpty: boolean): readonly string[] {
-  return checkEach(listOf(body, SHAPE, 'keys', LIMITS.readKeysMax, EXAMPLE, mayBeEmpty), 'keys', checkKey);
+  const list = listOf(documentIn(body, SHAPE), 'keys', LIMITS.readKeysMax, EXAMPLE, mayBeEmpty);
+  return checkEach(list, 'keys', checkKey);
 }

@@ -4,7 +4,7 @@ import type { BlindWrite } from '../../evaluator/commands/blind-writes.ts';
 import { type Bytes, OK, type Reply } from '../../evaluator/resp/reply.ts';
 import { type Effect, effectOn } from '../../evaluator/run/effects.ts';
 import type { Evaluation } from '../../evaluator/run/evaluate.ts';
-import type { Dependency, Rows, StoredItem } from '../../evaluator/view/view.ts';
+import type { Dependency, Rows } from '../../evaluator/view/view.ts';
 import type { Operation } from './cluster.ts';
 import type { KeyLayout } from '../../evaluator/stored/key-layout.ts';
 
@@ -42,7 +42,10 @@ export function conditionalOperations(
 ): Operation[] {
   return keys.map((key) => {
     const effect = effectOn(key, rows, evaluation);
-    return { ...operationOf(layout, key, effect), ...conditionOf(effect.dependency, rows.items.get(key)) };
+    return {
+      ...operationOf(layout, key, effect),
+      ...conditionOf(effect.dependency, rows.items.get(key)?.position),
+    };
   });
 }
 
@@ -64,11 +67,12 @@ function ttlOf(ttlMs: number | 'keep' | undefined): string | undefined {
   return typeof ttlMs === 'number' ? `${ttlMs}ms` : ttlMs;
 }
 
-function conditionOf(
+/** @param position is undefined if the key did not exist when the commands read it. */
+export function conditionOf(
   dependency: Dependency | undefined,
-  item: StoredItem | undefined,
+  position: string | undefined,
 ): Pick<Operation, 'ifMatch' | 'ifAbsent'> {
   if (dependency === undefined) return {};
-  if (item === undefined) return { ifAbsent: true };
-  return { ifMatch: dependency === 'row' ? item.position : '*' };
+  if (position === undefined) return { ifAbsent: true };
+  return { ifMatch: dependency === 'row' ? position : '*' };
 }

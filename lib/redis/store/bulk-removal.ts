@@ -1,19 +1,25 @@
-/** Deletes the keys that a script's guarded batch has no room for. evaluator/run/bulk-script.ts chooses them. */
+/** Deletes one part of a large script's keys, if the script can't be committed atomically. */
 import { LIMITS } from '../../base/limits.ts';
 import { type CallOptions, PreconditionFailed } from '../../client/index.ts';
-import type { Removal } from '../../evaluator/run/bulk-script.ts';
+import type { KeyAtPosition } from '../../evaluator/run/key-parts.ts';
+import type { WritingStep } from '../../protocol/staging-document.ts';
 import type { Database } from './database.ts';
 
-/** Sends one part as one batch. It leaves out the keys that have a position and have changed since. */
-export async function removePart(database: Database, part: string, options: CallOptions): Promise<void> {
+/** Sends one batch. It leaves out the keys that have a position and have changed since. */
+export async function removeKeys(
+  database: Database,
+  keys: readonly KeyAtPosition[],
+  options: CallOptions,
+  transaction: WritingStep | undefined,
+): Promise<void> {
   const { cluster, layout } = database;
-  for (let removals = JSON.parse(part) as Removal[]; removals.length > 0;) {
+  for (let removals = keys; removals.length > 0;) {
     const deletes = removals.map(([key, ifMatch]) => ({
       del: layout.storedKey(key),
       ...(ifMatch && { ifMatch }),
     }));
     try {
-      await cluster.write(deletes, options);
+      await cluster.write(deletes, options, { transaction });
       return;
     } catch (error) {
       if (!(error instanceof PreconditionFailed)) throw error;

@@ -11,6 +11,7 @@ import {
   PositionLost,
   isShiplogError,
 } from '../../client/index.ts';
+import type { StagingAnswer, StagingStep } from '../../protocol/staging-document.ts';
 import { TURN_MS_MAX, type TurnRequest } from '../../protocol/turn-document.ts';
 import type { NearCache } from '../near-cache/near-cache.ts';
 import { Channels } from './channels.ts';
@@ -106,6 +107,20 @@ export class Cluster {
   /** Call this together with `allowsPages`. */
   allowsGroups(): Promise<boolean> {
     return this.#client.allMembersKnow('groups');
+  }
+
+  allowsStaging(): Promise<boolean> {
+    return this.#client.allMembersKnow('staging');
+  }
+
+  /** Sends a part of a large transaction. */
+  stage(step: StagingStep, operations: readonly Operation[], options: CallOptions): Promise<StagingAnswer> {
+    return this.writes.run(() => this.#client.stage(step, operations, options)).catch(rethrowForSplit);
+  }
+
+  /** Renews or aborts a large transaction. A failure does no harm: the locks time out, and a commit then fails. */
+  notifyTransaction(step: StagingStep): void {
+    this.#client.stage(step, [], { timeout: PROBE_TIMEOUT, signal: this.#parts.closed }).catch(() => {});
   }
 
   /**

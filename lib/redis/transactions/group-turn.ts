@@ -6,6 +6,7 @@ import { type BatchTerms, type GrantedTurn, turnIn } from '../../client/borrowin
 import { type CallOptions, PreconditionFailed } from '../../client/index.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
+import type { Evaluation } from '../../evaluator/run/evaluate.ts';
 import { isHead } from '../../evaluator/stored/page-refs.ts';
 import type { Rows } from '../../evaluator/view/view.ts';
 import { TURN_MS_MAX, turnLengthFor } from '../../protocol/turn-document.ts';
@@ -62,16 +63,21 @@ export class GroupTurn {
   }
 
   /** Sends a batch with conditions on these rows. @throws PreconditionFailed, and the group may then hold the turn. */
-  async send(operations: readonly Operation[], { items }: Rows): Promise<void> {
+  async send(operations: readonly Operation[], { items }: Rows, call?: CallOptions): Promise<void> {
     const { clock, isWanted } = this.#options;
     const hasPages = items.values().some((item) => isHead(item?.value ?? ''));
     const workedMs = clock.monotonicMs() - this.#attemptStartMs + (hasPages ? PAGES_MS : 0);
-    await this.#send(operations, isWanted && items.size > 0 ? turnLengthFor(workedMs) : undefined);
+    await this.#send(operations, isWanted && items.size > 0 ? turnLengthFor(workedMs) : undefined, call);
   }
 
-  /** Takes the turn of these keys ahead of long work. Returns false if one of their rows has changed. */
-  async hold(keys: readonly Bytes[], { items }: Rows): Promise<boolean> {
+  /** Takes the turn of the declared and the stored keys ahead of long work. Returns false if one of their rows has changed. */
+  async hold(declaredKeys: readonly Bytes[], { items }: Rows, evaluation: Evaluation): Promise<boolean> {
     const { database, isWanted } = this.#options;
+    const { reads, writes } = evaluation;
+    const declared = new Set(declaredKeys);
+    const isHeld = (key: Bytes): boolean =>
+      items.has(key) && (declared.has(key) || writes.get(key) !== undefined);
+    const keys = writes.size === 0 ? [] : [...reads.keys().filter(isHeld)];
     if (!isWanted || keys.length === 0 || this.#renewal !== undefined) return true;
     const checks = keys.slice(0, HELD_KEYS_MAX).map((key): Operation => {
       const check = database.layout.storedKey(key);
@@ -114,8 +120,12 @@ export class GroupTurn {
   }
 
   /** Asks for a turn of this length, if there is one. */
-  async #send(operations: readonly Operation[], lengthMs: number | undefined): Promise<void> {
-    const { database, call, terms } = this.#options;
+  async #send(
+    operations: readonly Operation[],
+    lengthMs: number | undefined,
+    call = this.#options.call,
+  ): Promise<void> {
+    const { database, terms } = this.#options;
     const turn = lengthMs === undefined ? undefined : { lengthMs, id: this.#granted?.id };
     this.#forget();
     try {

@@ -144,6 +144,7 @@ export class JobGroup {
     if (jobs.every(({ transaction }) => this.#parts.dataReturns.expects(transaction))) return false;
     // The primary does not report which keys a script has read.
     if (jobs.some((job) => job.hasScript && job.caller.onScriptReads !== undefined)) return false;
+    if (this.#parts.scriptBatchKeys !== undefined && jobs.some((job) => job.hasScript)) return false;
     if (!(await primaryRoute.isOpen())) return false;
     const isQuiet = ({ keys, database }: Job): boolean =>
       keys.length > 0 && keys.every((key) => nearCache?.wants(database.layout.storedKey(key)) === true);

@@ -6,15 +6,14 @@ import { assert } from '../../base/errors.ts';
 import { type CallOptions, PreconditionFailed } from '../../client/index.ts';
 import { type Timer, sleep } from '../../env/time/clock.ts';
 import { SplitAndRetry } from '../../evaluator/resp/split-and-retry.ts';
-import { type Evaluation, type Transaction, evaluate } from '../../evaluator/run/evaluate.ts';
+import { type Evaluation, type Transaction, changesLog, evaluate } from '../../evaluator/run/evaluate.ts';
 import { describeTransaction } from '../../evaluator/run/limit-warning.ts';
 import { checkDecodable, checkSizes } from '../../evaluator/view/size-limit.ts';
 import type { Rows } from '../../evaluator/view/view.ts';
-import type { Bytes } from '../../evaluator/resp/reply.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
-import { removePart } from '../store/bulk-removal.ts';
 import { planCommit } from '../store/commit-plan.ts';
 import type { Database, FetchedRows } from '../store/database.ts';
+import { BulkCommit } from './bulk-commit.ts';
 import type { GroupParts } from './group-parts.ts';
 import { GroupTurn } from './group-turn.ts';
 import { type Job, isAwaited, mayFill, roleOf, sendFor } from './job.ts';
@@ -60,6 +59,7 @@ export class OptimisticRun {
   /** The time of the first evaluation since the last conflict. */
   #firstUs: number | undefined;
   #isWholeRead = false;
+  #bulkCommit: BulkCommit | undefined;
   /** The timeout is for a cluster that fails, and not for large work that advances. */
   readonly #noteProgress = (): void => {
     for (const { caller } of this.#jobs.filter(isAwaited)) caller.noteProgress();
@@ -90,6 +90,7 @@ export class OptimisticRun {
     const startMs = this.#parts.clock.monotonicMs();
     const outcome = await this.#runAttempts().finally(() => {
       this.#turn.giveBack();
+      this.#bulkCommit?.releaseLocks();
       if (this.#usesLongThread && this.#readSet.isLarge) this.#endLargeScript(startMs);
     });
     if (outcome !== 'whole-read') return outcome === 'done';
@@ -111,9 +112,13 @@ export class OptimisticRun {
     return this.#readSet.isForLongScript && this.#jobs.some((job) => job.hasScript);
   }
 
+  get #holdsLocks(): boolean {
+    return this.#bulkCommit?.holdsLocks === true;
+  }
+
   async #runAttempts(): Promise<Outcome> {
     const { clock, random } = this.#parts;
-    const { attemptsMax, admitFollowers } = this.#contention;
+    const { admitFollowers } = this.#contention;
     for (let conflictCount = 0; this.#jobs.some(isAwaited);) {
       this.#turn.noteAttempt();
       const rows = await this.#read();
@@ -123,9 +128,10 @@ export class OptimisticRun {
       if (outcome !== 'conflict') return outcome;
       this.#firstUs = undefined;
       conflictCount += 1;
-      if (conflictCount === attemptsMax) {
+      const attemptsMax = this.#holdsLocks ? GATEWAY_LIMITS.lockedAttemptsMax : Infinity;
+      if (conflictCount >= Math.min(attemptsMax, this.#contention.attemptsMax)) {
         throw new SplitAndRetry(
-          `TRYAGAIN nothing was written: the keys changed during each of ${attemptsMax} attempts`,
+          `TRYAGAIN nothing was written: the keys changed during each of ${conflictCount} attempts`,
         );
       }
       if (!this.#turn.isHeld) await sleep(clock, random.uniform() * Math.min(conflictCount, PAUSE_MS_MAX));
@@ -168,7 +174,7 @@ export class OptimisticRun {
         // The last run of a script beyond a batch takes seconds, in which a busy key is sure to change.
         // Other writers don't have to wait for the earlier runs.
         if (readSet.isCutShort) this.#turn.giveBack();
-        else if (evaluation.bulk !== undefined) await this.#holdKeys(rows, evaluation);
+        else if (evaluation.bulk !== undefined && !this.#holdsLocks) await this.#holdKeys(rows, evaluation);
         return readSet.isBulkRead && !this.#isWholeRead ? 'whole-read' : 'void';
       } else if (evaluation.hasWholeRead) return 'whole-read';
       else if (evaluation.missingPages.size > 0) await readSet.fetchPages(rows, evaluation);
@@ -237,11 +243,9 @@ export class OptimisticRun {
   }
 
   /** Keeps other writers from the keys that the jobs write or name. Returns false if one of those has changed. */
-  async #holdKeys(rows: Rows, { reads, writes }: Evaluation): Promise<boolean> {
-    const named = new Set(this.#jobs.flatMap((job) => job.keys));
-    const isHeld = (key: Bytes): boolean =>
-      rows.items.has(key) && (named.has(key) || writes.get(key) !== undefined);
-    return writes.size === 0 || this.#turn.hold([...reads.keys().filter(isHeld)], rows);
+  #holdKeys(rows: Rows, evaluation: Evaluation): Promise<boolean> {
+    const declaredKeys = this.#jobs.flatMap((job) => job.keys);
+    return this.#turn.hold(declaredKeys, rows, evaluation);
   }
 
   /** Returns undefined if a job was abandoned before its writes left. The others then have to be evaluated again. */
@@ -252,7 +256,7 @@ export class OptimisticRun {
   ): Promise<Outcome | undefined> {
     const { cluster, sizeWatch } = this.#parts;
     const { layout } = this.#database;
-    const { reads, writes, messages } = evaluation;
+    const { reads, writes, messages, bulk } = evaluation;
     assert(!evaluation.isVoid, 'a void evaluation is never committed');
     const work = workOf(jobs, countItems(evaluation));
     const pause = (): Promise<void> | undefined => pauseIn(this.#parts.clock, work);
@@ -260,29 +264,30 @@ export class OptimisticRun {
     if (!jobs.every(isAwaited)) return undefined;
     const sizeWarnings = checkSizes(rows, writes, sizeWatch.bytesMax);
     // A batch of checks confirms rows of several moments.
-    if (changesLog(evaluation) || (reads.size > 0 && !rows.isSnapshot && !this.#readSet.isBulkRead)) {
+    const needsChecks = reads.size > 0 && !rows.isSnapshot && !this.#readSet.isBulkRead;
+    if (bulk !== undefined) {
+      if (!(await this.#bulkCommitOf(jobs[0]!).commit(rows, { ...evaluation, bulk }))) return 'conflict';
+    } else if (changesLog(evaluation) || needsChecks) {
+      // A script that was large in an earlier attempt would wait for its own locks.
+      this.#bulkCommit?.releaseLocks();
       await pause();
       const { pagesAhead, guarded } = planCommit(layout, rows, evaluation);
       await pause();
-      const { partsBefore = [], partsAfter = [] } = evaluation.bulk ?? {};
       const claiming = this.#turn.claim(Array.from(writes.keys(), (key) => layout.storedKey(key)));
       // The other group has probably changed the rows. The wait is no work, so it must not lengthen the turn.
       if (claiming !== undefined) return claiming.then(() => 'void');
-      // The batches before the guarded one would be wasted if it failed, or would delete what others still use.
-      const hasBatchesAhead = pagesAhead.length + partsBefore.length > 0;
-      if (hasBatchesAhead && !(await this.#holdKeys(rows, evaluation))) return 'conflict';
+      // The batches before the guarded one would be wasted if it failed.
+      if (pagesAhead.length > 0 && !(await this.#holdKeys(rows, evaluation))) return 'conflict';
       for (const makeBatch of pagesAhead) {
         await cluster.write(makeBatch(), this.#options);
         this.#noteProgress();
       }
-      await this.#removeInParts(jobs[0]!, partsBefore);
       await pause();
       if (!jobs.every(isAwaited)) return undefined;
       const operations = [...guarded, ...cluster.channels.operationsOf(messages)];
       if (operations.length > 0) {
         await sendFor(changesLog(evaluation) ? jobs : [], () => this.#turn.send(operations, rows));
       }
-      await this.#removeInParts(jobs[0]!, partsAfter);
     }
     sizeWatch.noteWritten(sizeWarnings);
     await pause();
@@ -292,12 +297,16 @@ export class OptimisticRun {
     return 'done';
   }
 
-  async #removeInParts(job: Job, parts: readonly string[]): Promise<void> {
-    for (const part of parts) {
-      job.hasWrittenPart = true;
-      await removePart(this.#database, part, this.#options);
-      this.#noteProgress();
-    }
+  /** Only a job that runs alone can exceed a batch. */
+  #bulkCommitOf(job: Job): BulkCommit {
+    return (this.#bulkCommit ??= new BulkCommit({
+      job,
+      parts: this.#parts,
+      turn: this.#turn,
+      call: this.#options,
+      noteProgress: this.#noteProgress,
+      onChanged: (keys) => this.#readSet.noteLocked(keys),
+    }));
   }
 
   #noteWrites({ writes }: Evaluation): void {
@@ -320,9 +329,4 @@ export class OptimisticRun {
       job.result.resolve(results[index]);
     }
   }
-}
-
-function changesLog({ writes, messages, bulk }: Evaluation): boolean {
-  const partCount = bulk === undefined ? 0 : bulk.partsBefore.length + bulk.partsAfter.length;
-  return writes.size + messages.length + partCount > 0;
 }

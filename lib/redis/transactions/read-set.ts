@@ -39,6 +39,8 @@ export interface ReadSources {
   readonly random: Random;
   readonly scans: KeyScans;
   readonly pageCache: PageCache;
+  /** Tests set this tiny limit, so that ordinary scripts take the path for large ones. */
+  readonly scriptBatchKeys?: number | undefined;
 }
 
 export class ReadSet {
@@ -56,6 +58,10 @@ export class ReadSet {
   readonly #replacedKeys = new Set<Bytes>();
   readonly #hasManyScripts: boolean;
   readonly #random: Random;
+  readonly #scriptBatchKeys: number | undefined;
+  #changedKeys: readonly Bytes[] = [];
+  /** False once the script has waited for all earlier writes of its database. Later ones may wait for its locks. */
+  #awaitsWrites = true;
   #bulkId: string | undefined;
   #exceedsBatch = false;
   #waitsMax = FIRST_WAITS_MAX;
@@ -75,7 +81,7 @@ export class ReadSet {
   /** All jobs have to use one database. */
   constructor(
     jobs: readonly Job[],
-    { scans, pageCache, random }: ReadSources,
+    { scans, pageCache, random, scriptBatchKeys }: ReadSources,
     options: CallOptions,
     noteProgress: () => void,
   ) {
@@ -84,6 +90,7 @@ export class ReadSet {
     this.#database = jobs[0]!.database;
     this.#scans = scans;
     this.#random = random;
+    this.#scriptBatchKeys = scriptBatchKeys;
     this.#options = options;
     this.pages = new ReadPages(this.#database, pageCache, options);
     // Without a script, a first run on no rows is cheap. It shows which keys are read, and not only written.
@@ -101,7 +108,7 @@ export class ReadSet {
   get isForLongScript(): boolean {
     const growsSlowly = this.#growthCount >= GROWTHS_MAX || this.#pageMissCount >= PAGE_MISSES_MAX;
     const readsMuch = this.pages.bytes > SHORT_SCRIPT_BYTES || this.#unreadMax > LIMITS.readKeysMax;
-    return growsSlowly || readsMuch || this.#hasManyScripts;
+    return growsSlowly || readsMuch || this.#hasManyScripts || this.#scriptBatchKeys !== undefined;
   }
 
   /** True if the long script's thread has had so much data that it should give its memory back. */
@@ -160,7 +167,7 @@ export class ReadSet {
     const keyCount = this.#keys.size + this.#removedKeys.size;
     for (const key of unread) (hasManyRemovals && removed.has(key) ? this.#removedKeys : this.#keys).add(key);
     const hasGrown = this.#keys.size + this.#removedKeys.size > keyCount;
-    // The fetched rows of a script beyond a batch stay in its thread, and get no conditions.
+    // The fetched rows of a script beyond a batch stay in its thread. The primary checks them at the commit.
     const hasMissed = hasGrown || missingListings.size > 0 || (bulk ? evaluation.isVoid : this.#hasFetched);
     const hasScript = this.#jobs.some((job) => job.hasScript);
     const hasManyKeys = bulk !== undefined || this.#keys.size > LIMITS.batchOperationsMax;
@@ -176,6 +183,12 @@ export class ReadSet {
     return hasMissed || lacksValues || unknownHeads.size > 0;
   }
 
+  /** Call this when a large script has locked its keys. Its next run reads the changed ones again. */
+  noteLocked(changedKeys: readonly Bytes[]): void {
+    this.#changedKeys = changedKeys;
+    this.#awaitsWrites = false;
+  }
+
   /** Fetches the pages that an evaluation of these rows has missed. @throws the errors of `ReadPages.load`. */
   async fetchPages({ items }: Rows, { missingPages }: Evaluation): Promise<void> {
     this.#pageMissCount += 1;
@@ -187,10 +200,14 @@ export class ReadSet {
   optionsForLongScript(): EvaluationOptions {
     this.#hasFetched = false;
     const options = { fetch: this.#fetch, waitsMax: this.#waitsMax };
-    const msMax = this.#exceedsBatch ? GATEWAY_LIMITS.bulkScriptMsMax : undefined;
-    return this.#allowsParts
-      ? { ...options, bulkId: (this.#bulkId ??= randomId(this.#random)), msMax }
-      : { ...options, bounds: { ...WIDEST_BOUNDS, keysMax: LIMITS.readKeysMax } };
+    if (!this.#allowsParts) return { ...options, bounds: { ...WIDEST_BOUNDS, keysMax: LIMITS.readKeysMax } };
+    const bulk = {
+      id: (this.#bulkId ??= randomId(this.#random)),
+      batchKeysMax: this.#scriptBatchKeys ?? LIMITS.batchOperationsMax,
+      changedKeys: this.#changedKeys,
+    };
+    this.#changedKeys = [];
+    return { ...options, bulk, msMax: this.#exceedsBatch ? GATEWAY_LIMITS.bulkScriptMsMax : undefined };
   }
 
   /** A whole read gets the pages that are at hand in parts, and finds all others in one void run. */
@@ -231,7 +248,7 @@ export class ReadSet {
 
   /** A script that finds many keys at once may find more in its next run. One that finds few follows a chain, and has to wait. */
   #adaptTo({ unreadCount, bulk }: Evaluation): void {
-    this.#exceedsBatch ||= bulk !== undefined;
+    this.#exceedsBatch ||= bulk !== undefined && bulk.keyCount > COMMAND_LIMITS.partKeys;
     this.isCutShort = unreadCount >= this.#unreadMax;
     if (this.isCutShort) this.#unreadMax *= RUN_GROWTH;
     else if (this.#hasFetched && unreadCount < this.#waitsMax) {
@@ -254,13 +271,17 @@ export class ReadSet {
 
   async #readKeys(keys: readonly Bytes[], request: Omit<ReadRequest, 'keys'>): Promise<FetchedRows> {
     // A DEL that finds no key writes nothing. A SET that was given up earlier must not land after it.
-    if (this.#jobs[0]!.mayWrite && keys.length > 0) await this.#database.settle(keys, this.#options);
+    if (this.#jobs[0]!.mayWrite && this.#awaitsWrites && keys.length > 0) {
+      await this.#database.settle(keys, this.#options);
+    }
     return this.#database.read({ ...request, keys }, this.#options);
   }
 
   async #list(name: string, request: ListingRequest): Promise<ListingResult> {
     const { cluster, layout } = this.#database;
-    if (this.#jobs[0]!.mayWrite) await cluster.settle({ prefix: layout.prefix }, this.#options);
+    if (this.#jobs[0]!.mayWrite && this.#awaitsWrites) {
+      await cluster.settle({ prefix: layout.prefix }, this.#options);
+    }
     let result: ListingResult;
     try {
       result = await this.#scans.list(this.#database, request, {

@@ -94,29 +94,35 @@ export class PendingRows {
    * The callback must not keep its `bytes` or `operation` arguments.
    */
   add(
-    { payload, firstLsn, lastLsn, epochNumber, wallMs, chain }: Batch,
+    batch: Batch,
     onOperation: (bytes: Buffer, operation: OperationCursor, hash: number, lsn: number) => void,
   ): void {
-    this.#allocate(payload.length);
     const start = this.#length;
-    this.#length += payload.copy(this.#bytes, start);
-    this.#batches.push({
-      batch: { firstLsn, lastLsn, epochNumber, wallMs, chain },
-      start,
-      end: this.#length,
-    });
-    this.#operationCount += lastLsn - firstLsn + 1;
-    const operation = new OperationCursor(this.#bytes, start, this.#length);
-    for (let lsn = firstLsn; operation.next(); lsn += 1) {
+    const operation = this.#copy(batch.payload);
+    this.#noteBatch(batch, start);
+    for (let lsn = batch.firstLsn; operation.next(); lsn += 1) {
       if (!operation.isData && !operation.isIdempotencyRecord) continue;
-      const hash = hashOfKey(this.#bytes, operation.keyStart, operation.valueStart);
-      this.#setSlot(hash, operation, lsn);
-      if (operation.isIdempotencyRecord) {
-        this.#idBitmap ??= new RequestIdBitmap(ID_BITMAP_BYTES);
-        this.#idBitmap.add(this.#bytes, operation.keyStart);
-      }
-      onOperation(this.#bytes, operation, hash, lsn);
+      onOperation(this.#bytes, operation, this.#index(operation, lsn - this.#firstLsn), lsn);
     }
+  }
+
+  /**
+   * Fills an empty buffer with a payload whose LSNs are not known yet. It yields after each operation, so that the
+   * caller can pause. Call `adopt` before the first lookup.
+   */
+  *indexAhead(payload: Buffer): Generator<OperationCursor, void> {
+    const operation = this.#copy(payload);
+    for (let lsnOffset = 0; operation.next(); lsnOffset += 1) {
+      if (operation.isData || operation.isIdempotencyRecord) this.#index(operation, lsnOffset);
+      yield operation;
+    }
+  }
+
+  /** Completes `indexAhead`. Returns false if the batch has another payload. */
+  adopt(batch: Batch): boolean {
+    const isSame = this.isEmpty && batch.payload.equals(this.#bytes.subarray(0, this.#length));
+    if (isSame) this.#noteBatch(batch, 0);
+    return isSame;
   }
 
   /** @returns the key's row, null if the key is deleted, or undefined if no pending operation affects it. */
@@ -174,6 +180,34 @@ export class PendingRows {
     return this.#batches[0]!.batch.firstLsn;
   }
 
+  /** Appends a payload, and returns a cursor on the copy. */
+  #copy(payload: Buffer): OperationCursor {
+    this.#allocate(payload.length);
+    const start = this.#length;
+    this.#length += payload.copy(this.#bytes, start);
+    return new OperationCursor(this.#bytes, start, this.#length);
+  }
+
+  #noteBatch({ firstLsn, lastLsn, epochNumber, wallMs, chain }: Batch, start: number): void {
+    this.#batches.push({
+      batch: { firstLsn, lastLsn, epochNumber, wallMs, chain },
+      start,
+      end: this.#length,
+    });
+    this.#operationCount += lastLsn - firstLsn + 1;
+  }
+
+  /** Adds an operation to the hash index, and returns the hash of its key. */
+  #index(operation: OperationCursor, lsnOffset: number): number {
+    const hash = hashOfKey(this.#bytes, operation.keyStart, operation.valueStart);
+    this.#setSlot(hash, operation, lsnOffset);
+    if (operation.isIdempotencyRecord) {
+      this.#idBitmap ??= new RequestIdBitmap(ID_BITMAP_BYTES);
+      this.#idBitmap.add(this.#bytes, operation.keyStart);
+    }
+    return hash;
+  }
+
   #allocate(bytes: number): void {
     const needed = this.#length + bytes;
     if (needed <= this.#bytes.length) return;
@@ -186,13 +220,13 @@ export class PendingRows {
   #setSlot(
     hash: number,
     { start, keyStart, valueStart, isIdempotencyRecord }: OperationCursor,
-    lsn: number,
+    lsnOffset: number,
   ): void {
     const slot = this.#slotOf(this.#bytes, keyStart, valueStart, hash, isIdempotencyRecord);
     const isNew = this.#slots[slot + REFERENCE] === 0;
     this.#slots[slot + HASH] = hash;
     this.#slots[slot + REFERENCE] = start + 1;
-    this.#slots[slot + LSN] = lsn - this.#firstLsn;
+    this.#slots[slot + LSN] = lsnOffset;
     if (!isNew) return;
     this.#usedSlots += 1;
     if (2 * SLOT_WORDS * this.#usedSlots > this.#slots.length) this.#growIndex();

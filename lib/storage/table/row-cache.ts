@@ -256,6 +256,12 @@ export class RowCache {
     this.#setBinary(place, isBinary);
   }
 
+  /** Drops all rows. */
+  clear(): void {
+    this.#slots.fill(0);
+    this.#usedSlots = 0;
+  }
+
   /**
    * Adds an entry with its header and key; the caller writes the value.
    * @returns the entry's ring buffer offset, or undefined if it is too large to cache.

@@ -23,6 +23,7 @@ import type { Logger } from '../../env/observe/logger.ts';
 import type { Metrics } from '../../env/observe/metrics.ts';
 import { BUFFER_BYTES, UNKNOWN_COST, planApplying } from './apply-plan.ts';
 import type { ClusterTime } from './cluster-time.ts';
+import { type IndexedFrame, indexFrame } from './indexed-frame.ts';
 import { hashOfKey } from './key-hash.ts';
 import { PendingRows } from './pending-rows.ts';
 import { RowCache } from './row-cache.ts';
@@ -301,20 +302,36 @@ export class VisibleTable implements Backlog {
   /**
    * Makes the batches visible to reads, and queues them for the store. The batches must already be durable in
    * the log.
+   * @param indexed the results of `indexAhead` for the largest of these batches.
    */
-  show(batches: readonly Batch[]): void {
+  show(batches: readonly Batch[], indexed?: readonly IndexedFrame[]): void {
     for (const logged of batches) {
       const batch = this.#expand(logged);
       const isCommonEnd = this.#isCommonEnd(batch);
       if (isCommonEnd) this.#buffersToCommonEnd = this.#pending.length;
       const newest = this.#pending.at(-1)!;
-      (isCommonEnd || isFull(newest) ? this.#beginPending() : newest).add(batch, this.#noteOperation);
+      const frame = indexed?.find(({ rows }) => rows.adopt(batch));
+      if (frame !== undefined) this.#addIndexed(frame);
+      else (isCommonEnd || isFull(newest) ? this.#beginPending() : newest).add(batch, this.#noteOperation);
       this.#newestWallMs = batch.wallMs;
       this.#unappliedBytes += batch.payload.length;
     }
     this.#options.time.advanceTo(this.#newestWallMs);
     this.visible.advance(batches.at(-1)!.lastLsn);
     this.#startApplying();
+  }
+
+  /** Prepares a frame with very many operations for `show`. Reads do not see it yet. */
+  indexAhead(payload: Buffer): Promise<IndexedFrame> {
+    return indexFrame(payload, this.#options.clock);
+  }
+
+  #addIndexed({ rows, writeLevel }: IndexedFrame): void {
+    if (this.#pending.at(-1)!.isEmpty) this.#pending.pop();
+    this.#pending.push(rows);
+    this.#writeLevel = Math.max(this.#writeLevel, writeLevel);
+    // Updating the cache for each operation would stall the node after all.
+    this.#cache.clear();
   }
 
   /** Gives a batch's renewals their values. If the store can't be read, no later batch may be shown either. */

@@ -191,6 +191,8 @@ export class Lender {
   /** Returns true if every node in step shows the key as it was offered. */
   #isCurrent({ key, position, deadlineMs }: Offer): boolean {
     const { table, history, timeOfDay } = this.#options.engine;
+    // The commit of a large transaction does not recall its staged keys again.
+    if (this.gate.isLocked(key)) return false;
     try {
       const row = table.get(key);
       const isUnchanged =

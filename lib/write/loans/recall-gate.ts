@@ -1,12 +1,12 @@
 /**
  * Stands in front of the write queue. A write of a lent key waits here, as if it had not arrived, until no borrower
  * can use a copy of its keys any more. Later writes of its keys wait behind it. They also wait behind a
- * reservation, which is the place of a write that is still being worked out.
+ * reservation, which is the place of a write that is still being worked out, and for the locks of a large transaction.
  */
 import { ShiplogError } from '../../base/errors.ts';
 import type { Metrics } from '../../env/observe/metrics.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
-import { type CommitRequest, callbacksOf } from '../commit-request.ts';
+import { type CommitRequest, type KeyLocks, callbacksOf } from '../commit-request.ts';
 import type { GroupCommit } from '../group-commit.ts';
 import { bytesOf, detached, firstKeyOf, keysOf } from './held-write.ts';
 
@@ -46,6 +46,7 @@ interface HeldWrite {
   write: CommitRequest | undefined;
   /** A reservation has this callback until it waits for nothing. */
   onFree?: (() => void) | undefined;
+  readonly ownLocks: KeyLocks | undefined;
   keys: readonly string[];
   bytes: number;
   readonly sinceMs: number;
@@ -58,7 +59,7 @@ interface PastWait extends RecallWait, Pick<HeldWrite, 'sinceMs'> {
 }
 
 const PAST_WAITS_MAX = 256;
-/** This stands for the name of a borrower while a write waits only for a reservation. */
+/** This stands for the name of a borrower while a write waits only for a reservation or a lock. */
 const NO_BORROWER = '';
 
 export class RecallGate {
@@ -67,6 +68,7 @@ export class RecallGate {
   #heldBytes = 0;
   /** Maps each key of a held write to the last of those writes. */
   readonly #heldKeys = new Map<string, HeldWrite>();
+  readonly #locks = new Set<KeyLocks>();
   #timer: Timer | undefined;
   #timerDueMs = Infinity;
   /** The callbacks of `whenFlushed`, each with the time of its call. */
@@ -89,25 +91,34 @@ export class RecallGate {
   /** Works like `GroupCommit.execute`. */
   execute(write: CommitRequest): void {
     const { groupCommit, hasLoans, clock, queueBytesMax } = this.#options;
-    if (!this.holdsWrites && !hasLoans()) return groupCommit.execute(write);
+    if (!this.holdsWrites && this.#locks.size === 0 && !hasLoans()) return groupCommit.execute(write);
     const keys = keysOf(write);
-    const borrowerName = this.#obstacleOf(keys);
+    const ownLocks = write.kind === 'plain-set' ? undefined : write.ownLocks;
+    const borrowerName = this.#obstacleOf(keys, ownLocks);
     if (borrowerName === undefined) return groupCommit.execute(write);
     const bytes = bytesOf(write);
     if (this.holdsWrites && this.#heldBytes + bytes > queueBytesMax()) {
       const message = `${this.#held.length} writes are waiting for gateways to drop their keys already`;
       return callbacksOf(write).onFailed(new ShiplogError('overloaded', message));
     }
-    this.#hold({ write: detached(write), keys, bytes, sinceMs: clock.monotonicMs(), borrowerName });
+    this.#hold({ write: detached(write), ownLocks, keys, bytes, sinceMs: clock.monotonicMs(), borrowerName });
   }
 
   /** Keeps later writes of these keys waiting, so that they can't overtake a write that depends on them. */
-  reserve(keys: readonly string[]): Reservation {
+  reserve(keys: readonly string[], ownLocks?: KeyLocks): Reservation {
     const { clock, groupCommit } = this.#options;
     const { promise: ready, resolve } = Promise.withResolvers<void>();
     const onFree = (): void => groupCommit.whenFlushed(resolve);
     const sinceMs = clock.monotonicMs();
-    const place: HeldWrite = { write: undefined, onFree, keys, bytes: 0, sinceMs, borrowerName: NO_BORROWER };
+    const place: HeldWrite = {
+      write: undefined,
+      onFree,
+      ownLocks,
+      keys,
+      bytes: 0,
+      sinceMs,
+      borrowerName: NO_BORROWER,
+    };
     this.#held.push(place);
     this.review();
     const end = (write?: CommitRequest): void => {
@@ -117,6 +128,20 @@ export class RecallGate {
       this.#reviewAll();
     };
     return { ready, end };
+  }
+
+  /** From now on, a write of a locked key waits, unless the locks are its own. */
+  addLocks(locks: KeyLocks): void {
+    this.#locks.add(locks);
+  }
+
+  removeLocks(locks: KeyLocks): void {
+    this.#locks.delete(locks);
+    this.review();
+  }
+
+  isLocked(key: string): boolean {
+    return this.#locks.values().some((locks) => locks.isLocked(key));
   }
 
   /** Works like `GroupCommit.whenFlushed`, and also waits for the writes that are held now. */
@@ -137,7 +162,7 @@ export class RecallGate {
     this.#heldBytes = 0;
     this.#heldKeys.clear();
     for (const held of reviewed) {
-      const borrowerName = this.#obstacleOf(held.keys);
+      const borrowerName = this.#obstacleOf(held.keys, held.ownLocks);
       if (borrowerName !== undefined) this.#hold(Object.assign(held, { borrowerName }));
       else if (held.write !== undefined) this.#release(held.write, held);
       else {
@@ -158,12 +183,17 @@ export class RecallGate {
   }
 
   /** Recalls the keys. Returns the name of a borrower for which a write of them has to wait. */
-  #obstacleOf(keys: readonly string[]): string | undefined {
+  #obstacleOf(keys: readonly string[], ownLocks: KeyLocks | undefined): string | undefined {
     const open = this.#options.recall(keys);
     if (open !== undefined) {
       this.#reviewAt(open.untilMs);
       return open.borrowerName;
     }
+    for (const locks of this.#locks) {
+      if (locks !== ownLocks && keys.some((key) => locks.isLocked(key))) return NO_BORROWER;
+    }
+    // The held writes may be waiting for this transaction's locks, so waiting behind them would be a deadlock.
+    if (ownLocks !== undefined) return undefined;
     const heldKey = this.holdsWrites ? keys.find((key) => this.#heldKeys.has(key)) : undefined;
     return heldKey === undefined ? undefined : this.#heldKeys.get(heldKey)!.borrowerName;
   }

@@ -34,16 +34,22 @@ export class PagedChange {
   readonly #existsBefore: EarlierRows['existsBefore'];
   readonly #lastWrites: ReadonlyMap<string, DataOperation>;
   readonly #walkedTree: WalkedTree | undefined;
+  readonly #freedBytes: number;
   readonly #trees = new Map<string, ReturnType<typeof compareHeads>>();
   readonly #pagesAfter = new Map<string, NamedPages>();
   #growth: Growth | undefined;
 
-  /** @param walkedTree a tree of any age, whose subtrees need no second walk. */
+  /**
+   * @param walkedTree a tree of any age, whose subtrees need no second walk.
+   * @param freedBytes the size of further rows that the request deletes.
+   */
   constructor(
     operations: readonly DataOperation[],
     { rowBefore, existsBefore }: EarlierRows,
     walkedTree?: WalkedTree,
+    freedBytes = 0,
   ) {
+    this.#freedBytes = freedBytes;
     this.#walkedTree = walkedTree;
     this.#lastWrites = new Map(operations.map((operation) => [operation.key, operation]));
     this.rowBefore = rowBefore;
@@ -123,7 +129,7 @@ export class PagedChange {
 
   #weigh(): Growth {
     const freedKeys: ReadonlySet<string>[] = [];
-    let bytes = 0;
+    let bytes = -this.#freedBytes;
     let aheadBytes = 0;
     for (const { key, kind } of this.lastWrites) {
       const ownBytes = bytesOf(key, this.rowAfter(key)) - bytesOf(key, this.rowBefore(key));

@@ -107,7 +107,7 @@ describe('the batch route', () => {
     server.stubs.beforeWrite();
     const response = await batch([{ set: 'a', value: '1' }], '?ack=all&timeout=5250ms');
     expect(response.headers.get('shiplog-ack')).to.equal('2');
-    expect(server.stubs.writes.at(-1)!.durability).to.deep.equal({ ack: 'all', timeoutMs: 5_250 });
+    expect(server.stubs.writes.at(-1)).to.have.deep.property('durability', { ack: 'all', timeoutMs: 5_250 });
     expect(await (await batch([{ set: 'a', value: '1' }, { del: 'x' }], '?ack=memory')).json()).to.deep.equal(
       {
         position: null,

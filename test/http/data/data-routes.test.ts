@@ -215,12 +215,12 @@ describe('the data routes', () => {
       ] as const) {
         const response = await server.post(`/set/k${query}`, 'v');
         expect(await response.text()).to.equal('OK');
-        expect(server.stubs.writes.at(-1)!.durability).to.deep.equal(asked);
+        expect(server.stubs.writes.at(-1)).to.have.deep.property('durability', asked);
         expect(response.headers.get('shiplog-ack')).to.equal(reached);
         expect(response.headers.get('etag')).to.equal(`"1.c04d-${server.memory.lsn}"`);
       }
       await server.fetch('/del/k?ack=1', { method: 'DELETE' });
-      expect(server.stubs.writes.at(-1)!.durability).to.deep.equal({ ack: 1 });
+      expect(server.stubs.writes.at(-1)).to.have.deep.property('durability', { ack: 1 });
     });
 
     it('and get no ETag for a write that has no position yet', async () => {

@@ -1,72 +1,109 @@
+import { join } from 'node:path';
 import { expect } from 'chai';
-import { type NodeProcess, TestCluster } from '../../support/cluster.ts';
+import { type NodeProcess, TestCluster, eventually } from '../../support/cluster.ts';
+import { type Release, checkOut, isInHistory } from '../../support/previous-version.ts';
+import { skipNaming } from '../../support/requires.ts';
 import { problem } from '../faulty-link.ts';
 import { GatewayRig } from '../gateway-rig.ts';
-import { describeOnBothPaths } from '../write-paths.ts';
 
-/** This is more than a batch takes. */
-const NAMES = Array.from({ length: 17_000 }, (_, index) => `entry${index}`);
+const LAST_RELEASE_WITHOUT_STAGING: Release = { version: '0.34.0', commit: '38d8bbae' };
+/** This is more than a batch takes. With the long suffix, it is also more than a frame takes. */
+const NAMES = Array.from({ length: 27_000 }, (_, index) => `entry${index}`);
+const LONG_SUFFIX = 'x'.repeat(960);
 const FLUSH_TAG = `
   local count = 0
-  for _, name in ipairs(redis.call('smembers', KEYS[1])) do count = count + redis.call('del', name) end
+  for _, name in ipairs(redis.call('smembers', KEYS[1])) do count = count + redis.call('del', name .. ARGV[1]) end
   redis.call('del', KEYS[1])`;
-const GUARDED_BATCH = /"del":"[^"]*\/tag"/;
+const DELETE_STEP = /^(?!.*"step":"(stage|commit)").*"del"/;
+const TAG_STEP = /^(?!.*"step":"(stage|commit)").*"del":"[^"]*\/tag"/;
 
-describeOnBothPaths('a script that deletes more keys than a batch takes', (path) => {
-  let cluster: TestCluster;
+describe('a script whose deletes exceed a frame', () => describeSteps(LONG_SUFFIX));
+describe('a script that exceeds a batch at an older node', () =>
+  describeSteps('', LAST_RELEASE_WITHOUT_STAGING));
+
+function describeSteps(suffix: string, release?: Release): void {
+  let cluster: TestCluster | undefined;
   let node: NodeProcess;
   let rig: GatewayRig;
 
-  before(async () => {
+  before(async function () {
+    if (release !== undefined && !isInHistory(release)) {
+      skipNaming(this, `needs commit ${release.commit}, which a shallow clone lacks`);
+    }
     cluster = await TestCluster.create();
-    node = await cluster.start('node');
+    const program = release && checkOut(release, join(cluster.directory, 'earlier'));
+    node = await cluster.start('node', {}, program);
   });
-  after(() => cluster.dispose());
+  after(() => cluster?.dispose());
   beforeEach(async () => {
-    rig = await GatewayRig.start(node, { path });
+    rig = await GatewayRig.start(node);
     await rig.wire.call('sadd', 'tag', ...NAMES);
-    for (const part of [NAMES.slice(0, 9_000), NAMES.slice(9_000)]) {
-      await rig.wire.call('mset', ...part.flatMap((name) => [name, 'old']));
+    for (let start = 0; start < NAMES.length; start += 9_000) {
+      await rig.wire.call(
+        'mset',
+        ...NAMES.slice(start, start + 9_000).flatMap((name) => [name + suffix, 'old']),
+      );
     }
   });
   afterEach(() => rig[Symbol.asyncDispose]());
 
   const flush = (ending = 'return count'): Promise<string> =>
-    rig.wire.call('eval', `${FLUSH_TAG} ${ending}`, '1', 'tag');
+    rig.wire.call('eval', `${FLUSH_TAG} ${ending}`, '1', 'tag', suffix);
 
-  it('deletes them all, also one that is saved again just before its tag goes', async () => {
-    rig.link.holds = GUARDED_BATCH;
+  it('deletes each key only once, and is logged as not atomic', async () => {
+    rig.link.holds = TAG_STEP;
     const reply = flush();
     await rig.link.untilHolding();
-    await node.set(`${rig.prefix}0/entry5`, 'saved meanwhile');
+    await node.set(`${rig.prefix}0/entry5${suffix}`, 'saved meanwhile');
     await rig.link.deliver();
-    expect([await reply, await rig.wire.call('dbsize')]).to.deep.equal([`:${NAMES.length}`, ':0']);
+    expect([await reply, await rig.wire.call('dbsize')]).to.deep.equal([`:${NAMES.length}`, ':1']);
+    expect(rig.local.log.join()).to.include('is not atomic, because');
+  });
+
+  it('goes on after its client has disconnected', async () => {
+    rig.link.holds = DELETE_STEP;
+    flush().catch(() => {});
+    await rig.link.untilHolding();
+    await rig.giveUp(rig.wire);
+    await rig.link.deliver();
+    const wire = rig.connect();
+    await eventually(async () => (await wire.call('exists', 'tag')) === ':0');
+    expect(await wire.call('dbsize')).to.equal(':0');
   });
 
   it('gets a new timeout with each part', async () => {
-    rig.link.holds = /"del"/;
+    rig.link.holds = DELETE_STEP;
     const reply = flush();
     for (let count = 0; count < 3; count += 1) {
       await rig.link.untilHolding();
       rig.clock.advanceSync(20_000);
-      await rig.link.deliver(count < 2 ? /"del"/ : undefined);
+      await rig.link.deliver(count < 2 ? DELETE_STEP : undefined);
     }
     expect(await rig.clock.stepUntil(reply, 1)).to.equal(`:${NAMES.length}`);
   });
 
   it('keeps the tag if it breaks off, and says that it has to run again', async () => {
     rig.link.answers = (request) =>
-      /"del":"[^"]*entry77"/.test(request) ? problem(507, 'disk-full') : undefined;
+      DELETE_STEP.test(request) && request.includes('/entry77') ? problem(507, 'disk-full') : undefined;
     expect(await flush()).to.match(/^-ERR outcome-unknown: the deletion broke off/);
     expect(await rig.wire.call('scard', 'tag')).to.equal(`:${NAMES.length}`);
   });
 
-  it('deletes nothing before its guarded batch if it also sets a key', async () => {
-    rig.link.answers = (request) => (GUARDED_BATCH.test(request) ? problem(507, 'disk-full') : undefined);
+  it('deletes nothing before it has stored its values, if it also sets a key', async () => {
+    rig.link.answers = (request) => (TAG_STEP.test(request) ? problem(507, 'disk-full') : undefined);
     expect(await flush("redis.call('set', 'done', 1)")).to.match(/^-ERR disk-full/);
     expect(await rig.wire.call('dbsize')).to.equal(`:${NAMES.length + 1}`);
   });
-});
+
+  it('spares a key that has changed before its step, if it also sets a key', async () => {
+    rig.link.holds = TAG_STEP;
+    const reply = flush("redis.call('set', 'done', 1)");
+    await rig.link.untilHolding();
+    await node.set(`${rig.prefix}0/entry5${suffix}`, 'new');
+    await Promise.all([rig.link.deliver(), reply]);
+    expect([await rig.wire.call('dbsize'), await rig.stored(`entry5${suffix}`)]).to.deep.equal([':2', 'new']);
+  });
+}
 
 describe('a read of more keys than a batch takes', () => {
   it('works as a lone command, and is refused in a transaction', async () => {

@@ -117,6 +117,7 @@ export class TwinServers implements AsyncDisposable {
       nearCacheHits,
       pagedCollections: this.#pagedCollections,
       fills: countOf(/^shiplog_fills_total\S* (\d+)/m),
+      largeScripts: countOf(/^shiplog_large_scripts_total\S* (\d+)/m),
       primaryTransactions: countOf(/^shiplog_redis_transactions_total\S* (\d+)/m),
       closedDeclines: countOf(/^shiplog_redis_declined_total\S*reason="closed"\S* (\d+)/m),
       proxyRefusals: this.#proxies

@@ -6,6 +6,7 @@ export type Figure =
   | 'nearCacheHits'
   | 'pagedCollections'
   | 'fills'
+  | 'largeScripts'
   | 'primaryTransactions'
   | 'closedDeclines'
   | 'proxyRefusals';
@@ -73,6 +74,13 @@ export const VARIANTS: readonly Variant[] = [
     figures: ['nearCacheHits', 'pagedCollections', 'fills', 'primaryTransactions', 'proxyRefusals'],
     absentFigures: ['closedDeclines'],
     roundCount: 25,
+  },
+  {
+    title: 'with a tiny batch limit, so that scripts are staged like large ones',
+    gatewayFlags: (index) => ['--page-size', '64', '--script-batch-keys', String(index % 2)],
+    figures: ['nearCacheHits', 'pagedCollections', 'largeScripts'],
+    absentFigures: ['closedDeclines'],
+    roundCount: 20,
   },
 ];
 

@@ -48,6 +48,8 @@ export interface SiteGateways {
   readonly oldest: LocalGateway;
   /** Runs the release whose blocked commands keep no place at the primary. Only `TORTURE_OLD_QUEUES` starts it. */
   readonly withoutLine: LocalGateway | undefined;
+  /** Starts a further gateway, which treats every script as a large one. Its user may kill it. */
+  readonly startForLargeScripts: () => Promise<LocalGateway>;
 }
 
 export async function startGateways(
@@ -93,7 +95,9 @@ export async function startGateways(
     released(releases().find(({ version }) => version === LAST_VERSION_WITHOUT_PAGES)!),
     process.env['TORTURE_OLD_QUEUES'] ? released(LAST_RELEASE_WITHOUT_LINE, 'without-line') : undefined,
   ]);
-  return { current: [one, two], remote, tenant, previous, oldest, withoutLine };
+  const startForLargeScripts = (): Promise<LocalGateway> =>
+    local('scripts', LAUNCHER, ['--script-batch-keys', '0']);
+  return { current: [one, two], remote, tenant, previous, oldest, withoutLine, startForLargeScripts };
 }
 
 /** Returns the gateways that share the site's keys, and know queues and messages. */
@@ -118,7 +122,7 @@ export async function nearCacheFigure({ connect }: Gateway, name: string): Promi
 
 function adopt(name: string, child: ChildProcess, workbench: Workbench): void {
   workbench.addProcess(child);
-  const log = createWriteStream(workbench.path(`gateway-${name}.log`));
+  const log = createWriteStream(workbench.path(`gateway-${name}.log`), { flags: 'a' });
   child.stdout!.pipe(log, { end: false });
   child.stderr!.pipe(log, { end: false });
   child.once('close', () => log.end());

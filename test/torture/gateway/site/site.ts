@@ -25,6 +25,7 @@ import { GATEWAY_PREFIX, prefixOf, storedRows } from '../pages/node-calls.ts';
 import { type PageCensus, censusOf, damageIn } from '../pages/page-check.ts';
 import { useQueues } from '../queues/job-queues.ts';
 import { ReadLoad } from '../reads/read-load.ts';
+import { runLargeScripts } from '../scripts/large-scripts.ts';
 import { trackKeys } from '../tracking/tracking.ts';
 import { countLostFills } from './fills.ts';
 import type { Lane } from './lane.ts';
@@ -92,6 +93,7 @@ export class Site implements Disposable {
       moveByOldestGateway,
       useQueues,
       useGroups,
+      runLargeScripts,
       sendMessages,
       trackKeys,
       auditPages,

@@ -1,0 +1,112 @@
+/** The locked keys and the staged deletes of one large transaction on the primary. */
+import type { DataOperation } from '../../protocol/operation.ts';
+import { encodeOperations } from '../../protocol/operation-codec.ts';
+import type { StoredRow } from '../../protocol/row.ts';
+import type { ConditionalOperation, KeyLocks, StagedDeletes } from '../commit-request.ts';
+
+/** What a transaction has to know of an existing key. */
+export interface KeyVersion extends Pick<StoredRow, 'lsn'> {
+  /** The size of the key and its value. */
+  readonly bytes: number;
+}
+
+interface Part {
+  readonly payload: Buffer;
+  readonly operationCount: number;
+  readonly freedBytes: number;
+}
+
+/** A lock or a part takes about this much memory on top of its keys. */
+const ENTRY_BYTES = 80;
+
+export class StagedTransaction implements KeyLocks {
+  /**
+   * Maps each locked key to the LSN that it had when the lock took effect, or to null if it did not exist. The value
+   * is undefined while earlier writes of the key may still be in the queue.
+   */
+  readonly #lockedLsns = new Map<string, number | null | undefined>();
+  /** The parts of the latest attempt whose conditions all hold, by their numbers. */
+  readonly #parts = new Map<number, Part>();
+  #attempt = 0;
+  #lockBytes = 0;
+  #partBytes = 0;
+
+  /** An estimate of the memory that the transaction takes. */
+  get bytes(): number {
+    return this.#lockBytes + this.#partBytes;
+  }
+
+  isLocked(key: string): boolean {
+    return this.#lockedLsns.has(key);
+  }
+
+  lock(keys: readonly string[]): void {
+    for (const key of keys) {
+      if (this.#lockedLsns.has(key)) continue;
+      this.#lockedLsns.set(key, undefined);
+      this.#lockBytes += key.length + ENTRY_BYTES;
+    }
+  }
+
+  /**
+   * Checks the conditions of a part, and keeps its deletes if they all hold. Its keys must be locked.
+   * @param versions the current version of each operation's key.
+   * @returns the indexes of the operations whose conditions do not hold.
+   */
+  addPart(
+    { attempt, part }: { readonly attempt: number; readonly part: number },
+    operations: readonly ConditionalOperation[],
+    versions: readonly (KeyVersion | undefined)[],
+  ): number[] {
+    const changed: number[] = [];
+    const deletes: DataOperation[] = [];
+    let freedBytes = 0;
+    for (const [index, each] of operations.entries()) {
+      const version = versions[index];
+      if (!this.#holds(each, version?.lsn ?? null)) changed.push(index);
+      if (each.operation.kind !== 'delete' || version === undefined) continue;
+      deletes.push(each.operation);
+      freedBytes += version.bytes;
+    }
+    if (attempt > this.#attempt) this.#beginAttempt(attempt);
+    // A request that was delayed in a proxy may belong to an earlier attempt.
+    if (changed.length === 0 && attempt === this.#attempt && !this.#parts.has(part)) {
+      const payload = encodeOperations(deletes);
+      this.#parts.set(part, { payload, operationCount: deletes.length, freedBytes });
+      this.#partBytes += payload.length + ENTRY_BYTES;
+    }
+    return changed;
+  }
+
+  /** Returns true if every part of this attempt has arrived, and has passed its conditions. */
+  isComplete(attempt: number, partCount: number): boolean {
+    return attempt === this.#attempt && partCount === this.#parts.size;
+  }
+
+  deletes(): StagedDeletes {
+    const parts = [...this.#parts.values()];
+    return {
+      payloads: parts.map(({ payload }) => payload),
+      bytes: parts.reduce((sum, { payload }) => sum + payload.length, 0),
+      operationCount: parts.reduce((sum, { operationCount }) => sum + operationCount, 0),
+      freedBytes: parts.reduce((sum, { freedBytes }) => sum + freedBytes, 0),
+    };
+  }
+
+  /**
+   * A locked key can change only by expiring, which is no conflict. Otherwise the flush of a large cache would never
+   * commit, because some entry expires during each attempt. Redis also stops its clock during a script.
+   */
+  #holds({ operation: { key }, condition }: ConditionalOperation, currentLsn: number | null): boolean {
+    const lockedLsn = this.#lockedLsns.get(key);
+    if (lockedLsn === undefined) this.#lockedLsns.set(key, currentLsn);
+    if (condition === undefined || condition(currentLsn)) return true;
+    return lockedLsn !== undefined && currentLsn === null && condition(lockedLsn);
+  }
+
+  #beginAttempt(attempt: number): void {
+    this.#attempt = attempt;
+    this.#parts.clear();
+    this.#partBytes = 0;
+  }
+}
