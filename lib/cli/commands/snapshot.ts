@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
-import type { Command } from 'commander';
+import { type Command, InvalidArgumentError } from 'commander';
 import { ShiplogError } from '../../base/errors.ts';
 import { epochTagOf, formatPosition } from '../../protocol/position.ts';
 import { SILENT_LOGGER } from '../../env/observe/logger.ts';
@@ -12,14 +12,27 @@ import { randomId } from '../../env/random.ts';
 import { SnapshotDownload } from '../../storage/snapshot/snapshot-download.ts';
 import type { CommandContext } from '../command-context.ts';
 import { directoryParser } from '../arguments/directory-argument.ts';
-import { JSON_OPTION, parseNode, withAccessOptions } from '../arguments/common-options.ts';
+import {
+  JSON_OPTION,
+  URL_OPTION,
+  hasScheme,
+  parseNodeList,
+  urlsIn,
+  withAccessOptions,
+} from '../arguments/common-options.ts';
 import { FAIL_IF_BEHIND_OPTION, type LagFlags, reportLag } from '../connection/lag-check.ts';
-import { clientOf, nodeTransport } from '../connection/node-client.ts';
+import { resolveList } from '../connection/named-nodes.ts';
+import { clientOf, defaultUrl, firstToAsk, nodeTransport } from '../connection/node-client.ts';
 import { withDirectoryOwner } from '../files/directory-owner.ts';
 import { commandLine } from '../terminal/command-line.ts';
 import { checkOutput } from '../files/output-file.ts';
 import { beginPartFile } from '../files/part-file.ts';
 import { readableBytes } from '../../base/readable-units.ts';
+
+interface SaveFlags extends LagFlags {
+  readonly url?: string;
+  readonly json?: boolean;
+}
 
 export function addSnapshotCommand(program: Command, context: CommandContext, results: Writable): void {
   const snapshot = program
@@ -37,26 +50,35 @@ function addSave(snapshot: Command, context: CommandContext, results: Writable):
       "Downloads a snapshot of a node's data into a file, and verifies the file. If the connection " +
         'breaks, the download resumes where it stopped.',
     )
-    .argument('<url>', 'URL or name of the primary or of any replica', parseNode)
-    .argument('<file>', 'a new file, or - for standard output')
+    .usage('[options] [url] <file>')
+    .argument('[url]', 'the same as --url')
+    .argument('[file]', 'a new file, or - for standard output')
+    .option(...URL_OPTION)
     .option(...FAIL_IF_BEHIND_OPTION)
     .option(...JSON_OPTION)
     .addHelpText(
       'after',
       `
+Of several nodes, the command backs up the primary, or else another node that is up.
 For standard output, the command first downloads and verifies the backup in TMPDIR.
 
 Examples:
   $ shiplog snapshot save http://127.0.0.1:4466 - | gzip > backup.shiplog.gz
   $ shiplog snapshot save http://127.0.0.1:4466 backup.shiplog
+  $ shiplog snapshot save http://10.0.0.1:4455,http://10.0.0.2:4455 backup.shiplog
   $ shiplog snapshot save http://127.0.0.1:4466 "backup-$(date +%F).shiplog" --fail-if-behind --json`,
     )
-    .action(async (url: string, file: string, options: LagFlags & { json?: boolean }) => {
+    .action(async (_url: unknown, _file: unknown, options: SaveFlags, command: Command) => {
+      const { nodes, file } = saveArgumentsOf(command);
       const { terminal, environment } = context;
       const isPiped = (await checkOutput(file, 'backup', options)) === 'standard-output';
       if (isPiped && terminal.isInteractive) {
         throw new ShiplogError('bad-request', 'standard output is a terminal: name a file, or add a pipe');
       }
+      const list =
+        nodes === undefined ? (options.url ?? defaultUrl(context)) : await resolveList(context, nodes);
+      // A download resumes only on the node that began it, so all requests go to one node.
+      const url = await firstToAsk(context, urlsIn(list));
       // Ask for the status first, so that the command fails at once if the node is unreachable. The download
       // itself would keep retrying.
       const status = await clientOf(context, url).status();
@@ -100,6 +122,28 @@ Examples:
         bar.stop();
       }
     });
+}
+
+/** Commander can't parse an optional argument in front of a required one. */
+function saveArgumentsOf(command: Command): { readonly nodes?: string; readonly file: string } {
+  const [first, second] = command.args;
+  if (first === undefined || (second === undefined && looksLikeAddress(first))) {
+    command.error("error: missing required argument 'file'");
+  }
+  if (second === undefined) return { file: first };
+  if (command.opts<SaveFlags>().url !== undefined) {
+    command.error('error: name the nodes either as an argument or with --url');
+  }
+  try {
+    return { nodes: parseNodeList(first), file: second };
+  } catch (error) {
+    if (!(error instanceof InvalidArgumentError)) throw error;
+    return command.error(`error: the argument 'url' is invalid. ${error.message}`);
+  }
+}
+
+function looksLikeAddress(text: string): boolean {
+  return hasScheme(text) || /^[^/]+:\d{3,5}$/.test(text);
 }
 
 /** Fails if the reader closes the stream early, because a part of a backup is of no use. */

@@ -47,7 +47,8 @@ export async function resolveNode(context: CommandContext, node: string): Promis
   return memberUrl ?? completeAddress(node, defaults);
 }
 
-async function resolveList(context: CommandContext, list: string): Promise<string> {
+/** Works like `resolveNode`, for nodes that are separated by commas. */
+export async function resolveList(context: CommandContext, list: string): Promise<string> {
   const urls = await Promise.all(urlsIn(list).map((node) => resolveNode(context, node)));
   return [...new Set(urls)].join(',');
 }

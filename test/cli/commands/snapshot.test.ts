@@ -11,6 +11,7 @@ import { gzipSync } from 'node:zlib';
 import { createSqliteDatabase } from '../../../lib/storage/sqlite/sqlite-store.ts';
 import { type FakeNode, startFakeNode, tableRoute } from '../../client/admin/fake-node.ts';
 import { eventually } from '../../support/cluster.ts';
+import { freePort } from '../../support/free-port.ts';
 import { requires } from '../../support/requires.ts';
 import { settled, until } from '../../support/until.ts';
 import { shiplog, spawnShiplog } from '../shiplog-process.ts';
@@ -61,6 +62,29 @@ describe('shiplog snapshot save', () => {
     expect(node!.requests, 'with all that was there when it began').to.include('GET /snapshot?min=1.c04d-1');
     expect((await readFile(file)).equals(CONTENT)).to.equal(true);
     expect((await shiplog(['snapshot', 'save', url, file])).code).to.equal(1);
+  });
+
+  for (const source of ['an argument', '--url', 'SHIPLOG_URL']) {
+    it(`skips a node that is down in a list from ${source}`, async () => {
+      const url = await start((response) => response.writeHead(200, HEADERS).end(CONTENT));
+      const list = `http://127.0.0.1:${await freePort()},${url}`;
+      const words = { 'an argument': [list], '--url': ['--url', list] }[source] ?? [];
+      const variables = source === 'SHIPLOG_URL' ? { SHIPLOG_URL: list } : {};
+      const { code, stderr } = await shiplog(['snapshot', 'save', ...words, file], { variables });
+      expect(code, stderr).to.equal(0);
+      expect((await readFile(file)).equals(CONTENT)).to.equal(true);
+    });
+  }
+
+  it('does not take a lone address for the name of the file', async () => {
+    const url = await start((response) => response.writeHead(200, HEADERS).end(CONTENT));
+    for (const address of [url, new URL(url).host]) {
+      const { code, stderr } = await shiplog(['snapshot', 'save', address], {
+        variables: { SHIPLOG_URL: url },
+      });
+      expect(stderr).to.include("missing required argument 'file'");
+      expect(code).to.equal(2);
+    }
   });
 
   for (const target of ['-', '/dev/stdout']) {
