@@ -346,7 +346,7 @@ export class View {
     for (const key of this.#unencoded) {
       if (this.missingPages.size > 0) return;
       const members = this.#collections.get(key)!;
-      const queue = asQueue(members, this.writes.get(key)!.deadlineMs);
+      const queue = asQueue(key, members, this.writes.get(key)!.deadlineMs);
       const written =
         members instanceof Sequence
           ? members.write(paging!.leafBytes, mayHavePages(key, paging), queue)

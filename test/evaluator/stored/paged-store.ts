@@ -6,8 +6,9 @@ import { evaluate } from '../../../lib/evaluator/run/evaluate.ts';
 import type { ScoreCache } from '../../../lib/evaluator/stored/score-cache.ts';
 import type { WrittenItem } from '../../../lib/evaluator/view/view.ts';
 
-/** Runs commands on the one key `k`, which it keeps in memory. As for a gateway, no page is at hand at first. */
+/** Runs commands on one key, which it keeps in memory. As for a gateway, no page is at hand at first. */
 export class PagedStore {
+  key = 'k';
   value: string | undefined;
   deadlineMs: number | undefined;
   readonly pages = new Map<string, string>();
@@ -46,17 +47,17 @@ export class PagedStore {
       let pageReadCount = 0;
       const awaitPages = (_key: string, ids: readonly string[]): void => void (pageReadCount += ids.length);
       const { scoreCache } = this;
-      const rows = { items: new Map([['k', item]]), nowMs: 0, pages, awaitPages, paging, scoreCache };
+      const rows = { items: new Map([[this.key, item]]), nowMs: 0, pages, awaitPages, paging, scoreCache };
       const { results, writes, removals, missingPages } = evaluate([{ commands }], rows);
-      for (const id of missingPages.get('k') ?? []) {
+      for (const id of missingPages.get(this.key) ?? []) {
         expect(this.pages.has(id), `the page ${id} is stored`).to.equal(true);
         pages.set(id, this.pages.get(id)!);
       }
       if (missingPages.size > 0) continue;
       this.cost = { readBytes: sizeOf(item?.value, pages), writtenBytes: 0, evaluationCount, pageReadCount };
       // The primary sweeps the pages of a collection that was deleted.
-      if (removals.has('k')) this.pages.clear();
-      if (writes.has('k')) this.#write(writes.get('k'));
+      if (removals.has(this.key)) this.pages.clear();
+      if (writes.has(this.key)) this.#write(writes.get(this.key));
       return results[0]!;
     }
   }

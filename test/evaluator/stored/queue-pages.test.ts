@@ -9,8 +9,8 @@ function jobs(count: number, length: number, from = 0): string[] {
   return Array.from({ length: count }, (_, index) => `${from + index}:`.padEnd(length, '.'));
 }
 
-function zadd(members: readonly string[]): Words {
-  return ['zadd', 'k', ...members.flatMap((member) => [String(parseInt(member)), member])];
+function zadd(members: readonly string[], key = 'k'): Words {
+  return ['zadd', key, ...members.flatMap((member) => [String(parseInt(member)), member])];
 }
 
 /** Runs each command by itself, and returns the bytes that one writes on average. */
@@ -34,9 +34,31 @@ describe('the pages of a queue', () => {
   it('keep a change of a short sorted set small', () => {
     for (const count of [1_000, 8_000]) {
       const store = new PagedStore(LEAF_BYTES);
-      for (let from = 0; from < count; from += 500) store.run(zadd(jobs(500, 10, from)));
-      const adds = jobs(50, 10, count).map((job) => zadd([job]));
+      store.key = 'bull:mail:completed';
+      for (let from = 0; from < count; from += 500) store.run(zadd(jobs(500, 10, from), store.key));
+      const adds = jobs(50, 10, count).map((job) => zadd([job], store.key));
       expect(meanWrittenBytes(store, adds), `${count} members`).to.be.below(3_500);
+    }
+  });
+
+  it('begin only beyond 32 KiB in a sorted set that no job library names', () => {
+    const store = new PagedStore(LEAF_BYTES);
+    store.run(zadd(jobs(290, 100)));
+    expect(store.height).to.equal(0);
+    store.run(zadd(jobs(20, 100, 290)));
+    expect(meanWrittenBytes(store, [zadd(jobs(1, 100, 310))])).to.be.below(3_500);
+  });
+
+  it('become one value again when such a set is small, and gets a member', () => {
+    for (const count of [60, 250]) {
+      const store = new PagedStore(LEAF_BYTES);
+      store.key = 'bull:mail:delayed';
+      store.run(zadd(jobs(count, 100), store.key));
+      expect(store.height).to.be.above(0);
+      store.key = 'k';
+      store.run(zadd(jobs(1, 100, count)));
+      expect([store.height, store.pages.size]).to.deep.equal([0, 0]);
+      expect(store.run(['zrange', 'k', '0', '-1'])).to.deep.equal([jobs(count + 1, 100)]);
     }
   });
 
@@ -66,7 +88,7 @@ describe('the pages of a queue', () => {
     expect(store.pages.size).to.be.below(1.6 * withLargePages(zadd(jobs(6_000, 500))).pages.size);
   });
 
-  it('are not for a hash, a set, or a key with a deadline', () => {
+  it('are not for a hash, a set, a small sorted set, or a key with a deadline', () => {
     const members = jobs(70, 100);
     const heightAfter = (words: Words): number => {
       const store = new PagedStore(LEAF_BYTES);
@@ -74,7 +96,7 @@ describe('the pages of a queue', () => {
       return store.height;
     };
     const [push, sadd, hset] = ['rpush', 'sadd', 'hset'].map((verb) => [verb, 'k', ...members]);
-    expect([push!, zadd(members), sadd!, hset!].map(heightAfter)).to.deep.equal([1, 1, 0, 0]);
+    expect([push!, zadd(members), sadd!, hset!].map(heightAfter)).to.deep.equal([1, 0, 0, 0]);
     expect([push!, zadd(members)].map((words) => withLargePages(words).height)).to.deep.equal([0, 0]);
   });
 
