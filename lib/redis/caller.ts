@@ -4,6 +4,7 @@ import { type CallOptions, OutcomeUnknown } from '../client/index.ts';
 import type { Clock, Timer } from '../env/time/clock.ts';
 import { type Bytes, ReplyError, bytesOfText } from '../evaluator/resp/reply.ts';
 import type { QueueRole } from '../protocol/redis-document.ts';
+import type { WriteRecorder } from './store/write-recorder.ts';
 
 /** A call of the cluster gets this long after the deadline to fail with its own error, which names the cause. */
 const GRACE_MS = 100;
@@ -38,6 +39,8 @@ export class Caller {
   readonly hold: (bytes: number) => void;
   /** A tracking client sets this while its commands run, to hear which keys their scripts have read. */
   onScriptReads: ((keys: Iterable<Bytes>) => void) | undefined;
+  /** A client with NOLOOP sets this while commands run that may write a key which it tracks. */
+  recorder: WriteRecorder | undefined;
   /** The later of the command's arrival and the last success, so that a long pipeline does not time itself out. */
   #sinceMs = -Infinity;
   #hasHungUp = false;

@@ -57,13 +57,15 @@ describe('client tracking', () => {
 
   /** Repeats the reads until no invalidation follows them. On a busy machine, the first loan may come too late. */
   async function hold(...commands: string[][]): Promise<void> {
-    await eventually(async () => {
-      await reader.pipeline(commands.length > 0 ? commands : [['get', 'key']]);
-      await sleep(QUIET_MS);
-      const first = await reader.call('echo', 'x');
-      for (let reply = first; reply !== '$1 x';) reply = await next();
-      return first === '$1 x';
-    });
+    await eventually(() => staysSilentAfter(commands.length > 0 ? commands : [['get', 'key']]));
+  }
+
+  async function staysSilentAfter(commands: string[][]): Promise<boolean> {
+    await reader.pipeline(commands);
+    await sleep(QUIET_MS);
+    const first = await reader.call('echo', 'x');
+    for (let reply = first; reply !== '$1 x';) reply = await next();
+    return first === '$1 x';
   }
 
   async function expectInvalidation(cause: () => unknown, wanted = INVALIDATION): Promise<void> {
@@ -260,13 +262,71 @@ describe('client tracking', () => {
       expect(local.log.join()).to.include('the same gateway');
     });
 
-    it('NOLOOP spares a client its own SET, but not one that has changed nothing', async () => {
+    const EXTEND = [
+      'eval',
+      "redis.call('pexpire', KEYS[1], 600000) return redis.call('get', KEYS[1])",
+      '1',
+      'key',
+    ];
+    const ACQUIRE = [
+      'eval',
+      "redis.call('set', KEYS[1], 'own', 'nx') return redis.call('get', KEYS[1])",
+      '1',
+      'key',
+    ];
+    const OWN_WRITES = {
+      SET: [['set', 'key', 'own']],
+      'APPEND (slow)': [['append', 'key', 'own']],
+      'EXPIRE (slow)': [['expire', 'key', '600']],
+      'transaction (slow)': [['multi'], ['append', 'key', 'own'], ['get', 'key'], ['exec']],
+      'script (slow)': [EXTEND],
+    };
+    for (const [name, commands] of Object.entries(OWN_WRITES)) {
+      it(`NOLOOP spares a client its own ${name}`, async () => {
+        await start(['noloop']);
+        await eventually(async () => {
+          await hold();
+          return staysSilentAfter(commands);
+        });
+      });
+    }
+
+    it('NOLOOP keeps tracking a key that a write has left unchanged', async () => {
       await start(['noloop']);
       await hold();
-      expect(await reader.call('set', 'key', 'own')).to.equal('+OK');
-      await expectSilence();
-      await hold();
-      await expectInvalidation(() => reader.call('set', 'key', 'own', 'nx'));
+      expect(await reader.call('set', 'key', 'own', 'nx')).to.equal('_');
+      await expectInvalidation(change);
+    });
+
+    for (const [name, script] of Object.entries({ holds: EXTEND, 'waits for': ACQUIRE })) {
+      it(`NOLOOP tells a script that ${name} a lock only of another client's write`, async () => {
+        await start(['noloop']);
+        await hold(script);
+        await expectInvalidation(change);
+      });
+    }
+
+    for (const words of [['append', 'key', 'own'], ['expire', 'key', '600'], EXTEND]) {
+      it(`NOLOOP reports a write that lands just before the client's own ${words[0]} (slow)`, async () => {
+        await start(['noloop']);
+        await hold();
+        link.holds = /^POST \/batch/;
+        reader.socket.write(encodeCommand(words));
+        await link.untilHolding();
+        await change();
+        await link.deliver();
+        expect(await next()).to.equal(INVALIDATION);
+      });
+    }
+
+    it("NOLOOP reports a write that lands just after the client's own script", async () => {
+      await start(['noloop']);
+      link.holdsAnswers = /"outcome"/;
+      const extending = reader.call(...EXTEND);
+      await link.untilHolding();
+      await change();
+      await link.deliver();
+      await expectInvalidation(() => extending);
     });
 
     it('OPTIN tracks only the command after CLIENT CACHING YES', async () => {

@@ -25,6 +25,8 @@ export interface Transaction {
   readonly version?: RespVersion | undefined;
   readonly audience?: Audience | undefined;
   readonly wait?: Wait | undefined;
+  /** If this is true, a change of a deadline depends on the key's whole row, and not only on its existence. */
+  readonly guardsTouches?: boolean;
 }
 
 /** One reply for each command, or undefined if a watched key has changed, or a blocked command goes on waiting. */
@@ -188,6 +190,9 @@ function runTransaction(view: View, transaction: Transaction, noteReply: (bytes:
   };
   const isUnchanged = [...(watched ?? [])].every(([key, position]) => view.isAt(key, position));
   const replies = isUnchanged ? commands.map(run) : undefined;
+  if (transaction.guardsTouches === true) {
+    for (const [key, item] of view.writes) if (item?.keepsValue === true) view.reads.set(key, 'row');
+  }
   warnOfLimit(view, commands);
   const { counts, hasWritten, hasUndeclaredWrites, hasTaken } = view;
   const returnsData = surplusBytes > 0 && !hasTaken;

@@ -17,6 +17,9 @@ export interface Row {
   readonly hasValue: boolean;
 }
 
+/** The position of a key's last write, or null if the key is missing. */
+export type Version = string | null;
+
 interface Copy {
   row: Row;
   state: 'wanted' | 'offered' | 'lent';
@@ -83,6 +86,12 @@ export class Copies {
   /** Returns true for a copy that is lent, and also for one that is only offered. */
   has(key: string): boolean {
     return this.#copies.has(key);
+  }
+
+  /** Returns undefined if there is no copy, lent or not. */
+  versionOf(key: string): Version | undefined {
+    const copy = this.#copies.get(key);
+    return copy && (copy.row.item?.position ?? null);
   }
 
   /** Returns whether there is a copy of this version of the row. One that lacks its value gets it. */

@@ -5,7 +5,7 @@
 import { messageOf } from '../../base/errors.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
 import { LOAN_LEASE_MS, type LoanAnswer, type LoanPoll } from '../../protocol/loan-document.ts';
-import { Copies, type Row } from './copies.ts';
+import { Copies, type Row, type Version } from './copies.ts';
 import { ReadCounts } from './read-counts.ts';
 
 export interface NearCacheOptions extends Pick<LoanPoll, 'borrowerId' | 'name'> {
@@ -133,6 +133,15 @@ export class NearCache {
     const row = this.#copies.peek(key);
     if (row === undefined || !this.#hasLeaseAt(nowMs)) return undefined;
     return Math.max(0, (row.item?.deadlineMs ?? Infinity) - nowMs - this.#timeOffsetMs);
+  }
+
+  versionOf(key: string): Version | undefined {
+    return this.#copies.versionOf(key);
+  }
+
+  /** Drops a copy of any other version. A copy that was not lent yet gets no recall. */
+  keepOnly(key: string, version: Version): void {
+    if (this.versionOf(key) !== version) this.#copies.giveBack(key);
   }
 
   /** Keeps the polls going as a read does. Returns whether the lease runs. */

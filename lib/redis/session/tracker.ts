@@ -1,4 +1,5 @@
 /** Tracks the reads of one connection, and sends their invalidations. ../near-cache/README.md has the rules. */
+import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
 import {
   type CommandFlag,
@@ -11,8 +12,10 @@ import type { Bytes, Reply, RespVersion } from '../../evaluator/resp/reply.ts';
 import type { Words } from '../../evaluator/resp/words.ts';
 import type { Caller } from '../caller.ts';
 import { type Subscriber, encodePush } from '../messages/subscriber.ts';
+import type { Version } from '../near-cache/copies.ts';
 import type { KeyHolder, TrackedKey, TrackedKeys } from '../near-cache/tracked-keys.ts';
 import type { Database } from '../store/database.ts';
+import { ANY_VERSION, type RecordedWrite, WriteRecorder } from '../store/write-recorder.ts';
 
 export interface TrackingSession {
   readonly context: {
@@ -51,15 +54,33 @@ export interface TrackedRun {
   readonly reads: Reads | undefined;
 }
 
-/** The keys that commands read, by their names. A key that no loan can cover is undefined. */
-type Reads = Map<Bytes, TrackedKey | undefined>;
+interface Reads {
+  /** The keys that the commands may read, by their names. A key that no loan can cover is undefined. */
+  readonly keys: Map<Bytes, TrackedKey | undefined>;
+  /** The names that the client tracks afterwards. A script adds those that it has read. */
+  readonly names: Set<Bytes>;
+}
+
+interface DueInvalidation {
+  readonly name: Bytes;
+  readonly dueMs: number;
+  /** The version that the client has, if that is known. */
+  readonly version: Version | undefined;
+}
+
+/** Running commands of a client with NOLOOP, which may write keys that it tracks. */
+interface OwnWrite {
+  readonly recorder: WriteRecorder;
+  /** A recall does not name its writer. So invalidations wait for the result, but no longer than until this time. */
+  readonly untilMs: number;
+  readonly deferredKeys: Set<string>;
+}
 
 const INVALIDATION_CHANNEL = '__redis__:invalidate';
 /** A key without a loan is invalidated within this time after its reply. */
 const SOON_MS = 100;
 /** NOLOOP holds an invalidation back for this long at most, while the client's own write runs. */
 const OWN_WRITE_MS = 400;
-const REPLACING_COMMANDS = new Set(['set', 'setex', 'psetex', 'mset', 'del', 'unlink']);
 
 export class Tracker implements KeyHolder {
   /** This is undefined while tracking is off. */
@@ -68,9 +89,10 @@ export class Tracker implements KeyHolder {
   hasCachingChoice = false;
   isRedirectBroken = false;
   readonly #session: TrackingSession;
-  readonly #held = new Map<string, TrackedKey>();
+  readonly #held = new Map<string, { readonly key: TrackedKey; readonly version: Version | undefined }>();
   /** The invalidations that are still to be sent, by their stored keys. */
-  readonly #due = new Map<string, { readonly name: Bytes; readonly dueMs: number }>();
+  readonly #due = new Map<string, DueInvalidation>();
+  #ownWrite: OwnWrite | undefined;
   #timer: Timer | undefined;
   #target: TrackingSession | undefined;
 
@@ -86,7 +108,7 @@ export class Tracker implements KeyHolder {
   }
 
   stop(): void {
-    for (const key of this.#held.values()) this.#session.context.trackedKeys.release(key, this);
+    for (const { key } of this.#held.values()) this.#session.context.trackedKeys.release(key, this);
     this.#held.clear();
     this.#due.clear();
     this.options = this.#target = undefined;
@@ -98,7 +120,7 @@ export class Tracker implements KeyHolder {
     const { multi } = this.#session;
     const isExec = multi !== undefined && nameOf(sent[0]!) === 'exec';
     const commands = isExec ? multi.commands : multi === undefined ? sent : [];
-    if (this.options?.isNoLoop === true) this.#muteOwnWrites(commands);
+    if (this.options?.isNoLoop === true && this.#mayWriteTracked(commands)) this.#beginOwnWrite();
     const keepsChoice = this.options !== undefined && nameOf(sent[0]!) === 'client';
     return {
       commands,
@@ -113,27 +135,33 @@ export class Tracker implements KeyHolder {
     const { context, caller, database, multi } = this.#session;
     const { trackedKeys } = context;
     const replies = isExec ? sentReplies!.find((reply) => Array.isArray(reply)) : sentReplies;
-    if (trackedKeys.count > 0) trackedKeys.noteWrite(this.#writtenKeysOf(commands));
+    const ownWrites = this.#endOwnWrite();
+    if (trackedKeys.count > 0) {
+      trackedKeys.noteWrite(ownWrites?.keys().toArray() ?? this.#writtenKeysOf(commands));
+    }
     if (this.options !== undefined && replies !== undefined) {
-      if (this.options.isNoLoop) this.#dropOwnWrites(commands, replies);
       // A client that reads its own write must not find an earlier value in its cache.
       if (this.#due.size > 0 && commands.some((words) => this.#hasFlag(words, 'write'))) this.#sendDue();
       // A transaction may have turned tracking on.
       const lateNames = reads === undefined && this.#tracksNext ? this.#keysOf(commands, 'readonly') : [];
       for (const name of lateNames) this.#sendLater(database.layout.storedKey(name), name, 0);
-      for (const [name, key] of reads ?? []) this.#hold(name, key);
+      if (reads !== undefined) this.#holdReads(reads, ownWrites);
     }
-    reads?.forEach((key) => key && trackedKeys.endRead(key));
+    reads?.keys.forEach((key) => key && trackedKeys.endRead(key));
     caller.onScriptReads = undefined;
     if (multi === undefined && !keepsChoice) this.hasCachingChoice = false;
   }
 
   invalidate(keys: readonly TrackedKey[]): void {
+    const delayMs = (this.#ownWrite?.untilMs ?? -Infinity) - this.#session.context.clock.monotonicMs();
     for (const { storedKey, name } of keys) {
+      if (delayMs > 0) {
+        this.#ownWrite!.deferredKeys.add(storedKey);
+        this.#sendLater(storedKey, name, delayMs, this.#held.get(storedKey)?.version);
+      } else if (this.#mayOvertake) this.#sendLater(storedKey, name, 0);
       this.#held.delete(storedKey);
-      if (this.#mayOvertake) this.#sendLater(storedKey, name, 0);
     }
-    this.#send(keys.map(({ name }) => name));
+    if (delayMs <= 0) this.#send(keys.map(({ name }) => name));
   }
 
   get #tracksNext(): boolean {
@@ -147,18 +175,58 @@ export class Tracker implements KeyHolder {
 
   #beginReads(commands: readonly Words[]): Reads {
     const { context, caller, database } = this.#session;
-    const reads: Reads = new Map();
+    const reads: Reads = { keys: new Map(), names: new Set(this.#keysOf(commands, 'readonly')) };
     // The primary evaluates what may write or wait, and a script may read past the near cache.
-    const passesNearCache = !commands.some((words) =>
-      this.#hasFlag(words, 'write', 'blocking', 'script_runner'),
-    );
-    for (const name of new Set(this.#keysOf(commands, 'readonly'))) {
-      reads.set(name, context.trackedKeys.beginRead(database.layout.storedKey(name), name, passesNearCache));
+    // But the gateway evaluates recorded commands, and reads their declared keys through the near cache.
+    const isRecorded = this.#ownWrite !== undefined;
+    const passesNearCache =
+      isRecorded || !commands.some((words) => this.#hasFlag(words, 'write', 'blocking', 'script_runner'));
+    const scriptKeys = isRecorded ? this.#keysOf(commands, 'script_runner') : [];
+    for (const name of new Set([...reads.names, ...scriptKeys])) {
+      reads.keys.set(
+        name,
+        context.trackedKeys.beginRead(database.layout.storedKey(name), name, passesNearCache),
+      );
     }
     caller.onScriptReads = (names) => {
-      for (const name of names) if (!reads.has(name)) reads.set(name, undefined);
+      for (const name of names) reads.names.add(name);
     };
     return reads;
+  }
+
+  #holdReads({ keys, names }: Reads, ownWrites: WriteRecorder['writes'] | undefined): void {
+    const { layout, cluster } = this.#session.database;
+    const written = new Map<Bytes, Version>();
+    for (const name of names) {
+      const version = ownWrites?.get(layout.storedKey(name))?.after;
+      if (version === undefined || cluster.nearCache === undefined) this.#hold(name, keys.get(name));
+      else written.set(name, version);
+    }
+    if (written.size > 0) void this.#holdWritten(written);
+  }
+
+  /**
+   * Borrows keys again that the client has both read and written. Each gets an invalidation, which is cancelled only
+   * if a read still finds the version that the client has stored.
+   */
+  async #holdWritten(versions: ReadonlyMap<Bytes, Version>): Promise<void> {
+    const { context, database } = this.#session;
+    const keys = Array.from(versions, ([name, version]) => {
+      const storedKey = database.layout.storedKey(name);
+      database.cluster.nearCache!.keepOnly(storedKey, version);
+      this.#sendLater(storedKey, name, OWN_WRITE_MS, version);
+      return context.trackedKeys.beginRead(storedKey, name, true)!;
+    });
+    const request = { keys: [...versions.keys()], needsValues: false, keysMax: LIMITS.batchOperationsMax };
+    const rows = await database.read(request, {}).catch(() => undefined);
+    for (const key of keys) {
+      const version = rows?.items.get(key.name)?.position ?? null;
+      if (rows !== undefined && key.state !== 'ended' && this.#due.get(key.storedKey)?.version === version) {
+        this.#due.delete(key.storedKey);
+        this.#hold(key.name, key);
+      }
+      context.trackedKeys.endRead(key);
+    }
   }
 
   #hold(name: Bytes, key: TrackedKey | undefined): void {
@@ -167,31 +235,56 @@ export class Tracker implements KeyHolder {
       return this.#sendLater(database.layout.storedKey(name), name, 0);
     }
     context.trackedKeys.hold(key, this);
-    this.#held.set(key.storedKey, key);
+    this.#held.set(key.storedKey, { key, version: database.cluster.nearCache?.versionOf(key.storedKey) });
   }
 
-  /** A recall does not name its writer. So NOLOOP covers the writes that leave nothing of another client's change. */
-  #muteOwnWrites(commands: readonly Words[]): void {
-    for (const storedKey of this.#writtenKeysOf(commands.filter(replacesKeys))) {
-      const key = this.#held.get(storedKey);
-      if (key === undefined) continue;
+  #mayWriteTracked(commands: readonly Words[]): boolean {
+    const { database, multi } = this.#session;
+    // The primary serves a blocked command, so the gateway can't record its write.
+    if (multi === undefined && commands.some((words) => this.#hasFlag(words, 'blocking'))) return false;
+    const isWritingScript = (words: Words): boolean =>
+      this.#hasFlag(words, 'script_runner') && this.#hasFlag(words, 'write');
+    if (this.#tracksNext && commands.some(isWritingScript)) return true;
+    const readNames = new Set(this.#tracksNext ? this.#keysOf(commands, 'readonly') : []);
+    return this.#keysOf(commands, 'write').some((name) => {
+      const storedKey = database.layout.storedKey(name);
+      return readNames.has(name) || this.#held.has(storedKey) || this.#due.has(storedKey);
+    });
+  }
+
+  #beginOwnWrite(): void {
+    const { caller, context } = this.#session;
+    const untilMs = context.clock.monotonicMs() + OWN_WRITE_MS;
+    caller.recorder = new WriteRecorder();
+    this.#ownWrite = { recorder: caller.recorder, untilMs, deferredKeys: new Set() };
+  }
+
+  /** Drops the invalidations that the client has caused. Returns its writes, if they were recorded. */
+  #endOwnWrite(): WriteRecorder['writes'] | undefined {
+    if (this.#ownWrite === undefined) return undefined;
+    const { caller, context } = this.#session;
+    const { recorder, deferredKeys } = this.#ownWrite;
+    this.#ownWrite = caller.recorder = undefined;
+    for (const [storedKey, write] of recorder.writes) {
+      if (hidesNoChange(write, this.#due.get(storedKey)?.version)) this.#due.delete(storedKey);
+      const held = this.#held.get(storedKey);
+      if (held === undefined || !hidesNoChange(write, held.version)) continue;
       this.#held.delete(storedKey);
-      this.#session.context.trackedKeys.release(key, this);
-      this.#sendLater(storedKey, key.name, OWN_WRITE_MS);
+      context.trackedKeys.release(held.key, this);
     }
+    for (const storedKey of deferredKeys.union(recorder.writes)) {
+      const due = this.#due.get(storedKey);
+      if (due !== undefined) this.#sendLater(storedKey, due.name, 0);
+    }
+    return recorder.isAttached ? recorder.writes : undefined;
   }
 
-  #dropOwnWrites(commands: readonly Words[], replies: readonly Reply[]): void {
-    const done = commands.filter(
-      (words, index) => replacesKeys(words) && hasReplacedAll(words, replies[index]!),
-    );
-    for (const storedKey of this.#writtenKeysOf(done)) this.#due.delete(storedKey);
-  }
-
-  #sendLater(storedKey: string, name: Bytes, delayMs: number): void {
+  #sendLater(storedKey: string, name: Bytes, delayMs: number, version?: Version): void {
     const { clock } = this.#session.context;
-    const dueMs = Math.min(clock.monotonicMs() + delayMs, this.#due.get(storedKey)?.dueMs ?? Infinity);
-    this.#due.set(storedKey, { name, dueMs });
+    const earlier = this.#due.get(storedKey);
+    const dueMs = Math.min(clock.monotonicMs() + delayMs, earlier?.dueMs ?? Infinity);
+    const isKnown = earlier === undefined || earlier.version === version;
+    this.#due.set(storedKey, { name, dueMs, version: isKnown ? version : undefined });
     this.#timer ??= clock.setTimer(SOON_MS, () => this.#sendDue());
   }
 
@@ -223,7 +316,7 @@ export class Tracker implements KeyHolder {
     return this.#keysOf(commands, 'write').map((name) => this.#session.database.layout.storedKey(name));
   }
 
-  #keysOf(commands: readonly Words[], flag: 'readonly' | 'write'): Bytes[] {
+  #keysOf(commands: readonly Words[], flag: CommandFlag): Bytes[] {
     return commands.flatMap((words) =>
       this.#hasFlag(words, flag) ? keysOf(this.#commandOf(words)!, words) : [],
     );
@@ -241,12 +334,7 @@ export class Tracker implements KeyHolder {
   }
 }
 
-function replacesKeys(words: Words): boolean {
-  return REPLACING_COMMANDS.has(nameOf(words));
-}
-
-/** A SET that has written replies OK, and a DEL counts the keys that it has changed. */
-function hasReplacedAll(words: Words, reply: Reply): boolean {
-  if (typeof reply === 'number') return reply === words.length - 1;
-  return typeof reply === 'object' && reply !== null && 'status' in reply;
+/** Returns true if the key can't hold a change that another client has made since this client got its version. */
+function hidesNoChange({ before }: RecordedWrite, version: Version | undefined): boolean {
+  return before === ANY_VERSION || (before !== undefined && before === version);
 }

@@ -22,6 +22,7 @@ import { PrimaryRoute } from './primary-route.ts';
 import { checkKeyCount, rethrowForSplit } from './request-limits.ts';
 import { RouteCheck } from './route-check.ts';
 import { SequenceSupport } from './sequence-support.ts';
+import { RECORDER, type WriteRecorder } from './write-recorder.ts';
 
 export type Operation = BatchOperation<string | Uint8Array> | BatchCheck;
 
@@ -129,7 +130,7 @@ export class Cluster {
    */
   async write(
     operations: readonly Operation[],
-    options: CallOptions,
+    options: CallOptions & { readonly [RECORDER]?: WriteRecorder },
     terms: BatchTerms = {},
   ): Promise<BatchWritten> {
     checkKeyCount(operations.length, LIMITS.batchOperationsMax);
@@ -138,6 +139,7 @@ export class Cluster {
     const written = await this.writes
       .run(() => this.#client.batchOnTerms(operations.map(inJsonForm), { ...terms, anyKeyUnder }, options))
       .catch(rethrowForSplit);
+    options[RECORDER]?.record(operations, written);
     if (anyKeyUnder !== undefined) this.channels.notePublished(written.position);
     return written;
   }

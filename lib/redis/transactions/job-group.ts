@@ -10,6 +10,7 @@ import { OK } from '../../evaluator/resp/reply.ts';
 import { blindOperation } from '../store/batch-operations.ts';
 import type { Message } from '../../evaluator/stored/channel-layout.ts';
 import type { Operation } from '../store/cluster.ts';
+import { RECORDER } from '../store/write-recorder.ts';
 import { SplitAndRetry } from '../../evaluator/resp/split-and-retry.ts';
 import { type Job, isAwaited, mayFill, sendFor } from './job.ts';
 import type { GroupParts } from './group-parts.ts';
@@ -73,18 +74,39 @@ export class JobGroup {
     if (pausing !== undefined) await pausing;
     const jobs = given.filter(isAwaited);
     if (jobs.length === 0) return;
+    const isRecorded = jobs.some((job) => job.recorder !== undefined);
+    // A shared batch would not show which client has written a key.
+    if (isRecorded && jobs.length > 1) return this.#runEachHalf(jobs);
     try {
+      if (isRecorded) return await this.#runRecorded(jobs[0]!);
       const isBlind = jobs.every((job) => job.blindWrites !== undefined);
       await (isBlind ? this.#runBlindly(jobs) : this.#runOnView(jobs, given === this.#jobs));
     } catch (error) {
       if (jobs.length > 1 && mayBeOneJobsFault(error)) {
-        await this.#runInHalves(jobs.slice(0, jobs.length >> 1));
-        await this.#runInHalves(jobs.slice(jobs.length >> 1));
+        await this.#runEachHalf(jobs);
       } else {
         if (error instanceof SplitAndRetry) this.#warnOfLimit(jobs[0]!, error);
         for (const job of jobs) job.result.reject(job.hasWrittenPart ? brokenOff(error) : error);
       }
     }
+  }
+
+  async #runEachHalf(jobs: readonly Job[]): Promise<void> {
+    await this.#runInHalves(jobs.slice(0, jobs.length >> 1));
+    await this.#runInHalves(jobs.slice(jobs.length >> 1));
+  }
+
+  /** The gateway commits such a job itself, because the primary does not report the versions that it replaces. */
+  async #runRecorded(job: Job): Promise<void> {
+    const { caller, recorder } = job;
+    const options = optionsUntil(this.#parts.clock, () => caller.deadlineMs, this.#stopping.signal);
+    recorder!.isAttached = true;
+    await new OptimisticRun([job], this.#parts, Object.assign(options, { [RECORDER]: recorder }), {
+      attemptsMax: attemptsMaxOf([job]),
+      // The job takes turns on a busy key, but stays alone.
+      admitFollowers: () => {},
+      noteProgress: this.#followers.noteProgress,
+    }).run();
   }
 
   /** The caller of a divisible transaction splits it, so that no client meets the limit. */

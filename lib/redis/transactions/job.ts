@@ -18,6 +18,7 @@ export class Job implements QueuedJob {
   readonly database: Database;
   readonly caller: Caller;
   readonly role: QueueRole;
+  readonly recorder: Caller['recorder'];
   readonly startMs: number;
   readonly result = Promise.withResolvers<TransactionResult>();
   /** The keys that the commands name, and those that are watched. A script may use others too. */
@@ -56,13 +57,15 @@ export class Job implements QueuedJob {
     this.database = database;
     this.caller = caller;
     this.role = caller.role;
+    this.recorder = caller.recorder;
     this.startMs = startMs;
     this.keys = [...keys];
     this.mayWrite = definitions.some(({ flags }) => flags.includes('write'));
     this.queueKeys = this.mayWrite ? this.keys.map((key) => layout.prefix + key) : [];
     this.mayWriteAnyKey = commands.some((words, index) => mayWriteAnyKey(definitions[index]!, words));
     this.hasScript = definitions.some(({ flags }) => flags.includes('script_runner'));
-    this.blindWrites = this.mayWrite && !watched?.size ? blindWritesOf(commands, layout) : undefined;
+    const mayBeBlind = this.mayWrite && !watched?.size && this.recorder === undefined;
+    this.blindWrites = mayBeBlind ? blindWritesOf(commands, layout) : undefined;
   }
 
   /** True if the job has a PUBLISH outside its scripts. */

@@ -49,7 +49,15 @@ export class TransactionQueue {
   ): { readonly result: Promise<TransactionResult>; readonly job: Readonly<Job> } {
     const seed = Math.floor(this.#parts.random.uniform() * SEED_COUNT);
     const job = new Job(
-      { commands, watched, isDivisible, version, audience, seed },
+      {
+        commands,
+        watched,
+        isDivisible,
+        version,
+        audience,
+        seed,
+        guardsTouches: caller.recorder !== undefined,
+      },
       caller,
       database,
       this.#parts.clock.monotonicMs(),
@@ -109,7 +117,8 @@ export class TransactionQueue {
       const jobs = candidate.mayWrite ? this.#keyQueues.startGroup(candidate) : [candidate];
       for (const job of jobs) this.#candidates.delete(job);
       if (jobs.some((job) => job.blindWrites === undefined)) {
-        if (jobs.length === 1 && candidate.writesOneCollection) unrelated.push(candidate);
+        const mayShareBatch = jobs.length === 1 && candidate.recorder === undefined;
+        if (mayShareBatch && candidate.writesOneCollection) unrelated.push(candidate);
         else void this.#run(jobs);
         continue;
       }
