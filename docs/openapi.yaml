@@ -1675,6 +1675,7 @@ components:
         upstream: { oneOf: [{ $ref: '#/components/schemas/Upstream' }, { type: 'null' }] }
         members: { type: array, items: { $ref: '#/components/schemas/Member' } }
         keyCount: { type: [integer, 'null'], description: The number of keys. It may be minutes old. }
+        mayReadAllKeys: { type: boolean, description: It is false for a monitor's token or a token with prefixes. Other callers don't get it. }
         checks:
           description: The node's own checks. A token with prefixes does not get them.
           type: array

@@ -89,6 +89,8 @@ export interface NodeStatus {
    * `GET /status?count=true` has this field.
    */
   readonly keyCount?: number | null;
+  /** Only a monitor's token and a token with prefixes get this field. */
+  readonly mayReadAllKeys?: false;
 }
 
 /**

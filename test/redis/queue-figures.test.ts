@@ -170,6 +170,29 @@ describe('the figures of job queues', () => {
     expect((await status('monitor')).stderr).not.to.include('redis/');
   });
 
+  it('raise no count of refusals, neither by the gateway nor by the status of a monitor', async () => {
+    const refusals = async (): Promise<string[] | null> =>
+      (await metricsFor('admin')).match(/^shiplog_token_refusals_total\S* [1-9].*/gm);
+    await status('monitor');
+    expect(await refusals()).to.equal(null);
+    await status('monitor', '--queues').catch(() => {});
+    expect(await refusals()).to.have.length(1);
+  });
+
+  it('raise no count of refusals on a replica that a gateway asks first (slow)', async () => {
+    await using second = await spawnGateway([replica, primary], '--token-file', `${cluster.directory}/admin`);
+    using wire = new Wire(second.port);
+    await eventually(async () => {
+      await wire.call('get', 'hot');
+      // Only the primary gives this reason, so the near cache has found it.
+      return (await wire.call('info')).includes('no automatic failover');
+    });
+    await wire.call('blpop', 'empty', '0.3');
+    expect((await replica.request('GET', '/metrics')).body).not.to.match(
+      /^shiplog_token_refusals_total\S* [1-9]/m,
+    );
+  });
+
   it('reach the metrics, which name no key to a monitor unless an option allows it', async () => {
     expect(await metricsFor('admin')).to.include(
       'shiplog_job_queue_length{queue="redis/0/stuck",type="list"} 3',

@@ -54,7 +54,7 @@ export class StatusSurvey {
    * named on the command line. If no node answers in a round, the previous list is kept.
    */
   #memberUrls: readonly string[] = [];
-  /** True once the primary has refused the token for its queues. Each further request would fill its log. */
+  /** True once a primary of an earlier release has refused the token for its queues. Each further request would fill its log. */
   #isDeniedQueues = false;
 
   constructor(options: StatusSurveyOptions) {
@@ -65,6 +65,8 @@ export class StatusSurvey {
     const answers = await this.#askForStatuses();
     const primary = answers.find(({ status }) => status !== null && takesWrites(status));
     if (primary === undefined || this.#options.asksForQueues !== true || this.#isDeniedQueues) return answers;
+    // The node would count the request as a refusal of the token.
+    if (primary.status!.mayReadAllKeys === false) return answers;
     try {
       const { queues } = await this.#options.clientAt(primary.url).queues();
       return answers.map((answer) => (answer === primary ? { ...answer, queues } : answer));

@@ -96,6 +96,8 @@ export interface StatusDocument {
    * The names of the node's salvage files, which hold writes that a failover left out of the cluster's log.
    */
   readonly salvage: readonly string[];
+  /** This is false if the caller's token is a monitor's, or is limited to prefixes. */
+  readonly mayReadAllKeys?: boolean;
 }
 
 const UNCHECKED = { verdict: 'unchecked', position: null, reason: null } as const;

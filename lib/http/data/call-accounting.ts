@@ -1,6 +1,7 @@
 /** Reports each data call to the traffic meter, and explains the slow ones. */
 import { type ByteRange, textOf } from '../../protocol/operation-codec.ts';
 import { parsePosition } from '../../protocol/position.ts';
+import { REDIS_ROUTE } from '../../protocol/redis-document.ts';
 import type { CallPhases } from '../../protocol/traffic-document.ts';
 import type { Writes } from '../../data/write-api.ts';
 import { type DataAnswer, POSITION_HEADER } from '../answer/data-answer.ts';
@@ -40,7 +41,7 @@ export class CallAccounting {
     counts.receivedBytes += request.upload?.bytes ?? request.bodyBytes;
     if (answer === undefined) return;
     counts.sentBytes += answer.body.end - answer.body.start;
-    if (isRefusal(answer.status)) counts.refusals += 1;
+    if (isRefusal(answer.status) && !isRouteProbe(request, answer)) counts.refusals += 1;
   }
 
   noteDuration(request: DataRequest, answer: DataAnswer | undefined, nowMs: number): void {
@@ -102,4 +103,9 @@ export class CallAccounting {
       replicaMs: lsn === undefined ? 0 : Math.round(nowMs - times.durableMs),
     };
   }
+}
+
+/** A gateway tests whether a URL passes its route with a request that lacks an idempotency key. It expects the 400. */
+function isRouteProbe({ call, idempotencyKey }: DataRequest, { status }: DataAnswer): boolean {
+  return status === 400 && call.route === REDIS_ROUTE && idempotencyKey === undefined;
 }

@@ -23,7 +23,7 @@ export function metering({ accounting, access, clock }: RouteOptions): HttpMiddl
       const counts = accounting.meter.sliceAt(clock.monotonicMs()).clients.of(token, address);
       if (!isCounted) counts.calls += 1;
       isCounted = true;
-      if (hasEnded && isRefusal(ctx.status)) counts.refusals += 1;
+      if (hasEnded && isRefusal(ctx.status) && !isSearchForLender(ctx)) counts.refusals += 1;
       counts.receivedBytes += Math.max(0, socket.bytesRead - bytesRead);
       counts.sentBytes += Math.max(0, socket.bytesWritten - bytesWritten);
       ({ bytesRead, bytesWritten } = socket);
@@ -36,6 +36,12 @@ export function metering({ accounting, access, clock }: RouteOptions): HttpMiddl
     });
     return next();
   };
+}
+
+/** A gateway polls any of its URLs for loans, and learns from a replica's 503 that it has to find the primary. */
+function isSearchForLender({ state, status }: HttpContext): boolean {
+  const { target }: Partial<HttpState> = state;
+  return status === 503 && target?.route === '/borrow';
 }
 
 /** Other nodes, health checks and looks at the traffic count only if they lack the permission. */

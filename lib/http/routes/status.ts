@@ -18,7 +18,8 @@ export function addStatusRoutes(router: Router<HttpState>, { node: { report } }:
       ? limitedStatusOf(await report.freshStatus(), grant)
       : await fullStatus(ctx);
     ctx.set({ ...FRESH, 'Content-Type': 'application/json' });
-    ctx.body = `${JSON.stringify(status, null, 2)}\n`;
+    const shown = !grant.isLimited && mayReadKeys(ctx) ? status : { ...status, mayReadAllKeys: false };
+    ctx.body = `${JSON.stringify(shown, null, 2)}\n`;
   });
 
   router.get('/livez', (ctx: HttpContext) => showText(ctx, 200, 'alive\n'));
@@ -28,8 +29,7 @@ export function addStatusRoutes(router: Router<HttpState>, { node: { report } }:
   router.get('/replica', (ctx: HttpContext) => showVerdict(ctx, roleVerdict('replica', readiness(ctx))));
 
   router.get('/metrics', async (ctx: HttpContext) => {
-    const mayReadKeys = ctx.state.access().hasScope(ctx.req.headers.authorization, 'client-read');
-    const { contentType, text } = await report.metricsText(mayReadKeys);
+    const { contentType, text } = await report.metricsText(mayReadKeys(ctx));
     ctx.set({ ...FRESH, 'Content-Type': contentType });
     ctx.body = text;
   });
@@ -69,6 +69,10 @@ export function addStatusRoutes(router: Router<HttpState>, { node: { report } }:
 }
 
 export const FRESH = { 'Cache-Control': 'no-store', 'X-Content-Type-Options': 'nosniff' } as const;
+
+function mayReadKeys({ state, req }: HttpContext): boolean {
+  return state.access().hasScope(req.headers.authorization, 'client-read');
+}
 
 function showVerdict(ctx: HttpContext, { ok, reason }: Verdict): void {
   showText(ctx, ok ? 200 : 503, `${reason}\n`);
