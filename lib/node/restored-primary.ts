@@ -16,12 +16,15 @@
  * If nothing answers, `follow` may name the old primary, which is permanently gone. But it may also name a
  * second restored node that has not started yet. This node therefore keeps asking as long as it is the
  * primary. If a cluster from the same backup answers later, the first row applies.
+ *
+ * The options `peers` and `arbiter` may also lead to another running cluster. The node then exits, and keeps its
+ * data. It does not wait, because it would become the primary as soon as that cluster restarts. This check ends
+ * when a replica joins: an old machine that returns must not stop a cluster whose restore is complete.
  */
 import { ShiplogError, isShiplogError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import type { CurrentGeneration } from '../cluster/current-generation.ts';
 import type { Failover } from '../cluster/failover/failover.ts';
-import { isPrimary } from '../cluster/failover/find-clone.ts';
 import type { PeerState } from '../cluster/failover/peer-state.ts';
 import type { MemberList } from '../cluster/membership/member-list.ts';
 import type { NodeIdChange } from '../cluster/node-id-change.ts';
@@ -31,6 +34,10 @@ import type { Role } from '../cluster/role.ts';
 import { sleep } from '../env/time/clock.ts';
 import type { DataDirectory } from '../storage/directory/data-directory.ts';
 import type { NodeOptions } from './node-options.ts';
+import { type RivalCluster, RivalClusterSearch, runsOtherCluster } from './rival-cluster.ts';
+
+/** Two nodes with the same backup get this many polls, in which one may become the other's replica by `follow`. */
+const SAME_BACKUP_POLLS = 10;
 
 export interface RestoredPrimaryOptions {
   readonly node: NodeOptions;
@@ -68,19 +75,28 @@ export function isRestoredWithFollow({
 export class RestoredPrimary {
   readonly #options: RestoredPrimaryOptions;
   readonly #stopping = new AbortController();
-  #polling: Promise<void> = Promise.resolve();
+  readonly #rivals: RivalClusterSearch;
+  #polling: Promise<unknown> = Promise.resolve();
 
   constructor(options: RestoredPrimaryOptions) {
     this.#options = options;
+    this.#rivals = new RivalClusterSearch(options.node, options.failover.peers, this.#stopping.signal);
   }
 
   /**
    * Checks whether the peer at the `follow` URL was restored from the same backup as this node. If so, this
-   * node drops its data to become the peer's replica. Call this before the first write.
+   * node drops its data to become the peer's replica. Otherwise it looks for a rival cluster. Call this before the first write.
    * @returns true if this node has dropped its data.
    * @throws ShiplogError `bad-config` if an operator has to choose between two clusters.
    */
   async yieldAtStart(): Promise<boolean> {
+    if (await this.#yieldToFollowed()) return true;
+    const rival = await this.#findRival();
+    if (rival !== undefined && !this.#mayResolveByFollow(rival)) throw this.#secondPrimaryError(rival);
+    return false;
+  }
+
+  async #yieldToFollowed(): Promise<boolean> {
     if (!isRestoredWithFollow(this.#options)) return false;
     const other = await this.#findOtherCluster();
     if (this.#options.role.state !== 'starting') return false;
@@ -98,12 +114,9 @@ export class RestoredPrimary {
     return false;
   }
 
-  /**
-   * Starts watching for a second node that was restored from the same backup, by polling the URL in the
-   * option `follow`. Does nothing unless this node is a restored primary and that URL is another node's.
-   */
+  /** Keeps repeating the checks of `yieldAtStart`. Does nothing unless this node is a restored primary. */
   start(): void {
-    this.#polling = this.#poll().catch((error: unknown) => {
+    this.#polling = Promise.all([this.#poll(), this.#watchForRival()]).catch((error: unknown) => {
       if (!this.#stopping.signal.aborted) this.#options.role.fail(error);
     });
   }
@@ -130,6 +143,43 @@ export class RestoredPrimary {
     }
   }
 
+  /** The other cluster may have been down or unreachable when this node started. */
+  async #watchForRival(): Promise<void> {
+    const { clock } = this.#options.node.environment;
+    let sightingCount = 0;
+    while (this.#looksForRival) {
+      await sleep(clock, LIMITS.heartbeatIntervalMs, this.#stopping.signal);
+      const rival = await this.#findRival();
+      sightingCount = rival === undefined ? 0 : sightingCount + 1;
+      if (rival === undefined) continue;
+      const mayWait = this.#mayResolveByFollow(rival) && sightingCount < SAME_BACKUP_POLLS;
+      if (!mayWait) throw this.#secondPrimaryError(rival);
+    }
+  }
+
+  async #findRival(): Promise<RivalCluster | undefined> {
+    if (!this.#looksForRival) return undefined;
+    const rival = await this.#rivals.find(this.#options.directory.current!.clusterId);
+    // A replica may have joined during the search.
+    return this.#looksForRival ? rival : undefined;
+  }
+
+  /** True while this node has peers or an arbiter, and is alone in the epoch that its restore has begun. */
+  get #looksForRival(): boolean {
+    const { node, directory, generation, role } = this.#options;
+    if (isEnding(role.state) || (node.peers.length === 0 && node.arbiter === undefined)) return false;
+    const epoch = generation.engine?.history.current;
+    const isRestored = epoch !== undefined && epoch.number === directory.current?.firstEpochNumber;
+    return isRestored && directory.identity.role === 'primary' && this.#isAlone;
+  }
+
+  /** A node can't see its peer's options. But the nodes of a cluster with `firstPrimary` don't use `follow`. */
+  #mayResolveByFollow({ peer }: RivalCluster): boolean {
+    if (peer === undefined || !this.#hasSameBackup(peer)) return false;
+    const peerMayFollow = this.#options.node.firstPrimary === undefined && peer.members.length <= 1;
+    return peerMayFollow || isRestoredWithFollow(this.#options);
+  }
+
   /**
    * Asks the peer at the `follow` URL for its state. Returns the state only if both of these hold:
    * - The peer belongs to a different cluster.
@@ -139,9 +189,7 @@ export class RestoredPrimary {
     const { node, generation, failover } = this.#options;
     const { engine } = generation;
     const [peer] = (await failover.peers.askStates([node.follow!])).values();
-    if (peer === undefined || peer.clusterId === null) return undefined;
-    if (peer.clusterId === engine?.clusterId) return undefined;
-    return isPrimary(peer) || peer.isFollowing ? peer : undefined;
+    return peer !== undefined && runsOtherCluster(peer, engine?.clusterId) ? peer : undefined;
   }
 
   /**
@@ -163,11 +211,13 @@ export class RestoredPrimary {
 
   /** Returns true if, since the restore, no replica has joined and no client has written anything. */
   get #isUnused(): boolean {
-    const { directory, members, generation } = this.#options;
-    const { engine } = generation;
-    const { nodeId } = directory.identity;
-    const isAlone = members.all.every((member) => member.nodeId === nodeId);
-    return isAlone && engine!.wal.end.lsn === directory.current!.base.lsn + 1;
+    const { directory, generation } = this.#options;
+    return this.#isAlone && generation.engine!.wal.end.lsn === directory.current!.base.lsn + 1;
+  }
+
+  get #isAlone(): boolean {
+    const { directory, members } = this.#options;
+    return members.all.every(({ nodeId }) => nodeId === directory.identity.nodeId);
   }
 
   /**
@@ -217,6 +267,17 @@ export class RestoredPrimary {
       `this node and ${node.follow}, which follow names, were restored from the same backup as two ` +
         `clusters, and this one has writes or replicas of its own. To keep them, start it without follow; ` +
         `shiplog export then saves its keys. To make it a replica, move ${directory.path} aside`,
+    );
+  }
+
+  #secondPrimaryError({ clusterId, evidence }: RivalCluster): ShiplogError {
+    const { path } = this.#options.directory;
+    return new ShiplogError(
+      'bad-config',
+      `this node would be a second primary: ${path} holds a restored backup, which makes a new cluster, ` +
+        `but cluster ${clusterId} still runs (${evidence}). To make this node a replica of that cluster, ` +
+        `move ${path} aside. To go back to the backup, stop all nodes of that cluster first. ` +
+        'To read or export the restored data, start it on another port, without peers, arbiter and archive',
     );
   }
 

@@ -85,7 +85,7 @@ the slow node. With --watch, --json prints one line for each refresh: {"time", "
 
 Exit code 4: at least one node did not respond (not with --watch).
 Exit code 77: a node rejected the access token, or requires a client certificate (not with --watch).
-Exit code 1: with --check, a health check failed.
+Exit code 1: with --check, a health check failed, or two nodes act as the primary.
 Exit code 9: with --check, a health check is pending, or a member's checks are unknown.`,
     )
     .action(async (named: string[], { url, json, watch, check, queues }: StatusFlags) => {

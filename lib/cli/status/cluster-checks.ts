@@ -40,9 +40,15 @@ export class ClusterChecks {
     return members.filter((member) => this.statuses.every(({ nodeId }) => nodeId !== member.nodeId));
   }
 
+  /** The primaries that compete with another one. A user may also name unrelated clusters, such as a witness. */
+  get rivalPrimaries(): readonly StatusDocument[] {
+    const primaries = this.statuses.filter(takesWrites);
+    return primaries.filter((one) => primaries.some((other) => areRivals(one, other)));
+  }
+
   get verdict(): CheckVerdict {
     const verdicts = new Set(this.all.map(({ verdict }) => verdict));
-    if (verdicts.has('failed')) return 'failed';
+    if (verdicts.has('failed') || this.rivalPrimaries.length > 0) return 'failed';
     const isComplete =
       this.statuses.length === this.#answers.length &&
       this.unheard.length === 0 &&
@@ -66,4 +72,20 @@ export class ClusterChecks {
       primary.followers.find((follower) => follower.nodeId === nodeId)?.neverTakesOver !== true
     );
   }
+}
+
+function areRivals(one: StatusDocument, other: StatusDocument): boolean {
+  // One node may have answered at two URLs.
+  if (one.nodeId === other.nodeId && one.url === other.url) return false;
+  return originOf(one) === originOf(other) || listsAsMember(one, other) || listsAsMember(other, one);
+}
+
+/** A restored cluster has a new id, but shares its first epoch with the cluster of its backup. */
+function originOf(status: StatusDocument): string | null {
+  const { history } = status as { readonly history?: readonly { readonly id: string }[] };
+  return history?.[0]?.id ?? status.clusterId;
+}
+
+function listsAsMember({ members, nodeId }: StatusDocument, { url }: StatusDocument): boolean {
+  return members.some((member) => member.nodeId !== nodeId && member.url === url);
 }

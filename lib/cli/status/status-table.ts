@@ -6,6 +6,7 @@ import type { StatusDocument } from '../../client/admin/status-document.ts';
 import { commandLine } from '../terminal/command-line.ts';
 import { remarksOnArchive } from './archive-remarks.ts';
 import { expectsFailover, remarksOnFailover } from './failover-remarks.ts';
+import { ClusterChecks } from './cluster-checks.ts';
 import { type NodeAnswer, lacksAccess, waitsForCluster } from './status-survey.ts';
 import { readableDuration } from '../../base/readable-units.ts';
 import { remarksOnUpgrade } from './upgrade-state.ts';
@@ -206,13 +207,14 @@ function remarksOnVersions(answers: readonly NodeAnswer[]): string[] {
 function remarksOnPrimaries(answers: readonly NodeAnswer[], isWhole: boolean): string[] {
   const statuses = answers.flatMap(({ status }) => (status === null ? [] : [status]));
   const primaries = statuses.filter(takesWrites);
-  const clusters = new Set(primaries.map((status) => status.clusterId));
-  if (primaries.length > 1 && clusters.size === 1) {
-    return [
-      `${primaries.length} nodes act as the primary: ` +
-        `${primaries.map((status) => `${status.name} (epoch ${epochOf(status)})`).join(', ')}; ` +
-        'the later epoch is the valid one, and the other node steps down as soon as the two can connect',
-    ];
+  const rivals = new ClusterChecks(answers).rivalPrimaries;
+  if (rivals.length > 0) {
+    const names = rivals.map((status) => `${status.name} (epoch ${epochOf(status)})`).join(', ');
+    const advice =
+      new Set(rivals.map(({ clusterId }) => clusterId)).size === 1
+        ? 'the later epoch is the valid one, and the other node steps down as soon as the two can connect'
+        : 'they belong to different clusters, as after a restore, so neither steps down: stop the one that clients must not use';
+    return [`${rivals.length} nodes act as the primary: ${names}; ${advice}`];
   }
   // Warn about a missing primary only if every member of the cluster was asked. A node without data
   // does not know the members. So if only such nodes answered, members may have been missed.

@@ -14,14 +14,27 @@ import { READ_INTERVAL_MS, objectionWindowMs } from './proof/challenger.ts';
 
 const CHALLENGES_MAX = 3;
 
+interface ChallengeOptions {
+  readonly arbiter: Arbiter;
+  readonly environment: Environment;
+  readonly stopping: AbortSignal;
+}
+
+/** @throws ShiplogError `bad-config` if the cluster answers a challenge; the arbiter's errors. */
+export async function refuseIfObjecting(clusterId: string, options: ChallengeOptions): Promise<void> {
+  const sign = await challengeCluster(clusterId, options);
+  if (sign !== undefined) throw stillRuns(clusterId, sign);
+}
+
 /**
  * Posts a challenge with an empty log, to which the primary and every holder object. That needs no route to them.
- * @throws ShiplogError `bad-config` if the cluster lives; the arbiter's errors.
+ * @returns what shows that the cluster lives, or undefined if nothing does.
+ * @throws the arbiter's errors.
  */
-export async function refuseIfObjecting(
+export async function challengeCluster(
   clusterId: string,
-  options: { readonly arbiter: Arbiter; readonly environment: Environment; readonly stopping: AbortSignal },
-): Promise<void> {
+  options: ChallengeOptions,
+): Promise<string | undefined> {
   const { arbiter, environment, stopping } = options;
   const probe = new ProbeEntry({
     arbiter,
@@ -40,10 +53,10 @@ export async function refuseIfObjecting(
     };
     const message = await postAndWatch(probe, challenge, environment);
     if (message?.nonce !== nonce) continue;
-    if (message.kind === 'challenge') return;
-    throw stillRuns(clusterId, 'one of its nodes answers through the arbiter');
+    if (message.kind === 'challenge') return undefined;
+    return 'one of its nodes answers through the arbiter';
   }
-  throw stillRuns(clusterId, 'a node keeps writing to the arbiter');
+  return 'a node keeps writing to the arbiter';
 }
 
 /**

@@ -48,6 +48,14 @@ describe('the checks in shiplog status', () => {
     });
   }
 
+  it('fail for two primaries, unless their clusters are unrelated', async () => {
+    const second = { role: 'primary', state: 'primary' };
+    expect((await statusOf(second)).exitCode).to.equal(1);
+    expect((await statusOf({ ...second, clusterId: 'other' })).exitCode).to.equal(
+      (await statusOf({})).exitCode,
+    );
+  });
+
   it('change the exit code only with --check, also beside --json', async () => {
     expect((await statusOf(failing('table'), {}, [])).exitCode).to.equal(undefined);
     const { exitCode, stdout } = await statusOf(failing('table'), {}, ['--check', '--json']);
