@@ -76,6 +76,16 @@ describe('shiplog snapshot save', () => {
     });
   }
 
+  it("takes a node's name as its first argument", async () => {
+    const members: object[] = [];
+    const url = await start((response) => response.writeHead(200, HEADERS).end(CONTENT), { members });
+    members.push({ nodeId: 'second', name: 'second', url });
+    const { code, stderr } = await shiplog(['snapshot', 'save', 'second', file], {
+      variables: { SHIPLOG_URL: url },
+    });
+    expect(code, stderr).to.equal(0);
+  });
+
   it('does not take a lone address for the name of the file', async () => {
     const url = await start((response) => response.writeHead(200, HEADERS).end(CONTENT));
     for (const address of [url, new URL(url).host]) {

@@ -37,7 +37,7 @@ describe("a node's name on the command line", () => {
   for (const line of [
     'promote second',
     'rejoin second',
-    'snapshot save second file',
+    'snapshot save --url second file',
     'bench second',
     'status second',
     'top second',
