@@ -5,6 +5,10 @@ import { LEAF_BYTES_MAX } from '../protocol/redis-document.ts';
 export const COMMAND_LIMITS = {
   /** This bounds the replies of one evaluation. */
   replyBytesMax: 64 * MIB,
+  /** XREAD and XREADGROUP stop at this size of pages. Entries are larger in pages than in a reply. */
+  streamReadPageBytesMax: 96 * MIB,
+  /** The default COUNT of XREADGROUP. A backlog of small entries would otherwise outlast the command's timeout. */
+  groupReadCount: 200_000,
   /** This bounds the memory for what one evaluation adds: keys, values, members and messages. */
   heldBytesMax: 192 * MIB,
   /** This bounds the keys that one evaluation reads or deletes. */

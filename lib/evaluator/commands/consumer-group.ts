@@ -19,7 +19,8 @@ import {
 import type { Sequence } from '../stored/sequence.ts';
 import { type StreamId, idAt, parseId, placeAmong, placeOf } from './stream-ids.ts';
 
-const SLICE_LINES_MAX = 1_024;
+/** Each slice that misses a page costs another evaluation, so a long read needs large slices. */
+const SLICE_LINES_MAX = 65_536;
 
 export class ConsumerGroup {
   readonly stream: Sequence;
@@ -141,10 +142,22 @@ export class ConsumerGroup {
     this.#splice('pendingCount', place, found === undefined ? 0 : 1, [encodePending(entry)]);
     if (found?.consumer === entry.consumer) return;
     if (found !== undefined) this.#release(found);
-    this.#changeConsumer(entry.consumer, ({ pendingCount, lowestId }) => ({
-      pendingCount: pendingCount + 1,
-      lowestId: pendingCount === 0 || id < parseId(lowestId) ? entry.id : lowestId,
-    }));
+    this.#assign(entry, 1);
+  }
+
+  /**
+   * Works like `setPending` for entries of one consumer, in rising order. Each insertion copies a leaf, so they are
+   * appended together. Only after XGROUP SETID or a forced claim can they belong among the pending entries.
+   */
+  setAllPending(entries: readonly PendingEntry[]): void {
+    const [first] = entries;
+    if (first === undefined) return;
+    const place = this.#placeOf(parseId(first.id));
+    if (place < this.#pendingStart + this.head.pendingCount) {
+      return entries.forEach((entry) => this.setPending(entry));
+    }
+    this.#splice('pendingCount', place, 0, entries.map(encodePending));
+    this.#assign(first, entries.length);
   }
 
   /** Returns whether the entry was pending. */
@@ -196,6 +209,14 @@ export class ConsumerGroup {
     }
     this.#lastSearch = { id, index: place - start };
     return place;
+  }
+
+  /** Counts new pending entries of a consumer. The given entry has the lowest id among them. */
+  #assign({ id, consumer }: PendingEntry, count: number): void {
+    this.#changeConsumer(consumer, ({ pendingCount, lowestId }) => ({
+      pendingCount: pendingCount + count,
+      lowestId: pendingCount === 0 || parseId(id) < parseId(lowestId) ? id : lowestId,
+    }));
   }
 
   #release({ consumer }: PendingEntry): void {

@@ -18,8 +18,9 @@ import {
 } from './command.ts';
 import { ConsumerGroup } from './consumer-group.ts';
 import { type StreamId, formatId, idAt, parseBound, parseId, placeOf } from './stream-ids.ts';
+import { StreamReadBudget } from './stream-read-budget.ts';
 import { type ReadQuery, keysOfRead, parseRead } from './stream-reads.ts';
-import { entriesOf } from './streams.ts';
+import { entriesOf, entriesWithin } from './streams.ts';
 
 interface ClaimOptions {
   readonly minIdleMs: number;
@@ -59,11 +60,14 @@ function read(view: View, args: Arguments): Reply {
     group: groupOf(view, key, groupName!, ' in XREADGROUP with GROUP option'),
     afterId: parseReadId(ids[index]!),
   }));
+  const budget = new StreamReadBudget(keys);
   const found: [Reply, Reply][] = [];
   for (const { key, group, afterId } of sources) {
     group.join(consumer!, nowMsOf(view));
     const entries =
-      afterId === undefined ? deliverNew(view, group, query) : deliverAgain(view, group, query, afterId);
+      afterId === undefined
+        ? deliverNew(view, group, query, budget)
+        : deliverAgain(view, group, query, budget, afterId);
     if (afterId === undefined) view.flows.note(key, 'stream', -entries.length);
     if (entries.length > 0 || afterId !== undefined) found.push([key, entries]);
     save(view, key, group);
@@ -79,16 +83,23 @@ function parseReadId(text: Bytes): StreamId | undefined {
   );
 }
 
-function deliverNew(view: View, group: ConsumerGroup, { consumer, count, needsAck }: ReadQuery): Reply[] {
+function deliverNew(
+  view: View,
+  group: ConsumerGroup,
+  { consumer, count, needsAck }: ReadQuery,
+  budget: StreamReadBudget,
+): Reply[] {
   const { stream, head } = group;
   const start = placeOf(stream, parseId(head.lastId) + 1n, 'newest');
-  const entries = entriesOf(stream, start, Math.min(stream.size, start + count));
+  const entries = entriesWithin(budget, stream, start, count);
   if (entries.length === 0) return [];
   const nowMs = nowMsOf(view);
   head.lastId = entries.at(-1)![0];
   head.entriesRead = Math.max(0, stream.ledger!.entriesAdded - (stream.size - start - entries.length));
-  for (const [id] of needsAck ? entries : []) {
-    group.setPending({ id, consumer: consumer!, deliveredMs: nowMs, deliveryCount: 1 });
+  if (needsAck) {
+    group.setAllPending(
+      entries.map(([id]) => ({ id, consumer: consumer!, deliveredMs: nowMs, deliveryCount: 1 })),
+    );
   }
   group.noteSeen(consumer!, nowMs, { isActive: needsAck });
   view.hasTaken = true;
@@ -100,17 +111,33 @@ function deliverAgain(
   view: View,
   group: ConsumerGroup,
   { consumer, count }: ReadQuery,
+  budget: StreamReadBudget,
   afterId: StreamId,
 ): Reply[] {
   const nowMs = nowMsOf(view);
-  return [...group.pendingOf(consumer!, afterId + 1n).take(count)].map((pending): Reply => {
-    const entry = entryOf(group, parseId(pending.id));
-    if (entry === undefined) return [pending.id, { isNullArray: true }];
+  const replies: Reply[] = [];
+  const owned = [...group.pendingOf(consumer!, afterId + 1n).take(count)];
+  if (owned.length === 0) return [];
+  // The entries of a large delivery are adjacent, so one range read saves a search for each of them.
+  const { stream } = group;
+  const { pageMissCount } = view;
+  const start = placeOf(stream, parseId(owned[0]!.id), 'newest');
+  const adjacent = entriesOf(stream, start, budget.takeRange(stream, start, owned.length));
+  // The evaluation starts over once it has the missing pages.
+  if (view.pageMissCount > pageMissCount) return [];
+  let hasDelivered = false;
+  for (const [index, pending] of owned.entries()) {
+    const entry = adjacent[index]?.[0] === pending.id ? adjacent[index] : entryOf(group, parseId(pending.id));
+    const reply: Reply = entry ?? [pending.id, { isNullArray: true }];
+    if (!budget.takeEntry(reply)) break;
+    replies.push(reply);
+    if (entry === undefined) continue;
     group.setPending({ ...pending, deliveredMs: nowMs, deliveryCount: pending.deliveryCount + 1 });
-    group.noteSeen(consumer!, nowMs, { isActive: false });
-    view.hasTaken = true;
-    return entry;
-  });
+    hasDelivered = true;
+  }
+  if (hasDelivered) group.noteSeen(consumer!, nowMs, { isActive: false });
+  view.hasTaken ||= hasDelivered;
+  return replies;
 }
 
 /** A read of pending entries always has a reply. */

@@ -1,4 +1,5 @@
 /** The arguments that XREAD and XREADGROUP have in common. */
+import { COMMAND_LIMITS } from '../limits.ts';
 import { type Bytes, ReplyError } from '../resp/reply.ts';
 import type { Words } from '../resp/words.ts';
 import { parseInteger, syntaxError } from './command.ts';
@@ -18,7 +19,8 @@ export interface ReadQuery {
 
 /** [GROUP group consumer] [COUNT count] [BLOCK ms] [NOACK] STREAMS key [key ...] id [id ...] */
 export function parseRead(args: Words, command: ReadCommand): ReadQuery {
-  let count = Infinity;
+  const defaultCount = command === 'xread' ? Infinity : COMMAND_LIMITS.groupReadCount;
+  let count = defaultCount;
   let timeoutMs: number | undefined;
   let groupName: Bytes | undefined;
   let consumer: Bytes | undefined;
@@ -36,7 +38,7 @@ export function parseRead(args: Words, command: ReadCommand): ReadQuery {
     if (name === 'NOACK') needsAck = false;
     else if (isOfGroups) [groupName, consumer] = [next(), next()];
     else if (leftCount === 0) break;
-    else if (name === 'COUNT') count = Math.max(0, Number(parseInteger(next()))) || Infinity;
+    else if (name === 'COUNT') count = Math.max(0, Number(parseInteger(next()))) || defaultCount;
     else if (name === 'BLOCK') timeoutMs = parseTimeoutMs(next());
     else if (name === 'STREAMS') {
       const streams = keysAndIds(args.slice(index + 1), command);

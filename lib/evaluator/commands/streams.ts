@@ -27,6 +27,7 @@ import {
   parseId,
   placeOf,
 } from './stream-ids.ts';
+import { StreamReadBudget } from './stream-read-budget.ts';
 import { keysOfRead, parseRead } from './stream-reads.ts';
 import { parseTrimming, trim } from './stream-trimming.ts';
 
@@ -184,9 +185,21 @@ export function entriesOf(stream: Sequence, start: number, end: number): [id: By
   return entries.map(({ id, fields }) => [id, [...fields]]);
 }
 
+export function entriesWithin(
+  budget: StreamReadBudget,
+  stream: Sequence,
+  start: number,
+  count: number,
+): [id: Bytes, fields: Reply][] {
+  return entriesOf(stream, start, budget.takeRange(stream, start, count)).filter((entry) =>
+    budget.takeEntry(entry),
+  );
+}
+
 /** The id `$` stands for the stream's last id, and `+` for the id before its last entry. */
 function read(view: View, args: Arguments): Reply {
   const { keys, ids, count } = parseRead(args, 'xread');
+  const budget = new StreamReadBudget(keys);
   const found: [Reply, Reply][] = [];
   for (const [index, key] of keys.entries()) {
     const stream = view.sequence(key, 'stream');
@@ -198,7 +211,7 @@ function read(view: View, args: Arguments): Reply {
       );
     }
     const start = id === '+' ? Math.max(0, stream.size - 1) : placeOf(stream, parseId(id) + 1n, 'newest');
-    const entries = entriesOf(stream, start, Math.min(stream.size, start + count));
+    const entries = entriesWithin(budget, stream, start, count);
     if (entries.length > 0) found.push([key, entries]);
   }
   return found.length === 0 ? { isNullArray: true } : { keyed: found };

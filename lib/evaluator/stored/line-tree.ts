@@ -10,6 +10,11 @@ interface Placed {
   readonly start: number;
 }
 
+export interface FittedRange {
+  readonly end: number;
+  readonly bytes: number;
+}
+
 export class LineTree {
   readonly tree: PageTree<Lines>;
 
@@ -35,6 +40,34 @@ export class LineTree {
       for (const line of leaf.slice(Math.max(0, start - leafStart), end - leafStart)) lines.push(line);
     });
     return lines;
+  }
+
+  /**
+   * Shortens a range of lines until its leaves have at most `bytesMax` as they are stored. It reads only index pages.
+   * @returns the new end, and the size of the leaves before it.
+   */
+  fit(
+    start: number,
+    end: number,
+    bytesMax: number,
+    parent: Placed = { branch: this.tree.root, start: 0 },
+  ): FittedRange {
+    let bytes = 0;
+    if (parent.branch.height === 0 || !this.tree.open([parent.branch])) {
+      return { end: Math.max(start, parent.start), bytes };
+    }
+    for (const child of childrenWithin(parent, start, end)) {
+      const { ref, height, count } = child.branch;
+      const wholeBytes = ref?.bytes ?? 0;
+      const isWhole = height === 0 || (child.start >= start && child.start + count <= end);
+      const part =
+        isWhole && bytes + wholeBytes <= bytesMax
+          ? { end, bytes: wholeBytes }
+          : this.fit(start, end, bytesMax - bytes, child);
+      bytes += part.bytes;
+      if (part.end < end) return { end: part.end, bytes };
+    }
+    return { end, bytes };
   }
 
   /** Returns where the leaf with this line begins and ends, without reading that leaf. */

@@ -15,7 +15,7 @@ import type { SequenceType } from '../../protocol/collection-mark.ts';
 import type { Bytes } from '../resp/reply.ts';
 import { ChunkedList } from './chunked-list.ts';
 import { type Ledger, countGroupLines } from './group-format.ts';
-import { LineTree } from './line-tree.ts';
+import { type FittedRange, LineTree } from './line-tree.ts';
 import { decodeIndex } from './page-refs.ts';
 import { type ChangedQueue, pageSizeOf } from './page-size.ts';
 import { type PageSource, PageTree, decodingOf } from './page-tree.ts';
@@ -91,6 +91,13 @@ export class Sequence {
         this.#middle.slice(start - middleStart, end - middleStart),
         this.#back.slice(start - backStart, end - backStart),
       );
+  }
+
+  /** Shortens a range of lines until the pages that hold them have at most `bytesMax`. */
+  fit(startPlace: number, endPlace: number, bytesMax: number): FittedRange {
+    const middleStart = this.#front.size - this.groupLineCount;
+    const { end, bytes } = this.#middle.fit(startPlace - middleStart, endPlace - middleStart, bytesMax);
+    return { end: middleStart + end, bytes };
   }
 
   /** Returns the start of the end or leaf with this place, or undefined without pages. A removal up to there reads no leaf. */
