@@ -115,6 +115,39 @@ describeOnBothPaths('a consumer group', (path) => {
     expect(await call('xpending s g')).to.match(/^\*4 :1 /);
   });
 
+  for (const options of ['block 0', 'block 0 noack']) {
+    it(`delivers the entry that is on its way when the gateway stops, with ${options}`, async () => {
+      await call('xgroup create s g 0 mkstream');
+      await call('xadd s 1 f mail');
+      const delivery = path === 'primary' ? /"places":\[\{/ : /^POST \/batch/;
+      const wire = await rig.sendAndHold(`xreadgroup group g ann ${options} streams s >\r\n`, delivery);
+      rig.wire.socket.destroy();
+      const closing = rig.local.gateway.close();
+      await rig.link.deliver();
+      expect((await wire.take(1))[0]).to.include('mail');
+      await closing;
+    });
+  }
+
+  it('closes the connection of an idle consumer without a reply when the gateway stops', async () => {
+    await call('xgroup create s g 0 mkstream');
+    const wire = await rig.send('xreadgroup group g ann block 0 streams s >\r\n');
+    await eventually(async () => (await call('xinfo consumers s g')).includes('ann'));
+    rig.wire.socket.destroy();
+    await rig.local.gateway.close();
+    expect(await wire.closed).to.equal('');
+  });
+
+  if (path === 'optimistic') {
+    it('does not delay a stop for a consumer whose read has written nothing', async () => {
+      await using frozen = await GatewayRig.start(node, { path, hasNearCache: false });
+      const wire = await frozen.sendAndHold('xreadgroup group g ann block 0 streams jobs >\r\n', /jobs/);
+      frozen.wire.socket.destroy();
+      await frozen.local.gateway.close();
+      expect(await wire.closed).to.equal('');
+    });
+  }
+
   it('counts its lag also after a trim and a deletion, and the entries since its first group', async () => {
     await rig.wire.call('eval', FILL, '1', 's', '9');
     await call('xdel s 1');

@@ -63,6 +63,8 @@ export class Line implements WaiterLine {
   /** The elements that have found no waiter, in the order of their pops. */
   readonly #strays: Reply[] = [];
   #isReturning = false;
+  /** True if the gateway is stopping, and the only waiter stays just for the outcome of its attempt. */
+  #isDraining = false;
   #phase: 'placing' | 'looking' | 'pausing';
   #pauseTimer: Timer | undefined;
   #ticketCount = 0;
@@ -107,6 +109,14 @@ export class Line implements WaiterLine {
     this.balanceSoon();
   }
 
+  /** A popped element can go back to its key. A group's entry can't, so its consumer has to receive it. */
+  drain(waiter: Waiter): void {
+    if (this.command.blocking.delivers !== true) return waiter.resolve(undefined);
+    this.#isDraining = true;
+    waiter.expireAt(this.#parts.clock.monotonicMs());
+    this.balanceSoon();
+  }
+
   remove(waiter: Waiter): void {
     this.#waiters.delete(waiter);
     this.#expired.delete(waiter);
@@ -139,7 +149,7 @@ export class Line implements WaiterLine {
     for (const waiter of this.#expired) {
       const hasSeenEmpty =
         waiter.ticket <= this.#emptyTicket || (waiter.waitsLong && this.#standing.length > 0);
-      const mayLeave = hasSeenEmpty && this.#attemptCount < this.#waiters.size;
+      const mayLeave = (hasSeenEmpty || this.#isDraining) && this.#attemptCount < this.#waiters.size;
       if (!mayLeave && !hasLookedItself) return;
       waiter.resolve(undefined);
     }
@@ -175,7 +185,7 @@ export class Line implements WaiterLine {
       this.#ending.add(place);
       place.withdraw();
     }
-    if (this.#waiters.size > 0) return;
+    if (this.#waiters.size > 0 && !this.#isDraining) return;
     for (const attempt of this.#ending) if (attempt.isLook) attempt.withdraw();
   }
 

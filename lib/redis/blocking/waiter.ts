@@ -6,6 +6,8 @@ import type { Alarms, Sleeper } from './alarms.ts';
 export interface WaiterLine {
   /** The line gives the waiter its nil as soon as no element can be on the way to it. */
   expire(waiter: Waiter): void;
+  /** Handles a stop of the gateway. The line resolves the waiter as soon as that loses no element. */
+  drain(waiter: Waiter): void;
   remove(waiter: Waiter): void;
 }
 
@@ -66,7 +68,16 @@ export class Waiter implements Sleeper {
 
   /** Handles the interruption. */
   handleEvent(): void {
-    this.resolve(undefined);
+    if (this.#interrupted.reason === 'drain') this.line.drain(this);
+    else this.resolve(undefined);
+  }
+
+  /** Moves the timeout forward to this time. The grace period follows as usual. */
+  expireAt(nowMs: number): void {
+    if (this.isExpired) return;
+    this.#alarms.delete(this.#alarmMs, this);
+    this.#alarmMs = nowMs;
+    this.onAlarm();
   }
 
   onAlarm(): void {

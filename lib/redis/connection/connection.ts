@@ -103,10 +103,6 @@ export class Connection implements ConnectionControl, MemoryHolder {
     return !startsCommands(this.#phase);
   }
 
-  get isDraining(): boolean {
-    return this.#phase === 'draining';
-  }
-
   get interrupted(): AbortSignal {
     return this.#interruption.signal;
   }

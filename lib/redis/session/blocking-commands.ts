@@ -30,7 +30,7 @@ async function serve(session: Session, command: DataCommand, name: string, args:
     caller.noteProgress();
   });
   if (reply !== undefined) return reply;
-  if (!connection.isDraining) return { isNullArray: true };
+  if (connection.interrupted.reason !== 'drain') return { isNullArray: true };
   // A client that waits for ever expects no nil. As when Redis stops, it loses its connection, and asks again.
   connection.quit();
   return NO_REPLY;

@@ -92,9 +92,7 @@ export function keylessCommand(arity: number, serve: Serve): Command {
 export interface ConnectionControl extends Outlet {
   /** True if the connection ends after the commands that are running. */
   readonly isEnding: boolean;
-  /** True if the gateway is stopping, and waits for a quiet moment to end the connection. */
-  readonly isDraining: boolean;
-  /** Aborts when the client closes its side, or the gateway begins to end the connection. */
+  /** Aborts when the client closes its side, or the gateway begins to end the connection. At a stop, the reason is `drain`. */
   readonly interrupted: AbortSignal;
   /** True if the client has sent more than the commands that are running. */
   readonly hasMoreInput: boolean;
