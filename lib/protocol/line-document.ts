@@ -49,3 +49,8 @@ export interface LineAnswer {
 
 /** Null says that the place has ended without a reply. */
 export type PlaceOutcome = RedisResults | { readonly declined: DeclineReason } | null;
+
+/** This poll ends the session that it names, and gets a new one. */
+export function emptyPoll(session: string): LinePoll {
+  return { session, number: 0, places: [], withdrawals: [] };
+}

@@ -1,6 +1,9 @@
 /** The rules by which the primary keeps the line of blocked commands. lib/redis/blocking/README.md lists them. */
+import { randomUUID } from 'node:crypto';
 import { expect } from 'chai';
 import { createRealEnvironment } from '../../lib/env/real-environment.ts';
+import type { LineAnswer, LinePoll } from '../../lib/protocol/line-document.ts';
+import { documentOf } from '../data/redis/redis-request.ts';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 import { problem } from './faulty-link.ts';
 import { GatewayRig, type RigOptions } from './gateway-rig.ts';
@@ -279,6 +282,20 @@ describe('the line of blocked commands', () => {
     }
   });
 
+  it('takes no place while a write that its client has abandoned may still change the key', async () => {
+    const timed = await addGateway({ hasFakeClock: true });
+    await sender.call('rpush', 'jobs', 'old');
+    await timed.halfClose(
+      await timed.sendAndHold('lpush first x\r\nselect 0\r\nlpush jobs new\r\n', /first/),
+    );
+    const worker = await timed.send('blpop jobs 0\r\n');
+    // A place for the first pop would reach the primary no later than this one.
+    await sender.call('rpush', 'unrelated', 'x');
+    await timed.wire.call('blpop', 'unrelated', '0');
+    await timed.link.deliver();
+    expect(elementIn(await nextReply(worker))).to.equal('new');
+  });
+
   describe('L6, a place ends with its gateway', () => {
     it('ends at once when the connection of its poll closes', async () => {
       await block('blpop jobs 0');
@@ -289,6 +306,34 @@ describe('the line of blocked commands', () => {
       rig.link.breakConnections();
       await sender.call('rpush', 'unrelated', 'y');
       expect(await pipeline('rpush jobs a', 'llen jobs')).to.deep.equal([':1', ':1']);
+    });
+
+    it('ends when the connection of its poll to a forwarding replica closes (slow)', async () => {
+      const pair = await TestCluster.create();
+      try {
+        const [primary, replica] = await pair.startPair();
+        const poll = async (line: Partial<LinePoll>, signal: AbortSignal | null = null): Promise<string> => {
+          const whole = { session: '', number: 0, places: [], withdrawals: [], ...line };
+          const body = JSON.stringify({ ...documentOf([]), transactions: [], line: whole });
+          const headers = { 'content-type': 'application/json', 'idempotency-key': randomUUID() };
+          const response = await fetch(`${replica.url}/redis`, { method: 'POST', headers, body, signal });
+          return ((await response.json()) as { answer: LineAnswer }).answer.session;
+        };
+        const request = JSON.stringify(documentOf(['blpop jobs 0']));
+        // On a busy machine, the primary may answer a poll before its connection closes.
+        await eventually(async () => {
+          await untilPlaces(0, primary);
+          const session = await poll({});
+          const connection = new AbortController();
+          const places = [{ id: randomUUID(), request, waitedMs: 0, isRepeated: false }];
+          poll({ session, number: 1, places }, connection.signal).catch(() => {});
+          await untilPlaces(1, primary);
+          connection.abort();
+          return (await poll({ session, number: 2 })) !== session;
+        });
+      } finally {
+        await pair.dispose();
+      }
     });
 
     it('ends after a silence of two seconds, and begins again with a look (slow)', async () => {

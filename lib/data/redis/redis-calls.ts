@@ -13,7 +13,7 @@ import type { PlaceWrite, RedisCallWrite, RedisWrite } from '../write-api.ts';
 import { REDIS_LIMITS } from './limits.ts';
 import { LinePolls } from './line/line-polls.ts';
 import { Lines } from './line/lines.ts';
-import { Place } from './line/place.ts';
+import { Place, type PlaceSession } from './line/place.ts';
 import { PrimaryScripts } from './primary-scripts.ts';
 import { Declined, RedisCall, type RedisOutcome } from './redis-call.ts';
 import { type CommitHost, RoundCommits } from './round-commits.ts';
@@ -58,7 +58,7 @@ export class RedisCalls {
       run: (members, keys) => lines.runRound(members, keys, (calls) => new Round(calls, this.#parts).run()),
     });
     const lines: Lines = new Lines(clock, this.#rounds, metrics.redisPlaces, host.queueActivity);
-    const placeOf = (write: PlaceWrite, sinceMs: number): Place => this.#placeOf(write, sinceMs);
+    const placeOf = (write: PlaceWrite, session: PlaceSession): Place => this.#placeOf(write, session);
     this.#polls = new LinePolls({ clock, random, lines, commits: this.#parts.commits, isOpenFor, placeOf });
   }
 
@@ -91,11 +91,11 @@ export class RedisCalls {
   }
 
   /** @throws Declined. */
-  #placeOf(placeWrite: PlaceWrite, sinceMs: number): Place {
+  #placeOf(placeWrite: PlaceWrite, session: PlaceSession): Place {
     const [transaction, ...others] = this.#transactionsOf(placeWrite.write);
     const blocking = others.length === 0 ? blockingOf(transaction) : undefined;
     if (blocking === undefined) throw new Declined('failed');
-    const place = new Place(placeWrite, transaction!, blocking, sinceMs);
+    const place = new Place(placeWrite, transaction!, blocking, session);
     checkAdmission(place);
     return place;
   }

@@ -50,7 +50,11 @@ export class Round {
       for (let attemptCount = 0; attemptCount < REDIS_LIMITS.attemptsMax; attemptCount += 1) {
         const isReplayed = (call: RedisCall): boolean =>
           (call.mayHaveRecord || attemptCount > 0) && this.#parts.commits.replay(call);
-        this.#calls = this.#calls.filter((call) => !call.isAnswered && !isReplayed(call));
+        const isSuspended = (call: RedisCall): boolean =>
+          call instanceof Place && call.suspendIfUnresponsive();
+        this.#calls = this.#calls.filter(
+          (call) => !call.isAnswered && !isReplayed(call) && !isSuspended(call),
+        );
         if (this.#calls.length > 0 && !(await this.#attempt())) continue;
         for (const place of this.#places) place.noteWaiting();
         return;
@@ -71,7 +75,7 @@ export class Round {
 
   /** Returns false if the round has to start over. */
   async #attempt(): Promise<boolean> {
-    const { turns, commits } = this.#parts;
+    const { clock, turns, commits } = this.#parts;
     // The turn comes first, because a reservation could hold up the batch of the turn's holder.
     const turn = await turns.take([...this.#turnKeys]);
     let reservation: Reservation | undefined;
@@ -79,9 +83,15 @@ export class Round {
       const target = commits.target();
       if (this.#reservedKeys.size > 0) reservation = target.gate.reserve([...this.#reservedKeys]);
       if (reservation !== undefined) await reservation.ready;
+      const startMs = clock.monotonicMs();
       const plan = await this.#plan(target.engine);
       // A place that goes on waiting may still have created its consumer.
       if (plan.calls.length + plan.writtenKeys.length === 0) return true;
+      // An element that is popped for a dead gateway is lost. The next attempt skips that gateway's places.
+      const checks = plan.calls
+        .filter((call) => call instanceof Place)
+        .map((place) => place.mayBeServedAt(startMs));
+      if (checks.length > 0 && (await Promise.all(checks)).includes(false)) return false;
       // A place ends with its session, which may have happened while the round has waited.
       if (plan.calls.some(({ isAnswered }) => isAnswered)) return false;
       const undeclared = plan.writtenKeys.filter((key) => !this.#turnKeys.has(key));

@@ -1,7 +1,7 @@
 /** `POST /redis` lets the primary evaluate a gateway's transactions. protocol/redis-document.ts has its messages. */
 import { ShiplogError } from '../../base/errors.ts';
 import type { PollWrite } from '../../data/write-api.ts';
-import type { LinePoll } from '../../protocol/line-document.ts';
+import { type LinePoll, emptyPoll } from '../../protocol/line-document.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
 import { RECORD_HEADER, REDIS_BODY_BYTES_MAX } from '../../protocol/redis-document.ts';
 import { UsualAnswer, writtenKind } from '../answer/data-answer.ts';
@@ -32,6 +32,9 @@ function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
   // A body that has arrived with its head has passed no bound yet.
   if (body!.end - body!.start > BOUNDS.bytesMax) throw BOUNDS.tooLarge(`${body!.end - body!.start} bytes`);
   const { line, ...document } = redisRequestIn(body!);
+  if (line !== undefined) {
+    call.cancellation = () => Buffer.from(JSON.stringify({ ...document, line: emptyPoll(line.session) }));
+  }
   const terms = {
     grant,
     durability: head.writing.durability,

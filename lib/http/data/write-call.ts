@@ -41,12 +41,20 @@ export type ParsedWrite = PlainSet | (() => WriteRequest);
 /** A batch that is slow to parse is slow to execute too. It pauses in between, so that other requests get their answers. */
 const SLOW_PARSE_MS = 40;
 const PAUSE_MS = 10;
+/** Nobody waits for a cancellation. If it fails, the cancelled request times out on the primary. */
+const IGNORE_OUTCOME: ForwardListener = { onPut: () => {}, onAnswer: () => {}, onFailed: () => {} };
 
 export class WriteCall implements PlainSetListener, ForwardListener {
   readonly request: DataRequest;
   /** The parser sets this if the request holds a value that is not UTF-8. */
   hasBinaryValue = false;
+  /**
+   * The parser sets this for a long poll. It returns the body of a request that cancels the poll. A forwarding replica
+   * sends that request if its client disconnects, because the primary can't see the client's connection.
+   */
+  cancellation: (() => Uint8Array) | undefined;
   readonly #calls: CallContext;
+  #stopWatchingClient: (() => void) | undefined;
   #parsed!: ParsedWrite;
 
   constructor(request: DataRequest, calls: CallContext) {
@@ -108,6 +116,12 @@ export class WriteCall implements PlainSetListener, ForwardListener {
     else if (route.kind === 'forward') {
       request.forwardedMs = this.#calls.clock.monotonicMs();
       const write = forwardedWriteOf(request, body);
+      const { cancellation } = this;
+      if (cancellation !== undefined) {
+        this.#stopWatchingClient = request.requester.onGone(() =>
+          node.routing.forward(route.primaryUrl, { ...write, body: cancellation() }, IGNORE_OUTCOME),
+        );
+      }
       node.routing.forward(
         route.primaryUrl,
         this.hasBinaryValue ? { ...write, hasBinaryValue: true } : write,
@@ -146,10 +160,12 @@ export class WriteCall implements PlainSetListener, ForwardListener {
   }
 
   respond(answer: DataAnswer): void {
+    this.#stopWatchingClient?.();
     this.#calls.respond(this.request, answer);
   }
 
   onFailed(error: unknown): void {
+    this.#stopWatchingClient?.();
     this.#calls.fail(this.request, error);
   }
 

@@ -16,6 +16,7 @@ import {
   POLL_PLACES_MAX,
   type PlaceDocument,
   type PlaceOutcome,
+  emptyPoll,
 } from '../../protocol/line-document.ts';
 import type { RedisRequest } from '../../protocol/redis-document.ts';
 import type { GroupParts } from '../transactions/group-parts.ts';
@@ -276,9 +277,4 @@ export class Places {
     );
     for (const place of this.#places.values()) this.#end(place, 'declined');
   }
-}
-
-/** This poll ends the session that it names, and gets a new one. */
-function emptyPoll(session: string): LinePoll {
-  return { session, number: 0, places: [], withdrawals: [] };
 }

@@ -2,12 +2,13 @@
 // The primary's first call would otherwise load this module from the disk, for which a fake clock does not wait.
 // oxlint-disable-next-line import/no-unassigned-import
 import '../../../lib/data/redis/redis-calls.ts';
-import type { RedisResult, RedisWrite, Writes } from '../../../lib/data/write-api.ts';
+import type { PollWrite, RedisResult, RedisWrite, Writes } from '../../../lib/data/write-api.ts';
 import { Grant } from '../../../lib/http/access/grant.ts';
 import { EVALUATOR_VERSION, type RedisRequest } from '../../../lib/protocol/redis-document.ts';
 
 export type CallTerms = Partial<Pick<RedisWrite, 'grant' | 'durability' | 'needsRecord' | 'request'>> & {
   readonly document?: Partial<RedisRequest>;
+  readonly poll?: PollWrite;
 };
 
 let requestCount = 0;

@@ -19,7 +19,7 @@ export interface PollParts {
   readonly commits: Pick<RoundCommits, 'target' | 'decline'>;
   readonly isOpenFor: (write: RedisWrite) => boolean;
   /** @throws Declined. */
-  readonly placeOf: (write: PlaceWrite, sinceMs: number) => Place;
+  readonly placeOf: (write: PlaceWrite, session: LineSession) => Place;
 }
 
 /** A session or a place takes about this much memory on top of its request. */
@@ -52,6 +52,7 @@ export class LinePolls {
     for (const place of session.places.values()) {
       if (!isOpen) this.#parts.lines.withdraw(place, 'closed');
       else if (place.write.grant !== write.grant) this.#parts.lines.withdraw(place, 'withdrawn');
+      this.#parts.lines.resume(place);
     }
     for (const each of poll.places) this.#present(each, session, isOpen, engine);
     for (const id of poll.withdrawals) {
@@ -61,7 +62,7 @@ export class LinePolls {
     session.noteCrowds(poll.crowds);
     const { clock } = this.#parts;
     const startMs = clock.monotonicMs();
-    const outcomes = await session.nextOutcomes(poll.caller);
+    const outcomes = await session.nextOutcomes(poll);
     const answer = session.isEnded ? answerOf('', [], engine) : answerOf(poll.session, outcomes, engine);
     return { ...answer, heldMs: clock.monotonicMs() - startMs };
   }
@@ -106,11 +107,11 @@ export class LinePolls {
 
   #present(placeWrite: PlaceWrite, session: LineSession, isOpen: boolean, engine: Engine): void {
     const { lines, commits, placeOf } = this.#parts;
-    const { id, write, waitedMs } = placeWrite;
+    const { id, write } = placeWrite;
     if (session.places.has(id)) return;
     let call: RedisCall;
     try {
-      const place = (call = placeOf(placeWrite, session.sinceMsOf(waitedMs)));
+      const place = (call = placeOf(placeWrite, session));
       const bytes = ENTRY_BYTES + 2 * place.bytes;
       const refusal = isOpen ? (this.#hasRoom(write.grant) ? undefined : 'too-large') : 'closed';
       this.#count(write.grant, bytes);

@@ -56,6 +56,13 @@ export class Lines {
     this.#endIfWithdrawn(place);
   }
 
+  /** Lets a suspended place look for the elements that it has missed. */
+  resume(place: Place): void {
+    if (!place.isSuspended) return;
+    place.isSuspended = false;
+    this.#makeDue(place);
+  }
+
   /** Makes the places of each key that these batches change look again, whoever has written it. */
   noteCommit(batches: readonly Batch[]): void {
     if (this.#lines.size === 0) return;
@@ -113,7 +120,7 @@ export class Lines {
       place.queueKeys.every((key) => keys.has(key));
     for (const key of keys) {
       for (const place of this.#lines.get(key) ?? []) {
-        if (due.includes(place)) continue;
+        if (place.isSuspended || due.includes(place)) continue;
         if (!companions.has(place) && !mayJoin(place)) break;
         companions.set(place, (companions.get(place) ?? new Set()).add(key));
       }
@@ -134,14 +141,14 @@ export class Lines {
   }
 
   #makeDue(place: Place): void {
-    if (place.isDue || place.isAnswered) return;
+    if (place.isDue || place.isSuspended || place.isAnswered) return;
     place.isDue = true;
     this.#rounds.addFirst(place);
   }
 
   #endIfWithdrawn(place: Place): void {
-    const { ending, isDue, isInRound, mayHaveRecord } = place;
-    if (ending === undefined || isDue || isInRound || mayHaveRecord) return;
+    const { ending, isDue, isInRound, isSuspended, mayHaveRecord } = place;
+    if (ending === undefined || isDue || isInRound || isSuspended || mayHaveRecord) return;
     const text = JSON.stringify(ending === 'withdrawn' ? null : { declined: ending });
     place.resolve({ text, isRecorded: false, lsn: undefined });
   }
