@@ -712,8 +712,8 @@ export const MUTANTS: readonly Mutant[] = [
       },
       {
         file: 'storage/committer.ts',
-        from: '      table.show(batches);',
-        to: '      table.show(batches); await wal.durably;',
+        from: '      table.show(batches, indexed);',
+        to: '      table.show(batches, indexed); await this.#options.wal.durably;',
       },
     ],
     caughtAt: 6,
@@ -848,13 +848,13 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'storage/committer.ts',
-        from: '      table.show(batches);',
-        to: '      await table.show(batches);',
+        from: '      table.show(batches, indexed);',
+        to: '      await table.show(batches, indexed);',
       },
       {
         file: 'storage/table/visible-table.ts',
-        from: '  show(batches: readonly Batch[]): void {',
-        to: '  async show(batches: readonly Batch[]): Promise<void> {',
+        from: '  show(batches: readonly Batch[], indexed?: readonly IndexedFrame[]): void {',
+        to: '  async show(batches: readonly Batch[], indexed?: readonly IndexedFrame[]): Promise<void> {',
       },
       {
         file: 'storage/table/visible-table.ts',
