@@ -299,42 +299,29 @@ tests:
           - exp_labels: { job: redis-gateway, instance: a, severity: critical }
             exp_annotations: { summary: 'A full collection refuses writes. The log of the gateway a names it.' }
 
-  - name: a queue that grows while nothing is taken, beside a slow one, a schedule and a log of events
+  - name: a stuck queue and a stuck group, beside slow ones and a cluster with a higher threshold
     interval: 1m
     input_series:
-      - { series: 'shiplog_job_queue_length{job="shiplog", instance="a", queue="stuck", type="list"}', values: 0+5x20 }
-      - { series: 'shiplog_job_queue_entered_total{job="shiplog", instance="a", queue="stuck", type="list"}', values: 3+6x20 }
-      - { series: 'shiplog_job_queue_left_total{job="shiplog", instance="a", queue="stuck", type="list"}', values: 0x20 }
-      - { series: 'shiplog_job_queue_popped_total{job="shiplog", instance="a", queue="stuck", type="list"}', values: 0x20 }
-      - { series: 'shiplog_job_queue_length{job="shiplog", instance="a", queue="slow", type="list"}', values: 0+5x20 }
-      - { series: 'shiplog_job_queue_entered_total{job="shiplog", instance="a", queue="slow", type="list"}', values: 3+6x20 }
-      - { series: 'shiplog_job_queue_left_total{job="shiplog", instance="a", queue="slow", type="list"}', values: 0+1x20 }
-      - { series: 'shiplog_job_queue_popped_total{job="shiplog", instance="a", queue="slow", type="list"}', values: 0+1x20 }
-      - { series: 'shiplog_job_queue_length{job="shiplog", instance="a", queue="priorities", type="zset"}', values: 0+5x20 }
-      - { series: 'shiplog_job_queue_entered_total{job="shiplog", instance="a", queue="priorities", type="zset"}', values: 3+6x20 }
-      - { series: 'shiplog_job_queue_left_total{job="shiplog", instance="a", queue="priorities", type="zset"}', values: 3x20 }
-      - { series: 'shiplog_job_queue_popped_total{job="shiplog", instance="a", queue="priorities", type="zset"}', values: 3x20 }
-      - { series: 'shiplog_job_queue_length{job="shiplog", instance="a", queue="schedule", type="zset"}', values: 0+5x20 }
-      - { series: 'shiplog_job_queue_entered_total{job="shiplog", instance="a", queue="schedule", type="zset"}', values: 3+6x20 }
-      - { series: 'shiplog_job_queue_left_total{job="shiplog", instance="a", queue="schedule", type="zset"}', values: 3x20 }
-      - { series: 'shiplog_job_queue_popped_total{job="shiplog", instance="a", queue="schedule", type="zset"}', values: 0x20 }
-      - { series: 'shiplog_job_queue_length{job="shiplog", instance="a", queue="events", type="stream"}', values: 0+5x20 }
-      - { series: 'shiplog_job_queue_entered_total{job="shiplog", instance="a", queue="events", type="stream"}', values: 3+6x20 }
-      - { series: 'shiplog_job_queue_left_total{job="shiplog", instance="a", queue="events", type="stream"}', values: 0x20 }
-      - { series: 'shiplog_job_queue_popped_total{job="shiplog", instance="a", queue="events", type="stream"}', values: 0x20 }
-      - { series: 'shiplog_job_queue_group_lag{job="shiplog", instance="a", queue="events", group="gone"}', values: 0+5x20 }
-      - { series: 'shiplog_job_queue_group_lag{job="shiplog", instance="a", queue="events", group="busy"}', values: 0 9 1 9 2 9 3 9 4 9 5 9 6 9 7 9 }
+      - { series: 'shiplog_job_queue_stuck_after_seconds{job="shiplog", instance="a"}', values: 300x9 }
+      - { series: 'shiplog_job_queue_stuck_after_seconds{job="shiplog", instance="b"}', values: 3600x9 }
+      - { series: 'shiplog_job_queue_stalled_seconds{job="shiplog", instance="b", queue="stuck", type="list"}', values: 1+60x9 }
+      - { series: 'shiplog_job_queue_stalled_seconds{job="shiplog", instance="a", queue="stuck", type="list"}', values: 1+60x9 }
+      - { series: 'shiplog_job_queue_stalled_seconds{job="shiplog", instance="a", queue="slow", type="list"}', values: 1+60x4 1+60x4 }
+      - { series: 'shiplog_job_queue_stalled_seconds{job="shiplog", instance="a", queue="priorities", type="zset"}', values: 1+60x9 }
+      - { series: 'shiplog_job_queue_stalled_seconds{job="shiplog", instance="a", queue="events", type="stream"}', values: 1+60x9 }
+      - { series: 'shiplog_job_queue_group_stalled_seconds{job="shiplog", instance="a", queue="events", group="gone"}', values: 1+60x9 }
+      - { series: 'shiplog_job_queue_group_stalled_seconds{job="shiplog", instance="a", queue="events", group="busy"}', values: 2x9 }
     alert_rule_test:
-      - { alertname: ShiplogQueueStuck, eval_time: 9m }
+      - { alertname: ShiplogQueueStuck, eval_time: 5m }
       - alertname: ShiplogQueueStuck
-        eval_time: 12m
+        eval_time: 7m
         exp_alerts:
           - exp_labels: { job: shiplog, instance: a, queue: stuck, type: list, severity: warning }
-            exp_annotations: { summary: 'The queue stuck grows, and no worker takes from it. Run shiplog status.' }
+            exp_annotations: { summary: 'Jobs wait in the queue stuck, and no worker takes them. Run shiplog status.' }
           - exp_labels: { job: shiplog, instance: a, queue: priorities, type: zset, severity: warning }
-            exp_annotations: { summary: 'The queue priorities grows, and no worker takes from it. Run shiplog status.' }
+            exp_annotations: { summary: 'Jobs wait in the queue priorities, and no worker takes them. Run shiplog status.' }
       - alertname: ShiplogGroupStuck
-        eval_time: 12m
+        eval_time: 7m
         exp_alerts:
           - exp_labels: { job: shiplog, instance: a, queue: events, group: gone, severity: warning }
-            exp_annotations: { summary: 'The group gone of the stream events only falls behind. Run shiplog status.' }
+            exp_annotations: { summary: 'No consumer reads for the group gone of the stream events. Run shiplog status.' }

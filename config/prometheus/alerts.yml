@@ -188,26 +188,24 @@ groups:
         annotations:
           summary: 'No node serves the {{ $labels.kind }} of the gateway {{ $labels.instance }}. Read its log.'
 
-      # A schedule or an index also grows like this, so a sorted set counts only if workers have popped from it that day.
+      # The nodes' options queueKeys and queueStuckMs say which keys are queues, and when they are stuck.
       - alert: ShiplogQueueStuck
         expr: |
-          shiplog_job_queue_length{type!="stream"} > shiplog_job_queue_length offset 5m
-          and increase(shiplog_job_queue_entered_total[5m]) > 0
-          and increase(shiplog_job_queue_left_total[5m]) == 0
-          and (shiplog_job_queue_length{type="list"} or max_over_time(shiplog_job_queue_popped_total[1d]) > 0)
-        for: 5m
+          shiplog_job_queue_stalled_seconds{type!="stream"}
+          > ignoring (queue, type) group_left shiplog_job_queue_stuck_after_seconds
+        for: 1m
         labels: { severity: warning }
         annotations:
-          summary: 'The queue {{ $labels.queue }} grows, and no worker takes from it. Run shiplog status.'
+          summary: 'Jobs wait in the queue {{ $labels.queue }}, and no worker takes them. Run shiplog status.'
 
       - alert: ShiplogGroupStuck
         expr: |
-          shiplog_job_queue_group_lag > shiplog_job_queue_group_lag offset 5m
-          and resets(shiplog_job_queue_group_lag[5m]) == 0
-        for: 5m
+          shiplog_job_queue_group_stalled_seconds
+          > ignoring (queue, group) group_left shiplog_job_queue_stuck_after_seconds
+        for: 1m
         labels: { severity: warning }
         annotations:
-          summary: 'The group {{ $labels.group }} of the stream {{ $labels.queue }} only falls behind. Run shiplog status.'
+          summary: 'No consumer reads for the group {{ $labels.group }} of the stream {{ $labels.queue }}. Run shiplog status.'
 
       - alert: ShiplogGatewayCollectionLarge
         expr: increase(shiplog_gateway_large_collection_writes_total[1h]) > 0

@@ -1,7 +1,9 @@
+import { readableDuration } from '../base/readable-units.ts';
 import { queryOf } from '../client/calls/calls.ts';
 import {
   type Queue,
   type QueuesDocument,
+  type Stall,
   backlogOf,
   byUrgency,
   isStuck,
@@ -82,7 +84,9 @@ export class QueuesView {
     else {
       shown.sort(
         (one, other) =>
-          Number(isGrowing(other)) - Number(isGrowing(one)) || byUrgency(one.queue, other.queue),
+          Number(isStuck(other.queue)) - Number(isStuck(one.queue)) ||
+          Number(isGrowing(other)) - Number(isGrowing(one)) ||
+          byUrgency(one.queue, other.queue),
       );
     }
     this.#shown = new Map(shown.map((each) => [each.queue.key, each]));
@@ -119,35 +123,27 @@ function remarkOn(answers: readonly QueuesDocument[]): string {
   if (answers.some(({ isSearching }) => isSearching)) return 'The node is looking for more.';
   const isOnReplica = answers.some(({ queues }) => queues.some(({ traffic }) => traffic === undefined));
   return isOnReplica
-    ? "The primary's console also shows what enters and leaves, and how many workers wait."
+    ? "The primary's console also shows which queues are stuck, what enters and leaves, and how many workers wait."
     : '';
 }
 
-/** Only the primary can tell a sorted set of waiting jobs from one of finished jobs. */
 function hasBacklog(queue: Queue): boolean {
-  return backlogOf(queue) !== undefined && (queue.type !== 'zset' || queue.traffic !== undefined);
+  return backlogOf(queue) !== undefined;
 }
 
 function isGrowing({ queue, trend }: ShownQueue): boolean {
   return hasBacklog(queue) && trend?.direction === 'growing';
 }
 
-function paint(shown: ShownQueue): void {
-  const { queue, row, samples, trend } = shown;
+function paint({ queue, row, samples, trend }: ShownQueue): void {
   const { length, groups = [], traffic } = queue;
   const isOnlyLog = queue.type === 'stream' && groups.length === 0;
-  const isStanding = isGrowing(shown) && isStuck(queue);
   row.className = hasBacklog(queue) ? (trend?.direction ?? '') : 'record';
-  row.classList.toggle('stuck', isStanding);
-  row.querySelector('small')!.textContent = groups
-    .map(
-      ({ name, lag, pendingCount }) =>
-        `${visible(name)}: lag ${digits(lag)}, ${digits(pendingCount)} pending`,
-    )
-    .join('\n');
+  row.classList.toggle('stuck', isStuck(queue));
+  row.querySelector('small')!.textContent = detailsOf(queue).join('\n');
   say(row.cells[1]!, digits(length));
   row.querySelector('polyline')!.setAttribute('points', pointsOf(samples));
-  say(row.cells[3]!, isStanding ? 'stuck' : describe(trend));
+  say(row.cells[3]!, isStuck(queue) ? 'stuck' : describe(trend));
   const figures = [
     traffic?.lastMinute.entered,
     isOnlyLog ? undefined : traffic?.lastMinute.left,
@@ -156,6 +152,21 @@ function paint(shown: ShownQueue): void {
   for (const [index, figure] of figures.entries()) {
     say(row.cells[4 + index]!, figure === undefined ? '–' : digits(figure));
   }
+}
+
+function detailsOf({ groups, stall }: Queue): readonly string[] {
+  if (groups === undefined) return describeStall(stall);
+  return groups.map((group) =>
+    [
+      `${visible(group.name)}: lag ${digits(group.lag)}`,
+      `${digits(group.pendingCount)} pending`,
+      ...describeStall(group.stall),
+    ].join(', '),
+  );
+}
+
+function describeStall(stall: Stall | undefined): readonly string[] {
+  return stall?.isStuck === true ? [`no job taken for ${readableDuration(stall.durationMs)}`] : [];
 }
 
 /** Fits the samples into a square with sides of 1. */

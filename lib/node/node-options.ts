@@ -59,6 +59,10 @@ export interface LiveNodeOptions {
   readonly runsRedisCommands?: boolean;
   /** If true, the metrics name job queues even to a monitor's token. Default: false. */
   readonly showsQueueNames?: boolean;
+  /** Patterns of the Redis keys that are job queues, besides those of the common libraries. Default: none. */
+  readonly queueKeys?: readonly string[];
+  /** A job queue that has stalled for longer than this is stuck. Default: five minutes. */
+  readonly queueStuckMs?: number;
   /** The quotas of the access tokens. Default: none. */
   readonly quotas?: readonly Quota[];
   /** The prefixes under which the primary evicts keys. Default: none. */

@@ -64,7 +64,7 @@ export interface NodeReportOptions {
   readonly failover: Pick<Failover, 'failureReason'>;
   readonly arbitration: Pick<Arbitration, 'status'> | undefined;
   readonly snapshots: Pick<SnapshotService, 'tasks'>;
-  readonly queues: Pick<QueueService, 'measureSites'>;
+  readonly queues: Pick<QueueService, 'measureSites' | 'stuckAfterMs'>;
   /** Returns the parts that contribute checks. A part that this node lacks at the moment is undefined. */
   readonly checkSources: () => readonly (CheckSource | undefined)[];
 }
@@ -73,7 +73,7 @@ export class NodeReport {
   readonly #options: NodeReportOptions;
   readonly #startedMs: number;
   readonly #census: KeyCensus;
-  readonly #queueReadings = new QueueReadings();
+  readonly #queueReadings: QueueReadings;
   /** The free disk space as last reported by the file system, or null if it is unknown. */
   #freeBytes: number | null = null;
 
@@ -82,6 +82,7 @@ export class NodeReport {
     this.#options = options;
     this.#startedMs = environment.clock.monotonicMs();
     this.#census = new KeyCensus(environment.clock);
+    this.#queueReadings = new QueueReadings(environment.clock);
     metrics.readGaugesFrom(() => this.#gauges());
   }
 
@@ -329,7 +330,8 @@ export class NodeReport {
     ]);
     const queues = await Promise.race([this.#queues(), sleep(environment.clock, QUEUES_WAIT_MS)]);
     const showsNames = mayReadKeys || this.#options.live().showsQueueNames === true;
-    const readings = this.#queueReadings.of(queues ?? [], showsNames);
+    const { stuckAfterMs } = this.#options.queues;
+    const readings = this.#queueReadings.of(queues ?? [], { showsNames, stuckAfterMs });
     return { contentType: metrics.contentType, text: await metrics.text(readings) };
   }
 

@@ -46,3 +46,23 @@ export function groupLinesIn(stored: string): number | undefined {
   const [, count] = /,"groupLines":(\d+)/.exec(stored.slice(stored.lastIndexOf('\n]'))) ?? [];
   return count === undefined ? undefined : Number(count);
 }
+
+/**
+ * Finds the consumer groups that have not delivered a stream's last entry. A damaged stream has none.
+ * @returns the JSON of each group's name, and the id that the group has delivered last.
+ */
+export function groupsBehindIn(stored: string): readonly (readonly [name: string, lastId: string])[] {
+  const start = stored.indexOf('"groupLines":', stored.lastIndexOf('\n]'));
+  if (start === -1) return [];
+  try {
+    const { topId, groups } = JSON.parse(`{${stored.slice(start)}`) as {
+      topId: string;
+      groups: [unknown, string][];
+    };
+    return groups
+      .filter(([, lastId]) => lastId !== topId)
+      .map(([name, lastId]) => [JSON.stringify(name), lastId]);
+  } catch {
+    return [];
+  }
+}

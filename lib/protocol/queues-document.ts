@@ -26,8 +26,17 @@ export interface QueueTraffic {
   readonly isFilledByWorkers: boolean;
 }
 
+/** For how long a queue has had waiting jobs while none was taken. */
+export interface Stall {
+  readonly durationMs: number;
+  /** True if the duration exceeds the primary's option `queueStuckMs`. */
+  readonly isStuck: boolean;
+}
+
 export interface QueueGroup {
   readonly name: string;
+  readonly label?: string;
+  readonly stall?: Stall;
   readonly lag: number;
   readonly pendingCount: number;
 }
@@ -35,50 +44,60 @@ export interface QueueGroup {
 export interface Queue {
   readonly key: string;
   readonly type: QueueType;
+  /** False for a key that is only long or busy. Release 0.34 sends neither this, nor labels or stalls. */
+  readonly isQueue?: boolean;
+  /** This replaces the name in the metrics for a token that may see no keys. */
+  readonly label?: string;
+  /** Only a primary knows this, and only of a job queue. A stream has the longest stall of its groups. */
+  readonly stall?: Stall;
   /** This is 0 for a queue that was in use lately, and is empty or gone now. */
   readonly length: number;
-  /** A stream has its first consumer groups here. */
+  /** A stream has its consumer groups here, or those that have stalled longest. */
   readonly groups?: readonly QueueGroup[];
   /** Only a primary knows this. */
   readonly traffic?: QueueTraffic;
 }
 
 export interface QueuesDocument {
-  /** The longest and the busiest lists, sorted sets and streams that have no deadline, in the order of `byUrgency`. */
+  /** The job queues, and the longest and busiest other keys of their types, in the order of `byUrgency`. */
   readonly queues: readonly Queue[];
   /** While this is true, a queue that no client writes may be missing. */
   readonly isSearching: boolean;
 }
 
+/** The default of the option `queueStuckMs`. */
+export const STUCK_AFTER_MS = 300_000;
 /** A worker that polls may need this long to notice a job. */
 const UNSERVED_MS_MIN = 5_000;
 
-/** Returns how many members wait for a worker, or undefined if the key only keeps events or results. */
-export function backlogOf({ type, length, groups = [], traffic }: Queue): number | undefined {
+/** Returns how many jobs wait for a worker, or undefined if the key is no job queue. */
+export function backlogOf({ type, length, groups = [], traffic, isQueue }: Queue): number | undefined {
+  if (isQueue === false) return undefined;
   if (type === 'stream') return groups.length === 0 ? undefined : Math.max(...groups.map(({ lag }) => lag));
-  return traffic?.isFilledByWorkers === true ? undefined : length;
+  return isQueue === undefined && traffic?.isFilledByWorkers === true ? undefined : length;
 }
 
-/**
- * Returns true if members have entered in the last minute, and none has left. A sorted set counts only if workers
- * have popped from it, because a schedule or an index also grows like that.
- */
 export function isStuck(queue: Queue): boolean {
-  const { type, traffic } = queue;
-  if (traffic === undefined || !backlogOf(queue) || (type === 'zset' && traffic.total.popped === 0)) {
-    return false;
-  }
-  const { lastMinute, unservedMs } = traffic;
-  // The primary counts the pops that a gateway runs itself only at the next push. A short queue shows them earlier.
-  const hasLostMembers = lastMinute.left > 0 || backlogOf(queue)! < lastMinute.entered;
-  return lastMinute.entered > 0 && !hasLostMembers && unservedMs >= UNSERVED_MS_MIN;
+  return queue.isQueue === undefined ? onlyGrows(queue) : queue.stall?.isStuck === true;
 }
 
-/** Puts stuck queues first, and then the longest backlogs. Keys without a backlog come last. */
+/** Puts stuck queues first, and then the longest backlogs. Unused queues follow, and keys that are no queues come last. */
 export function byUrgency(one: Queue, other: Queue): number {
   return (
     Number(isStuck(other)) - Number(isStuck(one)) ||
     (backlogOf(other) ?? -1) - (backlogOf(one) ?? -1) ||
+    other.length - one.length ||
+    Math.sign(other.traffic?.total.entered ?? 0) - Math.sign(one.traffic?.total.entered ?? 0) ||
     (one.key < other.key ? -1 : 1)
   );
+}
+
+/** A primary of release 0.34 measures no stalls, so its traffic of the last minute has to do. */
+function onlyGrows(queue: Queue): boolean {
+  const { type, traffic } = queue;
+  if (traffic === undefined || (type === 'zset' && traffic.total.popped === 0)) return false;
+  const { lastMinute, unservedMs } = traffic;
+  // The primary counts the pops that a gateway runs itself only at the next push. A short queue shows them earlier.
+  const hasLostMembers = lastMinute.left > 0 || (backlogOf(queue) ?? 0) < lastMinute.entered;
+  return lastMinute.entered > 0 && !hasLostMembers && unservedMs >= UNSERVED_MS_MIN;
 }

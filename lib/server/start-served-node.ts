@@ -224,5 +224,7 @@ function liveOptions(config: Config): LiveNodeOptions {
     bounds,
     runsRedisCommands: config.runRedisCommands,
     showsQueueNames: config.showQueueNames,
+    queueKeys: config.queueKeys,
+    queueStuckMs: config.queueStuckMs,
   };
 }

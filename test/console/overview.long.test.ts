@@ -31,7 +31,11 @@ describe("the console's overview of Redis data", () => {
     const file = join(cluster.directory, 'tokens');
     const tokens = [`admin ${OPS}`, `replication ${'n'.repeat(32)}`, `client-write prefix=blog/ ${BLOG}`];
     await writeFile(file, tokens.join('\n'), { mode: 0o600 });
-    node = await cluster.start('primary', { 'token-file': file });
+    node = await cluster.start('primary', {
+      'token-file': file,
+      'queue-keys': 'work:*',
+      'queue-stuck-ms': '1s',
+    });
     gateways = await Promise.all([
       startLocalGateway([node], { name: `web ${MARKUP}`, access: { token: OPS }, leafBytes: 256 }),
       startLocalGateway([node], {
@@ -135,7 +139,7 @@ describe("the console's overview of Redis data", () => {
     await sees('as in redis/0/user:7');
   });
 
-  it('puts a growing queue first, and shows the gateways with their hits', async () => {
+  it('puts a stuck queue first, and shows the gateways with their hits', async () => {
     using blog = new Wire(gateways[1]!.port);
     await blog.call('mget', 'user:70', 'a', 'b', 'c');
     await visit(OPS, '');

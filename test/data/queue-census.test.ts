@@ -70,6 +70,28 @@ describe('the census of queues', () => {
     expect(await lengths('b/')).to.deep.equal(['b/short 1']);
   });
 
+  it('knows at the first question for how long a short queue has stalled behind longer lists', async () => {
+    await write(...Array.from({ length: 50 }, (_, user) => put(`a/0/seen:${user}`, valueOf('list', 9))));
+    await write(put('a/0/queue:mail', valueOf('list', 1)));
+    primary.node.queues.noteSite('a/');
+    await cluster.clock.advance(7_000);
+    const { queues, isSearching } = await cluster.clock.until(primary.node.queues.measureSites(500));
+    expect([isSearching, queues[0]!.key, queues[0]!.stall!.isStuck]).to.deep.equal([
+      false,
+      'a/0/queue:mail',
+      false,
+    ]);
+    expect(queues[0]!.stall!.durationMs).to.be.within(7_000, 7_500);
+  });
+
+  it('lets a damaged stream commit while it times the stalls', async () => {
+    primary.node.queues.noteSite('a/');
+    for (const rest of ['', ',"groups":7}', ',"groups":[null]}']) {
+      await write(put('a/0/orders', `${headOf('stream')}[\n1\n],"groupLines":0${rest}`));
+    }
+    expect(await lengths('a/')).to.deep.equal(['a/0/orders 1']);
+  });
+
   it('ends its work ten minutes after the last question, and then starts over (slow)', async () => {
     await lengths('a/');
     await cluster.clock.advance(600_000);

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { isStuck } from '../../lib/protocol/queues-document.ts';
 
-describe('isStuck', () => {
+describe('isStuck, for a primary of release 0.34', () => {
   it('passes a queue that has lost jobs to pops which the primary has not counted', () => {
     const traffic = {
       total: { entered: 5, left: 0, popped: 0 },

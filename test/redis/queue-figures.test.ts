@@ -24,7 +24,11 @@ describe('the figures of job queues', () => {
     const { directory } = cluster;
     writeFileSync(`${directory}/tokens`, SCOPES.map((scope) => `${scope} ${secretOf(scope)}\n`).join(''));
     for (const scope of SCOPES) writeFileSync(`${directory}/${scope}`, secretOf(scope));
-    [primary, replica] = await cluster.startPair({ 'token-file': `${directory}/tokens` });
+    [primary, replica] = await cluster.startPair({
+      'token-file': `${directory}/tokens`,
+      'queue-keys': 'stuck,late',
+      'queue-stuck-ms': '5s',
+    });
     primary.accessToken = replica.accessToken = secretOf('admin');
     gateway = await spawnGateway([primary, replica], '--token-file', `${directory}/admin`);
     [sender, worker] = [new Wire(gateway.port), new Wire(gateway.port)];
@@ -146,7 +150,7 @@ describe('the figures of job queues', () => {
     await sender.call('xgroup', 'create', 'mail', 'senders', '$', 'mkstream');
     for (const to of ['ann', 'bob', 'cy']) await sender.call('xadd', 'mail', '*', 'to', to);
     await worker.call('xreadgroup', 'group', 'senders', 'one', 'count', '1', 'streams', 'mail', '>');
-    const groups = [{ name: 'senders', lag: 2, pendingCount: 1 }];
+    const groups = [{ name: 'senders', label: '#3414866791', lag: 2, pendingCount: 1 }];
     expect((await queueOf('mail'))!.traffic!.lastMinute).to.deep.equal({ entered: 3, left: 1 });
     await cluster.inStep();
     await eventually(async () => (await queueOf('mail', replica)) !== undefined);
@@ -154,6 +158,8 @@ describe('the figures of job queues', () => {
       key: 'redis/0/mail',
       type: 'stream',
       length: 3,
+      isQueue: true,
+      label: (await queueOf('mail'))!.label,
       groups,
     });
     expect(await metricsFor('admin')).to.include(
@@ -165,7 +171,7 @@ describe('the figures of job queues', () => {
     await eventually(async () => isStuck((await queueOf('stuck'))!));
     const { stdout, stderr } = await status('admin');
     expect(stdout.trimEnd().split('\n')).to.have.length(3);
-    expect(stderr).to.include('redis/0/stuck\t3\t3\t0\t0\t-').and.include('the queue redis/0/stuck grows');
+    expect(stderr).to.include('redis/0/stuck\t3\t3\t0\t0\t-').and.include('the queue redis/0/stuck has jobs');
     expect((await status('admin', '--queues')).stdout).to.match(/^queue\tlength.*\nredis\/0\/stuck\t3/);
     expect((await status('monitor')).stderr).not.to.include('redis/');
   });

@@ -47,6 +47,7 @@ const PLACEHOLDERS: Partial<Record<OptionName, string>> = {
   archiveRetention: 'duration',
   restore: 'json',
   allowedHosts: 'host,host',
+  queueKeys: 'pattern,pattern',
   replicaWrites: 'what',
   evict: 'prefix=size',
   runRedisCommands: 'true|false',

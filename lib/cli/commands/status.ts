@@ -2,13 +2,20 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
 import { takesWrites } from '../../client/admin/find-primary.ts';
 import { ShiplogClient } from '../../client/admin/shiplog-client.ts';
+import { sleep } from '../../env/time/clock.ts';
 import type { CommandContext } from '../command-context.ts';
 import { URLS_ARGUMENT, urlsIn, withNodeOptions } from '../arguments/common-options.ts';
 import { defaultUrl, nodeTransport } from '../connection/node-client.ts';
 import { reasonToWithholdToken } from '../connection/withheld-token.ts';
 import { CHECKS_HEADING, checkRow } from '../status/check-remarks.ts';
 import { ClusterChecks } from '../status/cluster-checks.ts';
-import { QUEUE_HEADING, queueRow, remarksOnQueues } from '../status/queue-table.ts';
+import {
+  QUEUE_HEADING,
+  SEARCH_HINT,
+  queueRow,
+  remarksOnQueues,
+  verdictOnQueues,
+} from '../status/queue-table.ts';
 import { SlowNodes } from '../status/slow-nodes.ts';
 import { StatusReport } from '../status/status-report.ts';
 import {
@@ -33,6 +40,9 @@ const WATCH_INTERVAL_MS = 1_000;
  * silent node would otherwise freeze it.
  */
 const WATCH_TIMEOUT_MS = 2_000;
+/** While the primary looks for idle queues, `--check --queues` asks again up to this many times. */
+const SEARCH_RETRIES_MAX = 40;
+const SEARCH_RETRY_MS = 1_000;
 
 export function addStatusCommand(program: Command, context: CommandContext): void {
   withNodeOptions(program.command('status'))
@@ -54,7 +64,10 @@ export function addStatusCommand(program: Command, context: CommandContext): voi
       ),
     )
     .addOption(
-      new Option('--queues', 'list only the job queues of the Redis gateways').conflicts(['watch', 'check']),
+      new Option(
+        '--queues',
+        'list only the job queues of the Redis gateways; with --check, also fail if one is stuck',
+      ).conflicts('watch'),
     )
     .addHelpText(
       'after',
@@ -69,6 +82,8 @@ Columns:
 Columns of job queues, which need a token that may read all keys:
   in/min, out/min  how many jobs have entered and left in the last minute
   workers          how many blocked commands wait for the queue
+  stalled          for how long jobs have waited while none was taken; "-" for a key that is no queue
+  label            the queue's name in the metrics and alerts of a monitor's token
 
 Examples:
   $ shiplog status
@@ -86,7 +101,9 @@ the slow node. With --watch, --json prints one line for each refresh: {"time", "
 Exit code 4: at least one node did not respond (not with --watch).
 Exit code 77: a node rejected the access token, or requires a client certificate (not with --watch).
 Exit code 1: with --check, a health check failed, or two nodes act as the primary.
-Exit code 9: with --check, a health check is pending, or a member's checks are unknown.`,
+             With --check --queues, also if a queue is stuck.
+Exit code 9: with --check, a health check is pending, or a member's checks are unknown.
+             With --check --queues, also if the queues are unknown.`,
     )
     .action(async (named: string[], { url, json, watch, check, queues }: StatusFlags) => {
       const urls = [...new Set(url === undefined ? named : [url, ...named])];
@@ -99,19 +116,22 @@ Exit code 9: with --check, a health check is pending, or a member's checks are u
           asJson,
         }).run();
       }
-      if (queues === true) return showQueues(context, urls, asJson);
+      if (queues === true && check !== true) return showQueues(context, urls, asJson);
       const report = new StatusReport(context);
       const nodes = new SlowNodes(context, (known, slowUrls) => {
         if (!asJson && check !== true) report.showKnown(known, slowUrls);
       });
-      const answers = await survey(context, urls, nodes, { asksForQueues: true });
+      const ask = (): Promise<readonly NodeAnswer[]> => survey(context, urls, nodes, { asksForQueues: true });
+      const answers = await (queues === true ? askUntilSearched(context, ask) : ask());
       const checks = new ClusterChecks(answers);
       if (check === true && !asJson) context.terminal.table(CHECKS_HEADING, checks.all.map(checkRow));
       if (asJson) context.terminal.json(answers);
       else report.show(answers, urls.length <= 1);
       if (answers.some(lacksAccess)) context.exitWith('noPermission');
       else if (answers.some(({ status }) => status === null)) context.exitWith('unreachable');
-      else if (check === true) exitByVerdict(context, checks);
+      else if (check === true) {
+        exitByVerdict(context, checks, queues === true ? verdictOnQueues(answers) : 'ok');
+      }
     });
 }
 
@@ -133,15 +153,33 @@ async function showQueues(context: CommandContext, urls: readonly string[], asJs
   if (asJson) context.terminal.json(queues);
   else context.terminal.table(QUEUE_HEADING, queues.map(queueRow));
   for (const remark of remarksOnQueues([{ ...primary, queues }])) context.terminal.warn(remark);
-  if (isSearching) {
-    context.terminal.note('The primary is still looking for idle queues. Ask again for those.');
+  if (isSearching) context.terminal.note(SEARCH_HINT);
+}
+
+async function askUntilSearched(
+  context: CommandContext,
+  ask: () => Promise<readonly NodeAnswer[]>,
+): Promise<readonly NodeAnswer[]> {
+  for (let retries = 0; ; retries += 1) {
+    const answers = await ask();
+    if (retries === SEARCH_RETRIES_MAX || !answers.some(({ isSearchingQueues }) => isSearchingQueues)) {
+      return answers;
+    }
+    await sleep(context.environment.clock, SEARCH_RETRY_MS);
   }
 }
 
-function exitByVerdict(context: CommandContext, { verdict }: ClusterChecks): void {
-  if (verdict === 'ok') return;
-  if (verdict === 'failed') return context.exitWith('failed');
-  context.terminal.warn('no check fails, but not every member has passed its checks');
+function exitByVerdict(
+  context: CommandContext,
+  { verdict }: ClusterChecks,
+  queues: ReturnType<typeof verdictOnQueues>,
+): void {
+  if (verdict === 'ok' && queues === 'ok') return;
+  if (verdict === 'failed' || queues === 'stuck') return context.exitWith('failed');
+  if (verdict !== 'ok') context.terminal.warn('no check fails, but not every member has passed its checks');
+  if (queues === 'unknown') {
+    context.terminal.warn('the primary has not described all its queues: shiplog status --queues says why');
+  }
   context.exitWith('notChecked');
 }
 

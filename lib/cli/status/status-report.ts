@@ -46,9 +46,10 @@ export class StatusReport {
   #showQueues(answers: readonly NodeAnswer[]): void {
     const terminal = this.#terminal;
     const { rows, hints } = summaryOfQueues(answers);
-    if (rows.length === 0) return;
-    if (terminal.isInteractive) terminal.table(QUEUE_HEADING, rows);
-    else terminal.note(terminal.tableText(QUEUE_HEADING, rows).trimEnd());
+    if (rows.length > 0) {
+      if (terminal.isInteractive) terminal.table(QUEUE_HEADING, rows);
+      else terminal.note(terminal.tableText(QUEUE_HEADING, rows).trimEnd());
+    }
     for (const hint of hints) terminal.note(hint);
     for (const remark of remarksOnQueues(answers)) terminal.warn(remark);
   }

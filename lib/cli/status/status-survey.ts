@@ -17,6 +17,8 @@ export interface NodeAnswer {
   readonly code?: ErrorCode;
   /** The primary has its job queues here, if the survey asks for them, and its token may read all keys. */
   readonly queues?: readonly Queue[];
+  /** True while `queues` may lack a queue that no client writes. */
+  readonly isSearchingQueues?: boolean;
 }
 
 export interface StatusSurveyOptions {
@@ -68,8 +70,10 @@ export class StatusSurvey {
     // The node would count the request as a refusal of the token.
     if (primary.status!.mayReadAllKeys === false) return answers;
     try {
-      const { queues } = await this.#options.clientAt(primary.url).queues();
-      return answers.map((answer) => (answer === primary ? { ...answer, queues } : answer));
+      const { queues, isSearching: isSearchingQueues } = await this.#options.clientAt(primary.url).queues();
+      return answers.map((answer) =>
+        answer === primary ? { ...answer, queues, isSearchingQueues } : answer,
+      );
     } catch (error) {
       // The status is of use without the queues, which a primary up to release 0.33 does not describe.
       this.#isDeniedQueues = isShiplogError(error) && error.status === 403;

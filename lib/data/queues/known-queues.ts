@@ -7,13 +7,15 @@ import type { Engine } from '../../storage/engine.ts';
 import type { ListedKey } from '../../storage/table/store.ts';
 
 export type NamedQueue = Pick<Queue, 'key' | 'type'>;
+/** Tells a job queue from any other list, sorted set or stream. */
+export type QueueTest = (candidate: NamedQueue) => boolean;
 
-/** A site may have a list for each of its users, so only the longest of each type are kept. */
+/** Job queues have this limit to themselves, so that no other key displaces them. */
+export const QUEUES_MAX = 100;
+/** A site may have a list for each of its users, so only the longest other keys of each type are kept. */
 const KEPT_MAX: Readonly<Record<QueueType, number>> = { list: 30, zset: 15, stream: 15 };
-/** This many busy queues are shown however short they are. */
-const BUSY_MAX = 20;
-/** Between two measurements, writes can bring the queues up to this number. */
-const CANDIDATES_MAX = 200;
+/** Between two measurements, writes can bring the keys up to this number, and job queues up to twice as many. */
+const CANDIDATES_MAX = 400;
 /** An empty list has no row. It still counts as a queue for this long, because the next job brings it back. */
 const EMPTY_MS = 300_000;
 /** The search pauses this many times as long as each of its pages took. */
@@ -30,33 +32,39 @@ const PAGE = {
 
 /** The longest queues under one prefix. A search for those that exist already begins at once. */
 export class KnownQueues {
+  /** Resolves when the search has ended, even by an error. */
+  readonly searched: Promise<unknown>;
   readonly #engine: Engine;
   readonly #clock: Clock;
+  readonly #isQueue: QueueTest;
   /** Each queue has the time at which it was last seen to exist. */
   readonly #known = new Map<string, { readonly type: QueueType; readonly seenMs: number }>();
   readonly #ending = new AbortController();
   #search: 'running' | 'done' | { readonly error: unknown } = 'running';
 
-  constructor(engine: Engine, prefix: string, clock: Clock) {
+  constructor(engine: Engine, prefix: string, clock: Clock, isQueue: QueueTest) {
     this.#engine = engine;
     this.#clock = clock;
-    this.#searchUnder(prefix).then(
+    this.#isQueue = isQueue;
+    this.searched = this.#searchUnder(prefix).then(
       () => (this.#search = 'done'),
       (error: unknown) => (this.#search = { error }),
     );
   }
 
   noteWrite({ key, type }: NamedQueue): void {
-    if (this.#known.size < CANDIDATES_MAX) this.#known.set(key, { type, seenMs: this.#clock.monotonicMs() });
+    const { size } = this.#known;
+    if (size < CANDIDATES_MAX || (size < 2 * CANDIDATES_MAX && this.#isQueue({ key, type }))) {
+      this.#known.set(key, { type, seenMs: this.#clock.monotonicMs() });
+    }
   }
 
   /**
-   * @param busy the queues that are in use, with the busiest first. One whose jobs leave at once never has a row.
+   * @param shown are included however short they are. A queue whose jobs leave at once never has a row.
    * @throws the error of the search, if it has failed.
    */
-  measure(busy: readonly NamedQueue[]): QueuesDocument {
+  measure(shown: readonly NamedQueue[]): QueuesDocument {
     if (typeof this.#search === 'object') throw this.#search.error;
-    const shown = busy.slice(0, BUSY_MAX);
     for (const { key, type } of shown) this.#known.set(key, { type, seenMs: this.#clock.monotonicMs() });
     const queues = this.#keepLongest(new Set(shown.map(({ key }) => key)));
     return { queues, isSearching: this.#search === 'running' };
@@ -74,7 +82,7 @@ export class KnownQueues {
       const beganMs = this.#clock.monotonicMs();
       const { entries, isLast } = await store.keyPage({ ...PAGE, prefix, bounds });
       signal.throwIfAborted();
-      const found = longestOf(entries.flatMap(queueIn));
+      const found = longestOf(entries.flatMap(queueIn), this.#isQueue);
       for (const { key, type } of found) this.#known.set(key, { type, seenMs: beganMs });
       if (found.length > 0) this.#keepLongest();
       if (isLast) return;
@@ -84,7 +92,7 @@ export class KnownQueues {
   }
 
   /** Reads the known queues, and forgets all but those that it returns. */
-  #keepLongest(busyKeys: ReadonlySet<string> = new Set()): readonly Queue[] {
+  #keepLongest(shownKeys: ReadonlySet<string> = new Set()): readonly Queue[] {
     const nowMs = this.#clock.monotonicMs();
     const current = [...this.#known].flatMap(([key, { type: knownType, seenMs }]) => {
       const row = this.#engine.table.get(key);
@@ -95,7 +103,10 @@ export class KnownQueues {
       const type = markedTypeOf(row.value);
       return isQueueType(type) ? [{ key, type, length: countMembers(row.value), seenMs: nowMs }] : [];
     });
-    const kept = new Set([...longestOf(current), ...current.filter(({ key }) => busyKeys.has(key))]);
+    const kept = new Set([
+      ...longestOf(current, this.#isQueue),
+      ...current.filter(({ key }) => shownKeys.has(key)),
+    ]);
     this.#known.clear();
     for (const { key, type, seenMs } of kept) this.#known.set(key, { type, seenMs });
     return Array.from(kept, ({ key, type, length }) => ({ key, type, length }));
@@ -111,9 +122,8 @@ function queueIn({ key, summary, expiresAtMs }: ListedKey): readonly Queue[] {
   return isQueueType(summary.type) ? [{ key, type: summary.type, length: summary.members }] : [];
 }
 
-function longestOf<Each extends Queue>(queues: readonly Each[]): readonly Each[] {
+function longestOf<Each extends Queue>(queues: readonly Each[], isQueue: QueueTest): readonly Each[] {
   const sorted = queues.toSorted((one, other) => other.length - one.length);
-  return [...Map.groupBy(sorted, ({ type }) => type)].flatMap(([type, some]) =>
-    some.slice(0, KEPT_MAX[type]),
-  );
+  const byKind = Map.groupBy(sorted, (each) => (isQueue(each) ? 'queue' : each.type));
+  return [...byKind].flatMap(([kind, some]) => some.slice(0, kind === 'queue' ? QUEUES_MAX : KEPT_MAX[kind]));
 }

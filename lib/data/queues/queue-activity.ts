@@ -40,17 +40,21 @@ interface Tally {
   /** The groups of a stream, as the last round has left them. */
   expectedGroups: readonly GroupProgress[];
   unservedSinceMs?: number | undefined;
+  lastLeftMs?: number;
 }
 
 const SLOT_MS = 5_000;
 const SLOTS_PER_MINUTE = 60_000 / SLOT_MS;
 /** A site may have a list for each of its users. At twice this number, the quieter half is forgotten. */
 const KEPT_COUNT = 1_000;
+const AWAITED_LISTS_MAX = 10_000;
 
 export class QueueActivity {
   readonly #clock: Clock;
   #tallies = new Map<string, Tally>();
   readonly #lines = new Map<string, Line>();
+  /** The lists on which a client has blocked. The latest comes last. */
+  readonly #awaitedLists = new Set<string>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -75,6 +79,7 @@ export class QueueActivity {
       tally.total.left += left;
       tally.total.popped += popped;
       tally.unservedSinceMs = left > 0 ? undefined : (tally.unservedSinceMs ?? this.#clock.monotonicMs());
+      if (flow.left > 0) tally.lastLeftMs = this.#clock.monotonicMs();
       tally.hasSender ||= entered > 0 && !isByWorker;
     }
     if (this.#tallies.size >= 2 * KEPT_COUNT) this.#forgetQuietest();
@@ -84,6 +89,24 @@ export class QueueActivity {
   noteLine(key: string, type: QueueType, places: Line['places']): void {
     if (places.length === 0) this.#lines.delete(key);
     else this.#lines.set(key, { type, places });
+    if (type !== 'list') return;
+    const awaited = this.#awaitedLists;
+    awaited.delete(key);
+    awaited.add(key);
+    if (awaited.size > AWAITED_LISTS_MAX) awaited.delete(awaited.values().next().value!);
+  }
+
+  isAwaitedList(key: string): boolean {
+    return this.#awaitedLists.has(key);
+  }
+
+  forgetAwaitedLists(): void {
+    this.#awaitedLists.clear();
+  }
+
+  /** Returns the monotonic time at which a command last took a member. */
+  lastLeftMsOf(key: string): number {
+    return this.#tallies.get(key)?.lastLeftMs ?? -Infinity;
   }
 
   /** Returns the keys under a prefix that have waiters, or a flow in the last minute. The busiest comes first. */

@@ -1,5 +1,6 @@
 /**
- * Tells the lengths of the job queues under a prefix. A list, sorted set or stream without a deadline counts as a queue.
+ * Tells the lengths of the job queues under a prefix, and of the longest other lists, sorted sets and streams.
+ * It ignores keys with a deadline.
  *
  * No index has the types of values. So the first question about a prefix starts one search of its keys, and from then
  * on the census learns of new queues from the commits. A later question reads only the queues that are known. Some
@@ -11,7 +12,7 @@ import type { Batch } from '../../protocol/operation.ts';
 import type { QueueType, QueuesDocument } from '../../protocol/queues-document.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
 import type { Engine } from '../../storage/engine.ts';
-import { KnownQueues, type NamedQueue } from './known-queues.ts';
+import { KnownQueues, type NamedQueue, type QueueTest } from './known-queues.ts';
 
 const IDLE_MS = 600_000;
 const PREFIXES_MAX = 64;
@@ -22,21 +23,35 @@ const HEADS = (['list', 'zset', 'stream'] as const).map((type) => ({
 
 export class QueueCensus {
   readonly #clock: Clock;
+  readonly #isQueue: QueueTest;
   /** The prefix that was asked for last comes last. */
   readonly #byPrefix = new Map<string, KnownQueues>();
   #followed: { readonly engine: Engine; readonly stop: () => void } | undefined;
   #idleTimer: Timer | undefined;
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, isQueue: QueueTest) {
     this.#clock = clock;
+    this.#isQueue = isQueue;
+  }
+
+  /** Resolves when the searches that run now have ended. */
+  async untilSearched(): Promise<void> {
+    await Promise.all(Array.from(this.#byPrefix.values(), ({ searched }) => searched));
+  }
+
+  /** Forgets all keys, so that the next question starts a new search. */
+  reset(): void {
+    for (const prefix of this.#byPrefix.keys()) this.#forget(prefix);
+    this.#followed?.stop();
+    this.#followed = undefined;
   }
 
   /** @throws the error of a search that has failed. The next call starts another. */
-  measure(engine: Engine, prefix: string, busy: readonly NamedQueue[]): QueuesDocument {
+  measure(engine: Engine, prefix: string, shown: readonly NamedQueue[]): QueuesDocument {
     this.#follow(engine);
-    const known = this.#byPrefix.get(prefix) ?? new KnownQueues(engine, prefix, this.#clock);
+    const known = this.#byPrefix.get(prefix) ?? new KnownQueues(engine, prefix, this.#clock, this.#isQueue);
     this.#byPrefix.delete(prefix);
-    const queues = known.measure(busy);
+    const queues = known.measure(shown);
     this.#byPrefix.set(prefix, known);
     if (this.#byPrefix.size > PREFIXES_MAX) this.#forget(this.#byPrefix.keys().next().value!);
     return queues;
@@ -44,13 +59,13 @@ export class QueueCensus {
 
   /** A node opens another engine when it replaces its data. */
   #follow(engine: Engine): void {
-    if (this.#followed?.engine !== engine) this.#end();
+    if (this.#followed?.engine !== engine) this.reset();
     this.#followed ??= {
       engine,
       stop: engine.committer.onCommitted((batches) => batches.forEach((batch) => this.#note(batch))),
     };
     this.#idleTimer?.cancel();
-    this.#idleTimer = this.#clock.setTimer(IDLE_MS, () => this.#end());
+    this.#idleTimer = this.#clock.setTimer(IDLE_MS, () => this.reset());
   }
 
   #note({ payload }: Batch): void {
@@ -69,16 +84,10 @@ export class QueueCensus {
     this.#byPrefix.get(prefix)!.endSearch();
     this.#byPrefix.delete(prefix);
   }
-
-  #end(): void {
-    for (const prefix of this.#byPrefix.keys()) this.#forget(prefix);
-    this.#followed?.stop();
-    this.#followed = undefined;
-  }
 }
 
 /** Returns undefined unless the operation puts a queue. For an ordinary value, this reads one byte and allocates nothing. */
-function queueTypeIn(operation: OperationCursor, payload: Buffer): QueueType | undefined {
+export function queueTypeIn(operation: OperationCursor, payload: Buffer): QueueType | undefined {
   const { valueStart, end } = operation;
   if (payload[valueStart + 2] !== HEADS[0]!.head[2]) return undefined;
   if (!operation.isPut || operation.isPagePut || operation.expiresAtMs !== null) return undefined;

@@ -6,6 +6,9 @@ import { untilShown } from '../data/until-shown.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { stampedRequestOf } from './koa-request.ts';
 
+/** On most sites, the first `shiplog status` then shows the idle queues too. */
+const SEARCH_WAIT_MS = 500;
+
 export function addQueuesRoute(router: Router<HttpState>, { node }: RouteOptions): void {
   router.get('/queues', async (ctx: HttpContext): Promise<void> => {
     ctx.set(DATA_HEADERS);
@@ -14,7 +17,9 @@ export function addQueuesRoute(router: Router<HttpState>, { node }: RouteOptions
     await untilShown(request, node, request.head.reading);
     // A limited token has to name a prefix, which then counts.
     const isForSites = request.head.query.flag('sites') && prefix === '';
-    const document = await (isForSites ? node.queues.measureSites() : node.queues.measure(prefix));
+    const document = await (isForSites
+      ? node.queues.measureSites(SEARCH_WAIT_MS)
+      : node.queues.measure(prefix));
     ctx.type = 'application/json';
     ctx.body = `${JSON.stringify(document)}\n`;
   });

@@ -7,6 +7,7 @@
 import { GIB, LIMITS, MIB } from '../../base/limits.ts';
 import { strongerAck } from '../../protocol/ack-level.ts';
 import { isLoopback } from '../../protocol/node-url.ts';
+import { STUCK_AFTER_MS } from '../../protocol/queues-document.ts';
 import { evictionBounds } from './eviction-option.ts';
 import {
   type OptionType,
@@ -180,6 +181,24 @@ export const OPTIONS = {
     description:
       'run the Redis commands and Lua scripts of gateways on the primary; without this, each gateway runs ' +
       'its own, which is slower for keys that several gateways change',
+  }),
+  queueKeys: option({
+    type: listOf(
+      text('a pattern of Redis keys without spaces, such as "jobs:*" or "!jobs:done"', /^(?!!$)\S{1,200}$/),
+    ),
+    fallback: [],
+    group: 'node',
+    live: true,
+    description:
+      'patterns of the Redis keys to monitor as job queues, besides those of the common libraries; * matches ' +
+      'any text, and a leading ! excludes keys',
+  }),
+  queueStuckMs: option({
+    type: duration(100, 30 * DAY_MS),
+    fallback: STUCK_AFTER_MS,
+    group: 'node',
+    live: true,
+    description: 'a job queue is stuck once it has had waiting jobs for this long while none was taken',
   }),
   showQueueNames: option({
     type: flag(),

@@ -1,0 +1,111 @@
+/**
+ * Measures for how long each queue has had waiting jobs while none was taken.
+ *
+ * The timers follow the commits, so they also see what a gateway, an import or an undo writes. The timer of a list or
+ * sorted set restarts when the key gets shorter. That of a consumer group restarts when its last delivered id changes,
+ * which trimming the stream does not do. An empty queue has no timer.
+ */
+import type { Clock } from '../../env/time/clock.ts';
+import { countMembers, groupsBehindIn } from '../../protocol/collection-mark.ts';
+import { OperationCursor } from '../../protocol/operation-codec.ts';
+import type { Batch } from '../../protocol/operation.ts';
+import type { QueueType } from '../../protocol/queues-document.ts';
+import type { Engine } from '../../storage/engine.ts';
+import type { NamedQueue, QueueTest } from './known-queues.ts';
+import { queueTypeIn } from './queue-census.ts';
+
+interface GroupTimer {
+  readonly lastId: string;
+  readonly sinceMs: number;
+}
+
+interface QueueTimer {
+  readonly type: QueueType;
+  readonly length: number;
+  /** For a stream, this is the earliest start among its groups. */
+  readonly sinceMs: number;
+  /** The groups that have entries to deliver, by the JSON of their names. */
+  readonly groups?: ReadonlyMap<string, GroupTimer>;
+}
+
+const TIMERS_MAX = 10_000;
+
+export class StallTimers {
+  readonly stop: () => void;
+  readonly #engine: Engine;
+  readonly #clock: Clock;
+  readonly #isQueue: QueueTest;
+  readonly #start: { readonly lsn: number; readonly epoch: number | undefined; readonly timeMs: number };
+  readonly #timers = new Map<string, QueueTimer>();
+
+  constructor(engine: Engine, clock: Clock, isQueue: QueueTest) {
+    this.#engine = engine;
+    this.#clock = clock;
+    this.#isQueue = isQueue;
+    const epoch = engine.history.current?.number;
+    this.#start = { lsn: engine.table.visible.lsn, epoch, timeMs: clock.monotonicMs() };
+    this.stop = engine.committer.onCommitted((batches) => batches.forEach((batch) => this.#note(batch)));
+  }
+
+  /** Returns false once the node has replaced its data, or the primary has changed. */
+  follows(engine: Engine | undefined): boolean {
+    return engine === this.#engine && engine.history.current?.number === this.#start.epoch;
+  }
+
+  /** Returns the queues under a prefix that have waiting jobs. The one that has stalled longest comes first. */
+  stalledUnder(prefix: string): readonly NamedQueue[] {
+    return [...this.#timers]
+      .filter(([key]) => key.startsWith(prefix))
+      .sort(([, one], [, other]) => one.sinceMs - other.sinceMs)
+      .map(([key, { type }]) => ({ key, type }));
+  }
+
+  /** Returns undefined if no job waits. A queue that no commit has changed has stalled since the timers began. */
+  timerOf(queue: NamedQueue): QueueTimer | undefined {
+    const row = this.#engine.table.get(queue.key);
+    if (typeof row?.value !== 'string') return undefined;
+    if (!this.#timers.has(queue.key)) {
+      this.#update(queue, row.value, row.lsn <= this.#start.lsn ? this.#start.timeMs : undefined);
+    }
+    return this.#timers.get(queue.key);
+  }
+
+  /** Drops the timers of keys that are no longer queues. */
+  prune(): void {
+    for (const [key, { type }] of this.#timers) if (!this.#isQueue({ key, type })) this.#timers.delete(key);
+  }
+
+  #note({ payload }: Batch): void {
+    const operation = new OperationCursor(payload);
+    while (operation.next()) {
+      const type = queueTypeIn(operation, payload);
+      if (type === undefined && (operation.isPut || this.#timers.size === 0)) continue;
+      const key = payload.toString('utf8', operation.keyStart, operation.valueStart);
+      if (type === undefined) this.#timers.delete(key);
+      else if (this.#timers.has(key) || this.#isQueue({ key, type })) {
+        this.#update({ key, type }, payload.toString('utf8', operation.valueStart, operation.end));
+      }
+    }
+  }
+
+  #update({ key, type }: NamedQueue, stored: string, changedMs = this.#clock.monotonicMs()): void {
+    const earlier = this.#timers.get(key);
+    if (earlier === undefined && this.#timers.size >= TIMERS_MAX) return;
+    const length = countMembers(stored);
+    if (type !== 'stream') {
+      const sinceMs = earlier === undefined || length < earlier.length ? changedMs : earlier.sinceMs;
+      this.#timers.set(key, { type, length, sinceMs });
+      return;
+    }
+    const groups = new Map<string, GroupTimer>();
+    let sinceMs = changedMs;
+    for (const [name, lastId] of length === 0 ? [] : groupsBehindIn(stored)) {
+      const known = earlier?.groups?.get(name);
+      const timer = known?.lastId === lastId ? known : { lastId, sinceMs: changedMs };
+      groups.set(name, timer);
+      sinceMs = Math.min(sinceMs, timer.sinceMs);
+    }
+    if (groups.size === 0) this.#timers.delete(key);
+    else this.#timers.set(key, { type, length, sinceMs, groups });
+  }
+}
