@@ -6,7 +6,7 @@ import { isShiplogError } from '../base/coded-error.ts';
 import { GATEWAYS_ROUTE, type GatewayReport } from '../protocol/gateway-document.ts';
 import type { LineAnswer } from '../protocol/line-document.ts';
 import type { LoanAnswer, LoanPoll } from '../protocol/loan-document.ts';
-import { type QueueRole, ROLE_HEADER } from '../protocol/redis-document.ts';
+import { type QueueRole, roleHeadersOf } from '../protocol/redis-document.ts';
 import type { StagingAnswer, StagingStep, WritingStep } from '../protocol/staging-document.ts';
 import type { TurnRequest } from '../protocol/turn-document.ts';
 import { WRITE_KINDS, type WriteKind } from '../protocol/write-level.ts';
@@ -84,7 +84,7 @@ export class BorrowingClient extends Client {
       const keys = keysWrittenBy(operations).filter((key) => !key.startsWith(anyKeyUnder));
       plain = { ...plain, anyKeyUnder, writtenKeys: () => keys };
     }
-    if (role !== undefined) plain = { ...plain, headers: { ...plain.headers, [ROLE_HEADER]: role } };
+    if (role !== undefined) plain = { ...plain, headers: { ...plain.headers, ...roleHeadersOf(role) } };
     const call = mayFill ? askingForFill(plain) : plain;
     return this.#noteFill(
       await this.session.run(turn === undefined ? call : askingForTurn(call, turn), options),

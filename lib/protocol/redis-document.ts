@@ -17,29 +17,53 @@ export const LEAF_BYTES_MAX = 16 * 1024;
 /** With this header, the primary logs its answer even if it has written nothing. */
 export const RECORD_HEADER = 'shiplog-record';
 
-/** A gateway's own batch has its `QueueRole` in this header. */
+/** A gateway's own batch has its `RoleFields` in these two headers. */
 export const ROLE_HEADER = 'shiplog-queue-role';
+export const DECLARED_HEADER = 'shiplog-declared-worker';
 
-/** A worker may store the jobs that it has taken when space runs out. A gateway of release 0.33 names no role. */
-export type QueueRole = 'worker' | 'sender';
+/**
+ * Decides what a request may write when space runs out. A `declared` worker may write anything into the workers'
+ * reserve. A `worker` that the gateway has only detected may store the jobs that it has taken. A gateway of release 0.33
+ * names no role.
+ */
+export type QueueRole = 'declared' | 'worker' | 'sender';
 
-export function isQueueRole(value: unknown): value is QueueRole {
+/** A role as it is sent. A node of release 0.34 would refuse a third role, but ignores `isDeclared`. */
+export interface RoleFields {
+  readonly role?: 'worker' | 'sender' | undefined;
+  readonly isDeclared?: boolean | undefined;
+}
+
+export function isRoleField(value: unknown): value is 'worker' | 'sender' {
   return value === 'worker' || value === 'sender';
 }
 
-/** Returns the role of writes that share a request. It is a worker's only if all of them are. */
+export function encodeRole(role: QueueRole | undefined): RoleFields {
+  return role === 'declared' ? { role: 'worker', isDeclared: true } : { role };
+}
+
+export function roleHeadersOf(role: QueueRole): Record<string, string> {
+  return role === 'declared'
+    ? { [ROLE_HEADER]: 'worker', [DECLARED_HEADER]: 'true' }
+    : { [ROLE_HEADER]: role };
+}
+
+export function decodeRole({ role, isDeclared }: RoleFields): QueueRole | undefined {
+  return role === 'worker' && isDeclared === true ? 'declared' : role;
+}
+
+/** Returns the role of writes that share a request, which is the least privileged of their roles. */
 export function sharedRoleOf(roles: readonly (QueueRole | undefined)[]): QueueRole | undefined {
-  if (roles.includes('sender')) return 'sender';
-  return roles.includes(undefined) ? undefined : 'worker';
+  return (['sender', undefined, 'worker', 'declared'] as const).find((role) => roles.includes(role));
 }
 
 /**
- * Says what a transaction has done to lists and sorted sets. It has `taken` elements if it has got them in its replies,
- * and otherwise only `removed` them. It has `asked` for one if its pops have found nothing.
+ * Says what a transaction has done to lists and sorted sets. It has `taken` elements with a pop, or has `removed` them
+ * in another way. It has `asked` for one if its pops have found nothing. LTRIM counts as none of these.
  */
 export type Take = 'taken' | 'removed' | 'asked';
 
-export interface RedisRequest {
+export interface RedisRequest extends RoleFields {
   readonly version: number;
   /** The prefix of the database. */
   readonly prefix: string;
@@ -48,7 +72,6 @@ export interface RedisRequest {
   readonly allowsPages: boolean;
   readonly leafBytes: number;
   readonly collectionBytesMax?: number | undefined;
-  readonly role?: QueueRole | undefined;
   readonly transactions: readonly RedisTransaction[];
   /** The sources of the scripts come only after the primary has asked for them. */
   readonly scripts?: readonly string[] | undefined;
@@ -86,6 +109,8 @@ export interface RedisResults {
   readonly results: readonly (readonly RedisReply[] | null)[];
   /** This has an entry for each transaction, unless all would be null. */
   readonly takes?: readonly (Take | null)[];
+  /** The size of the elements that each transaction has removed. Release 0.34 and replayed answers omit it. */
+  readonly removedBytes?: readonly number[];
   /** These count the keys that reading commands have found and missed. */
   readonly hits?: number;
   readonly misses?: number;

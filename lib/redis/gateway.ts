@@ -58,6 +58,8 @@ export interface GatewayOptions extends GatewaySettings {
   readonly name: string;
   /** If this is false, every read asks a node. */
   readonly hasNearCache: boolean;
+  /** If this is true, every connection is a declared worker. */
+  readonly hasOnlyWorkers?: boolean | undefined;
   /** How long a command waits for the cluster, from its arrival. */
   readonly timeoutMs: number;
   /** The limit for the commands and replies of all connections together. */
@@ -221,6 +223,7 @@ export class Gateway {
     version,
     name,
     hasNearCache,
+    hasOnlyWorkers = false,
     timeoutMs,
     memoryBytesMax,
     collectionBytesMax,
@@ -296,7 +299,8 @@ export class Gateway {
       }),
       sessions: () => Array.from(this.#connections, ({ session }) => session),
       decodeCache: new DecodeCache(() => DECODED_SHARE * cacheBytesMax()),
-      workers: new WeakMap(),
+      hasOnlyWorkers,
+      workers: { declared: new WeakMap(), detected: new WeakMap() },
       census: new KeyspaceCensus(clock, databases),
       budget,
       password: () => this.#password && bytesOfText(this.#password),

@@ -42,6 +42,7 @@ export interface DiskShortage {
  */
 const SHARES_LEFT = {
   upkeep: { base: 7 / 8, log: 1 / 2 },
+  declared: { base: 6 / 8, log: 1 / 4 },
   move: { base: 5 / 8, log: 0 },
   removal: { base: 4 / 8, log: 0 },
   return: { base: 3 / 8, log: 0 },

@@ -58,7 +58,7 @@ export interface ReachedQuota {
 }
 
 /** These writes of a queue's worker may exceed a quota a little. A take includes the storing of a taken job. */
-export type WorkerWrite = 'take' | 'upkeep';
+export type WorkerWrite = 'declared' | 'take' | 'upkeep';
 
 /** A quota that is used up, or nearly so. It keeps its last part for the workers of job queues: see queues/README.md. */
 export interface TightQuota {

@@ -16,6 +16,8 @@ const TENANTS = ['primary', 'optimistic'].flatMap((path) => [
   `${path}-beats`,
   `${path}-stores`,
   `${path}-groups`,
+  `${path}-declared`,
+  `${path}-credit`,
 ]);
 const tokenOf = (name: string): string => name.padEnd(32, '0');
 const PUSH_REFUSED = /^-ERR quota-exceeded: .* pushes to lists fail from nine tenths/;
@@ -251,6 +253,51 @@ describe('job queues', () => {
       const note = ['hset', 'unacked', 'other', 'v'.repeat(10 * KIB)];
       expect(await wire.call(...note)).to.include('quota-exceeded');
       expect([await wire.call('lpop', 'wait'), await wire.call(...note)]).to.deep.equal(['$1 a', ':1']);
+    });
+
+    it('take any write of a declared worker and none of a sender, until only the part for pops is left', async () => {
+      const name = `${path}-declared`;
+      await using rig = await start(path, `${name}/`, name);
+      const [worker, sender] = [rig.connect(), rig.connect()];
+      await worker.call('auth', 'worker', 'any');
+      await sender.call('rpush', 'wait', 'a', 'b');
+      await fillQuota(name, 34);
+      await worker.call('brpop', 'wait', '1');
+      for (const command of ['rpush next', 'set result', 'hset results a', 'zadd retry 1', 'xadd log * a']) {
+        const write = (wire: Wire, kib: number): Promise<string> =>
+          wire.call(...command.split(' '), 'v'.repeat(kib * KIB));
+        const [refused, accepted] = await Promise.all([write(sender, 40), write(worker, 20)]);
+        expect(refused, command).to.include('quota-exceeded');
+        expect(accepted, command).not.to.match(/^-/);
+      }
+      expect(rig.local.log.join()).to.include('log in as "worker"');
+      await fillQuota(name, 50);
+      expect(await worker.call('set', 'another', 'result')).to.include('quota-exceeded');
+      expect(await worker.call('eval', RESERVE, '2', 'wait', 'reserved')).to.equal('$1 a');
+    });
+
+    it('let a connection store about as much as it has removed, also in a stream', async () => {
+      const name = `${path}-credit`;
+      await using rig = await start(path, `${name}/`, name);
+      const call = (line: string): Promise<string> => rig.wire.call(...line.split(' '));
+      const job = 'j'.repeat(200);
+      await call(`rpush recent a b ${job} c`);
+      await call(`zadd times 1 a 2 ${job}1 3 ${job}2`);
+      await call('xgroup create stream g 0 mkstream');
+      await fillQuota(name, 1.2);
+      for (const trim of ['ltrim recent 0 2', 'zremrangebyscore times 1 1', 'lpop recent']) {
+        await call(trim);
+        expect(await call(`lpush wait ${job}`), trim).to.match(PUSH_REFUSED);
+      }
+      for (const [removal, store] of [
+        [`lrem recent 1 ${job}`, `lpush wait ${job}`],
+        ['zremrangebyscore times 2 2', `lpush wait ${job}`],
+        ['zpopmin times', `xadd stream * message ${job}`],
+      ] as const) {
+        await call(removal);
+        expect(await call(store), removal).not.to.match(/^-/);
+        expect(await call(store), removal).to.include('quota-exceeded');
+      }
     });
 
     it('take a heartbeat, but no new job, when more than half of the excess is in use', async () => {

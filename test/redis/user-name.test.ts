@@ -19,6 +19,24 @@ describe('a user name at the gateway', () => {
     expect(gateway.log[0]).to.include('"default"').and.not.include('shop');
   });
 
+  it('may be "worker", with the same password', async () => {
+    await using gateway = await startLocalGateway(NODES, OPTIONS);
+    using wire = new Wire(gateway.port);
+    await wire.call('auth', 'secret');
+    expect(await wire.call('auth', 'worker', 'wrong')).to.match(/^-WRONGPASS/);
+    expect(await wire.call('client', 'info')).to.include('user=default');
+    expect(await wire.call('auth', 'worker', 'secret')).to.equal('+OK');
+    expect(await wire.call('client', 'info')).to.include('user=worker');
+  });
+
+  it('is always "worker" with --for-workers, which still needs the password', async () => {
+    await using gateway = await startLocalGateway(NODES, { ...OPTIONS, hasOnlyWorkers: true });
+    using wire = new Wire(gateway.port);
+    expect(await wire.call('ping')).to.match(/^-NOAUTH/);
+    await wire.call('auth', 'secret');
+    expect(await wire.call('client', 'info')).to.include('user=worker');
+  });
+
   it('is not blamed for a wrong password', async () => {
     await using gateway = await startLocalGateway(NODES, OPTIONS);
     using wire = new Wire(gateway.port);

@@ -7,6 +7,7 @@ import type { Wire } from './wire.ts';
 import { describeOnBothPaths } from './write-paths.ts';
 
 const FAILS = 'fails at once';
+const LOGIN = 'auth worker any';
 const NOTE = ['zadd times 1 tag', 'hset tasks tag task'];
 const ACKNOWLEDGEMENT = ['zrem times old', 'hdel tasks old'];
 
@@ -61,6 +62,54 @@ describeOnBothPaths('in an outage', (path) => {
     );
   }
 
+  it('all commands of a declared worker wait', async () => {
+    const commands = ['get setting', 'set state new', 'lpush jobs f', 'watch setting', 'keys j*', 'ping'];
+    const calls: [Wire, string][] = [];
+    for (const command of commands) calls.push([await having(LOGIN), command]);
+    calls.push([await having(`hello 2 ${LOGIN}`, 'multi', 'incr count'), 'exec']);
+    calls.push([await having(LOGIN, 'select 1'), 'dbsize']);
+    expect(await repliesTo(calls)).to.deep.equal([
+      '$-1',
+      '+OK',
+      ':6',
+      '+OK',
+      '*1 $4 jobs',
+      '+PONG',
+      '*1 :1',
+      ':0',
+    ]);
+  });
+
+  it('a connection is no worker after RESET, another login or a mistyped name', async () => {
+    const replies = await repliesTo([
+      [await having(LOGIN, 'reset'), 'get setting'],
+      [await having(LOGIN, 'auth default any'), 'get setting'],
+      [await having('auth workers any'), 'get setting'],
+    ]);
+    expect(replies).to.deep.equal([FAILS, FAILS, FAILS]);
+  });
+
+  it("a declared worker's pop makes no other connection wait", async () => {
+    await having(LOGIN, 'brpop jobs 1');
+    expect(await repliesTo([[await having('multi', ...NOTE), 'exec']])).to.deep.equal([FAILS]);
+  });
+
+  it('a rate limiter or a trimmed history is no worker, however long its replies are', async () => {
+    const long = 'x'.repeat(500);
+    const limiter = ['zremrangebyscore times 0 1', `zadd times 2 ${long}`, 'zrange times 0 -1'];
+    const history = [`lpush jobs ${long}`, 'ltrim jobs 0 1', 'lrange jobs 0 -1'];
+    const replies = await repliesTo([
+      [await having('multi', ...limiter, 'exec'), 'set state new'],
+      [await having('multi', ...history, 'exec'), 'set state new'],
+    ]);
+    expect(replies).to.deep.equal([FAILS, FAILS]);
+  });
+
+  it('a script that returns the member which it removes is a pop', async () => {
+    const scheduler = await having("eval redis.call('zrem',KEYS[1],'old')return'old' 1 times");
+    expect(await repliesTo([[scheduler, 'lpush jobs old']])).to.deep.equal([':6']);
+  });
+
   it('W1: all commands of a connection that has blocked wait', async () => {
     const replies = await repliesTo([
       [await having('brpop jobs 1'), 'get setting'],
@@ -110,24 +159,27 @@ describeOnBothPaths('in an outage', (path) => {
     expect(await rig.stored('state')).to.equal(undefined);
   });
 
-  it("W2: changes of hashes and sorted sets wait in a worker's database, and other writes fail", async () => {
+  it("W2: transactions on a hash and a sorted set wait in a worker's database, and other writes fail", async () => {
     await having('brpop jobs 1');
+    rig.clock.advanceSync(3_000);
     const replies = await repliesTo([
+      [await having('multi', ...ACKNOWLEDGEMENT), 'exec'],
       [await having(), 'hset tasks tag task'],
       [await having(), 'zrem times old'],
       [await having(), 'lpush jobs f'],
       [await having(), 'set state new'],
       [await having(), 'hget tasks old'],
-      [await having('select 1'), 'hset tasks tag task'],
+      [await having('select 1', 'multi', ...NOTE), 'exec'],
     ]);
-    expect(replies).to.deep.equal([':1', ':1', FAILS, FAILS, FAILS, FAILS]);
+    expect(replies).to.deep.equal(['*2 :1 :1', FAILS, FAILS, FAILS, FAILS, FAILS, FAILS]);
   });
 
   it('W2: they fail once the worker has left', async () => {
     const worker = await having('brpop jobs 1');
     worker.socket.end();
     await worker.closed;
-    expect(await repliesTo([[await having(), 'hset tasks tag task']])).to.deep.equal([FAILS]);
+    rig.clock.advanceSync(3_000);
+    expect(await repliesTo([[await having('multi', ...NOTE), 'exec']])).to.deep.equal([FAILS]);
   });
 
   for (const [what, commands, afterMs, status, code] of [

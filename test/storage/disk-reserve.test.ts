@@ -105,18 +105,21 @@ describe('DiskReserve', () => {
         freeBytes: freeMiB * MIB,
         shortenedLogBytes,
       }).room.shortage())!;
-      const uses = ['upkeep', 'move', 'removal', 'return'] as const;
+      const uses = ['upkeep', 'declared', 'move', 'removal', 'return'] as const;
       return uses.filter((use) => shortage.hasRoom(use, bytes)).join();
     };
-    expect(await Promise.all([15, 13, 9, 7, 5].map((freeMiB) => usesAt(freeMiB)))).to.deep.equal([
-      'upkeep,move,removal,return',
+    expect(await Promise.all([15, 13, 11, 9, 7, 5].map((freeMiB) => usesAt(freeMiB)))).to.deep.equal([
+      'upkeep,declared,move,removal,return',
+      'declared,move,removal,return',
       'move,removal,return',
       'removal,return',
       'return',
       '',
     ]);
     expect(await usesAt(15, 2 * MIB), 'a write counts three times').to.equal('removal,return');
-    expect(await usesAt(140, 0, 0), "upkeep leaves half of the log's space").to.equal('move,removal,return');
+    expect(await usesAt(140, 0, 0), "upkeep leaves half of the log's space").to.equal(
+      'declared,move,removal,return',
+    );
   });
 
   it('stops refusing when space is free again', async () => {

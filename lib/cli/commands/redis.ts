@@ -76,6 +76,7 @@ export function addRedisCommand(program: Command, context: CommandContext): void
         .argParser((text) => parseSize(MEMORY_SIZE, text))
         .default(GATEWAY_LIMITS.memoryBytes, formatSize(GATEWAY_LIMITS.memoryBytes)),
     )
+    .option('--for-workers', 'treat every client as a job worker, as if it had logged in as "worker"')
     .option('--no-near-cache', 'send every read to a node, instead of caching keys in the gateway')
     .addOption(
       new Option(

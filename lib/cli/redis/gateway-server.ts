@@ -33,6 +33,7 @@ export interface GatewayServerOptions extends Pick<
   GatewayOptions,
   | 'prefix'
   | 'hasNearCache'
+  | 'hasOnlyWorkers'
   | 'timeoutMs'
   | 'memoryBytesMax'
   | 'collectionBytesMax'

@@ -29,6 +29,7 @@ export interface GatewayFlags {
   readonly timeout: string;
   readonly memory: number;
   readonly nearCache: boolean;
+  readonly forWorkers?: boolean;
   readonly collectionSize?: number;
   readonly pageSize?: number;
   readonly scriptBatchKeys?: number;
@@ -60,6 +61,7 @@ export async function runGateway(context: CommandContext, flags: GatewayFlags): 
     timeoutMs: msOf(flags.timeout),
     memoryBytesMax: flags.memory,
     hasNearCache: flags.nearCache,
+    hasOnlyWorkers: flags.forWorkers,
     collectionBytesMax: flags.collectionSize,
     leafBytes: flags.pageSize,
     scriptBatchKeys: flags.scriptBatchKeys,

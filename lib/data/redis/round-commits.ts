@@ -2,7 +2,7 @@
 import { ShiplogError } from '../../base/errors.ts';
 import type { Metrics } from '../../env/observe/metrics.ts';
 import type { Clock } from '../../env/time/clock.ts';
-import { type DeclineReason, sharedRoleOf } from '../../protocol/redis-document.ts';
+import { type DeclineReason, decodeRole, sharedRoleOf } from '../../protocol/redis-document.ts';
 import type { RequestedOperation } from '../../protocol/requested-operation.ts';
 import type { Engine } from '../../storage/engine.ts';
 import type { CommitOutcome, OperationsCommit } from '../../write/commit-request.ts';
@@ -97,7 +97,7 @@ export class RoundCommits {
         reachedQuota: target.quotas.reached(grant.quotaName),
         tightQuota: target.quotas.tight(grant.quotaName),
         isMerged: calls.flatMap((call) => call.transactions).length > 1,
-        role: sharedRoleOf(calls.map((call) => call.write.document.role)),
+        role: sharedRoleOf(calls.map((call) => decodeRole(call.write.document))),
         fill: mayFill ? target.fillRules.fillOf(operations, calls[0]!.write.request) : undefined,
         onResult,
         onFailed,

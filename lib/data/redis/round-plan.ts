@@ -34,7 +34,7 @@ export interface RoundPlan {
 export interface PlannedAnswer {
   /** The JSON for the gateway. */
   readonly text: string;
-  /** The JSON for a retry, without what only serves the gateway's statistics. */
+  /** The JSON for a retry, without the statistics and sizes that a gateway can do without. */
   readonly recordText: string;
   readonly hasWritten: boolean;
   /** True if a record would keep a copy of data that the call has only read. */
@@ -113,6 +113,7 @@ function answersOf(
     };
     const answer: RedisResults = {
       ...record,
+      ...(record.takes && { removedBytes: own.map(({ removedBytes }) => removedBytes) }),
       ...(hits > 0 && { hits }),
       ...(misses > 0 && { misses }),
       ...(answers.size === 0 && warnings.size > 0 && { warnings: [...warnings] }),

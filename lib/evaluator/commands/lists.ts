@@ -153,7 +153,10 @@ function remove(view: View, [key, countText, element]: Arguments): Reply {
     lengthMax: Infinity,
   });
   // The last match goes first, so that the places of the others stay.
-  for (const place of count < 0 ? places : places.toReversed()) list.remove(place, place + 1);
+  for (const place of count < 0 ? places : places.toReversed()) {
+    list.remove(place, place + 1);
+    view.noteRemoved(element);
+  }
   if (places.length > 0) view.saveMembers(key, list);
   return places.length;
 }

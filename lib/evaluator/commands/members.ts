@@ -34,9 +34,10 @@ export function removing(type: CollectionType): DataCommand {
 /** Returns how many of the members were there. */
 export function removeMembers(view: View, key: Bytes, type: CollectionType, names: Words): number {
   const members = view.members(key, type);
-  const removedCount = names.filter((name) => members.delete(name)).length;
-  if (removedCount > 0) view.saveMembers(key, members);
-  return removedCount;
+  const removed = names.filter((name) => members.delete(name));
+  if (removed.length > 0) view.saveMembers(key, members);
+  if (type === 'zset') for (const name of removed) view.noteRemoved(name);
+  return removed.length;
 }
 
 /** HSCAN, SSCAN and ZSCAN: key cursor [MATCH pattern] [COUNT count] [NOVALUES | NOSCORES] */

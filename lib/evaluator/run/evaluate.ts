@@ -41,6 +41,8 @@ export interface TransactionReport extends Readonly<Counts> {
   /** True if its replies hold more than the short results of writes, and it has taken no member out of a collection. */
   readonly returnsData: boolean;
   readonly take: Take | undefined;
+  /** The size of the elements that `take` reports. */
+  readonly removedBytes: number;
   readonly flows: MemberFlows['byKey'];
 }
 
@@ -92,6 +94,7 @@ const STILL_WAITING: Outcome = {
     hasUndeclaredWrites: false,
     returnsData: false,
     take: undefined,
+    removedBytes: 0,
     flows: new Map(),
   },
 };
@@ -162,7 +165,7 @@ function firstStateOf({ commands, seed = 0, audience }: Transaction): Partial<Vi
     counts: { hits: 0, misses: 0 },
     flows: new MemberFlows(),
     hasTaken: false,
-    hasShortenedQueue: false,
+    removed: undefined,
     hasPopped: false,
     metLimit: undefined,
     hasWritten: false,
@@ -196,14 +199,25 @@ function runTransaction(view: View, transaction: Transaction, noteReply: (bytes:
   warnOfLimit(view, commands);
   const { counts, hasWritten, hasUndeclaredWrites, hasTaken } = view;
   const returnsData = surplusBytes > 0 && !hasTaken;
-  const take = takeOf(view, surplusBytes > 0);
+  const take = takeOf(view, commands, replies ?? []);
+  const removedBytes = view.removed?.bytes ?? 0;
   const flows = view.flows.byKey;
-  return { replies, report: { ...counts, hasWritten, hasUndeclaredWrites, returnsData, take, flows } };
+  return {
+    replies,
+    report: { ...counts, hasWritten, hasUndeclaredWrites, returnsData, take, removedBytes, flows },
+  };
 }
 
-function takeOf({ hasPopped, hasShortenedQueue }: View, hasLongReplies: boolean): Take | undefined {
-  if (!hasShortenedQueue) return hasPopped ? 'asked' : undefined;
-  return hasPopped || hasLongReplies ? 'taken' : 'removed';
+function takeOf(
+  { hasPopped, removed }: View,
+  commands: readonly Words[],
+  replies: readonly Reply[],
+): Take | undefined {
+  if (removed === undefined) return hasPopped ? 'asked' : undefined;
+  // Redis can't pop by score, so schedulers do that with a script which returns the members that it removes.
+  const isScriptedPop = (words: Words, index: number): boolean =>
+    isEval(words) && [replies[index]].flat().includes(removed.last);
+  return hasPopped || commands.some(isScriptedPop) ? 'taken' : 'removed';
 }
 
 function warnOfLimit({ metLimit, warnings }: View, commands: readonly Words[]): void {

@@ -179,8 +179,8 @@ export class View {
   metLimit: Bytes | undefined;
   /** True if the running transaction has taken members out of a collection. */
   hasTaken = false;
-  /** True if that collection was a list or a sorted set. */
-  hasShortenedQueue = false;
+  /** The elements that the running transaction has removed from lists and sorted sets, except with LTRIM. */
+  removed: { readonly bytes: number; readonly last: Bytes } | undefined;
   /** True if the running transaction has run a pop or a move, even one that has found nothing. */
   hasPopped = false;
   /** About how much memory the keys, the written values, the added members and the messages take. */
@@ -320,10 +320,14 @@ export class View {
     this.#sizesBefore.set(key, size);
     this.hasTaken ||= gain < 0;
     if (type === 'list' || type === 'zset') {
-      this.hasShortenedQueue ||= gain < 0;
       this.flows.note(key, type, gain);
     }
     this.#setCollection(key, members, this.deadlineMsOf(key));
+  }
+
+  /** Records that the running transaction has removed an element from a list or a sorted set. */
+  noteRemoved(element: Bytes): void {
+    this.removed = { bytes: (this.removed?.bytes ?? 0) + element.length, last: element };
   }
 
   /** Replaces whatever the key holds, and its deadline. */

@@ -4,7 +4,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { parseTtl } from '../../protocol/expiry.ts';
 import { type ByteRange, type EncodedPuts, OperationCursor } from '../../protocol/operation-codec.ts';
 import { type Position, formatPosition, parsePosition } from '../../protocol/position.ts';
-import { ROLE_HEADER, isQueueRole } from '../../protocol/redis-document.ts';
+import { DECLARED_HEADER, ROLE_HEADER, decodeRole, isRoleField } from '../../protocol/redis-document.ts';
 import {
   EXPIRY_FIELDS,
   putIn,
@@ -73,6 +73,7 @@ function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
   if (isStagingStep(step)) return () => stagingRequestOf(call, step, writes as readonly BatchWrite[]);
   call.hasBinaryValue = !('payload' in writes) && writes.some(({ operation }) => setsBinaryValue(operation));
   const role = request.head.headers[ROLE_HEADER];
+  const isDeclared = request.head.headers[DECLARED_HEADER] === 'true';
   return () => ({
     kind: 'batch',
     writes,
@@ -80,7 +81,7 @@ function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
     quotaName: request.grant.quotaName,
     transaction: step,
     turn: request.head.turn,
-    role: isQueueRole(role) ? role : undefined,
+    role: isRoleField(role) ? decodeRole({ role, isDeclared }) : undefined,
     caller: request.requester,
     request: call.idempotentRequestOf([body!]),
     onResult: (result) => call.respond(withReplay(answerTo(result, writes, call.visiblePosition()), result)),

@@ -12,6 +12,7 @@ const REQUEST_HEADERS = [
   'if-none-match',
   'shiplog-fill',
   'shiplog-queue-role',
+  'shiplog-declared-worker',
   'shiplog-sees-fills',
   'shiplog-turn',
   'traceparent',

@@ -9,7 +9,7 @@ import {
   LEAF_BYTES_MAX,
   REDIS_BODY_BYTES_MAX,
   type RedisRequest,
-  isQueueRole,
+  isRoleField,
 } from '../../protocol/redis-document.ts';
 
 const SHAPE: DocumentShape = { depthMax: 6, entriesMax: REDIS_BODY_BYTES_MAX / 2 };
@@ -49,7 +49,7 @@ function isRequest(body: JsonObject): boolean {
     typeof allowsPages === 'boolean' &&
     isIntegerIn(leafBytes, 1, LEAF_BYTES_MAX) &&
     isIntegerIn(collectionBytesMax, 1, 4 * LIMITS.valueBytesMax) &&
-    isQueueRole(role) &&
+    isRoleField(role) &&
     isListOf(transactions, isTransaction) &&
     isListOf(scripts, isBytes) &&
     (line === undefined || isPoll(line))

@@ -9,6 +9,7 @@ import { type Reply, ReplyError, isErrorReply } from '../../evaluator/resp/reply
 import { SplitAndRetry } from '../../evaluator/resp/split-and-retry.ts';
 import type { Words } from '../../evaluator/resp/words.ts';
 import type { Transaction } from '../../evaluator/run/evaluate.ts';
+import type { QueueRole } from '../../protocol/redis-document.ts';
 import { Caller, isUnknownOutcome } from '../caller.ts';
 import type { GatewayStats } from '../observe/gateway-stats.ts';
 import type { Database } from '../store/database.ts';
@@ -43,10 +44,10 @@ export class FollowedCalls {
     this.#parts = parts;
   }
 
-  start(transaction: Transaction, database: Database): FollowedCall {
+  start(transaction: Transaction, database: Database, role: QueueRole = 'worker'): FollowedCall {
     const { clock, queue } = this.#parts;
     const caller = new Caller(clock, FOLLOW_MS, () => {});
-    caller.role = 'worker';
+    caller.role = role;
     caller.noteProgress();
     this.#callers.add(caller);
     const { result, job } = queue.start(transaction, caller, database);
@@ -85,8 +86,8 @@ export class FollowedCalls {
    * Runs a transaction whose failure would lose an element. It outlasts an outage, a full disk and a full quota.
    * @throws the error of the last attempt, if it is a refusal, or if an hour has passed or the gateway has stopped.
    */
-  insist(transaction: Transaction, database: Database): Promise<Reply[]> {
-    const replies = this.#repeat(transaction, database);
+  insist(transaction: Transaction, database: Database, role: QueueRole): Promise<Reply[]> {
+    const replies = this.#repeat(transaction, database, role);
     this.#track(replies.catch(() => {}));
     return replies;
   }
@@ -106,12 +107,12 @@ export class FollowedCalls {
     void work.then(() => this.#pending.delete(work));
   }
 
-  async #repeat(transaction: Transaction, database: Database): Promise<Reply[]> {
+  async #repeat(transaction: Transaction, database: Database, role: QueueRole): Promise<Reply[]> {
     const { clock, warn } = this.#parts;
     const endMs = clock.monotonicMs() + FOLLOW_MS;
     for (;;) {
       try {
-        return await this.start(transaction, database).replies;
+        return await this.start(transaction, database, role).replies;
       } catch (error) {
         if (isRefusal(error) || isUnknownOutcome(error)) throw error;
         warn(`a worker can't note its task yet: ${messageOf(error)}`);

@@ -2,11 +2,9 @@
  * Runs the transaction with which a worker notes a job that a blocked pop has just given it, on another connection. The
  * job is stored nowhere else, so the note outlasts an outage, a lack of space and its client.
  */
-import { type DataCommands, nameOf } from '../../evaluator/commands/command.ts';
-import { HASH_COMMANDS } from '../../evaluator/commands/hashes.ts';
-import { SORTED_SET_COMMANDS } from '../../evaluator/commands/sorted-sets.ts';
 import type { Reply, RespVersion } from '../../evaluator/resp/reply.ts';
 import type { Words } from '../../evaluator/resp/words.ts';
+import type { QueueRole } from '../../protocol/redis-document.ts';
 import type { Caller } from '../caller.ts';
 import type { Database } from '../store/database.ts';
 import type { FollowedCalls } from './followed-calls.ts';
@@ -14,19 +12,8 @@ import type { FollowedCalls } from './followed-calls.ts';
 interface BlockedClient {
   readonly database: Database;
   readonly version: RespVersion;
+  readonly role: QueueRole;
   readonly interrupted: AbortSignal;
-}
-
-export function changesHashOrSortedSet(words: Words): boolean {
-  return isOf(HASH_COMMANDS, words) || isOf(SORTED_SET_COMMANDS, words);
-}
-
-/** A note keeps the job in a hash, and its time in a sorted set. */
-export function mayBeTaskNote(commands: readonly Words[]): boolean {
-  return (
-    commands.every(changesHashOrSortedSet) &&
-    [HASH_COMMANDS, SORTED_SET_COMMANDS].every((table) => commands.some((words) => isOf(table, words)))
-  );
 }
 
 /**
@@ -35,10 +22,10 @@ export function mayBeTaskNote(commands: readonly Words[]): boolean {
  */
 export async function writeTaskNote(
   commands: readonly Words[],
-  { database, version, interrupted, caller }: BlockedClient & { readonly caller: Caller },
+  { database, version, role, interrupted, caller }: BlockedClient & { readonly caller: Caller },
   followedCalls: FollowedCalls,
 ): Promise<Reply[]> {
-  const replies = followedCalls.insist({ commands, version }, database);
+  const replies = followedCalls.insist({ commands, version }, database, role);
   const { promise: ended, resolve: end } = Promise.withResolvers<unknown>();
   interrupted.addEventListener('abort', end);
   void replies.then(end, end);
@@ -49,8 +36,4 @@ export async function writeTaskNote(
     () => replies,
     () => true,
   );
-}
-
-function isOf(table: DataCommands, words: Words): boolean {
-  return table[nameOf(words)]?.flags.includes('write') === true;
 }

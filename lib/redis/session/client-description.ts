@@ -16,7 +16,7 @@ export function describeClient(session: Session): Bytes {
     `sub=${subscriber.names.channel.size} psub=${subscriber.names.pattern.size} ssub=0`,
     `multi=${session.multi?.commands.length ?? -1} watch=${session.watched.size}`,
     'qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 obl=0 oll=0 omem=0 tot-mem=0 events=r',
-    `cmd=${session.lastCommand} user=default redir=${redirectIdOf(session)} resp=${session.version}`,
+    `cmd=${session.lastCommand} user=${session.isDeclaredWorker ? 'worker' : 'default'} redir=${redirectIdOf(session)} resp=${session.version}`,
     `lib-name=${oneWord(library.name)} lib-ver=${oneWord(library.version)}`,
     `gateway=${oneWord(bytesOfText(context.name))}`,
   ];

@@ -13,6 +13,7 @@ import { evaluate } from '../../evaluator/run/evaluate.ts';
 import type { Rows, StoredItem } from '../../evaluator/view/view.ts';
 import { executeInParts } from './bulk-commands.ts';
 import { errorReply } from './error-reply.ts';
+import { retryInOutage } from './patient-run.ts';
 import type { Command, Session } from './session.ts';
 import { checkListening } from './subscriber-commands.ts';
 import { addToMulti } from './transaction-commands.ts';
@@ -85,8 +86,12 @@ function dispatch(session: Session, words: Words): Reply | Promise<Reply> {
     return addToMulti(session, multi, words);
   }
   if (command.flags.includes('blocking')) return serveBlocking(session, command, words);
-  if (command.serve !== undefined) return command.serve(session, argumentsOf(words));
-  if ('readsOneValue' in command && !session.queueUse.awaitsJobs) return readOneValue(session, words);
+  if (command.serve !== undefined) {
+    const serve = (): Reply | Promise<Reply> => command.serve!(session, argumentsOf(words));
+    // EXEC can run only once, and repeats its transaction itself.
+    return session.isDeclaredWorker && name !== 'exec' ? retryInOutage(session, serve) : serve();
+  }
+  if ('readsOneValue' in command && !session.waitsInOutage) return readOneValue(session, words);
   if (name === 'mget') {
     return repliesFromCopies(session, [words])?.[0] ?? executeInParts(session, command, words);
   }
@@ -100,7 +105,7 @@ async function serveBlocking(session: Session, command: Command, words: Words): 
   const args = argumentsOf(words);
   queueUse.hasBlocked ||= dataCommandOf(words).blocks!(args) !== undefined;
   if (!isPop(words)) return command.serve!(session, args);
-  queueUse.noteTake('asked', keysOf(dataCommandOf(words), words));
+  queueUse.notePop(keysOf(dataCommandOf(words), words));
   workers.add(connection.interrupted);
   const reply = await command.serve!(session, args);
   if (!isNil(reply) && !isErrorReply(reply)) workers.noteJob();

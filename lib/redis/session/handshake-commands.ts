@@ -50,9 +50,10 @@ function authenticate(session: Session, args: Words): Reply {
     throw new ReplyError('ERR AUTH <password> called without any password configured for the default user.');
   }
   const refusal = 'WRONGPASS invalid username-password pair or user is disabled.';
+  const user = args.at(-2) ?? 'default';
   // The name is judged first, so that the hint says nothing about the password.
-  if ((args.at(-2) ?? 'default') !== 'default') {
-    const hint = 'has only the user "default": use that name, or none';
+  if (user !== 'default' && user !== 'worker') {
+    const hint = 'has only the user "default", and "worker" for job workers: use one of these names, or none';
     // The log omits the name, because a URL without its colon has the password in that place.
     session.context.warn(`a Redis client sent an unknown user name; the gateway ${hint}`);
     throw new ReplyError(`${refusal} The gateway ${hint}.`);
@@ -61,6 +62,7 @@ function authenticate(session: Session, args: Words): Reply {
   const isRight = password === undefined || timingSafeEqual(digestOf(args.at(-1)!), digestOf(password));
   if (!isRight) throw new ReplyError(refusal);
   session.isAuthenticated = true;
+  session.user = user;
   return OK;
 }
 
@@ -118,8 +120,8 @@ function client(session: Session, [subcommand, ...args]: Arguments): Reply | Pro
 
 /** The PING of a subscriber or a worker works in an outage too, because its client would give up after an error. */
 async function servePing(session: Session, args: Words): Promise<Reply> {
-  const { subscriber, queueUse } = session;
-  if (subscriber.count === 0 && !queueUse.awaitsJobs) await session.context.cluster.reads.check();
+  const { subscriber, waitsInOutage } = session;
+  if (subscriber.count === 0 && !waitsInOutage) await session.context.cluster.reads.check();
   const reply = ping(args);
   return session.onlyListens ? ['pong', args[0] ?? ''] : reply;
 }
@@ -131,6 +133,7 @@ function reset(session: Session): Reply {
   session.version = 2;
   session.databaseIndex = 0;
   session.name = '';
+  session.user = 'default';
   session.isAuthenticated = session.context.password() === undefined;
   return { status: 'RESET' };
 }

@@ -1,23 +1,21 @@
 /**
  * Runs a session's transactions, and repeats those that must outlast an outage or a lack of space. Many workers exit at
- * an error reply, and no user waits for them. ../README.md has the rules W1 to W4.
+ * an error reply, and no user waits for them. ../README.md has the rules.
  */
 import { refusalOf } from '../../base/errors.ts';
 import { isShiplogError } from '../../client/index.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
 import { nameOf } from '../../evaluator/commands/command.ts';
 import { dataCommandOf } from '../../evaluator/commands/data-commands.ts';
-import { isPop } from '../../evaluator/commands/pops.ts';
 import type { Words } from '../../evaluator/resp/words.ts';
 import type { Transaction, TransactionResult } from '../../evaluator/run/evaluate.ts';
-import { changesHashOrSortedSet } from '../blocking/task-note.ts';
 import type { WaitingRoom } from '../blocking/waiting-room.ts';
 import { type Caller, isUnknownOutcome } from '../caller.ts';
 import { Outage } from '../store/circuit-breaker.ts';
 import type { Database } from '../store/database.ts';
 import type { TransactionQueue } from '../transactions/transaction-queue.ts';
 import { isPublish } from './publishing.ts';
-import type { BlockingWorkers, QueueUse } from './workers.ts';
+import type { BlockingWorkers, QueueUse } from './worker-detection.ts';
 
 export const WORKER_PATIENCE_MS = 600_000;
 /** Nodes remember the outcome of a request for twice as long. */
@@ -33,6 +31,7 @@ export interface PatientSession {
   readonly caller: Caller;
   readonly connection: { readonly interrupted: AbortSignal };
   readonly database: Database;
+  readonly isDeclaredWorker: boolean;
   readonly queueUse: QueueUse;
   readonly workers: BlockingWorkers;
 }
@@ -46,7 +45,7 @@ export async function runPatiently(
   const { commands } = transaction;
   const { patienceMs } = caller;
   caller.patienceMs = Math.max(patienceMs, patienceFor(session, commands));
-  caller.role = queueUse.roleFor(commands);
+  caller.role = session.isDeclaredWorker ? 'declared' : queueUse.claimRole(commands);
   try {
     for (;;) {
       const settling = context.waitingRoom.untilSettled(session.database, commands);
@@ -54,7 +53,7 @@ export async function runPatiently(
       const { result, job } = context.queue.start(transaction, caller, session.database);
       try {
         const replies = await result;
-        if (job.take !== undefined) queueUse.noteTake(job.take, job.keys);
+        queueUse.noteResult(job);
         return replies;
       } catch (error) {
         const lacksSpace = refusalOf(error) === 'space';
@@ -71,8 +70,7 @@ export async function runPatiently(
         }
         const mayPass = isOutage(error) || (lacksSpace && commands.every(removesMember));
         if (caller.patienceMs === 0 || !mayPass) throw error;
-        await sleep(context.clock, RETRY_MS, connection.interrupted).catch(() => {});
-        if (connection.interrupted.aborted || context.clock.monotonicMs() >= caller.deadlineMs) throw error;
+        await pauseBeforeRetry(session, error);
       }
     }
   } finally {
@@ -80,13 +78,35 @@ export async function runPatiently(
   }
 }
 
+/** Repeats a command that is no transaction, such as WATCH or SCAN, until an outage ends. */
+export async function retryInOutage<Result>(
+  session: PatientSession,
+  run: () => Result | Promise<Result>,
+): Promise<Result> {
+  for (;;) {
+    try {
+      return await run();
+    } catch (error) {
+      if (!isOutage(error)) throw error;
+      await pauseBeforeRetry(session, error);
+    }
+  }
+}
+
+/** @throws the given error if the client has left, or its deadline has passed. */
+async function pauseBeforeRetry(
+  { context, caller, connection }: PatientSession,
+  error: unknown,
+): Promise<void> {
+  await sleep(context.clock, RETRY_MS, connection.interrupted).catch(() => {});
+  if (connection.interrupted.aborted || context.clock.monotonicMs() >= caller.deadlineMs) throw error;
+}
+
 function patienceFor({ queueUse, workers }: PatientSession, commands: readonly Words[]): number {
   const writes = commands.filter((words) => dataCommandOf(words).flags.includes('write'));
   if (writes.length === 0) return 0;
   if (writes.every(isPublish)) return PUBLISH_PATIENCE_MS;
-  const isWorkers =
-    queueUse.hasPopped || writes.some(isPop) || (workers.arePresent && writes.every(changesHashOrSortedSet));
-  return isWorkers ? WORKER_PATIENCE_MS : 0;
+  return queueUse.waitsWith(writes, workers) ? WORKER_PATIENCE_MS : 0;
 }
 
 function removesMember(words: Words): boolean {

@@ -33,7 +33,7 @@ import type { TransactionQueue } from '../transactions/transaction-queue.ts';
 import type { Listing, ListingRequest } from '../../evaluator/view/view.ts';
 import { WORKER_PATIENCE_MS, runPatiently } from './patient-run.ts';
 import { Tracker } from './tracker.ts';
-import { BlockingWorkers, QueueUse } from './workers.ts';
+import { BlockingWorkers, QueueUse } from './worker-detection.ts';
 
 /** What all sessions of a gateway share. */
 export interface GatewayContext extends LineParts {
@@ -57,8 +57,10 @@ export interface GatewayContext extends LineParts {
   readonly feed: MessageFeed;
   readonly surveys: Surveys;
   readonly sessions: () => readonly Session[];
-  /** A database gets its entry with its first use. */
-  readonly workers: WeakMap<Database, BlockingWorkers>;
+  /** True if every connection is a declared worker, whatever its user name. */
+  readonly hasOnlyWorkers: boolean;
+  /** Declared workers are kept apart, so that their pops give no privileges to other connections. */
+  readonly workers: Readonly<Record<'declared' | 'detected', WeakMap<Database, BlockingWorkers>>>;
   readonly stats: GatewayStats;
   readonly census: KeyspaceCensus;
   readonly figures: () => GatewayFigures;
@@ -135,6 +137,7 @@ export class Session {
   databaseIndex = 0;
   name: Bytes = '';
   isAuthenticated: boolean;
+  user: 'default' | 'worker' = 'default';
   /** True once the client has sent HELLO, or named its library. phpredis does neither. */
   hasIntroducedItself = false;
   watched = new Map<Bytes, string | undefined>();
@@ -157,10 +160,20 @@ export class Session {
     return this.context.databases.get(this.databaseIndex);
   }
 
+  get isDeclaredWorker(): boolean {
+    return this.user === 'worker' || this.context.hasOnlyWorkers;
+  }
+
+  /** True if even the connection's reads wait for the end of an outage. */
+  get waitsInOutage(): boolean {
+    return this.isDeclaredWorker || this.queueUse.awaitsJobs;
+  }
+
   get workers(): BlockingWorkers {
     const { context, database } = this;
-    if (!context.workers.has(database)) context.workers.set(database, new BlockingWorkers(context.clock));
-    return context.workers.get(database)!;
+    const byDatabase = context.workers[this.isDeclaredWorker ? 'declared' : 'detected'];
+    if (!byDatabase.has(database)) byDatabase.set(database, new BlockingWorkers(context.clock));
+    return byDatabase.get(database)!;
   }
 
   get isInTransaction(): boolean {
@@ -182,7 +195,7 @@ export class Session {
     this.lastCommandMs = nowMs;
     this.lastCommand = name;
     this.queueUse.noteCommand();
-    this.caller.patienceMs = this.queueUse.awaitsJobs ? WORKER_PATIENCE_MS : 0;
+    this.caller.patienceMs = this.waitsInOutage ? WORKER_PATIENCE_MS : 0;
   }
 
   execute(transaction: Transaction): Promise<TransactionResult> {

@@ -2,7 +2,7 @@ import { messageOf } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { ALL_KEYS, argumentsOf, nameOf } from '../../evaluator/commands/command.ts';
 import { DATA_COMMANDS, UNWATCH } from '../../evaluator/commands/data-commands.ts';
-import { mayBeTaskNote, writeTaskNote } from '../blocking/task-note.ts';
+import { writeTaskNote } from '../blocking/task-note.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import { type Words, sizeOfWords } from '../../evaluator/resp/words.ts';
 import { OK, type Reply, ReplyError } from '../../evaluator/resp/reply.ts';
@@ -10,6 +10,7 @@ import type { TransactionResult } from '../../evaluator/run/evaluate.ts';
 import { pauseIn } from '../transactions/large-work.ts';
 import { errorReply } from './error-reply.ts';
 import { type Commands, type Multi, type Session, sessionCommand } from './session.ts';
+import { mayBeTaskNote } from './worker-detection.ts';
 
 const QUEUED: Reply = { status: 'QUEUED' };
 const QUEUED_PER_TURN = 256;
@@ -68,7 +69,8 @@ async function runQueued(
   const { interrupted } = session.connection;
   if (session.workers.haveJustGotJob && mayBeTaskNote(queued) && watched.size === 0 && !interrupted.aborted) {
     const { database, version, caller } = session;
-    return writeTaskNote(queued, { database, version, interrupted, caller }, followedCalls);
+    const role = session.isDeclaredWorker ? 'declared' : 'worker';
+    return writeTaskNote(queued, { database, version, role, interrupted, caller }, followedCalls);
   }
   const serve = async (words: Words): Promise<Reply> => {
     try {

@@ -12,7 +12,7 @@ import type { Message } from '../../evaluator/stored/channel-layout.ts';
 import type { Operation } from '../store/cluster.ts';
 import { RECORDER } from '../store/write-recorder.ts';
 import { SplitAndRetry } from '../../evaluator/resp/split-and-retry.ts';
-import { type Job, isAwaited, mayFill, sendFor } from './job.ts';
+import { type Job, isAwaited, mayFill, roleOf, sendFor } from './job.ts';
 import type { GroupParts } from './group-parts.ts';
 import { pauseIn, workOf } from './large-work.ts';
 import { OptimisticRun } from './optimistic-run.ts';
@@ -131,14 +131,17 @@ export class JobGroup {
     const { cluster } = this.#parts;
     for (const operation of cluster.channels.operationsOf(messages)) operations.push(operation);
     const first = operations[0]!;
+    // Blind writes store no job, so only a declared worker's role matters. Only a batch can carry it.
+    const role = roleOf(jobs) === 'declared' ? 'declared' : undefined;
+    const maySendAlone = operations.length === 1 && role === undefined;
     try {
       // A node refuses an oversized set in the middle of its upload, which could look like a lost connection.
-      if (operations.length === 1 && 'set' in first && first.value.length <= LIMITS.valueBytesMax) {
+      if (maySendAlone && 'set' in first && first.value.length <= LIMITS.valueBytesMax) {
         await sendFor(jobs, () => cluster.set(first.set, first.value, first.ttl, this.#options));
         return jobs[0]!.result.resolve([OK]);
       }
       const { results } = await sendFor(jobs, () =>
-        cluster.write(operations, this.#options, { mayFill: mayFill(jobs) }),
+        cluster.write(operations, this.#options, { mayFill: mayFill(jobs), role }),
       );
       let end = 0;
       for (const job of jobs) {

@@ -42,6 +42,8 @@ export class Job implements QueuedJob {
   isBesideAbandoned = false;
   /** This is set together with the result. */
   take: Take | undefined;
+  /** The size of the elements that `take` reports, if the primary has told it. */
+  removedBytes: number | undefined;
   ticket = 0;
   isRunning = false;
 

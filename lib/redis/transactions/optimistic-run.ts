@@ -326,6 +326,7 @@ export class OptimisticRun {
       stats.noteReads(reports[index]!);
       if (job.mayWrite) dataReturns.note(job.transaction, reports[index]!);
       job.take = reports[index]!.take;
+      job.removedBytes = reports[index]!.removedBytes;
       job.result.resolve(results[index]);
     }
   }

@@ -9,6 +9,7 @@ import {
   type RedisRequest,
   type RedisResults,
   type RedisTransaction,
+  encodeRole,
 } from '../../protocol/redis-document.ts';
 import type { Database } from '../store/database.ts';
 import type { GroupParts } from './group-parts.ts';
@@ -108,7 +109,7 @@ function requestOf(
 ): RedisRequest {
   return {
     ...requestHeadOf(jobs[0]!.database, parts, allowsPages),
-    role: roleOf(jobs),
+    ...encodeRole(roleOf(jobs)),
     transactions: jobs.map((job) => transactionOf(job, parts.scripts)),
     scripts: sendsScripts ? sourcesOf(jobs) : undefined,
   };
@@ -138,12 +139,13 @@ function sourcesOf(jobs: readonly Job[]): Bytes[] {
 }
 
 function finish(jobs: readonly Job[], answer: RedisResults, { stats, sizeWatch, warn }: GroupParts): void {
-  const { results, takes, warnings = [], sizeWarnings = [] } = answer;
+  const { results, takes, removedBytes, warnings = [], sizeWarnings = [] } = answer;
   stats.noteReads(answer);
   sizeWatch.noteWritten(sizeWarnings);
   for (const warning of warnings) warn(warning);
   for (const [index, job] of jobs.entries()) {
     job.take = takes?.[index] ?? undefined;
+    job.removedBytes = removedBytes?.[index];
     job.result.resolve((results[index] as Reply[] | null) ?? undefined);
   }
 }

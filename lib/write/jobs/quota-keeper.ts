@@ -48,8 +48,10 @@ const PUSH_SHARE = 0.9;
 const TAKE_EXCESS_SHARE = 0.1;
 /** The meters lag, so producers can overrun a small quota by more than its share. */
 const TAKE_EXCESS_BYTES_MIN = 64 * MIB;
-/** Half of the excess is spare room for any write of a worker. The rest is for takes, which free the quota. */
+/** Half of the excess is spare room, in which the jobs that detected workers store are not counted. */
 const SPARE_EXCESS_SHARE = 0.5;
+/** Declared workers may write anything up to this share of the excess. The rest is for takes, which free the quota. */
+const DECLARED_EXCESS_SHARE = 0.75;
 /**
  * Upkeep may add this much beyond the spare room. One move of many due jobs can fill that room until the sweeper has
  * deleted their old pages, and heartbeats must go on meanwhile.
@@ -144,6 +146,7 @@ export class QuotaKeeper {
       state.takenJobs.admits(flow, role, nowMs, hasSpareRoom(state, usedBytes));
     state.takenJobs.note(flow, nowMs);
     if (usedBytes < PUSH_SHARE * state.quotaBytes) return undefined;
+    if (role === 'declared' && excessShareOf(state, usedBytes) < DECLARED_EXCESS_SHARE) return 'declared';
     if (flow.listKeys.length === 0) {
       if (usedBytes < state.quotaBytes || isMerged) return undefined;
       if (isTake(flow) || storesTakenJob()) return 'take';

@@ -20,9 +20,10 @@ export class DiskGuard {
 
   /** @throws ShiplogError `disk-full`. */
   review(batch: ReviewedBatch, shortage: DiskShortage): void {
-    const { change, isMerged, onlyDeletes, groupBytes, nowMs } = batch;
+    const { change, isMerged, role, onlyDeletes, groupBytes, nowMs } = batch;
     const flow = flowOf(change);
-    if (shortage.refusal !== undefined && !onlyDeletes) {
+    const isAdmitted = onlyDeletes || (role === 'declared' && shortage.hasRoom('declared', groupBytes));
+    if (shortage.refusal !== undefined && !isAdmitted) {
       const use = isMerged ? mergedUseOf(change, flow) : this.#useOf(batch, flow, shortage);
       if (use === undefined || !shortage.hasRoom(use, groupBytes)) throw shortage.refusal;
     }

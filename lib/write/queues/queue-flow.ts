@@ -23,6 +23,8 @@ export interface QueueFlow {
   readonly sortedLoss: number;
   /** How many members the sorted sets that grow gain. */
   readonly sortedGain: number;
+  /** How many entries the streams with consumer groups gain. Other streams hold events, not jobs. */
+  readonly streamGain: number;
   /** True if a stream with consumer groups changes, and gets no further entry. */
   readonly worksOffStream: boolean;
 }
@@ -54,6 +56,7 @@ export function flowOf(change: PagedChange): QueueFlow {
   let shortensList = false;
   let sortedLoss = 0;
   let sortedGain = 0;
+  let streamGain = 0;
   let worksOffStream = false;
   for (const key of change.writtenKeys) {
     const [before, after] = [change.rowBefore(key)?.value, change.rowAfter(key)?.value];
@@ -65,13 +68,15 @@ export function flowOf(change: PagedChange): QueueFlow {
       shortensList ||= gain < 0;
     }
     if (hasType(before, 'stream') && hasType(after, 'stream') && groupLinesIn(after) !== undefined) {
-      worksOffStream ||= countMembers(after) <= countMembers(before);
+      const gain = countMembers(after) - countMembers(before);
+      if (gain > 0) streamGain += gain;
+      else worksOffStream = true;
     }
     const gain = countOf(after, 'zset') - countOf(before, 'zset');
     if (gain < 0) sortedLoss -= gain;
     else sortedGain += gain;
   }
-  return { listKeys, listGain, shortensList, sortedLoss, sortedGain, worksOffStream };
+  return { listKeys, listGain, shortensList, sortedLoss, sortedGain, streamGain, worksOffStream };
 }
 
 /** Returns true if the request takes jobs from lists or streams, or moves jobs between lists and sorted sets, and brings no new ones. */

@@ -29,10 +29,11 @@ export class TakenJobs {
    * @param hasSpareRoom true while the reserve is so large that the jobs need not be counted.
    */
   admits(flow: QueueFlow, role: QueueRole | undefined, nowMs: number, hasSpareRoom: boolean): boolean {
+    const pushCount = Math.max(0, flow.listGain) + flow.streamGain;
     const [kind, count] =
-      flow.listGain > 0 ? (['list', flow.listGain] as const) : (['sorted', flow.sortedGain] as const);
+      pushCount > 0 ? (['list', pushCount] as const) : (['sorted', flow.sortedGain] as const);
     if (role === 'sender' || count === 0) return false;
-    if (hasSpareRoom && (role === 'worker' || nowMs - this.#lastTakeMs < TAKE_MEMORY_MS)) return true;
+    if (hasSpareRoom && (role !== undefined || nowMs - this.#lastTakeMs < TAKE_MEMORY_MS)) return true;
     if (count > this.#counts[kind]) return false;
     this.#counts[kind] -= count;
     return true;

@@ -2,7 +2,7 @@
 import { expect } from 'chai';
 import { ShiplogError, isDiskFull } from '../../../lib/base/errors.ts';
 import { KIB } from '../../../lib/base/limits.ts';
-import type { QueueRole } from '../../../lib/protocol/redis-document.ts';
+import { type QueueRole, encodeRole } from '../../../lib/protocol/redis-document.ts';
 import type { ReserveUse } from '../../../lib/storage/disk-reserve.ts';
 import { type Machine, MemoryCluster } from '../../support/memory-cluster.ts';
 import { engineOf } from '../past/undo-pair.ts';
@@ -20,7 +20,9 @@ describe('Q13: a Redis command on a full disk', () => {
     lastUse = undefined;
     try {
       const transactions = commands.flatMap((command) => documentOf([command]).transactions);
-      await cluster.clock.until(executeRedis(machine.node.writes, [], { document: { transactions, role } }));
+      await cluster.clock.until(
+        executeRedis(machine.node.writes, [], { document: { transactions, ...encodeRole(role) } }),
+      );
       return lastUse;
     } catch (error) {
       if (!isDiskFull(error)) throw error;
@@ -94,6 +96,20 @@ describe('Q13: a Redis command on a full disk', () => {
   it("W4: counts as a return if it is a worker's push or retry", async () => {
     role = 'worker';
     expect([await run('rpush wait f'), await run('zadd delayed 2 new')]).to.deep.equal(['return', 'return']);
+  });
+
+  it("counts as a return if it is a worker's entry for a consumer group", async () => {
+    role = 'worker';
+    await run('xgroup create jobs g 0');
+    expect(await run('xadd jobs 3 f c')).to.equal('return');
+  });
+
+  it('may be any write of a declared worker, until only the part for pops is left', async () => {
+    role = 'declared';
+    expect(await run('set plain a nx', 'rpush wait f', 'xadd events * a b')).to.equal('declared');
+    hasRoom = (use) => use !== 'upkeep' && use !== 'declared';
+    expect([await run('set other a nx'), await run('lpop wait')]).to.deep.equal(['refused', 'removal']);
+    expect([await run('rpush wait a'), await run('rpush wait g')]).to.deep.equal(['return', 'refused']);
   });
 
   it('W4: may store only as many jobs as were taken, once the reserve runs low', async () => {

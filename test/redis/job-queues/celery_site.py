@@ -7,13 +7,16 @@ import time
 from celery import Celery
 
 role, port = sys.argv[1:]
-url = f"redis://127.0.0.1:{port}/1"
+login = f"{os.environ['REDIS_USER']}:any@" if "REDIS_USER" in os.environ else ""
+url = f"redis://{login}127.0.0.1:{port}/1"
 app = Celery("site", broker=url, backend=url)
 
 
 @app.task(name="report")
 def report(job_id):
     time.sleep(0.1)
+    if job_id.startswith("parent"):
+        report.delay(job_id.replace("parent", "child"))
     # Celery redirects sys.stdout to its log.
     os.write(1, f"ran {job_id}\n".encode())
 

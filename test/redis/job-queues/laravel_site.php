@@ -16,6 +16,7 @@ class Report
     public function fire($job, string $id): void
     {
         usleep(100_000);
+        if (str_starts_with($id, 'parent')) $job->getRedisQueue()->push('Report', str_replace('parent', 'child', $id));
         echo "ran $id\n";
         $job->delete();
     }
@@ -35,6 +36,7 @@ $container = new Container();
 $timeout = $role === 'work' ? 600 : 20;
 // After a read error, phpredis 5 reconnects to database 0, whichever it had selected.
 $server = ['host' => '127.0.0.1', 'port' => (int) $port, 'database' => 0, 'read_timeout' => $timeout];
+if ($user = getenv('REDIS_USER')) $server['password'] = [$user, 'any'];
 $container['redis'] = new RedisManager($container, 'phpredis', ['default' => $server]);
 $queues = new Manager($container);
 // A job that was reserved when an outage began runs again after `retry_after`.

@@ -18,7 +18,8 @@ class Report
 
 [, $role, $port, $consumer, $count] = $argv + [3 => "worker-$argv[2]", 4 => INF];
 $options = ['delete_after_ack' => true, 'consumer' => $consumer];
-$transport = new RedisTransport(Connection::fromDsn("redis://127.0.0.1:$port/messages", $options));
+$login = getenv('REDIS_USER') ? getenv('REDIS_USER') . ':any@' : '';
+$transport = new RedisTransport(Connection::fromDsn("redis://{$login}127.0.0.1:$port/messages", $options));
 
 if ($role === 'send') {
     while ($line = fgets(STDIN)) {
@@ -33,8 +34,11 @@ if ($role === 'send') {
 } elseif ($role === 'crash') {
     foreach ($transport->get() as $envelope) echo "took {$envelope->getMessage()->id}\n";
 } else {
-    $handle = function (Report $report) use ($role, &$count, &$worker) {
+    $handle = function (Report $report) use ($role, $transport, &$count, &$worker) {
         if ($role === 'work') usleep(100_000);
+        if (str_starts_with($report->id, 'parent')) {
+            $transport->send(new Envelope(new Report(str_replace('parent', 'child', $report->id))));
+        }
         echo "ran $report->id\n";
         if (--$count <= 0) $worker->stop();
     };

@@ -5,7 +5,8 @@ require 'sidekiq'
 role, port = ARGV
 $stdout.sync = true
 Redis.silence_deprecations = true
-Sidekiq.redis = { url: "redis://127.0.0.1:#{port}/2", network_timeout: 20 }
+login = ENV['REDIS_USER'] && "#{ENV['REDIS_USER']}:any@"
+Sidekiq.redis = { url: "redis://#{login}127.0.0.1:#{port}/2", network_timeout: login ? 600 : 20 }
 Sidekiq.logger.level = :warn
 
 class Report
@@ -13,6 +14,7 @@ class Report
 
   def perform(id)
     sleep 0.1
+    Report.perform_async(id.sub('parent', 'child')) if id.start_with?('parent')
     $stdout.write "ran #{id}\n"
   end
 end

@@ -3,6 +3,7 @@
  *
  * A library's program takes `work PORT` or `send PORT`. A sender reads lines of `ID DELAY_SECONDS`, and
  * answers each with `sent ID` or `failed ID REASON`. A worker prints `ran ID` for each job.
+ * The job `parent-N` enqueues the job `child-N`. A program logs in as `REDIS_USER` if that variable is set.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { TestProcess } from '../../support/test-process.ts';
@@ -123,7 +124,7 @@ export class Site implements AsyncDisposable {
 }
 
 /** Returns the rest of each complete line that begins with one of these words. */
-function linesOf({ stdout }: TestProcess, words: string): string[] {
+export function linesOf({ stdout }: TestProcess, words: string): string[] {
   return stdout.match(new RegExp(`(?<=^(?:${words}) ).*(?=\n)`, 'gm')) ?? [];
 }
 

@@ -24,7 +24,7 @@ const ROUNDS = {
   'with full disks': startWithFullDisks,
   'with a full quota': startWithFullQuota,
   // This control uses up the source, so it comes last.
-  'on Valkey': ({ source }: StoreOptions): Promise<Store> => Promise.resolve({ port: source.port }),
+  'on Valkey': ({ source }: StoreOptions): Promise<Store> => Promise.resolve({ port: source!.port }),
 };
 
 export interface BacklogSuite {

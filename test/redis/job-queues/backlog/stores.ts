@@ -14,6 +14,7 @@ import { LIBRARIES } from './libraries.ts';
 
 export interface Store {
   readonly port: number;
+  readonly nodes?: readonly NodeProcess[];
   readonly limit?: Limit;
   /** Returns what the nodes and the gateway have logged. */
   readonly logs?: () => string;
@@ -30,7 +31,9 @@ export interface Limit {
 
 export interface StoreOptions {
   /** The Valkey that holds the backlog. */
-  readonly source: RedisServer;
+  readonly source?: RedisServer;
+  /** Writes a backlog through the gateway, while the store still has room. */
+  readonly preload?: (port: number) => Promise<void>;
   /** The number of jobs of each library. */
   readonly size: number;
   readonly path: WritePath;
@@ -125,7 +128,7 @@ async function createCluster({ resources }: StoreOptions): Promise<TestCluster> 
 /** Starts a pair with tokens, an arbiter and an archive, as `shiplog init` does, and imports the backlog. */
 async function startPair(
   cluster: TestCluster,
-  { source, path, resources }: StoreOptions,
+  { source, preload, path, resources }: StoreOptions,
   tokenRules = '',
 ): Promise<Store> {
   const { directory } = cluster;
@@ -145,12 +148,15 @@ async function startPair(
   const nodes: readonly NodeProcess[] = await cluster.startPair(flags);
   for (const node of nodes) node.accessToken = ADMIN_TOKEN;
   await eventually(async () => (await nodes[1]!.status()).failover!.isPossible);
-  for (const database of LIBRARIES.keys()) {
-    const target = ['--url', nodes[0]!.url, '--token-file', `${directory}/admin`];
-    const copy = [`${source.url}/${database}`, '--collections', '--add-prefix', `redis/${database}/`];
-    await outputOf(LAUNCHER, 'import', ...copy, ...target);
+  if (source !== undefined) {
+    for (const database of LIBRARIES.keys()) {
+      const target = ['--url', nodes[0]!.url, '--token-file', `${directory}/admin`];
+      const copy = [`${source.url}/${database}`, '--collections', '--add-prefix', `redis/${database}/`];
+      await outputOf(LAUNCHER, 'import', ...copy, ...target);
+    }
   }
   const gateway = resources.use(await spawnGateway(nodes, '--token-file', `${directory}/queues`));
   const logs = (): string => [...nodes.map(({ stderr }) => stderr), gateway.server.output].join('\n');
-  return { port: gateway.port, logs };
+  await preload?.(gateway.port);
+  return { port: gateway.port, nodes, logs };
 }
