@@ -1,3 +1,4 @@
+import { counted } from '../base/counted.ts';
 import { readableDuration } from '../base/readable-units.ts';
 import { queryOf } from '../client/calls/calls.ts';
 import {
@@ -38,12 +39,17 @@ export class QueuesView {
   #shown = new Map<string, ShownQueue>();
   #isAsking = false;
   #pointedMs = 0;
+  #showsOthers = false;
 
   constructor(access: Access, sites: RedisSites, open: (key: string) => void) {
     this.#access = access;
     this.#sites = sites;
     this.#open = open;
     byId('tbody', 'queues').addEventListener('pointermove', () => (this.#pointedMs = Date.now()));
+    byId('button', 'queues-others').addEventListener('click', () => {
+      this.#showsOthers = !this.#showsOthers;
+      this.#placeRows();
+    });
   }
 
   async refresh(): Promise<void> {
@@ -74,7 +80,6 @@ export class QueuesView {
   #show(queues: readonly Queue[]): void {
     const databases = new Set(queues.map(({ key }) => this.#sites.databaseOf(key)?.prefix ?? ''));
     const sharedLength = databases.size === 1 ? [...databases][0]!.length : 0;
-    const body = byId('tbody', 'queues');
     const shown = queues.map((queue) => this.#withSample(queue, queue.key.slice(sharedLength)));
     const earlierKeys = [...this.#shown.keys()];
     const placeOf = ({ queue }: ShownQueue): number =>
@@ -91,11 +96,21 @@ export class QueuesView {
     }
     this.#shown = new Map(shown.map((each) => [each.queue.key, each]));
     shown.forEach(paint);
-    placeRows(
-      body,
-      shown.map(({ row }) => row),
-    );
+    this.#placeRows();
     byId('section', 'queues-panel').hidden = shown.length === 0;
+  }
+
+  /** Keys that are no queues, such as cache tags, appear only on request. */
+  #placeRows(): void {
+    const all = [...this.#shown.values()];
+    const queues = all.filter(({ queue }) => queue.isQueue !== false);
+    placeRows(
+      byId('tbody', 'queues'),
+      (this.#showsOthers ? all : queues).map(({ row }) => row),
+    );
+    const button = byId('button', 'queues-others');
+    button.hidden = all.length === queues.length;
+    say(button, `${this.#showsOthers ? 'Hide' : 'Show'} ${counted(all.length - queues.length, 'other key')}`);
   }
 
   #withSample(queue: Queue, label: string): ShownQueue {

@@ -33,7 +33,7 @@ describe("the console's overview of Redis data", () => {
     await writeFile(file, tokens.join('\n'), { mode: 0o600 });
     node = await cluster.start('primary', {
       'token-file': file,
-      'queue-keys': 'work:*',
+      'queue-keys': 'work:*,comments',
       'queue-stuck-ms': '1s',
     });
     gateways = await Promise.all([
@@ -150,6 +150,8 @@ describe("the console's overview of Redis data", () => {
       await pause(100);
       return page.locator('#queues tr:first-child', { hasText: /work:<img.+stuck/ }).isVisible();
     }, 60_000);
+    expect(await page.locator('#queues tr').count()).to.equal(2);
+    await button('Show 3 other keys').click();
     await page.getByRole('row', { name: 'redis/0/user:mail 1,200 steady' }).waitFor();
     // The pages of the long lists are no queues.
     expect([await page.locator('#queues tr').count(), await page.locator('body img').count()]).to.deep.equal([
