@@ -27,6 +27,8 @@ export const COMMAND_LIMITS = {
   partKeys: 1_000,
   /** The same for the pages of a collection. This many leaves have up to 1 MiB. */
   partPages: 64,
+  /** The cache of sorted sets in each thread that evaluates commands. It holds the scores of the largest set. */
+  scoreCache: { indexBytes: 4 * MIB, scoreBytes: 14 * MIB, nameBytes: 14 * MIB },
   patternBytesMax: KIB,
   scriptBytesMax: MIB,
   cachedScriptBytesMax: 16 * MIB,

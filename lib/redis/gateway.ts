@@ -9,6 +9,7 @@ import type { Environment } from '../env/environment.ts';
 import { randomId } from '../env/random.ts';
 import { nextTurn } from '../env/time/clock.ts';
 import { DecodeCache } from '../evaluator/stored/decode-cache.ts';
+import { ScoreCache } from '../evaluator/stored/score-cache.ts';
 import { FollowedCalls } from './blocking/followed-calls.ts';
 import { Places } from './blocking/places.ts';
 import { WaitingRoom } from './blocking/waiting-room.ts';
@@ -21,7 +22,7 @@ import { MemoryBudget } from './connection/memory-budget.ts';
 import { GATEWAY_LIMITS } from './limits.ts';
 import { COMMAND_LIMITS } from '../evaluator/limits.ts';
 import { ScriptCache } from '../evaluator/lua/script-cache.ts';
-import { ScriptThread } from '../evaluator/run/script-thread.ts';
+import { ScriptThread, type ThreadSettings } from '../evaluator/run/script-thread.ts';
 import { MessageFeed } from './messages/message-feed.ts';
 import { Subscriptions } from './messages/subscriptions.ts';
 import { Surveys } from './messages/surveys.ts';
@@ -70,6 +71,8 @@ export interface GatewayOptions extends GatewaySettings {
   readonly leafBytes?: number | undefined;
   /** Tests set this tiny limit on the keys of a batch, so that ordinary scripts take the path for large ones. */
   readonly scriptBatchKeys?: number | undefined;
+  /** Tests give each cache of pages this tiny size, so that most collections exceed it. */
+  readonly pageCacheBytes?: number | undefined;
   readonly log: GatewayLog;
 }
 
@@ -229,6 +232,7 @@ export class Gateway {
     collectionBytesMax,
     leafBytes = COMMAND_LIMITS.leafBytes,
     scriptBatchKeys,
+    pageCacheBytes,
     log,
   }: GatewayOptions): ConnectionParts & GroupParts {
     const { clock, random } = environment;
@@ -248,6 +252,8 @@ export class Gateway {
     const cursors = new ScanCursors(prefix, { cluster, clock, warn });
     const databases = new Databases(cluster, prefix);
     const scripts = new ScriptCache();
+    const scoreCacheSizes = pageCacheBytes === undefined ? undefined : { indexBytes: pageCacheBytes, scoreBytes: pageCacheBytes, nameBytes: pageCacheBytes / 2 };
+    const threadOf = (settings: ThreadSettings): ScriptThread => new ScriptThread(clock, { ...settings, scoreCacheSizes });
     const groupParts: GroupParts = {
       clock,
       random,
@@ -259,14 +265,15 @@ export class Gateway {
       scans: new KeyScans(cursors),
       scripts,
       dataReturns: new DataReturns(scripts),
-      pageCache: new PageCache(cacheBytesMax),
+      pageCache: new PageCache(() => pageCacheBytes ?? cacheBytesMax()),
+      scoreCache: new ScoreCache(scoreCacheSizes ?? GATEWAY_LIMITS.mainThreadScoreCache),
       // These warnings name keys, so they have their own allowance, and can't crowd out the others.
       sizeWatch: new SizeWatch(collectionBytesMax, stats, throttledWarnings(clock, log)),
-      scriptThread: new ScriptThread(clock, GATEWAY_LIMITS.script),
-      longScriptThread: new ScriptThread(clock, GATEWAY_LIMITS.longScript),
+      scriptThread: threadOf(GATEWAY_LIMITS.script),
+      longScriptThread: threadOf(GATEWAY_LIMITS.longScript),
       wholeReads: new WholeReads(
         clock,
-        new ScriptThread(clock, GATEWAY_LIMITS.wholeRead),
+        threadOf(GATEWAY_LIMITS.wholeRead),
         () => budget.totalBytes <= budget.bytesMax / 2,
       ),
       commandClock: new CommandClock(clock),

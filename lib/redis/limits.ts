@@ -37,6 +37,7 @@ export const GATEWAY_LIMITS = {
   wholeRead: { msMax: 600_000 },
   /** Commands that take longer in the main thread start over in the thread of whole reads. */
   mainThreadMsMax: 50,
+  mainThreadScoreCache: { indexBytes: 2 * MIB, scoreBytes: MIB / 2, nameBytes: 2 * MIB },
   /** A part of a pipeline has at most this many scripts, and a transaction with more counts as a long script. */
   scriptsMax: 32,
   /** A transaction is tried at most this often while others change its keys. */

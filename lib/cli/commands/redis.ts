@@ -91,6 +91,11 @@ export function addRedisCommand(program: Command, context: CommandContext): void
         .hideHelp(),
     )
     .addOption(
+      new Option('--page-cache-size <bytes>', 'size of each cache of pages, for tests')
+        .argParser(integerIn(0, COMMAND_LIMITS.leafBytes))
+        .hideHelp(),
+    )
+    .addOption(
       new Option('--script-batch-keys <count>', 'treat a script with more keys as a large one, for tests')
         .argParser(integerIn(0, COMMAND_LIMITS.partKeys))
         .hideHelp(),

@@ -38,7 +38,7 @@ export interface GatewayServerOptions extends Pick<
   | 'memoryBytesMax'
   | 'collectionBytesMax'
   | 'leafBytes'
-  | 'scriptBatchKeys'
+  | 'scriptBatchKeys' | 'pageCacheBytes'
 > {
   readonly settings: LoadedSettings;
   readonly addresses: readonly (ListenAddress | LocalhostAddress)[];

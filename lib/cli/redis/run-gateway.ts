@@ -32,6 +32,7 @@ export interface GatewayFlags {
   readonly forWorkers?: boolean;
   readonly collectionSize?: number;
   readonly pageSize?: number;
+  readonly pageCacheSize?: number;
   readonly scriptBatchKeys?: number;
   readonly metricsHost?: string;
   readonly metricsPort?: number;
@@ -64,6 +65,7 @@ export async function runGateway(context: CommandContext, flags: GatewayFlags): 
     hasOnlyWorkers: flags.forWorkers,
     collectionBytesMax: flags.collectionSize,
     leafBytes: flags.pageSize,
+    pageCacheBytes: flags.pageCacheSize,
     scriptBatchKeys: flags.scriptBatchKeys,
   });
   files.watch(environment, {

@@ -19,6 +19,7 @@ export const REDIS_LIMITS = {
   keysMax: 2_048,
   /** A round that goes beyond one of these limits moves from the main thread to another. */
   mainThread: { commandBytesMax: 64 * KIB, readBytesMax: 128 * KIB, pagesMax: 32, msMax: 5 },
+  mainThreadScoreCache: { indexBytes: 2 * MIB, scoreBytes: 64 * KIB, nameBytes: 256 * KIB },
   scriptThread: {
     lua: { stepsMax: 1_000_000, memoryMib: 64 },
     msMax: 100,

@@ -6,6 +6,7 @@ import { CommandClock } from '../../evaluator/run/command-clock.ts';
 import { type Evaluation, type Transaction, evaluate } from '../../evaluator/run/evaluate.ts';
 import type { Fetch, ScriptRequest } from '../../evaluator/run/script-messages.ts';
 import { ScriptThread } from '../../evaluator/run/script-thread.ts';
+import { ScoreCache } from '../../evaluator/stored/score-cache.ts';
 import type { Rows, StoredItem } from '../../evaluator/view/view.ts';
 import type { Engine } from '../../storage/engine.ts';
 import { REDIS_LIMITS } from './limits.ts';
@@ -58,6 +59,7 @@ export class RoundEvaluator {
   readonly #commandClock: CommandClock;
   readonly #scriptThreads: ScriptThreads;
   readonly #commandThread: ScriptThread;
+  readonly #scoreCache = new ScoreCache(REDIS_LIMITS.mainThreadScoreCache);
 
   /** The threads start with the first work for them. */
   constructor(clock: Clock, allowsGroups: () => boolean) {
@@ -132,7 +134,7 @@ export class RoundEvaluator {
     try {
       const evaluation = evaluate(
         transactions,
-        { ...rows, items, awaitPages },
+        { ...rows, items, awaitPages, scoreCache: this.#scoreCache },
         { bounds: BOUNDS, afterCommand },
       );
       if (evaluation.missingListings.size > 0) throw new Declined('listing');

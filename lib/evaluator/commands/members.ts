@@ -34,6 +34,7 @@ export function removing(type: CollectionType): DataCommand {
 /** Returns how many of the members were there. */
 export function removeMembers(view: View, key: Bytes, type: CollectionType, names: Words): number {
   const members = view.members(key, type);
+  members.openLeavesOf(names);
   const removed = names.filter((name) => members.delete(name));
   if (removed.length > 0) view.saveMembers(key, members);
   if (type === 'zset') for (const name of removed) view.noteRemoved(name);

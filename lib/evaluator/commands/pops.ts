@@ -4,7 +4,7 @@
  */
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
 import type { Words } from '../resp/words.ts';
-import type { Scored } from '../stored/score-cache.ts';
+import type { Scored } from '../stored/sorted-run.ts';
 import type { View } from '../view/view.ts';
 import {
   type Arguments,

@@ -3,8 +3,8 @@ import { parseInteger, parsePlaces, syntaxError } from './command.ts';
 import type { Words } from '../resp/words.ts';
 import { type Bytes, ReplyError } from '../resp/reply.ts';
 import type { MemberMap } from '../stored/member-map.ts';
-import type { Scored } from '../stored/score-cache.ts';
-import { ALL_SCORES, type Span, compareScored } from '../stored/score-order.ts';
+import { ALL_SCORES, type Span } from '../stored/score-order.ts';
+import { type Limit, type NameSpan, type Scored, merge } from '../stored/sorted-run.ts';
 
 /** Selects members, and puts them in order. */
 export type Range = (members: MemberMap<'zset'>) => Scored[];
@@ -14,12 +14,7 @@ export interface RangeKind {
   readonly isReversed: boolean;
 }
 
-interface Part {
-  readonly offset: number;
-  readonly count: number;
-  readonly isReversed: boolean;
-}
-
+const NO_LIMIT: Limit = { offset: 0, count: Infinity, isReversed: false };
 const NO_SCORES: Span = { minScore: Infinity, maxScore: -Infinity };
 const DECIMAL = /^[+-]?(\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i;
 const INFINITE = /^[+-]?inf(?:inity)?$/i;
@@ -67,14 +62,14 @@ export function parseSpan(minText: Bytes, maxText: Bytes): Span {
   };
 }
 
-/** Pages keep no order of names, so this reads the whole set. Redis defines such a range only where all scores are equal. */
-export function nameRange(minText: Bytes, maxText: Bytes): Range {
-  const [isAboveMin, isBelowMax] = [parseNameBound(minText, 'min'), parseNameBound(maxText, 'max')];
-  return (members) =>
-    members
-      .entries()
-      .filter(([name]) => isAboveMin(name) && isBelowMax(name))
-      .sort(compareScored);
+/** Redis defines such a range only where all scores are equal. */
+export function nameRange(minText: Bytes, maxText: Bytes, limit = NO_LIMIT): Range {
+  const names = parseNameSpan(minText, maxText);
+  return (members) => merge(members.order.slicesOf(names), limit);
+}
+
+export function parseNameSpan(minText: Bytes, maxText: Bytes): NameSpan {
+  return { isBeforeStart: parseNameBound(minText, 'min'), isBeforeEnd: parseNameBound(maxText, 'max') };
 }
 
 /**
@@ -114,24 +109,24 @@ export function parseRangeQuery(
   if (by === 'rank') return { range: rankRange(start!, stop!, isReversed), hasScores };
   const [min, max] = isReversed ? [stop!, start!] : [start!, stop!];
   const part = { offset, count: count < 0 ? Infinity : count, isReversed };
-  const range = by === 'score' ? partOfSpan(parseSpan(min, max), part) : partOf(nameRange(min, max), part);
+  const range = by === 'score' ? partOfSpan(parseSpan(min, max), part) : nameRange(min, max, part);
   return { range: (members) => (offset < 0 ? [] : range(members)), hasScores };
 }
 
-function partOfSpan(span: Span, part: Part): Range {
+function partOfSpan(span: Span, part: Limit): Range {
   return (members) => members.order.select({ span, ...part });
 }
 
-function partOf(range: Range, { offset, count, isReversed }: Part): Range {
-  return (members) => (isReversed ? range(members).reverse() : range(members)).slice(offset, offset + count);
-}
-
-/** A bound is `-` or `+`, or a name behind `[`, or behind `(` to leave that name out. */
+/**
+ * A bound is `-` or `+`, or a name behind `[`, or behind `(` to leave that name out.
+ * @returns a test for the names that lie before the bound.
+ */
 function parseNameBound(text: Bytes, side: 'min' | 'max'): (name: Bytes) => boolean {
-  if (text === '-' || text === '+') return () => (text === '-') === (side === 'min');
+  if (text === '-' || text === '+') return () => text === '+';
   if (!/^[[(]/.test(text)) throw new ReplyError('ERR min or max not valid string range item');
   const bound = text.slice(1);
-  return (name) => (name === bound ? text.startsWith('[') : name > bound === (side === 'min'));
+  const liesBehindName = text.startsWith('[') === (side === 'max');
+  return liesBehindName ? (name) => name <= bound : (name) => name < bound;
 }
 
 /** Returns the lowest double that is higher. The bits of a double, read as an integer, rise with its magnitude. */

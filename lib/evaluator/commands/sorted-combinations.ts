@@ -2,7 +2,7 @@
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
 import type { Words } from '../resp/words.ts';
 import type { MemberMap } from '../stored/member-map.ts';
-import { compareScored } from '../stored/score-order.ts';
+import { compareScored } from '../stored/sorted-run.ts';
 import type { View } from '../view/view.ts';
 import {
   type DataCommand,

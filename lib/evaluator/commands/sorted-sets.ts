@@ -10,7 +10,7 @@ import {
 } from './command.ts';
 import type { Words } from '../resp/words.ts';
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
-import type { Scored } from '../stored/score-cache.ts';
+import { type Scored, lengthOf } from '../stored/sorted-run.ts';
 import type { View } from '../view/view.ts';
 import { drawingWithContents } from './draws.ts';
 import { reading, removeMembers, removing, scanning } from './members.ts';
@@ -18,6 +18,7 @@ import {
   type Range,
   type RangeKind,
   nameRange,
+  parseNameSpan,
   parseRangeQuery,
   parseScore,
   parseSpan,
@@ -55,6 +56,7 @@ export const SORTED_SET_COMMANDS: DataCommands = {
 function add(view: View, key: Bytes, words: Words): Reply {
   const { options, entries } = parseAdd(words);
   const members = view.members(key, 'zset');
+  members.openLeavesOf(entries.map(([name]) => name));
   const countBefore = members.size;
   let changedCount = 0;
   let lastScore: number | undefined;
@@ -132,8 +134,8 @@ function count(view: View, [key, min, max]: Arguments): Reply {
 }
 
 function countNames(view: View, [key, min, max]: Arguments): Reply {
-  const range = nameRange(min, max);
-  return range(view.members(key, 'zset')).length;
+  const names = parseNameSpan(min, max);
+  return lengthOf(view.members(key, 'zset').order.slicesOf(names));
 }
 
 /** ZRANK key member [WITHSCORE] */

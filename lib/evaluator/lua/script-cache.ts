@@ -1,4 +1,5 @@
 import { hash } from 'node:crypto';
+import { LruCache } from '../../base/lru-cache.ts';
 import { COMMAND_LIMITS } from '../limits.ts';
 import type { Words } from '../resp/words.ts';
 import { type Bytes, ReplyError } from '../resp/reply.ts';
@@ -21,12 +22,16 @@ export function isEval(words: Words): boolean {
 /** Keeps scripts by their SHA-1. It drops those that were unused longest; clients then send them again. */
 export class ScriptCache {
   /** The sources, each under its owner and its SHA-1. */
-  readonly #sources = new Map<string, Bytes>();
+  readonly #sources = new LruCache<string, Bytes>(
+() => COMMAND_LIMITS.cachedScriptBytesMax,
+(source, name) => {
+this.#undeclaring.delete(name);
+this.#shas.delete(source);
+});
   /** The SHA-1 of each of those sources. */
   readonly #shas = new Map<Bytes, string>();
   /** The SHA-1s of the cached scripts that have written keys which they had not declared. */
   readonly #undeclaring = new Set<string>();
-  #bytes = 0;
 
   /**
    * Returns the script's SHA-1.
@@ -40,16 +45,8 @@ export class ScriptCache {
     if (this.get(sha, owner) !== undefined) return sha;
     // The copy does not keep the connection's input alive, of which `source` is a slice.
     const copy = Buffer.from(source, 'latin1').toString('latin1');
-    this.#sources.set(owner + sha, copy);
+    this.#sources.set(owner + sha, copy, source.length + ENTRY_BYTES);
     this.#shas.set(copy, sha);
-    this.#bytes += source.length + ENTRY_BYTES;
-    for (const [name, oldest] of this.#sources) {
-      if (this.#bytes <= COMMAND_LIMITS.cachedScriptBytesMax) break;
-      this.#sources.delete(name);
-      this.#undeclaring.delete(name);
-      this.#shas.delete(oldest);
-      this.#bytes -= oldest.length + ENTRY_BYTES;
-    }
     return sha;
   }
 
@@ -59,10 +56,7 @@ export class ScriptCache {
   }
 
   get(sha: string, owner = ''): Bytes | undefined {
-    const name = owner + sha.toLowerCase();
-    const source = this.#sources.get(name);
-    if (this.#sources.delete(name)) this.#sources.set(name, source!);
-    return source;
+    return this.#sources.get(owner + sha.toLowerCase());
   }
 
   noteUndeclaredWrite(source: Bytes): void {
@@ -76,10 +70,7 @@ export class ScriptCache {
   }
 
   clear(): void {
-    this.#undeclaring.clear();
     this.#sources.clear();
-    this.#shas.clear();
-    this.#bytes = 0;
   }
 
   /** Remembers the script of an EVAL, and turns the EVALSHA of a known script into an EVAL. */

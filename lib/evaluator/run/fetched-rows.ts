@@ -1,7 +1,8 @@
 /** The rows and pages that an evaluation in a thread asks the main thread for, while it runs. */
+import { KIB } from '../../base/limits.ts';
+import type { LruCache } from '../../base/lru-cache.ts';
 import { COMMAND_LIMITS } from '../limits.ts';
 import type { Bytes } from '../resp/reply.ts';
-import type { Generations } from '../stored/score-cache.ts';
 import type { Rows, StoredItem } from '../view/view.ts';
 import type { Evaluation } from './evaluate.ts';
 import type { Fetched, Miss, ScriptRequest } from './script-messages.ts';
@@ -34,7 +35,7 @@ export class FetchedRows {
   readonly rows: Rows;
   readonly #items: Items;
   readonly #pages: Map<string, Bytes | undefined>;
-  readonly #writtenPages: Generations<Bytes>;
+  readonly #writtenPages: LruCache<string, Bytes>;
   readonly #waitForAnswer: (miss: Miss) => Fetched;
   #mayAsk = true;
 
@@ -47,7 +48,7 @@ export class FetchedRows {
     given: ScriptRequest['rows'],
     waitsMax: number,
     items: Items,
-    writtenPages: Generations<Bytes>,
+    writtenPages: LruCache<string, Bytes>,
     waitForAnswer: (miss: Miss) => Fetched,
   ) {
     given.items.forEach((item, key) =>
@@ -100,7 +101,7 @@ export class FetchedRows {
   /** The next change of a queue needs the pages of the last. A page's id is the hash of its content, so none goes stale. */
   keepPages({ writes }: Evaluation): void {
     for (const [key, item] of writes) {
-      item?.pages?.forEach((page, id) => this.#writtenPages.set(this.#nameOf(key, id), page));
+      item?.pages?.forEach((page, id) => this.#writtenPages.set(this.#nameOf(key, id), page, page.length + KIB));
     }
   }
 

@@ -1,6 +1,7 @@
 /** Defines what `ScriptThread` and its worker send each other. */
 import type { LuaLimits } from '../lua/engine.ts';
 import type { Bytes } from '../resp/reply.ts';
+import type { ScoreCacheSizes } from '../stored/score-cache.ts';
 import type { Evaluation } from './evaluate.ts';
 import type { NamedTransactions } from './sent-scripts.ts';
 import type { ListingResult, Rows, StoredItem } from '../view/view.ts';
@@ -15,6 +16,7 @@ export interface WorkerData {
   readonly scriptAtCpuMs: Float64Array;
   /** If this is undefined, the worker loads no Lua. */
   readonly lua: LuaLimits | undefined;
+  readonly scoreCacheSizes: ScoreCacheSizes;
 }
 
 export interface ScriptRequest extends NamedTransactions {

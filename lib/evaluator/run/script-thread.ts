@@ -8,8 +8,10 @@ import { setFlagsFromString } from 'node:v8';
 import { Worker } from 'node:worker_threads';
 import { messageOf } from '../../base/errors.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
+import { COMMAND_LIMITS } from '../limits.ts';
 import type { LuaLimits } from '../lua/engine.ts';
 import { SplitAndRetry } from '../resp/split-and-retry.ts';
+import type { ScoreCacheSizes } from '../stored/score-cache.ts';
 import type { Bounds } from '../view/bounds.ts';
 import type { Evaluation, Transaction } from './evaluate.ts';
 import { cpuMsOf, setScriptDeadline } from './script-deadline.ts';
@@ -24,6 +26,7 @@ export interface ThreadSettings {
   readonly countsWaits?: boolean;
   /** This bounds the memory outside Lua. */
   readonly heapMibMax?: number;
+  readonly scoreCacheSizes?: ScoreCacheSizes | undefined;
 }
 
 export interface EvaluationOptions {
@@ -143,7 +146,7 @@ export class ScriptThread {
   }
 
   #start(): Worker {
-    const { lua, heapMibMax } = this.#settings;
+    const { lua, heapMibMax, scoreCacheSizes = COMMAND_LIMITS.scoreCache } = this.#settings;
     this.#sentScripts = new SentScripts();
     this.#scriptAtCpuMs[0] = 0;
     // V8's flag would override `resourceLimits`. The threads that already run keep the limit that it gave them.
@@ -155,6 +158,7 @@ export class ScriptThread {
         pausedAtCpuMs: this.#pausedAtCpuMs,
         scriptAtCpuMs: this.#scriptAtCpuMs,
         lua,
+        scoreCacheSizes,
       } satisfies WorkerData,
       ...(heapMibMax !== undefined && { resourceLimits: { maxOldGenerationSizeMb: heapMibMax } }),
     });

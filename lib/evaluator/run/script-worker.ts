@@ -3,6 +3,7 @@ import { flushCompileCache } from 'node:module';
 import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';
 import { messageOf } from '../../base/errors.ts';
 import { KIB, MIB } from '../../base/limits.ts';
+import { LruCache } from '../../base/lru-cache.ts';
 import {
   type Bytes,
   type Reply,
@@ -15,21 +16,19 @@ import { divideBulk, fitsBatch } from './bulk-script.ts';
 import { type Evaluation, type Transaction, evaluate, namedKeysOf } from './evaluate.ts';
 import { FetchedRows } from './fetched-rows.ts';
 import { SplitAndRetry } from '../resp/split-and-retry.ts';
-import { Generations, ScoreCache } from '../stored/score-cache.ts';
+import { ScoreCache } from '../stored/score-cache.ts';
 import type { Interpreter, StoredItem } from '../view/view.ts';
 import { cpuMsOf } from './script-deadline.ts';
 import type { Fetched, Miss, ScriptRequest, WorkerData, WorkerMessage } from './script-messages.ts';
 import { ReceivedScripts } from './sent-scripts.ts';
 
 const SMALL_REPLY_BYTES_MAX = 16 * KIB;
-/** This is enough for the scores of the largest sorted set. */
-const SCORE_CACHE_BYTES_MAX = 32 * MIB;
 const WRITTEN_PAGE_BYTES_MAX = 4 * MIB;
 
 const port = parentPort!;
-const { isAnswered, pausedAtCpuMs, scriptAtCpuMs, lua } = workerData as WorkerData;
-const scoreCache = new ScoreCache(SCORE_CACHE_BYTES_MAX);
-const writtenPages = new Generations<Bytes>(WRITTEN_PAGE_BYTES_MAX, (page) => page.length + KIB);
+const { isAnswered, pausedAtCpuMs, scriptAtCpuMs, lua, scoreCacheSizes } = workerData as WorkerData;
+const scoreCache = new ScoreCache(scoreCacheSizes);
+const writtenPages = new LruCache<string, Bytes>(() => WRITTEN_PAGE_BYTES_MAX);
 const scripts = new ReceivedScripts();
 /** This has the rows of the last script that has exceeded a batch, under the id of its `BulkRequest`. */
 const bulkItems = new Map<string, Map<Bytes, StoredItem | undefined>>();

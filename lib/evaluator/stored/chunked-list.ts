@@ -86,10 +86,16 @@ export class ChunkedList<Item> {
 
 /** Counts the first items, for which the test holds, by a binary search. */
 export function countBefore<Item>(items: ArrayLike<Item>, isBefore: IsBefore<Item>): number {
-  let [low, high] = [0, items.length];
+  return search(0, items.length, (index) => isBefore(items[index]!));
+}
+
+/** Returns the first index from `start` on for which the test fails, or else `end`. */
+export function search(start: number, end: number, isBefore: IsBefore<number>): number {
+  let low = start;
+  let high = end;
   while (low < high) {
     const middle = (low + high) >> 1;
-    if (isBefore(items[middle]!)) low = middle + 1;
+    if (isBefore(middle)) low = middle + 1;
     else high = middle;
   }
   return low;

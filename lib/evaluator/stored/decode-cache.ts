@@ -1,3 +1,4 @@
+import { LruCache } from '../../base/lru-cache.ts';
 import type { CollectionType } from '../../protocol/collection-mark.ts';
 import type { Bytes } from '../resp/reply.ts';
 import { type Index, decodeIndex } from './page-refs.ts';
@@ -11,46 +12,36 @@ const VALUE_SHARE_MAX = 1 / 8;
 
 /**
  * Remembers decoded leaves and indexes by their stored form, so no entry is ever out of date. All callers get the
- * same members, so only commands that change nothing may use this decoder. A cache that is full starts over.
+ * same members, so only commands that change nothing may use this decoder.
  */
 export class DecodeCache implements Decoder {
-  readonly #leaves = new Map<Bytes, Members>();
-  readonly #indexes = new Map<Bytes, Index>();
+  readonly #decoded: LruCache<Bytes, Members | Index>;
   readonly #bytesMax: () => number;
-  #bytes = 0;
 
   constructor(bytesMax: () => number) {
+    this.#decoded = new LruCache(bytesMax);
     this.#bytesMax = bytesMax;
   }
 
   decodeMembers(type: CollectionType, stored: Bytes): Members {
-    // A damaged index may name a leaf of another type.
-    const known = typeOf(stored) === type ? this.#leaves.get(stored) : undefined;
-    if (known !== undefined) return known;
+    const known = this.#decoded.get(stored);
+    // A damaged index may name a page of another kind.
+    if (known instanceof Map && typeOf(stored) === type) return known;
     const members = decodeMembers(type, stored);
-    if (this.#makeRoom(stored, members.size)) this.#leaves.set(stored, members);
+    this.#keep(stored, members, members.size);
     return members;
   }
 
   decodeIndex(stored: Bytes): Index {
-    const known = this.#indexes.get(stored);
-    if (known !== undefined) return known;
+    const known = this.#decoded.get(stored);
+    if (known !== undefined && 'refs' in known) return known;
     const index = decodeIndex(stored);
-    if (this.#makeRoom(stored, index.refs.length)) this.#indexes.set(stored, index);
+    this.#keep(stored, index, index.refs.length);
     return index;
   }
 
-  /** Returns false if the value is too large to keep. */
-  #makeRoom(stored: Bytes, itemCount: number): boolean {
+  #keep(stored: Bytes, decoded: Members | Index, itemCount: number): void {
     const bytes = 2 * stored.length + (1 + itemCount) * OVERHEAD_BYTES;
-    const bytesMax = this.#bytesMax();
-    if (bytes > VALUE_SHARE_MAX * bytesMax) return false;
-    if (this.#bytes + bytes > bytesMax) {
-      this.#leaves.clear();
-      this.#indexes.clear();
-      this.#bytes = 0;
-    }
-    this.#bytes += bytes;
-    return true;
+    if (bytes <= VALUE_SHARE_MAX * this.#bytesMax()) this.#decoded.set(stored, decoded, bytes);
   }
 }

@@ -6,6 +6,7 @@ import { type Index, checksumOf, decodeIndex, isHead } from './page-refs.ts';
 import { type Branch as AnyBranch, type PageSource, PageTree, decodingOf, indexFor } from './page-tree.ts';
 import type { ScoreCache } from './score-cache.ts';
 import { ScoreOrder } from './score-order.ts';
+import { SortedLeaves } from './sorted-leaves.ts';
 import { type Contents, type Members, decodeMembers } from './stored-value.ts';
 
 export type MemberTree = PageTree<Members, CollectionType>;
@@ -42,7 +43,7 @@ export function memberTreeOf(
     source,
     decodeLeaf: (stored: Bytes) => decoder.decodeMembers(type, stored),
     decodeIndex: (stored: Bytes) => decoder.decodeIndex(stored),
-    indexCache: type === 'zset' ? scoreCache?.indexes : undefined,
+    indexCache: type === 'zset' ? scoreCache : undefined,
   };
   return decodingOf(key, type, () => {
     if (typeof content === 'string' && isHead(content)) {
@@ -58,11 +59,13 @@ export class MemberMap<Type extends CollectionType = CollectionType> {
   /** About how much more memory the members take than when they were read. */
   addedBytes = 0;
   readonly #scoreCache: ScoreCache | undefined;
+  readonly #storedKey: string;
   #order: ScoreOrder | undefined;
   /** The names of the leaves from which `keysAt` has drawn. */
   #drawnLeaves: Map<Branch, NameArray> | undefined;
 
-  constructor(tree: MemberTree, scoreCache?: ScoreCache) {
+  constructor(tree: MemberTree, scoreCache?: ScoreCache, storedKey = '') {
+    this.#storedKey = storedKey;
     this.tree = tree;
     this.#scoreCache = scoreCache;
   }
@@ -77,7 +80,17 @@ export class MemberMap<Type extends CollectionType = CollectionType> {
 
   /** Only a sorted set has an order. */
   get order(): ScoreOrder {
-    return (this.#order ??= new ScoreOrder(this.tree, this.#scoreCache));
+    return (this.#order ??= new ScoreOrder(this.tree, new SortedLeaves(this.tree, this.#scoreCache, this.#storedKey)));
+  }
+
+  /** Opens the leaves of these members together. A thread would otherwise wait for one page after the other. */
+  openLeavesOf(names: readonly Bytes[]): void {
+    if (names.length <= 1 || this.tree.root.height === 0) return;
+    const checksums = names.map(checksumOf);
+    let branches = checksums.map(() => this.tree.root);
+    do {
+      branches = branches.map(({ children }, index) => children![indexFor(children!, checksums[index]!)]!);
+    } while (this.tree.open([...new Set(branches)]) && branches[0]!.height > 0);
   }
 
   get(name: Bytes): Contents[Type] | undefined {
@@ -166,7 +179,9 @@ export class MemberMap<Type extends CollectionType = CollectionType> {
   }
 
   #pathTo(name: Bytes): readonly Branch[] | undefined {
-    return this.tree.pathTo(this.tree.root.height === 0 ? 0 : checksumOf(name));
+    const path = this.tree.pathTo(this.tree.root.height === 0 ? 0 : checksumOf(name));
+    if (path === undefined) this.#order?.noteMissingPage();
+    return path;
   }
 }
 

@@ -8,6 +8,7 @@ import type { MarkedType } from '../../protocol/collection-mark.ts';
 import { type Bytes, ReplyError } from '../resp/reply.ts';
 import { countBefore } from './chunked-list.ts';
 import type { Index, PageRef } from './page-refs.ts';
+import type { ScoreCache } from './score-cache.ts';
 import { damageMessage, expectForm } from './stored-value.ts';
 
 /** Returns the values of all these pages, or undefined if it lacks one of them. */
@@ -21,9 +22,7 @@ export interface TreeParts<Leaf, Type extends MarkedType> {
   readonly decodeLeaf: (stored: Bytes) => Leaf;
   readonly decodeIndex: (stored: Bytes) => Index;
   /** Keeps decoded index pages by their ids. The source is not asked for those. */
-  readonly indexCache?:
-    | { get(id: string): Index | undefined; set(id: string, index: Index): void }
-    | undefined;
+  readonly indexCache?: Pick<ScoreCache, 'indexOf' | 'addIndex'> | undefined;
 }
 
 /** A page, or the collection's own value. */
@@ -65,7 +64,7 @@ export class PageTree<Leaf, Type extends MarkedType = MarkedType> {
   open(branches: readonly Branch<Leaf>[]): boolean {
     for (const branch of branches) {
       const index =
-        branch.height > 0 && isClosed(branch) ? this.#parts.indexCache?.get(branch.ref!.id) : undefined;
+        branch.height > 0 && isClosed(branch) ? this.#parts.indexCache?.indexOf(branch.ref!.id) : undefined;
       if (index?.height === branch.height) branch.children = branchesOf(index.refs, index.height - 1);
     }
     const closed = branches.filter(isClosed);
@@ -114,7 +113,7 @@ export class PageTree<Leaf, Type extends MarkedType = MarkedType> {
       const index = this.#parts.decodeIndex(value);
       expectForm(index.height === branch.height);
       branch.children = branchesOf(index.refs, index.height - 1);
-      this.#parts.indexCache?.set(branch.ref!.id, index);
+      this.#parts.indexCache?.addIndex(branch.ref!.id, index);
     });
   }
 

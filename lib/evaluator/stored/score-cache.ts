@@ -1,12 +1,13 @@
 /**
- * Remembers which scores lie in which pages of sorted sets. Members are spread over the leaves by their checksums, so
- * without this cache a search for one score has to read nearly all leaves. A page's id is the hash of its content, so
- * no entry is ever out of date.
+ * Keeps the decoded pages of sorted sets between evaluations. A page's id is the hash of its content, so no entry is
+ * ever out of date.
+ *
+ * Scores and names have separate bounds. The names of a set may take 64 MiB, but its scores always fit, and with those
+ * a query has to decode only the leaves that hold its reply.
  */
-import type { Bytes } from '../resp/reply.ts';
+import { LruCache } from '../../base/lru-cache.ts';
 import type { Index } from './page-refs.ts';
-
-export type Scored = readonly [name: Bytes, score: number];
+import { type Scored, SortedRun } from './sorted-run.ts';
 
 export interface LeafScores {
   /** The scores rise. */
@@ -16,53 +17,60 @@ export interface LeafScores {
   readonly highest: Scored;
 }
 
+export interface SortedLeaf extends LeafScores {
+  readonly run: SortedRun;
+}
+
+/** A main thread recognizes heavy work by the pages that it has to read, so its cache must hold only a few leaves. */
+export interface ScoreCacheSizes {
+  readonly indexBytes: number;
+  readonly scoreBytes: number;
+  readonly nameBytes: number;
+}
+
 /** A leaf, and each entry of an index, cost about this much memory on top of their scores and names. */
 const OVERHEAD_BYTES = 400;
 
 export class ScoreCache {
-  readonly leaves: Generations<LeafScores>;
-  readonly indexes: Generations<Index>;
+  readonly #indexes: LruCache<string, Index>;
+  readonly #scores: LruCache<string, LeafScores>;
+  readonly #runs: LruCache<string, { readonly owner: string; readonly run: SortedRun }>;
 
-  constructor(bytesMax: number) {
-    this.leaves = new Generations(
-      (3 / 4) * bytesMax,
-      ({ scores, lowest, highest }) =>
-        scores.byteLength + lowest[0].length + highest[0].length + OVERHEAD_BYTES,
-    );
-    this.indexes = new Generations((1 / 4) * bytesMax, ({ refs }) => refs.length * OVERHEAD_BYTES);
+  constructor({ indexBytes, scoreBytes, nameBytes }: ScoreCacheSizes) {
+    this.#indexes = new LruCache(() => indexBytes);
+    this.#runs = new LruCache(() => nameBytes);
+    // A run refers to its scores, so it would keep them in memory beyond their bound.
+    this.#scores = new LruCache(() => scoreBytes, (_, id) => this.#runs.delete(id));
+  }
+
+  indexOf(id: string): Index | undefined {
+    return this.#indexes.get(id);
+  }
+
+  addIndex(id: string, index: Index): void {
+    this.#indexes.set(id, index, index.refs.length * OVERHEAD_BYTES);
+  }
+
+  scoresOf(id: string): LeafScores | undefined {
+    return this.#scores.get(id);
+  }
+
+  /** @param owner the stored key of the set. Names serve only their own key, which the client's token has to cover. */
+  runOf(id: string, owner: string): SortedRun | undefined {
+    const entry = this.#runs.get(id);
+    return entry?.owner === owner ? entry.run : undefined;
+  }
+
+  addLeaf(id: string, owner: string, { scores, lowest, highest, run }: SortedLeaf): void {
+    const scoreBytes = scores.byteLength + lowest[0].length + highest[0].length + OVERHEAD_BYTES;
+    this.#scores.set(id, { scores, lowest, highest }, scoreBytes);
+    // The copy does not keep a connection's input alive, of which the key may be a slice.
+    this.#runs.set(id, { owner: Buffer.from(owner).toString(), run }, run.nameBytes + owner.length + OVERHEAD_BYTES);
   }
 }
 
-/** Keeps the entries that were used last. When the young ones fill half of the memory, the old ones are dropped. */
-export class Generations<Value> {
-  readonly #youngBytesMax: number;
-  readonly #sizeOf: (value: Value) => number;
-  #young = new Map<string, Value>();
-  #old = new Map<string, Value>();
-  #youngBytes = 0;
-
-  constructor(bytesMax: number, sizeOf: (value: Value) => number) {
-    this.#youngBytesMax = bytesMax / 2;
-    this.#sizeOf = sizeOf;
-  }
-
-  get(id: string): Value | undefined {
-    const young = this.#young.get(id);
-    if (young !== undefined) return young;
-    const old = this.#old.get(id);
-    if (old !== undefined) this.set(id, old);
-    return old;
-  }
-
-  set(id: string, value: Value): void {
-    const bytes = this.#sizeOf(value);
-    if (bytes > this.#youngBytesMax || this.#young.has(id)) return;
-    if (this.#youngBytes + bytes > this.#youngBytesMax) {
-      this.#old = this.#young;
-      this.#young = new Map();
-      this.#youngBytes = 0;
-    }
-    this.#young.set(id, value);
-    this.#youngBytes += bytes;
-  }
+/** @param members must be in rank order. */
+export function sortedLeafOf(members: readonly Scored[]): SortedLeaf {
+  const run = new SortedRun(members);
+  return { scores: run.scores, lowest: members[0]!, highest: members.at(-1)!, run };
 }

@@ -1,14 +1,16 @@
 /**
  * The members of a sorted set in the order of their ranks, for one transaction.
  *
- * Each member is either in a sorted list, or under an *unread* branch, which is unchanged. A query reads the branches
- * that may hold a part of its answer into the list, and then answers from there. So a transaction sorts each leaf at
- * most once. An index tells the range of a branch's scores, and a `ScoreCache` may know all scores of a leaf.
+ * Each member is either in a sorted list, or under an *unread* branch, which is unchanged. The list has the leaves that
+ * the transaction has changed. A query merges it with those unread leaves that may hold a part of the reply, which it
+ * finds by the score ranges in the indexes, and then by the leaves' own scores.
  */
 import type { Bytes } from '../resp/reply.ts';
-import { ChunkedList, countBefore } from './chunked-list.ts';
+import { ChunkedList } from './chunked-list.ts';
 import type { Branch as AnyBranch, PageTree } from './page-tree.ts';
-import type { LeafScores, ScoreCache, Scored } from './score-cache.ts';
+import type { LeafScores } from './score-cache.ts';
+import type { SortedLeaves } from './sorted-leaves.ts';
+import { type Limit, type NameSpan, type ScoreSlice, type Scored, type Slice, compareScored, earliest, indexAbove, indexFrom, lengthOf, merge, scoreAtRank } from './sorted-run.ts';
 import type { Members } from './stored-value.ts';
 
 type Branch = AnyBranch<Members>;
@@ -19,15 +21,11 @@ export interface Span {
   readonly maxScore: number;
 }
 
-/** Stands for `count` members of a span, behind its first `offset`. A reversed selection begins with the highest. */
-export interface Selection {
+export interface Selection extends Limit {
   readonly span: Span;
-  readonly offset: number;
-  readonly count: number;
-  readonly isReversed: boolean;
 }
 
-/** An unread leaf whose scores the cache knows. */
+/** An unread leaf with its scores. */
 interface KnownLeaf {
   readonly branch: Branch;
   readonly known: LeafScores;
@@ -35,14 +33,12 @@ interface KnownLeaf {
 
 export const ALL_SCORES: Span = { minScore: -Infinity, maxScore: Infinity };
 
-/** Each query searches each known leaf anew. After this many queries, reading the leaves once is cheaper. */
-const CACHED_QUERIES_MAX = 64;
-/** Leaves are read in batches, so that even an evaluation that runs into a limit on its reads adds to the cache. */
-const BATCH_LEAVES = 128;
+/** Each query searches each unread leaf anew. After this many queries, moving the leaves into the list is cheaper. */
+const MERGED_QUERIES_MAX = 64;
 
 export class ScoreOrder {
   readonly #tree: PageTree<Members>;
-  readonly #cache: ScoreCache | undefined;
+  readonly #leaves: SortedLeaves;
   #sorted = new ChunkedList<Scored>();
   #unread: readonly Branch[];
   /** The leaves whose members are in the list, and the indexes whose children have taken their place. */
@@ -52,9 +48,9 @@ export class ScoreOrder {
   /** The number of members that queries have asked for since a page was missing. */
   #missedCount = 0;
 
-  constructor(tree: PageTree<Members>, cache: ScoreCache | undefined) {
+  constructor(tree: PageTree<Members>, leaves: SortedLeaves) {
     this.#tree = tree;
-    this.#cache = cache;
+    this.#leaves = leaves;
     this.#unread = [tree.root];
   }
 
@@ -68,13 +64,18 @@ export class ScoreOrder {
     if (after !== undefined) this.#sorted.insert(isBelow([name, after]), [[name, after]]);
   }
 
+  /** The cache can name a member whose page is not at hand, so a pop may be the first to miss a page. */
+  noteMissingPage(): void {
+    this.#missedCount ||= 1;
+  }
+
   select(selection: Selection): Scored[] {
     const count = Math.min(selection.count, this.#tree.root.count);
     if (count === 0) return [];
     if (this.#missedCount > 0) return this.#readAhead({ ...selection, count });
     const leaves = this.#leavesFor(selection);
-    const narrowed = leaves && (leaves.length === 0 ? selection : this.#readSelected(selection, leaves));
-    if (narrowed !== undefined) return this.#sliceOf(narrowed);
+    const members = leaves && (leaves.length === 0 ? this.#sliceOf(selection) : this.#merge(selection, leaves));
+    if (members !== undefined) return members;
     this.#missedCount = count;
     return [];
   }
@@ -91,8 +92,7 @@ export class ScoreOrder {
     const [start, end] = this.#placesOf(span);
     let count = end - start;
     for (const branch of this.#unread) if (isWithin(branch)) count += branch.count;
-    for (const { known } of leaves) count += scoresWithin(known, span).length;
-    return count;
+    return count + lengthOf(leaves.map(({ known }) => scoresWithin(known.scores, span)));
   }
 
   /** Returns how many members come before this one. */
@@ -102,9 +102,20 @@ export class ScoreOrder {
     const throughCount = this.count({ minScore: -Infinity, maxScore: score });
     if (this.#missedCount > 0) return 0;
     const leaves = this.#descend(() => this.#unreadAround(tied)) ?? [];
-    this.#readLeaves(leaves.filter((leaf) => hasScoreWithin(leaf, tied)).map(branchOf));
+    const runs = this.#leaves.runsOf(leaves.filter((leaf) => hasScoreWithin(leaf, tied)).map(branchOf)) ?? [];
     const [, end] = this.#placesOf(tied);
-    return throughCount - (end - this.#sorted.countBefore(isBelow(member)));
+    let notBeforeCount = end - this.#sorted.countBefore(isBelow(member));
+    for (const run of runs) notBeforeCount += indexAbove(run.scores, score) - run.rankOf(member);
+    return throughCount - notBeforeCount;
+  }
+
+  /** Returns the members with these names, for `merge` or `lengthOf`. Indexes know no names, so this searches each leaf. */
+  slicesOf(names: NameSpan): Slice[] {
+    const runs = this.#leaves.runsOf(this.#descendToLeaves(() => this.#unread) ?? []) ?? [];
+    const listed = this.#sorted.slice().filter(([name]) => !names.isBeforeStart(name) && names.isBeforeEnd(name));
+    const slices = [sliceOver(listed)];
+    for (const run of runs) for (const slice of run.slicesOf(names)) slices.push(slice);
+    return slices;
   }
 
   /**
@@ -116,7 +127,7 @@ export class ScoreOrder {
     this.#missedCount = Math.min(before + selection.count, this.#tree.root.count);
     if (Math.clz32(this.#missedCount) < Math.clz32(before)) {
       const leaves = this.#leavesFor({ ...selection, count: this.#missedCount }) ?? [];
-      this.#readLeaves(leaves.map(branchOf));
+      this.#tree.open(leaves.map(branchOf));
     }
     return [];
   }
@@ -142,50 +153,49 @@ export class ScoreOrder {
     });
   }
 
-  /**
-   * Reads the branches that `choose` returns, level by level, but for the leaves that the cache knows.
-   * @returns those leaves, or undefined if a page is missing.
-   */
+  /** Returns the unread leaves that `choose` leads to, with their scores, or undefined if a page is missing. */
   #descend(choose: () => readonly Branch[]): readonly KnownLeaf[] | undefined {
+    const leaves = this.#descendToLeaves(choose);
+    if (leaves === undefined) return undefined;
+    this.#queryCount += 1;
+    if (this.#queryCount <= MERGED_QUERIES_MAX) {
+      return this.#leaves.scoresOf(leaves)?.map((known, index) => ({ branch: leaves[index]!, known }));
+    }
+    const runs = this.#leaves.runsOf(leaves);
+    if (runs === undefined) return undefined;
+    this.#addToList(leaves, runs.flatMap((run) => Array.from(run.scores, (_, index) => run.at(index))));
+    return [];
+  }
+
+  /** Reads the indexes that `choose` returns, level by level, until it returns only leaves. */
+  #descendToLeaves(choose: () => readonly Branch[]): readonly Branch[] | undefined {
     this.#readChanges();
     let branches = choose();
     for (; branches.some(isIndex); branches = choose()) {
       if (!this.#readIndexes(branches.filter(isIndex))) return undefined;
     }
-    this.#queryCount += 1;
-    const cache = this.#queryCount <= CACHED_QUERIES_MAX ? this.#cache : undefined;
-    const leaves: KnownLeaf[] = [];
-    const unknown: Branch[] = [];
-    for (const branch of branches) {
-      const known = cache?.leaves.get(branch.ref!.id);
-      if (known === undefined) unknown.push(branch);
-      else leaves.push({ branch, known });
-    }
-    return this.#readLeaves(unknown) ? leaves : undefined;
+    return branches;
   }
 
   /**
-   * Works out the scores of the selected members, and reads only the leaves that have those.
-   * @returns the same selection among the members that are read, or undefined if a page is missing.
+   * Works out the scores of the selected members first, so that it needs the names of only the leaves that have those.
+   * @returns undefined if a page is missing.
    */
-  #readSelected(selection: Selection, leaves: readonly KnownLeaf[]): Selection | undefined {
+  #merge(selection: Selection, leaves: readonly KnownLeaf[]): Scored[] | undefined {
     const { span, offset, count, isReversed } = selection;
-    const reach = offset + count;
-    const candidates = this.#sliceOf({ ...selection, offset: 0, count: reach }).map(([, score]) => score);
-    const withinSpan = leaves.filter((leaf) => hasScoreWithin(leaf, span));
-    for (const { known } of withinSpan) {
-      const within = scoresWithin(known, span);
-      for (const score of isReversed ? within.subarray(-reach) : within.subarray(0, reach)) {
-        candidates.push(score);
-      }
-    }
-    const scores = inOrder(Float64Array.from(candidates), isReversed).subarray(0, reach);
-    if (scores.length <= offset) return { ...selection, count: 0 };
-    const [first, last] = [scores[offset]!, scores.at(-1)!];
-    const selected = { minScore: Math.min(first, last), maxScore: Math.max(first, last) };
-    const holders = withinSpan.filter((leaf) => hasScoreWithin(leaf, selected));
-    if (!this.#readLeaves(withoutLateLeaves(holders, selection).map(branchOf))) return undefined;
-    return { ...selection, span: selected, offset: offset - scores.indexOf(first) };
+    const listed = this.#sliceOf({ ...selection, offset: 0, count: offset + count });
+    if (isReversed) listed.reverse();
+    const allScores = [new Float64Array(listed.map((member) => member[1])), ...leaves.map(({ known }) => known.scores)];
+    const narrowed = narrow(selection, allScores.map((scores) => scoresWithin(scores, span)));
+    if (narrowed === undefined) return [];
+    const matching = leaves.filter((leaf) => hasScoreWithin(leaf, narrowed.span));
+    const runs = this.#leaves.runsOf(withoutLateLeaves(matching, narrowed).map(branchOf));
+    if (runs === undefined) return undefined;
+    const slices = runs.map((run): Slice => {
+      const { start, end } = scoresWithin(run.scores, narrowed.span);
+      return { run, start, end };
+    });
+    return merge([sliceOver(listed.filter((member) => has(narrowed.span, member[1]))), ...slices], narrowed);
   }
 
   /** No stored index describes the root, or a branch that has changed. Both are open. */
@@ -193,7 +203,10 @@ export class ScoreOrder {
     while (this.#hasUnreadChanges) {
       const changed = this.#unread.filter(({ ref, isChanged }) => isChanged || ref === undefined);
       this.#readIndexes(changed.filter(isIndex));
-      this.#readLeaves(changed.filter((branch) => !isIndex(branch)));
+      const leaves = changed.filter((branch) => !isIndex(branch));
+      const members: Scored[] = [];
+      for (const leaf of leaves) for (const member of leaf.members as Members<'zset'>) members.push(member);
+      this.#addToList(leaves, members);
       this.#hasUnreadChanges = changed.some(isIndex);
     }
   }
@@ -208,29 +221,13 @@ export class ScoreOrder {
     return true;
   }
 
-  /** Returns false if a page is missing. */
-  #readLeaves(leaves: readonly Branch[]): boolean {
-    if (leaves.length === 0) return true;
-    // A command that looks at one leaf often changes it next.
-    if (leaves.length === 1 && !this.#tree.open(leaves)) return false;
-    const added: Scored[] = [];
-    let foundCount = 0;
-    for (let start = 0; start < leaves.length; start += BATCH_LEAVES) {
-      this.#tree.read(leaves.slice(start, start + BATCH_LEAVES)).forEach((members, index) => {
-        const { ref, isChanged } = leaves[start + index]!;
-        const scored = [...(members as Members<'zset'>)];
-        if (ref !== undefined && !isChanged) this.#cache?.leaves.set(ref.id, scoresOf(scored));
-        for (const member of scored) added.push(member);
-        foundCount += 1;
-      });
-    }
-    if (foundCount < leaves.length) return false;
+  #addToList(leaves: readonly Branch[], added: readonly Scored[]): void {
+    if (leaves.length === 0) return;
     for (const leaf of leaves) this.#read.add(leaf);
     if (added.length > this.#sorted.size) {
       this.#sorted = new ChunkedList(this.#sorted.slice().concat(added).sort(compareScored));
     } else for (const member of added) this.#sorted.insert(isBelow(member), [member]);
     this.#unread = this.#unread.filter((each) => !this.#read.has(each));
-    return true;
   }
 
   #unreadAround(span: Span): Branch[] {
@@ -256,10 +253,27 @@ export class ScoreOrder {
   }
 }
 
-/** Orders by score, and equal scores by the bytes of their members. */
-export function compareScored(one: Scored, other: Scored): number {
-  if (one[1] !== other[1]) return one[1] - other[1];
-  return one[0] < other[0] ? -1 : Number(one[0] > other[0]);
+/**
+ * Returns a selection of the same members whose span is as narrow as possible, or undefined if there are none.
+ * @param slices the scores within the selection's span.
+ */
+function narrow(selection: Selection, slices: readonly ScoreSlice[]): Selection | undefined {
+  const { offset, count, isReversed } = selection;
+  const total = lengthOf(slices);
+  if (total <= offset) return undefined;
+  const scoreAt = (rank: number): number => scoreAtRank(slices, isReversed ? total - 1 - rank : rank);
+  const first = scoreAt(offset);
+  const last = count === 1 ? first : scoreAt(Math.min(total, offset + count) - 1);
+  let skippedCount = 0;
+  for (const { scores, start, end } of slices) {
+    skippedCount += isReversed ? end - indexAbove(scores, first, start, end) : indexFrom(scores, first, start, end) - start;
+  }
+  const span = { minScore: Math.min(first, last), maxScore: Math.max(first, last) };
+  return { span, offset: offset - skippedCount, count, isReversed };
+}
+
+function sliceOver(members: readonly Scored[]): Slice {
+  return { run: { at: (index) => members[index]! }, start: 0, end: members.length };
 }
 
 function isBelow(member: Scored): (other: Scored) => boolean {
@@ -286,37 +300,19 @@ function inOrder(scores: Float64Array, isReversed: boolean): Float64Array {
   return isReversed ? scores.sort().reverse() : scores.sort();
 }
 
-function scoresOf(members: readonly Scored[]): LeafScores {
-  return {
-    scores: Float64Array.from(members.map(([, score]) => score)).sort(),
-    lowest: members.reduce((one, other) => (compareScored(one, other) < 0 ? one : other)),
-    highest: members.reduce((one, other) => (compareScored(one, other) > 0 ? one : other)),
-  };
-}
-
 function hasScoreWithin({ known: { scores } }: KnownLeaf, span: Span): boolean {
-  const first = scores[countBefore(scores, (score) => score < span.minScore)];
+  const first = scores[indexFrom(scores, span.minScore)];
   return first !== undefined && first <= span.maxScore;
 }
 
-function scoresWithin({ scores }: LeafScores, { minScore, maxScore }: Span): Float64Array {
-  const start = countBefore(scores, (score) => score < minScore);
-  return scores.subarray(
-    start,
-    countBefore(scores, (score) => score <= maxScore),
-  );
+function scoresWithin(scores: Float64Array, { minScore, maxScore }: Span): ScoreSlice {
+  const start = indexFrom(scores, minScore);
+  return { scores, start, end: indexAbove(scores, maxScore, start) };
 }
 
 /** Many leaves may begin with the same score. Once enough of them have begun by name, no later one is needed. */
-function withoutLateLeaves(
-  leaves: readonly KnownLeaf[],
-  { span, offset, count, isReversed }: Selection,
-): KnownLeaf[] {
-  const firstOf = ({ known }: KnownLeaf): Scored => (isReversed ? known.highest : known.lowest);
-  const beginsWithin = (leaf: KnownLeaf): boolean => has(span, firstOf(leaf)[1]);
-  const earliest = leaves
-    .filter(beginsWithin)
-    .sort((one, other) => (isReversed ? -1 : 1) * compareScored(firstOf(one), firstOf(other)))
-    .slice(0, offset + count);
-  return [...leaves.filter((leaf) => !beginsWithin(leaf)), ...earliest];
+function withoutLateLeaves(leaves: readonly KnownLeaf[], selection: Selection): KnownLeaf[] {
+  const firstOf = ({ known }: KnownLeaf): Scored => (selection.isReversed ? known.highest : known.lowest);
+  const beginsWithin = (leaf: KnownLeaf): boolean => has(selection.span, firstOf(leaf)[1]);
+  return [...leaves.filter((leaf) => !beginsWithin(leaf)), ...earliest(leaves.filter(beginsWithin), firstOf, selection)];
 }

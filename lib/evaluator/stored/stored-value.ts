@@ -75,7 +75,14 @@ export function decodeMembers(type: CollectionType, stored: Bytes): Members {
   expectForm(
     text.startsWith(headOf(type)) && text.endsWith('}') && Array.isArray(entries) && entries.length > 0,
   );
-  const members: Members = new Map(entries.map((entry) => decodeEntry(type, entry)));
+  const members: Members = new Map();
+  for (const entry of entries) {
+    if (type === 'set') members.set(decodeBytes(entry), true);
+    else {
+      expectForm(Array.isArray(entry) && entry.length === 2);
+      members.set(decodeBytes(entry[0]), type === 'hash' ? decodeBytes(entry[1]) : decodeScore(entry[1]));
+    }
+  }
   expectForm(members.size === entries.length);
   return members;
 }
@@ -101,12 +108,6 @@ export function textOf(stored: Bytes): string {
   const buffer = Buffer.from(stored, 'latin1');
   expectForm(isUtf8(buffer));
   return buffer.toString();
-}
-
-function decodeEntry(type: CollectionType, entry: unknown): [Bytes, Contents[CollectionType]] {
-  if (type === 'set') return [decodeBytes(entry), true];
-  expectForm(Array.isArray(entry) && entry.length === 2);
-  return [decodeBytes(entry[0]), type === 'hash' ? decodeBytes(entry[1]) : decodeScore(entry[1])];
 }
 
 export function decodeBytes(encoded: unknown): Bytes {

@@ -517,6 +517,7 @@ export class View {
     return new MemberMap(
       memberTreeOf(key, type, content, (ids) => this.#pagesOf(key, ids), this.#rows),
       this.#rows.scoreCache,
+      (this.#rows.paging?.prefix ?? '') + key,
     );
   }
 

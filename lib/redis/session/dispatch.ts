@@ -177,11 +177,14 @@ function repliesFromCopies(session: Session, commands: readonly Words[]): Reply[
  */
 function repliesFrom(
   items: Rows['items'],
-  { context }: Session,
+  { context, database }: Session,
   commands: readonly Words[],
   decoder: Rows['decoder'],
 ): Reply[] | undefined {
-  const rows = { items, nowMs: 0, pages: context.pageCache, isMainThread: true, decoder };
+  const { pageCache, scoreCache } = context;
+  // Reads need only the prefix, under which the cache of scores knows a set.
+  const paging = { isAllowed: false, leafBytes: 0, prefix: database.layout.prefix };
+  const rows = { items, nowMs: 0, pages: pageCache, isMainThread: true, decoder, scoreCache, paging };
   const { results, missingPages, reports } = evaluate([{ commands }], rows);
   if (missingPages.size > 0) return undefined;
   context.stats.noteReads(reports[0]!);

@@ -2,6 +2,7 @@ import type { LineParts } from '../blocking/line.ts';
 import type { WaitingRoom } from '../blocking/waiting-room.ts';
 import type { Caller } from '../caller.ts';
 import type { DecodeCache } from '../../evaluator/stored/decode-cache.ts';
+import type { ScoreCache } from '../../evaluator/stored/score-cache.ts';
 import type { SizeWatch } from '../transactions/size-watch.ts';
 import {
   type Arguments,
@@ -48,6 +49,7 @@ export interface GatewayContext extends LineParts {
   readonly scans: KeyScans;
   readonly pageCache: PageCache;
   readonly decodeCache: DecodeCache;
+  readonly scoreCache?: ScoreCache;
   readonly cursors: ScanCursors;
   readonly scripts: ScriptCache;
   readonly scriptThread: ScriptThread;

@@ -2,6 +2,7 @@ import type { Environment } from '../../env/environment.ts';
 import type { ScriptCache } from '../../evaluator/lua/script-cache.ts';
 import type { CommandClock } from '../../evaluator/run/command-clock.ts';
 import type { ScriptThread } from '../../evaluator/run/script-thread.ts';
+import type { ScoreCache } from '../../evaluator/stored/score-cache.ts';
 import type { GatewayStats } from '../observe/gateway-stats.ts';
 import type { Cluster } from '../store/cluster.ts';
 import type { DataReturns } from './data-returns.ts';
@@ -16,6 +17,7 @@ export interface GroupParts extends Pick<Environment, 'clock'>, ReadSources {
   readonly scriptThread: ScriptThread;
   /** Scripts that read much, or wait for their rows, have a thread of their own, so that they hold up no others. */
   readonly longScriptThread: ScriptThread;
+  readonly scoreCache?: ScoreCache;
   readonly wholeReads: WholeReads;
   readonly commandClock: CommandClock;
   readonly sizeWatch: SizeWatch;

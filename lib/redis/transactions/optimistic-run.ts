@@ -233,7 +233,7 @@ export class OptimisticRun {
     try {
       return evaluate(
         transactions,
-        { ...rows, pages: this.#readSet.pages, isMainThread: true },
+        { ...rows, pages: this.#readSet.pages, isMainThread: true, scoreCache: this.#parts.scoreCache },
         { afterCommand },
       );
     } catch (error) {

@@ -19,6 +19,10 @@ interface Step {
 
 const CACHE_BYTES = 10_000_000;
 
+function cacheOf(bytes: number, nameBytes = bytes): ScoreCache {
+  return new ScoreCache({ indexBytes: bytes, scoreBytes: bytes, nameBytes });
+}
+
 function ranked(model: Model): string[] {
   return [...model]
     .sort(([name, one], [otherName, other]) => one - other || (name < otherName ? -1 : 1))
@@ -58,6 +62,15 @@ describe('the order of a sorted set', () => {
         return (isMinOpen ? own > min : own >= min) && (isMaxOpen ? own < max : own <= max);
       }),
   }));
+  const nameSpan = fc.tuple(name, fc.boolean(), name, fc.boolean()).map(([min, isMinOpen, max, isMaxOpen]) => ({
+    bounds: [(isMinOpen ? '(' : '[') + min, (isMaxOpen ? '(' : '[') + max],
+    within: (model: Model) =>
+      ranked(model).filter((each) => (isMinOpen ? each > min : each >= min) && (isMaxOpen ? each < max : each <= max)),
+  }));
+  const anySpan = fc.oneof(
+    span.map((each) => ({ ...each, by: 'byscore', counter: 'zcount' })),
+    nameSpan.map((each) => ({ ...each, by: 'bylex', counter: 'zlexcount' })),
+  );
   const adding = (minLength: number, maxLength: number): fc.Arbitrary<Step> =>
     fc.array(fc.tuple(score, name), { minLength, maxLength, size: 'max' }).map((pairs) => ({
       words: ['zadd', 'k', ...pairs.flatMap(([each, member]) => [textOf(each), member])],
@@ -71,17 +84,17 @@ describe('the order of a sorted set', () => {
       words: ['zrank', 'k', one],
       apply: (model) => (model.has(one) ? ranked(model).indexOf(one) : null),
     })),
-    span.map(({ bounds, within }): Step => ({
-      words: ['zcount', 'k', ...bounds],
+    anySpan.map(({ bounds, within, counter }): Step => ({
+      words: [counter, 'k', ...bounds],
       apply: (model) => within(model).length,
     })),
     fc
-      .tuple(span, fc.nat(12), fc.integer({ min: -1, max: 6 }), fc.boolean())
-      .map(([{ bounds, within }, offset, count, isReversed]): Step => ({
+      .tuple(anySpan, fc.nat(12), fc.integer({ min: -1, max: 6 }), fc.boolean())
+      .map(([{ bounds, within, by }, offset, count, isReversed]): Step => ({
         words: [
           ...(isReversed
-            ? ['zrevrangebyscore', 'k', ...bounds.toReversed()]
-            : ['zrangebyscore', 'k', ...bounds]),
+            ? [`zrevrange${by}`, 'k', ...bounds.toReversed()]
+            : [`zrange${by}`, 'k', ...bounds]),
           ...`limit ${offset} ${count}`.split(' '),
         ],
         apply: (model) =>
@@ -105,14 +118,14 @@ describe('the order of a sorted set', () => {
       maxLength: 12,
       size: 'max',
     });
-    const sizes = fc.tuple(fc.constantFrom(1, 60, 200, 16_000), fc.constantFrom(0, 20_000, CACHE_BYTES));
+    const sizes = fc.tuple(fc.constantFrom(1, 60, 200, 16_000), fc.constantFrom(0, 20_000, CACHE_BYTES), fc.constantFrom(0, 2_000, CACHE_BYTES));
     const property = fc.property(
       sizes,
       adding(30, 200),
       transactions,
-      ([leafBytes, cacheBytes], first, later) => {
+      ([leafBytes, cacheBytes, nameBytes], first, later) => {
         const store = new PagedStore(leafBytes);
-        if (cacheBytes > 0) store.scoreCache = new ScoreCache(cacheBytes);
+        if (cacheBytes > 0) store.scoreCache = cacheOf(cacheBytes, nameBytes);
         const model: Model = new Map();
         for (const steps of [[first], ...later]) {
           expect(store.run(...steps.map(({ words }) => words))).to.deep.equal(
@@ -143,7 +156,7 @@ describe('the order of a sorted set', () => {
 
   it('reads only the leaves of the answer once the cache knows the scores', () => {
     const store = storeOfJobs((index) => index);
-    store.scoreCache = new ScoreCache(CACHE_BYTES);
+    store.scoreCache = cacheOf(CACHE_BYTES, 0);
     store.run(['zrange', 'k', '0', '-1']);
     const expected = {
       'zrangebyscore k 1500 1500': [jobAt(1_500)],
@@ -160,7 +173,7 @@ describe('the order of a sorted set', () => {
 
   it('reads only one leaf for an end of many equal scores once the cache knows them', () => {
     const store = storeOfJobs(() => 7);
-    store.scoreCache = new ScoreCache(CACHE_BYTES);
+    store.scoreCache = cacheOf(CACHE_BYTES, 0);
     store.run(['zrange', 'k', '0', '-1']);
     const replies = store.run(
       ['zrangebyscore', 'k', '-inf', '9', 'limit', '0', '1'],
@@ -168,6 +181,25 @@ describe('the order of a sorted set', () => {
     );
     expect(replies).to.deep.equal([[jobAt(0)], [jobAt(2_999)]]);
     expect(store.cost.pageReadCount).to.equal(2);
+  });
+
+  it('reads no page once the cache knows the names, unless another key has cached them', () => {
+    const store = storeOfJobs((index) => index);
+    store.scoreCache = cacheOf(CACHE_BYTES);
+    store.run(['zrange', 'k', '0', '-1']);
+    store.run(['zrevrange', 'k', '0', '99'], ['zrange', 'k', '1400', '1424'], ['zlexcount', 'k', '-', '+']);
+    expect(store.cost.pageReadCount).to.equal(0);
+    store.key = 'other';
+    store.run(['zrange', 'other', '0', '0']);
+    expect(store.cost.pageReadCount).to.equal(1);
+  });
+
+  it('asks for the pages of many pops in a few evaluations, also if the cache knows their members', () => {
+    const store = storeOfJobs((index) => index);
+    store.scoreCache = cacheOf(CACHE_BYTES);
+    store.run(['zrange', 'k', '0', '-1']);
+    store.run(...Array.from({ length: 500 }, () => ['zpopmin', 'k']));
+    expect(store.cost.evaluationCount).to.be.below(12);
   });
 
   it('reports a damaged leaf to each command that needs it', () => {
@@ -207,19 +239,9 @@ describe('the cache of scores', () => {
         found,
         found,
       ]);
-      expect(pageCount).to.equal(1);
+      expect(pageCount).to.equal(0);
     } finally {
       await thread.stop();
     }
-  });
-
-  it('keeps the leaves that are in use, and drops others when it is full', () => {
-    const { leaves } = new ScoreCache(100_000);
-    const known = { scores: new Float64Array(100), lowest: ['a', 0], highest: ['b', 0] } as const;
-    for (let index = 0; index < 100; index += 1) {
-      leaves.set(String(index), known);
-      expect(leaves.get('0')).to.equal(known);
-    }
-    expect([leaves.get('1'), leaves.get('99')]).to.deep.equal([undefined, known]);
   });
 });

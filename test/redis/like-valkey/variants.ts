@@ -82,6 +82,14 @@ export const VARIANTS: readonly Variant[] = [
     absentFigures: ['closedDeclines'],
     roundCount: 20,
   },
+  {
+    title: 'with optimistic runs, small pages and caches of a few pages',
+    nodeFlags: NODE_FLAGS.optimistic,
+    gatewayFlags: () => ['--page-size', '32', '--page-cache-size', '2000'],
+    figures: ['nearCacheHits', 'pagedCollections', 'closedDeclines'],
+    absentFigures: ['primaryTransactions'],
+    roundCount: 15,
+  },
 ];
 
 /** Only the primary's lines keep the order of blocked clients, so these variants have no optimistic runs. */
