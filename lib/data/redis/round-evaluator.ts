@@ -48,10 +48,11 @@ const { replyBytesMax, heldBytesMax, keysMax } = REDIS_LIMITS;
 const BOUNDS = { replyBytesMax, heldBytesMax, keysMax };
 /**
  * Each row that a thread waits for costs about as much as a short script. So the first runs wait for only a few rows,
- * and find the others in a void run. No run waits for the rows that its commands only delete.
+ * and find the others in a void run. The rows of one DEL count as one.
  */
 const WAITS_BY_RUN = [8, 8, Infinity, Infinity, Infinity];
-const WAITS_PER_SCRIPT = 3;
+/** BullMQ needs six waits to finish a job, trim an old one and take the next. */
+const WAITS_PER_SCRIPT = 7;
 
 export class RoundEvaluator {
   readonly #clock: Clock;
@@ -103,7 +104,7 @@ export class RoundEvaluator {
       transactions,
       commandCount,
       table,
-      rows: { items: table.items, pages: table.pages, nowMs, nowUs, paging },
+      rows: { items: table.items, pages: table.pages, nowMs, nowUs, paging, waitsForDeletes: true },
     };
   }
 

@@ -32,7 +32,10 @@ const DELETE: DataCommand = {
   arity: -2,
   flags: ['write', 'divisible'],
   keys: ALL_KEYS,
-  run: (view, keys) => keys.filter((key) => view.delete(key)).length,
+  run(view, keys) {
+    view.prepareDeletes(keys);
+    return keys.filter((key) => view.delete(key)).length;
+  },
   blind: (keys) => keys.map((key) => ({ kind: 'del', key })),
 };
 

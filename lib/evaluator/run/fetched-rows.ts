@@ -72,6 +72,10 @@ export class FetchedRows {
       }),
       pages: this.#pages,
       awaitPages: (key, ids) => this.#fetchPages(key, ids),
+      awaitDeletedRows: (keys) => {
+        const missing = given.waitsForDeletes === true ? keys.filter((key) => !items.has(key)) : [];
+        if (missing.length > 0 && mayWait()) this.#fetchRows(missing, false);
+      },
     };
   }
 

@@ -95,6 +95,8 @@ export interface Rows extends Caches {
   readonly pages?: { get(id: string): Bytes | undefined };
   /** Adds these pages of a key to `pages` before it returns, if it can. Only a script's thread can wait like that. */
   readonly awaitPages?: (key: Bytes, ids: readonly string[]) => void;
+  /** Likewise adds the rows of these keys to `items`. */
+  readonly awaitDeletedRows?: (keys: Words) => void;
   /** True in the thread that serves the connections. A whole read gets no pages there. */
   readonly isMainThread?: boolean;
   /** Commands that write collections need this. */
@@ -389,6 +391,11 @@ export class View {
     if (!this.has(key)) return false;
     this.#write(key, { value: this.#peek(key)!.value, deadlineMs, keepsValue: this.#showsStoredValue(key) });
     return true;
+  }
+
+  /** Fetches the rows of one DEL together, if the thread may wait for them. */
+  prepareDeletes(keys: Words): void {
+    this.#rows.awaitDeletedRows?.(keys.filter((key) => !this.writes.has(key)));
   }
 
   /** Returns whether the key existed. */

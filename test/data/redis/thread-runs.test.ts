@@ -21,10 +21,14 @@ describe("the runs of a round in the primary's threads", () => {
     await cluster.stopAllWithThreads();
   });
 
-  it('are one for many scripts that each read a few undeclared keys (slow)', async () => {
+  it('are one for many scripts that each read a few undeclared keys (slow)', () =>
+    expectOneRun("return redis.call('exists', ARGV[1] .. ':lock') + redis.call('exists', ARGV[1] .. ':parent')"));
+
+  it('are one for many scripts that each delete a few undeclared keys (slow)', () =>
+    expectOneRun("return redis.call('del', ARGV[1], ARGV[1] .. ':logs')"));
+
+  async function expectOneRun(source: string): Promise<void> {
     const evaluate = sandbox.spy(ScriptThread.prototype, 'evaluate');
-    const source =
-      "return redis.call('exists', ARGV[1] .. ':lock') + redis.call('exists', ARGV[1] .. ':parent')";
     const commands = Array.from(
       { length: 20 },
       (_, job) => `eval ${new ScriptCache().shaOf(source)} 0 ${job}`,
@@ -36,5 +40,5 @@ describe("the runs of a round in the primary's threads", () => {
     expect(await evaluate.firstCall.returnValue).to.include({ isVoid: false });
     await cluster.clock.until(sending);
     expect(evaluate.callCount).to.equal(1);
-  });
+  }
 });
