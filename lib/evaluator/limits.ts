@@ -28,7 +28,7 @@ export const COMMAND_LIMITS = {
   /** The same for the pages of a collection. This many leaves have up to 1 MiB. */
   partPages: 64,
   /** The cache of sorted sets in each thread that evaluates commands. It holds the scores of the largest set. */
-  scoreCache: { indexBytes: 4 * MIB, scoreBytes: 14 * MIB, nameBytes: 14 * MIB },
+  scoreCache: { indexBytes: 4 * MIB, scoreBytes: 14 * MIB, nameBytes: 12 * MIB, lineBytes: 2 * MIB },
   patternBytesMax: KIB,
   scriptBytesMax: MIB,
   cachedScriptBytesMax: 16 * MIB,

@@ -1,6 +1,7 @@
 /** The members of a collection, as commands see them. Each method opens only the pages that it needs. */
 import type { CollectionType } from '../../protocol/collection-mark.ts';
 import type { Bytes } from '../resp/reply.ts';
+import { ReopenedMembers } from './member-lines.ts';
 import { NameArray } from './name-array.ts';
 import { type Index, checksumOf, decodeIndex, isHead } from './page-refs.ts';
 import { type Branch as AnyBranch, type PageSource, PageTree, decodingOf, indexFor } from './page-tree.ts';
@@ -37,19 +38,23 @@ export function memberTreeOf(
   source: PageSource,
   { decoder = PLAIN_DECODER, scoreCache }: Caches = {},
 ): MemberTree {
+  const cache = type === 'zset' ? scoreCache : undefined;
   const parts = {
     key,
     type,
     source,
-    decodeLeaf: (stored: Bytes) => decoder.decodeMembers(type, stored),
+    decodeLeaf: (stored: Bytes, id: string): Members => {
+const lines = cache?.linesOf(id);
+return lines === undefined ? decoder.decodeMembers(type, stored) : new ReopenedMembers(lines);
+},
     decodeIndex: (stored: Bytes) => decoder.decodeIndex(stored),
-    indexCache: type === 'zset' ? scoreCache : undefined,
+    cache,
   };
   return decodingOf(key, type, () => {
     if (typeof content === 'string' && isHead(content)) {
       return new PageTree(parts, parts.decodeIndex(content));
     }
-    const members = typeof content === 'string' ? parts.decodeLeaf(content) : content;
+    const members = typeof content === 'string' ? decoder.decodeMembers(type, content) : content;
     return new PageTree(parts, { members, count: members.size });
   });
 }
@@ -58,16 +63,14 @@ export class MemberMap<Type extends CollectionType = CollectionType> {
   readonly tree: MemberTree;
   /** About how much more memory the members take than when they were read. */
   addedBytes = 0;
-  readonly #scoreCache: ScoreCache | undefined;
   readonly #storedKey: string;
   #order: ScoreOrder | undefined;
   /** The names of the leaves from which `keysAt` has drawn. */
   #drawnLeaves: Map<Branch, NameArray> | undefined;
 
-  constructor(tree: MemberTree, scoreCache?: ScoreCache, storedKey = '') {
+  constructor(tree: MemberTree, storedKey = '') {
     this.#storedKey = storedKey;
     this.tree = tree;
-    this.#scoreCache = scoreCache;
   }
 
   get type(): CollectionType {
@@ -80,7 +83,7 @@ export class MemberMap<Type extends CollectionType = CollectionType> {
 
   /** Only a sorted set has an order. */
   get order(): ScoreOrder {
-    return (this.#order ??= new ScoreOrder(this.tree, new SortedLeaves(this.tree, this.#scoreCache, this.#storedKey)));
+    return (this.#order ??= new ScoreOrder(this.tree, new SortedLeaves(this.tree, this.#storedKey)));
   }
 
   /** Opens the leaves of these members together. A thread would otherwise wait for one page after the other. */

@@ -1,10 +1,11 @@
 /** Works out the stored form of a changed hash, set or sorted set. */
 import { KIB, LIMITS } from '../../base/limits.ts';
+import { type MemberLine, linesOf } from './member-lines.ts';
 import type { MemberTree } from './member-map.ts';
-import { checksumOf, encodeHead } from './page-refs.ts';
+import { encodeHead } from './page-refs.ts';
 import { type ChangedQueue, isJobSet, pageSizeOf, pagedBytesOf } from './page-size.ts';
-import { type Members, encodeCollection, encodeMember, joinMembers } from './stored-value.ts';
-import { type Line, TreeWriter, type WrittenCollection, entriesMaxFor, withoutPages } from './tree-writer.ts';
+import { type Members, encodeCollection, joinMembers } from './stored-value.ts';
+import { TreeWriter, type WrittenCollection, entriesMaxFor, withoutPages } from './tree-writer.ts';
 
 const QUEUE_LEAF_BYTES_MIN = 2 * KIB;
 /** A set has to be this far below the size at which it gets pages to lose them, so that it does not alternate. */
@@ -43,6 +44,7 @@ export function writeMembers(
     fillMin,
     linesOf,
     encodeLeaf: (texts) => joinMembers(type, texts),
+    onLeaf: (ref, lines) => tree.cache?.addLines(ref, lines as readonly MemberLine[]),
   });
   const index = writer.writeIndex();
   // A single leaf is a value of format 1, and needs no head.
@@ -60,22 +62,4 @@ function mergePages(tree: MemberTree): WrittenCollection {
   });
   const members: Members = new Map(tree.read(leaves).flatMap((leaf) => leaf.entries()));
   return { ...withoutPages(encodeCollection({ type: tree.type, members })), replacedIds };
-}
-
-function linesOf(members: Members): Line[] {
-  const lines: Line[] = [];
-  for (const [name, content] of members) {
-    const text = encodeMember(name, content);
-    const score = typeof content === 'number' ? content : 0;
-    // A comma and a line break follow each member.
-    lines.push({
-      text,
-      firstChecksum: checksumOf(name),
-      count: 1,
-      bytes: text.length + 2,
-      minScore: score,
-      maxScore: score,
-    });
-  }
-  return lines.sort((one, other) => one.firstChecksum - other.firstChecksum);
 }

@@ -19,10 +19,10 @@ export interface TreeParts<Leaf, Type extends MarkedType> {
   readonly key: Bytes;
   readonly type: Type;
   readonly source: PageSource;
-  readonly decodeLeaf: (stored: Bytes) => Leaf;
+  readonly decodeLeaf: (stored: Bytes, id: string) => Leaf;
   readonly decodeIndex: (stored: Bytes) => Index;
-  /** Keeps decoded index pages by their ids. The source is not asked for those. */
-  readonly indexCache?: Pick<ScoreCache, 'indexOf' | 'addIndex'> | undefined;
+  /** Only a sorted set has a cache. The source is not asked for the index pages in it. */
+  readonly cache?: ScoreCache | undefined;
 }
 
 /** A page, or the collection's own value. */
@@ -60,11 +60,15 @@ export class PageTree<Leaf, Type extends MarkedType = MarkedType> {
     }
   }
 
+  get cache(): ScoreCache | undefined {
+    return this.#parts.cache;
+  }
+
   /** Opens these branches, and keeps them open. Returns false if a page is missing. */
   open(branches: readonly Branch<Leaf>[]): boolean {
     for (const branch of branches) {
       const index =
-        branch.height > 0 && isClosed(branch) ? this.#parts.indexCache?.indexOf(branch.ref!.id) : undefined;
+        branch.height > 0 && isClosed(branch) ? this.cache?.indexOf(branch.ref!.id) : undefined;
       if (index?.height === branch.height) branch.children = branchesOf(index.refs, index.height - 1);
     }
     const closed = branches.filter(isClosed);
@@ -77,7 +81,7 @@ export class PageTree<Leaf, Type extends MarkedType = MarkedType> {
   *read(leaves: readonly Branch<Leaf>[]): Generator<Leaf, void> {
     const values = this.#valuesOf(leaves.filter(isClosed))?.values();
     if (values === undefined) return;
-    for (const { members } of leaves) yield members ?? this.#decodeLeaf(values.next().value!);
+    for (const leaf of leaves) yield leaf.members ?? this.#decodeLeaf(leaf, values.next().value!);
   }
 
   /** Descends level by level, with one request to the source for each. `select` chooses among a level's branches. */
@@ -106,19 +110,19 @@ export class PageTree<Leaf, Type extends MarkedType = MarkedType> {
 
   #fill(branch: Branch<Leaf>, value: Bytes): void {
     if (branch.height === 0) {
-      branch.members = this.#decodeLeaf(value);
+      branch.members = this.#decodeLeaf(branch, value);
       return;
     }
     this.#decoding(() => {
       const index = this.#parts.decodeIndex(value);
       expectForm(index.height === branch.height);
       branch.children = branchesOf(index.refs, index.height - 1);
-      this.#parts.indexCache?.addIndex(branch.ref!.id, index);
+      this.cache?.addIndex(branch.ref!.id, index);
     });
   }
 
-  #decodeLeaf(value: Bytes): Leaf {
-    return this.#decoding(() => this.#parts.decodeLeaf(value));
+  #decodeLeaf({ ref }: Branch<Leaf>, value: Bytes): Leaf {
+    return this.#decoding(() => this.#parts.decodeLeaf(value, ref!.id));
   }
 
   #decoding<Result>(decode: () => Result): Result {

@@ -6,7 +6,8 @@
  * a query has to decode only the leaves that hold its reply.
  */
 import { LruCache } from '../../base/lru-cache.ts';
-import type { Index } from './page-refs.ts';
+import type { MemberLine } from './member-lines.ts';
+import type { Index, PageRef } from './page-refs.ts';
 import { type Scored, SortedRun } from './sorted-run.ts';
 
 export interface LeafScores {
@@ -26,18 +27,23 @@ export interface ScoreCacheSizes {
   readonly indexBytes: number;
   readonly scoreBytes: number;
   readonly nameBytes: number;
+  /** A main thread caches no lines, because their names may be slices that keep a connection's input alive. */
+  readonly lineBytes?: number;
 }
 
 /** A leaf, and each entry of an index, cost about this much memory on top of their scores and names. */
 const OVERHEAD_BYTES = 400;
+const LINE_BYTES = 250;
 
 export class ScoreCache {
   readonly #indexes: LruCache<string, Index>;
+  readonly #lines: LruCache<string, readonly MemberLine[]>;
   readonly #scores: LruCache<string, LeafScores>;
   readonly #runs: LruCache<string, { readonly owner: string; readonly run: SortedRun }>;
 
-  constructor({ indexBytes, scoreBytes, nameBytes }: ScoreCacheSizes) {
+  constructor({ indexBytes, scoreBytes, nameBytes, lineBytes = 0 }: ScoreCacheSizes) {
     this.#indexes = new LruCache(() => indexBytes);
+    this.#lines = new LruCache(() => lineBytes);
     this.#runs = new LruCache(() => nameBytes);
     // A run refers to its scores, so it would keep them in memory beyond their bound.
     this.#scores = new LruCache(() => scoreBytes, (_, id) => this.#runs.delete(id));
@@ -49,6 +55,15 @@ export class ScoreCache {
 
   addIndex(id: string, index: Index): void {
     this.#indexes.set(id, index, index.refs.length * OVERHEAD_BYTES);
+  }
+
+  /** Returns the lines of a leaf that this thread has written lately. */
+  linesOf(id: string): readonly MemberLine[] | undefined {
+    return this.#lines.get(id);
+  }
+
+  addLines({ id, bytes }: PageRef, lines: readonly MemberLine[]): void {
+    this.#lines.set(id, lines, 2 * bytes + lines.length * LINE_BYTES);
   }
 
   scoresOf(id: string): LeafScores | undefined {

@@ -16,9 +16,9 @@ export class SortedLeaves {
   /** The transaction keeps what it has decoded, whatever the cache drops. */
   readonly #decoded = new Map<Leaf, SortedLeaf>();
 
-  constructor(tree: PageTree<Members>, cache: ScoreCache | undefined, storedKey: string) {
+  constructor(tree: PageTree<Members>, storedKey: string) {
     this.#tree = tree;
-    this.#cache = cache;
+    this.#cache = tree.cache;
     this.#storedKey = storedKey;
   }
 

@@ -33,6 +33,8 @@ export interface TreeFormat<Leaf> {
   /** Returns the members of a leaf in their stored order. */
   readonly linesOf: (leaf: Leaf) => readonly Line[];
   readonly encodeLeaf: (texts: readonly Bytes[]) => Bytes;
+  /** Is called for each new leaf. */
+  readonly onLeaf?: (ref: PageRef, lines: readonly Line[]) => void;
 }
 
 /** Says how the items of one height fill pages. */
@@ -76,7 +78,11 @@ export class TreeWriter<Leaf> {
       weightOf: ({ bytes }) => bytes,
       weightMax: format.leafBytes,
       hasChecksums: !isSequenceType(tree.type),
-      write: (lines) => this.#addPage(format.encodeLeaf(lines.map(({ text }) => text)), lines),
+      write: (lines) => {
+const ref = this.#addPage(format.encodeLeaf(lines.map(({ text }) => text)), lines);
+format.onLeaf?.(ref, lines);
+return ref;
+},
     };
   }
 

@@ -523,7 +523,6 @@ export class View {
   #open<Type extends CollectionType>(key: Bytes, type: Type, content: Bytes | Members): MemberMap<Type> {
     return new MemberMap(
       memberTreeOf(key, type, content, (ids) => this.#pagesOf(key, ids), this.#rows),
-      this.#rows.scoreCache,
       (this.#rows.paging?.prefix ?? '') + key,
     );
   }

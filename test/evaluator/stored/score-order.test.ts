@@ -20,7 +20,7 @@ interface Step {
 const CACHE_BYTES = 10_000_000;
 
 function cacheOf(bytes: number, nameBytes = bytes): ScoreCache {
-  return new ScoreCache({ indexBytes: bytes, scoreBytes: bytes, nameBytes });
+  return new ScoreCache({ indexBytes: bytes, scoreBytes: bytes, nameBytes, lineBytes: nameBytes });
 }
 
 function ranked(model: Model): string[] {
@@ -126,11 +126,14 @@ describe('the order of a sorted set', () => {
       ([leafBytes, cacheBytes, nameBytes], first, later) => {
         const store = new PagedStore(leafBytes);
         if (cacheBytes > 0) store.scoreCache = cacheOf(cacheBytes, nameBytes);
+        const uncached = new PagedStore(leafBytes);
         const model: Model = new Map();
         for (const steps of [[first], ...later]) {
           expect(store.run(...steps.map(({ words }) => words))).to.deep.equal(
             steps.map(({ apply }) => apply(model)),
           );
+          uncached.run(...steps.map(({ words }) => words));
+          expect(store.value).to.equal(uncached.value);
         }
       },
     );
