@@ -1,6 +1,7 @@
 /** Evaluates a round on the table: light commands at once in the main thread, and scripts and heavy work in others. */
 import type { Clock } from '../../env/time/clock.ts';
 import { nameOf } from '../../evaluator/commands/command.ts';
+import { isEval } from '../../evaluator/lua/script-cache.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
 import { CommandClock } from '../../evaluator/run/command-clock.ts';
 import { type Evaluation, type Transaction, evaluate } from '../../evaluator/run/evaluate.ts';
@@ -9,6 +10,7 @@ import { ScriptThread } from '../../evaluator/run/script-thread.ts';
 import { ScoreCache } from '../../evaluator/stored/score-cache.ts';
 import type { Rows, StoredItem } from '../../evaluator/view/view.ts';
 import type { Engine } from '../../storage/engine.ts';
+import { DerivedKeys } from './derived-keys.ts';
 import { REDIS_LIMITS } from './limits.ts';
 import { Declined, type RedisCall } from './redis-call.ts';
 import { ScriptThreads } from './script-threads.ts';
@@ -60,6 +62,7 @@ export class RoundEvaluator {
   readonly #commandClock: CommandClock;
   readonly #scriptThreads: ScriptThreads;
   readonly #commandThread: ScriptThread;
+  readonly #derivedKeys = new DerivedKeys();
   readonly #scoreCache = new ScoreCache(REDIS_LIMITS.mainThreadScoreCache);
 
   /** The threads start with the first work for them. */
@@ -80,7 +83,7 @@ export class RoundEvaluator {
     if (prefetching !== undefined) await prefetching;
     // The rows are read only once a thread is free, so that they have the least time to change.
     const inThread = (thread: ScriptThread): Promise<EvaluatedRound> =>
-      evaluateIn(thread, this.#workOf(calls, engine));
+      evaluateIn(thread, this.#workOf(calls, engine), this.#derivedKeys);
     if (calls.some(({ scriptCount }) => scriptCount > 0)) return this.#scriptThreads.use(isOnTrial, inThread);
     const evaluated = isHeavy(calls) ? undefined : this.#evaluateHere(this.#workOf(calls, engine));
     return evaluated ?? inThread(this.#commandThread);
@@ -174,9 +177,14 @@ function isHeavy(calls: readonly RedisCall[]): boolean {
 async function evaluateIn(
   thread: ScriptThread,
   { calls, transactions, table, rows }: Work,
+  derivedKeys: DerivedKeys,
 ): Promise<EvaluatedRound> {
   // The thread has to ask for each further row, and most commands read the keys that they name.
   for (const { keys } of calls) keys.forEach((key) => table.read(key));
+  const declared = new Set(table.items.keys());
+  const evals = transactions.flatMap(({ commands }) => commands.filter(isEval));
+  const predicted = derivedKeys.predict(evals);
+  if (predicted.length > 0) await table.readMissed(predicted, false);
   const fetch: Fetch = async (miss) => {
     if ('listing' in miss) throw new Declined('listing');
     if ('keys' in miss) {
@@ -193,6 +201,7 @@ async function evaluateIn(
     const waitsMax = waitCount + WAITS_PER_SCRIPT * scriptCount;
     const evaluation = await thread.evaluate(transactions, rows, { fetch, waitsMax, bounds: BOUNDS });
     if (!evaluation.isVoid && evaluation.missingPages.size === 0) {
+      derivedKeys.learn(evals, [...evaluation.reads.keys().filter((key) => !declared.has(key))]);
       return { evaluation, rows, lsns: table.lsns };
     }
     await table.readMissed([...evaluation.reads.keys()], waitsMax === Infinity);

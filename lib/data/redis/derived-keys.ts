@@ -1,0 +1,58 @@
+/**
+ * Predicts which undeclared keys a script will read, so that their rows can go to its thread together with the script.
+ *
+ * Scripts often derive keys from declared ones, as in `KEYS[1] .. ':lock'`. The thread would have to wait for the main
+ * thread at each of them. So this class remembers the suffixes of each script's last run. A wrong prediction costs one
+ * read, and changes no reply.
+ */
+import { LruCache } from '../../base/lru-cache.ts';
+import { COMMAND_LIMITS } from '../../evaluator/limits.ts';
+import type { Bytes } from '../../evaluator/resp/reply.ts';
+import type { Words } from '../../evaluator/resp/words.ts';
+import { namedKeysOf } from '../../evaluator/run/evaluate.ts';
+
+interface Derivation {
+  /** The index of the declared key to which the script appends the suffix. */
+  readonly keyIndex: number;
+  readonly suffix: Bytes;
+}
+
+/** A script with more suffixes than this probably takes them from its data, so that they don't recur. */
+const DERIVATIONS_MAX = 8;
+const ENTRY_BYTES = 256;
+
+export class DerivedKeys {
+  readonly #bySource = new LruCache<Bytes, readonly Derivation[]>(() => COMMAND_LIMITS.cachedScriptBytesMax / 4);
+
+  /**
+   * Returns the keys that these EVAL commands will probably derive. It forgets the predictions until `learn` renews
+   * them, so that one which leads to an oversized row can't fail the next round too.
+   */
+  predict(evals: readonly Words[]): Bytes[] {
+    const predicted = evals.flatMap((words) => {
+      const derivations = this.#bySource.get(words[1]!) ?? [];
+      const declared = derivations.length > 0 ? namedKeysOf([words]) : [];
+      return derivations.flatMap(({ keyIndex, suffix }) => declared[keyIndex]?.concat(suffix) ?? []);
+    });
+    for (const [, source] of evals) this.#bySource.delete(source!);
+    return predicted;
+  }
+
+  /** @param undeclared the keys that these EVAL commands have read without declaring them. */
+  learn(evals: readonly Words[], undeclared: readonly Bytes[]): void {
+    if (undeclared.length === 0) return;
+    const byStem = Map.groupBy(undeclared, (key) => key.slice(0, key.lastIndexOf(':')));
+    for (const [source, words] of new Map(evals.map((each) => [each[1]!, each]))) {
+      const derivations: Derivation[] = [];
+      let bytes = source.length + ENTRY_BYTES;
+      for (const [keyIndex, stem] of namedKeysOf([words]).entries()) {
+        for (const key of byStem.get(stem) ?? []) {
+          derivations.push({ keyIndex, suffix: key.slice(stem.length) });
+          bytes += key.length + ENTRY_BYTES;
+        }
+      }
+      const isUseful = derivations.length > 0 && derivations.length <= DERIVATIONS_MAX;
+      if (isUseful) this.#bySource.set(source, derivations, bytes);
+    }
+  }
+}
