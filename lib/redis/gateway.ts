@@ -252,8 +252,12 @@ export class Gateway {
     const cursors = new ScanCursors(prefix, { cluster, clock, warn });
     const databases = new Databases(cluster, prefix);
     const scripts = new ScriptCache();
-    const scoreCacheSizes = pageCacheBytes === undefined ? undefined : { indexBytes: pageCacheBytes, scoreBytes: pageCacheBytes, nameBytes: pageCacheBytes / 2 };
-    const threadOf = (settings: ThreadSettings): ScriptThread => new ScriptThread(clock, { ...settings, scoreCacheSizes });
+    const scoreCacheSizes =
+      pageCacheBytes === undefined
+        ? undefined
+        : { indexBytes: pageCacheBytes, scoreBytes: pageCacheBytes, nameBytes: pageCacheBytes / 2 };
+    const threadOf = (settings: ThreadSettings): ScriptThread =>
+      new ScriptThread(clock, { ...settings, scoreCacheSizes });
     const groupParts: GroupParts = {
       clock,
       random,

@@ -9,7 +9,10 @@ describe('LruCache', () => {
   beforeEach(() => {
     bytesMax = 30;
     removed = [];
-    cache = new LruCache(() => bytesMax, (_, key) => removed.push(key));
+    cache = new LruCache(
+      () => bytesMax,
+      (_, key) => removed.push(key),
+    );
     for (const [index, key] of ['a', 'b', 'c'].entries()) cache.set(key, index, 10);
   });
 

@@ -38,7 +38,8 @@ export interface GatewayServerOptions extends Pick<
   | 'memoryBytesMax'
   | 'collectionBytesMax'
   | 'leafBytes'
-  | 'scriptBatchKeys' | 'pageCacheBytes'
+  | 'scriptBatchKeys'
+  | 'pageCacheBytes'
 > {
   readonly settings: LoadedSettings;
   readonly addresses: readonly (ListenAddress | LocalhostAddress)[];

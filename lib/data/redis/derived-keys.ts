@@ -22,7 +22,9 @@ const DERIVATIONS_MAX = 8;
 const ENTRY_BYTES = 256;
 
 export class DerivedKeys {
-  readonly #bySource = new LruCache<Bytes, readonly Derivation[]>(() => COMMAND_LIMITS.cachedScriptBytesMax / 4);
+  readonly #bySource = new LruCache<Bytes, readonly Derivation[]>(
+    () => COMMAND_LIMITS.cachedScriptBytesMax / 4,
+  );
 
   /**
    * Returns the keys that these EVAL commands will probably derive. It forgets the predictions until `learn` renews

@@ -23,11 +23,12 @@ export function isEval(words: Words): boolean {
 export class ScriptCache {
   /** The sources, each under its owner and its SHA-1. */
   readonly #sources = new LruCache<string, Bytes>(
-() => COMMAND_LIMITS.cachedScriptBytesMax,
-(source, name) => {
-this.#undeclaring.delete(name);
-this.#shas.delete(source);
-});
+    () => COMMAND_LIMITS.cachedScriptBytesMax,
+    (source, name) => {
+      this.#undeclaring.delete(name);
+      this.#shas.delete(source);
+    },
+  );
   /** The SHA-1 of each of those sources. */
   readonly #shas = new Map<Bytes, string>();
   /** The SHA-1s of the cached scripts that have written keys which they had not declared. */

@@ -105,7 +105,9 @@ export class FetchedRows {
   /** The next change of a queue needs the pages of the last. A page's id is the hash of its content, so none goes stale. */
   keepPages({ writes }: Evaluation): void {
     for (const [key, item] of writes) {
-      item?.pages?.forEach((page, id) => this.#writtenPages.set(this.#nameOf(key, id), page, page.length + KIB));
+      item?.pages?.forEach((page, id) =>
+        this.#writtenPages.set(this.#nameOf(key, id), page, page.length + KIB),
+      );
     }
   }
 

@@ -20,9 +20,11 @@ export interface WorkerData {
 }
 
 export interface ScriptRequest extends NamedTransactions {
-  readonly rows: Rows & { readonly pages?: ReadonlyMap<string, Bytes>;
+  readonly rows: Rows & {
+    readonly pages?: ReadonlyMap<string, Bytes>;
     /** The primary sets this. There, a wait for the rows of a DEL costs less than a second run. */
- readonly waitsForDeletes?: boolean };
+    readonly waitsForDeletes?: boolean;
+  };
   readonly bounds: Bounds | undefined;
   /**
    * If this is set, the worker sends a `Miss` for each page that `rows` lacks, and for this many rows and listings.

@@ -44,5 +44,14 @@ function lineOf(name: Bytes, content: MemberLine['content']): MemberLine {
   const score = typeof content === 'number' ? content : 0;
   // A comma and a line break follow each member.
   const bytes = text.length + 2;
-  return { text, name, content, firstChecksum: checksumOf(name), count: 1, bytes, minScore: score, maxScore: score };
+  return {
+    text,
+    name,
+    content,
+    firstChecksum: checksumOf(name),
+    count: 1,
+    bytes,
+    minScore: score,
+    maxScore: score,
+  };
 }

@@ -44,9 +44,9 @@ export function memberTreeOf(
     type,
     source,
     decodeLeaf: (stored: Bytes, id: string): Members => {
-const lines = cache?.linesOf(id);
-return lines === undefined ? decoder.decodeMembers(type, stored) : new ReopenedMembers(lines);
-},
+      const lines = cache?.linesOf(id);
+      return lines === undefined ? decoder.decodeMembers(type, stored) : new ReopenedMembers(lines);
+    },
     decodeIndex: (stored: Bytes) => decoder.decodeIndex(stored),
     cache,
   };

@@ -67,8 +67,7 @@ export class PageTree<Leaf, Type extends MarkedType = MarkedType> {
   /** Opens these branches, and keeps them open. Returns false if a page is missing. */
   open(branches: readonly Branch<Leaf>[]): boolean {
     for (const branch of branches) {
-      const index =
-        branch.height > 0 && isClosed(branch) ? this.cache?.indexOf(branch.ref!.id) : undefined;
+      const index = branch.height > 0 && isClosed(branch) ? this.cache?.indexOf(branch.ref!.id) : undefined;
       if (index?.height === branch.height) branch.children = branchesOf(index.refs, index.height - 1);
     }
     const closed = branches.filter(isClosed);

@@ -46,7 +46,10 @@ export class ScoreCache {
     this.#lines = new LruCache(() => lineBytes);
     this.#runs = new LruCache(() => nameBytes);
     // A run refers to its scores, so it would keep them in memory beyond their bound.
-    this.#scores = new LruCache(() => scoreBytes, (_, id) => this.#runs.delete(id));
+    this.#scores = new LruCache(
+      () => scoreBytes,
+      (_, id) => this.#runs.delete(id),
+    );
   }
 
   indexOf(id: string): Index | undefined {
@@ -80,7 +83,11 @@ export class ScoreCache {
     const scoreBytes = scores.byteLength + lowest[0].length + highest[0].length + OVERHEAD_BYTES;
     this.#scores.set(id, { scores, lowest, highest }, scoreBytes);
     // The copy does not keep a connection's input alive, of which the key may be a slice.
-    this.#runs.set(id, { owner: Buffer.from(owner).toString(), run }, run.nameBytes + owner.length + OVERHEAD_BYTES);
+    this.#runs.set(
+      id,
+      { owner: Buffer.from(owner).toString(), run },
+      run.nameBytes + owner.length + OVERHEAD_BYTES,
+    );
   }
 }
 

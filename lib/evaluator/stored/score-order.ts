@@ -10,7 +10,20 @@ import { ChunkedList } from './chunked-list.ts';
 import type { Branch as AnyBranch, PageTree } from './page-tree.ts';
 import type { LeafScores } from './score-cache.ts';
 import type { SortedLeaves } from './sorted-leaves.ts';
-import { type Limit, type NameSpan, type ScoreSlice, type Scored, type Slice, compareScored, earliest, indexAbove, indexFrom, lengthOf, merge, scoreAtRank } from './sorted-run.ts';
+import {
+  type Limit,
+  type NameSpan,
+  type ScoreSlice,
+  type Scored,
+  type Slice,
+  compareScored,
+  earliest,
+  indexAbove,
+  indexFrom,
+  lengthOf,
+  merge,
+  scoreAtRank,
+} from './sorted-run.ts';
 import type { Members } from './stored-value.ts';
 
 type Branch = AnyBranch<Members>;
@@ -74,7 +87,8 @@ export class ScoreOrder {
     if (count === 0) return [];
     if (this.#missedCount > 0) return this.#readAhead({ ...selection, count });
     const leaves = this.#leavesFor(selection);
-    const members = leaves && (leaves.length === 0 ? this.#sliceOf(selection) : this.#merge(selection, leaves));
+    const members =
+      leaves && (leaves.length === 0 ? this.#sliceOf(selection) : this.#merge(selection, leaves));
     if (members !== undefined) return members;
     this.#missedCount = count;
     return [];
@@ -112,7 +126,9 @@ export class ScoreOrder {
   /** Returns the members with these names, for `merge` or `lengthOf`. Indexes know no names, so this searches each leaf. */
   slicesOf(names: NameSpan): Slice[] {
     const runs = this.#leaves.runsOf(this.#descendToLeaves(() => this.#unread) ?? []) ?? [];
-    const listed = this.#sorted.slice().filter(([name]) => !names.isBeforeStart(name) && names.isBeforeEnd(name));
+    const listed = this.#sorted
+      .slice()
+      .filter(([name]) => !names.isBeforeStart(name) && names.isBeforeEnd(name));
     const slices = [sliceOver(listed)];
     for (const run of runs) for (const slice of run.slicesOf(names)) slices.push(slice);
     return slices;
@@ -163,7 +179,10 @@ export class ScoreOrder {
     }
     const runs = this.#leaves.runsOf(leaves);
     if (runs === undefined) return undefined;
-    this.#addToList(leaves, runs.flatMap((run) => Array.from(run.scores, (_, index) => run.at(index))));
+    this.#addToList(
+      leaves,
+      runs.flatMap((run) => Array.from(run.scores, (_, index) => run.at(index))),
+    );
     return [];
   }
 
@@ -185,8 +204,14 @@ export class ScoreOrder {
     const { span, offset, count, isReversed } = selection;
     const listed = this.#sliceOf({ ...selection, offset: 0, count: offset + count });
     if (isReversed) listed.reverse();
-    const allScores = [new Float64Array(listed.map((member) => member[1])), ...leaves.map(({ known }) => known.scores)];
-    const narrowed = narrow(selection, allScores.map((scores) => scoresWithin(scores, span)));
+    const allScores = [
+      new Float64Array(listed.map((member) => member[1])),
+      ...leaves.map(({ known }) => known.scores),
+    ];
+    const narrowed = narrow(
+      selection,
+      allScores.map((scores) => scoresWithin(scores, span)),
+    );
     if (narrowed === undefined) return [];
     const matching = leaves.filter((leaf) => hasScoreWithin(leaf, narrowed.span));
     const runs = this.#leaves.runsOf(withoutLateLeaves(matching, narrowed).map(branchOf));
@@ -266,7 +291,9 @@ function narrow(selection: Selection, slices: readonly ScoreSlice[]): Selection 
   const last = count === 1 ? first : scoreAt(Math.min(total, offset + count) - 1);
   let skippedCount = 0;
   for (const { scores, start, end } of slices) {
-    skippedCount += isReversed ? end - indexAbove(scores, first, start, end) : indexFrom(scores, first, start, end) - start;
+    skippedCount += isReversed
+      ? end - indexAbove(scores, first, start, end)
+      : indexFrom(scores, first, start, end) - start;
   }
   const span = { minScore: Math.min(first, last), maxScore: Math.max(first, last) };
   return { span, offset: offset - skippedCount, count, isReversed };
@@ -314,5 +341,8 @@ function scoresWithin(scores: Float64Array, { minScore, maxScore }: Span): Score
 function withoutLateLeaves(leaves: readonly KnownLeaf[], selection: Selection): KnownLeaf[] {
   const firstOf = ({ known }: KnownLeaf): Scored => (selection.isReversed ? known.highest : known.lowest);
   const beginsWithin = (leaf: KnownLeaf): boolean => has(selection.span, firstOf(leaf)[1]);
-  return [...leaves.filter((leaf) => !beginsWithin(leaf)), ...earliest(leaves.filter(beginsWithin), firstOf, selection)];
+  return [
+    ...leaves.filter((leaf) => !beginsWithin(leaf)),
+    ...earliest(leaves.filter(beginsWithin), firstOf, selection),
+  ];
 }

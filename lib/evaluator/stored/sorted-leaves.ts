@@ -29,7 +29,10 @@ export class SortedLeaves {
 
   /** Returns undefined if a page is missing. */
   runsOf(leaves: readonly Leaf[]): SortedRun[] | undefined {
-    return this.#lookUp(leaves, (leaf) => this.#decoded.get(leaf)?.run ?? this.#cache?.runOf(leaf.ref!.id, this.#storedKey));
+    return this.#lookUp(
+      leaves,
+      (leaf) => this.#decoded.get(leaf)?.run ?? this.#cache?.runOf(leaf.ref!.id, this.#storedKey),
+    );
   }
 
   /** All hits are taken first. Otherwise, in a set that exceeds the cache, each miss would evict the next hit. */

@@ -110,7 +110,11 @@ export function merge(slices: readonly Slice[], limit: Limit): Scored[] {
 }
 
 /** Returns the runs that may hold a selected or skipped member. Once that many runs have begun, no later one is needed. */
-export function earliest<Run>(runs: readonly Run[], firstOf: (run: Run) => Scored, limit: Limit): readonly Run[] {
+export function earliest<Run>(
+  runs: readonly Run[],
+  firstOf: (run: Run) => Scored,
+  limit: Limit,
+): readonly Run[] {
   const neededCount = limit.offset + limit.count;
   if (runs.length <= neededCount || neededCount > EARLIEST_MAX) return runs;
   const sign = limit.isReversed ? -1 : 1;
@@ -133,7 +137,9 @@ export function scoreAtRank(all: readonly ScoreSlice[], wantedRank: number): num
   let slices = all;
   let rank = wantedRank;
   for (;;) {
-    const longest = slices.reduce((one, other) => (other.end - other.start > one.end - one.start ? other : one));
+    const longest = slices.reduce((one, other) =>
+      other.end - other.start > one.end - one.start ? other : one,
+    );
     const pivot = longest.scores[(longest.start + longest.end) >> 1]!;
     const lower: ScoreSlice[] = [];
     const higher: ScoreSlice[] = [];

@@ -79,10 +79,10 @@ export class TreeWriter<Leaf> {
       weightMax: format.leafBytes,
       hasChecksums: !isSequenceType(tree.type),
       write: (lines) => {
-const ref = this.#addPage(format.encodeLeaf(lines.map(({ text }) => text)), lines);
-format.onLeaf?.(ref, lines);
-return ref;
-},
+        const ref = this.#addPage(format.encodeLeaf(lines.map(({ text }) => text)), lines);
+        format.onLeaf?.(ref, lines);
+        return ref;
+      },
     };
   }
 

@@ -16,7 +16,9 @@ describe('the prediction of derived keys', () => {
   });
 
   it('predicts nothing for another script, or for a call that lacks the key', () => {
-    expect(keys.predict([finish('job:7').with(1, 'add'), ['eval', 'finish', '1', 'queue']])).to.deep.equal([]);
+    expect(keys.predict([finish('job:7').with(1, 'add'), ['eval', 'finish', '1', 'queue']])).to.deep.equal(
+      [],
+    );
   });
 
   it('does not repeat the prediction of a run that has failed', () => {

@@ -22,7 +22,9 @@ describe("the runs of a round in the primary's threads", () => {
   });
 
   it('are one for many scripts that each read a few undeclared keys (slow)', () =>
-    expectOneRun("return redis.call('exists', ARGV[1] .. ':lock') + redis.call('exists', ARGV[1] .. ':parent')"));
+    expectOneRun(
+      "return redis.call('exists', ARGV[1] .. ':lock') + redis.call('exists', ARGV[1] .. ':parent')",
+    ));
 
   it('are one for many scripts that each delete a few undeclared keys (slow)', () =>
     expectOneRun("return redis.call('del', ARGV[1], ARGV[1] .. ':logs')"));

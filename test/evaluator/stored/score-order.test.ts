@@ -62,11 +62,15 @@ describe('the order of a sorted set', () => {
         return (isMinOpen ? own > min : own >= min) && (isMaxOpen ? own < max : own <= max);
       }),
   }));
-  const nameSpan = fc.tuple(name, fc.boolean(), name, fc.boolean()).map(([min, isMinOpen, max, isMaxOpen]) => ({
-    bounds: [(isMinOpen ? '(' : '[') + min, (isMaxOpen ? '(' : '[') + max],
-    within: (model: Model) =>
-      ranked(model).filter((each) => (isMinOpen ? each > min : each >= min) && (isMaxOpen ? each < max : each <= max)),
-  }));
+  const nameSpan = fc
+    .tuple(name, fc.boolean(), name, fc.boolean())
+    .map(([min, isMinOpen, max, isMaxOpen]) => ({
+      bounds: [(isMinOpen ? '(' : '[') + min, (isMaxOpen ? '(' : '[') + max],
+      within: (model: Model) =>
+        ranked(model).filter(
+          (each) => (isMinOpen ? each > min : each >= min) && (isMaxOpen ? each < max : each <= max),
+        ),
+    }));
   const anySpan = fc.oneof(
     span.map((each) => ({ ...each, by: 'byscore', counter: 'zcount' })),
     nameSpan.map((each) => ({ ...each, by: 'bylex', counter: 'zlexcount' })),
@@ -92,9 +96,7 @@ describe('the order of a sorted set', () => {
       .tuple(anySpan, fc.nat(12), fc.integer({ min: -1, max: 6 }), fc.boolean())
       .map(([{ bounds, within, by }, offset, count, isReversed]): Step => ({
         words: [
-          ...(isReversed
-            ? [`zrevrange${by}`, 'k', ...bounds.toReversed()]
-            : [`zrange${by}`, 'k', ...bounds]),
+          ...(isReversed ? [`zrevrange${by}`, 'k', ...bounds.toReversed()] : [`zrange${by}`, 'k', ...bounds]),
           ...`limit ${offset} ${count}`.split(' '),
         ],
         apply: (model) =>
@@ -118,7 +120,11 @@ describe('the order of a sorted set', () => {
       maxLength: 12,
       size: 'max',
     });
-    const sizes = fc.tuple(fc.constantFrom(1, 60, 200, 16_000), fc.constantFrom(0, 20_000, CACHE_BYTES), fc.constantFrom(0, 2_000, CACHE_BYTES));
+    const sizes = fc.tuple(
+      fc.constantFrom(1, 60, 200, 16_000),
+      fc.constantFrom(0, 20_000, CACHE_BYTES),
+      fc.constantFrom(0, 2_000, CACHE_BYTES),
+    );
     const property = fc.property(
       sizes,
       adding(30, 200),
