@@ -13,8 +13,20 @@ const FILES = readdirSync(import.meta.dirname)
   .filter((name) => name.endsWith('.txt'))
   .map((name) => join(import.meta.dirname, name));
 
-/** Of the list in the design: each has a story at least. */
-const BUGS = ['B12', 'B13', 'B14', 'B15', 'B16', 'B17', 'B18', 'B19', 'B20', 'B21', 'B26'];
+/** Bugs that similar systems have had. Each name begins the title of at least one scenario. */
+const BUGS = [
+  'stale-promotion',
+  'split-brain',
+  'divergent-suffix',
+  'duplicate-epoch',
+  'truncation-at-watermark',
+  'empty-primary',
+  'inconsistent-snapshot',
+  'interrupted-snapshot-install',
+  'retention-race',
+  'duplicate-apply',
+  'assumed-confirmation',
+];
 
 describe('scenarios', () => {
   const isUpdate = isUpdateWanted(process.env);
@@ -39,7 +51,8 @@ describe('scenarios', () => {
 
   it('tell of each bug that was seen elsewhere', () => {
     const told = FILES.flatMap(
-      (path) => parseTranscript(basename(path), readFileSync(path, 'utf8')).title.match(/\bB\d+\b/g) ?? [],
+      (path) =>
+        parseTranscript(basename(path), readFileSync(path, 'utf8')).title.match(/^[a-z-]+(?=: )/) ?? [],
     );
     expect(told).to.include.members(BUGS);
   });

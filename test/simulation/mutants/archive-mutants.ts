@@ -32,7 +32,7 @@ const STORE_OUTAGES = {
 export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   {
     name: 'archived-before-the-holders-have-it',
-    bug: 'B39',
+    bug: 'wrong-restore',
     story: 'the primary archives writes that an automatic failover may still discard',
     edits: [
       {
@@ -46,7 +46,7 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'snapshot-of-a-dead-branch-counts',
-    bug: 'B39',
+    bug: 'wrong-restore',
     story: 'the catalog offers a snapshot that a replaced primary has taken',
     edits: [
       {
@@ -60,7 +60,7 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'log-beyond-its-epoch-counts',
-    bug: 'B39',
+    bug: 'wrong-restore',
     story: 'the catalog offers log that a failover has cut off',
     edits: [
       {
@@ -74,7 +74,7 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'mark-while-a-write-is-under-way',
-    bug: 'B39',
+    bug: 'wrong-restore',
     story: 'a mark calls a time complete, although a frame of that time is still on its way to the disk',
     edits: [{ file: 'archive/upload/mark-writer.ts', from: '!source.isQuiet()', to: 'false' }],
     plan: { ...ARCHIVED, diskMs: 40 },
@@ -82,7 +82,7 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'deleted-without-a-grace',
-    bug: 'B40',
+    bug: 'needed-archive-deleted',
     story: 'retention deletes objects that a restore is still reading',
     edits: [
       { file: 'archive/retention/grace-period.ts', from: 'return due;', to: 'return new Set(sizes.keys());' },
@@ -92,7 +92,7 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'retention-keeps-only-young-snapshots',
-    bug: 'B40',
+    bug: 'needed-archive-deleted',
     story: 'retention deletes the snapshot that the oldest moments within the retention need',
     edits: [
       {
@@ -106,7 +106,7 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'log-not-kept-for-the-archive',
-    bug: 'B41',
+    bug: 'gap-in-archive',
     story: 'the primary removes log that the archive still lacks',
     edits: [
       {
@@ -120,7 +120,7 @@ export const ARCHIVE_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'replicas-keep-no-log-for-the-archive',
-    bug: 'B41',
+    bug: 'gap-in-archive',
     story: 'a new primary has removed log that its predecessor had not archived yet',
     edits: [
       {

@@ -1,4 +1,7 @@
-/** Takes away the safeguards against sick, cloned and rolled-back machines. One drill catches each mutant. */
+/**
+ * Takes away the safeguards against unhealthy, cloned and rolled-back machines. One drill catches each
+ * mutant.
+ */
 import type { Mutant } from './mutant.ts';
 import { drillPlan } from './plans.ts';
 
@@ -9,7 +12,7 @@ const TAKEOVER_PLAN = 'cluster/arbitration/takeover-plan.ts';
 export const DRILL_MUTANTS: readonly Mutant[] = [
   {
     name: 'no-grace-for-the-holders',
-    bug: 'B42',
+    bug: 'cloned-primary',
     story: 'a restarted primary goes on alone without waiting for its holders to boot',
     edits: [
       {
@@ -23,7 +26,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'longer-archive-ignored',
-    bug: 'B42',
+    bug: 'cloned-primary',
     story: 'a restarted primary goes on though the archive has more than its log',
     edits: [{ file: PROOF_PLAN, from: "if (archive.kind === 'refuted') return archive;", to: '' }],
     plan: drillPlan('primary-rolled-back-behind-the-archive'),
@@ -31,7 +34,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'challenge-not-awaited',
-    bug: 'B42',
+    bug: 'cloned-primary',
     story: 'a restarted primary goes on before any node could object',
     edits: [{ file: PROOF_PLAN, from: "if (challenge.kind !== 'passed')", to: 'if (false)' }],
     plan: drillPlan('all-cloned'),
@@ -39,7 +42,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'no-node-objects',
-    bug: 'B42',
+    bug: 'cloned-primary',
     story: 'the running nodes let the challenge of a clone pass',
     edits: [
       {
@@ -53,7 +56,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'unproven-holder-vouches',
-    bug: 'B42',
+    bug: 'cloned-primary',
     story: 'a holder that has just started vouches for its primary, though both are clones',
     edits: [{ file: PROOF_PLAN, from: 'failover?.isProven === true', to: 'true' }],
     plan: drillPlan('all-cloned'),
@@ -61,7 +64,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'edited-url-releases-the-primary',
-    bug: 'B37',
+    bug: 'illegitimate-takeover',
     story: "a primary forgets its record when the arbiter's URL is spelled in another way",
     edits: [{ file: 'cluster/record/failover-file.ts', from: '|| isStillBound ?', to: '?' }],
     plan: drillPlan('old-primary-names-another-arbiter'),
@@ -69,7 +72,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'full-disk-keeps-the-role',
-    bug: 'B38',
+    bug: 'needless-outage',
     story: 'a primary refuses writes for want of space, beside a healthy holder',
     edits: [
       { file: DISK_WATCH, from: 'const FULL_AFTER_MS = 2_500;', to: 'const FULL_AFTER_MS = Infinity;' },
@@ -79,7 +82,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'slow-disk-keeps-the-role',
-    bug: 'B38',
+    bug: 'needless-outage',
     story: 'a primary with a slow disk goes on beside a healthy holder',
     edits: [{ file: DISK_WATCH, from: 'this.slowShare >= SLOW_SHARE_MIN', to: 'false' }],
     plan: drillPlan('primary-disk-slow', { failoverAfterMs: 5_000 }),
@@ -87,7 +90,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'only-appends-can-hang',
-    bug: 'B38',
+    bug: 'needless-outage',
     story: 'a disk that hangs before the append of a commit goes unnoticed',
     edits: [
       {
@@ -101,7 +104,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'switchover-outwaits-a-dead-primary',
-    bug: 'B38',
+    bug: 'needless-outage',
     story: 'the target of a switchover goes on waiting for a silent primary, and so does not take over',
     edits: [{ file: 'cluster/failover/epoch-claims.ts', from: '(!takeover.isDue)', to: '(true)' }],
     plan: { ...drillPlan('primary-fails-during-a-switchover'), nodeCount: 2 },
@@ -109,7 +112,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'stuck-primary-keeps-the-role',
-    bug: 'B38',
+    bug: 'needless-outage',
     story: 'a primary whose writes wait for the arbiter does not hand over to a holder that reaches it',
     edits: [
       {
@@ -123,7 +126,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'handover-beside-a-full-arbiter',
-    bug: 'B38',
+    bug: 'needless-outage',
     story: 'a primary ends its epoch for a successor that the arbiter can not record',
     edits: [
       {
@@ -137,7 +140,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'own-stalls-blamed-on-the-holder',
-    bug: 'B38',
+    bug: 'needless-outage',
     story: 'a primary that stalls drops its healthy holder',
     edits: [{ file: 'cluster/step/own-stalls.ts', from: 'if (fromMs >= untilMs) return;', to: 'return;' }],
     plan: drillPlan('primary-stalls-and-dies'),
@@ -145,7 +148,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'idle-primary-drops-its-holder',
-    bug: 'B38',
+    bug: 'needless-outage',
     story: 'a primary drops a restarting holder though nothing waits for it',
     edits: [{ file: 'cluster/step/holder-grace.ts', from: '|| isWaitedFor(nodeId)', to: '|| true' }],
     plan: drillPlan('replica-restarts-as-the-primary-dies'),
@@ -153,7 +156,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'stopping-primary-drops-its-holder',
-    bug: 'B38',
+    bug: 'needless-outage',
     story: 'a stopping primary drops its last holder, which has only stalled, and exits',
     edits: [{ file: 'cluster/arbitration/holder-plan.ts', from: 'facts.isToldToStop &&', to: 'false &&' }],
     plan: drillPlan('primary-stopped-as-its-replicas-stall'),
@@ -161,7 +164,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'stop-without-a-successor',
-    bug: 'B38',
+    bug: 'needless-outage',
     story: 'a stopping primary does not wait for a replica that is catching up',
     edits: [
       {
@@ -175,7 +178,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lease-ignores-the-round-trip',
-    bug: 'B38',
+    bug: 'needless-outage',
     story: 'leases stay short on a slow link, so a distant replica is no holder',
     edits: [
       { file: 'cluster/step/lease-granter.ts', from: 'this.#leaseMs = this.#chooseLeaseMs();', to: '' },
@@ -185,7 +188,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'replica-gives-out-its-own-position',
-    bug: 'B34',
+    bug: 'stale-node',
     story: 'a replica in step gives out a position that another holder lacks',
     edits: [
       { file: 'cluster/step/step-reads.ts', from: '? lsn : upstream.replicatedLsn', to: '? lsn : lsn' },
@@ -195,8 +198,8 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'successor-need-not-be-fitter',
-    bug: 'B43',
-    story: 'a sick primary hands over to a holder that is nearly as sick',
+    bug: 'wrong-successor',
+    story: 'an unhealthy primary hands over to a holder that is nearly as unhealthy',
     edits: [
       {
         file: 'cluster/record/fitness.ts',
@@ -208,9 +211,9 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
     caughtAt: 1,
   },
   {
-    name: 'no-rest-between-handovers',
-    bug: 'B43',
-    story: 'a sickness that comes with the role makes the nodes swap back and forth',
+    name: 'no-pause-between-handovers',
+    bug: 'wrong-successor',
+    story: 'a fault that comes with the role makes the nodes swap back and forth',
     edits: [
       {
         file: 'cluster/arbitration/resignation-plan.ts',
@@ -223,7 +226,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'priority-ignored',
-    bug: 'B43',
+    bug: 'wrong-successor',
     story: 'a holder takes over ahead of an equal one with a higher priority',
     edits: [
       { file: TAKEOVER_PLAN, from: 'isEqual && report.priority > own.failover!.priority', to: 'false' },
@@ -233,7 +236,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'priority-zero-takes-over',
-    bug: 'B43',
+    bug: 'wrong-successor',
     story: 'a holder takes over though its priority is 0',
     edits: [{ file: TAKEOVER_PLAN, from: 'own.failover?.priority === 0', to: 'false' }],
     plan: drillPlan('replicas-have-priority-zero'),

@@ -11,7 +11,7 @@ const TOLERATES_EARLY_GROUP =
 export const EARLY_MUTANTS: readonly Mutant[] = [
   {
     name: 'early-group-not-fetched',
-    bug: 'B4',
+    bug: 'unsynced-data-replicated',
     story: 'a crashed primary leaves its role to the replica with its last group, which has no arbiter',
     edits: [{ file: FAILOVER, from: TOLERATES_EARLY_GROUP, to: '' }],
     plan: drillPlan('all-lose-power-and-the-arbiter-stays-away'),
@@ -19,7 +19,7 @@ export const EARLY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'early-group-shown-at-once',
-    bug: 'B4',
+    bug: 'unsynced-data-replicated',
     story: 'a replica shows a group before the primary has synced it',
     edits: [{ file: WAL, from: 'const isSynced = await primarySync;', to: 'const isSynced = true;' }],
     plan: drillPlan('primary-loses-power-before-its-sync'),
@@ -27,7 +27,7 @@ export const EARLY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'epoch-kept-after-a-crash',
-    bug: 'B4',
+    bug: 'unsynced-data-replicated',
     story: 'a restarted primary gives out the positions of a group that only an absent replica has',
     edits: [
       {
@@ -41,7 +41,7 @@ export const EARLY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'streamed-group-refused',
-    bug: 'B4',
+    bug: 'unsynced-data-replicated',
     story: 'a primary with a full disk refuses a group that a replica has, and goes on',
     edits: [{ file: WAL, from: 'if (this.#streamedEarlyLsn > this.#end.lsn)', to: 'if (false)' }],
     plan: drillPlan('primary-disk-refuses-a-streamed-group'),
@@ -49,7 +49,7 @@ export const EARLY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'early-group-fences-its-sender',
-    bug: 'B38',
+    bug: 'needless-outage',
     story: 'a primary takes a replica that has its unsynced group as proof that it has lost data',
     edits: [{ file: FAILOVER, from: 'if (peer.end.lsn <= this.#facts.streamedLsn) return false;', to: '' }],
     plan: drillPlan('replica-restarts-before-the-sync'),
@@ -57,7 +57,7 @@ export const EARLY_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'more-log-taken-for-an-early-group',
-    bug: 'B42',
+    bug: 'cloned-primary',
     story: 'a rolled-back primary goes on, because it takes the longer log of a holder as never acknowledged',
     edits: [
       {

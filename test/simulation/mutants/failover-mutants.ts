@@ -22,7 +22,7 @@ const RACE_FOR_THE_RECORD = {
 export const FAILOVER_MUTANTS: readonly Mutant[] = [
   {
     name: 'released-by-the-end-of-a-lease',
-    bug: 'B36',
+    bug: 'lagging-holder',
     story: 'writes stop waiting for a holder when its lease ends, though the record still names it',
     edits: [{ file: LEASE_GRANTER, from: 'Math.min(lsn, this.#heldLsn(recordedIds))', to: 'lsn' }],
     plan: { ...WITH_ARBITER, faults: [['cut-off', 1]] },
@@ -30,7 +30,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'added-before-caught-up',
-    bug: 'B36',
+    bug: 'lagging-holder',
     story: 'a replica becomes a holder before it has the writes that were acknowledged without it',
     edits: [
       {
@@ -57,7 +57,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'added-before-waited-for',
-    bug: 'B36',
+    bug: 'lagging-holder',
     story: 'writes begin to wait for a new holder only when the arbiter has confirmed it',
     edits: [
       { file: HOLDER_PLAN, from: 'mayGrow && mayJoin(replica)', to: 'false' },
@@ -68,7 +68,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'timeout-taken-for-a-failed-swap',
-    bug: 'B36',
+    bug: 'lagging-holder',
     story: 'a primary that gets no answer to a swap goes on as if the record had not changed',
     edits: [
       {
@@ -87,8 +87,8 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'restart-forgets-its-doubt',
-    bug: 'B36',
-    story: 'a restarted primary waits only for the holders of the last record that it has saved',
+    bug: 'lagging-holder',
+    story: 'a restarted primary waits only for the holders of the last leader record that it has saved',
     edits: [
       {
         file: RECORD_KEEPER,
@@ -102,7 +102,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'any-one-holder-is-enough',
-    bug: 'B36',
+    bug: 'lagging-holder',
     story: 'a primary acknowledges what one of two holders has confirmed',
     edits: [
       {
@@ -123,7 +123,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'non-holder-takes-over',
-    bug: 'B37',
+    bug: 'illegitimate-takeover',
     story: 'a replica takes over though the record does not name it',
     edits: [
       { file: 'cluster/failover/claim-plan.ts', from: 'if (!hasEveryWrite) {', to: 'if (false) {' },
@@ -138,7 +138,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'fresh-version-with-an-old-verdict',
-    bug: 'B37',
+    bug: 'illegitimate-takeover',
     story: 'a replica judges one version of the record, and swaps on a later one',
     edits: [
       {
@@ -152,7 +152,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'conflict-retried-blindly',
-    bug: 'B37',
+    bug: 'illegitimate-takeover',
     story: 'a node that loses a swap sends the same record again, on the version of the winner',
     edits: [
       {
@@ -169,7 +169,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'absent-means-free',
-    bug: 'B37',
+    bug: 'illegitimate-takeover',
     story: 'a replica takes over when it finds neither a primary nor a record',
     edits: [
       {
@@ -191,7 +191,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rolled-back-holder-takes-over',
-    bug: 'B37',
+    bug: 'illegitimate-takeover',
     story: 'a holder takes over right after a restart, though its disk may have been rolled back',
     edits: [
       {
@@ -205,7 +205,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'successor-does-not-wait',
-    bug: 'B34',
+    bug: 'stale-node',
     story: "a successor answers while the old primary's leases still run",
     edits: [{ file: 'cluster/failover/epoch-claims.ts', from: 'if (leftMs > 0)', to: 'if (false)' }],
     plan: { ...DRILLS_ONLY, arbiter: { readers: 3, drills: ['primary-returns-during-the-takeover'] } },
@@ -213,7 +213,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'one-holder-keeps-the-primary-in-step',
-    bug: 'B34',
+    bug: 'stale-node',
     story: 'a primary stays in step while one holder follows it, though the other has taken over',
     edits: [
       {
@@ -231,7 +231,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'arbiter-error-demotes',
-    bug: 'B38',
+    bug: 'needless-outage',
     story: 'a primary steps down because the arbiter does not answer',
     edits: [
       {
@@ -245,7 +245,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'emptied-node-stays-a-holder',
-    bug: 'B38',
+    bug: 'needless-outage',
     story: 'a holder stays in the record because a node of its name is back, though with an empty disk',
     edits: [
       {
@@ -259,7 +259,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'local-writes-called-unacknowledged',
-    bug: 'B14',
+    bug: 'divergent-suffix',
     story: 'a tail counts as never acknowledged, though it holds writes that were answered at ack=local',
     edits: [
       {
@@ -280,7 +280,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'undo-overwrites-later-writes',
-    bug: 'B31',
+    bug: 'lost-update',
     story: 'an undo takes back what a client wrote after the mistake',
     edits: [{ file: 'data/undo/undo-run.ts', from: 'changed.isWrittenLater = true;', to: ';' }],
     plan: drillPlan('primary-killed', { undoes: true }),

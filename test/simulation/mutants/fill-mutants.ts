@@ -9,30 +9,30 @@ function mutantOf(name: string, bug: Bug, story: string, edit: Edit, caughtAt = 
 }
 
 export const FILL_MUTANTS: readonly Mutant[] = [
-  mutantOf('overwrite-taken-for-a-fill', 'B1', 'F1: an overwrite is answered before its sync', {
+  mutantOf('overwrite-taken-for-a-fill', 'premature-ack', 'an overwrite is answered before its sync', {
     file: 'write/fills/fill-rules.ts',
     from: 'table.storedRow(key) === undefined &&',
     to: '',
   }),
-  mutantOf('key-filled-twice', 'B1', 'F1: a key whose fill is still queued counts as absent', {
+  mutantOf('key-filled-twice', 'premature-ack', 'a key whose fill is still queued counts as absent', {
     file: QUEUE,
     from: '!this.#isUnderWay(fill.keys)',
     to: 'true',
   }),
-  mutantOf('fill-overtaken', 'B31', 'F2: a write goes ahead of the fills that rest in the queue', {
+  mutantOf('fill-overtaken', 'lost-update', 'a write goes ahead of the fills that wait in the queue', {
     file: QUEUE,
     from: 'this.#queue.push(entry);',
     to: 'if (this.#isAwaited) this.#queue.push(entry); else this.#queue.unshift(entry);',
   }),
-  mutantOf('fill-rests-for-ever', 'B34', 'F3: a fill is synced only with the next write or read', {
+  mutantOf('fill-queued-for-ever', 'stale-node', 'a fill is synced only with the next write or read', {
     file: QUEUE,
     from: 'clock.setTimer(FILL_REST_MS, resolve)',
     to: 'clock.setTimer(FILL_REST_MS, () => {})',
   }),
   mutantOf(
     'fill-passed-over',
-    'B31',
-    'F4: the primary answers a read without the fill that rests in its queue',
+    'lost-update',
+    'the primary answers a read without the fill that waits in its queue',
     {
       file: QUEUE,
       from: 'this.#unshownFills.add(commit.fill!.keys, entry);',
@@ -41,8 +41,8 @@ export const FILL_MUTANTS: readonly Mutant[] = [
   ),
   mutantOf(
     'fill-missed-by-a-replica',
-    'B34',
-    'F6: a replica reports a missing key without asking the primary',
+    'stale-node',
+    'a replica reports a missing key without asking the primary',
     {
       file: 'data/fill-reads.ts',
       from: 'return covered && this.#catchUpWith(url, covered);',

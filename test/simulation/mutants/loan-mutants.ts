@@ -1,4 +1,6 @@
-/** Takes away the rules under which a primary lends keys to gateways: see lib/write/loans/README.md. */
+/**
+ * Takes away the rules under which a primary grants cache leases to gateways: see lib/write/loans/README.md.
+ */
 import type { SimulationPlan } from '../plan.ts';
 import type { Edit, Mutant } from './mutant.ts';
 import { WITH_ARBITER, drillPlan } from './plans.ts';
@@ -23,41 +25,41 @@ function mutantOf(
   plan: Partial<SimulationPlan>,
   caughtAt: number,
 ): Mutant {
-  return { name, bug: 'B44', story, edits: [edit], plan: { ...plan, borrowers: 2 }, caughtAt };
+  return { name, bug: 'stale-cache', story, edits: [edit], plan: { ...plan, borrowers: 2 }, caughtAt };
 }
 
 export const LOAN_MUTANTS: readonly Mutant[] = [
   mutantOf(
-    'write-before-its-recall',
-    'N1: a write goes ahead before the gateway has confirmed its recall',
+    'write-before-its-invalidation',
+    'a write goes ahead before the gateway has confirmed its invalidation',
     { file: 'write/loans/recall-gate.ts', from: 'if (open !== undefined)', to: 'if (false)' },
     CALM,
     3,
   ),
   mutantOf(
-    'queued-key-lent',
-    'N2: the primary lends a key whose write is still in the queue',
+    'queued-key-leased',
+    'the primary leases out a key whose write is still in the queue',
     { file: LENDER, from: 'groupCommit.whenFlushed(decide)', to: 'decide()' },
     { ...CALM, diskMs: 30 },
     1,
   ),
   mutantOf(
-    'changed-key-lent',
-    'N2: the primary lends a key that has changed since the gateway read it',
+    'changed-key-leased',
+    'the primary leases out a key that has changed since the gateway read it',
     { file: LENDER, from: 'return isUnchanged && isEverywhere', to: 'return isEverywhere' },
     CALM,
     1,
   ),
   mutantOf(
     'copies-outlive-a-failed-poll',
-    'N3: a gateway keeps its copies after a failed poll',
+    'a gateway keeps its cached values after a failed poll',
     { file: NEAR_CACHE, from: 'this.#copies.clear();', to: '' },
     drillPlan('primary-killed'),
     11,
   ),
   mutantOf(
     'gateway-lease-counted-from-the-answer',
-    'N4: a gateway counts its lease from the answer, and not from the request',
+    'a gateway counts its lease from the answer, and not from the request',
     {
       file: NEAR_CACHE,
       from: 'this.#leaseEndsMs = sentMs + LOAN_LEASE_MS; this.#leaseEndsWallMs = sentWallMs + LOAN_LEASE_MS;',
@@ -68,35 +70,35 @@ export const LOAN_MUTANTS: readonly Mutant[] = [
   ),
   mutantOf(
     'gateway-lease-outlasts-a-suspend',
-    'N4: a gateway ends its lease only by the monotonic clock',
+    'a gateway ends its lease only by the monotonic clock',
     { file: NEAR_CACHE, from: '&& this.#options.clock.wallMs() < this.#leaseEndsWallMs', to: '' },
     CALM,
     9,
   ),
   mutantOf(
-    'replaced-primary-lends',
-    'N4: a primary that is out of step grants leases',
+    'replaced-primary-grants-leases',
+    'a primary that is out of sync grants leases',
     { file: LENDER, from: '&& terms.isInStep()', to: '' },
     drillPlan('primary-cut-off'),
     1,
   ),
   mutantOf(
-    'loans-forgotten-at-a-restart',
-    'N5: a restarted primary takes writes while the leases of its predecessor run',
+    'leases-forgotten-at-a-restart',
+    'a restarted primary takes writes while the leases of its predecessor run',
     { file: LENDER, from: 'if (terms.hasMark())', to: 'if (false)' },
     { ...CALM, faults: [['power-cut', 1]] },
     9,
   ),
   mutantOf(
     'handover-within-a-gateway-lease',
-    'N5: a primary hands over while a gateway has a lease',
+    'a primary hands over while a gateway has a lease',
     { file: LENDER, from: 'leftMs > 0;', to: 'false;' },
     { ...CALM, actionMs: 2_000, actions: [['promote', 1]] },
     6,
   ),
   mutantOf(
-    'no-recall-without-a-lease',
-    'N6: a gateway that has no lease is not told of a write',
+    'no-invalidation-without-a-lease',
+    'a gateway that has no lease is not told of a write',
     {
       file: ACCOUNT,
       from: 'if (uselessMs === Infinity)',
@@ -107,7 +109,7 @@ export const LOAN_MUTANTS: readonly Mutant[] = [
   ),
   mutantOf(
     'copy-outlives-its-deadline',
-    'N7: a gateway answers with a copy of an expired key',
+    'a gateway answers with the cached value of an expired key',
     { file: NEAR_CACHE, from: '|| this.#endsSoon(row, nowMs)', to: '' },
     CALM,
     1,

@@ -7,40 +7,40 @@ import type { Bug } from './mutant.ts';
 import { MUTANTS } from './mutants.ts';
 
 const ALL_BUGS: readonly Bug[] = [
-  'B1',
-  'B3',
-  'B4',
-  'B5',
-  'B6',
-  'B7',
-  'B8',
-  'B9',
-  'B10',
-  'B12',
-  'B13',
-  'B14',
-  'B15',
-  'B16',
-  'B17',
-  'B20',
-  'B21',
-  'B26',
-  'B29',
-  'B30',
-  'B31',
-  'B32',
-  'B33',
-  'B34',
-  'B35',
-  'B36',
-  'B37',
-  'B38',
-  'B39',
-  'B40',
-  'B41',
-  'B42',
-  'B43',
-  'B44',
+  'premature-ack',
+  'unsynced-tail-trusted',
+  'unsynced-data-replicated',
+  'torn-append',
+  'unsynced-directory',
+  'torn-tail-misjudged',
+  'unchecked-length',
+  'non-atomic-apply',
+  'premature-log-removal',
+  'stale-promotion',
+  'split-brain',
+  'divergent-suffix',
+  'duplicate-epoch',
+  'truncation-at-watermark',
+  'empty-primary',
+  'retention-race',
+  'duplicate-apply',
+  'assumed-confirmation',
+  'partial-batch',
+  'wrong-expiry',
+  'lost-update',
+  'repeated-request',
+  'inconsistent-listing',
+  'stale-node',
+  'inconsistent-watch',
+  'lagging-holder',
+  'illegitimate-takeover',
+  'needless-outage',
+  'wrong-restore',
+  'needed-archive-deleted',
+  'gap-in-archive',
+  'cloned-primary',
+  'wrong-successor',
+  'stale-cache',
 ];
 
 describe('the mutants', () => {
@@ -80,7 +80,7 @@ describe('the mutants', () => {
   it('are all in the table of MUTANTS.md, with the seed at which the nightly test begins to look', () => {
     const rows = readFileSync(join(import.meta.dirname, 'MUTANTS.md'), 'utf8')
       .split('\n')
-      .filter((line) => line.startsWith('| B'));
+      .filter((line) => line.startsWith('| ') && !line.startsWith('| bug |'));
     const told = rows.map((row) =>
       row
         .split('|')

@@ -29,7 +29,7 @@ const FEW = 400;
 export const MUTANTS: readonly Mutant[] = [
   {
     name: 'answer-before-sync',
-    bug: 'B1',
+    bug: 'premature-ack',
     story: 'the log reports a group as durable without having synced it',
     edits: [
       { file: 'storage/wal/wal.ts', from: "{ mode: 'write', dataSync: true }", to: "{ mode: 'write' }" },
@@ -39,7 +39,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'confirmed-before-sync',
-    bug: 'B1',
+    bug: 'premature-ack',
     story: 'a replica confirms what it has received, though it is not durable there',
     edits: [
       {
@@ -71,7 +71,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'cached-tail-trusted',
-    bug: 'B3',
+    bug: 'unsynced-tail-trusted',
     story: 'recovery serves what it read without writing it again and syncing it',
     edits: [
       {
@@ -94,7 +94,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'sent-before-durable',
-    bug: 'B4',
+    bug: 'unsynced-data-replicated',
     story: 'a group is handed to followers before it is synced',
     edits: [
       { file: 'storage/wal/wal.ts', from: '    await this.#writeDurably(group.bytes);\n', to: '' },
@@ -113,7 +113,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'payloads-not-checked',
-    bug: 'B5',
+    bug: 'torn-append',
     story: 'recovery takes a frame for whole whose header has survived, whatever became of its payload',
     edits: [
       {
@@ -127,14 +127,14 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'directory-not-synced',
-    bug: 'B6',
+    bug: 'unsynced-directory',
     story: 'the disk forgets names: syncs of directories are not carried out',
     environment: { diskFault: (call) => (call.name === 'syncDirectory' ? { kind: 'lie' } : undefined) },
     caughtAt: 16,
   },
   {
     name: 'small-files-not-synced-by-name',
-    bug: 'B6',
+    bug: 'unsynced-directory',
     story:
       'the directory is not synced after the rename of a small file, ' +
       'so that promises and roles are forgotten',
@@ -155,7 +155,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'segment-names-not-synced',
-    bug: 'B6',
+    bug: 'unsynced-directory',
     story: 'the directory of the log is not synced after a new segment got its name',
     edits: [
       { file: 'storage/wal/wal.ts', from: '      await disk.syncDirectory(this.directory);\n', to: '' },
@@ -164,7 +164,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'marks-ignored',
-    bug: 'B7',
+    bug: 'torn-tail-misjudged',
     story: 'damage in what was durable is taken for a torn tail, and cut off',
     edits: [
       {
@@ -186,7 +186,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'torn-tails-refused',
-    bug: 'B7',
+    bug: 'torn-tail-misjudged',
     story: 'a write group that was torn by a crash is taken for damage',
     edits: [
       {
@@ -200,7 +200,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'torn-tails-take-more-with-them',
-    bug: 'B7',
+    bug: 'torn-tail-misjudged',
     story: 'the group before a torn one is cut off with it',
     edits: [
       {
@@ -221,7 +221,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lengths-believed',
-    bug: 'B8',
+    bug: 'unchecked-length',
     story: 'the length of a frame is believed before its header is known to be whole, and without a bound',
     edits: [
       {
@@ -240,7 +240,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rows-do-not-come-with-their-position',
-    bug: 'B9',
+    bug: 'non-atomic-apply',
     story: 'a transaction of the store moves the applied position, and leaves a row out',
     environment: {
       wrapStore: (store) => {
@@ -252,7 +252,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'rows-parted-from-their-position',
-    bug: 'B9',
+    bug: 'non-atomic-apply',
     story: 'the store commits the position of a transaction before its rows, and a crash comes between',
     environment: {
       wrapStore: (store) => {
@@ -264,14 +264,14 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'log-deleted-before-the-table-is-durable',
-    bug: 'B10',
+    bug: 'premature-log-removal',
     story: 'the log is cut at a checkpoint that has not made the table durable',
     environment: { wrapStore: (store) => withoutCheckpoints(store) },
     caughtAt: 17,
   },
   {
     name: 'log-removed-above-the-checkpoint',
-    bug: 'B10',
+    bug: 'premature-log-removal',
     story: 'retention removes segments that the table has not made durable',
     edits: [
       {
@@ -295,7 +295,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lagging-replica-promoted',
-    bug: 'B12',
+    bug: 'stale-promotion',
     story: 'a failover does not look whether somebody is further',
     edits: [
       {
@@ -326,7 +326,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'silent-members-do-not-count',
-    bug: 'B12',
+    bug: 'stale-promotion',
     story: 'a replica is promoted though another one, which may hold more, can not be asked',
     edits: [
       {
@@ -352,7 +352,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'uncounted-loss-accepted-by-a-number',
-    bug: 'B12',
+    bug: 'stale-promotion',
     story: 'a promotion that may give up 0 operations goes past a replica that can not be asked',
     edits: [
       {
@@ -380,7 +380,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'writes-after-the-end-of-the-epoch',
-    bug: 'B13',
+    bug: 'split-brain',
     story: 'a primary that has handed over goes on taking writes',
     edits: [
       {
@@ -398,7 +398,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'fencing-ignored',
-    bug: 'B13',
+    bug: 'split-brain',
     story: 'a primary that was told of a later epoch goes on acknowledging',
     edits: [
       {
@@ -423,7 +423,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'no-control-loop-after-an-early-fence',
-    bug: 'B38',
+    bug: 'needless-outage',
     story: 'a node that is fenced during its start never looks for the primary',
     edits: [
       {
@@ -438,7 +438,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'promised-replicas-go-on-following',
-    bug: 'B13',
+    bug: 'split-brain',
     story: 'a replica that has promised itself goes on following and confirming',
     edits: [
       {
@@ -461,7 +461,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'histories-not-compared',
-    bug: 'B14',
+    bug: 'divergent-suffix',
     story: 'neither a follower nor its upstream compares histories: whose LSN is not above is let in',
     edits: [
       {
@@ -499,7 +499,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'nothing-set-aside',
-    bug: 'B14',
+    bug: 'divergent-suffix',
     story: 'a former primary that rejoins writes a salvage file without its operations',
     edits: [
       {
@@ -512,7 +512,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'epoch-ids-from-numbers',
-    bug: 'B15',
+    bug: 'duplicate-epoch',
     story: 'two nodes mint the same epoch, id and all',
     edits: [
       {
@@ -534,7 +534,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'fork-from-watermarks',
-    bug: 'B16',
+    bug: 'truncation-at-watermark',
     story:
       'a former primary sets aside what is above the end of the other log, ' +
       'not what lies after the fork of the histories',
@@ -559,7 +559,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'empty-node-founds-a-cluster',
-    bug: 'B17',
+    bug: 'empty-primary',
     story: 'a node whose disk is empty does not join the cluster of its peers, but founds a second one',
     edits: [
       {
@@ -572,7 +572,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'gaps-passed-over',
-    bug: 'B20',
+    bug: 'retention-race',
     story: 'a reader that retention has overtaken goes on behind the gap, and who follows it does not look',
     edits: [
       {
@@ -606,7 +606,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'frames-taken-twice',
-    bug: 'B21',
+    bug: 'duplicate-apply',
     story:
       'a replica connects again from before its last group, and appends whatever comes as if it were new',
     edits: [
@@ -641,7 +641,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'received-frames-not-checked',
-    bug: 'B21',
+    bug: 'duplicate-apply',
     story: 'a replica appends whatever arrives, without comparing LSN and chain with its own end',
     edits: [
       {
@@ -656,7 +656,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'old-confirmation-counts',
-    bug: 'B26',
+    bug: 'assumed-confirmation',
     story: 'a replaced primary says that a key is missing, because a replica once confirmed its log',
     edits: [{ file: 'data/write-service.ts', from: 'ackPolicy.stillReached(', to: 'ackPolicy.reached(' }],
     plan: { hasIdleFailover: true, operations: 20, faults: [], actions: [] },
@@ -664,7 +664,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'late-confirmation-counts',
-    bug: 'B26',
+    bug: 'assumed-confirmation',
     story: 'a write that nobody confirmed in time is answered as if they had',
     edits: [
       {
@@ -689,7 +689,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'min-ignored',
-    bug: 'B26',
+    bug: 'assumed-confirmation',
     story: 'a read with min does not wait for the position that it names',
     edits: [
       {
@@ -702,7 +702,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'reads-show-what-is-not-durable',
-    bug: 'B26',
+    bug: 'assumed-confirmation',
     story: 'a write can be read before its sync has ended, and is gone after a power cut',
     edits: [
       {
@@ -720,7 +720,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'refusals-do-not-wait',
-    bug: 'B26',
+    bug: 'assumed-confirmation',
     story: 'a 404 that rests on a delete of the same group is answered before that delete is durable',
     edits: [
       {
@@ -744,7 +744,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'batches-in-several-frames',
-    bug: 'B29',
+    bug: 'partial-batch',
     story:
       'each operation of a batch is a frame of its own, so that a crash or a failover can come between them',
     edits: [
@@ -760,7 +760,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'batches-in-several-groups',
-    bug: 'B29',
+    bug: 'partial-batch',
     story:
       'the rest of a batch is written when its first operation is durable: ' +
       'a crash or a failover comes between them',
@@ -786,7 +786,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'batches-share-frames',
-    bug: 'B29',
+    bug: 'partial-batch',
     story: 'a batch gets into the frame of the writes before it, and is not a step of its own',
     edits: [
       {
@@ -799,7 +799,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'only-the-first-condition-counts',
-    bug: 'B29',
+    bug: 'partial-batch',
     story: 'a batch is written if the condition of its first operation holds, whatever becomes of the others',
     edits: [
       {
@@ -812,7 +812,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'conditions-judged-one-by-one',
-    bug: 'B29',
+    bug: 'partial-batch',
     story:
       'a condition is judged by what the operations of the batch before it have done, ' +
       'not by the state before the batch',
@@ -828,7 +828,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'written-up-to-the-condition-that-fails',
-    bug: 'B29',
+    bug: 'partial-batch',
     story: 'of a batch that is refused, the operations before the condition that does not hold are written',
     edits: [
       {
@@ -843,7 +843,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'batches-shown-in-part',
-    bug: 'B29',
+    bug: 'partial-batch',
     story: 'reads show a batch one operation after the other',
     edits: [
       {
@@ -876,7 +876,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'time-jumps-with-the-clock',
-    bug: 'B30',
+    bug: 'wrong-expiry',
     story: 'the time by which keys expire jumps where the clock of the primary is set',
     edits: [
       {
@@ -890,7 +890,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'replicas-judge-by-their-own-clocks',
-    bug: 'B30',
+    bug: 'wrong-expiry',
     story: 'a replica hides keys by its own clock instead of the time of the primary',
     edits: [
       {
@@ -904,7 +904,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'live-keys-deleted-with-expired-ones',
-    bug: 'B30',
+    bug: 'wrong-expiry',
     story: 'a key that had expired is deleted though it was written anew meanwhile',
     edits: [{ file: 'write/jobs/expirer.ts', from: '!table.hasChanged(key, foundAtLsn)', to: 'true' }],
     plan: { ...EXPIRING_KEYS, operations: FEW, thinkMs: 20 },
@@ -912,7 +912,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'counts-from-what-is-visible',
-    bug: 'B31',
+    bug: 'lost-update',
     story:
       'of several increments in one group, each counts from what reads show, and not from the one before it',
     edits: [
@@ -932,7 +932,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'repeats-are-carried-out',
-    bug: 'B32',
+    bug: 'repeated-request',
     story: 'nobody looks whether a request with an idempotency key has come before',
     edits: [
       {
@@ -946,7 +946,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'first-answers-only-in-memory',
-    bug: 'B32',
+    bug: 'repeated-request',
     story: 'a node knows the first answers only until the table has them, and none after a restart',
     edits: [
       {
@@ -960,7 +960,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'pages-of-what-is-stored',
-    bug: 'B33',
+    bug: 'inconsistent-listing',
     story: 'a page shows what the table has by then, not what reads show',
     edits: [
       {
@@ -974,7 +974,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'pages-begin-with-the-last-key',
-    bug: 'B33',
+    bug: 'inconsistent-listing',
     story: 'a page begins with the key that the page before has ended with',
     edits: [{ file: 'protocol/key-range.ts', from: 'Buffer.from(`${after}\\0`)', to: 'Buffer.from(after)' }],
     plan: { ...LISTED_KEYS, operations: 300 },
@@ -982,7 +982,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lease-counted-from-its-arrival',
-    bug: 'B34',
+    bug: 'stale-node',
     story: 'a replica counts its lease from when it came, not from when it asked',
     edits: [
       {
@@ -996,7 +996,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lease-not-waited-for',
-    bug: 'B34',
+    bug: 'stale-node',
     story: 'writes wait for a replica that is silent until half of its lease is over',
     edits: [
       {
@@ -1010,7 +1010,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lease-without-its-position',
-    bug: 'B34',
+    bug: 'stale-node',
     story: 'a replica is in step before it shows what was answered before its lease',
     edits: [
       {
@@ -1024,7 +1024,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'cut-off-primary-is-sure',
-    bug: 'B34',
+    bug: 'stale-node',
     story: 'a primary that hears of no replica shows what it has as if nobody had taken its place',
     edits: [
       {
@@ -1046,7 +1046,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'reads-do-not-wait',
-    bug: 'B34',
+    bug: 'stale-node',
     story: 'a read shows a write that other nodes in step may not show yet',
     edits: [
       {
@@ -1059,9 +1059,9 @@ export const MUTANTS: readonly Mutant[] = [
     caughtAt: 1,
   },
   {
-    name: 'place-before-it-is-visible',
-    bug: 'B35',
-    story: 'a watcher takes its place behind batches that its first rows do not show',
+    name: 'watch-starts-beyond-what-is-visible',
+    bug: 'inconsistent-watch',
+    story: 'a watcher starts behind batches that its first rows do not show',
     edits: [
       {
         file: 'data/watch/watches.ts',
@@ -1075,7 +1075,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'batch-cut-in-two',
-    bug: 'B35',
+    bug: 'inconsistent-watch',
     story: 'a watcher is told a position in the middle of a batch',
     edits: [
       {
@@ -1089,7 +1089,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'compaction-unnoticed',
-    bug: 'B35',
+    bug: 'inconsistent-watch',
     story: 'a watcher goes on where the log begins by now',
     edits: [
       {

@@ -165,7 +165,9 @@ export const WITH_ARBITER = {
   actions: [],
 } as const satisfies Partial<SimulationPlan>;
 
-/** Three gateways compete for two keys, and nothing else goes wrong. So no turn is far away. */
+/**
+ * Three gateways compete for two keys, and nothing else goes wrong. So each key reservation is granted soon.
+ */
 export const TAKING_TURNS = {
   ...WITH_ARBITER,
   arbiter: {},

@@ -2,7 +2,7 @@
 import { SingleBar } from 'cli-progress';
 import { seedWorkers } from '../seed-worker.ts';
 import { type Catch, type Miss, hunt } from './hunt.ts';
-import type { Mutant } from './mutant.ts';
+import { BUGS, type Mutant } from './mutant.ts';
 import { MUTANTS } from './mutants.ts';
 
 export interface ReportOptions {
@@ -17,7 +17,7 @@ export interface ReportOptions {
 /** @returns how many no seed has caught. */
 export async function survivors({ names, fromSeed, seeds, workerCount }: ReportOptions): Promise<number> {
   const mutants = MUTANTS.filter(({ name }) => names.length === 0 || names.includes(name)).toSorted(
-    (one, other) => numberOf(one) - numberOf(other),
+    (one, other) => bugIndexOf(one) - bugIndexOf(other),
   );
   const bar = new SingleBar({
     format: '{bar} {value}/{total} mutants · {mutant}, seed {seed}',
@@ -54,6 +54,6 @@ function rowOf({ bug, name }: Mutant, found: Catch | Miss): string {
   return `| ${bug} | ${name} | ${found.seed} | ${codes[0] ?? ''} | ${codes.slice(1).join(', ')} |`;
 }
 
-function numberOf({ bug }: Mutant): number {
-  return Number(bug.slice(1));
+function bugIndexOf({ bug }: Mutant): number {
+  return Object.keys(BUGS).indexOf(bug);
 }

@@ -1,4 +1,4 @@
-/** Takes away the rules under which callers take turns: see lib/write/turns/README.md. */
+/** Takes away the rules under which callers reserve keys: see lib/write/turns/README.md. */
 import type { Mutant } from './mutant.ts';
 import { TAKING_TURNS } from './plans.ts';
 
@@ -6,17 +6,17 @@ const TURNS = 'write/turns/turns.ts';
 
 export const TURN_MUTANTS: readonly Mutant[] = [
   {
-    name: 'turn-never-lapses',
-    bug: 'B38',
-    story: 'S3: the primary keeps a key for a gateway that has died',
+    name: 'reservation-never-expires',
+    bug: 'needless-outage',
+    story: 'the primary keeps a key for a gateway that has died',
     edits: [{ file: TURNS, from: 'this.#kept.delete(id); this.end(turn);', to: '' }],
     plan: TAKING_TURNS,
     caughtAt: 1,
   },
   {
     name: 'keys-taken-one-by-one',
-    bug: 'B38',
-    story: 'S4: a caller holds one key while it waits for the next',
+    bug: 'needless-outage',
+    story: 'a caller holds one key while it waits for the next',
     edits: [
       {
         file: TURNS,
