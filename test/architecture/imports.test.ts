@@ -128,7 +128,7 @@ describe('the architecture', () => {
     expect(callers.map((file) => relative(LIB, file))).to.deep.equal(['cluster/failover/succession.ts']);
   });
 
-  it('lets the Redis gateway use only the public client, and its poll for loans', () => {
+  it('lets the Redis gateway use only the public client, and its poll for cache leases', () => {
     const ofClient = IMPORTS.filter(
       ({ folder, specifier }) => folder === 'redis' && specifier.includes('/client/'),
     );
@@ -151,7 +151,7 @@ describe('the architecture', () => {
     expect(wrong.map(shown)).to.deep.equal([]);
   });
 
-  it('P14: starts a node without the code that runs Redis commands', () => {
+  it('starts a node without the code that runs Redis commands', () => {
     const entries = [
       'cli/main',
       'cli/commands/serve',

@@ -77,7 +77,7 @@ describe('a write that the program has given up', () => {
     expect(await deliver()).to.equal(422);
   });
 
-  it('is settled once for all callers, and stays if it has happened', async () => {
+  it('is resolved once for all callers, and stays if it has happened', async () => {
     const deliver = await giveUpSet('k');
     await deliver();
     await Promise.all([db.settle(['k']), db.settle({ prefix: '' })]);
@@ -92,7 +92,7 @@ describe('a write that the program has given up', () => {
     expect(requestCount).to.equal(1);
   });
 
-  it('is settled after a refusal that the node has not recorded', async () => {
+  it('is resolved after a refusal that the node has not recorded', async () => {
     await db.set('n', '5');
     const delayed = delayNext(async () => problem(504, 'outcome-unknown'));
     expect(await rejectionOf(db.incr('n', { max: 5 }))).to.be.instanceOf(LimitReached);
@@ -100,7 +100,7 @@ describe('a write that the program has given up', () => {
     expect(await (await delayed)()).to.equal(422);
   });
 
-  it('fails a later write as not sent while it cannot be settled', async () => {
+  it('fails a later write as not sent while it cannot be resolved', async () => {
     const deliver = await giveUpSet('k');
     faults = [silent];
     expect(await rejectionOf(db.set('k', 'new', { timeout: '20ms' }))).to.include({ code: 'timeout' });
@@ -132,7 +132,7 @@ describe('a write that the program has given up', () => {
     expect(await deliver()).to.equal(422);
   });
 
-  it('is settled by a write of any key once too many keys are remembered', async () => {
+  it('is resolved by a write of any key once too many keys are remembered', async () => {
     const settled: string[] = [];
     const writes = new UnsettledWrites(async ({ idempotencyKey }) => void settled.push(idempotencyKey));
     const keys = Array.from({ length: 1_000 }, (_, index) => `k${index}`);
@@ -141,7 +141,7 @@ describe('a write that the program has given up', () => {
     expect(settled).to.deep.equal(['id0', 'id1']);
   });
 
-  it('does not count as settled while the replicas lack it (slow)', async () => {
+  it('does not count as resolved while the replicas lack it (slow)', async () => {
     const replica = await cluster.start('replica', { follow: node.url });
     await eventually(() => db.set('k', 'first', { ack: 1 }).then(Boolean, () => false));
     const deliver = await giveUpSet('k');

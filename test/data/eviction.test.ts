@@ -65,7 +65,7 @@ describe('eviction', () => {
   });
   afterEach(() => pair.stopAll());
 
-  it('Q10: spares a list or stream without a deadline that is older than its bound with ,all', async () => {
+  it('spares a list or stream without a deadline that is older than its bound with ,all', async () => {
     const valueOf = (type: 'list' | 'stream' | 'set'): string => `${headOf(type)}[\n"job"\n]}`;
     await pair.write(
       ...(['list', 'stream', 'set'] as const).map((type) => put(`k/${type}`, valueOf(type))),
@@ -217,14 +217,14 @@ describe('eviction', () => {
       await pair.write(put(LEAF, LEAF_VALUE), put(INDEX, INDEX_VALUE));
     });
 
-    it('weighs the pages with the head, and removes them with it', async () => {
+    it('weighs the pages with the root, and removes them with it', async () => {
       await pair.clock.until(writeHead());
       await fill(15);
       await bind('k/=2000B,all');
       expect(present([HEAD, INDEX, LEAF, ...keysOf(15)])).to.deep.equal(keysOf(15));
     });
 
-    it('judges old pages by their new head', async () => {
+    it('judges old pages by their new root', async () => {
       await fill(15);
       await pair.clock.until(writeHead());
       await bind('k/=2000B,all');
@@ -235,7 +235,7 @@ describe('eviction', () => {
       'is written': writeHead,
       'is queued': (): void => void writeHead(),
     })) {
-      it(`keeps the pages if the head ${when} between the scan and the delete`, async () => {
+      it(`keeps the pages if the root ${when} between the scan and the delete`, async () => {
         await pair.clock.until(writeHead());
         await fill(15);
         afterScan(act);
@@ -244,7 +244,7 @@ describe('eviction', () => {
       });
     }
 
-    it('lets no live key go for orphans, with or without a head', async () => {
+    it('lets no live key go for orphans, with or without a root', async () => {
       await pair.clock.until(writeHead());
       await pair.write(
         ...[HEAD, 'k/gone'].map((head) => put(pageKeyOf(head, pageIdOf(ORPHAN_VALUE)), ORPHAN_VALUE)),

@@ -44,7 +44,7 @@ describe('a write that could be a fill', () => {
     expect(await answerTo('cache/b', 'team')).to.equal('quota-exceeded');
   });
 
-  it('Q10: is refused, and not acknowledged early, if it creates a list', async () => {
+  it('is refused, and not acknowledged early, if it creates a list', async () => {
     expect(await answerTo('cache/a', undefined, `${headOf('list')}[\n"job"\n]}`)).to.equal('evictable-queue');
   });
 

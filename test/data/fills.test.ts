@@ -87,7 +87,7 @@ describe('fills', () => {
     });
   }
 
-  it('do not include a head, which is refused if its pages are missing', async () => {
+  it('do not include a root, which is refused if its pages are missing', async () => {
     const head = formatPageIndex({ entries: [[pageIdOf('v')]], height: 1 });
     expect(await ackOf(put('all/a', head)).catch(({ code }: { code: string }) => code)).to.equal(
       'damages-collection',
@@ -145,7 +145,7 @@ describe('fills', () => {
     expect(valueAt(primary, 'cache/a')).to.equal(undefined);
   });
 
-  it('are synced at once for a read of their key or prefix, and rest beside other reads', async () => {
+  it('are synced at once for a read of their key or prefix, and stay queued during other reads', async () => {
     const { fills } = primary.node;
     await send(entry('cache/a'));
     expect(fills.untilShown({ keys: ['cache/b'] }, true)).to.equal(undefined);

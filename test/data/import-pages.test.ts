@@ -41,7 +41,7 @@ describe('an import of a large collection', () => {
 
   const lsnOf = ({ key }: { key: string }): number => primary.node.reads.read(key)!.position.lsn;
 
-  it('writes each head after its pages, also with another head between them', async () => {
+  it('writes each root after its pages, also with another root between them', async () => {
     const between = collectionOf('k\0', ['c']);
     const rows = [first, head, between.head, ...between.pages, ...pages, last];
     expect(await load(rows)).to.deep.equal({ lines: rows.length, error: undefined });
@@ -49,12 +49,12 @@ describe('an import of a large collection', () => {
     expect(lsnOf(between.head)).to.be.above(Math.max(...between.pages.map(lsnOf)));
   });
 
-  it('takes pages that come before their head', async () => {
+  it('takes pages that come before their root', async () => {
     expect(await load([...pages, head])).to.deep.equal({ lines: 4, error: undefined });
     expect(primary.get('k')).to.equal(head.value);
   });
 
-  it('keeps its pages until their head follows, however the collection changes meanwhile', async () => {
+  it('keeps its pages until their root follows, however the collection changes meanwhile', async () => {
     await load([head, ...pages]);
     const changeAndWait = async (): Promise<void> => {
       await sleep(cluster.clock, 1_000);
@@ -73,7 +73,7 @@ describe('an import of a large collection', () => {
     missing: pages.slice(0, -1),
     altered: [...pages.slice(0, -1), { ...pages.at(-1)!, value: 'altered' }],
   })) {
-    it(`skips a head whose page is ${what}, goes on, and names it`, async () => {
+    it(`skips a root whose page is ${what}, goes on, and names it`, async () => {
       const rows = [first, head, ...damaged, last];
       const { lines, error } = await load(rows);
       expect(error?.message).to.include('line 2: skipped 1 damaged collection ("k")');

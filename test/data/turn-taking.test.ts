@@ -5,7 +5,7 @@ import { formatPosition } from '../../lib/protocol/position.ts';
 import type { TurnDocument } from '../../lib/protocol/turn-document.ts';
 import { UndoPair, put } from './past/undo-pair.ts';
 
-describe('turns on the primary', () => {
+describe('key reservations on the primary', () => {
   let pair: UndoPair;
   let requestCount = 0;
   /** The callers that have got their answers, in that order. */
@@ -28,7 +28,7 @@ describe('turns on the primary', () => {
     condition: { ifMatch: [{ ...position(key), lsn: 1 }] },
   });
 
-  /** Sends a batch that asks for a turn of 500 ms, under an idempotency key. */
+  /** Sends a batch that asks for a key reservation of 500 ms, under an idempotency key. */
   async function send(
     name: string,
     writes: readonly BatchWrite[],
@@ -63,14 +63,14 @@ describe('turns on the primary', () => {
     expect(pair.primary.node.reads.visiblePosition().lsn).to.equal(lsn);
   });
 
-  it('gives a loser its turn without the rows if they have more than 1 MiB', async () => {
+  it('gives the loser of a conflict its key reservation without the rows if they have more than 1 MiB', async () => {
     for (const key of ['a', 'b', 'c', 'd']) await pair.write(put(key, 'v'.repeat(MIB / 2)));
     await pair.write(put('e', 'v'));
     expect((await turnOf(send('one', ['a', 'b'].map(stale)))).rows).to.have.length(2);
     expect(await turnOf(send('two', ['c', 'd', 'e'].map(stale)))).to.have.all.keys('id');
   });
 
-  it('gives a loser its turn without the rows if they are more than 256', async () => {
+  it('gives the loser of a conflict its key reservation without the rows if they are more than 256', async () => {
     const missing = (prefix: string, length: number): BatchWrite[] =>
       Array.from({ length }, (_, index) => ({
         operation: put(`${prefix}${index}`, 'v'),
@@ -117,7 +117,7 @@ describe('turns on the primary', () => {
     expect(await next).to.include({ outcome: 'written' });
   });
 
-  it('goes on at once if the holder gives its turn back', async () => {
+  it('goes on at once if the owner gives its key reservation back', async () => {
     const { id } = await turnOf(send('one', [stale('a')]));
     const next = send('next', [current('a')]);
     const giving = executeBatch(pair.primary.node.writes, [stale('a')], {}, { turn: { lengthMs: 0, id } });
@@ -127,7 +127,7 @@ describe('turns on the primary', () => {
     expect(await giving).not.to.have.property('turn');
   });
 
-  it('keeps no turn for a caller that has hung up', async () => {
+  it('keeps no key reservation for a caller that has hung up', async () => {
     const options = { turn: { lengthMs: 500 }, caller: { isGone: true } };
     const result = await pair.clock.until(executeBatch(pair.primary.node.writes, [stale('a')], {}, options));
     expect(result).not.to.have.property('turn');
@@ -136,7 +136,7 @@ describe('turns on the primary', () => {
     expect(answered).to.deep.equal(['next']);
   });
 
-  it('holds up neither a write without a turn, nor a batch that only checks the key', async () => {
+  it('holds up neither a write without a key reservation, nor a batch that only checks the key', async () => {
     await turnOf(send('one', [stale('a')]));
     const startMs = pair.clock.monotonicMs();
     await pair.clock.until(executeBatch(pair.primary.node.writes, [current('a')]));
@@ -146,7 +146,7 @@ describe('turns on the primary', () => {
     expect(pair.clock.monotonicMs() - startMs).to.be.below(100);
   });
 
-  it('sends a caller that loses within its turn to the end of the queue', async () => {
+  it('sends a caller that loses within its key reservation to the end of the queue', async () => {
     const { id } = await turnOf(send('one', [stale('a')]));
     void send('two', [current('a')]);
     await turnOf(send('one', [stale('a')], id));
@@ -161,7 +161,7 @@ describe('turns on the primary', () => {
     expect(pair.clock.monotonicMs() - startMs).to.be.below(100);
   });
 
-  it('answers without a turn if the wait gets too long', async () => {
+  it('answers without a key reservation if the wait gets too long', async () => {
     const waiting = Array.from({ length: 6 }, (_, index) => send(String(index), [stale('a')]));
     await pair.clock.advance(1_600);
     expect(answered).to.have.length(6);

@@ -62,7 +62,7 @@ describe('the manual', () => {
     rmSync(directory, { recursive: true, force: true });
   });
 
-  it('opens with the two commands and the calls of the brief', () => {
+  it('opens with the two commands and the basic calls', () => {
     expect(README_LINES[0]).to.match(/^npm start\b/);
     expect(README.text).to.match(/^```console\n\$ npm test\b/m);
     expect(README_LINES.length).to.be.greaterThan(4);

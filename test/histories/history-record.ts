@@ -60,7 +60,7 @@ export interface MutationRecord extends RecordBase {
    */
   readonly batch?: BatchPlace;
   /**
-   * What a campaign's first look after the round showed, if the answer had not settled it. It must stay so.
+   * What a campaign's first read after the round showed, if the answer had not resolved it. It must stay so.
    * A write is `set-aside` if a failover left it behind, and a salvage file has it.
    */
   readonly seen?: 'present' | 'absent' | 'set-aside' | undefined;

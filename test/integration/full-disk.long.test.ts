@@ -72,7 +72,7 @@ describe('a node process whose disk is full', () => {
         );
       let count = 0;
       // The disk may be full only until a checkpoint shortens the log, which takes long on a busy machine.
-      // So the loop is patient until the expected number of values is stored.
+      // So the loop retries until the expected number of values is stored.
       for (let refused = 0; refused < (count > VALUES_MIN ? 8 : 100);) {
         const status = await put(`key${count}`);
         expect(status).to.be.oneOf([200, 507]);

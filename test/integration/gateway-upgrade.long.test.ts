@@ -14,7 +14,7 @@ const COMMANDS = [
   ['eval', SCRIPT, '1', 'shared'],
 ];
 
-/** Its callers count without a pause. They rest while their gateway is replaced. */
+/** Its callers count without a pause. They wait while their gateway is replaced. */
 class CountingApplication implements Application {
   readonly replies: string[] = [];
   readonly #port: number;

@@ -1,4 +1,4 @@
-/** Rule C3 of lib/evaluator/README.md. */
+/** Consumer groups need a format that older releases lack: see lib/evaluator/README.md. */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { expect } from 'chai';
@@ -18,7 +18,7 @@ const LENGTHS = { small: 3, large: 1_000 };
 const KEYS = Object.keys(LENGTHS);
 const FILL = "for id = 1, ARGV[1] do redis.call('xadd', KEYS[1], id .. '-0', 'job', string.rep('x', 99)) end";
 
-describe(`C3: release ${EARLIER.version} and streams with consumer groups`, () => {
+describe(`release ${EARLIER.version} and streams with consumer groups`, () => {
   let cluster: TestCluster | undefined;
   let node: NodeProcess;
   let program: string;

@@ -8,7 +8,7 @@ import { type Release, checkOut, isInHistory } from '../support/previous-version
 import { skipNaming } from '../support/requires.ts';
 import { ServerProcess } from '../support/server-process.ts';
 
-/** Its gateway borrows no keys, and its nodes lend none. */
+/** Its gateway requests no cache leases, and its nodes grant none. */
 const EARLIER: Release = { version: 'before the near cache', commit: '2623e8c3' };
 
 describe(`the near cache beside gateways and nodes of commit ${EARLIER.commit}`, () => {
@@ -39,7 +39,7 @@ describe(`the near cache beside gateways and nodes of commit ${EARLIER.commit}`,
     await cluster?.dispose();
   });
 
-  it('shows each write of an old gateway to a key that a new primary has lent', async () => {
+  it('shows each write of an old gateway to a key that a new primary has leased', async () => {
     const port = await freePort();
     const oldGateway = await ServerProcess.start({
       command: [earlier, 'redis', '--port', String(port), '--url', `${primary.url},${replica.url}`],
@@ -57,7 +57,7 @@ describe(`the near cache beside gateways and nodes of commit ${EARLIER.commit}`,
     }
   });
 
-  it('shows the first write of an old node that has taken over from the lender', async () => {
+  it('shows the first write of an old node that has taken over from a primary with cache leases', async () => {
     await eventually(async () => (await replica.status()).failover!.isPossible);
     await untilBorrowed('key');
     // A frozen primary closes no connection, so only the end of its lease stops the gateway's hits.

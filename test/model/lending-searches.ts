@@ -2,8 +2,8 @@
 import type { Search } from './search.ts';
 
 const MUTANT_STORIES = {
-  RECALL_FIRST: 'a write does not wait for its recall',
-  FLUSH_FIRST: 'the primary lends a key whose write is in the queue',
+  RECALL_FIRST: 'a write does not wait for its invalidation',
+  FLUSH_FIRST: 'the primary leases out a key whose write is in the queue',
   POLL_ORDER: 'the primary takes a poll that a later one has overtaken',
   START_OVER: 'a gateway keeps its copies after a failed poll',
   LEASE_FROM_REQUEST: 'a gateway counts its lease from the answer',
@@ -11,12 +11,12 @@ const MUTANT_STORIES = {
   IN_STEP: 'a primary that is out of step grants leases',
   PRESUME_LOANS: 'a restarted primary takes writes at once',
   END_LEASES: 'a primary hands over while a lease runs',
-  COLLECT_RECALLS: 'a gateway without a lease gets no recall',
+  COLLECT_RECALLS: 'a gateway without a lease gets no invalidation',
   STOP_USING: 'a gateway uses the lease that it has given back',
 };
 
 export const LENDING_SEARCHES: readonly Search[] = [
-  { name: 'lending', story: 'a gateway borrows a key', model: 'lending', writes: 1 },
+  { name: 'lending', story: 'a gateway leases a key', model: 'lending', writes: 1 },
   ...Object.entries(MUTANT_STORIES).map(([without, story]): Search => ({
     name: `no-${without.toLowerCase().replaceAll('_', '-')}`,
     story,

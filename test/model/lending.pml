@@ -1,5 +1,5 @@
 /*
- * Models the near cache: one gateway borrows one key from the primary (lib/write/loans, lib/redis/near-cache).
+ * Models the near cache: one gateway leases one key from the primary (lib/write/loans, lib/redis/near-cache).
  * Unlike failover.pml, this model has a clock. Each timer holds the ticks that it has left.
  */
 mtype:safeguard = {

@@ -84,7 +84,7 @@ describe('pages on a node', () => {
     ['expires', { kind: 'touch', key: 'k', expiry: { ttlMs: 1 } }, 0],
     ['names other pages', put('k', indexOf(1, 'two')), 1],
   ] as const) {
-    it(`are swept when their head ${what}`, async () => {
+    it(`are swept when their root ${what}`, async () => {
       await cluster.write(...TREE);
       expect(await pageCountAfter(SWEPT_MS)).to.equal(3);
       await cluster.write(change);
@@ -92,7 +92,7 @@ describe('pages on a node', () => {
     });
   }
 
-  it('may come some seconds before their head, and stay until their deadline', async () => {
+  it('may come some seconds before their root, and stay until their deadline', async () => {
     await cluster.write({
       kind: 'timed-put',
       key: pageKeyOf('k', '0'.repeat(32)),
@@ -119,7 +119,7 @@ describe('pages on a node', () => {
   });
 
   for (const isSynced of [true, false]) {
-    it(`stay if their head is ${isSynced ? 'committed' : 'queued'} between plan and delete`, async () => {
+    it(`stay if their root is ${isSynced ? 'committed' : 'queued'} between plan and delete`, async () => {
       await cluster.write(page('one'));
       beforeFirstSweep((queue) => {
         const committing = commitSingle(queue, put('k', indexOf(1, 'one')));
@@ -156,7 +156,7 @@ describe('pages on a node', () => {
       expect([pageCount, reads.callCount]).to.deep.equal([201, readCount]);
     });
 
-    it('stay if their head names them after the walk of the sweeper', async () => {
+    it('stay if their root names them after the walk of the sweeper', async () => {
       const index = indexOf(1, ...orphans.slice(200));
       const operations = [page(index), put('k', indexOf(2, large, index))];
       beforeFirstSweep((queue) => Promise.all(operations.map((operation) => commitSingle(queue, operation))));
@@ -164,7 +164,7 @@ describe('pages on a node', () => {
     });
   });
 
-  it('are found by a new primary, which then leaves unchanged heads alone', async () => {
+  it('are found by a new primary, which then leaves unchanged roots alone', async () => {
     await cluster.write(...TREE, page('one', 'gone'), page('one', keyOf('nested')));
     await cluster.promote();
     expect(await pageCountAfter(SWEPT_MS)).to.equal(3);
@@ -190,7 +190,7 @@ describe('pages on a node', () => {
 
     beforeEach(() => batch([...stateOf(0).pages, stateOf(0).head]));
 
-    it('and deletes cost the sweeper no listing, even if their head never rests', async () => {
+    it('and deletes cost the sweeper no listing, even if their root keeps changing', async () => {
       await keepChanging(0, 70);
       const listing = spy(engineOf(cluster.primary).store, 'keyPage');
       await keepChanging(70, 110);

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { LastTrial } from '../../lib/protocol/last-trial.ts';
 
-describe('the last trial of a check', () => {
+describe('the last probe of a check', () => {
   let nowMs: number;
   let trial: LastTrial;
 
@@ -10,7 +10,7 @@ describe('the last trial of a check', () => {
     trial = new LastTrial({ name: 'pump', clock: { monotonicMs: () => nowMs }, validMs: 1000 });
   });
 
-  it('proves nothing before the first trial, or once a passed one is too old', () => {
+  it('proves nothing before the first probe, or once a passed one is too old', () => {
     expect([trial.check.verdict, trial.check.ageMs]).to.deep.equal(['unknown', null]);
     trial.pass();
     nowMs = 1000;
@@ -25,7 +25,7 @@ describe('the last trial of a check', () => {
     expect([trial.check.verdict, trial.check.ageMs]).to.deep.equal(['unknown', 1001]);
   });
 
-  it('keeps a failure until a trial passes', () => {
+  it('keeps a failure until a probe passes', () => {
     const failure = { cause: 'it is dry', remedy: 'fill it' };
     trial.fail(failure);
     nowMs = 5000;

@@ -39,10 +39,10 @@ describeOnBothPaths('a blocked command', (path) => {
     return { wire, reply };
   }
 
-  /** Without a place on the primary, a command looks again only when the gateway's time passes. */
+  /** Without a registered waiter on the primary, a command retries only when the gateway's time passes. */
   const served = <Reply>(reply: Promise<Reply>): Promise<Reply> => rig.clock.stepUntil(reply);
 
-  it('is woken by a push, a move or a script on another gateway (L1, L8)', async () => {
+  it('is woken by a push, a move or a script on another gateway', async () => {
     await producer.call('rpush', 'source', 'moved');
     const writes = [
       ['lpush', 'jobs', 'pushed'],
@@ -58,14 +58,14 @@ describeOnBothPaths('a blocked command', (path) => {
     expect(replies).to.deep.equal(['pushed', 'moved', 'scripted']);
   });
 
-  it('waits for many keys (L1, L8)', async () => {
+  it('waits for many keys', async () => {
     const keys = Array.from({ length: 250 }, (_, index) => `jobs:${index}`);
     const { reply } = await block(`blpop ${keys.join(' ')} 0`);
     await producer.call('lpush', 'jobs:249', 'a');
     expect(await served(reply)).to.equal('*2 $8 jobs:249 $1 a');
   });
 
-  it('is served in the order of arrival, also by one push of many elements (L1, L8)', async () => {
+  it('is served in the order of arrival, also by one push of many elements', async () => {
     const waiting = [];
     for (let count = 0; count < 12; count += 1) waiting.push(await block('blpop jobs 0'));
     const elements = waiting.map((_, index) => `job${index}`);
@@ -74,14 +74,14 @@ describeOnBothPaths('a blocked command', (path) => {
     expect(replies.map((reply) => reply.split(' ').at(-1))).to.deep.equal(elements);
   });
 
-  it('waits beyond --timeout (Q5)', async () => {
+  it('waits beyond --timeout', async () => {
     const { reply } = await block('brpop jobs 0');
     rig.clock.advanceSync(60_000);
     await producer.call('lpush', 'jobs', 'a');
     expect(await served(reply)).to.equal('*2 $4 jobs $1 a');
   });
 
-  it('first sends the earlier replies of its pipeline, and then runs the later commands (Q5)', async () => {
+  it('first sends the earlier replies of its pipeline, and then runs the later commands', async () => {
     const wire = await rig.send('echo early\r\nbzpopmin jobs 100\r\nincr later\r\n');
     await eventually(async () => wire.socket.bytesRead > 0 && figures().blockedClients === 1);
     rig.clock.advanceSync(100_300);
@@ -103,7 +103,7 @@ describeOnBothPaths('a blocked command', (path) => {
     expect(await served(Promise.all(readers.map(({ reply }) => reply)))).to.deep.equal([entry, entry]);
   });
 
-  it('answers nil in an outage, and is served after it (Q5)', async () => {
+  it('answers nil in an outage, and is served after it', async () => {
     await producer.call('lpush', 'jobs', 'a');
     rig.link.refuse(/./);
     const [impatient, patient] = [await block('brpop jobs 2'), await block('brpop jobs 0')];
@@ -117,7 +117,7 @@ describeOnBothPaths('a blocked command', (path) => {
     [507, 'disk-full'],
     [409, 'quota-exceeded'],
   ] as const) {
-    it(`goes on waiting while its pop is refused with ${code} (Q5)`, async () => {
+    it(`goes on waiting while its pop is refused with ${code}`, async () => {
       await producer.call('lpush', 'jobs', 'a', 'b');
       rig.link.answers = (request) => (WRITES.test(request) ? problem(status, code) : undefined);
       const [impatient, patient] = [await block('brpop jobs 2'), await block('brpop jobs 0')];
@@ -129,7 +129,7 @@ describeOnBothPaths('a blocked command', (path) => {
     });
   }
 
-  it('takes nothing once its client has closed its side (Q6)', async () => {
+  it('takes nothing once its client has closed its side', async () => {
     const wire = await rig.send('brpop jobs 0\r\n');
     await eventually(async () => rig.countRequests(/jobs/) > 0);
     wire.socket.end();
@@ -144,7 +144,7 @@ describeOnBothPaths('a blocked command', (path) => {
     ['bzpopmin other jobs 2', 'zadd jobs 1.5 a 2 b', 'zrange jobs 0 -1 withscores'],
   ] as const) {
     for (const ending of ['has left', 'has had its nil']) {
-      it(`undoes ${command} if its client ${ending} while the pop was under way (Q6)`, async () => {
+      it(`undoes ${command} if its client ${ending} while the pop was under way`, async () => {
         await producer.call(...fill.split(' '));
         const before = await producer.call(...read.split(' '));
         rig.link.holds = WRITES;
@@ -161,12 +161,13 @@ describeOnBothPaths('a blocked command', (path) => {
     }
   }
 
-  it('puts the elements of several clients that have left back in their order (Q6)', async () => {
+  it('puts the elements of several clients that have left back in their order', async () => {
     await producer.call('rpush', 'jobs', 'a', 'b', 'c', 'd');
     rig.link.holds = WRITES;
     const blocked = [await block('blpop jobs 0'), await block('blpop jobs 0'), await block('blpop jobs 0')];
     await rig.link.untilHolding();
-    // A line without places begins with one look, and doubles them once that has found an element.
+    // Without registered waiters, a wait queue makes one non-blocking attempt, and twice as many after a
+    // success.
     if (path === 'optimistic') await rig.link.deliver(WRITES);
     else await rig.link.deliver(/"number":1/);
     await rig.link.untilHolding();
@@ -178,7 +179,7 @@ describeOnBothPaths('a blocked command', (path) => {
     expect((await producer.call('lrange', 'jobs', '0', '-1')).match(/[a-d]/g)).to.deep.equal(left);
   });
 
-  it('is served from its second key while an older command takes from another (L1, L8)', async () => {
+  it('is served from its second key while an older command takes from another', async () => {
     const { reply: first } = await block('brpop other jobs 0');
     const { reply: next } = await block('brpop jobs 0');
     await producer.call('eval', "redis.call('rpush', 'jobs', 'a') redis.call('rpush', 'other', 'b')", '0');
@@ -186,7 +187,7 @@ describeOnBothPaths('a blocked command', (path) => {
     expect(replies).to.deep.equal(['*2 $5 other $1 b', '*2 $4 jobs $1 a']);
   });
 
-  it('loses its connection at a stop, which waits for the element on its way back (Q6)', async () => {
+  it('loses its connection at a stop, which waits for the element on its way back', async () => {
     await producer.call('rpush', 'jobs', 'a');
     const wire = await rig.sendAndHold('brpop jobs 0\r\n');
     rig.wire.socket.destroy();
@@ -202,7 +203,7 @@ describeOnBothPaths('a blocked command', (path) => {
     expect(await rig.wire.call('blpop', ...keys, '0')).to.include('at most 10000 keys');
   });
 
-  it('gets each job to one of 30 workers on two gateways, and fails no push (Q3)', async () => {
+  it('gets each job to one of 30 workers on two gateways, and fails no push', async () => {
     const taken: string[] = [];
     const work = async (wire: Wire): Promise<void> => {
       for (;;) {
@@ -224,7 +225,7 @@ describeOnBothPaths('a blocked command', (path) => {
       await producer.call('lpush', 'jobs', ...workers.map(() => 'stop'));
       await Promise.all(workers);
     };
-    // A conflict without a turn pauses for some milliseconds.
+    // A conflict without a key reservation pauses for some milliseconds.
     const ticks = setInterval(() => [rig, second].forEach(({ clock }) => clock.advanceSync(1)), 1);
     await run().finally(() => clearInterval(ticks));
     expect([taken.length, new Set(taken).size]).to.deep.equal([80, 80]);

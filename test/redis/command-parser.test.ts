@@ -70,7 +70,7 @@ describe("the gateway's parser", () => {
     );
   });
 
-  it('reads a line of words, with quotes and escapes', () => {
+  it('reads an inline command, with quotes and escapes', () => {
     expect(parse(`\r\nset 'a b' "\\x41\\n" ""\n`)).to.deep.equal([['set', 'a b', 'A\n', '']]);
   });
 

@@ -82,7 +82,8 @@ describeOnBothPaths('a cache under an async bound', (path) => {
         const key = `${place}:${name}`;
         const [words, reply] = readOf(key);
         const { wire } = place === 'primary' ? other : distant;
-        // The first call starts threads and connections, which would outlast a fill's rest.
+        // The first call starts threads and connections, which would outlast the time that a fill stays
+        // queued.
         await wire.call(...words);
         await rig.wire.call('set', key, '7');
         expect(await wire.call(...words)).to.include(reply);
@@ -90,8 +91,8 @@ describeOnBothPaths('a cache under an async bound', (path) => {
     }
   }
 
-  it('shows a fill to the first look of a blocked command', async () => {
-    // The first waiters open the gateway's session, which would outlast a fill's rest.
+  it('shows a fill to the first non-blocking attempt of a blocked command', async () => {
+    // The first waiters open the gateway's session, which would outlast the time that a fill stays queued.
     using idle = await other.send('blpop idle 0\r\n');
     for (const key of ['first', 'second', 'third']) {
       using waiter = other.connect();

@@ -56,7 +56,7 @@ describe('the reports of a gateway', () => {
     );
   });
 
-  it('have no near cache while the primary lends nothing, as in a pair without an arbiter', async () => {
+  it('have no near cache while the primary grants no cache leases, as in a pair without an arbiter', async () => {
     await using rig = await GatewayRig.start(primary);
     await eventually(async () => {
       await rig.wire.call('get', 'hot');

@@ -24,7 +24,7 @@ export class GatewayRig implements AsyncDisposable {
   readonly local: LocalGateway;
   /** Each rig has a prefix of its own, so that tests can share a node. */
   readonly prefix: string;
-  /** A patient client. */
+  /** A client that waits for each reply. */
   readonly wire: Wire;
   readonly #node: NodeProcess;
   readonly #wires: Wire[] = [];

@@ -27,7 +27,7 @@ describeOnBothPaths('a consumer group', (path) => {
   const call = (line: string, wire: Wire = rig.wire): Promise<string> => wire.call(...line.split(' '));
   const fieldIn = (reply: string, name: string): string => new RegExp(`${name} (\\S+)`).exec(reply)![1]!;
 
-  /** Returns once the consumer's first look has created it. */
+  /** Returns once the consumer's first non-blocking attempt has created it. */
   async function block(consumer: string, timeoutMs = 0): Promise<{ wire: Wire; reply: Promise<string> }> {
     const wire = rig.connect();
     const reply = call(`xreadgroup group g ${consumer} count 1 block ${timeoutMs} streams s >`, wire);
@@ -36,7 +36,7 @@ describeOnBothPaths('a consumer group', (path) => {
     return { wire, reply };
   }
 
-  it('C1: goes with its stream when that expires', async () => {
+  it('goes with its stream when that expires', async () => {
     await call('xgroup create s g 0 mkstream');
     await call('pexpire s 1');
     await eventually(async () => (await call('exists s')) === ':0');
@@ -44,7 +44,7 @@ describeOnBothPaths('a consumer group', (path) => {
     expect(await call('xinfo groups s')).to.equal('*0');
   });
 
-  it('C2: keeps its pending entries in pages, and only a few in its head (slow)', async () => {
+  it('keeps its pending entries in pages, and only a few in its root (slow)', async () => {
     await rig.wire.call('eval', FILL, '1', 's', '3000');
     await call('xgroup create s g 0');
     await call('xreadgroup group g ann count 2500 streams s >');
@@ -56,7 +56,7 @@ describeOnBothPaths('a consumer group', (path) => {
     expect(await call('xpending s g')).to.equal('*4 :2499 $3 1-0 $6 2500-0 *1 *2 $3 ann $4 2499');
   });
 
-  it('C3: leaves a stream without groups in format 3, also after its last group', async () => {
+  it('leaves a stream without groups in format 3, also after its last group', async () => {
     await call('xadd s 1 f v');
     const plain = await rig.stored('s');
     await call('xgroup create s g 0');
@@ -66,7 +66,7 @@ describeOnBothPaths('a consumer group', (path) => {
     expect(await rig.stored('s')).to.equal(plain);
   });
 
-  it('C4: gives each entry to the oldest of its blocked consumers, and to each other group', async () => {
+  it('gives each entry to the oldest of its blocked consumers, and to each other group', async () => {
     await call('xgroup create s g 0 mkstream');
     await call('xgroup create s other 0');
     const replies = [(await block('bob')).reply, (await block('ann')).reply];
@@ -74,12 +74,12 @@ describeOnBothPaths('a consumer group', (path) => {
     await Promise.race(replies);
     await call('xadd s 2 f b');
     const values = (await Promise.all(replies)).map((reply) => reply.slice(-1));
-    // Without places on the primary, the consumers look by themselves, in no order.
+    // Without registered waiters on the primary, the consumers poll, in no order.
     expect(path === 'primary' ? values : values.sort()).to.deep.equal(['a', 'b']);
     expect(await call('xreadgroup group other eve streams s >')).to.match(/a .* b$/);
   });
 
-  it('C4: writes nothing for a consumer that waits, or finds nothing', async () => {
+  it('writes nothing for a consumer that waits, or finds nothing', async () => {
     await call('xgroup create s g 0 mkstream');
     await call('xgroup createconsumer s g ann');
     const lsnBefore = await node.visibleLsn();
@@ -94,7 +94,7 @@ describeOnBothPaths('a consumer group', (path) => {
     ['xgroup destroy s g', 'NOGROUP'],
     ['set s text', 'WRONGTYPE'],
   ] as const) {
-    it(`C4: ends the wait of a consumer at ${command}`, async () => {
+    it(`ends the wait of a consumer at ${command}`, async () => {
       await call('xgroup create s g 0 mkstream');
       const { reply } = await block('ann');
       await call(command);
@@ -102,7 +102,7 @@ describeOnBothPaths('a consumer group', (path) => {
     });
   }
 
-  it('C4: leaves an entry pending whose client has left, and gives it to no later call', async () => {
+  it('leaves an entry pending whose client has left, and gives it to no later call', async () => {
     await call('xgroup create s g 0 mkstream');
     await call('xadd s 1 f a');
     rig.link.holds = path === 'primary' ? /"places":\[\{/ : /^POST \/batch/;
@@ -164,7 +164,7 @@ describeOnBothPaths('a consumer group', (path) => {
 });
 
 describe('the first consumer group', () => {
-  it('C3: waits until all members know its format', async () => {
+  it('waits until all members know its format', async () => {
     const cluster = await TestCluster.create();
     try {
       await using rig = await GatewayRig.start(await cluster.start('node'), { path: 'optimistic' });

@@ -65,13 +65,13 @@ describe('a large script', () => {
     expect(await rig.stored('job16000')).to.equal('new');
   });
 
-  it('G10: waits for only a few rows one by one, if it finds the others together', async () => {
+  it('waits for only a few rows one by one, if it finds the others together', async () => {
     const script = "for i = 1, 90000 do redis.call('exists', i) end return 1";
     expect(await rig.wire.call('eval', script, '0')).to.equal(':1');
     expect(rig.countRequests(/^(GET \/get|POST \/mget)/)).to.be.below(400);
   });
 
-  it('G12: holds the turn of its keys ahead of its last run, and renews it', async () => {
+  it('holds the reservation of its keys ahead of its last run, and renews it', async () => {
     await addJobs(1_000);
     rig.link.holds = /^POST \/batch {"operations":\[{"check":"[^"]*finished"/;
     const reply = trim(17);

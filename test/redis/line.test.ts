@@ -1,4 +1,7 @@
-/** The rules by which the primary keeps the line of blocked commands. lib/redis/blocking/README.md lists them. */
+/**
+ * The rules by which the primary keeps the wait queue of blocked commands. lib/redis/blocking/README.md lists
+ * them.
+ */
 import { randomUUID } from 'node:crypto';
 import { expect } from 'chai';
 import { createRealEnvironment } from '../../lib/env/real-environment.ts';
@@ -13,7 +16,7 @@ import { Wire } from './wire.ts';
 const POLLS = /^POST \/redis .*"line":/;
 const WITHDRAWALS = /"withdrawals":\["/;
 
-describe('the line of blocked commands', () => {
+describe('the wait queue of blocked commands', () => {
   let cluster: TestCluster;
   let node: NodeProcess;
   let rigs: GatewayRig[];
@@ -36,7 +39,7 @@ describe('the line of blocked commands', () => {
     await untilPlaces(0);
   });
 
-  /** The ages of places come from several gateways, so by default these run on the real clock. */
+  /** The ages of registered waiters come from several gateways, so by default these run on the real clock. */
   async function addGateway({
     hasFakeClock = false,
     ...options
@@ -59,7 +62,7 @@ describe('the line of blocked commands', () => {
     return eventually(async () => (await countPlaces(at)) === count);
   }
 
-  /** Sends a command on a new connection, and returns once its place is on the primary. */
+  /** Sends a command on a new connection, and returns once it is registered on the primary. */
   async function block(command: string, at = rig): Promise<{ wire: Wire; reply: Promise<string> }> {
     const countBefore = await countPlaces();
     const wire = at.connect();
@@ -75,7 +78,7 @@ describe('the line of blocked commands', () => {
   const pipeline = async (...lines: readonly string[]): Promise<string[]> =>
     (await sender.pipeline(lines.map((line) => line.split(' ')))).map(inOneLine);
 
-  describe('L1, a round serves the places of the keys that it fills', () => {
+  describe('an evaluation batch serves the registered waiters of the keys that it fills', () => {
     for (const [command, push, reply] of [
       ['blpop jobs 0', 'rpush jobs a', '*2 $4 jobs $1 a'],
       ['bzpopmin other jobs 0', 'zadd jobs 1 a', '*3 $4 jobs $1 a $1 1'],
@@ -125,7 +128,7 @@ describe('the line of blocked commands', () => {
       expect((await node.visibleLsn()) - lsnBefore, 'the records of the push and of the pop').to.equal(2);
     });
 
-    it('leaves a place waiting while its key has another type, and refuses a new one', async () => {
+    it('leaves a registered waiter blocked while its key has another type, and refuses a new waiter', async () => {
       const { reply } = await block('blpop jobs 0');
       await sender.call('set', 'jobs', 'text');
       expect(await rig.wire.call('blpop', 'jobs', '0')).to.match(/^-WRONGTYPE/);
@@ -133,7 +136,7 @@ describe('the line of blocked commands', () => {
       expect(await reply).to.equal('*2 $4 jobs $1 a');
     });
 
-    it('lets the oldest gateway take an element that is too large for a record', async () => {
+    it('lets the oldest gateway take an element that is too large for an idempotency record', async () => {
       const [first, second] = [await block('blpop jobs 0'), await block('blpop jobs 0', await addGateway())];
       await sender.call('rpush', 'jobs', 'x'.repeat(200_000));
       expect(elementIn(await first.reply)).to.have.length(200_000);
@@ -142,7 +145,7 @@ describe('the line of blocked commands', () => {
     });
   });
 
-  it('L2: serves a place that may not share the round before a later pop, and before younger places', async () => {
+  it('serves a waiter that may not share the evaluation batch before a later pop, and before younger waiters', async () => {
     const foreign = await block('blpop jobs 0', await addGateway({ leafBytes: 8_192 }));
     const younger = await block('blpop jobs 0');
     await sender.call('rpush', 'jobs', 'a', 'b', 'c');
@@ -150,7 +153,7 @@ describe('the line of blocked commands', () => {
     expect([await foreign.reply, await younger.reply].map(elementIn)).to.deep.equal(['a', 'b']);
   });
 
-  describe('L3, any other commit starts a round', () => {
+  describe('any other commit starts an evaluation batch', () => {
     it('serves a list that is written over HTTP', async () => {
       await sender.call('rpush', 'model', 'a');
       const { reply } = await block('blpop jobs 0');
@@ -166,12 +169,12 @@ describe('the line of blocked commands', () => {
       expect((await Promise.all(replies)).map(elementIn)).to.deep.equal(['a', 'b']);
     });
 
-    it('begins with a look, however short the timeout is', async () => {
+    it('begins with a non-blocking attempt, however short the timeout is', async () => {
       await sender.call('rpush', 'jobs', 'a');
       expect(await rig.wire.call('blpop', 'jobs', '0.001')).to.equal('*2 $4 jobs $1 a');
     });
 
-    it("moves a place to the cluster of a reload, and leaves the old one's jobs alone (slow)", async () => {
+    it("moves a registration to the cluster of a reload, and leaves the old one's jobs alone (slow)", async () => {
       const other = await TestCluster.create();
       try {
         const moved = await other.start('moved');
@@ -187,8 +190,8 @@ describe('the line of blocked commands', () => {
     });
   });
 
-  describe('L4, a wait has one outcome', () => {
-    it('gets its element from the record if the answer is lost, and takes no second one', async () => {
+  describe('a wait has one outcome', () => {
+    it('gets its element from the idempotency record if the answer is lost, and takes no second one', async () => {
       const { reply } = await block('blpop jobs 0');
       rig.link.losesAnswer = /"results"/;
       await sender.call('rpush', 'jobs', 'a', 'b');
@@ -196,7 +199,7 @@ describe('the line of blocked commands', () => {
       expect(await sender.call('lrange', 'jobs', '0', '-1')).to.equal('*1 $1 b');
     });
 
-    it('withdraws its place before it answers nil, and writes nothing', async () => {
+    it('withdraws its registration before it answers nil, and writes nothing', async () => {
       const lsnBefore = await node.visibleLsn();
       expect(await rig.wire.call('blpop', 'jobs', '0.05')).to.equal('*-1');
       expect([await countPlaces(), await node.visibleLsn()]).to.deep.equal([0, lsnBefore]);
@@ -224,7 +227,7 @@ describe('the line of blocked commands', () => {
       expect(await sender.call('llen', 'jobs')).to.equal(':1');
     });
 
-    it('learns its outcome from a primary that keeps no lines', async () => {
+    it('learns its outcome from a primary that keeps no wait queues', async () => {
       const { reply } = await block('blpop jobs 0');
       const body = JSON.stringify({ isRecorded: false, answer: { declined: 'closed' } });
       const requestCount = rig.countRequests(POLLS);
@@ -235,7 +238,7 @@ describe('the line of blocked commands', () => {
       expect([await reply, await sender.call('llen', 'jobs')]).to.deep.equal(['*2 $4 jobs $1 a', ':1']);
     });
 
-    it('keeps its place through a replica that forwards, and through a switchover (slow)', async () => {
+    it('keeps its registration through a replica that forwards, and through a switchover (slow)', async () => {
       const pair = await TestCluster.create();
       try {
         const [primary, replica] = await pair.startPair();
@@ -254,8 +257,11 @@ describe('the line of blocked commands', () => {
     });
   });
 
-  describe('L5, an element whose client has left keeps its turn', () => {
-    /** Lets the primary serve a place whose answer stays in the link until its client has left. */
+  describe('an element whose client has disconnected keeps its position', () => {
+    /**
+     * Lets the primary serve a registered waiter whose answer stays in the link until its client has
+     * disconnected.
+     */
     async function strandElement(): Promise<void> {
       const { wire } = await block('blpop jobs 0');
       rig.link.holdsAnswers = /"results"/;
@@ -282,21 +288,21 @@ describe('the line of blocked commands', () => {
     }
   });
 
-  it('takes no place while a write that its client has abandoned may still change the key', async () => {
+  it('registers no waiter while a write that its client has abandoned may still change the key', async () => {
     const timed = await addGateway({ hasFakeClock: true });
     await sender.call('rpush', 'jobs', 'old');
     await timed.halfClose(
       await timed.sendAndHold('lpush first x\r\nselect 0\r\nlpush jobs new\r\n', /first/),
     );
     const worker = await timed.send('blpop jobs 0\r\n');
-    // A place for the first pop would reach the primary no later than this one.
+    // A registration for the first pop would reach the primary no later than this one.
     await sender.call('rpush', 'unrelated', 'x');
     await timed.wire.call('blpop', 'unrelated', '0');
     await timed.link.deliver();
     expect(elementIn(await nextReply(worker))).to.equal('new');
   });
 
-  describe('L6, a place ends with its gateway', () => {
+  describe('a registration ends with its gateway', () => {
     it('ends at once when the connection of its poll closes', async () => {
       await block('blpop jobs 0');
       const requestCount = rig.countRequests(POLLS);
@@ -336,7 +342,7 @@ describe('the line of blocked commands', () => {
       }
     });
 
-    it('ends after a silence of two seconds, and begins again with a look (slow)', async () => {
+    it('ends after a silence of two seconds, and begins again with a non-blocking attempt (slow)', async () => {
       const { reply } = await block('blpop jobs 0');
       rig.link.holds = POLLS;
       await untilPlaces(0);
@@ -345,7 +351,7 @@ describe('the line of blocked commands', () => {
       expect(await reply).to.equal('*2 $4 jobs $1 a');
     });
 
-    it('looks by itself once a proxy has stopped passing its polls (slow)', async () => {
+    it('makes non-blocking attempts once a proxy has stopped passing its polls (slow)', async () => {
       const { reply } = await block('blpop jobs 0');
       rig.link.answers = (request) => (POLLS.test(request) ? problem(403, 'scope-required') : undefined);
       await untilPlaces(0);
@@ -355,14 +361,14 @@ describe('the line of blocked commands', () => {
     });
   });
 
-  describe('L7, idle workers stay cheap', () => {
+  describe('idle workers stay cheap', () => {
     async function blockMany(at: GatewayRig, count: number, command: string): Promise<Wire[]> {
       const wires = [];
       for (let index = 0; index < count; index += 1) wires.push(await at.send(`${command}\r\n`));
       return wires;
     }
 
-    it('keeps 16 places for any number of equal commands, and serves them all in their order', async () => {
+    it('keeps 16 registrations for any number of equal commands, and serves them all in their order', async () => {
       const wires = await blockMany(rig, 50, 'blpop jobs 0');
       await untilPlaces(16);
       const elements = wires.map((_, index) => `job${index}`);
@@ -385,7 +391,7 @@ describe('the line of blocked commands', () => {
       expect(withdrawals.join().match(/"withdrawals":\[[^\]]*\]/g)).to.match(/^"withdrawals":\["[^"]*"\]$/);
     });
 
-    it('presents more places than one poll takes', async () => {
+    it('presents more registrations than one poll takes', async () => {
       const wires = [];
       for (let index = 0; index < 300; index += 1) wires.push(rig.connect());
       const replies = wires.map((wire, index) => wire.call('blpop', `jobs:${index}`, '0').catch(() => ''));
@@ -396,7 +402,7 @@ describe('the line of blocked commands', () => {
     });
   });
 
-  it('L8: looks once for all equal commands where the primary keeps no line', async () => {
+  it('makes one non-blocking attempt for all equal commands where the primary keeps no wait queue', async () => {
     const timed = await addGateway({ hasFakeClock: true, path: 'optimistic' });
     const countLooks = (): number => timed.countRequests(/jobs/);
     const wires = [await timed.send('blpop jobs 0\r\n'), await timed.send('blpop jobs 9\r\n')];

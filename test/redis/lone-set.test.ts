@@ -1,4 +1,4 @@
-/** A lone SET takes the node's route for one key. The group G6 of rules.test.ts checks its order among other writes. */
+/** A lone SET takes the node's route for one key. rules.test.ts checks its order among other writes. */
 import { writeFile } from 'node:fs/promises';
 import { expect } from 'chai';
 import { LIMITS, MIB } from '../../lib/base/limits.ts';
@@ -66,7 +66,7 @@ describe('a lone SET', () => {
     expect(await rig.stored('k')).to.equal('new');
   });
 
-  it('is settled if it was given up, but has reached the node', async () => {
+  it('is resolved if it was given up, but has reached the node', async () => {
     await using rig = await start();
     expect(await rig.giveUp(await rig.sendAndHold('set k old\r\n', SETS))).to.match(/^-ERR outcome-unknown/);
     rig.link.cut();

@@ -1,4 +1,4 @@
-/** Which keys a gateway borrows and keeps. The test plays the primary. */
+/** Which keys a gateway leases and keeps. The test plays the primary. */
 import { expect } from 'chai';
 import { MIB } from '../../lib/base/limits.ts';
 import { mixText } from '../../lib/base/text-hash.ts';
@@ -35,7 +35,7 @@ describe('the counts of reads', () => {
     [5, false],
     [8, true],
   ] as const) {
-    it(`${isPicked ? 'forgive' : 'remember'} loans in vain if a key is then read ${readCount} times between its writes`, () => {
+    it(`${isPicked ? 'forgive' : 'remember'} unused cache leases if a key is then read ${readCount} times between its writes`, () => {
       const counts = new ReadCounts();
       for (let loan = 0; loan < 3; loan += 1) counts.noteEnd('key', 0);
       const picks = keysOf('position', 5).flatMap((position) =>
@@ -77,7 +77,7 @@ describe('the choices of the near cache', () => {
     });
   });
 
-  /** Lends all that the open poll offers. Returns the next poll. */
+  /** Grants each cache lease that the open poll requests. Returns the next poll. */
   async function answer(news: Partial<LoanNews> = {}): Promise<LoanPoll> {
     const lent = open.poll.offers.map(({ key }) => key);
     open.resolve({ basisId: 'basis', lent, recalls: [], grantsLease: true, timeMs: 0, ...news });
@@ -85,7 +85,7 @@ describe('the choices of the near cache', () => {
     return open.poll;
   }
 
-  /** Reads a key until it is lent. Returns the number of reads. */
+  /** Reads a key until it is leased. Returns the number of reads. */
   async function borrow(key: string, deadlineMs?: number): Promise<number> {
     const { keyCount } = cache.figures();
     let reads = 0;
@@ -97,7 +97,7 @@ describe('the choices of the near cache', () => {
     return reads;
   }
 
-  it('waits for more reads from the second loan without a hit on, until a loan has paid', async () => {
+  it('waits for more reads from the second cache lease without a hit on, until a cache lease has paid off', async () => {
     const reads = [];
     for (const hits of [0, 0, 0, 0, 0, 3, 0]) {
       reads.push(await borrow('k'));
@@ -118,7 +118,7 @@ describe('the choices of the near cache', () => {
     expect(cache.figures().limit).to.equal(undefined);
   });
 
-  it('gives an expired copy back, and borrows no key that expires soon', async () => {
+  it('releases an expired value, and leases no key that expires soon', async () => {
     await borrow('k', 5_000);
     expect((await answer({ timeMs: 5_001 })).returns).to.deep.equal(['k']);
     await borrow('brief', 6_000);

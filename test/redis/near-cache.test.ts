@@ -182,7 +182,7 @@ describeOnBothPaths('the near cache', (path) => {
     );
   });
 
-  it('borrows neither a session nor a lock, which are written after each read', async () => {
+  it('leases neither a session nor a lock, which are written after each read', async () => {
     await start();
     for (let round = 0; round < 5; round += 1) {
       await wire.call('set', 'lock', 'owner', 'nx');

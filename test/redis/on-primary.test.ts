@@ -83,7 +83,7 @@ describe('a gateway whose primary decides', () => {
     expect(requests.map((request) => ROUTE.test(request))).to.deep.equal([true]);
   });
 
-  it('P1, P2: gets the reply of a script from a restarted primary, which has lost the source (slow)', async () => {
+  it('gets the reply of a script from a restarted primary, which has lost the source (slow)', async () => {
     await rig.wire.call('eval', APPEND, '1', 'k');
     const wire = await rig.sendAndHold(`eval "${APPEND}" 1 k\r\n`, ROUTE);
     rig.link.cut();
@@ -94,7 +94,7 @@ describe('a gateway whose primary decides', () => {
     expect([await wire.call('ping'), await rig.stored('k')]).to.deep.equal([':2', 'xx']);
   });
 
-  it('P4: lets no late attempt take a value, after a retry has found none', async () => {
+  it('lets no late attempt take a value, after a retry has found none', async () => {
     const wire = await rig.sendAndHold('getdel k\r\n', ROUTE);
     rig.link.cut();
     expect(await wire.call('ping')).to.equal('$-1');
@@ -103,7 +103,7 @@ describe('a gateway whose primary decides', () => {
     expect(await rig.stored('k')).to.equal('job');
   });
 
-  describe('P5 and P6, a script beyond the limits of the primary', () => {
+  describe('a script beyond the limits of the primary', () => {
     const SCRIPTS: Readonly<Record<string, readonly [script: string, reply: RegExp]>> = {
       'its steps': [`for i = 1, 3e6 do end ${APPEND}`, /^:1$/],
       'its time': [`string.find(string.rep('a', 18), string.rep('.-', 10) .. 'b') ${APPEND}`, /^:1$/],
@@ -135,7 +135,7 @@ describe('a gateway whose primary decides', () => {
     });
   });
 
-  describe('P7, the token', () => {
+  describe('the token', () => {
     for (const command of [
       "'GET', 'secret'",
       "'SET', 'secret', 'theirs'",
@@ -171,7 +171,7 @@ describe('a gateway whose primary decides', () => {
     });
   });
 
-  it('P8: runs a script that makes its key from the time in one request', async () => {
+  it('runs a script that makes its key from the time in one request', async () => {
     const script = "local t = redis.call('TIME') return redis.call('INCR', t[1] .. t[2])";
     await rig.wire.call('eval', script, '0');
     rig.link.requests.length = 0;
@@ -181,7 +181,7 @@ describe('a gateway whose primary decides', () => {
     ]).to.deep.equal([':1', 1]);
   });
 
-  it('P9: recalls a key that a script has not declared', async () => {
+  it('invalidates a key that a script has not declared', async () => {
     const reader = await start({ prefix: rig.prefix });
     await rig.wire.call('set', 'k', 'old');
     await eventually(async () => {
@@ -192,7 +192,7 @@ describe('a gateway whose primary decides', () => {
     expect(await reader.wire.call('get', 'k')).to.equal('$3 new');
   });
 
-  describe('P13, the order of a script and a write of a key that it has not declared', () => {
+  describe('the order of a script and a write of a key that it has not declared', () => {
     const script = (value: string): string => `eval "redis.call('set', 'k', '${value}')" 1 declared`;
     const call = async (line: string): Promise<string> => (await rig.send(`${line}\r\n`)).call('ping');
     // The client's clock stands still in some tests, so that no request counts as late.
@@ -215,7 +215,7 @@ describe('a gateway whose primary decides', () => {
       ['a script before a SET', script('old'), 'set k new'],
       ['a SET before a script', 'set k old', script('new')],
     ] as const) {
-      it(`settles ${name}, if its client has given up`, async () => {
+      it(`resolves ${name}, if its client has given up`, async () => {
         await call(script('old'));
         await call(script('new'));
         await rig.giveUp(await rig.sendAndHold(`${earlier}\r\n`, /old|^POST \/redis/));
@@ -276,7 +276,7 @@ describe('a gateway whose primary decides', () => {
     });
   });
 
-  it('P15: runs a transaction itself while its kind writes and returns data, and asks the primary only once', async () => {
+  it('runs a transaction itself while its kind writes and returns data, and asks the primary only once', async () => {
     const view = async (session: string): Promise<string> => {
       const commands = [['multi'], ['get', session], ['expire', session, '60'], ['exec']];
       return (await rig.wire.pipeline(commands)).at(-1)!;
@@ -300,7 +300,7 @@ describe('a gateway whose primary decides', () => {
     'a replica that rejects writes': problem(503, 'read-only-replica'),
   };
   for (const [name, answer] of Object.entries(CLOSED)) {
-    it(`P14: runs commands itself behind ${name}, and tries again after 10 s`, async () => {
+    it(`runs commands itself behind ${name}, and tries again after 10 s`, async () => {
       rig.link.answers = (request) => (ROUTE.test(request) ? answer : undefined);
       expect([
         await rig.wire.call('append', 'k', 'x'),

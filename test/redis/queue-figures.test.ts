@@ -70,7 +70,7 @@ describe('the figures of job queues', () => {
     });
   });
 
-  it('count more workers than a gateway keeps places for', async () => {
+  it('count more workers than a gateway registers on the primary', async () => {
     using workers = new DisposableStack();
     for (let count = 0; count < 40; count += 1) {
       workers.use(new Wire(gateway.port)).socket.write('BRPOP crowded 0\r\n');

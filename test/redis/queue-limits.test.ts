@@ -63,7 +63,7 @@ describe('job queues', () => {
     );
   }
 
-  describeOnBothPaths('Q10, under a bound with ,all', (path) => {
+  describeOnBothPaths('under a bound with ,all', (path) => {
     it('are not created, and the error names the remedy', async () => {
       await using rig = await start(path, `cache/${path}/`);
       const commands = [
@@ -116,7 +116,7 @@ describe('job queues', () => {
     });
   });
 
-  it('Q10: are not imported under a bound with ,all', async () => {
+  it('are not imported under a bound with ,all', async () => {
     await using outside = await start('primary', 'exported/');
     await outside.wire.call('rpush', 'wait', 'a');
     const body = `${JSON.stringify({ key: 'cache/imported', value: await outside.stored('wait') })}\n`;
@@ -130,7 +130,7 @@ describe('job queues', () => {
     ]);
   });
 
-  describeOnBothPaths('Q11, at nine tenths of a quota', (path) => {
+  describeOnBothPaths('at nine tenths of a quota', (path) => {
     const name = `${path}-nearly`;
     let rig: GatewayRig;
     /** This worker has taken its jobs while the quota had room. */
@@ -158,17 +158,17 @@ describe('job queues', () => {
       expect(await rig.wire.call('xadd', 'events', '1-1', 'a', 'b')).to.equal('$3 1-1');
     });
 
-    it('W4: take no job from a sender, whatever its fields', async () => {
+    it('take no job from a sender, whatever its fields', async () => {
       expect(await rig.connect().call('lpush', 'mail', FAILED_JOB)).to.match(PUSH_REFUSED);
     });
 
-    it('W4: take back the jobs that a worker has popped long ago, as at its stop, but no job for another list', async () => {
+    it('take back the jobs that a worker has popped long ago, as at its stop, but no job for another list', async () => {
       for (let count = 0; count < 8; count += 1) await early.call('ping');
       expect(await early.call('lpush', 'other', 'new')).to.match(PUSH_REFUSED);
       expect(await early.call('lpush', 'mail', 'b', 'a')).to.equal(':4');
     });
 
-    it('W4: take a due job from the connection that has just removed it, and from no other', async () => {
+    it('take a due job from the connection that has just removed it, and from no other', async () => {
       const scheduler = rig.connect();
       expect(await scheduler.call('zrem', 'schedule', 'due')).to.equal(':1');
       expect(await rig.connect().call('lpush', 'due', 'due')).to.match(PUSH_REFUSED);
@@ -177,7 +177,7 @@ describe('job queues', () => {
       expect(await scheduler.call('lpush', 'due', 'new')).to.match(PUSH_REFUSED);
     });
 
-    it('W4: take one retry on another connection for each job of a blocked pop, but not from a busy sender', async () => {
+    it('take one retry on another connection for each job of a blocked pop, but not from a busy sender', async () => {
       const [sender, child] = [rig.connect(), rig.connect()];
       expect(await sender.call('lpush', 'retried', 'new')).to.match(PUSH_REFUSED);
       expect(await rig.connect().call('brpop', 'mail', '1')).to.equal('*2 $4 mail $1 d');
@@ -187,7 +187,7 @@ describe('job queues', () => {
     });
 
     if (path === 'optimistic') return;
-    it('shrink while as many pushes as pops share their rounds', async () => {
+    it('shrink while as many pushes as pops share their evaluation batches', async () => {
       const wires = Array.from({ length: 16 }, () => rig.connect());
       const replies = await Promise.all(
         wires.map((wire, index) =>
@@ -199,7 +199,7 @@ describe('job queues', () => {
     });
   });
 
-  describeOnBothPaths('Q11, at a full quota', (path) => {
+  describeOnBothPaths('at a full quota', (path) => {
     it('let workers take and move jobs, although that adds data', async () => {
       const name = `${path}-full`;
       await using rig = await start(path, `${name}/`, name);
@@ -216,7 +216,7 @@ describe('job queues', () => {
       expect(await rig.connect().call('eval', addsMore, '2', 'reserved', 'wait')).to.match(PUSH_REFUSED);
     });
 
-    it('W4: let a worker store a failed job or a note, but let no sender schedule a job', async () => {
+    it('let a worker store a failed job or a note, but let no sender schedule a job', async () => {
       const name = `${path}-stores`;
       await using rig = await start(path, `${name}/`, name);
       const { wire } = rig;
@@ -236,7 +236,7 @@ describe('job queues', () => {
       expect(await other.call('exec')).to.equal('*2 :1 :1');
     });
 
-    it('let workers move a job between sorted sets, and add a little upkeep for each take', async () => {
+    it('let workers move a job between sorted sets, and add a little bookkeeping data for each dequeue', async () => {
       const name = `${path}-upkeep`;
       await using rig = await start(path, `${name}/`, name);
       const { wire } = rig;

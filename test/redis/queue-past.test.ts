@@ -1,4 +1,4 @@
-/** Rule Q12 of lib/write/queues/README.md, with real nodes and the command line. */
+/** Earlier states of queues (lib/write/queues/README.md), with real nodes and the command line. */
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { shiplog } from '../cli/shiplog-process.ts';
@@ -17,7 +17,7 @@ const jobOf = (index: number): string => String(index).padEnd(500, '.');
 const range = (from: number, count: number): number[] =>
   Array.from({ length: count }, (_, index) => from + index);
 
-describe('Q12, a large list, and large streams with and without a consumer group (slow)', () => {
+describe('a large list, and large streams with and without a consumer group (slow)', () => {
   let cluster: TestCluster;
 
   beforeEach(async () => {

@@ -21,7 +21,7 @@ describe('a group that has ended', () => {
     return job;
   }
 
-  /** Returns the second job of a new caller, which has come back after this time. */
+  /** Returns the second pending transaction of a new caller, which has come back after this time. */
   function returnedAfter(gapMs: number, firstKey = 'k'): Job {
     const first = arrive({}, firstKey);
     end([first], 0);
@@ -74,7 +74,7 @@ describe('a group that has ended', () => {
     }
   });
 
-  it('does not wait for a lone caller, or while many jobs wait', () => {
+  it('does not wait for a lone caller, or while many pending transactions wait', () => {
     for (const waitingCount of [0, 16]) expect(end([returnedAfter(0)], waitingCount)()).to.equal(true);
   });
 });

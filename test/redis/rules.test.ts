@@ -24,7 +24,7 @@ describeOnBothPaths("the gateway's rules", (path) => {
   beforeEach(async () => (rig = await GatewayRig.start(node, { path })));
   afterEach(() => rig[Symbol.asyncDispose]());
 
-  describe('G2, fresh reads', () => {
+  describe('fresh reads', () => {
     it('asks again if a node says that its answer may be old', async () => {
       await rig.wire.call('set', 'k', 'new');
       const headers = { 'shiplog-step': 'behind', 'shiplog-position': '1.aaaa-1' };
@@ -35,7 +35,7 @@ describeOnBothPaths("the gateway's rules", (path) => {
     });
   });
 
-  describe('G3, key queues', () => {
+  describe('key queues', () => {
     it('runs the writes of a key in their order, and those that have waited as one batch', async () => {
       const wires = [await rig.sendAndHold('append k a\r\n')];
       for (const letter of 'bcd') wires.push(await rig.send(`append k ${letter}\r\n`));
@@ -46,7 +46,7 @@ describeOnBothPaths("the gateway's rules", (path) => {
     });
   });
 
-  describe('G4, reservations', () => {
+  describe('placeholders', () => {
     for (const [waiting, later, expected] of [
       ['set k old', 'set k new', 'new'],
       ['set k old', 'flushdb', undefined],
@@ -69,7 +69,7 @@ describeOnBothPaths("the gateway's rules", (path) => {
       });
     }
 
-    it('ends the reservation of a half-closed client that goes on reading', async () => {
+    it('ends the placeholder of a half-closed client that goes on reading', async () => {
       const commands = ['set first 1', 'set second 1', 'set third 1', 'flushdb'];
       await rig.halfClose(
         await rig.sendAndHold(commands.map((each) => `${each}\r\nselect 0\r\n`).join(''), /first/),
@@ -83,7 +83,7 @@ describeOnBothPaths("the gateway's rules", (path) => {
     });
   });
 
-  describe('G5, abandonment', () => {
+  describe('abandonment', () => {
     it('drops the waiting commands of a client that gives up after 0.1 s', async () => {
       await rig.sendAndHold('set k first\r\n');
       const second = await rig.send('set k second\r\nselect 0\r\nset next second\r\n');
@@ -112,14 +112,14 @@ describeOnBothPaths("the gateway's rules", (path) => {
       expect(rig.countRequests(/second/)).to.equal(0);
     });
 
-    it('lets the batch of a client that has given up finish, so that the next write needs no settlement', async () => {
+    it('lets the batch of a client that has given up finish, so that the next write need not resolve it', async () => {
       expect(await rig.giveUp(await rig.sendAndHold('incr k\r\n'))).to.match(/^-ERR outcome-unknown/);
       await rig.link.deliver();
       expect([await rig.wire.call('incr', 'k'), rig.countRequests(WRITES)]).to.deep.equal([':2', 2]);
     });
   });
 
-  describe('G6, batches in order', () => {
+  describe('batches in order', () => {
     for (const [abandoned, later, expected] of [
       ['set k old', 'set k new', 'new'],
       ['set k old', 'getdel k', undefined],
@@ -128,7 +128,7 @@ describeOnBothPaths("the gateway's rules", (path) => {
       [`${SET_UNDECLARED} 0`, 'mset k new', 'new'],
       ['flushdb', 'set other new', undefined],
     ] as const) {
-      it(`settles ${abandoned}, which was given up without an answer, before ${later}`, async () => {
+      it(`resolves ${abandoned}, which was given up without an answer, before ${later}`, async () => {
         await rig.wire.call('set', 'other', 'first');
         expect(await rig.giveUp(await rig.sendAndHold(`${abandoned}\r\n`))).to.match(/^-ERR outcome-unknown/);
         rig.link.cut();
@@ -140,7 +140,7 @@ describeOnBothPaths("the gateway's rules", (path) => {
     }
   });
 
-  describe('G7, a time for each command', () => {
+  describe('a time for each command', () => {
     it('gives the scripts of one group rising times, and each script one time', async () => {
       const script =
         "local a, b = redis.call('time'), redis.call('time') return (a[1] - b[1]) .. (a[2] - b[2]) .. ' ' .. a[1] .. string.format('%06d', a[2])";
@@ -154,7 +154,7 @@ describeOnBothPaths("the gateway's rules", (path) => {
     });
   });
 
-  describe('G9, a stop ends', () => {
+  describe('a stop ends', () => {
     it('fails a WAIT that would go on for ever', async () => {
       const waiting = await rig.send('wait 1 0\r\n');
       await rig.clock.stepUntil(rig.local.gateway.close());
@@ -186,7 +186,7 @@ describe('the rules of the optimistic run', () => {
   beforeEach(async () => (rig = await GatewayRig.start(node, { path: 'optimistic' })));
   afterEach(() => rig[Symbol.asyncDispose]());
 
-  describe('G1, commit conditions', () => {
+  describe('commit conditions', () => {
     async function overtake(commands: string, key: string): Promise<void> {
       const sender = await rig.sendAndHold(commands);
       await node.set(`${rig.prefix}0/${key}`, 'other');
@@ -207,8 +207,8 @@ describe('the rules of the optimistic run', () => {
     });
   });
 
-  // On the primary's path, a script that stays unanswered holds up every write of its database (P13).
-  describe('G4 and G6, for the known keys of a script', () => {
+  // On the primary's path, a script that stays unanswered holds up every write of its database.
+  describe('placeholders and the order of batches, for the known keys of a script', () => {
     it('holds up no other key behind a script that declares its keys', async () => {
       await rig.halfClose(await rig.sendAndHold(`${SET_UNDECLARED} 1 k\r\n`, /old/));
       await expectUnrelatedWriteToPass(rig);
@@ -232,7 +232,7 @@ describe('the rules of the optimistic run', () => {
     });
   });
 
-  describe('G8, scripts that wait for rows', () => {
+  describe('scripts that wait for rows', () => {
     const WALK =
       "local key, steps = KEYS[1], 0 while key do key = redis.call('get', key) steps = steps + 1 end return steps";
     const LENGTH = 60;
@@ -269,7 +269,7 @@ describe('the rules of the optimistic run', () => {
     });
   });
 
-  describe('G10, void runs', () => {
+  describe('incomplete evaluations', () => {
     for (const script of [
       "repeat until redis.call('get', 'k3')",
       "repeat local _, found = pcall(redis.call, 'del', 'k3') until found == 1",

@@ -4,7 +4,7 @@ import { TestCluster, eventually } from '../support/cluster.ts';
 import { spawnGateway } from './gateway-process.ts';
 import { Wire } from './wire.ts';
 
-describe('T1: a tracking client in a failover', () => {
+describe('a tracking client in a failover', () => {
   let cluster: TestCluster;
 
   beforeEach(async () => {

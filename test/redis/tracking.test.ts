@@ -1,4 +1,4 @@
-/** CLIENT TRACKING, by the rules T1 to T3, with a real node and real time. */
+/** CLIENT TRACKING, with a real node and real time. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import { MIB } from '../../lib/base/limits.ts';
@@ -9,7 +9,7 @@ import { type LocalGateway, startLocalGateway } from './local-gateway.ts';
 import { Wire, encodeCommand } from './wire.ts';
 
 const POLLS = /^POST \/borrow/;
-/** A key without a loan is invalidated within this time. */
+/** A key without a cache lease is invalidated within this time. */
 const QUIET_MS = 650;
 const INVALIDATION = '>2 $10 invalidate *1 $3 key';
 
@@ -55,7 +55,10 @@ describe('client tracking', () => {
     expect(await reader.call('echo', 'x')).to.equal('$1 x');
   }
 
-  /** Repeats the reads until no invalidation follows them. On a busy machine, the first loan may come too late. */
+  /**
+   * Repeats the reads until no invalidation follows them. On a busy machine, the first cache lease may come
+   * too late.
+   */
   async function hold(...commands: string[][]): Promise<void> {
     await eventually(() => staysSilentAfter(commands.length > 0 ? commands : [['get', 'key']]));
   }
@@ -76,7 +79,7 @@ describe('client tracking', () => {
   /** Writes past the gateway. */
   const change = (): Promise<unknown> => node.set(`${prefix}0/key`, 'new');
 
-  describe('T1: a key stays valid while it is lent, and is invalidated', () => {
+  describe('a key stays valid while it is leased, and is invalidated', () => {
     it('once, by a write that passes no gateway', async () => {
       await start();
       await hold();
@@ -132,7 +135,7 @@ describe('client tracking', () => {
       await expectInvalidation(() => (link.holds = POLLS));
     });
 
-    it('when a failed poll voids the loans, although the next one brings a lease', async () => {
+    it('when a failed poll cancels the cache leases, although the next one renews the time limit', async () => {
       await start();
       await hold();
       link.answers = (request) => {
@@ -165,7 +168,7 @@ describe('client tracking', () => {
     });
   });
 
-  describe('T2: a key without a loan is invalidated after the reply', () => {
+  describe('a key without a cache lease is invalidated after the reply', () => {
     const get = async (): Promise<unknown> => expect(await reader.call('get', 'key')).to.equal('$3 old');
 
     it('without a near cache', async () => {
@@ -237,7 +240,7 @@ describe('client tracking', () => {
     });
   });
 
-  describe('T3: the options', () => {
+  describe('the options', () => {
     it('REDIRECT reaches a subscriber in RESP2, and reports when that one has left', async () => {
       await start();
       const id = (await other.call('client', 'id')).slice(1);

@@ -1,4 +1,4 @@
-/** The turns of optimistic runs, as two gateways on one node show them. */
+/** The key reservations of optimistic runs, as two gateways on one node show them. */
 import { expect } from 'chai';
 import { connect } from '../../lib/client/index.ts';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
@@ -57,7 +57,7 @@ describe('a shared key', () => {
     expect(await costOf('eval', LIMITER, '1', 'n')).to.deep.equal([':6', 1, 1]);
   });
 
-  it('is read again and written in the turn that a lost race brings', async () => {
+  it('is read again and written in the key reservation that a lost race brings', async () => {
     await rig.wire.call('hincrby', 'h', 'n', '1');
     const cost = await costOfLosing(['hincrby', 'h', 'n', '1'], ['hincrby', 'h', 'n', '10']);
     expect(cost).to.deep.equal([':12', 2, 2]);
@@ -82,13 +82,13 @@ describe('a shared key', () => {
     });
   }
 
-  it('gives a turn back if the command no longer writes', async () => {
+  it('gives a key reservation back if the command no longer writes', async () => {
     const [reply] = await costOfLosing(['set', 'k', 'mine', 'nx'], ['set', 'k', 'theirs']);
     expect([reply, await rig.stored('k')]).to.deep.equal(['$-1', 'theirs']);
     await eventually(async () => rig.link.requests.at(-1)!.includes('"check"'));
   });
 
-  it('lets the commands that have waited join the turn', async () => {
+  it('lets the commands that have waited join the key reservation', async () => {
     const wires = [await sendLoser('hincrby h n 1\r\n'), await rig.send('hincrby h n 1\r\n')];
     await rig.link.deliver();
     const replies = await Promise.all(wires.map((wire) => wire.call('hget', 'h', 'n')));
@@ -103,14 +103,14 @@ describe('a shared key', () => {
     expect(await staying.call('hget', 'h', 'n')).to.equal(':3');
   });
 
-  it('gives a turn back if its client has left', async () => {
+  it('gives a key reservation back if its client has disconnected', async () => {
     await rig.giveUp(await sendLoser('hincrby h n 100\r\n'));
     await rig.link.deliver();
     await eventually(async () => rig.link.requests.at(-1)!.includes('"check"'));
     expect(await other.wire.call('hincrby', 'h', 'n', '1')).to.equal(':3');
   });
 
-  it('lets no other command come between the turn of a script with undeclared keys and its batch', async () => {
+  it('lets no other command come between the key reservation of a script with undeclared keys and its batch', async () => {
     const script = "return redis.call('INCRBY', 'n', 100)";
     await rig.wire.call('eval', script, '0');
     rig.link.requests.length = 0;
@@ -123,7 +123,7 @@ describe('a shared key', () => {
     expect(rig.link.requests.filter((request) => WRITES.test(request))[1]).to.include('"101"');
   });
 
-  it('reads again if a node grants no turn', async () => {
+  it('reads again if a node grants no key reservation', async () => {
     await rig.wire.call('hset', 'h', 'a', '1');
     rig.link.answers = (request) => {
       if (!WRITES.test(request)) return undefined;

@@ -110,7 +110,7 @@ describeOnBothPaths('in an outage', (path) => {
     expect(await repliesTo([[scheduler, 'lpush jobs old']])).to.deep.equal([':6']);
   });
 
-  it('W1: all commands of a connection that has blocked wait', async () => {
+  it('all commands of a connection that has blocked wait', async () => {
     const replies = await repliesTo([
       [await having('brpop jobs 1'), 'get setting'],
       [await having('brpop jobs 1'), 'set state new'],
@@ -118,7 +118,7 @@ describeOnBothPaths('in an outage', (path) => {
     expect(replies).to.deep.equal(['$-1', '+OK']);
   });
 
-  it('W1: a pop waits, and so do the writes of a connection that has popped, but not its reads', async () => {
+  it('a pop waits, and so do the writes of a connection that has popped, but not its reads', async () => {
     const replies = await repliesTo([
       [await having('rpop jobs'), 'set state new'],
       [await having('rpop jobs'), 'get setting'],
@@ -127,19 +127,19 @@ describeOnBothPaths('in an outage', (path) => {
     expect(replies).to.deep.equal(['+OK', FAILS, '$1 a']);
   });
 
-  it('W1: a pop in a script counts, however it is spelled, and even if it finds nothing', async () => {
+  it('a pop in a script counts, however it is spelled, and even if it finds nothing', async () => {
     const replies = await repliesTo([
       [await having("eval return(redis.call('l'..'pop',KEYS[1])) 1 none"), 'set state new'],
     ]);
     expect(replies).to.deep.equal(['+OK']);
   });
 
-  it('W1: a connection that has only removed members is no worker', async () => {
+  it('a connection that has only removed members is no worker', async () => {
     const wire = await having('ltrim jobs 0 1', 'zrem times old', 'hdel tasks old');
     expect(await repliesTo([[wire, 'set state new']])).to.deep.equal([FAILS]);
   });
 
-  it('W1: the reads of a connection wait while it polls', async () => {
+  it('the reads of a connection wait while it polls', async () => {
     const polls = ['lpop none', 'get paused', 'lpop none'];
     const replies = await repliesTo([
       [await having(...polls), 'get setting'],
@@ -148,7 +148,7 @@ describeOnBothPaths('in an outage', (path) => {
     expect(replies).to.deep.equal(['$-1', FAILS]);
   });
 
-  it('W1: the write of a worker that has left is not repeated (G5)', async () => {
+  it('the write of a worker that has left is not repeated', async () => {
     const worker = await having('lpop jobs');
     await beginOutage();
     worker.socket.end('set state old\r\n');
@@ -159,7 +159,7 @@ describeOnBothPaths('in an outage', (path) => {
     expect(await rig.stored('state')).to.equal(undefined);
   });
 
-  it("W2: transactions on a hash and a sorted set wait in a worker's database, and other writes fail", async () => {
+  it("transactions on a hash and a sorted set wait in a worker's database, and other writes fail", async () => {
     await having('brpop jobs 1');
     rig.clock.advanceSync(3_000);
     const replies = await repliesTo([
@@ -174,7 +174,7 @@ describeOnBothPaths('in an outage', (path) => {
     expect(replies).to.deep.equal(['*2 :1 :1', FAILS, FAILS, FAILS, FAILS, FAILS, FAILS]);
   });
 
-  it('W2: they fail once the worker has left', async () => {
+  it('they fail once the worker has left', async () => {
     const worker = await having('brpop jobs 1');
     worker.socket.end();
     await worker.closed;
@@ -188,7 +188,7 @@ describeOnBothPaths('in an outage', (path) => {
     ['acknowledgement', ACKNOWLEDGEMENT, 3_000, 503, 'no-primary'],
     ['acknowledgement', ACKNOWLEDGEMENT, 3_000, 507, 'disk-full'],
   ] as const) {
-    it(`W2: the ${what} of a task waits beyond --timeout, through ${code}`, async () => {
+    it(`the ${what} of a task waits beyond --timeout, through ${code}`, async () => {
       await having('brpop jobs 1');
       rig.clock.advanceSync(afterMs);
       rig.link.answers = (request) => (WRITES.test(request) ? problem(status, code) : undefined);
@@ -203,7 +203,7 @@ describeOnBothPaths('in an outage', (path) => {
     });
   }
 
-  it('W2: the note of a task is written after its client has left', async () => {
+  it('the note of a task is written after its client has left', async () => {
     await having('brpop jobs 1');
     rig.link.refuse(WRITES);
     const countBefore = rig.countRequests(WRITES);
@@ -215,7 +215,7 @@ describeOnBothPaths('in an outage', (path) => {
     await rig.clock.stepUntil(eventually(async () => (await rig.stored('noted')) !== undefined));
   });
 
-  it('W3: a PUBLISH waits longer than a worker, and the next command of its connection does not', async () => {
+  it('a PUBLISH waits longer than a worker, and the next command of its connection does not', async () => {
     const wire = await having();
     expect(await repliesTo([[wire, 'publish news text']], 3_600_000)).to.deep.equal([':0']);
     expect(await repliesTo([[wire, 'set state new']])).to.deep.equal([FAILS]);

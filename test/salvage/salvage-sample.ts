@@ -95,7 +95,7 @@ export class LiveTable {
   get route(): FakeRoute {
     const others = (): FakeRoute => tableRoute({ name: 'live', clusterId: CLUSTER_ID, status: this.status });
     return (request, response, body) => {
-      // One put with a deadline, or a head with checks of its pages.
+      // One put with a deadline, or a root with checks of its pages.
       if (request.url === '/batch') {
         this.writes.push(`${request.method} ${request.url} ${body}`);
         const results = (JSON.parse(body) as { operations: unknown[] }).operations.map(() => ({}));

@@ -1,6 +1,6 @@
 /**
  * How somebody who is no node talks to one: over the network, which may delay, cut or swallow either
- * direction, with patience that ends. The node's API is called in its own turn, as http/ would.
+ * direction, with a timeout. The node's API is called in its own turn, as http/ would.
  */
 import { sleep } from '../../lib/env/time/clock.ts';
 import type { Node } from '../../lib/node/node.ts';

@@ -211,7 +211,7 @@ export class Settlement {
   }
 
   /**
-   * Nodes that take no part though there is a primary. A promise whose target is gone for good is settled by
+   * Nodes that take no part though there is a primary. A promise whose target is gone for good is resolved by
    * another promotion; a log that can't be read can't be set aside, and says so: then the machine begins
    * anew.
    */
@@ -266,7 +266,7 @@ export class Settlement {
       await this.#operators.promote(candidate.machine, PLAIN);
       return;
     }
-    // Patience first: a promise may be withdrawn, a node may come back.
+    // Wait first: a promise may be withdrawn, a node may come back.
     if (this.#refusals > 3) {
       await this.#operators.promote(candidates[(this.#refusals - 4) % candidates.length]!.machine, {
         ...PLAIN,

@@ -17,7 +17,7 @@ import { Tally } from './tally.ts';
 
 /** In a shorter run, the warm-up lasts beyond the first third. */
 const JUDGED_MINUTES_MIN = 20;
-/** A write replaces one page of at most 16 KiB, and the head that lists the pages, however large the tag is. */
+/** A write replaces one page of at most 16 KiB, and the root that lists the pages, however large the tag is. */
 const TAG_WRITE_BYTES_MAX = 25_000;
 /** Writes and failovers empty the near caches, and a busy machine ends their leases. Most reads still hit. */
 const HIT_SHARE_MIN = 0.1;

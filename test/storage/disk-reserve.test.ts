@@ -99,7 +99,7 @@ describe('DiskReserve', () => {
     ]);
   });
 
-  it('closes the reserve first to upkeep, and last to the return of a job', async () => {
+  it('closes the reserve first to bookkeeping writes, and last to the return of a job', async () => {
     const usesAt = async (freeMiB: number, bytes = 0, shortenedLogBytes = Infinity): Promise<string> => {
       const shortage = (await roomUnderTest({
         freeBytes: freeMiB * MIB,

@@ -1,4 +1,4 @@
-/** Builds the rows of a large set by hand: a head, one index page, and one leaf for each member. */
+/** Builds the rows of a large set by hand: a root, one index page, and one leaf for each member. */
 import { createHash } from 'node:crypto';
 import { stub } from 'sinon';
 import { headOf } from '../../lib/protocol/collection-mark.ts';
@@ -44,7 +44,7 @@ export function changeOf(
   return [...onlyIn(after, before), after.head, ...deletes];
 }
 
-/** Lets the nodes of this process take any write of heads and pages during `work`, as release 0.31 does. */
+/** Lets the nodes of this process take any write of roots and pages during `work`, as release 0.31 does. */
 export async function withoutPageKeeper(work: () => Promise<unknown>): Promise<void> {
   const review = stub(PageKeeper.prototype, 'review').returns(new Set());
   try {

@@ -29,7 +29,7 @@ function underTest(...durable: (number | null)[]) {
 }
 
 describe('Acknowledgements', () => {
-  it('wait for replicas in step at every level, and for no other replica at `step`', async () => {
+  it('wait for in-sync replicas at every level, and for no other replica at `step`', async () => {
     const { acknowledgements, confirm, step } = underTest(0, 0);
     const answers: string[] = [];
     step.lsn = 4;

@@ -11,10 +11,10 @@ import { noMetrics } from '../support/no-metrics.ts';
 import { CommitUnderTest, watch } from './commit-under-test.ts';
 
 const VOID = { refusal: 'the loans are void' };
-/** The lender has room for eight keys of one letter. */
+/** The primary has room for eight keys of one letter. */
 const LOAN_BYTES = loanBytesOf('k');
 
-describe('the lender', () => {
+describe('cache leases on the primary', () => {
   let test: CommitUnderTest;
   let lender: Lender;
   let timeOfDay: TimeOfDay;
@@ -85,8 +85,8 @@ describe('the lender', () => {
     return commitSingle(lender.gate, { kind: 'put', key, value });
   }
 
-  describe('N1, recall first', () => {
-    it('holds a write of a lent key until the next poll has confirmed the recall, and no other write', async () => {
+  describe('invalidation before a write', () => {
+    it('holds a write of a leased key until the next poll has confirmed the invalidation, and no other write', async () => {
       await borrow('k');
       const write = watch(put('k'));
       await test.clock.until(put('other'));
@@ -97,7 +97,7 @@ describe('the lender', () => {
       expect(write.value).to.include({ outcome: 'written' });
     });
 
-    it('holds it for one lease at most, even if a poll has renewed the lease, and names the borrower', async () => {
+    it('holds it for one lease at most, even if a poll has renewed the lease, and names the gateway', async () => {
       await borrow('k');
       const write = watch(put('k'));
       await test.clock.advance(500);
@@ -108,7 +108,7 @@ describe('the lender', () => {
       expect(lender.gate.waitOf('k', 0)).to.include({ borrowerName: 'shop' });
     });
 
-    it('keeps the order of a key that shares a batch with a lent key', async () => {
+    it('keeps the order of a key that shares a batch with a leased key', async () => {
       await borrow('k');
       const operations = ['k', 'other'].map((key) => ({
         operation: { kind: 'put', key, value: 'first' } as const,
@@ -142,7 +142,7 @@ describe('the lender', () => {
     });
   });
 
-  describe('N2, offers', () => {
+  describe('requests for a lease', () => {
     it('refuses a key whose write is in the queue', async () => {
       await poll();
       const offers = [offerOf('k')];
@@ -150,7 +150,7 @@ describe('the lender', () => {
       expect(await poll({ offers })).to.deep.include({ lent: [], recalls: ['k'] });
     });
 
-    it('refuses a key whose deletion a node in step still lacks', async () => {
+    it('refuses a key whose deletion an in-sync node still lacks', async () => {
       await test.clock.until(put('k'));
       minAppliedLsn = test.table.visible.lsn;
       await test.clock.until(test.delete('k'));
@@ -159,7 +159,7 @@ describe('the lender', () => {
     });
   });
 
-  describe('N3, one numbered poll', () => {
+  describe('one numbered poll', () => {
     it('ignores an overtaken poll that would start over', async () => {
       const overtaken = nextPoll();
       await borrow('k');
@@ -168,13 +168,13 @@ describe('the lender', () => {
       expect(lender.gate.holdsWrites).to.equal(true);
     });
 
-    it('voids the loans after a missing poll', async () => {
+    it('cancels the cache leases after a missing poll', async () => {
       await borrow('k');
       nextPoll();
       expect(await poll()).to.deep.equal(VOID);
     });
 
-    it('voids the loans when a correction of the clock moves the deadlines', async () => {
+    it('cancels the cache leases when a correction of the clock moves the deadlines', async () => {
       await borrow('k');
       test.clock.jumpWall(-3_600_000);
       timeOfDay.review();
@@ -182,8 +182,8 @@ describe('the lender', () => {
     });
   });
 
-  describe('N5, the lender waits', () => {
-    it('holds all writes for one lease after a restart, if the node has lent before', async () => {
+  describe('the primary waits for leases to end', () => {
+    it('holds all writes for one lease after a restart, if the node has granted leases before', async () => {
       lender = newLender({ hasMark: true });
       const write = watch(put('k'));
       await test.clock.advance(HONOURED_LEASE_MS - 1);
@@ -192,7 +192,7 @@ describe('the lender', () => {
       expect(write.isSettled).to.equal(true);
     });
 
-    it('has ended a lease only when its borrower starts over', async () => {
+    it('has ended a lease only when its gateway starts over', async () => {
       await borrow('k');
       const ending = watch(lender.endLeases());
       expect(await poll()).to.deep.equal(VOID);
@@ -202,8 +202,8 @@ describe('the lender', () => {
     });
   });
 
-  describe('N6, gateways without a lease', () => {
-    it('delays no write for a gateway that has given its lease back, and recalls with the next lease', async () => {
+  describe('gateways without a lease', () => {
+    it('delays no write for a gateway that has given its lease back, and sends the invalidation with the next lease', async () => {
       await borrow('k');
       await poll({ wantsLease: false });
       void put('k');
@@ -219,7 +219,7 @@ describe('the lender', () => {
       expect(await poll()).to.include({ grantsLease: true });
     });
 
-    /** Confirms a recall late, but within the lease. Returns the answer to that confirmation. */
+    /** Confirms an invalidation late, but within the lease. Returns the answer to that confirmation. */
     async function delayWrite(hits: number): Promise<LoanNews> {
       await poll({ offers: [offerOf('k')] });
       const write = put('k');
@@ -247,22 +247,22 @@ describe('the lender', () => {
     });
   });
 
-  describe('N8, bounds', () => {
-    /** Lets a new borrower offer a key for each letter. */
+  describe('bounds', () => {
+    /** Lets a new gateway offer a key for each letter. */
     async function join(borrowerId: string, letters: string): Promise<LoanNews> {
       last = { number: 0 };
       await poll({ borrowerId });
       return poll({ borrowerId, offers: letters.split('').map(offerOf) });
     }
 
-    it('lends a borrower what the smaller ones leave of the room', async () => {
+    it('leases to a gateway what the smaller ones leave of the room', async () => {
       await join('small', 'ab');
       const { lent, shareBytes } = await join('large', 'abcdefgh');
       expect(lent).to.have.length(6);
       expect(shareBytes).to.equal(6 * LOAN_BYTES);
     });
 
-    it('makes room for a newcomer, within a bound even if the first borrower does not shrink', async () => {
+    it('makes room for a newcomer, within a bound even if the first gateway does not shrink', async () => {
       await join('id', 'abcdefgh');
       const first = last;
       expect((await join('new', 'abcd')).lent).to.have.length(2);
@@ -270,7 +270,7 @@ describe('the lender', () => {
       expect(await poll()).to.include({ shareBytes: 6 * LOAN_BYTES });
     });
 
-    it('voids the loans of a silent borrower when another one needs the room', async () => {
+    it('cancels the cache leases of a silent gateway when another one needs the room', async () => {
       await join('id', 'abcdefgh');
       const first = last;
       await test.clock.advance(3_000);

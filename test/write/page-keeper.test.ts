@@ -44,10 +44,10 @@ describe('the keeper of pages', () => {
     [head, ...pages].filter(({ key, value }) => pair.primary.get(key) === value).length;
 
   for (const [what, operations] of Object.entries<readonly RequestedOperation[]>({
-    'a head that is moved without its pages': [put('moved', old.head.value), del('k')],
-    'a head that lacks one new leaf': changeOf(old, collectionOf('k', ['x', 'y'])).toSpliced(1, 1),
-    'a head whose page the same batch deletes': [old.head, del(leaf.key)],
-    'a head whose index is too low': [put('k', old.head.value.replace('"height":2', '"height":3'))],
+    'a root that is moved without its pages': [put('moved', old.head.value), del('k')],
+    'a root that lacks one new leaf': changeOf(old, collectionOf('k', ['x', 'y'])).toSpliced(1, 1),
+    'a root whose page the same batch deletes': [old.head, del(leaf.key)],
+    'a root whose index is too low': [put('k', old.head.value.replace('"height":2', '"height":3'))],
     'the delete of a leaf': [del(leaf.key)],
     'the delete of an index page': [del(index.key)],
     'another value for a page': [put(leaf.key, 'other')],
@@ -61,7 +61,7 @@ describe('the keeper of pages', () => {
     });
   }
 
-  it('refuses the plain set of a head, but not the sets that arrive with it', async () => {
+  it('refuses the plain set of a root, but not the sets that arrive with it', async () => {
     const range = (text: string) => ({ bytes: Buffer.from(text), start: 0, end: text.length });
     const set = (key: string, value: string): Promise<unknown> =>
       new Promise((resolve) => {
@@ -77,7 +77,7 @@ describe('the keeper of pages', () => {
     expect(await pair.clock.until(sets)).to.deep.equal(['set', 'refused', 'set']);
   });
 
-  it('does not acknowledge such a head early at ack=memory', async () => {
+  it('does not acknowledge such a root early at ack=memory', async () => {
     const moving = executeSingle(
       pair.primary.node.writes,
       put('moved', old.head.value),
@@ -98,7 +98,7 @@ describe('the keeper of pages', () => {
     expect([storedCount(newer), pair.primary.get(leaf.key)]).to.deep.equal([3, undefined]);
   });
 
-  it('reads no page that the previous head has named too', async () => {
+  it('reads no page that the previous root has named too', async () => {
     const reads = spy(engineOf(pair.primary).table, 'storedRow');
     await batch([old.head]);
     expect(reads.args.flat()).to.deep.equal(['k']);
@@ -162,12 +162,12 @@ describe('the keeper of pages', () => {
       expect(storedCount(smaller)).to.equal(4);
     });
 
-    it('takes a string that is larger than the head, and smaller than the collection', async () => {
+    it('takes a string that is larger than the root, and smaller than the collection', async () => {
       await batch([put('k', long('s'))], 'team');
       expect(pair.primary.get('k')).to.equal(long('s'));
     });
 
-    it('refuses a larger collection, and a new one, with their heads', async () => {
+    it('refuses a larger collection, and a new one, with their roots', async () => {
       for (const { pages, head } of [
         collectionOf('k', ['w', 'x', 'y', 'z'].map(long)),
         collectionOf('k2', ['x']),

@@ -3,8 +3,8 @@ import { Turns } from '../../lib/write/turns/turns.ts';
 import { FakeClock } from '../support/fake-clock.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 
-describe('the queues of turns', () => {
-  it('take 4,096 callers, and a further one only after a turn has ended', async () => {
+describe('the queues of key reservations', () => {
+  it('take 4,096 callers, and a further one only after a key reservation has ended', async () => {
     const turns = new Turns({ clock: new FakeClock(), random: new SeededRandom(1) });
     const taken = await Promise.all(Array.from({ length: 4_096 }, (_, index) => turns.take([`key${index}`])));
     expect(taken).not.to.include(undefined);
@@ -13,7 +13,7 @@ describe('the queues of turns', () => {
     expect(await turns.take(['further'])).not.to.equal(undefined);
   });
 
-  describe('S6, a turn that is renewed', () => {
+  describe('a key reservation that is renewed', () => {
     let clock: FakeClock;
     let turns: Turns;
     let id: string;
@@ -31,7 +31,7 @@ describe('the queues of turns', () => {
       }
     }
 
-    it('turns others away, instead of letting them go ahead without a turn', async () => {
+    it('rejects other callers, instead of letting them go ahead without a reservation', async () => {
       const waiting = turns.take(['key']).catch((error: unknown) => error);
       await renewFor(2_000);
       expect(await waiting).to.have.property('code', 'overloaded');

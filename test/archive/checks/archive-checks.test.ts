@@ -8,7 +8,7 @@ import { MemoryDisk } from '../../support/memory-disk.ts';
 import { MemoryObjectStore } from '../../support/memory-object-store.ts';
 import { ArchivedCluster, type ArchiveSetup, statusOf } from '../upload/archived-cluster.ts';
 
-/** With this interval, each trial is repeated after 12 s. */
+/** With this interval, each probe is repeated after 12 s. */
 const BRISK = { intervalMs: 200 };
 
 describe("the archive's checks", () => {

@@ -91,7 +91,7 @@ async function measureOn(rig: Rig, machine: Machine, title: string): Promise<rea
     const stores = { peer, nearCache: await addressOf(nearCache), noNearCache: await addressOf(noNearCache) };
     return await measureShapes(rig, stores, title);
   } finally {
-    // A gateway gives its loans back when it stops, so the nodes and the network have to outlast it.
+    // A gateway gives its cache leases back when it stops, so the nodes and the network have to outlast it.
     await Promise.all([rig.stop({ process: nearCache }), rig.stop({ process: noNearCache })]);
     await rig.stopAll();
   }

@@ -101,7 +101,7 @@ describe('set of a Redis collection', () => {
     'a stream without its last id': `${headOf('stream')}[["1-0","a","b"]]}`,
     'a stream whose ids fall': STORED.stream.replace('10-0', '8-0'),
     'a stream beyond its last id': STORED.stream.replace('11-0', '9-5'),
-    'a head in another layout': JSON.stringify(JSON.parse(collectionOf('k', ['a']).head.value), null, 2),
+    'a root in another layout': JSON.stringify(JSON.parse(collectionOf('k', ['a']).head.value), null, 2),
   })) {
     it(`refuses ${fault}`, async () => {
       expect(await set(text).catch(String)).to.match(/no longer a valid \w+, so nothing was written/);
@@ -109,7 +109,7 @@ describe('set of a Redis collection', () => {
     });
   }
 
-  it('writes a head, and a text that only mentions a collection, as they are', async () => {
+  it('writes a root, and a text that only mentions a collection, as they are', async () => {
     const { head } = collectionOf('k', ['a']);
     for (const text of [head.value, `{ "copy": ${STORED.set} }`, headOf('string') + STORED.set]) {
       expect(await set(text)).to.equal(text);

@@ -58,7 +58,7 @@ describe('shiplog edit (slow)', () => {
     expect(await readdir(directory)).to.deep.equal([]);
   });
 
-  it('refuses the head of a large collection', async () => {
+  it('refuses the root of a large collection', async () => {
     table.set('big', collectionOf('big', ['a']).head.value);
     const { stderr } = await edit('big', 'echo text >"$1"');
     expect(stderr).to.include('"big" belongs to a large collection');

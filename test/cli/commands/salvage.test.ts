@@ -103,7 +103,7 @@ describe('shiplog salvage', () => {
       await writeSample(directory.path, { operations });
     });
 
-    it('writes the new pages, then the head, and deletes none', async () => {
+    it('writes the new pages, then the root, and deletes none', async () => {
       await salvage('apply', '--yes', '--json');
       expect(JSON.parse(context.said.stdout)).to.include({ keys: 1, applied: 1 });
       expect(live.rows.has(replaced!.key)).to.equal(true);
@@ -111,7 +111,7 @@ describe('shiplog salvage', () => {
       expect(live.writes.at(-1)).to.include('POST /set/big');
     });
 
-    it('names a head of which the cluster has lost a page, and writes nothing', async () => {
+    it('names a root of which the cluster has lost a page, and writes nothing', async () => {
       live.rows.delete(shared!.key);
       await salvage('apply', '--yes', '--json');
       expect(JSON.parse(context.said.stdout)).to.deep.include({ lackingPages: ['big'], movedTo: null });

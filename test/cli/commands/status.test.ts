@@ -396,7 +396,7 @@ describe('status', () => {
     expect(context.said.stderr).to.include('p has restarted').and.to.not.include('bin/promote');
   });
 
-  it('names a sick node and its sickness', async () => {
+  it('names an unhealthy node and its fault', async () => {
     const failover = { ...failoverStatus(), sickness: { kind: 'disk-full', reason: 'its disk is full' } };
     context = createTestContext({
       SHIPLOG_URL: await start(tableRoute({ name: 'p', status: { failover } })),

@@ -1,4 +1,4 @@
-/** Rule C5 of lib/evaluator/README.md. */
+/** An import and an export keep the consumer groups of a stream: see lib/evaluator/README.md. */
 import { expect } from 'chai';
 import { Redis } from 'ioredis';
 import { fieldsOf } from '../../../lib/cli/import/redis/redis-sequences.ts';
@@ -38,7 +38,7 @@ async function describeStream(client: Redis, key: string): Promise<unknown> {
   return { groups, counts, entries, expiresAtMs: await client.call('PEXPIRETIME', key) };
 }
 
-describe('C5: consumer groups in an import and an export', () => {
+describe('consumer groups in an import and an export', () => {
   let cluster: TestCluster;
   let node: NodeProcess;
   let valkey: RedisServer;

@@ -17,7 +17,7 @@ const replyOf = (...items: (string | number)[]): unknown[][] => [
   items.map((item) => (typeof item === 'string' ? Buffer.from(item) : item)),
 ];
 
-describe('C5: the consumer groups of a Redis that counts no entries', () => {
+describe('the consumer groups of a Redis that counts no entries', () => {
   it('are read without `entries-read` and `inactive`', async () => {
     const replies: Record<string, unknown> = {
       GROUPS: replyOf('name', 'g', 'consumers', 1, 'pending', 1, 'last-delivered-id', '2-0'),

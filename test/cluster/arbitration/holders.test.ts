@@ -5,7 +5,7 @@ import { executeSingle } from '../../support/execute.ts';
 import { ArbitratedCluster, obstaclesOf, reasonsOf, writing } from './arbitrated-cluster.ts';
 
 describe("the holders in the arbiter's record", () => {
-  it('have every write before it is acknowledged, and cost no swap at rest', async () => {
+  it('have every write before it is acknowledged, and cost no swap while idle', async () => {
     const { cluster, a, b, c } = await ArbitratedCluster.of(3);
     const swapCount = cluster.arbiter.history.length;
     for (let count = 0; count < 20; count += 1) {

@@ -54,7 +54,7 @@ describe('a primary that restarts', () => {
     await cluster.expectWritten(a, 'key', 1);
   });
 
-  it('goes on and archives without the arbiter, after a look at the archive', async () => {
+  it('goes on and archives without the arbiter, after checking the archive', async () => {
     const { cluster, a } = await ArbitratedCluster.of(2);
     a.kill();
     a.archive = {};

@@ -46,7 +46,7 @@ async function writeFor(cluster: ArbitratedCluster, durationMs: number): Promise
 const sicknessOf = (machine: Machine): string | undefined =>
   machine.node.report.status().failover!.sickness?.kind;
 
-describe('a sick primary', () => {
+describe('an unhealthy primary', () => {
   it('resigns if its disk is slow, and then does not slow its successor down', async () => {
     const { cluster, b, diskA } = await pairWithSickDisks();
     diskA.syncMs = 700;
@@ -102,7 +102,7 @@ describe('a sick primary', () => {
     await cluster.expectWritten(b, 'after');
   });
 
-  it('keeps its role if the replica is as sick, and says what ails it', async () => {
+  it('keeps its role if the replica is as unhealthy, and reports its fault', async () => {
     const { cluster, a, diskA, diskB } = await pairWithSickDisks();
     for (const disk of [diskA, diskB]) disk.syncMs = 700;
     await writeFor(cluster, 60_000);

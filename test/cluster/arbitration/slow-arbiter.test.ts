@@ -38,7 +38,7 @@ describe('a pair with a slow arbiter', () => {
     expect(await cluster.untilWritesAreBack(b)).to.be.below(3.5 * SLOW_MS);
   });
 
-  it('does not call the new primary sick while it drops the old one from the record', async () => {
+  it('does not call the new primary unhealthy while it drops the old one from the leader record', async () => {
     slowDown(1_000, 2_000);
     a.kill();
     await cluster.until(() => {

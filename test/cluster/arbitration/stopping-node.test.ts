@@ -73,7 +73,7 @@ describe('a node that has been told to stop', () => {
     expect(b.get('before')).to.equal('before');
   });
 
-  it('does not get the role back from a sick successor', async () => {
+  it('does not get the role back from an unhealthy successor', async () => {
     await handOver();
     isDiskOfBFull = true;
     for (let round = 0; round < 20; round += 1) {

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { ArbitratedCluster } from '../arbitration/arbitrated-cluster.ts';
 
-describe('a pair at rest', () => {
+describe('an idle pair', () => {
   it('has its timers fire at no more than 12 moments a second', async () => {
     const { cluster, a } = await ArbitratedCluster.of(2);
     const { clock } = cluster;

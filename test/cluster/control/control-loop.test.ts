@@ -21,7 +21,7 @@ describe('the control loop', () => {
     expect(failures).to.deep.equal(['a bug']);
   });
 
-  it('lets time pass before it repeats a duty, however short a rest that asks for', async () => {
+  it('lets time pass before it repeats a control task, however short a pause the task asks for', async () => {
     const clock = new FakeClock();
     await clock.advance(20_000);
     const polledMs: number[] = [];

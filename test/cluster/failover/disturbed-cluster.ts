@@ -27,7 +27,7 @@ export const NAMES: readonly Name[] = ['a', 'b', 'c'];
 export interface Crash {
   /**
    * `kill`: the page cache survives, and others notice. `power-cut`: what is unsynced is lost, and nobody is
-   * told. `stop`: it is asked to stop, while the next sync takes longer than it has patience with requests.
+   * told. `stop`: it is asked to stop, while the next sync takes longer than it waits for open requests.
    */
   readonly kind: 'kill' | 'power-cut' | 'stop';
   /** Did the call have its effect before? Of a stop it always has, afterwards. */

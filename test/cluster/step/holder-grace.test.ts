@@ -139,7 +139,7 @@ describe("the primary's own stall", () => {
     });
   }
 
-  it('costs no holder its place if it comes with the first write after a rest', async () => {
+  it('removes no holder if it comes with the first write after an idle period', async () => {
     const { cluster, a } = await ArbitratedCluster.of(2);
     const stall = await stallable(cluster, a);
     const { sequence } = cluster.record;

@@ -38,7 +38,7 @@ describe('an undo of a large collection', () => {
     };
   }
 
-  it('writes the missing pages before the head, deletes none, counts one key, and can be undone', async () => {
+  it('writes the missing pages before the root, deletes none, counts one key, and can be undone', async () => {
     const to = await start();
     await cluster.write(...changeOf(old, newer));
     const undo = await cluster.undo({ to });
@@ -67,7 +67,7 @@ describe('an undo of a large collection', () => {
     expectWhole(old);
   });
 
-  it('finds the pages that follow a head whose own position is the target', async () => {
+  it('finds the pages that follow a root whose own position is the target', async () => {
     cluster = await UndoPair.start({ archive: null });
     await withoutPageKeeper(() => cluster.write(old.head, ...old.pages));
     const to = at(cluster.primary.node.reads.read('k')!.position);
@@ -86,7 +86,7 @@ describe('an undo of a large collection', () => {
   });
 
   for (const moment of ['just before', 'in the same group as'] as const) {
-    it(`keeps a page whose delete comes ${moment} the commit of its head`, async () => {
+    it(`keeps a page whose delete comes ${moment} the commit of its root`, async () => {
       const to = await start();
       await cluster.write(del('k'));
       beforeCommit(() => {
@@ -98,7 +98,7 @@ describe('an undo of a large collection', () => {
     });
   }
 
-  it('does the other keys, and then names a head whose pages never existed', async () => {
+  it('does the other keys, and then names a root whose pages never existed', async () => {
     await start();
     await withoutPageKeeper(() => cluster.write(newer.head, put('k2', 'text')));
     const to = cluster.now;
@@ -114,7 +114,7 @@ describe('an undo of a large collection', () => {
     'lost an index page': del(old.pages[0]!.key),
     'an altered leaf': put(old.pages[2]!.key, 'altered'),
   })) {
-    it(`mends an unchanged head that has ${what}, as its dry run says`, async () => {
+    it(`mends an unchanged root that has ${what}, as its dry run says`, async () => {
       const to = await start();
       await withoutPageKeeper(() => cluster.write(damage));
       const { lsn } = cluster.primary.node.reads.visiblePosition();

@@ -1,4 +1,4 @@
-/** lib/write/queues/README.md has the rule Q13. */
+/** lib/write/queues/README.md says which writes a full disk still accepts. */
 import { expect } from 'chai';
 import { ShiplogError, isDiskFull } from '../../../lib/base/errors.ts';
 import { KIB } from '../../../lib/base/limits.ts';
@@ -8,7 +8,7 @@ import { type Machine, MemoryCluster } from '../../support/memory-cluster.ts';
 import { engineOf } from '../past/undo-pair.ts';
 import { documentOf, executeRedis } from './redis-request.ts';
 
-describe('Q13: a Redis command on a full disk', () => {
+describe('a Redis command on a full disk', () => {
   let cluster: MemoryCluster;
   let machine: Machine;
   let lastUse: ReserveUse | undefined;
@@ -76,7 +76,7 @@ describe('Q13: a Redis command on a full disk', () => {
     expect(await run('xadd jobs 3 f c')).to.equal('refused');
   });
 
-  it('is upkeep in a small sorted set that has pages', async () => {
+  it('is a bookkeeping write in a small sorted set that has pages', async () => {
     const members = Array.from({ length: 50 }, (_, index) => `1 ${String(index).padEnd(100, '-')}`);
     expect([await run(`zadd beats ${members.join(' ')}`), await run('zadd beats 2 new')]).to.deep.equal([
       'upkeep',
@@ -84,7 +84,7 @@ describe('Q13: a Redis command on a full disk', () => {
     ]);
   });
 
-  it('is no upkeep if it adds much', async () => {
+  it('is not a bookkeeping write if it adds much', async () => {
     expect(await run(`hset results a ${'x'.repeat(17 * KIB)}`)).to.equal('refused');
   });
 
@@ -93,7 +93,7 @@ describe('Q13: a Redis command on a full disk', () => {
     expect([await run('lpop wait'), await run('del wait')]).to.deep.equal(['refused', undefined]);
   });
 
-  it("W4: counts as a return if it is a worker's push or retry", async () => {
+  it("counts as a return if it is a worker's push or retry", async () => {
     role = 'worker';
     expect([await run('rpush wait f'), await run('zadd delayed 2 new')]).to.deep.equal(['return', 'return']);
   });
@@ -112,7 +112,7 @@ describe('Q13: a Redis command on a full disk', () => {
     expect([await run('rpush wait a'), await run('rpush wait g')]).to.deep.equal(['return', 'refused']);
   });
 
-  it('W4: may store only as many jobs as were taken, once the reserve runs low', async () => {
+  it('may store only as many jobs as were taken, once the reserve runs low', async () => {
     role = 'worker';
     hasRoom = (use) => use !== 'upkeep';
     await run('lpop wait 2');
@@ -123,7 +123,7 @@ describe('Q13: a Redis command on a full disk', () => {
     ]);
   });
 
-  it("W4: counts as a worker's after a take, if its gateway names no role", async () => {
+  it("counts as a worker's after a dequeue, if its gateway names no role", async () => {
     role = undefined;
     expect(await run('rpush wait f')).to.equal('refused');
     await run('lpop wait');

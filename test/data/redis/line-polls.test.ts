@@ -108,7 +108,7 @@ describe('a blocked command on the primary', () => {
       }
     }
 
-    it('takes nothing from a push that it can not share a round with', async () => {
+    it('takes nothing from a push that it can not share an evaluation batch with', async () => {
       await freeze([await block()]);
       await run('rpush jobs mail', new Grant({ name: 'sender' }));
       expect(await run('llen jobs')).to.equal(1);

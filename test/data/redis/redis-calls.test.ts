@@ -54,7 +54,7 @@ describe('Redis commands on the primary', () => {
     expect([results[0]!.ack, valueOf('k', replica)]).to.deep.equal([1, 'xxx']);
   });
 
-  describe('P1, the reply is in the record', () => {
+  describe('the reply is in the idempotency record', () => {
     it('answers a retry at the successor, without running it again', async () => {
       const request = newRequest();
       const { text } = await run(['append k x'], { request });
@@ -72,7 +72,7 @@ describe('Redis commands on the primary', () => {
       expect([second!.text, valueOf('k')]).to.deep.equal([first!.text, 'x']);
     });
 
-    it('runs no call whose settlement is still in the queue', async () => {
+    it('runs no call while the request that resolves it is still queued', async () => {
       const request = newRequest();
       const sending = send(['append k x'], { request });
       const settlement = { request: { ...request, fingerprint: '2'.repeat(16) } };
@@ -86,14 +86,14 @@ describe('Redis commands on the primary', () => {
     });
   });
 
-  it('P2: looks for the record before it declines', async () => {
+  it('looks for the idempotency record before it declines', async () => {
     const request = newRequest();
     const { text } = await run(['append k x'], { request });
     configure({ runsRedisCommands: false });
     expect(await run(['append k x'], { request })).to.include({ text });
   });
 
-  describe('P3, what the primary declines', () => {
+  describe('what the primary declines', () => {
     const TEXT = 'x'.repeat(10 * KIB);
     const DECLINED: Readonly<
       Record<string, readonly [reason: string, commands: readonly string[], terms?: CallTerms]>
@@ -151,21 +151,21 @@ describe('Redis commands on the primary', () => {
     });
   });
 
-  describe('P4, an answer that writes nothing', () => {
+  describe('an answer that writes nothing', () => {
     it('logs nothing', async () => {
       const lsnBefore = endLsn();
       expect(await run(['getdel k'])).to.include({ isRecorded: false });
       expect(endLsn()).to.equal(lsnBefore);
     });
 
-    it('gets a record on demand, so that a late attempt takes nothing', async () => {
+    it('gets an idempotency record on demand, so that a late attempt takes nothing', async () => {
       const request = newRequest();
       const { text } = await run(['getdel k'], { request, needsRecord: true });
       await run(['set k job']);
       expect([(await run(['getdel k'], { request })).text, valueOf('k')]).to.deep.equal([text, 'job']);
     });
 
-    it('gets a record on demand if it declines, too', async () => {
+    it('gets an idempotency record on demand if it declines, too', async () => {
       const request = newRequest();
       configure({ runsRedisCommands: false });
       expect(await run(['append k x'], { request, needsRecord: true })).to.include({ isRecorded: true });
@@ -182,7 +182,7 @@ describe('Redis commands on the primary', () => {
       expect(reading.text).to.contain('x');
     });
 
-    it('waits for no replica that is down, unless that has to stay in step', async () => {
+    it('waits for no replica that is down, unless that has to stay in sync', async () => {
       const pair = await MemoryCluster.pair();
       pair.primary.node.reconfigure({ ...LIVE, ackDefault: 1 });
       await pair.cluster.clock.until(executeRedis(pair.primary.node.writes, ['set k v']));
@@ -210,14 +210,14 @@ describe('Redis commands on the primary', () => {
     });
   });
 
-  it('P7: gives each token a view and a frame of its own', async () => {
+  it('gives each token a view and a frame of its own', async () => {
     const lsnBefore = endLsn();
     const calls = ['one', 'two'].map((name) => send(['append k x'], { grant: new Grant({ name }) }));
     await cluster.clock.until(Promise.all(calls));
     expect([endLsn() - lsnBefore, valueOf('k')]).to.deep.equal([4, 'xx']);
   });
 
-  it('P10: waits for a caller that holds the turn of its key', async () => {
+  it('waits for a caller that holds the reservation of its key', async () => {
     await run(['set k a']);
     const { position } = primary.node.reads.read('db/k')!;
     const inTurn = (lsn: number, id?: string) => {
@@ -236,7 +236,7 @@ describe('Redis commands on the primary', () => {
     expect(valueOf('k')).to.equal('bc');
   });
 
-  it('P11: gets through beside blind writes that never pause', async () => {
+  it('gets through beside blind writes that never pause', async () => {
     let [isDone, count] = [false, 0];
     const increment = async (): Promise<void> => {
       for (; !isDone; count += 1) {
@@ -256,7 +256,7 @@ describe('Redis commands on the primary', () => {
     expect([result.declined, valueOf('k')]).to.deep.equal([undefined, String(1_000 + count)]);
   });
 
-  describe('P12', () => {
+  describe('cache fills', () => {
     it('takes the creation of a hash for a fill, which the next call sees', async () => {
       configure({ bounds: boundsIn(['db/=1GiB,async']) });
       const durability = { mayFill: true } as const;
@@ -276,7 +276,7 @@ describe('Redis commands on the primary', () => {
     });
   });
 
-  describe('P15, a record', () => {
+  describe('an idempotency record', () => {
     const TEXT = 'x'.repeat(KIB);
     beforeEach(() => run([`hset session data ${TEXT}`, `set page ${TEXT}`, `rpush jobs ${TEXT} ${TEXT}`]));
 
@@ -314,7 +314,7 @@ describe('Redis commands on the primary', () => {
     });
   });
 
-  it('P14: is turned off and on by a reload', async () => {
+  it('is turned off and on by a reload', async () => {
     configure({ runsRedisCommands: false });
     expect(await run(['append k x'])).to.include({ declined: 'closed' });
     configure({});

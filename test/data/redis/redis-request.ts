@@ -18,7 +18,7 @@ export function newRequest(): RedisWrite['request'] {
   return { requestId: String(requestCount).padStart(32, 'a'), fingerprint: '1'.repeat(16) };
 }
 
-/** Each command is a line of words. All of them form one transaction. */
+/** Each command is a line of arguments. All of them form one transaction. */
 export function documentOf(commands: readonly string[]): RedisRequest {
   const transaction = {
     commands: commands.map((line) => line.split(' ')),

@@ -14,7 +14,7 @@ import { MemoryCluster } from '../../support/memory-cluster.ts';
 import { put } from '../past/undo-pair.ts';
 import { documentOf, executeRedis, newRequest } from './redis-request.ts';
 
-describe('a round of Redis commands', () => {
+describe('an evaluation batch of Redis commands', () => {
   it('commits nothing into other data than it has read', async () => {
     const current = { engine: {}, gate: { execute: () => expect.fail('the round was committed') } };
     const commits = new RoundCommits({
@@ -40,7 +40,7 @@ describe('a round of Redis commands', () => {
     expect(failure).to.have.property('code', 'not-primary');
   });
 
-  it('P10: waits for the turn of a key that its script has not declared (slow)', async () => {
+  it('waits for the reservation of a key that its script has not declared (slow)', async () => {
     const { cluster, primary } = await MemoryCluster.pair();
     const { clock } = cluster;
     const { writes, reads } = primary.node;

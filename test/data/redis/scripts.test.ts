@@ -45,7 +45,7 @@ describe("the primary's scripts", () => {
     expectBan(2_000);
   });
 
-  it('have a thread for the proven ones, however many are on trial (slow)', async () => {
+  it('have a thread for the proven ones, however many are on probation (slow)', async () => {
     const threads = new ScriptThreads(new RealClock());
     const trialsEnd = Promise.withResolvers<void>();
     let trialCount = 0;
@@ -61,7 +61,7 @@ describe("the primary's scripts", () => {
     await threads.stop();
   });
 
-  it('do not wait on trial behind a runaway (slow)', async () => {
+  it('do not wait on probation behind a runaway (slow)', async () => {
     const threads = new ScriptThreads(new RealClock());
     const [, behind] = await Promise.allSettled([
       threads.use(true, () => Promise.reject(new ScriptEnded('too slow'))),

@@ -6,7 +6,7 @@ import { pause } from '../../support/cluster.ts';
 import { type Machine, MemoryCluster } from '../../support/memory-cluster.ts';
 import { documentOf, executeRedis } from './redis-request.ts';
 
-describe("the runs of a round in the primary's threads", () => {
+describe("the runs of an evaluation batch in the primary's threads", () => {
   const sandbox = createSandbox();
   let cluster: MemoryCluster;
   let machine: Machine;

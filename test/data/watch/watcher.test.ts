@@ -129,7 +129,7 @@ describe('a watcher', () => {
     expect(await next(watch)).to.deep.equal([{ position: primary.node.reads.visiblePosition() }]);
   });
 
-  it('gets no change before all nodes in step show it', async () => {
+  it('gets no change before all nodes in sync show it', async () => {
     await begin({
       live: {
         readyLagMs: 5_000,

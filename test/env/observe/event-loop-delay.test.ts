@@ -4,7 +4,7 @@ import { EventLoopDelay } from '../../../lib/env/observe/event-loop-delay.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
 describe('EventLoopDelay', () => {
-  it('samples four times a second at rest, and ten times under load', async () => {
+  it('samples four times a second while idle, and ten times under load', async () => {
     const clock = new FakeClock();
     let busyShare = 0;
     const delay = new EventLoopDelay(clock, () => busyShare * clock.monotonicMs());

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { endOfRestMs, setRestTimer } from '../../../lib/env/time/ticks.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
-describe('a rest of periodic work', () => {
+describe('a pause in periodic work', () => {
   it('never ends late, and at most a fifth early', () => {
     for (const restMs of [250, 300, 1_000, 10_000]) {
       for (let fromMs = 0; fromMs < 500; fromMs += 7) {

@@ -24,7 +24,7 @@ describe('a chunked list', () => {
     fc.assert(property, { numRuns: 50, includeErrorInReport: true });
   });
 
-  it('keeps numbers in order if it finds their places by a test', () => {
+  it('keeps numbers in order if it finds their indexes with a predicate', () => {
     const numbers = Array.from({ length: 2_000 }, (_, index) => (index * 7_919) % 2_000);
     const below = (limit: number) => (each: number) => each < limit;
     const list = new ChunkedList<number>();

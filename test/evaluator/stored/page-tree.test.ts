@@ -28,7 +28,7 @@ describe('a collection in pages', () => {
     fc.constant(['zcard', 'k']),
   );
 
-  it('gives the replies of one value, and has exactly the pages that its head reaches', () => {
+  it('gives the replies of one value, and has exactly the pages that its root reaches', () => {
     const transactions = fc.array(fc.array(command, { minLength: 1, maxLength: 3 }), {
       maxLength: 15,
       size: 'max',

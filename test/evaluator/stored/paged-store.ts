@@ -62,7 +62,7 @@ export class PagedStore {
     }
   }
 
-  /** Returns the ids of all pages that the head reaches. */
+  /** Returns the ids of all pages that the root reaches. */
   reachedIds(value = this.value ?? ''): string[] {
     const ids = pageIndexIn(value)?.entries.map(([id]) => id) ?? [];
     return ids.flatMap((id) => [id, ...this.reachedIds(this.pages.get(id) ?? '')]);

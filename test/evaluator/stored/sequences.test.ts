@@ -62,7 +62,7 @@ describe('a list in pages', () => {
     fc.tuple(element, index).map(([one, rank]) => ['lpos', 'k', one, 'rank', rank, 'count', '3']),
   );
 
-  it('gives the replies of one value, also with many equal elements (Q1) (slow)', () => {
+  it('gives the replies of one value, also with many equal elements (slow)', () => {
     expectLikeOneValue(command, ['llen', 'k'], ['lrange', 'k', '0', '-1']);
   });
 
@@ -78,7 +78,7 @@ describe('a list in pages', () => {
     expect(taken).to.deep.equal(jobs(300).map((job) => job.slice(0, 30)));
   });
 
-  it('reads and writes only an end for work at that end (Q2)', () => {
+  it('reads and writes only an end for work at that end', () => {
     const store = new PagedStore(LEAF_BYTES);
     store.run(['rpush', 'k', ...jobs(30_000)]);
     const atEnds = ['lpop k', 'rpop k', 'rpoplpush k k', 'lindex k -1', 'lrange k 0 9', 'llen k'];
@@ -120,13 +120,13 @@ describe('a stream in pages', () => {
     expectLikeOneValue(command, ['xlen', 'k'], ['xrange', 'k', '-', '+']);
   });
 
-  it('keeps its last id when it is empty (Q1)', () => {
+  it('keeps its last id when it is empty', () => {
     const store = new PagedStore(LEAF_BYTES);
     store.run(['xadd', 'k', '7-7', 'f', 'v'], ['xtrim', 'k', 'maxlen', '0']);
     expect(store.run(['xlen', 'k'], ['xadd', 'k', '*', 'f', 'v'])).to.deep.equal([0, '7-8']);
   });
 
-  it('reads only an end for the newest entries, and for a trim (Q2)', () => {
+  it('reads only an end for the newest entries, and for a trim', () => {
     const store = new PagedStore(LEAF_BYTES);
     store.run(...jobs(5_000).map((job) => ['xadd', 'k', '*', 'job', job]));
     const commands = ['xread streams k 0-4990', 'xrevrange k + - count 1', 'xrange k - + count 1'];
@@ -136,7 +136,7 @@ describe('a stream in pages', () => {
 });
 
 describe('the ends of a sorted set', () => {
-  it('are read without the other pages (Q2)', () => {
+  it('are read without the other pages', () => {
     const store = new PagedStore(LEAF_BYTES);
     store.run(['zadd', 'k', ...jobs(10_000).flatMap((job, index) => [String(index), job])]);
     const reads = [

@@ -58,7 +58,7 @@ describeOnBothPaths('large collections in the gateway', (path) => {
     expect(await other.wire.call('sismember', 'k', 'member7')).to.equal(':0');
   });
 
-  it('deletes the pages that a write replaces, and gives only the head a deadline', async () => {
+  it('deletes the pages that a write replaces, and gives only the root a deadline', async () => {
     const leaf = await leafWith('member7');
     await rig.wire.pipeline([
       ['srem', 'k', 'member7'],
@@ -70,7 +70,7 @@ describeOnBothPaths('large collections in the gateway', (path) => {
     expect(expiring).to.deep.equal([`${rig.prefix}0/k`]);
   });
 
-  it('starts over if a page is replaced between the reads of the head and of the page', async () => {
+  it('starts over if a page is replaced between the reads of the root and of the page', async () => {
     other.link.holds = PAGE_READS;
     const members = membersOf('k');
     await other.link.untilHolding();
@@ -93,7 +93,7 @@ describeOnBothPaths('large collections in the gateway', (path) => {
     });
   }
 
-  it('takes pages from a node that is not in step, but does not believe that one is missing', async () => {
+  it('takes pages from a node that is not in sync, but does not believe that one is missing', async () => {
     const rows = await storedRows();
     const answerAs = (isLacking: boolean, request: string) => {
       const { keys } = JSON.parse(request.slice(request.indexOf('{'))) as { keys: string[] };
@@ -212,7 +212,7 @@ describeOnBothPaths('large collections in the gateway', (path) => {
     expect(await other.wire.call('sismember', 'large', long[0]!)).to.equal(':1');
   });
 
-  it('asks for a turn if a page is replaced while an optimistic run reads it', async () => {
+  it('asks for a key reservation if a page is replaced while an optimistic run reads it', async () => {
     await using slow = await GatewayRig.start(node, {
       path: 'optimistic',
       leafBytes: LEAF_BYTES,

@@ -122,7 +122,7 @@ export interface ScriptOptions {
   readonly condition?: string;
 }
 
-/** Returns a script that runs the calls, and lists their replies. Their words are its arguments. */
+/** Returns a script that runs the calls, and lists their replies. The script gets the calls in ARGV. */
 export function scriptOf(inner: readonly Call[], { caller, keys, condition }: ScriptOptions): Call {
   let wordCount = 0;
   const expressions = inner.map(({ words }) => {

@@ -10,7 +10,9 @@ interface Report {
   readonly hasDifference: boolean;
 }
 
-/** A gateway offers a key with its next poll, which leaves within 200 ms. It may never get the loan. */
+/**
+ * A gateway offers a key with its next poll, which leaves within 200 ms. It may never get the cache lease.
+ */
 const READS_FOR_COPY_MAX = 12;
 const READ_INTERVAL_MS = 25;
 const NUDGE_INTERVAL_MS = 2_000;

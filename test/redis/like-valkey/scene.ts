@@ -40,7 +40,7 @@ export class Scene {
     const random = new SeededRandom(seed);
     const kindOfA = firstKind ?? random.pick(kinds);
     const hasOneKind = random.chance(0.4);
-    // The seed is a part of each name, because a near cache stops borrowing a key that has often been written.
+    // The seed is a part of each name, because a near cache stops leasing a key that has often been written.
     const nameOf = (letter: string): string => {
       if (random.chance(0.85)) return `${letter}:${seed}`;
       return letter === 'a' && random.chance(0.4) ? '' : `${random.pick(ODD_NAMES)}${letter}:${seed}`;

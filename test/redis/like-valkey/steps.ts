@@ -172,7 +172,10 @@ function scriptThatRelays(visit: Visit): Exchange[] {
   return atOnce(visit, [call]);
 }
 
-/** A gateway borrows a key that it reads often. After any gateway's next command, it must not answer from a stale copy. */
+/**
+ * A gateway leases a key that it reads often. After any gateway's next command, it must not answer from a
+ * stale copy.
+ */
 function repeatedRead(visit: Visit): Exchange[] {
   const { scene, repertoire, gateway, subject } = visit;
   const { random } = scene;

@@ -43,7 +43,8 @@ export class TwinServers implements AsyncDisposable {
   static async start({ nodeFlags, gatewayFlags, refusedGateway, figures }: Variant): Promise<TwinServers> {
     await using resources = new AsyncDisposableStack();
     const cluster = resources.adopt(await TestCluster.create(), (created) => created.dispose());
-    // A pair lends keys only if it has an arbiter. A busy machine must cause no failover, which may lose fills.
+    // A pair grants cache leases only if it has an arbiter. A busy machine must cause no failover, which may
+    // lose fills.
     const failover = { arbiter: `file://${cluster.directory}/arbiter`, 'failover-after-ms': '60s' };
     const [primary, replica] = await cluster.startPair({ ...failover, ...nodeFlags });
     const valkey = resources.use(await spawnValkey(cluster.directory));
@@ -79,7 +80,7 @@ export class TwinServers implements AsyncDisposable {
     return { own: new Wire(own.socket.remotePort!), valkey: new Wire(valkey.socket.remotePort!) };
   }
 
-  /** Returns the number of places in the primary's lines. */
+  /** Returns the number of registered waiters in the primary's wait queues. */
   async placeCount(): Promise<number> {
     return Number(/^shiplog_redis_places\S* (\d+)/m.exec(await this.#metrics())?.[1] ?? 0);
   }
@@ -96,7 +97,7 @@ export class TwinServers implements AsyncDisposable {
     );
   }
 
-  /** Counts those keys that the primary stores as the head of a tree. It skips keys with odd names. */
+  /** Counts those keys that the primary stores as the root of a tree. It skips keys with odd names. */
   async countPagedCollections(keys: readonly Key[]): Promise<void> {
     for (const { name } of keys.filter((key) => /^\w:\d+$/.test(key.name))) {
       if (isHead((await this.#primary.get(`redis/0/${name}`)) ?? '')) this.#pagedCollections += 1;

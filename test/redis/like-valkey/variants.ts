@@ -92,7 +92,10 @@ export const VARIANTS: readonly Variant[] = [
   },
 ];
 
-/** Only the primary's lines keep the order of blocked clients, so these variants have no optimistic runs. */
+/**
+ * Only the primary's wait queues keep the order of blocked clients, so these variants have no optimistic
+ * runs.
+ */
 export const BLOCKED_VARIANTS: readonly Variant[] = [
   { title: 'with the default settings', figures: [], absentFigures: [], roundCount: 10 },
   {

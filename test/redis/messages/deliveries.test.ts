@@ -4,8 +4,8 @@ import { Deliveries } from '../../../lib/redis/messages/deliveries.ts';
 import { Subscriber } from '../../../lib/redis/messages/subscriber.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
-describe('Q8: a burst of messages for subscribers that do not read', () => {
-  it('stays near the limit of memory, although it arrives in one turn', () => {
+describe('a burst of messages for subscribers that do not read', () => {
+  it('stays near the limit of memory, although it arrives in one turn of the event loop', () => {
     const bytesMax = 16 * MIB;
     const subscribers = new Set<Subscriber>();
     let heldBytes = 0;

@@ -1,6 +1,6 @@
 import { Wire } from '../wire.ts';
 
-/** A connection whose messages a test reads as lines of words. */
+/** A connection whose messages a test reads as lines of arguments. */
 export class Listener extends Wire {
   static async on(port: number, ...command: readonly string[]): Promise<Listener> {
     const listener = new Listener(port);

@@ -1,4 +1,4 @@
-/** Rule Q7: a message passes through the log with its transaction. */
+/** A message passes through the log with its transaction. */
 import { expect } from 'chai';
 import { type NodeProcess, TestCluster, eventually } from '../../support/cluster.ts';
 import { GatewayRig, WRITES } from '../gateway-rig.ts';
@@ -7,7 +7,7 @@ import { Listener } from './listener.ts';
 
 const PUBLISH = "return redis.call('publish', ARGV[1] .. 's', ARGV[2])";
 
-describe('Q7: messages', () => {
+describe('messages', () => {
   let cluster: TestCluster;
   let node: NodeProcess;
 

@@ -1,4 +1,4 @@
-/** Rule Q8: a subscriber gets each message once and in order, or loses its connection. */
+/** A subscriber gets each message once and in order, or loses its connection. */
 import { expect } from 'chai';
 import { MIB } from '../../../lib/base/limits.ts';
 import { type NodeProcess, TestCluster, eventually } from '../../support/cluster.ts';
@@ -8,7 +8,7 @@ import { Listener } from './listener.ts';
 
 const WATCHES = /^GET \/watch/;
 
-describe('Q8: a subscriber', () => {
+describe('a subscriber', () => {
   let cluster: TestCluster;
   let node: NodeProcess;
   let near: GatewayRig;

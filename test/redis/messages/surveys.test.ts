@@ -1,4 +1,4 @@
-/** Rule Q9: PUBSUB and CLIENT LIST cover all live gateways. */
+/** PUBSUB and CLIENT LIST cover all live gateways. */
 import { expect } from 'chai';
 import { connect } from '../../../lib/client/index.ts';
 import { type NodeProcess, TestCluster, eventually } from '../../support/cluster.ts';
@@ -9,7 +9,7 @@ import { Listener } from './listener.ts';
 const ANSWERS = /"kind\\":\\"answer/;
 const QUESTIONS = /"kind\\":\\"question/;
 
-describe('Q9: questions to all gateways', () => {
+describe('questions to all gateways', () => {
   let cluster: TestCluster;
   let node: NodeProcess;
   let near: GatewayRig;

@@ -50,7 +50,7 @@ export const DRILL_NEEDS: Readonly<Partial<Record<DrillName, DrillNeeds>>> = {
 };
 
 const WRITE_MS = 250;
-/** After a sick primary has handed over, no other does for this long. */
+/** After an unhealthy primary has handed over, no other does for this long. */
 const HANDOVER_REST_MS = 185_000;
 
 export class Drills {

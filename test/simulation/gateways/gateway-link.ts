@@ -23,7 +23,7 @@ import type { World } from '../world.ts';
 type Entry = ReadValue<Uint8Array> | undefined;
 
 const TIMEOUT_MS = 2_000;
-/** The share of the turns that a gateway never uses, as if it had died with them. */
+/** The share of the key reservations that a gateway never uses, as if it had died with them. */
 const LOST_TURNS = 0.03;
 
 export class GatewayLink {

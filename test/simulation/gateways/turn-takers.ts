@@ -1,6 +1,7 @@
 /**
- * Gateways that count on two shared keys, through the product's `TransactionQueue` with its turns and its way to the primary. No
- * reply may be behind one that was given before its command began, and no two increments may give the same count.
+ * Gateways that count on two shared keys, through the product's `TransactionQueue` with its key reservations
+ * and its way to the primary. No reply may be behind one that was given before its command began, and no two
+ * increments may give the same count.
  */
 import type { SeededRandom } from '../../support/seeded-random.ts';
 import type { World } from '../world.ts';
@@ -11,7 +12,7 @@ type Command = readonly [string, string, ...string[]];
 
 const SHARED_PREFIX = 'shared/';
 const THINK_MS_MAX = 1_500;
-/** A batch that was given up may still wait for its turn this long, and then land. */
+/** A batch that was given up may still wait for its key reservation this long, and then land. */
 const LANDING_MS = 2_000;
 
 /** The other judges tell writes apart by their values, so all counts lie above the ids of their records. */

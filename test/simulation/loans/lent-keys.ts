@@ -1,6 +1,7 @@
 /**
- * The keys that simulated gateways borrow, and the judge of their copies. Each write stores a higher number. A copy
- * has to show all that was acknowledged or read in step before that instant, and what the latest primary shows.
+ * The keys that simulated gateways lease, and the judge of their copies. Each write stores a higher number. A
+ * copy has to show all that was acknowledged or read in step before that instant, and what the latest primary
+ * shows.
  */
 import type { Row } from '../../../lib/redis/near-cache/copies.ts';
 import type { World } from '../world.ts';

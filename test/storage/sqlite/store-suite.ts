@@ -55,7 +55,7 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
       expect(await store.countRows()).to.equal(0);
     });
 
-    it('Q10: offers no list or stream without a deadline for eviction', async () => {
+    it('offers no list or stream without a deadline for eviction', async () => {
       const puts = (['list', 'set', 'stream'] as const).map((type) => put(type, `${headOf(type)}[\n"a"\n]}`));
       await store.apply([log.beginEpoch(1), log.write(...puts)]);
       const terms = { nowMs: 0, evictsAll: true, sparedTtlMs: 0, victimsThroughLsn: 9 };

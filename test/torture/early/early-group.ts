@@ -53,7 +53,7 @@ export function logEndOf(seat: Seat): number {
   return frames.at(-1)?.lastLsn ?? Number.parseInt(name, 10) - 1;
 }
 
-/** Judges a group that the primary never synced. The writes must have been settled by their fates. */
+/** Judges a group that the primary never synced. The writes must have been resolved by their fates. */
 export function checkEarlyGroup(
   { operations, shown, mayBeRemoved = false }: Omit<EarlyGroup, 'afterLsn'>,
   writes: readonly Pick<MutationRecord, 'key' | 'value' | 'position' | 'outcome' | 'seen'>[],

@@ -46,7 +46,10 @@ export interface SiteGateways {
   readonly previous: LocalGateway;
   /** Runs the release before the last. */
   readonly oldest: LocalGateway;
-  /** Runs the release whose blocked commands keep no place at the primary. Only `TORTURE_OLD_QUEUES` starts it. */
+  /**
+   * Runs the release whose blocked commands register no waiter on the primary. Only `TORTURE_OLD_QUEUES`
+   * starts it.
+   */
   readonly withoutLine: LocalGateway | undefined;
   /** Starts a further gateway, which treats every script as a large one. Its user may kill it. */
   readonly startForLargeScripts: () => Promise<LocalGateway>;

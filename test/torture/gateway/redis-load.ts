@@ -1,4 +1,7 @@
-/** The clients of one round: on each gateway, patient writers, writers that hang up, and a crowd. */
+/**
+ * The clients of one round: on each gateway, writers that wait for each reply, writers that hang up, and a
+ * crowd.
+ */
 import type { SeededRandom } from '../../support/seeded-random.ts';
 import type { Finding } from '../checks/history-check.ts';
 import { within } from '../rig/within.ts';

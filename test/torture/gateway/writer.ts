@@ -14,7 +14,10 @@ import type { Answer } from './recovery-check.ts';
 
 /** The writers must leave two cores enough room to answer the crowds in time. */
 const PAUSE_MS_MAX = 600;
-/** A writer that has hung up calls again at once. On a slow machine it sometimes rests, so that these calls shrink like the others. */
+/**
+ * A writer that has hung up calls again at once. On a slow machine it sometimes pauses, so that these calls
+ * shrink like the others.
+ */
 const REST_SHARE_PER_SLOWNESS = 1 / 8;
 const COUNTER_SHARE = 0.3;
 const DELETION_SHARE = 0.2;
@@ -83,7 +86,10 @@ export class Writer {
     return { key: `${this.#prefix}:${owner}:${type.name}`, member: id + MEMBER_PADDING };
   }
 
-  /** A call that got a reply is the last on its counters, so a patient client's count is at most 1. */
+  /**
+   * A call that got a reply is the last on its counters, so a client that waits for each reply counts at most
+   * to 1.
+   */
   async #increment(turn: Turn, commandFor: (place: Place) => Command, signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
       if ((await this.#call(turn, commandFor)) !== 'abandoned') return;

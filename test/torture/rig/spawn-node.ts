@@ -7,7 +7,7 @@ import { LAUNCHER, PROGRAM_DIRECTORY } from '../../support/program.ts';
 import { RIG_TOKEN } from './token.ts';
 import type { Workbench } from './workbench.ts';
 
-/** What `bin/shiplog` executes, without its shell and its look at the version of Node. */
+/** What `bin/shiplog` executes, without its shell and its check of the version of Node. */
 export const SHIPLOG: readonly [program: string, ...args: string[]] = [
   process.execPath,
   ...launcherFlags(),

@@ -6,7 +6,7 @@ import { QuotaKeeper } from '../../../lib/write/jobs/quota-keeper.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
 describe('a quota that is used up', () => {
-  it('admits 128 MiB of pages ahead of their heads in 20 s, and no more', () => {
+  it('admits 128 MiB of pages ahead of their roots in 20 s, and no more', () => {
     const clock = new FakeClock();
     const keeper = new QuotaKeeper({
       meters: { choose: () => {}, sizeOf: () => ({ bytes: 100, isCounting: false }) },
@@ -32,7 +32,7 @@ describe('a quota that is used up', () => {
     ['take', 10, 74],
     ['upkeep', 10, 74],
   ] as const) {
-    it(`Q11: of ${quotaMib} MiB lets a worker's ${write} add data up to ${ceilingMib} MiB`, () => {
+    it(`of ${quotaMib} MiB lets a worker's ${write} add data up to ${ceilingMib} MiB`, () => {
       let bytes = ceilingMib * MIB - 1;
       const keeper = new QuotaKeeper({
         meters: { choose: () => {}, sizeOf: () => ({ bytes, isCounting: false }) },
@@ -58,7 +58,7 @@ describe('a quota that is used up', () => {
     const beat = (): void => add('upkeep', 1);
     const reload = (): void => keeper.apply([{ name: 'team', prefixes: ['a/'], quotaBytes: 10 * MIB }]);
 
-    /** A take follows each result, so the allowance of one period never runs out. */
+    /** A dequeue follows each result, so the allowance of one period never runs out. */
     function storeResults(totalBytes: number): void {
       for (let storedBytes = 0; storedBytes < totalBytes; storedBytes += 16 * KIB) {
         add('upkeep', 16 * KIB);
@@ -76,14 +76,14 @@ describe('a quota that is used up', () => {
       reload();
     });
 
-    it('Q11: admits 4 MiB of upkeep in sum, and leaves the rest to takes, also after a reload', () => {
+    it('admits 4 MiB of bookkeeping writes in sum, and leaves the rest to dequeues, also after a reload', () => {
       storeResults(4 * MIB);
       reload();
       expect(beat).to.throw().with.property('code', 'quota-exceeded');
       expect(() => add('take', MIB)).not.to.throw();
     });
 
-    it('Q11: does not count the upkeep that came earlier', () => {
+    it('does not count the bookkeeping writes that came earlier', () => {
       bytes = HALF_USED_BYTES - 1;
       storeResults(8 * MIB);
       bytes = HALF_USED_BYTES;
@@ -91,7 +91,7 @@ describe('a quota that is used up', () => {
     });
 
     for (const lowMib of [41, 1]) {
-      it(`Q11: admits upkeep again if the keys took only ${lowMib} MiB in between`, () => {
+      it(`admits bookkeeping writes again if the keys took only ${lowMib} MiB in between`, () => {
         storeResults(4 * MIB);
         bytes = lowMib * MIB;
         add('take', 1);

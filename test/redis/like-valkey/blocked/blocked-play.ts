@@ -1,6 +1,6 @@
 /**
  * Plays a round on both sides. After each step, Valkey says which clients are still blocked. The next step waits until
- * the others have their replies, and the primary has a place for each that is left.
+ * the others have their replies, and the primary has a registered waiter for each that is left.
  */
 import { pause } from '../../../support/cluster.ts';
 import { encodeCommand } from '../../wire.ts';
@@ -129,7 +129,7 @@ export class BlockedPlay {
     );
   }
 
-  /** The XREADs of one gateway share a place if they have the same arguments. */
+  /** The XREADs of one gateway share a registration if they have the same arguments. */
   #expectedCounts(): string {
     const waiters = this.#waiters;
     const places = waiters.map(({ name, gateway, words }) =>

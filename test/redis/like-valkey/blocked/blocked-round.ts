@@ -24,11 +24,11 @@ type KeyType = keyof typeof KEYS;
 export const ALL_KEYS: Words = Object.values(KEYS).flat();
 
 const STEP_COUNT = 30;
-/** A gateway keeps no place for its 17th waiter with the same command. */
+/** A gateway does not register its 17th waiter with the same command. */
 const BLOCKS_MAX = 16;
 const WRONG_TYPE_SHARE = 0.05;
 const ENDS = ['left', 'right'];
-/** Runs the commands in ARGV, each of which comes behind the number of its words. */
+/** Runs the commands in ARGV, each of which comes behind the number of its arguments. */
 const SCRIPT = `local at = 1
 while at <= #ARGV do
   redis.pcall(unpack(ARGV, at + 1, at + ARGV[at]))
@@ -73,7 +73,8 @@ class StepGenerator {
 
   #block(gateway: number): BlockStep {
     const random = this.#random;
-    // Each `$` may stand for another id, so the test could not tell whether two such commands share a place.
+    // Each `$` may stand for another id, so the test could not tell whether two such commands share a
+    // registration.
     const repeatable = this.#blocks.filter(({ words }) => !words.includes('$'));
     if (repeatable.length > 0 && random.chance(0.3)) {
       const earlier = random.pick(repeatable);

@@ -1,7 +1,7 @@
 /** The parts of which random commands are made. */
 import type { Key, Scene } from '../scene.ts';
 
-/** A part is a fixed word, or draws words for a command on the key `subject`. */
+/** A part is a fixed argument, or draws arguments for a command on the key `subject`. */
 export type Part = string | ((scene: Scene, subject: Key) => readonly string[]);
 
 /** Gives the arguments of each command, by its name. */

@@ -91,7 +91,8 @@ export class Scene {
   async silenceClients(): Promise<() => void> {
     const { world } = this;
     const end = allOf(...world.machines.map((machine) => cutLinks(world, machine, world.clientUrls)));
-    // The borrowers' key would expire during the drill, and its deletion is a write. After this wait, locks are gone too.
+    // The caching gateways' key would expire during the drill, and its deletion is a write. After this wait,
+    // locks are gone too.
     await world.sleep(RECOVERY_MS + (world.plan.borrowers ? LOCK_TTL_MS : 0));
     return end;
   }

@@ -144,7 +144,7 @@ async function outlast(scene: Scene, ...cures: readonly (() => void)[]): Promise
   return scene.anyPrimary();
 }
 
-/** Writes to the current primary until the returned function is called. An idle node notices no sickness. */
+/** Writes to the current primary until the returned function is called. An idle node notices no fault. */
 function keepWriting(scene: Scene): () => void {
   const { world, arbiter } = scene;
   const write = (): void => {

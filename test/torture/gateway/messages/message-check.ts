@@ -1,4 +1,7 @@
-/** Judges what subscribers have received, by rules Q7 and Q8 of the gateway. These functions are pure. */
+/**
+ * Judges whether subscribers have received each committed message once and in order. These functions are
+ * pure.
+ */
 import type { Finding } from '../../checks/history-check.ts';
 
 const MESSAGES_SHOWN_MAX = 10;

@@ -19,7 +19,7 @@ export interface Premises {
   readonly workbench: Workbench;
   readonly archiveUrl: string;
   readonly adminTokenFile: string;
-  /** A fault has the turn while it lasts, so that it strikes the node that is the primary. */
+  /** A fault holds the lock while it lasts, so that it strikes the node that is the primary. */
   readonly turns: Turns;
   /** A power cut unmounts a disk for a moment, so it takes turns with the commands that read a data directory. */
   readonly diskTurns: Turns;

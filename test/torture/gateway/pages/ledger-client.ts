@@ -12,7 +12,7 @@ import type { Tally } from '../site/tally.ts';
 
 /** A failure of the cluster has a code, such as `outcome-unknown`. A fault excuses no other error. */
 export const CLUSTER_FAILURE = /^ERR (?!internal|damages-collection|quota-exceeded)[a-z-]+: /;
-/** The count comes from the head, and the members come from the leaves. */
+/** The count comes from the root, and the members come from the leaves. */
 const COUNT_SCRIPT = `return {redis.call(ARGV[1], KEYS[1]), #redis.call(ARGV[2], KEYS[1], unpack(ARGV, 3))}`;
 
 /** A call that has failed resolves with false or undefined. */

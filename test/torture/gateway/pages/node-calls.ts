@@ -39,7 +39,7 @@ export async function deleteRange(url: string, prefix: string): Promise<boolean>
   return line?.type === 'done';
 }
 
-/** Returns heads, pages and all other rows. The rows of one collection are of one position. */
+/** Returns roots, pages and all other rows. The rows of one collection are of one position. */
 export async function storedRows(
   url: string,
   prefix: string,
@@ -51,7 +51,7 @@ export async function storedRows(
     const listing = await list(url, { ...query, from });
     if (listing === undefined) return undefined;
     if (listing.next === undefined) return rows.concat(listing.keys);
-    // The last collection may be cut off, so the next listing begins with its head.
+    // The last collection may be cut off, so the next listing begins with its root.
     const lastHead = headKeyOf(listing.next);
     if (lastHead === from) throw new Error(`the pages of ${from} do not fit into one listing`);
     rows = rows.concat(listing.keys.filter(({ key }) => headKeyOf(key) !== lastHead));

@@ -18,17 +18,17 @@ describe('the census of pages', () => {
     });
   });
 
-  it('follows the head of a list', () => {
+  it('follows the root of a list', () => {
     const list = { ...HEAD, value: HEAD.value.replace(/\/(hash|set|zset)"/, '/list"') };
     expect(list.value).to.include('/list"');
     expect(censusOf([list, INDEX, LEAF])).to.deep.include({ pagedCount: 1, orphans: [] });
   });
 
-  it('finds a head that lacks a leaf', () => {
+  it('finds a root that lacks a leaf', () => {
     expect(censusOf([HEAD, INDEX])).to.deep.include({ damagedHeads: ['k'], orphans: [] });
   });
 
-  it('finds pages that no head reaches', () => {
+  it('finds pages that no root reaches', () => {
     expect(censusOf([INDEX, LEAF]).orphans).to.deep.equal([INDEX.key, LEAF.key]);
   });
 });

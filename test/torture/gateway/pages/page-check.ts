@@ -1,4 +1,4 @@
-/** Compares the pages that a node stores with those that its heads reach. */
+/** Compares the pages that a node stores with those that its roots reach. */
 import { markedTypeOf } from '../../../../lib/protocol/collection-mark.ts';
 import { hasIndex, pagesOf } from '../../../../lib/protocol/page-walk.ts';
 import { isPageKey, splitPageKey } from '../../../../lib/protocol/pages.ts';
@@ -9,9 +9,9 @@ export interface PageCensus {
   /** So many of the collections have pages. */
   readonly pagedCount: number;
   readonly pageCount: number;
-  /** The keys of the heads that reach a missing page. */
+  /** The keys of the roots that reach a missing page. */
   readonly damagedHeads: readonly string[];
-  /** The pages of a damaged head do not count as orphans. */
+  /** The pages of a damaged root do not count as orphans. */
   readonly orphans: readonly string[];
 }
 

@@ -39,7 +39,7 @@ const DELIVERY_POLL_INTERVAL_MS = 200;
 const PROBE_PAUSE_MS_MAX = 400;
 /** This bound and the next grow on a slow machine. */
 const PROBE_GAP_MS_MAX = 1_000;
-/** The place of a gateway that has fallen silent lasts for 2 s. */
+/** The waiters of a gateway that has fallen silent stay registered for 2 s. */
 const SLEEP_MS_MAX = 3_000;
 
 interface Queue {

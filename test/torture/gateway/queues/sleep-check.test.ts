@@ -12,7 +12,9 @@ interface Story {
   readonly calm?: readonly Span[];
 }
 
-/** The job is acknowledged at 10. A number as its fate is the time of its take. A worker may sleep for 30. */
+/**
+ * The job is acknowledged at 10. A number as its fate is the time of its dequeue. A worker may sleep for 30.
+ */
 function verdictOf(story: Story): string[] {
   const { outcome = 'acknowledged', fate = 100, wait = span(0, 100), calm = [span(0, 200)] } = story;
   const take = { job: 'a1', gateway: 'two', sentMs: 0, isAfterLeaving: false };

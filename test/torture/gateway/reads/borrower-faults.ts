@@ -1,4 +1,4 @@
-/** The faults that keep a gateway from hearing recalls, while its clients go on reading. */
+/** The faults that keep a gateway from receiving invalidations, while its clients go on reading. */
 import { addressOf } from '../../faults/primary-faults.ts';
 import type { ArbitratedCluster } from '../../rig/arbitrated-cluster.ts';
 import { within } from '../../rig/within.ts';

@@ -15,7 +15,7 @@ import { ReadJudge } from './read-judge.ts';
 import type { Command, Subject, Value, Way } from './subjects.ts';
 
 const READ_INTERVAL_MS = 60;
-/** The shortest pause lets each gateway read the key three times, and borrow it. */
+/** The shortest pause lets each gateway read the key three times, and lease it. */
 const WRITE_PAUSE_MS_MIN = 250;
 const WRITE_PAUSE_MS_MAX = 750;
 

@@ -1,6 +1,6 @@
 /**
  * Runs the site's features and its operator beside the writers, through all rounds and faults. In the end, each node
- * must store exactly the pages that its heads reach.
+ * must store exactly the pages that its roots reach.
  */
 import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
