@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { MemoryCluster } from '../../support/memory-cluster.ts';
-import { promote, promotionEvents, threeNodes, untilEqual, untilMembers } from './three-nodes.ts';
+import { promote, promotionEvents, threeNodesWithData, untilEqual, untilMembers } from './three-nodes.ts';
 
 describe('a replica that lost its data, and came back', () => {
   it('takes over from the only other node without asking its own former id', async () => {
@@ -32,9 +32,7 @@ describe('a replica that lost its data, and came back', () => {
   });
 
   it('is named by its former id if another replica is promoted before it has caught up', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData();
     await cluster.clock.advance(3_000);
     await b.stop();
     a.crash();

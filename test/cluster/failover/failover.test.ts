@@ -3,16 +3,22 @@ import { checkOf } from '../../node/checks/verdicts.ts';
 import type { SalvageHeader } from '../../../lib/cluster/salvage/salvage-file.ts';
 import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
 import type { Machine } from '../../support/memory-cluster.ts';
-import { FaultyFile, end, promote, threeNodes, untilEqual } from './three-nodes.ts';
+import {
+  FaultyFile,
+  end,
+  promote,
+  threeNodes,
+  threeNodesWithData,
+  untilEqual,
+  withIsolatedPrimary,
+} from './three-nodes.ts';
 import { executeSingle } from '../../support/execute.ts';
 
 describe('a change of the primary', () => {
   for (const name of ['node.json', 'members.json', 'promises.json']) {
     it(`waits for disk space if the epoch has begun and ${name} cannot be written`, async () => {
       const file = new FaultyFile();
-      const { cluster, a, b, c } = await threeNodes({}, file.disk);
-      await a.fill(10);
-      await untilEqual(cluster, a, b, c);
+      const { cluster, a, b, c } = await threeNodesWithData({}, file.disk);
       b.logger = {
         ...SILENT_LOGGER,
         info: (message) => void (message === 'opening an epoch' && (file.failing = name)),
@@ -76,13 +82,7 @@ describe('a change of the primary', () => {
   });
 
   it('fences an old primary that comes back, sets its own writes aside, and lets it follow', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
-    cluster.network.partition(a.url, b.url);
-    cluster.network.partition(a.url, c.url);
-    await cluster.clock.advance(15_000);
-    await cluster.clock.until(a.put('alone', 'only here'));
+    const { cluster, a, b, c } = await withIsolatedPrimary();
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });
     await cluster.clock.until(b.put('alone', 'there'));
     cluster.network.heal();
@@ -105,9 +105,7 @@ describe('a change of the primary', () => {
   });
 
   it('is fenced after a restart with its old configuration before it takes a write', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData();
     a.crash();
     await cluster.clock.advance(5_000);
     await promote(cluster, b);

@@ -1,11 +1,9 @@
 import { expect } from 'chai';
-import { promote, stateOf, threeNodes, untilEqual } from './three-nodes.ts';
+import { promote, stateOf, threeNodesWithData, untilEqual } from './three-nodes.ts';
 
 describe('a node that was promoted by force before it had a list of members', () => {
   it('finds the primary even if its former upstream is now a replica', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData();
     await cluster.clock.advance(3_000);
     const d = cluster.machine('d', { follow: a.url });
     // It gets its snapshot, and no stream.

@@ -1,16 +1,10 @@
 import { expect } from 'chai';
 import { withoutRoutes } from '../../support/without-routes.ts';
-import { promote, stateOf, threeNodes, untilEqual } from './three-nodes.ts';
+import { promote, stateOf, untilEqual, withIsolatedPrimary } from './three-nodes.ts';
 
 describe('a former primary that fetches a snapshot while the primary changes', () => {
   it('shows nothing of what it has set aside after a restart', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
-    cluster.network.partition(a.url, b.url);
-    cluster.network.partition(a.url, c.url);
-    await cluster.clock.advance(15_000);
-    await cluster.clock.until(a.put('alone', 'only here'));
+    const { cluster, a, b, c } = await withIsolatedPrimary();
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });
     await cluster.clock.until(b.put('after', 'y'));
     await untilEqual(cluster, b, c);

@@ -2,7 +2,16 @@ import { expect } from 'chai';
 import { rejectionOf } from '../../env/rejection.ts';
 import { MemoryCluster } from '../../support/memory-cluster.ts';
 import type { DiskCall, DiskFault } from '../../support/memory-disk.ts';
-import { FaultyFile, promote, stateOf, threeNodes, untilEqual, untilMembers } from './three-nodes.ts';
+import {
+  FaultyFile,
+  promote,
+  stateOf,
+  threeNodes,
+  threeNodesWithData,
+  untilEqual,
+  untilMembers,
+  withIsolatedPrimary,
+} from './three-nodes.ts';
 import { withoutRoutes } from '../../support/without-routes.ts';
 import { executeSingle } from '../../support/execute.ts';
 
@@ -11,9 +20,7 @@ const upstreamOf = (machine: Parameters<typeof stateOf>[0]): string | undefined 
 
 describe('a replica', () => {
   it('that returns wiped replaces its former id, so no node waits for that id', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData();
     const former = b.node.nodeId;
     await b.stop();
     b.mount(undefined);
@@ -35,9 +42,7 @@ describe('a replica', () => {
   });
 
   it('that was wiped and follows a former primary becomes a member again', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData();
     await b.stop();
     expect(await promote(cluster, c)).to.include({ type: 'promoted', kind: 'switchover' });
     b.mount(undefined);
@@ -51,9 +56,7 @@ describe('a replica', () => {
   });
 
   it('that was wiped and promoted at once also replaces its former id', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData();
     await b.stop();
     b.mount(undefined);
     await b.start();
@@ -69,9 +72,7 @@ describe('a replica', () => {
   });
 
   it('removes no member because of a primary that returns wiped, and takes over without force', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData();
     // Their tables have all of it: its snapshot has as much as they do.
     await cluster.clock.advance(5_000);
     await a.stop();
@@ -111,9 +112,7 @@ describe('a replica', () => {
   });
 
   it('whose old disk returns replaces the wiped node only with all that it confirmed, even after a restart of the primary', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData();
     await b.stop();
     const disk = b.image();
     b.mount(undefined);
@@ -144,9 +143,7 @@ describe('a replica', () => {
   });
 
   it('that follows the primary leaves one that has become a replica', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData();
     // Nobody can tell c: it gets the new epoch through its old upstream.
     cluster.network.partition(b.url, c.url);
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'switchover' });
@@ -192,9 +189,7 @@ describe('a replica', () => {
   });
 
   it('knows its new upstream after a restart, also where that could not be written down at once', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData();
     c.disk.setCapacity(0);
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'switchover' });
     await cluster.clock.advance(5_000);
@@ -209,9 +204,7 @@ describe('a replica', () => {
   });
 
   it('that is a member follows the primary, also where another replica was given to it', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData();
     await c.stop();
     await c.start({ follow: b.url });
     await cluster.clock.untilTrue(() => upstreamOf(c) === a.url);
@@ -290,13 +283,7 @@ describe('a replica', () => {
   });
 
   it('that fetches a snapshot of a node that is gone takes that of the next primary', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
-    cluster.network.partition(a.url, b.url);
-    cluster.network.partition(a.url, c.url);
-    await cluster.clock.advance(15_000);
-    await cluster.clock.until(a.put('alone', 'only here'));
+    const { cluster, a, b, c } = await withIsolatedPrimary();
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });
     await cluster.clock.until(b.put('after', 'y'));
     await untilEqual(cluster, b, c);
@@ -317,9 +304,7 @@ describe('a replica', () => {
   });
 
   it('that was told to follow the primary knows so from its bootstrap on, however long that takes', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData();
     const fresh = cluster.machine('fresh', { follow: a.url });
     let isHeld = true;
     cluster.network.faultOf = ({ from, target }) =>

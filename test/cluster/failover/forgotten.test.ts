@@ -1,11 +1,9 @@
 import { expect } from 'chai';
-import { promote, threeNodes, untilEqual } from './three-nodes.ts';
+import { promote, threeNodesWithData, untilEqual } from './three-nodes.ts';
 
 describe('a node that was forgotten', () => {
   it('stays removed if the primary changes right afterwards', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData();
     await cluster.clock.advance(3_200);
     await c.stop();
     await cluster.clock.until(a.node.admin.forget('c'));
@@ -20,9 +18,7 @@ describe('a node that was forgotten', () => {
   });
 
   it('stays removed if it is configured to follow a replica right afterwards', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData();
     await cluster.clock.advance(3_200);
     await b.stop();
     await cluster.clock.until(a.node.admin.forget('b'));

@@ -5,7 +5,15 @@ import type { WriteResult } from '../../../lib/data/write-api.ts';
 import { readSalvage } from '../../scenarios/journal.ts';
 import { type Machine, MemoryCluster, handlerOf } from '../../support/memory-cluster.ts';
 import type { DiskCall } from '../../support/memory-disk.ts';
-import { promote, stateOf, threeNodes, untilEqual, untilMembers, withNewcomer } from './three-nodes.ts';
+import {
+  promote,
+  stateOf,
+  threeNodes,
+  threeNodesWithData,
+  untilEqual,
+  untilMembers,
+  withNewcomer,
+} from './three-nodes.ts';
 import { executeSingle } from '../../support/execute.ts';
 
 /**
@@ -14,9 +22,7 @@ import { executeSingle } from '../../support/execute.ts';
  */
 describe('the acknowledgement of a write by replicas', () => {
   it('survives an old primary that learns late of a withdrawn switchover', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData();
     await cluster.clock.advance(3_000);
     // The handover arrives; what comes after it does not.
     cluster.network.unlisten(a.url);
@@ -45,9 +51,7 @@ describe('the acknowledgement of a write by replicas', () => {
   });
 
   it('is withheld while a replica has voted for an epoch that it has not seen', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData();
     a.crash();
     await cluster.clock.advance(5_000);
     // Nothing of the new epoch comes to c before its primary has lost its power.
@@ -103,9 +107,7 @@ describe('the acknowledgement of a write by replicas', () => {
   });
 
   it('is withheld if a removed node returns and confirms the write before the others know that node', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData();
     await cluster.clock.advance(3_000);
     const { nodeId } = c.node;
     await c.stop();
@@ -127,9 +129,7 @@ describe('the acknowledgement of a write by replicas', () => {
   });
 
   it('survives the promotion of a node that voted for the primary but does not list it as a member', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData();
     await cluster.clock.advance(3_000);
     const { nodeId } = b.node;
     await b.stop();

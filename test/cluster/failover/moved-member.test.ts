@@ -1,12 +1,10 @@
 import { expect } from 'chai';
 import { handlerOf } from '../../support/memory-cluster.ts';
-import { promote, threeNodes, untilEqual } from './three-nodes.ts';
+import { promote, threeNodesWithData, untilEqual } from './three-nodes.ts';
 
 describe('a promotion after the primary has died', () => {
   it('asks a replica that has another address since then', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData();
     await cluster.clock.advance(3_000);
     await b.stop();
     await a.fill(10, 'more');

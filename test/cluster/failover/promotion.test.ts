@@ -10,6 +10,7 @@ import {
   promotionEvents,
   stateOf,
   threeNodes,
+  threeNodesWithData,
   untilEqual,
   untilMembers,
   withNewcomer,
@@ -73,9 +74,7 @@ describe('a promotion', () => {
 
   it('that was interrupted withdraws its vote, and the node follows again', async () => {
     const file = new FaultyFile();
-    const { cluster, a, b, c } = await threeNodes({}, file.disk);
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData({}, file.disk);
     cluster.network.partition(a.url, b.url);
     cluster.network.partition(a.url, c.url);
     await cluster.clock.advance(15_000);
@@ -99,9 +98,7 @@ describe('a promotion', () => {
   });
 
   it('of the primary that a crash interrupted does not keep that node from following a lower epoch number', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData();
     // Somebody promised beyond this epoch, to a target that is gone.
     cluster.network.partition(a.url, b.url);
     cluster.network.partition(a.url, c.url);
@@ -146,9 +143,7 @@ describe('a promotion', () => {
   });
 
   it('of a replica that voted for an absent target names the node that can release the vote', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData();
     for (const each of [b, c]) cluster.network.partition(a.url, each.url);
     await cluster.clock.advance(15_000);
     cluster.network.faultOf = ({ from, to, target }) =>
@@ -182,9 +177,7 @@ describe('a promotion', () => {
 
   it('that fails after a handed-over primary voted for it lets that primary wait for its own target again', async () => {
     const file = new FaultyFile();
-    const { cluster, a, b, c } = await threeNodes({}, file.disk);
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData({}, file.disk);
     // The epoch ends for b, which hears nothing of it and goes.
     cluster.network.faultOf = ({ from, target }) => {
       const isHandover = from === b.url && target === '/peer/handover';
@@ -220,9 +213,7 @@ describe('a promotion', () => {
 
   it('of a fenced node is refused, even if no known member has evidence against it', async () => {
     const file = new FaultyFile();
-    const { cluster, a, b, c } = await threeNodes({}, file.disk);
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData({}, file.disk);
     cluster.network.partition(a.url, b.url);
     cluster.network.partition(a.url, c.url);
     await cluster.clock.advance(12_000);
@@ -263,9 +254,7 @@ describe('a promotion', () => {
 
   it('of the primary itself releases the later vote of a replica, and its own followers do not block it', async () => {
     const file = new FaultyFile();
-    const { cluster, a, b, c } = await threeNodes({}, file.disk);
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData({}, file.disk);
     // c promises itself to b, which crashes before anything comes of it, and can not tell c afterwards.
     for (const each of [b, c]) cluster.network.partition(a.url, each.url);
     await cluster.clock.advance(15_000);
@@ -365,9 +354,7 @@ describe('a promotion', () => {
 
   it('copes with a refusal that carries no state, or the state of another node', async () => {
     for (const kind of ['rubbish', 'nothing', 'half a state', 'a state of another node']) {
-      const { cluster, a, b, c } = await threeNodes();
-      await a.fill(10);
-      await untilEqual(cluster, a, b, c);
+      const { cluster, a, b, c } = await threeNodesWithData();
       const { clusterId, history } = a.node.report.status();
       const other = {
         nodeId: 'e'.repeat(32),
@@ -446,9 +433,7 @@ describe('a promotion', () => {
   });
 
   it('does nothing riskier than what was agreed to', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData();
     expect(await promote(cluster, b, { expectKind: 'none' })).to.include({
       type: 'refused',
       code: 'promotion-refused',
@@ -480,9 +465,7 @@ describe('a promotion', () => {
   });
 
   it('does not become a forced one after all where a failover was agreed to', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData();
     a.crash();
     await cluster.clock.advance(5_000);
     const wish = { force: true, acceptLoss: 'unknown' } as const;
@@ -565,9 +548,7 @@ describe('a promotion', () => {
   });
 
   it('gives up the writes of an absent replica only with --accept-loss unknown', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData();
     c.crash();
     await cluster.clock.until(
       executeSingle(
@@ -629,9 +610,7 @@ describe('a promotion', () => {
   });
 
   it('that was forced despite a live stream counts all that the stream delivered before it stopped', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData();
     cluster.network.partition(a.url, b.url);
     await cluster.clock.advance(12_000);
     expect(await promote(cluster, b)).to.include({
@@ -685,9 +664,7 @@ describe('a promotion', () => {
   }
 
   it('that was forced on a replica without the epoch-end record survives the return of the node that opened the next epoch', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData();
     await cluster.clock.advance(3_000);
     await c.stop();
     cluster.network.faultOf = ({ from }) =>
@@ -711,9 +688,7 @@ describe('a promotion', () => {
   });
 
   it('that collides with another promotion reports that, and how to proceed', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, b } = await threeNodesWithData();
     cluster.network.faultOf = ({ target }) => (target === '/peer/handover' ? { delayMs: 2_000 } : undefined);
     const first = promote(cluster, b);
     await cluster.clock.untilTrue(() => b.node.report.status().promise !== null);
@@ -768,9 +743,7 @@ describe('a promotion', () => {
   });
 
   it('that asks a node which promotes itself says so, and does not advise to force it', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData();
     a.crash();
     await cluster.clock.advance(5_000);
     cluster.network.faultOf = ({ target }) => (target === '/peer/promise' ? { delayMs: 100 } : undefined);
@@ -793,9 +766,7 @@ describe('a promotion', () => {
   });
 
   it('that is withdrawn keeps the earlier vote of its target for another node', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData();
     for (const replica of [b, c]) cluster.network.partition(a.url, replica.url);
     await cluster.clock.advance(15_000);
     // b's promise is on its way to c for a while.
@@ -830,9 +801,7 @@ describe('a promotion', () => {
 
   it('that is withdrawn restores the earlier vote, which may have opened an epoch', async () => {
     const file = new FaultyFile();
-    const { cluster, a, b, c } = await threeNodes({}, file.disk);
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData({}, file.disk);
     for (const each of [b, c]) cluster.network.partition(a.url, each.url);
     await cluster.clock.advance(15_000);
     // b opens its epoch with c's promise, and is cut off before anybody hears of it.
@@ -875,9 +844,7 @@ describe('a promotion', () => {
 async function failingAfterPromises(name: string, code: string) {
   const file = new FaultyFile();
   file.code = code;
-  const { cluster, a, b, c } = await threeNodes({}, file.disk);
-  await a.fill(10);
-  await untilEqual(cluster, a, b, c);
+  const { cluster, a, b, c } = await threeNodesWithData({}, file.disk);
   a.crash();
   await cluster.clock.advance(5_000);
   cluster.network.faultOf = ({ target }) => {

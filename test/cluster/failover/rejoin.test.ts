@@ -3,7 +3,7 @@ import { ShiplogError } from '../../../lib/base/errors.ts';
 import { SalvageReader } from '../../../lib/cluster/salvage/salvage-reader.ts';
 import { readSalvage } from '../../scenarios/journal.ts';
 import { type Machine, MemoryCluster, handlerOf } from '../../support/memory-cluster.ts';
-import { FaultyFile, promote, stateOf, threeNodes, untilEqual } from './three-nodes.ts';
+import { FaultyFile, promote, stateOf, threeNodes, threeNodesWithData, untilEqual } from './three-nodes.ts';
 import { executeSingle } from '../../support/execute.ts';
 
 describe('a node that rejoins', () => {
@@ -12,9 +12,7 @@ describe('a node that rejoins', () => {
       ? 'asks an older primary again where its snapshot is from before the fork, until a newer one comes'
       : 'takes no snapshot from before the fork, though one is at hand';
     it(title, async () => {
-      const { cluster, a, b, c } = await threeNodes();
-      await a.fill(10);
-      await untilEqual(cluster, a, b, c);
+      const { cluster, a, b, c } = await threeNodesWithData();
       await cluster.clock.advance(2_000);
       // The file that b makes now is what it hands out for the next five seconds.
       const asNode = { method: 'HEAD', target: '/snapshot', headers: { prefer: 'undigested' } } as const;
@@ -104,9 +102,7 @@ describe('a node that rejoins', () => {
 
   it('stays fenced on a full disk, and saves the fence for a restart once there is space', async () => {
     const file = new FaultyFile();
-    const { cluster, a, b, c } = await threeNodes({}, file.disk);
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData({}, file.disk);
     cluster.network.partition(a.url, b.url);
     cluster.network.partition(a.url, c.url);
     await cluster.clock.advance(12_000);
@@ -130,9 +126,7 @@ describe('a node that rejoins', () => {
 
   for (const isFound of [true, false]) {
     it(`takes from its table what it sets aside where the end of its log is damaged${isFound ? ', and that is known' : ''}`, async () => {
-      const { cluster, a, b, c } = await threeNodes({ scrubIntervalMs: isFound ? 30_000 : 0 });
-      await a.fill(10);
-      await untilEqual(cluster, a, b, c);
+      const { cluster, a, b, c } = await threeNodesWithData({ scrubIntervalMs: isFound ? 30_000 : 0 });
       cluster.network.partition(a.url, b.url);
       cluster.network.partition(a.url, c.url);
       await a.fill(3, 'alone');
@@ -184,9 +178,7 @@ describe('a node that rejoins', () => {
   });
 
   it('learns of the new primary although each of the two has removed the other', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData();
     b.crash();
     c.crash();
     await cluster.clock.advance(12_000);
@@ -209,9 +201,7 @@ describe('a node that rejoins', () => {
   });
 
   it('finds the new primary at an address that only its configuration names', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData();
     a.crash();
     await cluster.clock.advance(2_000);
     expect(await promote(cluster, b)).to.include({ type: 'promoted', kind: 'failover' });
@@ -227,9 +217,7 @@ describe('a node that rejoins', () => {
   });
 
   it('says why it gets no snapshot, and not only why it needs one', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData();
     await overtake({ cluster, a, b, c });
     cluster.network.unlisten(b.url);
     cluster.network.listen(b.url, async (request) => {
@@ -248,9 +236,7 @@ describe('a node that rejoins', () => {
   });
 
   it('stops following the upstream that it had', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData();
     await cluster.clock.advance(2_000);
     cluster.network.partition(c.url, a.url);
     cluster.network.partition(c.url, b.url);
@@ -289,9 +275,7 @@ describe('a node that rejoins', () => {
   });
 
   it('restarts its bootstrap if the upstream does not continue its own snapshot', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a } = await threeNodesWithData();
     const fresh = cluster.machine('fresh', { follow: a.url });
     let refusals = 0;
     cluster.network.unlisten(a.url);

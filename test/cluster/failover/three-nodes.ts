@@ -4,6 +4,14 @@ import { type NodeOptions } from '../../../lib/node/node-options.ts';
 import { type Machine, MemoryCluster } from '../../support/memory-cluster.ts';
 import type { DiskCall, DiskFault, MemoryDiskOptions } from '../../support/memory-disk.ts';
 
+/** `a` starts as the primary, and `b` and `c` as its replicas. */
+interface ThreeNodes {
+  readonly cluster: MemoryCluster;
+  readonly a: Machine;
+  readonly b: Machine;
+  readonly c: Machine;
+}
+
 const PLAIN: PromoteOptions = { force: false, acceptLoss: null, isDryRun: false };
 
 /** @returns the last event: `promoted` or `refused`. */
@@ -28,7 +36,7 @@ export async function promotionEvents(
 export async function threeNodes(
   options: Partial<NodeOptions> = {},
   disk: Partial<MemoryDiskOptions> = {},
-): Promise<{ cluster: MemoryCluster; a: Machine; b: Machine; c: Machine }> {
+): Promise<ThreeNodes> {
   const cluster = new MemoryCluster();
   const a = cluster.machine('a', options, disk);
   await a.start();
@@ -40,13 +48,29 @@ export async function threeNodes(
   return { cluster, a, b, c };
 }
 
+/** Starts three nodes, and waits until all of them have the primary's first ten writes. */
+export async function threeNodesWithData(
+  options: Partial<NodeOptions> = {},
+  disk: Partial<MemoryDiskOptions> = {},
+): Promise<ThreeNodes> {
+  const { cluster, a, b, c } = await threeNodes(options, disk);
+  await a.fill(10);
+  await untilEqual(cluster, a, b, c);
+  return { cluster, a, b, c };
+}
+
+/** The primary `a` is cut off from both replicas, and has since written the key `alone`. */
+export async function withIsolatedPrimary(): Promise<ThreeNodes> {
+  const { cluster, a, b, c } = await threeNodesWithData();
+  cluster.network.partition(a.url, b.url);
+  cluster.network.partition(a.url, c.url);
+  await cluster.clock.advance(15_000);
+  await cluster.clock.until(a.put('alone', 'only here'));
+  return { cluster, a, b, c };
+}
+
 /** `b` joined while `c` was away, which takes `a` for the last primary. */
-export async function withNewcomer(): Promise<{
-  cluster: MemoryCluster;
-  a: Machine;
-  b: Machine;
-  c: Machine;
-}> {
+export async function withNewcomer(): Promise<ThreeNodes> {
   const cluster = new MemoryCluster();
   const a = cluster.machine('a');
   await a.start();

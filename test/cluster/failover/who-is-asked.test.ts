@@ -7,6 +7,7 @@ import {
   promotionEvents,
   stateOf,
   threeNodes,
+  threeNodesWithData,
   untilEqual,
   untilMembers,
 } from './three-nodes.ts';
@@ -56,9 +57,7 @@ describe('a promotion that would lose a confirmed write is refused', () => {
   });
 
   it('if the node that has the write was removed, and only the member list has arrived since', async () => {
-    const { cluster, a, b, c } = await threeNodes();
-    await a.fill(10);
-    await untilEqual(cluster, a, b, c);
+    const { cluster, a, b, c } = await threeNodesWithData();
     await cluster.clock.advance(3_000);
     cluster.network.partition(a.url, b.url);
     await cluster.clock.advance(15_000);
