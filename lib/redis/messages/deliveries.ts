@@ -1,6 +1,7 @@
 /**
- * Writes messages to their subscribers. Small messages of one turn of the event loop share a write, and all
- * subscribers share one buffer of a large message. Nothing waits for a subscriber: one that falls too far behind is closed.
+ * Writes pub/sub messages to the subscribers' sockets. Small messages from one turn of the event loop are
+ * combined into one write. A large message is kept in one buffer that all subscribers share. There is no
+ * backpressure: a subscriber that falls too far behind is disconnected.
  */
 import { KIB, MIB } from '../../base/limits.ts';
 import type { Clock } from '../../env/time/clock.ts';
@@ -12,7 +13,7 @@ export interface DeliveryParts {
   readonly clock: Clock;
   /** The limit for the unread messages of all subscribers together. */
   readonly bytesMax: number;
-  /** Has to end all subscriptions of a subscriber that was closed. */
+  /** Called when a slow subscriber is disconnected. The callback must remove all its subscriptions. */
   readonly onEvicted: (subscriber: Subscriber) => void;
 }
 
@@ -23,14 +24,19 @@ interface SharedMessage {
 }
 
 const SHARED_BYTES_MIN = 16 * KIB;
-/** Each socket copies its messages, so a burst is written in parts of this size, with a check of the limit after each. */
+/**
+ * Buffered messages are flushed early when they exceed this size. Each socket copies its messages, so a burst
+ * must be written in steps, with a check of the memory limit after each step.
+ */
 const PENDING_BYTES_MAX = 4 * MIB;
 
 export class Deliveries {
   readonly #parts: DeliveryParts;
-  /** The small messages that the end of this turn writes. */
+  /**
+   * Each subscriber's buffered small messages, which are written at the end of this turn of the event loop.
+   */
   readonly #pending = new Map<Subscriber, Bytes>();
-  /** The subscribers whose sockets did not take all of their last write. */
+  /** The subscribers that still had unsent output after the last write to their sockets. */
   readonly #lagging = new Set<Subscriber>();
   readonly #shared = new Set<SharedMessage>();
   /** The size of the small messages since the last flush, counted for each subscriber. */
@@ -56,7 +62,7 @@ export class Deliveries {
     this.#parts.clock.defer(() => this.flush());
   }
 
-  /** Sends these bytes at once, behind the subscriber's earlier messages. */
+  /** Immediately writes the subscriber's buffered messages, followed by `encoded`. */
   sendNow(subscriber: Subscriber, encoded: Bytes): void {
     const text = (this.#pending.get(subscriber) ?? '') + encoded;
     this.#pending.delete(subscriber);
@@ -72,7 +78,7 @@ export class Deliveries {
     if (this.#lagging.size > 0 || this.#shared.size > 0) this.#evictSlowest();
   }
 
-  /** Drops what a subscriber has not got yet. Its connection has to end. */
+  /** Discards a subscriber's unsent messages. Call this only if its connection is being closed. */
   forget(subscriber: Subscriber): void {
     this.#pending.delete(subscriber);
     this.#lagging.delete(subscriber);

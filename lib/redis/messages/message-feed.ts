@@ -1,4 +1,7 @@
-/** Runs the one watch that serves all subscribers of a gateway. It starts with the first, and outlasts the last. */
+/**
+ * Receives pub/sub messages from the cluster through one watch (a change stream) that all subscribers of the
+ * gateway share. The watch starts with the first subscription, and stops a while after the last has ended.
+ */
 import { messageOf } from '../../base/errors.ts';
 import type { Client } from '../../client/index.ts';
 import { type Clock, type Timer, deadlineAfter } from '../../env/time/clock.ts';
@@ -8,7 +11,9 @@ import type { Subscriptions } from './subscriptions.ts';
 
 export interface FeedParts {
   readonly clock: Clock;
-  /** Watches have a client of their own, so that their choice of a node moves no reads. */
+  /**
+   * A separate cluster client for watches, so that a watch that switches nodes does not redirect reads too.
+   */
   readonly watchClient: Client;
   readonly cluster: Cluster;
   readonly subscriptions: Subscriptions;
@@ -17,7 +22,10 @@ export interface FeedParts {
   readonly closed: AbortSignal;
 }
 
-/** The watch ends once no client has been subscribed for this long. Celery subscribes anew for each task. */
+/**
+ * The message stream stays open for at least this long without subscribers, because Celery subscribes and
+ * unsubscribes for each task.
+ */
 const IDLE_MS = 60_000;
 
 export class MessageFeed {
@@ -33,12 +41,15 @@ export class MessageFeed {
     parts.closed.addEventListener('abort', () => this.#stop());
   }
 
-  /** True if a subscriber that is added now misses no message, or else loses its connection. */
+  /** True while the watch runs. A subscriber added now either gets every later message or is disconnected. */
   get isRunning(): boolean {
     return this.#isRunning;
   }
 
-  /** @throws ReplyError during an outage; the errors of Shiplog's client. */
+  /**
+   * Starts the watch for pub/sub messages, unless it is already running.
+   * @throws ReplyError during an outage; the errors of Shiplog's client.
+   */
   start(): Promise<void> {
     this.#wasUsed = true;
     return (this.#starting ??= this.#open().catch((error: unknown) => {
@@ -47,7 +58,7 @@ export class MessageFeed {
     }));
   }
 
-  /** Resolves when the subscribers have got all that this gateway has published so far, or after `waitMs`. */
+  /** Waits up to `waitMs` until all messages published through this gateway were sent to its subscribers. */
   async untilDelivered(waitMs: number): Promise<void> {
     const { clock, cluster, subscriptions } = this.#parts;
     const position = cluster.channels.publishedPosition;
@@ -66,7 +77,8 @@ export class MessageFeed {
   async #open(): Promise<void> {
     const { clock, watchClient, cluster, subscriptions, closed } = this.#parts;
     const { layout } = cluster.channels;
-    // A read of a node in step gives the position. A node that lags would send messages of the past.
+    // Get the current log position by reading from an in-sync node. Without a start position, a watch on a
+    // lagging node would deliver messages that were published before the subscription.
     const after = await cluster.read(async (client) => {
       const reader = client.at(client.position);
       await reader.getBytes(layout.prefix, { signal: closed });

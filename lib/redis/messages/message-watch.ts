@@ -1,4 +1,7 @@
-/** Follows the messages of some keys, each once and in the order of the log, through failovers and outages. */
+/**
+ * Streams the messages that are published under a key or prefix. Each message is delivered once and in log
+ * order, also across failovers and outages.
+ */
 import { Broadcast } from '../../base/async/broadcast.ts';
 import {
   type Change,
@@ -14,10 +17,10 @@ export interface MessageWatchOptions {
   readonly client: Client;
   readonly clock: Clock;
   readonly selection: { readonly prefix: string } | { readonly key: string };
-  /** Without this position, the watch starts at the end of its node's log. */
+  /** The log position after which the watch starts. The default is the end of the serving node's log. */
   readonly after?: string | undefined;
   readonly onMessage: (key: string, value: Uint8Array) => void;
-  /** Is called once if the watch has started, and can't go on without a gap. */
+  /** Called once if a running watch can't resume without possibly missing messages. */
   readonly onLoss: (error: unknown) => void;
 }
 
@@ -29,7 +32,7 @@ export class MessageWatch {
   readonly #advanced = new Broadcast();
   #stream = new AbortController();
   #position: string | undefined;
-  /** The watch has passed on no message after this position. */
+  /** The log position of the last received batch, or the start position. Heartbeats don't advance it. */
   #lastMessagePosition: string | undefined;
   #hasStarted = false;
   #isStopped = false;
@@ -42,12 +45,14 @@ export class MessageWatch {
     void this.#run();
   }
 
-  /** Resolves when a node has accepted the watch. Rejects with the cause of a loss before that. */
+  /**
+   * Resolves when a node has accepted the watch. Rejects if the watch fails for good or is stopped before.
+   */
   get started(): Promise<void> {
     return this.#started.promise;
   }
 
-  /** Resolves when all messages through this position were passed on, or the watch has ended. */
+  /** Resolves when all messages up to this log position have been delivered, or the watch has stopped. */
   async untilReached(position: string, signal?: AbortSignal): Promise<void> {
     while (!this.hasReached(position)) await this.#advanced.next(signal);
   }
@@ -58,7 +63,7 @@ export class MessageWatch {
     );
   }
 
-  /** Goes on from the same position with a new request, which has the client's current URLs and token. */
+  /** Reopens the stream at the current log position, so that changed URLs or a new token take effect. */
   reconnect(): void {
     this.#stream.abort();
   }
@@ -79,12 +84,13 @@ export class MessageWatch {
       } catch (error) {
         if (signal.aborted) continue;
         if (error instanceof PositionLost && this.#position !== this.#lastMessagePosition) {
-          // A failover has cut off the log behind a heartbeat's position. It may have spared all messages.
+          // A failover has discarded the end of the log, including the position of the last heartbeat. The
+          // position of the last message may have survived, so try to resume from there.
           this.#position = this.#lastMessagePosition;
           continue;
         }
         if (!mayResumeAfter(error)) return this.#lose(error);
-        // The circuit breakers log the outage. The watch retries for as long as it lasts.
+        // Retry until the outage ends. Nothing is logged here, because the circuit breakers log outages.
         await sleep(this.#options.clock, RETRY_MS, signal).catch(() => {});
       }
     }
@@ -94,7 +100,8 @@ export class MessageWatch {
     const { client, selection } = this.#options;
     const onPosition = (position: string): void => this.#advanceTo(position);
     const batch: Change<Uint8Array>[] = [];
-    // A session of its own keeps the positions of other logs from this watch.
+    // `at(undefined)` ignores the log position that the client has seen so far, which may belong to another
+    // cluster's log.
     const changes = client
       .at(undefined)
       .watchBytes({ ...selection, after: this.#position, onPosition, signal });
@@ -107,7 +114,10 @@ export class MessageWatch {
     }
   }
 
-  /** A set without its delete has made a row, so it is no message. An undo or an import may write such rows. */
+  /**
+   * Delivers the messages in one batch of changes. A message is a set followed directly by a delete of the
+   * same key. A set alone, as an undo or an import may write it, is ignored.
+   */
   #passOn(batch: readonly Change<Uint8Array>[]): void {
     for (const [index, { key, value }] of batch.entries()) {
       const next = batch[index + 1];
@@ -132,7 +142,10 @@ export class MessageWatch {
   }
 }
 
-/** A token or a CA that has stopped working is an outage, which a reload ends. */
+/**
+ * Returns whether the watch should retry after an error. A rejected token or certificate counts as temporary,
+ * because the operator can fix it by reloading the configuration.
+ */
 function mayResumeAfter(error: unknown): boolean {
   if (!isShiplogError(error) || error instanceof PositionLost || error instanceof PositionCompacted) {
     return false;

@@ -3,21 +3,21 @@ import { WORD_BYTES } from '../../evaluator/resp/words.ts';
 
 export type SubscriptionKind = 'channel' | 'pattern';
 
-/** What a subscriber needs of its connection. */
+/** The part of a client connection that is used to deliver pub/sub messages. */
 export interface Outlet {
-  /** The bytes that wait for the client to read, without those of shared buffers. */
+  /** The size of the output that has not been sent yet, excluding buffers passed to `pushShared`. */
   readonly unsentBytes: number;
-  /** Sends bytes that are no reply to a command. */
+  /** Sends out-of-band data, such as a pub/sub message. */
   push(encoded: Bytes): void;
-  /** Works like `push`, without a copy. Calls `onSent` when the socket needs the buffer no longer. */
+  /** Like `push`, but does not copy the buffer. Calls `onSent` when the socket no longer needs it. */
   pushShared(encoded: Buffer, onSent: () => void): void;
   /** Closes the connection because it holds too much memory. */
   evict(reason: string): void;
-  /** Closes the connection after the commands that are running. */
+  /** Closes the connection once the running commands have finished. */
   end(): void;
 }
 
-/** A subscription takes about this much memory beside its name. */
+/** The approximate memory overhead of a subscription, in addition to its channel name or pattern. */
 const SUBSCRIPTION_BYTES = 8 * WORD_BYTES;
 
 /** The subscriptions of one connection. Only `Subscriptions` changes them. */
@@ -55,7 +55,7 @@ export class Subscriber {
   }
 }
 
-/** RESP3 has a type for what is no reply, and RESP2 uses an array. */
+/** Encodes an out-of-band message: with the push type in RESP3, and as a plain array in RESP2. */
 export function encodePush(items: Reply[], version: RespVersion): Bytes {
   const array = encodeReply(items, version);
   return version === 3 ? `>${array.slice(1)}` : array;

@@ -1,4 +1,4 @@
-/** Knows who has subscribed to what on this gateway, and passes each message to them. */
+/** Keeps this gateway's channel and pattern subscriptions, and routes each message to its subscribers. */
 import { Glob } from '../../evaluator/commands/glob.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
 import type { Words } from '../../evaluator/resp/words.ts';
@@ -47,7 +47,7 @@ export class Subscriptions {
     return this.#byName[kind].get(name)?.size ?? 0;
   }
 
-  /** Returns how often a message of this channel would be delivered now. */
+  /** Returns the number of subscriptions on this gateway that match the channel, including patterns. */
   countReceivers(channel: Bytes): number {
     let count = this.countOf('channel', channel);
     for (const [pattern, glob] of this.#globs) {
@@ -56,7 +56,10 @@ export class Subscriptions {
     return count;
   }
 
-  /** Describes the subscribers for a script. If their channels are many, it has only those among the script's words. */
+  /**
+   * Returns the subscriber counts that a script needs for the return value of PUBLISH. If there are many
+   * subscribed channels, only the channels that appear in the script's arguments are included.
+   */
   audienceFor(words: Words): Audience {
     const { channel, pattern } = this.#byName;
     const channels =
@@ -69,7 +72,10 @@ export class Subscriptions {
     };
   }
 
-  /** Confirms each name before any of its messages. @throws ReplyError for a bad pattern, with nothing changed. */
+  /**
+   * Subscribes to channels or patterns, and sends each confirmation ahead of any message for it.
+   * @throws ReplyError for an invalid pattern, in which case nothing is subscribed.
+   */
   subscribe(subscriber: Subscriber, kind: SubscriptionKind, names: Words): void {
     const globs = kind === 'pattern' ? names.map((name) => [name, new Glob(name)] as const) : [];
     for (const [name, glob] of globs) this.#globs.set(name, glob);
@@ -82,7 +88,10 @@ export class Subscriptions {
     this.#deliveries.sendNow(subscriber, confirmations.join(''));
   }
 
-  /** Confirms each name behind its last message. Without names, it ends all subscriptions of this kind. */
+  /**
+   * Unsubscribes from the given channels or patterns, or from all if none is given. The confirmations are
+   * sent after any buffered messages.
+   */
   unsubscribe(subscriber: Subscriber, kind: SubscriptionKind, given: Words): void {
     const names = given.length > 0 ? given : [...subscriber.names[kind]];
     const confirmations = (names.length > 0 ? names : [null]).map((name) => {
@@ -92,7 +101,9 @@ export class Subscriptions {
     this.#deliveries.sendNow(subscriber, confirmations.join(''));
   }
 
-  /** Ends all subscriptions without a confirmation. The subscriber still gets the messages that came before. */
+  /**
+   * Removes all of a subscriber's subscriptions without confirming them. Buffered messages are still sent.
+   */
   clear(subscriber: Subscriber): void {
     for (const kind of ['channel', 'pattern'] as const) {
       for (const name of subscriber.names[kind]) this.#remove(subscriber, kind, name);
@@ -106,7 +117,9 @@ export class Subscriptions {
     this.clear(subscriber);
   }
 
-  /** Closes the connections of all subscribers, because they would miss messages. */
+  /**
+   * Disconnects all subscribers. Called when the message stream has a gap, so that clients notice the loss.
+   */
   closeAll(): void {
     for (const subscriber of this.#subscribers) {
       this.clear(subscriber);
@@ -124,7 +137,7 @@ export class Subscriptions {
     }
   }
 
-  /** Writes the delivered messages now, and not at the end of this turn of the event loop. */
+  /** Writes the buffered messages now, instead of at the end of this turn of the event loop. */
   flush(): void {
     this.#deliveries.flush();
   }

@@ -1,9 +1,9 @@
 /**
- * Lets a gateway ask all others, for PUBSUB and CLIENT LIST. Questions and answers pass through the log like messages,
- * under one key that each gateway watches.
+ * A survey is a query that one gateway broadcasts to all others, for PUBSUB and CLIENT LIST. Questions and
+ * answers travel through the cluster's log like pub/sub messages, under one key that every gateway watches.
  *
- * No list of gateways is stored. A new gateway asks an empty question, so that it and the others learn of each other.
- * All gateways see all answers, and forget a gateway that leaves a question unanswered.
+ * No list of gateways is stored. A new gateway broadcasts an empty question, so that it and the others
+ * discover each other. Every gateway sees all answers, and forgets any gateway that fails to answer.
  */
 import * as v from 'valibot';
 import { Broadcast } from '../../base/async/broadcast.ts';
@@ -22,7 +22,7 @@ export interface SurveyParts {
   readonly random: Random;
   readonly watchClient: Client;
   readonly cluster: Cluster;
-  /** Returns this gateway's answer. A question that it does not know has an empty one. */
+  /** Returns this gateway's answer to a broadcast question. The answer to an unknown question is empty. */
   readonly answer: (question: Words) => Words;
   readonly warn: (message: string) => void;
   /** Aborts when the gateway closes. */
@@ -43,9 +43,9 @@ interface OwnSurvey {
   isComplete: boolean;
 }
 
-/** A known gateway has this long to answer. */
+/** A gateway that does not answer a broadcast question within this time is considered gone. */
 const ANSWER_MS = 2_000;
-/** A new gateway listens this long for the others before it trusts its list of them. */
+/** After announcing itself, a new gateway collects answers for this long to discover the other gateways. */
 const INTRODUCTION_MS = 500;
 const RETRY_MS = 2_000;
 
@@ -53,7 +53,7 @@ export class Surveys {
   readonly #parts: SurveyParts;
   readonly #gatewayId: string;
   readonly #otherIds = new Set<string>();
-  /** The gateways whose answers each recent survey still lacks. */
+  /** For each open broadcast question, by its id: the ids of the gateways that have not answered yet. */
   readonly #awaitedIds = new Map<string, Set<string>>();
   readonly #own = new Map<string, OwnSurvey>();
   readonly #changed = new Broadcast();
@@ -66,17 +66,17 @@ export class Surveys {
     parts.closed.addEventListener('abort', () => this.#membership.abort());
   }
 
-  /** Begins to answer other gateways. */
+  /** Announces this gateway to the other gateways, and starts answering their questions. */
   join(): void {
     if (this.#phase === 'idle') this.#start();
   }
 
-  /** Call this when the URLs or the token may have changed. */
+  /** Reconnects and announces this gateway again. Call this when the URLs or the token may have changed. */
   rejoin(): void {
     if (this.#phase !== 'idle') this.#start();
   }
 
-  /** Returns the answers of all live gateways, with this one's first. */
+  /** Broadcasts a question, and returns the answers of all live gateways. The local answer comes first. */
   async ask(question: Words, options: CallOptions): Promise<Words[]> {
     const { cluster, answer, warn } = this.#parts;
     this.join();
@@ -137,7 +137,10 @@ export class Surveys {
     await sleep(clock, INTRODUCTION_MS, signal);
   }
 
-  /** Notices need no order, so they bypass the client of the commands, and never delay or fail one. */
+  /**
+   * Broadcasts a question or an answer. These writes need no ordering, so they don't use the cluster client
+   * that serves Redis commands, and can never delay or fail a command.
+   */
   async #send(notice: Omit<Notice, 'gatewayId'>, options: CallOptions): Promise<void> {
     const { cluster, watchClient } = this.#parts;
     const value = JSON.stringify({ ...notice, gatewayId: this.#gatewayId });
@@ -182,7 +185,7 @@ export class Surveys {
   }
 }
 
-/** Returns undefined for a value that no gateway has written. */
+/** Parses a gateway's broadcast question or answer. Returns undefined if the value is malformed. */
 function noticeIn(value: Uint8Array): Notice | undefined {
   try {
     return validated(NOTICE, JSON.parse(Buffer.from(value).toString()));

@@ -1,4 +1,10 @@
-/** The rows that a gateway has borrowed or wants to borrow, by their stored keys, within a limit of memory. */
+/**
+ * Stores the near cache's entries by key, within a memory limit.
+ *
+ * An entry may serve reads only under a cache lease, which is the primary's promise to invalidate the entry
+ * before it writes the key. An entry passes through three states: it needs a lease, the gateway has requested
+ * the lease in a poll (an "offer"), and the primary has granted it.
+ */
 import { MIB } from '../../base/limits.ts';
 import {
   type LoanNews,
@@ -9,44 +15,46 @@ import {
 } from '../../protocol/loan-document.ts';
 import type { StoredItem } from '../../evaluator/view/view.ts';
 
-/** What a read has found. */
+/** The result of reading one key from a node. */
 export interface Row {
-  /** This is undefined if the key is missing. */
+  /** The key's value and metadata, or undefined if the key does not exist. */
   readonly item: StoredItem | undefined;
-  /** False if the read has asked only for the position and the deadline. */
+  /** False if only the key's metadata (version and expiry time) is present, and not its value. */
   readonly hasValue: boolean;
 }
 
-/** The position of a key's last write, or null if the key is missing. */
+/** A key's version: the log position of its last write, or null if the key does not exist. */
 export type Version = string | null;
 
 interface Copy {
   row: Row;
   state: 'wanted' | 'offered' | 'lent';
-  /** True if the copy has answered a read since eviction last came by. */
+  /** The reference bit for second-chance eviction. A read sets it, and an eviction pass clears it. */
   wasUsed: boolean;
   hits: number;
 }
 
 export interface CopiesOptions {
   readonly bytesMax: () => number;
-  /** Hears of each copy that is recalled or evicted. */
+  /** Called for each cache entry that is invalidated or evicted, with the number of reads that it served. */
   readonly onEnd: (key: string, hits: number) => void;
-  /** Hears of the copies that have gone, for whatever reason. */
+  /** Called with the keys of entries that are removed from the cache, for any reason. */
   readonly onDrop: (keys: Iterable<string>) => void;
-  /** Hears which limit has evicted copies. */
+  /** Called with a description of the exceeded limit when cache entries have to be evicted. */
   readonly onLimit: (limit: string) => void;
 }
 
-/** A copy costs about this much memory on top of its key and value. */
+/** The approximate memory overhead of a cache entry, in addition to its key and value. */
 const COPY_BYTES = 500;
-/** One copy takes at most this share of the memory. */
+/** A single entry may use at most this share of the cache's memory. */
 const COPY_SHARE_MAX = 1 / 8;
-/** The primary keeps a record of each loan, and has to serve other gateways too. */
+/** The maximum number of cached keys. The primary must track each cached key of every gateway. */
 const COPIES_MAX = 100_000;
-/** The primary reads each offered row, so a poll takes no further offers beyond this size. */
+/**
+ * One poll requests cache leases for about this much data at most, because the primary has to read each row.
+ */
 const OFFERED_BYTES_MAX = 4 * MIB;
-/** After each poll, this many copies are checked for expiry. */
+/** After each poll of the primary, this many cache entries are checked for expiry. */
 const SWEPT_COPIES_MAX = 256;
 
 export class Copies {
@@ -55,7 +63,7 @@ export class Copies {
   readonly #copies = new Map<string, Copy>();
   readonly #wantedKeys = new Set<string>();
   readonly #returnedKeys = new Set<string>();
-  /** The primary's memory that these copies take once they are lent. */
+  /** The memory that the primary needs to track cache leases for all entries of this cache. */
   #loanBytes = 0;
   #shareBytes = Infinity;
   #unswept: Iterator<[string, Copy], undefined> | undefined;
@@ -68,7 +76,7 @@ export class Copies {
     return this.#copies.size;
   }
 
-  /** Returns the row of a key that is lent. */
+  /** Returns a key's cached row and counts a hit, but only if the primary has granted a lease on the key. */
   get(key: string): Row | undefined {
     const copy = this.#copies.get(key);
     if (copy?.state !== 'lent') return undefined;
@@ -77,24 +85,29 @@ export class Copies {
     return copy.row;
   }
 
-  /** Works like `get`, and does not count as a use. */
+  /** Like `get`, but does not count a hit or affect eviction. */
   peek(key: string): Row | undefined {
     const copy = this.#copies.get(key);
     return copy?.state === 'lent' ? copy.row : undefined;
   }
 
-  /** Returns true for a copy that is lent, and also for one that is only offered. */
+  /** Returns true if the key has a cache entry, even if the primary has not granted its lease yet. */
   has(key: string): boolean {
     return this.#copies.has(key);
   }
 
-  /** Returns undefined if there is no copy, lent or not. */
+  /**
+   * Returns the cached version of a key, whether leased yet or not, or undefined if the key is not cached.
+   */
   versionOf(key: string): Version | undefined {
     const copy = this.#copies.get(key);
     return copy && (copy.row.item?.position ?? null);
   }
 
-  /** Returns whether there is a copy of this version of the row. One that lacks its value gets it. */
+  /**
+   * Returns whether this version of the row is already cached. If the entry has only the row's metadata, the
+   * value is added to it.
+   */
   complete(key: string, row: Row): boolean {
     const copy = this.#copies.get(key);
     if (copy === undefined || copy.row.item?.position !== row.item?.position) return false;
@@ -106,7 +119,7 @@ export class Copies {
     return true;
   }
 
-  /** Keeps a row for the next offers. Returns false if it is too large. */
+  /** Adds a row, and queues a request for its cache lease. Returns false if the row is too large to cache. */
   add(key: string, row: Row): boolean {
     if (!this.#fits(key, row)) return false;
     this.giveBack(key);
@@ -118,13 +131,13 @@ export class Copies {
     return true;
   }
 
-  /** Drops a copy, and tells the primary with the next poll. */
+  /** Removes a cache entry. The next poll tells the primary to release the key's lease. */
   giveBack(key: string): void {
     if ((this.#copies.get(key)?.state ?? 'wanted') !== 'wanted') this.#returnedKeys.add(key);
     this.#drop(key);
   }
 
-  /** Gives copies back until the rest fits. A copy that was used lately gets a second chance. */
+  /** Evicts entries until the cache is within its limits. Recently used entries get a second chance. */
   trim(): void {
     const limit = this.#exceededLimit();
     if (limit === undefined) return;
@@ -142,7 +155,9 @@ export class Copies {
     }
   }
 
-  /** Returns what the next poll says of the keys. */
+  /**
+   * Dequeues the lease requests (`offers`) and lease releases (`returns`) for the next poll of the primary.
+   */
   takeChanges(): Pick<LoanPoll, 'offers' | 'returns'> {
     const offers: Offer[] = [];
     let offeredBytes = 0;
@@ -154,7 +169,7 @@ export class Copies {
       offers.push({ key, position: item?.position ?? null, deadlineMs: item?.deadlineMs ?? null });
       offeredBytes += bytesOf(key, copy.row);
       this.#wantedKeys.delete(key);
-      // An offer ends the key's earlier loan. A return in a later poll would end the new one.
+      // The new lease replaces the key's old lease. Cancel any queued release, which would end the new lease.
       this.#returnedKeys.delete(key);
     }
     const returns = [...this.#returnedKeys].slice(0, POLL_KEYS_MAX);
@@ -162,7 +177,10 @@ export class Copies {
     return { offers, returns };
   }
 
-  /** Applies the answer to a poll. Returns the number of lent copies that it has recalled. */
+  /**
+   * Applies the lease grants and invalidations in the primary's response to a poll. Returns the number of
+   * leased entries that were invalidated.
+   */
   apply({ lent, recalls, timeMs, shareBytes = Infinity }: LoanNews): number {
     this.#shareBytes = shareBytes;
     for (const key of lent) {
@@ -196,7 +214,7 @@ export class Copies {
     return this.#loanBytes > this.#shareBytes ? "it has filled its share of the primary's memory" : undefined;
   }
 
-  /** Gives back the expired ones among the next copies, because expiry recalls nothing. */
+  /** Scans the next few entries and removes the expired ones. The primary sends no invalidation on expiry. */
   #sweep(timeMs: number): void {
     this.#unswept ??= this.#copies.entries();
     for (let count = 0; count < SWEPT_COPIES_MAX; count += 1) {

@@ -1,6 +1,9 @@
 /**
- * Answers reads from rows that the primary has lent to this gateway. The primary recalls a row before it writes it,
- * so a copy is never stale while the lease runs. lib/write/loans/README.md has the rules.
+ * The near cache serves reads of frequently read keys from the gateway's memory.
+ *
+ * The gateway holds a cache lease on each cached key: the primary invalidates the cached value before it
+ * writes the key. The gateway long-polls the primary to request leases, renew them and receive invalidations.
+ * So a cached value is never stale while the lease is valid. See lib/write/loans/README.md.
  */
 import { messageOf } from '../../base/errors.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
@@ -10,43 +13,45 @@ import { ReadCounts } from './read-counts.ts';
 
 export interface NearCacheOptions extends Pick<LoanPoll, 'borrowerId' | 'name'> {
   readonly clock: Clock;
-  /** Sends a poll to the primary. */
+  /** Sends the primary a long poll, which requests and renews cache leases and returns invalidations. */
   readonly send: (poll: LoanPoll) => Promise<LoanAnswer>;
   readonly bytesMax: () => number;
   readonly warn: (message: string) => void;
 }
 
-/** The keys that tracking clients read or hold. */
+/** The near cache's interface to CLIENT TRACKING: the keys that Redis clients are reading or have cached. */
 export interface Tracking {
   has(key: string): boolean;
-  /** Hears of keys whose next change the near cache may miss. */
+  /** Called with keys that clients must drop, because the gateway may not learn of their next change. */
   end(keys: Iterable<string>): void;
 }
 
 export interface NearCacheFigures {
-  /** The keys that reads have taken from copies. */
+  /** The number of key reads that were served from the near cache. */
   readonly hits: number;
-  /** The keys that reads have asked a node for. */
+  /** The number of key reads that had to go to a node. */
   readonly misses: number;
   readonly recalls: number;
   readonly keyCount: number;
   readonly bytes: number;
   readonly hasLease: boolean;
-  /** Why the last poll has failed, if it has. */
+  /** The reason why the last request for cache leases failed, or undefined if it succeeded. */
   readonly refusal: string | undefined;
-  /** What has limited the near cache lately, if anything has. */
+  /** A description of the limits that the near cache has hit recently, if any. */
   readonly limit: string | undefined;
 }
 
-/** Expiry recalls nothing, so a copy ends this long before its deadline. */
+/**
+ * The cache stops serving a key this long before its TTL ends. The primary sends no invalidation on expiry.
+ */
 const DEADLINE_MARGIN_MS = 2_000;
-/** A gateway without reads for this long gives its lease back, and stops polling. */
+/** If the cache is unused for this long, the gateway gives up its lease and stops polling the primary. */
 const IDLE_MS = 10_000;
-/** After a refusal, the gateway offers nothing for a time that doubles between these bounds. */
+/** The bounds of the exponential back-off after failed requests for cache leases. */
 const PAUSE_MS_MIN = 100;
 const PAUSE_MS_MAX = 5_000;
 const FAILURES_BEFORE_PAUSE = 2;
-/** A limit is shown for this long after it has last applied. */
+/** The statistics keep reporting a cache limit for this long after it was last hit. */
 const LIMIT_SHOWN_MS = 60_000;
 const PENALTY = 'the primary withholds its lease, because writes have waited for this gateway';
 
@@ -57,22 +62,28 @@ export class NearCache {
   readonly #counts = { hits: 0, misses: 0, recalls: 0 };
   #phase: 'idle' | 'polling' | 'paused' | 'closed' = 'idle';
   #pollCount = 0;
-  /** The polls up to this number were sent to other URLs than the present ones. */
+  /** The number of the last poll sent before the cluster's URLs changed. Its response is ignored. */
   #lastVoidPoll = 0;
   #reportedHits = 0;
-  /** What the loans rest on, or undefined if the next poll starts over. */
+  /**
+   * An id from the primary's last response. Cache leases are valid only while it stays the same: it changes
+   * with a new epoch or a clock correction. If undefined, the next poll starts afresh, without any leases.
+   */
   #basisId: string | undefined;
   #leaseEndsMs = -Infinity;
-  /** A suspend stops the monotonic clock, so the lease also ends by the time of day. */
+  /**
+   * The lease's expiry by the wall clock. It is checked too, because the monotonic clock stops while the
+   * machine is suspended.
+   */
   #leaseEndsWallMs = -Infinity;
-  /** The cluster's time is at most the monotonic time plus this. */
+  /** Adding this offset to the local monotonic time gives an upper bound for the cluster's time. */
   #timeOffsetMs = 0;
   #usedMs = -Infinity;
   #pauseMs = PAUSE_MS_MIN;
   #refusal: string | undefined;
   #isPenalized = false;
   #tracking: Tracking | undefined;
-  /** The time at which each limit has last applied. */
+  /** The time at which each cache limit was last hit, by the limit's description. */
   readonly #limitedMs = new Map<string, number>();
 
   constructor(options: NearCacheOptions) {
@@ -93,7 +104,7 @@ export class NearCache {
     return { ...this.#counts, keyCount, bytes, hasLease, refusal: this.#refusal, limit };
   }
 
-  /** Returns the rows of all these stored keys as they are at this instant, or undefined if a node has to be asked. */
+  /** Returns the current rows of all given keys from the cache, or undefined if any key is a cache miss. */
   read(keys: readonly string[], needsValues: boolean): readonly Row[] | undefined {
     const nowMs = this.#options.clock.monotonicMs();
     if (!this.#hasLeaseAt(nowMs)) return undefined;
@@ -108,7 +119,10 @@ export class NearCache {
     return rows;
   }
 
-  /** Takes note of a row that a node has answered with. One that is tracked or read often is offered to the primary. */
+  /**
+   * Records a row that was read from a node. If the key is read often or tracked with CLIENT TRACKING, the
+   * row is cached, and a lease on it is requested from the primary.
+   */
   noteRead(key: string, row: Row): void {
     this.#counts.misses += 1;
     if (this.#phase === 'paused' || this.#phase === 'closed') return this.#tracking?.end([key]);
@@ -127,7 +141,7 @@ export class NearCache {
     this.#tracking = tracking;
   }
 
-  /** Returns the time until a key expires, or undefined unless it is lent and the lease runs. */
+  /** Returns a cached key's remaining TTL (Infinity without a TTL), or undefined if it has no valid lease. */
   lifetimeMsOf(key: string): number | undefined {
     const nowMs = this.#options.clock.monotonicMs();
     const row = this.#copies.peek(key);
@@ -139,39 +153,51 @@ export class NearCache {
     return this.#copies.versionOf(key);
   }
 
-  /** Drops a copy of any other version. A copy that was not lent yet gets no recall. */
+  /**
+   * Removes the key's cache entry unless it has the given version. The primary does not invalidate entries
+   * that are not leased yet, so they may be stale.
+   */
   keepOnly(key: string, version: Version): void {
     if (this.versionOf(key) !== version) this.#copies.giveBack(key);
   }
 
-  /** Keeps the polls going as a read does. Returns whether the lease runs. */
+  /**
+   * Marks the cache as in use, so that the gateway keeps renewing its lease. Returns whether the lease is
+   * valid.
+   */
   keepLease(): boolean {
     this.#usedMs = this.#options.clock.monotonicMs();
     return this.#hasLeaseAt(this.#usedMs);
   }
 
-  /** Takes note that the primary has run commands on this key, which have written nothing. */
+  /** Counts a read of the key by commands that ran on the primary and turned out to write nothing. */
   noteReadOnPrimary(key: string): void {
     this.#readCounts.noteWithoutRow(key);
   }
 
-  /** Returns true if the cache has this key, or would take it at its next read. */
+  /** Returns true if the key is cached, or has been read so often that the next read would cache it. */
   wants(key: string): boolean {
     return this.#copies.has(key) || this.#readCounts.isDue(key);
   }
 
-  /** Takes note that this gateway has written a key that it had read. */
+  /**
+   * Resets the key's read count, which decides whether to cache it, after this gateway has written the key.
+   */
   noteWrite(key: string): void {
     this.#readCounts.reset(key);
   }
 
-  /** Drops all copies, because the gateway now uses other nodes. Their primary may know nothing of the loans. */
+  /**
+   * Clears the cache after the node URLs have changed. The new primary may not know about the cache leases.
+   */
   noteMove(): void {
     this.#lastVoidPoll = this.#pollCount;
     this.#startOver();
   }
 
-  /** Gives all loans back, so that no write waits for the end of the lease. Never rejects. */
+  /**
+   * Releases all cache leases, so that writes on the primary need not wait for them to expire. Never rejects.
+   */
   async close(): Promise<void> {
     const hasLoans = this.#basisId !== undefined;
     this.#phase = 'closed';
@@ -179,7 +205,10 @@ export class NearCache {
     if (hasLoans) await this.#send(false);
   }
 
-  /** Tracking needs only the loan, so a value that is too large is left out. */
+  /**
+   * Caches a key for CLIENT TRACKING. If the value is too large, only the metadata is cached, which is enough
+   * to receive the primary's invalidations.
+   */
   #addTracked(key: string, row: Row): void {
     if (this.#copies.add(key, row)) return;
     const { item } = row;
@@ -209,7 +238,8 @@ export class NearCache {
     const { clock } = this.#options;
     const isUsed = (): boolean => clock.monotonicMs() - this.#usedMs < IDLE_MS;
     this.#phase = 'polling';
-    // The success of a poll that starts over does not end a series of failures.
+    // Counts consecutive failed polls. After a failure, the gateway registers with the primary afresh, and
+    // the success of that first poll does not reset the count.
     let failureCount = 0;
     const keepsFailing = (): boolean => failureCount >= FAILURES_BEFORE_PAUSE;
     const owesLease = (): boolean => this.#isPenalized && this.#hasLeaseAt(clock.monotonicMs());
@@ -219,13 +249,14 @@ export class NearCache {
       const isAnswered = await this.#poll(wantsLease);
       if (!isAnswered) failureCount += 1;
       else if (!startsOver) failureCount = 0;
-      // After a failure, a poll that starts over follows at once, because the primary may be waiting for it.
+      // After a failed poll, register afresh at once: writes on the primary may be waiting to hear that the
+      // cache was cleared. Back off only if registering fails too, or polls keep failing.
       if (startsOver && (!isAnswered || keepsFailing())) await this.#pause();
       else if (!wantsLease && !isUsed() && this.#phase === 'polling') this.#phase = 'idle';
     }
   }
 
-  /** Sends one poll, and applies its answer. Returns false if all loans have become void. */
+  /** Polls the primary once, and applies the response. Returns false if all cache leases were lost. */
   async #poll(wantsLease: boolean): Promise<boolean> {
     const { clock } = this.#options;
     if (!wantsLease) this.#leaseEndsMs = -Infinity;
@@ -255,7 +286,8 @@ export class NearCache {
   #send(wantsLease: boolean): Promise<LoanAnswer> {
     const { borrowerId, name, send } = this.#options;
     const basisId = this.#basisId;
-    // A poll that starts over may reach two nodes, so only a later one can offer keys.
+    // The first poll (without a `basisId`) may reach two nodes, so only later polls may request leases on
+    // keys.
     const changes = basisId === undefined ? { offers: [], returns: [] } : this.#copies.takeChanges();
     const hits = this.#counts.hits - this.#reportedHits;
     this.#reportedHits += hits;

@@ -1,18 +1,23 @@
 import { mixText, scatter } from '../../base/text-hash.ts';
 
 const SLOT_COUNT = 2 ** 18;
-/** A key may take any slot of its bucket. */
+/** The number of slots per hash bucket. A key may use any slot of its bucket. */
 const BUCKET_SLOTS = 8;
 const KEY_END_LENGTH = 16;
 /**
- * The reads before an offer, by the number of the key's loans that were in vain. A session or a counter is read only
- * once or twice between its writes. One loan in vain counts as bad luck, because it also happens to a hot key.
+ * How often a key must be read without changing before it is cached. The index is the number of times that
+ * the key was cached without getting a hit.
+ *
+ * The minimum excludes sessions and counters, which are read only once or twice between writes. The first
+ * wasted attempt does not raise the threshold, because that happens to hot keys too.
  */
 const READS_BEFORE_OFFER = [3, 3, 12, 48, 192] as const;
-/** A loan with this many hits has saved more round trips than its offer and its recall have cost. */
+/** With this many hits, a cache entry has saved more round trips than its lease and invalidation cost. */
 const PAYING_HITS = 3;
 
-/** Counts the reads of each key since its last write, in a table of fixed size, and so picks the keys to borrow. */
+/**
+ * The near cache's admission policy. It counts each key's reads since its last write, in a fixed-size table.
+ */
 export class ReadCounts {
   readonly #keyHashes = new Uint32Array(SLOT_COUNT);
   readonly #positionHashes = new Int32Array(SLOT_COUNT);
@@ -20,7 +25,7 @@ export class ReadCounts {
   readonly #vainLoans = new Uint8Array(SLOT_COUNT);
   #replacedCount = 0;
 
-  /** Counts a read. Returns true if the key is worth a loan, and then begins to count anew. */
+  /** Counts a read. Returns true if the key is now worth caching, and resets its count in that case. */
   note(key: string, position: string): boolean {
     const slot = this.#claim(key);
     const positionHash = mixText(0, position);
@@ -31,19 +36,25 @@ export class ReadCounts {
     return isWorthLoan;
   }
 
-  /** Counts a read that has brought no row. Only a read with a row can lead to an offer, so the count stops before that. */
+  /**
+   * Counts a read that did not bring the row to the gateway. There is nothing to cache yet, so the count
+   * stops one short of the caching threshold.
+   */
   noteWithoutRow(key: string): void {
     const slot = this.#claim(key);
     if (!this.#isDue(slot)) this.#reads[slot] = this.#reads[slot]! + 1;
   }
 
-  /** Returns true if the next read of this key makes it worth a loan, unless it has changed. */
+  /** Returns true if one more read makes the key worth caching, provided that the key has not changed. */
   isDue(key: string): boolean {
     const slot = this.#slotOf(key);
     return slot !== undefined && this.#isDue(slot);
   }
 
-  /** Takes note that a copy was recalled or evicted. If it had no hit, its loan was in vain. */
+  /**
+   * Adjusts a key's caching threshold when its entry is invalidated or evicted. Entries without any hit raise
+   * the threshold, and an entry with enough hits resets it.
+   */
   noteEnd(key: string, hits: number): void {
     const slot = this.#claim(key);
     if (hits >= PAYING_HITS) this.#vainLoans[slot] = 0;
@@ -52,7 +63,10 @@ export class ReadCounts {
     }
   }
 
-  /** A missing key has no position. Without this call, a lock would seem unchanged from one taking to the next. */
+  /**
+   * Resets a key's read count after a write. Comparing versions does not detect every write: a lock key that
+   * is created and deleted between two reads is missing both times, and so looks unchanged.
+   */
   reset(key: string): void {
     const slot = this.#slotOf(key);
     if (slot !== undefined) this.#noteWrite(slot);
@@ -68,14 +82,20 @@ export class ReadCounts {
     return slot !== undefined && this.#keyHashes[slot] === keyHash ? slot : undefined;
   }
 
-  /** Forgives a loan in vain if a loan of the old value would have paid. Otherwise bad luck could bar a key for ever. */
+  /**
+   * Resets the read count of a changed key. If caching the old value would have paid off, the key's caching
+   * threshold is lowered one step. Otherwise bad luck could keep a key out of the cache for ever.
+   */
   #noteWrite(slot: number): void {
     const wouldHavePaid = this.#reads[slot]! >= READS_BEFORE_OFFER[0] + PAYING_HITS;
     if (wouldHavePaid) this.#vainLoans[slot] = Math.max(this.#vainLoans[slot]! - 1, 0);
     this.#reads[slot] = 0;
   }
 
-  /** Returns the key's slot. In a full bucket it takes an arbitrary one, so that no keys displace each other for ever. */
+  /**
+   * Returns the key's slot, allocating one if necessary. In a full bucket, a pseudo-random slot is replaced,
+   * so that the same keys don't keep evicting each other.
+   */
   #claim(key: string): number {
     const keyHash = hashOf(key);
     const start = bucketOf(key, keyHash);
@@ -92,7 +112,7 @@ export class ReadCounts {
     return slot;
   }
 
-  /** Returns the slot that the key has, or else a vacant one of its bucket. */
+  /** Returns the key's slot, or else a free slot in its bucket, or undefined if the bucket is full. */
   #slotFor(keyHash: number, start: number): number | undefined {
     let vacantSlot;
     for (let slot = start; slot < start + BUCKET_SLOTS; slot += 1) {
@@ -107,7 +127,10 @@ function hashOf(key: string): number {
   return scatter(mixText(0, key));
 }
 
-/** Returns the first slot of a key's bucket. Among 50,000 keys, two may well have the same hash, so their ends count again. */
+/**
+ * Returns the first slot of a key's bucket. Among 50,000 keys, two may well share a 32-bit hash, so the key's
+ * last characters are hashed again to put colliding keys in different buckets.
+ */
 function bucketOf(key: string, keyHash: number): number {
   return (scatter(mixText(keyHash, key.slice(-KEY_END_LENGTH))) * BUCKET_SLOTS) % SLOT_COUNT;
 }

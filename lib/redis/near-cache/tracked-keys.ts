@@ -1,20 +1,23 @@
 /**
- * Knows which keys tracking clients hold, and tells them when a key may have changed. A key is borrowed while it is
- * tracked, so the near cache hears of each write. README.md in this folder has the rules.
+ * Records which clients have cached which keys under CLIENT TRACKING, and notifies them when a key may have
+ * changed. The gateway holds a cache lease on each tracked key, so the primary tells it about every write.
+ * README.md in this folder explains the design.
  */
 import type { Clock, Timer } from '../../env/time/clock.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
 import type { NearCache } from './near-cache.ts';
 
 export interface KeyHolder {
-  /** Is called once for each key, which the holder then holds no longer. */
+  /**
+   * Tells the client that these keys may have changed. They are no longer tracked until it reads them again.
+   */
   invalidate(keys: readonly TrackedKey[]): void;
 }
 
-/** One loan of a key. A read after its end begins a new `TrackedKey`. */
+/** A key under CLIENT TRACKING, until its next invalidation. A later read creates a new `TrackedKey`. */
 export interface TrackedKey {
   readonly storedKey: string;
-  /** The key as clients name it. */
+  /** The key's name as Redis clients see it, without the database prefix. */
   readonly name: Bytes;
   readonly holders: Set<KeyHolder>;
   /** The number of running commands that read the key. */
@@ -24,11 +27,14 @@ export interface TrackedKey {
 }
 
 const CHECK_INTERVAL_MS = 100;
-/** An offer waits for the running poll, which takes up to half of this time. */
+/**
+ * A tracked key is invalidated if the primary has not granted its cache lease within this time. The lease
+ * request must first wait for the current long poll, which takes up to half of this time.
+ */
 const LOAN_WAIT_MS = 400;
-/** A timer can't wait for weeks, so a key with a later deadline is invalidated after this time. */
+/** A timer can't wait for weeks, so a tracked key with a longer TTL is invalidated early, after this time. */
 const EXPIRY_WAIT_MS_MAX = 86_400_000;
-/** A key costs about this much memory beside its names, and so does each of its holders. */
+/** The approximate memory overhead of a tracked key, and (below) of each client that tracks it. */
 const KEY_BYTES = 400;
 const HOLDER_BYTES = 100;
 
@@ -37,7 +43,7 @@ export class TrackedKeys {
   readonly #clock: Clock;
   readonly #nearCache: NearCache | undefined;
   readonly #keys = new Map<string, TrackedKey>();
-  /** The keys that clients hold without a loan, each with the time at which that ends. */
+  /** The tracked keys that still wait for a cache lease, each with the time at which the wait times out. */
   readonly #unconfirmed = new Map<TrackedKey, number>();
   #isCheckDue = false;
 
@@ -52,9 +58,9 @@ export class TrackedKeys {
   }
 
   /**
-   * Call this before a command reads the key, and `endRead` after it.
-   * @param passesNearCache is false if the near cache may not see the row that the command reads.
-   * @returns undefined if no loan can cover the read.
+   * Registers a tracked read. Call this before a command reads the key, and `endRead` afterwards.
+   * @param passesNearCache is false if the read may bypass the near cache.
+   * @returns undefined if no cache lease can cover the read. The client must then be sent an invalidation.
    */
   beginRead(storedKey: string, name: Bytes, passesNearCache: boolean): TrackedKey | undefined {
     if (this.#nearCache === undefined) return undefined;
@@ -74,7 +80,7 @@ export class TrackedKeys {
     this.#dropIfUnused(key);
   }
 
-  /** The key must not have ended. */
+  /** Records that a client has cached the key. The key must not be in the state `ended`. */
   hold(key: TrackedKey, holder: KeyHolder): void {
     if (!key.holders.has(holder)) this.bytes += HOLDER_BYTES;
     key.holders.add(holder);
@@ -89,7 +95,10 @@ export class TrackedKeys {
     this.#dropIfUnused(key);
   }
 
-  /** Takes note that this gateway has run a write of these keys. Those that were not lent yet have had no recall. */
+  /**
+   * Call this after this gateway has written keys. It invalidates the tracked keys that have no cache lease
+   * yet, because the primary sends invalidations only for leased keys.
+   */
   noteWrite(storedKeys: readonly string[]): void {
     this.#end(storedKeys.filter((key) => this.#nearCache?.lifetimeMsOf(key) === undefined));
   }
@@ -118,7 +127,10 @@ export class TrackedKeys {
     this.#end(ended);
   }
 
-  /** Expiry recalls nothing, so a key with a deadline gets a timer. */
+  /**
+   * Marks a tracked key as leased. A key with a TTL gets a timer that invalidates it, because the primary
+   * sends no invalidation on expiry.
+   */
   #confirm(key: TrackedKey, lifetimeMs: number): void {
     key.state = 'lent';
     this.#unconfirmed.delete(key);
