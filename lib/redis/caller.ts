@@ -1,4 +1,7 @@
-/** The Redis client of one connection, as the work for its commands sees it: it waits for a limited time, and may leave. */
+/**
+ * A `Caller` represents one connection's Redis client to the code that executes its commands. It enforces the
+ * command timeout, and cancels the running work if the client disconnects.
+ */
 import { messageOf } from '../base/errors.ts';
 import { type CallOptions, OutcomeUnknown } from '../client/index.ts';
 import type { Clock, Timer } from '../env/time/clock.ts';
@@ -6,10 +9,16 @@ import { type Bytes, ReplyError, bytesOfText } from '../evaluator/resp/reply.ts'
 import type { QueueRole } from '../protocol/redis-document.ts';
 import type { WriteRecorder } from './store/write-recorder.ts';
 
-/** A call of the cluster gets this long after the deadline to fail with its own error, which names the cause. */
+/**
+ * A command times out this long after its deadline. The delay lets a request to the cluster fail first with
+ * its own error, which names the cause.
+ */
 const GRACE_MS = 100;
 
-/** Says that a command may have written. Clients repeat some other codes by themselves, but none repeats `ERR`. */
+/**
+ * The error reply for a write that may or may not have been applied. It uses the code `ERR`, because client
+ * libraries retry some other codes automatically, which could apply the write twice.
+ */
 export class UnknownOutcome extends ReplyError {
   constructor(reason: string) {
     super(`ERR outcome-unknown: ${reason}`);
@@ -20,32 +29,44 @@ export function isUnknownOutcome(error: unknown): boolean {
   return error instanceof OutcomeUnknown || error instanceof UnknownOutcome;
 }
 
-/** Returns the error of a deletion that has failed after some of its parts. */
+/** Returns the error for a multi-batch deletion that failed after it had already deleted some keys. */
 export function brokenOff(cause: unknown): UnknownOutcome {
   return new UnknownOutcome(bytesOfText(`the deletion broke off, so run it again: ${messageOf(cause)}`));
 }
 
-/** Is called when the caller stops waiting. Returns true if the work may have written. */
+/** Cancels work after a timeout or a disconnect. Returns true if the work may already have written data. */
 type Abandon = () => boolean;
 
 export class Caller {
   readonly #clock: Clock;
   readonly #usualTimeoutMs: number;
-  /** Commands get at least this long while it is set, because they are to outlast an outage. */
+  /** A longer timeout for commands that are retried through a cluster outage. 0 means the usual timeout. */
   patienceMs = 0;
-  /** The role of the transactions that start from now on. */
+  /**
+   * The job-queue role that is sent with the client's next transactions. When a quota or a disk is full, the
+   * primary lets workers use reserved space, but not senders of new jobs.
+   */
   role: QueueRole = 'sender';
-  /** Counts the bytes that the running command has gathered against the gateway's memory. */
+  /** Charges the bytes that the running command has read to the gateway's memory budget. */
   readonly hold: (bytes: number) => void;
-  /** A tracking client sets this while its commands run, to hear which keys their scripts have read. */
+  /** Receives the keys that a Lua script has read. Set only while commands run with CLIENT TRACKING on. */
   onScriptReads: ((keys: Iterable<Bytes>) => void) | undefined;
-  /** A client with NOLOOP sets this while commands run that may write a key which it tracks. */
+  /**
+   * Records the client's own writes, so that CLIENT TRACKING NOLOOP can suppress their invalidations. Set
+   * only while the running commands may write a tracked key.
+   */
   recorder: WriteRecorder | undefined;
-  /** The later of the command's arrival and the last success, so that a long pipeline does not time itself out. */
+  /**
+   * The time from which the timeout counts: the command's arrival or the last successful step, whichever is
+   * later. Counting from the arrival alone would time out the last commands of a long pipeline.
+   */
   #sinceMs = -Infinity;
   #hasHungUp = false;
   #giveUp: (() => void) | undefined;
-  /** One timer serves many commands, because it never waits longer than the usual timeout. */
+  /**
+   * The timer that checks the deadline. It never waits longer than the usual timeout, so consecutive commands
+   * can reuse it instead of setting a timer each.
+   */
   #timer: Timer | undefined;
 
   constructor(clock: Clock, timeoutMs: number, hold: (bytes: number) => void) {
@@ -62,7 +83,7 @@ export class Caller {
     this.#sinceMs = Math.max(this.#sinceMs, arrivalMs);
   }
 
-  /** Gives the running command a whole timeout again, because a part of it has succeeded. */
+  /** Restarts the timeout of the running command. Call this when a step of the command has succeeded. */
   noteProgress(): void {
     this.#sinceMs = this.#clock.monotonicMs();
   }
@@ -74,7 +95,8 @@ export class Caller {
   }
 
   /**
-   * Starts work, unless the caller has given up, and waits for it until the deadline or a hang-up.
+   * Starts work and waits for its result, until the command times out or the client disconnects. If either
+   * has already happened, the work is not started.
    * @throws the errors of the work; UnknownOutcome; ReplyError `ERR timeout`.
    */
   wait<Result>(start: () => Promise<Result>, abandon?: Abandon): Promise<Result> {
@@ -98,7 +120,7 @@ export class Caller {
     });
   }
 
-  /** Works like `wait`, and gives the work the options that end its calls when the caller gives up. */
+  /** Like `wait`, but passes `start` a timeout and an abort signal for its requests to the cluster. */
   call<Result>(kind: 'read' | 'write', start: (options: CallOptions) => Promise<Result>): Promise<Result> {
     const abandoned = new AbortController();
     return this.wait(
@@ -133,15 +155,16 @@ export class Caller {
   }
 }
 
-/** Returns options for a series of calls. Each call gets the time that is left. */
+/** Returns options for several requests that share a deadline. Each request's timeout is the time left. */
 export function optionsUntil(clock: Clock, deadlineMs: () => number, signal: AbortSignal): CallOptions {
   return new OptionsUntil(() => deadlineMs() - clock.monotonicMs(), signal);
 }
 
 class OptionsUntil implements CallOptions {
   /**
-   * The timeout is an own property, so that a spread copies it. All options share its getter, because V8 keeps a
-   * new getter, and the whole command behind it, until the next full garbage collection.
+   * Defines `timeout` as an own property, so that `{ ...options }` copies it. All instances share this
+   * getter. V8 would keep a per-instance getter, and the command that it references, in memory until the next
+   * full garbage collection.
    */
   static readonly #TIMEOUT = {
     enumerable: true,

@@ -1,6 +1,7 @@
 /**
- * Serves Redis' protocol, and keeps the keys in a cluster. It uses Shiplog's client, and has no data
- * of its own, so any number of gateways can serve one cluster. README.md in this folder explains how.
+ * The gateway is a server that speaks the Redis protocol and stores the keys in a Shiplog cluster, through
+ * Shiplog's client library. It stores no data itself, so any number of gateways can serve one cluster.
+ * README.md in this folder explains the design.
  */
 import type { Socket } from 'node:net';
 import { BorrowingClient } from '../client/borrowing-client.ts';
@@ -43,7 +44,7 @@ import type { GroupParts } from './transactions/group-parts.ts';
 import { TransactionQueue } from './transactions/transaction-queue.ts';
 import { WholeReads } from './transactions/whole-reads.ts';
 
-/** What can change while a gateway runs. */
+/** The settings that can be changed without restarting the gateway. */
 export interface GatewaySettings {
   readonly urls: readonly string[];
   readonly access?: ConnectOptions;
@@ -52,42 +53,55 @@ export interface GatewaySettings {
 
 export interface GatewayOptions extends GatewaySettings {
   readonly environment: Pick<Environment, 'clock' | 'random'>;
-  /** Database N has its keys under this prefix, followed by `N/`. */
+  /** The keys of Redis database N are stored under this prefix, followed by `N/`. */
   readonly prefix: string;
   readonly version: string;
   /** Names this gateway in the primary's log, in the console and in CLIENT LIST. */
   readonly name: string;
-  /** If this is false, every read asks a node. */
+  /** Whether the gateway caches frequently read keys in memory. If false, every read goes to a node. */
   readonly hasNearCache: boolean;
-  /** If this is true, every connection is a declared worker. */
+  /** If true, every connection is treated as a job-queue worker, as if it had logged in as `worker`. */
   readonly hasOnlyWorkers?: boolean | undefined;
   /** How long a command waits for the cluster, from its arrival. */
   readonly timeoutMs: number;
-  /** The limit for the commands and replies of all connections together. */
+  /** The memory limit for the buffered commands and replies of all connections together. */
   readonly memoryBytesMax?: number | undefined;
-  /** The limit for the stored form of a hash, set or sorted set. */
+  /** The maximum stored size of a hash, set or sorted set. */
   readonly collectionBytesMax?: number | undefined;
-  /** The size of the pages of large collections. Tests make it tiny, so that most collections have pages. */
+  /** Large collections are split into pages of this size. Tests set a tiny size to exercise paging. */
   readonly leafBytes?: number | undefined;
-  /** Tests set this tiny limit on the keys of a batch, so that ordinary scripts take the path for large ones. */
+  /**
+   * The maximum number of keys that a script commits in one batch. Tests set a tiny limit, so that ordinary
+   * scripts exercise the code for very large scripts.
+   */
   readonly scriptBatchKeys?: number | undefined;
-  /** Tests give each cache of pages this tiny size, so that most collections exceed it. */
+  /** Overrides the size of the caches for collection pages. Tests set a tiny size to force evictions. */
   readonly pageCacheBytes?: number | undefined;
   readonly log: GatewayLog;
 }
 
-/** A closing gateway waits this long for a quiet moment on each connection. */
+/** During shutdown, the gateway waits up to this long for a connection to become idle before ending it. */
 const DRAIN_MS = 3_000;
-/** A working cluster answers within this time. Cutting a request off would cost a connection and a settlement. */
+/**
+ * A request to the cluster gets this long to finish after its Redis client has disconnected. A healthy
+ * cluster responds sooner. Aborting at once would close the HTTP connection and leave a write in doubt, which
+ * takes another request to resolve.
+ */
 const ABORT_GRACE = '1s';
-/** Cached pages may take this share of the memory that commands and replies leave free, and so may the near cache. */
+/**
+ * The page cache and the near cache may each use this share of the memory that is not taken by buffered
+ * commands and replies.
+ */
 const CACHE_SHARE = 0.25;
-/** The decoded form of collections in the near cache may take this much, compared with the near cache itself. */
+/** The size limit of the cache of decoded collections, as a fraction of the near cache's size limit. */
 const DECODED_SHARE = 0.25;
-/** Unread messages may take this share of the memory, so that slow subscribers never make commands wait. */
+/**
+ * Unread pub/sub messages may use this share of the memory budget. The remainder ensures that slow
+ * subscribers never make commands wait for memory.
+ */
 const MESSAGE_SHARE = 0.75;
 
-/** The ids of connections begin at a random number below this one, and so fit 32 bits for a long time. */
+/** Connection ids start at a random number below this bound, so they fit in 32 bits for a long time. */
 const FIRST_IDS = 1_000_000_000;
 
 export class Gateway {
@@ -98,7 +112,10 @@ export class Gateway {
   readonly #connections = new Set<Connection>();
   readonly #closed = new AbortController();
   readonly #startedMs: number;
-  /** Gateways count from different numbers, so that a REDIRECT can't take one's connection for another's. */
+  /**
+   * The random start of this gateway's connection ids. If all gateways used the same ids, CLIENT TRACKING
+   * REDIRECT with an id from another gateway would silently select an unrelated connection.
+   */
   readonly #idBase: number;
   #urls: readonly string[];
   #password: string | undefined;
@@ -130,24 +147,28 @@ export class Gateway {
     this.#reports.useNodes(urls, access);
   }
 
-  /** Reads a key and the time, to find a wrong URL, token or release early. @throws the client's errors. */
+  /**
+   * Reads a key and the cluster's time, to detect a wrong URL, a wrong token or an incompatible release
+   * early.
+   * @throws the errors of Shiplog's client.
+   */
   async tryCluster(): Promise<void> {
     const { cluster, layout } = this.#parts.databases.get(0);
     await cluster.read((client) => client.getBytes(layout.prefix, { timeout: '3s' }));
     await cluster.nowMs();
   }
 
-  /** Lets PUBSUB and CLIENT LIST on other gateways cover this one. */
+  /** Starts answering other gateways, so that their PUBSUB and CLIENT LIST include this gateway's clients. */
   joinSurveys(): void {
     this.#parts.surveys.join();
   }
 
-  /** Lets the nodes' consoles show this gateway. */
+  /** Starts sending periodic statistics to the nodes, which show them in the web console. */
   startReports(): void {
     this.#reports.start();
   }
 
-  /** The socket has to allow half-open connections. */
+  /** Serves a new client connection. The socket must have been created with `allowHalfOpen`. */
   accept(socket: Socket): void {
     const { counts } = this.#parts.stats;
     counts.acceptedConnections += 1;
@@ -160,7 +181,10 @@ export class Gateway {
     connection.end();
   }
 
-  /** Closes no connection. @throws ShiplogError `bad-config`, with nothing changed. */
+  /**
+   * Applies new settings without disconnecting any Redis client.
+   * @throws ShiplogError `bad-config`, in which case the old settings stay in effect.
+   */
   reconfigure({ urls, access = {}, password }: GatewaySettings): void {
     const isMove = urls.join() !== this.#urls.join();
     if (isMove) this.#parts.places.leaveCluster();
@@ -175,7 +199,7 @@ export class Gateway {
     this.#password = password;
   }
 
-  /** Logs a warning, unless it was logged lately. */
+  /** Logs a warning, unless the same warning was logged recently. */
   warn(message: string): void {
     this.#parts.warn(message);
   }
@@ -206,7 +230,8 @@ export class Gateway {
       for (const connection of connections) connection.drain();
       const timers = [
         clock.setTimer(DRAIN_MS, () => connections.forEach((each) => each.end())),
-        // A command in many parts, such as a flush, gets a new timeout with each part.
+        // Enforce a hard deadline, because a multi-step command such as FLUSHDB restarts its own timeout
+        // after each step.
         clock.setTimer(DRAIN_MS + timeoutMs, () => connections.forEach((each) => each.abandon())),
       ];
       await Promise.all(connections.map(({ ended }) => ended));
@@ -271,7 +296,8 @@ export class Gateway {
       dataReturns: new DataReturns(scripts),
       pageCache: new PageCache(() => pageCacheBytes ?? cacheBytesMax()),
       scoreCache: new ScoreCache(scoreCacheSizes ?? GATEWAY_LIMITS.mainThreadScoreCache),
-      // These warnings name keys, so they have their own allowance, and can't crowd out the others.
+      // Size warnings contain key names, so there can be many different ones. They are throttled separately,
+      // so that they can't crowd out other warnings.
       sizeWatch: new SizeWatch(collectionBytesMax, stats, throttledWarnings(clock, log)),
       scriptThread: threadOf(GATEWAY_LIMITS.script),
       longScriptThread: threadOf(GATEWAY_LIMITS.longScript),

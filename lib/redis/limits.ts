@@ -5,43 +5,60 @@ import { COMMAND_LIMITS } from '../evaluator/limits.ts';
 export const GATEWAY_LIMITS = {
   databaseCount: 1_024,
   connectionsMax: 10_000,
-  /** This bounds the different keys that all blocked commands wait for. */
+  /** The maximum number of distinct keys on which clients can be blocked, over all connections. */
   blockedKeysMax: 10_000,
   lineBytesMax: 64 * KIB,
-  /** This bounds one command, and all that a connection has queued with MULTI. */
+  /** The maximum size of one command, and of all commands that a connection has queued after MULTI. */
   commandBytesMax: 64 * MIB,
   commandBytesBeforeAuthMax: 16 * KIB,
-  /** A connection is closed if more replies than this wait for its client. */
+  /** A client is disconnected if it has more than this many bytes of unread replies. */
   outputBytesMax: COMMAND_LIMITS.replyBytesMax,
-  /** A subscriber is closed if more messages than this wait for it. */
+  /** A subscriber is disconnected if it has more than this many bytes of unread messages. */
   unreadBytesMax: 32 * MIB,
-  /** A script that may publish is told the subscribers of all channels while those are at most this many. */
+  /**
+   * PUBLISH in a script returns a subscriber count, so the gateway passes the counts along with the script.
+   * Above this many subscribed channels, it passes only the counts of channels in the script's arguments.
+   */
   audienceChannelsMax: 256,
-  /** While a command runs, a connection reads this far ahead. It can't see a hang-up behind more than that. */
+  /**
+   * While a command runs, the gateway buffers up to this much further input from the connection. It then
+   * stops reading the socket, and so can't notice a disconnect.
+   */
   readAheadBytes: 8 * MIB,
-  /** This bounds the values that one transaction reads. */
+  /** The maximum total size of the values that one transaction reads. */
   readBytesMax: 64 * MIB,
-  /** The default limit for the commands and replies of all connections together. */
+  /** The default memory limit for the buffered commands and replies of all connections together. */
   memoryBytes: 256 * MIB,
-  /** This bounds the pages that one transaction reads. */
+  /** The maximum total size of the collection pages that one transaction reads. */
   readPageBytesMax: 128 * MIB,
-  /** A lone command may read this many keys. It is not atomic then. */
+  /** The maximum number of keys that a single command may read, if the read need not be atomic. */
   bulkKeysMax: 250_000,
   cursorsMax: 10_000,
   script: { lua: { stepsMax: 10_000_000, memoryMib: 64 }, msMax: 1_000 },
-  /** These limits apply to a script that reads much, or a transaction of many scripts. It runs in a second thread. */
+  /**
+   * The limits for a script that reads a lot of data, and for a transaction with many scripts. Both run in a
+   * separate thread, so that they don't delay short scripts.
+   */
   longScript: { lua: { stepsMax: 200_000_000, memoryMib: 256 }, msMax: 10_000 },
-  /** A script that has turned out to use more keys than a batch may run for this long. */
+  /** The time limit for a script that uses more keys than fit in one write batch. */
   bulkScriptMsMax: 60_000,
-  /** The thread of whole reads runs no Lua, and the size of a collection bounds its work. */
+  /**
+   * The time limit for the thread that runs large reads, such as HGETALL of a big hash. It can be generous,
+   * because the thread runs no Lua, and the size of the collection bounds the work.
+   */
   wholeRead: { msMax: 600_000 },
-  /** Commands that take longer in the main thread start over in the thread of whole reads. */
+  /** Commands that run longer than this in the main thread are restarted in the thread for large reads. */
   mainThreadMsMax: 50,
   mainThreadScoreCache: { indexBytes: 2 * MIB, scoreBytes: MIB / 2, nameBytes: 2 * MIB },
-  /** A part of a pipeline has at most this many scripts, and a transaction with more counts as a long script. */
+  /**
+   * At most this many pipelined scripts run as one transaction. A MULTI block with more scripts runs under
+   * the `longScript` limits.
+   */
   scriptsMax: 32,
-  /** A transaction is tried at most this often while others change its keys. */
+  /** The maximum number of attempts for a transaction that keeps conflicting with concurrent writes. */
   attemptsMax: 200,
-  /** The same limit for a script that holds locks on the primary, for which other writers wait. */
+  /**
+   * The maximum number of attempts for a script that locks keys on the primary, and so delays other writers.
+   */
   lockedAttemptsMax: 20,
 } as const;

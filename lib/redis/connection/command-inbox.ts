@@ -1,4 +1,4 @@
-/** Holds what a client has sent until it runs, and remembers when each command arrived. */
+/** Buffers a client's input until its commands run, and remembers when each command arrived. */
 import { CommandParser } from './command-parser.ts';
 import { type Words, sizeOfWords } from '../../evaluator/resp/words.ts';
 import { type Bytes, ReplyError } from '../../evaluator/resp/reply.ts';
@@ -8,22 +8,24 @@ export interface ArrivedCommand {
   readonly arrivalMs: number;
 }
 
-/** A TLS record of the handshake begins with these bytes. */
+/** A TLS handshake begins with these bytes. */
 const TLS_HELLO = '\x16\x03';
-/** Each chunk counts this much on top of its length, so that tiny chunks can't fill the memory. */
+/**
+ * The memory overhead charged for each input chunk, so that many tiny chunks can't bypass the memory limit.
+ */
 const CHUNK_BYTES = 64;
 
 export class CommandInbox {
-  /** What is wrong with the input after the last valid command. */
+  /** The protocol error that follows the last valid command in the input, if any. */
   error: ReplyError | undefined;
   /** When the latest chunk arrived. */
   lastInputMs = 0;
   readonly #parser = new CommandParser();
   readonly #chunks: { readonly text: Bytes; readonly arrivalMs: number }[] = [];
-  /** The commands that are parsed, with the next one last. */
+  /** The parsed commands in reverse order, so that `pop` returns the next command to run. */
   readonly #parsed: ArrivedCommand[] = [];
   #queuedBytes = 0;
-  /** When the latest chunk in the parser arrived. */
+  /** The arrival time of the last chunk that was passed to the parser. */
   #arrivalMs = 0;
   #isNew = true;
 
@@ -43,20 +45,20 @@ export class CommandInbox {
     this.#queuedBytes += text.length + CHUNK_BYTES;
   }
 
-  /** Returns the next command without taking it, or undefined if none is complete. */
+  /** Returns the next command without removing it, or undefined if no complete command has arrived. */
   peek(commandBytesMax: number): ArrivedCommand | undefined {
     if (this.#parsed.length === 0) this.#parseNext(commandBytesMax);
     return this.#parsed.at(-1);
   }
 
-  /** Takes the command that `peek` has returned. */
+  /** Removes and returns the command that `peek` has returned. */
   take(): Words {
     const { words } = this.#parsed.pop()!;
     this.#queuedBytes -= sizeOfWords(words);
     return words;
   }
 
-  /** Returns all complete commands without taking them. */
+  /** Returns all complete commands without removing them. */
   peekAll(commandBytesMax: number): readonly Words[] {
     this.#parsed.reverse();
     while (this.#parseNext(commandBytesMax));
@@ -65,14 +67,18 @@ export class CommandInbox {
     return commands;
   }
 
-  /** Returns whether there was another command. An error is kept, because the commands before it still run. */
+  /**
+   * Parses one more command, and returns whether there was one. A protocol error is stored instead of thrown,
+   * because the commands before it must still run.
+   */
   #parseNext(commandBytesMax: number): boolean {
     if (this.error !== undefined) return false;
     try {
       let words = this.#parser.next(commandBytesMax);
       while (words === undefined && this.#feedParser()) words = this.#parser.next(commandBytesMax);
       if (words === undefined) return false;
-      // A web page can post to a local port, and the lines of its body would pass for commands.
+      // Reject HTTP: a malicious web page can POST to a local port, and its body would run as inline
+      // commands.
       if (/^(post|host:)$/i.test(words[0]!)) {
         throw new ReplyError("ERR this port speaks Redis' protocol, not HTTP");
       }

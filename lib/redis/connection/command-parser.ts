@@ -1,4 +1,4 @@
-/** Splits the bytes of a connection into commands. A command is an array of bulk strings, or a line of words. */
+/** Parses a connection's input into commands: RESP arrays of bulk strings, or inline commands. */
 import { LIMITS } from '../../base/limits.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import { type Bytes, ReplyError } from '../../evaluator/resp/reply.ts';
@@ -14,10 +14,10 @@ export class CommandParser {
   #words: Bytes[] = [];
   #missingCount = 0;
   #commandBytes = 0;
-  /** The length of the word whose header has been read. */
+  /** The length of the current argument, once its bulk string header has been parsed. */
   #wordLength: number | undefined;
 
-  /** The size of the unread input, and of the words that wait for the rest of their command. */
+  /** The size of the unparsed input, plus the arguments parsed so far of an incomplete command. */
   get heldBytes(): number {
     if (this.#missingCount <= 0) return this.#input.length;
     const announcedBytes = this.#missingCount * WORD_BYTES + (this.#wordLength ?? 0);
@@ -86,7 +86,7 @@ export class CommandParser {
     return length;
   }
 
-  /** Returns Infinity for a length that is no number. */
+  /** The slow path for parsing a bulk string header. Returns Infinity if the length is not a number. */
   #takeUnusualLength(): number | undefined {
     const line = this.#takeLine();
     if (line === undefined) return undefined;
@@ -94,7 +94,10 @@ export class CommandParser {
     return /^\$\d+$/.test(line) ? Number(line.slice(1)) : Infinity;
   }
 
-  /** Takes a line of the mark, a few digits and CRLF, as every client sends it. Any other input stays. */
+  /**
+   * The fast path for parsing a RESP header of the usual form: `*` or `$`, a few digits, and CRLF. For any
+   * other input, it consumes nothing and returns undefined.
+   */
   #takePlainHeader(mark: '*' | '$'): number | undefined {
     const input = this.#input;
     if (input[0] !== mark) return undefined;

@@ -1,10 +1,10 @@
-/** The phases of a connection, and the only ways between them. This module is pure. */
+/** The state machine of a client connection: its phases and the valid transitions. This module is pure. */
 import { assert } from '../../base/errors.ts';
 
 export type Phase =
   /** The connection reads commands and runs them. */
   | 'open'
-  /** The gateway is stopping. The connection goes on until a quiet moment. */
+  /** The gateway is shutting down. The connection keeps serving commands until it is idle. */
   | 'draining'
   /** The client has closed its side without waiting for a reply. All commands that it has sent run. */
   | 'half-closed'
@@ -17,7 +17,10 @@ export type Phase =
 
 export type PhaseEvent = 'drain' | 'half-close' | 'end' | 'abandon' | 'close';
 
-/** An event that a phase lacks can't happen there. Timers may fire late, so most events are harmless anywhere. */
+/**
+ * The next phase for each phase and event. A missing entry is a programming error. Timers may fire late, so
+ * most events are accepted in every phase.
+ */
 const TRANSITIONS: Readonly<Record<Phase, Partial<Record<PhaseEvent, Phase>>>> = {
   open: { drain: 'draining', 'half-close': 'half-closed', end: 'ending', abandon: 'abandoned' },
   draining: { drain: 'draining', 'half-close': 'half-closed', end: 'ending', abandon: 'abandoned' },

@@ -25,18 +25,26 @@ export interface ConnectionParts extends GatewayContext {
 
 const PIPELINE_COMMANDS_MAX = 512;
 const PIPELINE_BYTES_MAX = MIB;
-/** A connection that holds less than this goes on reading while the gateway's memory is full. */
+/** A connection that buffers less than this keeps reading input even when the memory budget is exhausted. */
 const SMALL_BYTES = 16 * KIB;
-/** A client that has left answers a reply with a reset. So one that takes replies for this long is still there. */
+/**
+ * A fully closed socket answers data with a TCP reset. So if no reset arrives within this time after a reply,
+ * the client is still reading.
+ */
 const RESET_MS_MAX = 400;
-/** The commands of a client that has sent and left run for this long. */
+/** After a client's socket has closed, the commands that it already sent may keep running for this long. */
 const AFTER_CLOSE_MS = 1_000;
-/** A client gets this long to read the last replies of a connection that the gateway ends. */
+/** When the gateway closes a connection, the client gets this long to read the remaining replies. */
 const LINGER_MS = 5_000;
-/** A client is least likely to send just after a burst of commands, or when it has long been idle. */
+/**
+ * During shutdown, a connection is closed when its client is least likely to be sending: this long after a
+ * burst of commands, or after being idle for `LONG_IDLE_MS`.
+ */
 const AFTER_BURST_MS = 5;
 const LONG_IDLE_MS = 1_000;
-/** A client that is silent for this long after a refused EXEC is taken to wait for further replies. */
+/**
+ * A client that sends nothing for this long after a failed EXEC is assumed to hang, waiting for more replies.
+ */
 const AFTER_REFUSAL_MS = 2_000;
 
 export class Connection implements ConnectionControl, MemoryHolder {
@@ -51,16 +59,16 @@ export class Connection implements ConnectionControl, MemoryHolder {
   #phase: Phase = 'open';
   #isServing = false;
   #running: readonly Words[] = [];
-  /** The parts of a refused pipeline that have yet to run, with the next one last. */
+  /** A pipeline that fails as one transaction is split in half. This stack holds the halves still to run. */
   readonly #halves: (readonly Words[])[] = [];
   #runningBytes = 0;
-  /** The rows that the running commands have read. */
+  /** The size of the stored data that the running commands have read. */
   #rowBytes = 0;
   /** When the running commands started, or the connection became idle. */
   #startedMs: number;
   /** When the first reply was sent to a client that had closed its side. */
   #halfClosedReplyMs: number | undefined;
-  /** The messages that wait for the replies of the running commands. Each function sends some. */
+  /** Callbacks that send the pub/sub messages which are delayed until the running commands have replied. */
   #heldMessages: (() => void)[] | undefined;
   #heldMessageBytes = 0;
   #drainTimer: Timer | undefined;
@@ -81,7 +89,7 @@ export class Connection implements ConnectionControl, MemoryHolder {
     socket.on('drain', () => this.resume());
     socket.on('end', () => this.#onInputEnd());
     socket.on('close', () => this.#onClose());
-    // A client may vanish at any time. Its socket then closes by itself.
+    // Ignore socket errors: a client may vanish at any time, and the `close` handler then cleans up.
     socket.on('error', () => {});
   }
 
@@ -138,13 +146,15 @@ export class Connection implements ConnectionControl, MemoryHolder {
     this.#outbox.sendShared(encoded, onSent);
   }
 
-  /** Ends the connection at a quiet moment, so that a pool sees the end before it uses the connection again. */
+  /**
+   * Closes the connection once it is idle, so that the client's connection pool notices before reusing it.
+   */
   drain(): void {
     this.#apply('drain');
     this.#endIfQuietIn(this.#startedMs + LONG_IDLE_MS - this.#parts.clock.monotonicMs());
   }
 
-  /** Ends the connection after the commands that are running. */
+  /** Closes the connection once the running commands have finished. */
   end(): void {
     this.#socket.once('finish', () => this.#socket.destroy());
     this.quit();
@@ -165,7 +175,7 @@ export class Connection implements ConnectionControl, MemoryHolder {
     });
   }
 
-  /** Fails the commands that are running, and ends the connection after their replies. */
+  /** Fails the running commands, and closes the connection after sending their error replies. */
   abandon(): void {
     this.#apply('abandon');
     this.end();
@@ -179,7 +189,8 @@ export class Connection implements ConnectionControl, MemoryHolder {
   evict(reason: string): void {
     this.#parts.stats.counts.evictedConnections += 1;
     this.#parts.warn(`closed a connection: ${reason}`);
-    // A client that reads gets the errors of its running commands first. Otherwise it would send them again.
+    // Destroy the socket at once only if the client is not reading. Any other client first gets error replies
+    // for its running commands, because without a reply it would resend them.
     if (this.#socket.writableNeedDrain) this.#socket.destroy();
     this.abandon();
   }
@@ -209,7 +220,7 @@ export class Connection implements ConnectionControl, MemoryHolder {
   }
 
   #onInputEnd(): void {
-    // A socket that has ended also closes, and the client's wait counts only until the first of the two.
+    // This method runs for both `end` and `close`. Only the first event shows how long the client waited.
     if (this.#phase === 'half-closed') return;
     this.#apply('half-close');
     if (!this.#isServing) return void this.#serve();
@@ -232,7 +243,10 @@ export class Connection implements ConnectionControl, MemoryHolder {
     });
   }
 
-  /** Keeps the unanswered writes ahead of later ones, in case the client has given up after all. */
+  /**
+   * Puts a placeholder in the per-key queues for the unanswered writes of a half-closed client. If the client
+   * has in fact timed out and reconnected, its newer writes then can't overtake the old ones.
+   */
   #reserveKeys(): void {
     const { caller, multi, databaseIndex } = this.#session;
     const unread = this.isEnding ? [] : this.#inbox.peekAll(GATEWAY_LIMITS.commandBytesMax);
@@ -267,7 +281,10 @@ export class Connection implements ConnectionControl, MemoryHolder {
     else if (this.#phase === 'draining') this.#endIfQuietIn(AFTER_BURST_MS);
   }
 
-  /** Returns the next command with those that can run together with it, or nothing if there is none. */
+  /**
+   * Removes the next command from the inbox, along with the pipelined commands that can share its
+   * transaction. Returns an empty array if there is nothing to run.
+   */
   #take(): readonly Words[] {
     const session = this.#session;
     const { commandBytesMax, commandBytesBeforeAuthMax } = GATEWAY_LIMITS;
@@ -300,11 +317,12 @@ export class Connection implements ConnectionControl, MemoryHolder {
     return commands;
   }
 
-  /** A pipeline that is refused as a whole is halved. */
+  /** Runs commands and sends their replies. A pipeline that fails as a whole is split in half for a retry. */
   async #execute(commands: readonly Words[]): Promise<void> {
     const session = this.#session;
     const { budget, clock } = this.#parts;
-    // Many clients send a whole pipeline before they read, so a full socket alone must not stop the commands.
+    // Pause only if both the socket's send buffer and the memory budget are full. Many clients send a whole
+    // pipeline before they read, so pausing for a full socket alone could deadlock.
     while (budget.isFull && this.#socket.writableNeedDrain) await this.#relieved.next();
     const startMs = clock.monotonicMs();
     const lastName = nameOf(commands.at(-1)!);
@@ -357,7 +375,7 @@ export class Connection implements ConnectionControl, MemoryHolder {
     }
   }
 
-  /** Tells the budget what this connection holds, and stops or resumes reading. */
+  /** Reports this connection's memory use to the budget, and pauses or resumes reading from the socket. */
   #account(): void {
     const { budget } = this.#parts;
     const inputBytes = this.#inbox.heldBytes;
@@ -372,7 +390,7 @@ export class Connection implements ConnectionControl, MemoryHolder {
   #endIfQuietIn(delayMs: number): void {
     this.#drainTimer?.cancel();
     this.#drainTimer = this.#parts.clock.setTimer(delayMs, () =>
-      // Input that is already there gets its turn first.
+      // Let the event loop deliver any input that has already arrived before checking for idleness.
       this.#parts.clock.defer(() => {
         if (!this.#isServing && !this.hasMoreInput && !this.#session.isInTransaction) this.end();
       }),

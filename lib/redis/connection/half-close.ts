@@ -1,6 +1,7 @@
 /**
- * Judges a client that has closed its side of the connection. TCP does not tell whether it still reads, as `nc` does,
- * or has given up and is about to send newer values on another connection. These functions are pure.
+ * Pure functions for handling a client that has closed its side of the connection. TCP does not tell whether
+ * the client still reads replies, as `nc` does, or has timed out and is about to send newer values on another
+ * connection. The gateway guesses from the timing.
  */
 import { COMMANDS } from '../session/command-table.ts';
 import { keysOf, mayWriteAnyKey, nameOf } from '../../evaluator/commands/command.ts';
@@ -9,9 +10,15 @@ import type { Words } from '../../evaluator/resp/words.ts';
 import type { Databases } from '../store/databases.ts';
 import type { KeyClaim } from '../transactions/key-queues.ts';
 
-/** `nc` closes its side right after its last byte. A client that closes later than this has waited for a reply. */
+/**
+ * A client that closes at least this long after its last byte is assumed to have timed out waiting for a
+ * reply. In contrast, `nc` closes its side immediately and keeps reading.
+ */
 const WAIT_MS_MIN = 50;
-/** A client whose long pipeline has been making progress has given up only if one command took this long. */
+/**
+ * A client that closes during a long pipeline is assumed to have timed out only if the running commands have
+ * taken this long.
+ */
 const STALL_MS_MIN = 400;
 
 export interface CloseTimes {
@@ -27,13 +34,16 @@ export function hasGivenUp({ lastInputMs, startedMs, closedMs }: CloseTimes): bo
 }
 
 export interface UnansweredCommands {
-  /** These commands are a job by now, which has its own place in the queues of its keys. */
+  /** The commands that are executing. Their transaction is already in the per-key queues. */
   readonly running: readonly Words[];
   readonly waiting: readonly Words[];
   readonly databaseIndex: number;
 }
 
-/** Returns what the connection has to reserve, or undefined if none of its commands writes. */
+/**
+ * Returns the keys that a half-closed connection has yet to write, so that later writes of these keys can be
+ * made to wait. Returns undefined if none of its unanswered commands is a write.
+ */
 export function claimOf(
   { running, waiting, databaseIndex }: UnansweredCommands,
   databases: Databases,

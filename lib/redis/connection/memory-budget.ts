@@ -1,13 +1,14 @@
 /**
- * Bounds the commands and replies that all connections hold together. At the limit, connections that hold much stop
- * reading. If that does not help soon, or the sum grows by half, the connection that holds most is closed.
+ * Limits the memory that all connections together use for commands and replies. At the limit, connections
+ * with large buffers stop reading. If usage stays above the limit for a second, or exceeds it by half, the
+ * connection that uses the most memory is closed.
  */
 import type { Clock, Timer } from '../../env/time/clock.ts';
 
 export interface MemoryHolder {
-  /** Is called when the sum has fallen below the limit. */
+  /** Called when the total memory use has fallen below the limit again. */
   resume(): void;
-  /** Has to close the connection. */
+  /** Called to free the connection's memory. The implementation must close the connection. */
   evict(reason: string): void;
 }
 
@@ -43,7 +44,7 @@ export class MemoryBudget {
     this.#enforce(OVERDRAFT_FACTOR * this.bytesMax);
   }
 
-  /** Notes how many bytes a holder has now. That may evict it, or another. */
+  /** Records a connection's memory use. If the total is far too high, the largest connections are closed. */
   note(holder: MemoryHolder, bytes: number): void {
     const before = this.#held.get(holder);
     if (before === undefined) return;

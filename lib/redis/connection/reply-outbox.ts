@@ -3,17 +3,25 @@ import { MIB } from '../../base/limits.ts';
 import { sizeOfWords } from '../../evaluator/resp/words.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
 
-/** The socket copies what it is given at once, so a large reply goes in parts. */
+/**
+ * Large replies are written in chunks of this size, because the socket immediately copies all it is given.
+ */
 const PART_BYTES = MIB;
 
-/** Holds the replies that wait for a full socket. The socket would keep a costly record for each small write. */
+/**
+ * Buffers replies while a socket's send buffer is full. Leaving that to the socket would use more memory,
+ * because it allocates an object for each small write.
+ */
 export class ReplyOutbox {
   readonly #socket: Socket;
   readonly #backlog: Bytes[] = [];
   #backlogBytes = 0;
-  /** The rest of the replies that have begun to leave. The backlog comes behind it. */
+  /** The unsent remainder of partly written replies. It is sent before `#backlog`. */
   #rest: Bytes = '';
-  /** The size of the shared buffers in the socket. Their owner counts each once for all connections. */
+  /**
+   * The size of the queued pub/sub buffers that are shared with other connections. `heldBytes` excludes them,
+   * because `Deliveries` counts each buffer once for all connections.
+   */
   #sharedBytes = 0;
 
   constructor(socket: Socket) {
@@ -38,7 +46,7 @@ export class ReplyOutbox {
     this.#fillSocket();
   }
 
-  /** Sends a buffer without a copy. Calls `onSent` when the socket needs it no longer. */
+  /** Sends a buffer without copying it. Calls `onSent` when the socket no longer needs the buffer. */
   sendShared(encoded: Buffer, onSent: () => void): void {
     this.flush();
     this.#sharedBytes += encoded.length;

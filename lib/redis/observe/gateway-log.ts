@@ -6,10 +6,13 @@ export interface GatewayLog {
 }
 
 const PERIOD_MS = 3_600_000;
-/** Clients can invent any number of commands, so the gateway logs only this many different warnings a period. */
+/**
+ * The maximum number of distinct warnings per period. Warnings may quote client input, such as unknown
+ * command names, so their number is otherwise unbounded.
+ */
 const WARNINGS_MAX = 1_000;
 
-/** Returns a function that logs each different warning once an hour, or one for each topic. */
+/** Returns a function that logs at most one warning an hour per topic. The topic defaults to the message. */
 export function throttledWarnings(clock: Clock, log: GatewayLog): (message: string, topic?: string) => void {
   const logged = new Set<string>();
   return (message, topic = message) => {

@@ -1,4 +1,4 @@
-/** Tells each node every few seconds that this gateway is there, and how its last minute went. The console shows that. */
+/** Sends each node this gateway's statistics for the last minute, every few seconds, for the web console. */
 import { BorrowingClient } from '../../client/borrowing-client.ts';
 import type { ConnectOptions } from '../../client/index.ts';
 import type { Clock } from '../../env/time/clock.ts';
@@ -27,21 +27,23 @@ interface Totals {
 }
 
 const WINDOW_MS = 60_000;
-/** An older node or a proxy refuses reports. It gets the next one after this time. */
+/** The delay before the next report to a node that has rejected a report, as older nodes and proxies do. */
 const REFUSED_MS = 60_000;
 const NO_HITS: HitCounts = { hits: 0, misses: 0 };
 
 export class GatewayReports {
   readonly #parts: ReportParts;
   #recipients: readonly Recipient[] = [];
-  /** The totals at the reports within the window, oldest first. */
+  /** Snapshots of the counters, one for each report of the last `WINDOW_MS`, oldest first. */
   readonly #totals: Totals[] = [{ uptimeMs: 0, commands: 0, keyspace: NO_HITS, nearCache: NO_HITS }];
 
   constructor(parts: ReportParts) {
     this.#parts = parts;
   }
 
-  /** Each node has its own client, because a client of several nodes would reach only one of them. */
+  /**
+   * Sets the nodes to report to. Each gets its own client, because a multi-node client would reach only one.
+   */
   useNodes(urls: readonly string[], access: ConnectOptions | undefined): void {
     this.#recipients = urls.map((url) => ({
       client: new BorrowingClient([url], { ...access, nodeSockets: true }),
@@ -80,7 +82,10 @@ export class GatewayReports {
     };
   }
 
-  /** A failure is not logged. It costs only a row in the console, and the circuit breakers tell of an outage. */
+  /**
+   * Sends a report to one node. Failures are not logged: the gateway is then merely missing from the web
+   * console, and the circuit breakers already log outages.
+   */
   async #send(report: GatewayReport, recipient: Recipient): Promise<void> {
     const { clock, closed } = this.#parts;
     const isRefused = await recipient.client.report(report, closed).then(

@@ -4,7 +4,7 @@ import type { NearCacheFigures } from '../near-cache/near-cache.ts';
 export interface CommandStats {
   calls: number;
   failures: number;
-  /** Commands that run together share their time. */
+  /** The total execution time. The time of a pipeline is divided evenly among its commands. */
   durationMs: number;
 }
 
@@ -15,22 +15,30 @@ export interface GatewayCounts {
   evictedConnections: number;
   receivedBytes: number;
   sentBytes: number;
-  /** The keys that reading commands have found. */
+  /** The number of keys that read commands have found (`keyspace_hits` in INFO). */
   hits: number;
   misses: number;
   errorReplies: number;
   unknownOutcomes: number;
   outages: number;
-  /** The writes that have left a collection above half of its limit. */
+  /** The number of writes after which a collection was larger than half of its size limit. */
   largeCollectionWrites: number;
   refusedCollectionWrites: number;
-  /** The elements that went back to their queues, because their clients had stopped waiting. */
+  /**
+   * The number of popped elements that were pushed back, because the blocked client was no longer waiting.
+   */
   returnedElements: number;
-  /** The pops and returns of blocked commands whose element may have reached neither a client nor its queue. */
+  /**
+   * The number of times that an element popped for a blocked client may have been lost: neither delivered to
+   * a client nor pushed back.
+   */
   lostElements: number;
-  /** Each subscriber that gets a message counts. */
+  /** The number of delivered pub/sub messages, counted once for each receiving subscriber. */
   deliveredMessages: number;
-  /** The subscribers that were closed because the gateway's watch could not resume. */
+  /**
+   * The number of subscribers disconnected because the gateway's message stream could not resume without a
+   * gap.
+   */
   lostSubscribers: number;
 }
 
@@ -91,7 +99,7 @@ export class GatewayStats {
     this.counts.misses += misses;
   }
 
-  /** `name` has to be that of a known command, which bounds the series. */
+  /** Counts a call of a command. `name` must be a known command, to bound the number of metric series. */
   noteCall(name: string, durationMs: number, hasFailed: boolean): void {
     let stats = this.commands.get(name);
     if (stats === undefined) {

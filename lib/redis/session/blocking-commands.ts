@@ -1,4 +1,4 @@
-/** Lets the blocking commands wait when a client sends them outside MULTI. */
+/** Serves blocking commands such as BRPOP outside MULTI. Inside MULTI they never block, as in Redis. */
 import { type Arguments, type DataCommand } from '../../evaluator/commands/command.ts';
 import { DATA_COMMANDS } from '../../evaluator/commands/data-commands.ts';
 import type { Reply } from '../../evaluator/resp/reply.ts';
@@ -24,14 +24,15 @@ async function serve(session: Session, command: DataCommand, name: string, args:
   const blocked = new BlockedCommand(name, blocking, database, version);
   const waiting = context.waitingRoom.wait(blocked, connection.interrupted);
   session.isBlocked = true;
-  // The wait does not count against the timeout of the commands behind this one.
+  // Time spent blocked must not count against the timeout of the next pipelined commands.
   const reply = await waiting.finally(() => {
     session.isBlocked = false;
     caller.noteProgress();
   });
   if (reply !== undefined) return reply;
   if (connection.interrupted.reason !== 'drain') return { isNullArray: true };
-  // A client that waits for ever expects no nil. As when Redis stops, it loses its connection, and asks again.
+  // The gateway is shutting down. A client that blocks without a timeout does not expect a nil reply. So
+  // close the connection, as Redis does, and the client reconnects and retries.
   connection.quit();
   return NO_REPLY;
 }

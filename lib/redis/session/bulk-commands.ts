@@ -1,4 +1,4 @@
-/** Runs the commands that take any number of keys, in as many parts as they need. */
+/** Runs commands that may touch too many keys for one request, such as DEL or FLUSHDB, in several steps. */
 import { LIMITS } from '../../base/limits.ts';
 import { isShiplogError } from '../../client/index.ts';
 import { brokenOff } from '../caller.ts';
@@ -14,10 +14,15 @@ interface Selection {
   readonly spares?: (storedKey: string) => boolean;
 }
 
-/** A batch of any release takes this many deletes, even of the longest keys. */
+/**
+ * A flush deletes this many keys per batch. Nodes of every release accept that, even with the longest keys.
+ */
 const FLUSH_PAGE_KEYS = 4_000;
 
-/** Runs a command with the flag `divisible`, and joins the lists or adds up the numbers that its parts reply. */
+/**
+ * Runs a multi-key command with the flag `divisible`, such as MGET or DEL, splitting its keys into chunks if
+ * necessary. The chunks' replies are concatenated if they are arrays, and summed if they are numbers.
+ */
 export async function executeInParts(
   session: Session,
   command: Command,
@@ -26,7 +31,7 @@ export async function executeInParts(
   const isWrite = command.flags.includes('write');
   const replies: Reply[] = [];
   const atomicKeysMax = isWrite ? LIMITS.batchOperationsMax : LIMITS.readKeysMax;
-  // A command that can't be atomic anyway goes in small parts, which hold up other clients only briefly.
+  // With too many keys to be atomic anyway, use small chunks, which delay other clients only briefly.
   let partSize: number = keys.length > atomicKeysMax ? COMMAND_LIMITS.partKeys : atomicKeysMax;
   let replyBytes = 0;
   for (let start = 0; start < keys.length;) {
@@ -70,13 +75,17 @@ export async function flushAll(session: Session): Promise<void> {
     session,
     indexes.map((index) => ownKeysOf(session, index)),
   );
-  // Stored cursors name keys. A token that may not delete them has not stored any.
+  // Delete the stored SCAN cursors too, because they contain key names. A 403 is harmless: an access token
+  // that may not delete cursors can't have stored any.
   await deleteUnder(session, [{ prefix: cursors.prefix }]).catch((error: unknown) => {
     if (!isShiplogError(error) || error.status !== 403) throw brokenOff(error);
   });
 }
 
-/** Selects a database, without the keys of a neighbouring gateway. The session's own database has no neighbour. */
+/**
+ * Selects the keys that FLUSHALL deletes in one database. Keys that seem to belong to another gateway, whose
+ * `--prefix` is nested in this gateway's, are spared, except in the client's selected database.
+ */
 function ownKeysOf({ context, databaseIndex }: Session, index: number): Selection {
   const { prefix } = context.databases.get(index).layout;
   const spares = (key: string): boolean => {
@@ -90,8 +99,9 @@ function ownKeysOf({ context, databaseIndex }: Session, index: number): Selectio
 }
 
 /**
- * Deletes the selected keys, one batch for each page. A node's own deletion of a range can't be
- * called off, so one that a client had given up could delete that client's later writes.
+ * Lists the selected keys page by page, and deletes each page in one batch. The nodes' range delete is not
+ * used, because it can't be cancelled: after the client has timed out, it could delete the client's later
+ * writes.
  */
 async function deleteUnder(
   { context: { cluster }, caller }: Session,

@@ -3,8 +3,8 @@ import type { Session } from './session.ts';
 import { redirectIdOf } from './tracking-commands.ts';
 
 /**
- * Returns a connection's line for CLIENT INFO and CLIENT LIST. Libraries parse it, and expect the numbers that Redis
- * has. Those of features that the gateway lacks are 0.
+ * Returns a connection's line for CLIENT INFO and CLIENT LIST. Client libraries parse the line and expect
+ * Redis' numeric fields, so fields that don't apply to the gateway are reported as 0.
  */
 export function describeClient(session: Session): Bytes {
   const { context, connection, subscriber, library } = session;
@@ -34,7 +34,7 @@ function flagsOf({ subscriber, multi, isBlocked, tracker }: Session): string {
   return flags.filter((flag) => flag !== false).join('') || 'N';
 }
 
-/** The gateway accepts any name, but a space or a line end in it would look like another field or client. */
+/** Sanitizes a name for CLIENT LIST, where a space would start a new field, and a newline a new client. */
 function oneWord(text: Bytes): Bytes {
   return text.slice(0, 512).replaceAll(/[^!-~]/g, '_');
 }

@@ -9,7 +9,10 @@ import { SUBSCRIBER_COMMANDS } from './subscriber-commands.ts';
 import { SURVEY_COMMANDS } from './survey-commands.ts';
 import { TRANSACTION_COMMANDS } from './transaction-commands.ts';
 
-/** A later entry replaces a data command only to add `serve` to it. */
+/**
+ * All commands by name. Some, such as BRPOP, are listed twice: the later entry wins, and only adds a `serve`
+ * handler to the definition in `DATA_COMMANDS`.
+ */
 export const COMMANDS: ReadonlyMap<string, Command> = new Map<string, Command>([
   ...DATA_COMMANDS,
   ...Object.entries(BLOCKING_COMMANDS),

@@ -1,4 +1,4 @@
-/** The commands on whole databases, and on the gateway's scripts. */
+/** The commands that work on a whole database (SCAN, KEYS, DBSIZE, FLUSHDB, FLUSHALL), and SCRIPT. */
 import { type Arguments, syntaxError, wrongArity } from '../../evaluator/commands/command.ts';
 import { LISTING_COMMANDS, parseScan, scanReply } from '../../evaluator/commands/listings.ts';
 import { onlyCompiled } from '../../evaluator/lua/script-cache.ts';

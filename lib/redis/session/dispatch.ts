@@ -1,4 +1,7 @@
-/** Decides how a command runs: on the session, as a transaction, with its neighbours, or later with EXEC. */
+/**
+ * Decides how a command runs: through its own handler, as a transaction of its own, in one transaction with
+ * other pipelined commands, or queued until EXEC.
+ */
 import { checkDecodable } from '../../evaluator/view/size-limit.ts';
 import { decodeString, typeOf } from '../../evaluator/stored/stored-value.ts';
 import { argumentsOf, fitsArity, keysOf, nameOf, wrongArity } from '../../evaluator/commands/command.ts';
@@ -18,7 +21,10 @@ import type { Command, Session } from './session.ts';
 import { checkListening } from './subscriber-commands.ts';
 import { addToMulti } from './transaction-commands.ts';
 
-/** Every error but a programming error becomes a reply. After a closed connection, clients would send again. */
+/**
+ * Executes one command. Every error except a programming error becomes an error reply. Closing the connection
+ * instead would make many clients send the command again.
+ */
 export async function executeCommand(session: Session, words: Words): Promise<Reply> {
   try {
     return await dispatch(session, words);
@@ -28,18 +34,18 @@ export async function executeCommand(session: Session, words: Words): Promise<Re
   }
 }
 
-/** Returns whether a command may run in one transaction with its neighbours in a pipeline. */
+/** Returns whether a command may run in one transaction with the adjacent commands of a pipeline. */
 export function joinsPipeline(session: Session, words: Words): boolean {
   if (!session.isAuthenticated || session.multi !== undefined || session.onlyListens) return false;
-  // CLIENT CACHING applies to one command.
+  // CLIENT CACHING applies only to the next command, so that command must run alone.
   if (session.tracker.hasCachingChoice) return false;
   const command = session.context.commands.get(nameOf(words));
   return command !== undefined && command.serve === undefined && fitsArity(command, words);
 }
 
 /**
- * Runs commands as one transaction, which keeps their order and costs one sync.
- * @returns undefined if nothing was written, and the commands have to run in smaller groups.
+ * Runs pipelined commands as one transaction, which preserves their order and needs only one disk sync.
+ * @returns undefined if the transaction failed without writing. Retry the commands in smaller groups then.
  */
 export async function executePipeline(
   session: Session,
@@ -47,7 +53,8 @@ export async function executePipeline(
 ): Promise<Reply[] | undefined> {
   try {
     if (pipeline.every(readsOnlyValues)) {
-      // Hits wait for nothing, so a long stream of them would keep other connections waiting.
+      // Cache hits need no I/O, so yield to the event loop. Otherwise a long pipeline would starve other
+      // connections.
       if (session.connection.hasMoreInput) await session.context.untilTurnEnds();
       const replies = repliesFromCopies(session, pipeline);
       if (replies !== undefined) {
@@ -58,7 +65,8 @@ export async function executePipeline(
     const commands = pipeline.map((words) => session.context.scripts.resolve(words));
     return await session.execute({ commands, isDivisible: true });
   } catch (error) {
-    // A limit, a token for reads or an outage of writes refuses only some of the commands.
+    // The error may apply to only some of the commands (a size limit, a read-only token, a write outage). So
+    // have the pipeline split and retried, unless it may already have written.
     return isUnknownOutcome(error) ? pipeline.map(() => errorReply(session, error)) : undefined;
   }
 }
@@ -81,14 +89,14 @@ function dispatch(session: Session, words: Words): Reply | Promise<Reply> {
     if (command.flags.includes('no_multi')) {
       throw session.refusal(`ERR Command '${name}' not allowed inside a transaction`);
     }
-    // This remembers the script of an EVAL, and refuses one that is too large.
+    // For an EVAL, this call caches the script, or rejects it if it is too large.
     context.scripts.resolve(words);
     return addToMulti(session, multi, words);
   }
   if (command.flags.includes('blocking')) return serveBlocking(session, command, words);
   if (command.serve !== undefined) {
     const serve = (): Reply | Promise<Reply> => command.serve!(session, argumentsOf(words));
-    // EXEC can run only once, and repeats its transaction itself.
+    // EXEC consumes the queued commands, so it can't be called twice. It retries its transaction internally.
     return session.isDeclaredWorker && name !== 'exec' ? retryInOutage(session, serve) : serve();
   }
   if ('readsOneValue' in command && !session.waitsInOutage) return readOneValue(session, words);
@@ -99,7 +107,7 @@ function dispatch(session: Session, words: Words): Reply | Promise<Reply> {
   return session.execute({ commands: [context.scripts.resolve(words)] }).then((replies) => replies![0]!);
 }
 
-/** Notes that the connection waits for jobs, and whether it has got one. */
+/** Serves a blocking command, and records the pop and its result for the detection of job-queue workers. */
 async function serveBlocking(session: Session, command: Command, words: Words): Promise<Reply> {
   const { queueUse, workers, connection } = session;
   const args = argumentsOf(words);
@@ -112,7 +120,10 @@ async function serveBlocking(session: Session, command: Command, words: Words): 
   return reply;
 }
 
-/** Lone reads are the most common commands, so they skip the queue. A hit in the near cache waits for nothing. */
+/**
+ * The fast path for a single-key read such as GET, the most common kind of command. It bypasses the
+ * transaction queue, and replies synchronously if the key is in the near cache.
+ */
 function readOneValue(session: Session, words: Words): Reply | Promise<Reply> {
   const { context, caller, database } = session;
   const key = words[1]!;
@@ -124,7 +135,7 @@ function readOneValue(session: Session, words: Words): Reply | Promise<Reply> {
     .then((item) => replyFrom(item, session, words));
 }
 
-/** A GET also skips the view. */
+/** Builds the reply to a single-key read from the key's stored value. GET bypasses the command evaluator. */
 function replyFrom(
   item: StoredItem | undefined,
   session: Session,
@@ -150,7 +161,10 @@ function readsOnlyValues(words: Words): boolean {
   return dataCommandOf(words).readsOneValue === true || nameOf(words) === 'mget';
 }
 
-/** Pages send many MGETs and pipelines of reads. Those that find all their keys in the near cache skip the queue too. */
+/**
+ * The fast path for MGET and pipelined reads, which web applications send often. Answers them from the near
+ * cache, bypassing the transaction queue. Returns undefined unless all the data is cached.
+ */
 function repliesFromCopies(session: Session, commands: readonly Words[]): Reply[] | undefined {
   const { context, database } = session;
   const hasOnlyGets = commands.every(isGet);
@@ -159,7 +173,8 @@ function repliesFromCopies(session: Session, commands: readonly Words[]): Reply[
     : commands.flatMap((words) => keysOf(dataCommandOf(words), words));
   const copies = database.peek(keys);
   if (copies === undefined) return undefined;
-  // Only a view turns a wrong type into the error of one command, and bounds the replies.
+  // Only GETs of small strings may bypass the evaluator, because the evaluator produces the per-command
+  // WRONGTYPE errors and enforces the limit on reply size.
   const bytesMax = GATEWAY_LIMITS.outputBytesMax / commands.length;
   const isSmallString = (value = ''): boolean => value.length <= bytesMax && typeOf(value) === 'string';
   if (hasOnlyGets && copies.every(({ item }) => isSmallString(item?.value))) {
@@ -172,8 +187,9 @@ function repliesFromCopies(session: Session, commands: readonly Words[]): Reply[
 }
 
 /**
- * Returns undefined if a page is not at hand. The queue runs whole reads, fetches pages, and deals with those that
- * another writer replaces meanwhile.
+ * Evaluates read commands on values that are already fetched. Returns undefined if they need a page of a
+ * large collection that is not cached. The commands must then go through the transaction queue, which fetches
+ * pages and handles concurrent changes to them.
  */
 function repliesFrom(
   items: Rows['items'],
@@ -182,7 +198,7 @@ function repliesFrom(
   decoder: Rows['decoder'],
 ): Reply[] | undefined {
   const { pageCache, scoreCache } = context;
-  // Reads need only the prefix, under which the cache of scores knows a set.
+  // Of the paging options, reads use only `prefix`, which identifies a sorted set in the score cache.
   const paging = { isAllowed: false, leafBytes: 0, prefix: database.layout.prefix };
   const rows = { items, nowMs: 0, pages: pageCache, isMainThread: true, decoder, scoreCache, paging };
   const { results, missingPages, reports } = evaluate([{ commands }], rows);

@@ -9,7 +9,9 @@ const LOGIN_ADVICE =
   'a write was refused for lack of space; if it came from a job worker, its job may be lost: let workers log in ' +
   'as "worker", as in redis://worker:PASSWORD@HOST, so that they may use the reserve';
 
-/** Turns a command's error into its reply, and counts it. @throws a programming error. */
+/**
+ * Converts a command's error into an error reply, and updates the statistics. Rethrows programming errors.
+ */
 export function errorReply({ context, isDeclaredWorker }: Session, error: unknown): Reply {
   if (isUnknownOutcome(error)) context.stats.counts.unknownOutcomes += 1;
   if (error instanceof CollectionTooLarge) context.sizeWatch.noteRefused(error);

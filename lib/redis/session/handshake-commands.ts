@@ -17,7 +17,7 @@ export const HANDSHAKE_COMMANDS: Commands = {
   auth: sessionCommand(-2, authenticate, 'no_auth'),
   select: sessionCommand(2, select),
   client: keylessCommand(-2, client),
-  // These two choose between a replica and the primary, which the gateway does by itself.
+  // READONLY and READWRITE are no-ops, because the gateway chooses between replica and primary by itself.
   readonly: sessionCommand(1, () => OK),
   readwrite: sessionCommand(1, () => OK),
   ping: { ...PING, serve: servePing },
@@ -51,10 +51,10 @@ function authenticate(session: Session, args: Words): Reply {
   }
   const refusal = 'WRONGPASS invalid username-password pair or user is disabled.';
   const user = args.at(-2) ?? 'default';
-  // The name is judged first, so that the hint says nothing about the password.
+  // Check the user name first, so that the hint in the error does not reveal whether the password is right.
   if (user !== 'default' && user !== 'worker') {
     const hint = 'has only the user "default", and "worker" for job workers: use one of these names, or none';
-    // The log omits the name, because a URL without its colon has the password in that place.
+    // Don't log the user name: if the client's URL lacks the colon, the "name" is really the password.
     session.context.warn(`a Redis client sent an unknown user name; the gateway ${hint}`);
     throw new ReplyError(`${refusal} The gateway ${hint}.`);
   }
@@ -69,7 +69,7 @@ function authenticate(session: Session, args: Words): Reply {
 function select(session: Session, [text]: Arguments): Reply {
   const index = Number(parseInteger(text));
   if (index < 0 || index >= GATEWAY_LIMITS.databaseCount) {
-    // phpredis hides this error, and goes on in the database that it had.
+    // Log a warning too, because phpredis hides this error and keeps using the previous database.
     session.context.warn(`a client has selected a database outside 0 to ${GATEWAY_LIMITS.databaseCount - 1}`);
     throw new ReplyError('ERR DB index is out of range');
   }
@@ -101,7 +101,8 @@ function client(session: Session, [subcommand, ...args]: Arguments): Reply | Pro
       if (/^lib-name$/i.test(args[0] ?? '')) session.library.name = args[1] ?? '';
       if (/^lib-ver$/i.test(args[0] ?? '')) session.library.version = args[1] ?? '';
       return OK;
-    // These change nothing here, because the gateway evicts no clients, and a read does not delay a key's eviction.
+    // NO-EVICT and NO-TOUCH are no-ops: the gateway has no `maxmemory-clients` setting, and reading a key
+    // does not delay the key's eviction.
     case 'NO-EVICT':
     case 'NO-TOUCH':
       return OK;
@@ -118,7 +119,10 @@ function client(session: Session, [subcommand, ...args]: Arguments): Reply | Pro
   }
 }
 
-/** The PING of a subscriber or a worker works in an outage too, because its client would give up after an error. */
+/**
+ * PING fails while the cluster can't serve reads, except for subscribers and job-queue workers, which would
+ * give up after an error.
+ */
 async function servePing(session: Session, args: Words): Promise<Reply> {
   const { subscriber, waitsInOutage } = session;
   if (subscriber.count === 0 && !waitsInOutage) await session.context.cluster.reads.check();

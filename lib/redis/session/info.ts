@@ -1,4 +1,6 @@
-/** INFO. A field that Redis has keeps its name, so that exporters and GUIs find it. */
+/**
+ * The INFO command. Fields that also exist in Redis have Redis' names, so that exporters and GUIs find them.
+ */
 import { KIB, MIB } from '../../base/limits.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import type { GatewayFigures } from '../observe/gateway-stats.ts';
@@ -6,11 +8,11 @@ import type { Words } from '../../evaluator/resp/words.ts';
 import { type Reply, bytesOfText, plainText } from '../../evaluator/resp/reply.ts';
 import type { Session, GatewayContext } from './session.ts';
 
-/** Libraries choose their commands by this version. Valkey states the same one. */
+/** The Redis version that the gateway reports, as Valkey does. Libraries use it to choose their commands. */
 export const REDIS_VERSION = '7.2.4';
 
 type Fields = Readonly<Record<string, string | number>>;
-/** `isNamed` is true if the client has asked for sections by name. */
+/** Produces one section of INFO. `isNamed` is true if the client passed section names to INFO. */
 type Section = (
   figures: GatewayFigures,
   context: GatewayContext,
@@ -104,13 +106,17 @@ function commandStats({ commands }: GatewayFigures): Fields {
   const lines = [...commands].map(([name, { calls, failures, durationMs }]) => {
     const totalUs = Math.round(durationMs * 1_000);
     const time = `usec=${totalUs},usec_per_call=${(totalUs / calls).toFixed(2)}`;
-    // Exporters take the fields by their place. The gateway counts a rejected call as a failed one.
+    // Metrics exporters parse these fields by position, so `rejected_calls` must be present. It is always 0,
+    // because the gateway counts rejected calls as failed.
     return [`cmdstat_${name}`, `calls=${calls},${time},rejected_calls=0,failed_calls=${failures}`] as const;
   });
   return Object.fromEntries(lines);
 }
 
-/** Some sites send a plain INFO with each page, so that one does not wait for new counts. */
+/**
+ * Produces the Keyspace section of INFO. An INFO without arguments does not wait for fresh key counts,
+ * because some web applications send it on every page view.
+ */
 async function keyspace(
   _figures: GatewayFigures,
   { census }: GatewayContext,

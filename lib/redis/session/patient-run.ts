@@ -1,6 +1,7 @@
 /**
- * Runs a session's transactions, and repeats those that must outlast an outage or a lack of space. Many workers exit at
- * an error reply, and no user waits for them. ../README.md has the rules.
+ * Runs a connection's transactions, and retries those of job-queue workers and publishers during a cluster
+ * outage. Some writes that were rejected for lack of space are retried too. Waiting is better than failing
+ * here: many workers exit on an error reply, and no end user waits for them. See ../README.md.
  */
 import { refusalOf } from '../../base/errors.ts';
 import { isShiplogError } from '../../client/index.ts';
@@ -18,7 +19,10 @@ import { isPublish } from './publishing.ts';
 import type { BlockingWorkers, QueueUse } from './worker-detection.ts';
 
 export const WORKER_PATIENCE_MS = 600_000;
-/** Nodes remember the outcome of a request for twice as long. */
+/**
+ * How long a PUBLISH is retried during an outage. Nodes keep idempotency records for twice as long, so a
+ * retry can't publish the message twice.
+ */
 const PUBLISH_PATIENCE_MS = 12 * 3_600_000;
 const RETRY_MS = 250;
 
@@ -36,7 +40,10 @@ export interface PatientSession {
   readonly workers: BlockingWorkers;
 }
 
-/** @throws the errors of `TransactionQueue.execute`. */
+/**
+ * Runs a transaction, with retries if it comes from a job-queue worker or only publishes messages.
+ * @throws the errors of `TransactionQueue.execute`.
+ */
 export async function runPatiently(
   session: PatientSession,
   transaction: Transaction,
@@ -57,7 +64,7 @@ export async function runPatiently(
         return replies;
       } catch (error) {
         const lacksSpace = refusalOf(error) === 'space';
-        // A client that has left gets no repeat, which could overtake its next write.
+        // Don't retry for a disconnected client: the retry could overwrite what it writes after reconnecting.
         if (connection.interrupted.aborted) throw error;
         if (
           lacksSpace &&
@@ -78,7 +85,7 @@ export async function runPatiently(
   }
 }
 
-/** Repeats a command that is no transaction, such as WATCH or SCAN, until an outage ends. */
+/** Retries a command that does not run as a transaction, such as WATCH or SCAN, while the cluster is down. */
 export async function retryInOutage<Result>(
   session: PatientSession,
   run: () => Result | Promise<Result>,
@@ -93,7 +100,7 @@ export async function retryInOutage<Result>(
   }
 }
 
-/** @throws the given error if the client has left, or its deadline has passed. */
+/** Sleeps before a retry. Throws `error` if the connection is closing or the command has timed out. */
 async function pauseBeforeRetry(
   { context, caller, connection }: PatientSession,
   error: unknown,

@@ -1,4 +1,7 @@
-/** Runs a transaction that may publish. Only its gateway knows the subscribers that PUBLISH counts and waits for. */
+/**
+ * Runs a transaction that may contain a PUBLISH. The nodes know nothing about subscribers, so the gateway
+ * fills in the subscriber count of the reply, and waits for the delivery to its own subscribers.
+ */
 import { isShiplogError } from '../../client/index.ts';
 import { nameOf } from '../../evaluator/commands/command.ts';
 import { isEval } from '../../evaluator/lua/script-cache.ts';
@@ -37,14 +40,15 @@ export async function executePublishing(
   const scriptWords = commands.filter(isEval).flat();
   const hasAudience = scriptWords.length > 0 && !subscriptions.isEmpty;
   const audience = hasAudience ? subscriptions.audienceFor(scriptWords) : undefined;
-  // The count comes first, because a subscriber may leave as soon as it has the message.
+  // Count the subscribers before publishing, because they may unsubscribe as soon as they get the message.
   const counts = commands.map((words) => (isPublish(words) ? subscriptions.countReceivers(words[1]!) : 0));
   const replies = await run({ ...transaction, audience }).catch((error: unknown) => {
     const refusal = channelRefusalOf(context, error);
     if (refusal === undefined) throw error;
     context.warn(refusal);
     if (commands.some(isPublish)) throw new ReplyError(refusal);
-    // Nothing was written. In its second run, the script gets the error from PUBLISH, and may catch it.
+    // Nothing was written. Run the script again with PUBLISH raising the permission error, so that the script
+    // can catch it.
     return run({ ...transaction, audience: { channels: [], patterns: [], refusal } });
   });
   if (hasAudience || counts.some((count) => count > 0)) {
@@ -54,7 +58,10 @@ export async function executePublishing(
   return replies?.map((reply, index) => (reply === 0 ? counts[index]! : reply));
 }
 
-/** Returns the error for Redis clients if a node has refused a token that does not cover the channels. */
+/**
+ * Returns a NOPERM message if `error` means that the gateway's access token does not cover the key prefix
+ * used for pub/sub. Returns undefined for any other error.
+ */
 export function channelRefusalOf({ cluster }: PublishingParts, error: unknown): Bytes | undefined {
   if (!isShiplogError(error, 'prefix-required')) return undefined;
   const { prefix } = cluster.channels.layout;

@@ -1,4 +1,4 @@
-/** The commands with which tools ask about the gateway and its cluster. */
+/** The commands that report on the gateway and its cluster: INFO, CONFIG, COMMAND and WAIT. */
 import {
   type Arguments,
   NO_KEYS,
@@ -82,6 +82,6 @@ function describe(name: string, command: Command | undefined): Reply {
   const { first, last, step } = range ?? command.fixedKeys ?? NO_KEYS;
   const flags = range === undefined ? [...command.flags, 'movablekeys'] : command.flags;
   const flagSet = { set: flags.map((flag) => ({ status: flag })) };
-  // The last four are the ACL categories, tips, key specifications and subcommands.
+  // The four empty arrays are the ACL categories, tips, key specifications and subcommands.
   return [name, command.arity, flagSet, first, last, step, [], [], [], []];
 }

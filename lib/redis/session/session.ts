@@ -36,11 +36,11 @@ import { WORKER_PATIENCE_MS, runPatiently } from './patient-run.ts';
 import { Tracker } from './tracker.ts';
 import { BlockingWorkers, QueueUse } from './worker-detection.ts';
 
-/** What all sessions of a gateway share. */
+/** The services and settings that all client sessions of a gateway share. */
 export interface GatewayContext extends LineParts {
   readonly waitingRoom: WaitingRoom;
   readonly version: string;
-  /** Names this gateway for people. */
+  /** The gateway's human-readable name, as shown in CLIENT LIST. */
   readonly name: string;
   readonly commands: ReadonlyMap<string, Command>;
   readonly cluster: Cluster;
@@ -59,24 +59,31 @@ export interface GatewayContext extends LineParts {
   readonly feed: MessageFeed;
   readonly surveys: Surveys;
   readonly sessions: () => readonly Session[];
-  /** True if every connection is a declared worker, whatever its user name. */
+  /** If true, every connection is treated as a job-queue worker, as if it had logged in as `worker`. */
   readonly hasOnlyWorkers: boolean;
-  /** Declared workers are kept apart, so that their pops give no privileges to other connections. */
+  /**
+   * The connections that have sent blocking pops, for each database. Connections that logged in as `worker`
+   * (`declared`) are tracked separately, so that their pops don't give worker privileges to other
+   * connections.
+   */
   readonly workers: Readonly<Record<'declared' | 'detected', WeakMap<Database, BlockingWorkers>>>;
   readonly stats: GatewayStats;
   readonly census: KeyspaceCensus;
   readonly figures: () => GatewayFigures;
   readonly password: () => Bytes | undefined;
-  /** Logs a warning, unless it was logged lately. */
+  /** Logs a warning, unless the same warning was logged recently. */
   readonly warn: (message: string) => void;
-  /** Resolves for all connections at once, after each has got its input. Shiplog's client then gathers their calls. */
+  /**
+   * Resolves at the end of this turn of the event loop, when all connections have received their input. They
+   * then continue together, so that Shiplog's client can batch their requests.
+   */
   readonly untilTurnEnds: () => Promise<void>;
 }
 
 type Serve = (session: Session, args: Arguments) => Reply | Promise<Reply>;
 
 export interface Command extends CommandSpec {
-  /** Runs the command outside MULTI and Lua. A command without it always runs on a view. */
+  /** The handler that runs the command outside MULTI and Lua. Without it, the evaluator runs the command. */
   readonly serve?: Serve;
 }
 
@@ -87,41 +94,48 @@ export function sessionCommand(arity: number, serve: Serve, ...flags: readonly C
   return { arity, flags: ['noscript', 'no_multi', ...flags], keys: NO_KEYS, serve };
 }
 
-/** Defines a command that uses no key. In a transaction, it runs just before the commands that do. */
+/** Defines a command that uses no key. Inside MULTI, it runs just before the commands that use keys. */
 export function keylessCommand(arity: number, serve: Serve): Command {
   return { arity, flags: ['noscript'], keys: NO_KEYS, serve };
 }
 
-/** What a command may know of its connection, and ask of it. */
+/** The part of a client connection that command handlers may use. */
 export interface ConnectionControl extends Outlet {
-  /** True if the connection ends after the commands that are running. */
+  /** True if the connection will close once the running commands have finished. */
   readonly isEnding: boolean;
-  /** Aborts when the client closes its side, or the gateway begins to end the connection. At a stop, the reason is `drain`. */
+  /**
+   * Aborts when the client closes its side of the connection, or the gateway starts to close it. If the
+   * gateway is shutting down, the abort reason is `drain`.
+   */
   readonly interrupted: AbortSignal;
-  /** True if the client has sent more than the commands that are running. */
+  /** True if more input from the client is buffered behind the running commands. */
   readonly hasMoreInput: boolean;
   /** The client's and the gateway's end of the connection, each as `host:port`. */
   readonly addresses: { readonly remote: string; readonly local: string };
-  /** Holds back the messages for this connection until the running commands have their replies. */
+  /** Delays pub/sub messages to this connection until the replies to the running commands have been sent. */
   holdMessages(): void;
-  /** Works like `push`, but also while messages are held back. */
+  /** Sends a push message immediately, even while `holdMessages` is in effect. */
   pushAtOnce(encoded: Bytes): void;
   quit(): void;
-  /** Ends the connection if the client sends nothing for a while, and then logs the refusal that it may have missed. */
+  /**
+   * Closes the connection unless the client sends more input soon. This frees a client that hangs after a
+   * failed EXEC. On closing, the EXEC's error (`refusal`) is logged, since the client may not have reported
+   * it.
+   */
   endUnlessUsed(refusal: string): void;
 }
 
-/** The commands since MULTI. */
+/** An open MULTI block, with the commands queued so far. */
 export interface Multi {
   readonly commands: Words[];
   /** True if the client did not wait for the reply to MULTI. */
   readonly isPipelined: boolean;
   bytes: number;
-  /** A refused command spoils them all. */
+  /** True if a command was rejected while being queued. EXEC then fails with EXECABORT. */
   isSpoiled: boolean;
 }
 
-/** What a Redis client has set up on one connection. */
+/** The Redis state of one client connection: login, selected database, MULTI, WATCH and subscriptions. */
 export class Session {
   readonly context: GatewayContext;
   readonly id: number;
@@ -140,7 +154,9 @@ export class Session {
   name: Bytes = '';
   isAuthenticated: boolean;
   user: 'default' | 'worker' = 'default';
-  /** True once the client has sent HELLO, or named its library. phpredis does neither. */
+  /**
+   * True once the client has sent HELLO or CLIENT SETINFO. Used to recognize phpredis, which sends neither.
+   */
   hasIntroducedItself = false;
   watched = new Map<Bytes, string | undefined>();
   watchedBytes = 0;
@@ -166,7 +182,7 @@ export class Session {
     return this.user === 'worker' || this.context.hasOnlyWorkers;
   }
 
-  /** True if even the connection's reads wait for the end of an outage. */
+  /** True for a job-queue worker whose commands, including reads, wait out an outage instead of failing. */
   get waitsInOutage(): boolean {
     return this.isDeclaredWorker || this.queueUse.awaitsJobs;
   }
@@ -182,7 +198,10 @@ export class Session {
     return this.multi !== undefined || this.watched.size > 0;
   }
 
-  /** RESP2 can't tell a message from a reply, so a subscriber may send only a few commands there. */
+  /**
+   * True in RESP2's subscriber mode. RESP2 can't distinguish a pub/sub message from a reply, so only a few
+   * commands are allowed in this mode.
+   */
   get onlyListens(): boolean {
     return this.version === 2 && this.subscriber.count > 0;
   }
@@ -215,7 +234,7 @@ export class Session {
     });
   }
 
-  /** Logs that a client wants something that is not there. Returns the error to throw. */
+  /** Logs a warning that a client has made an unsupported request, and returns the error to throw. */
   refusal(message: Bytes): ReplyError {
     this.context.warn(message);
     return new ReplyError(message);

@@ -16,14 +16,22 @@ export const SUBSCRIBER_COMMANDS: Commands = {
 
 export const NO_KEYSPACE_EVENTS = 'Shiplog has no keyspace notifications';
 
-/** The confirmations go the way of the messages, so that the two keep their order. */
+/**
+ * An empty reply. The confirmations of SUBSCRIBE and UNSUBSCRIBE are sent through the same buffer as pub/sub
+ * messages instead, so that confirmations and messages stay in order.
+ */
 const CONFIRMED: Reply = { encoded: '' };
-/** A new subscriber waits this long for the watch to pass the messages that its gateway has published before. */
+/**
+ * SUBSCRIBE waits up to this long for the delivery of messages that this gateway published earlier, so that
+ * the new subscriber does not receive them.
+ */
 const EARLIER_MESSAGES_MS = 1_000;
 const KEYSPACE_CHANNEL = /^__key(space|event|[*?[])/;
 const ALLOWED_WHILE_LISTENING = new Set([...Object.keys(SUBSCRIBER_COMMANDS), 'ping', 'quit', 'reset']);
 
-/** @throws ReplyError if the session only listens, and the command is not for that. */
+/**
+ * @throws ReplyError if the connection is in RESP2's subscriber mode, and the command is not allowed there.
+ */
 export function checkListening(session: Session, words: Words): void {
   if (!session.onlyListens || ALLOWED_WHILE_LISTENING.has(nameOf(words))) return;
   throw new ReplyError(

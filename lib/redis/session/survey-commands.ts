@@ -1,4 +1,7 @@
-/** PUBSUB and CLIENT LIST, which cover all gateways. Each has a question here, and each gateway's answer to it. */
+/**
+ * PUBSUB and CLIENT LIST report on the clients of all gateways. The gateway that receives the command
+ * broadcasts a query (a survey) and merges the answers. This file has both the asking and the answering side.
+ */
 import { type Arguments, syntaxError, wrongArity } from '../../evaluator/commands/command.ts';
 import { Glob } from '../../evaluator/commands/glob.ts';
 import { type Reply, ReplyError, plainText } from '../../evaluator/resp/reply.ts';
@@ -10,7 +13,10 @@ export const SURVEY_COMMANDS: Commands = { pubsub: keylessCommand(-2, pubsub) };
 
 const CLIENT_TYPES = ['normal', 'pubsub', 'master', 'primary', 'replica', 'slave'];
 
-/** Gateways of different releases answer each other, so a question keeps its meaning. */
+/**
+ * Returns this gateway's answer to a PUBSUB or CLIENT LIST query that was broadcast to all gateways. Never
+ * change the meaning of a topic, because gateways of different releases query each other.
+ */
 export function answerSurvey(context: GatewayContext, [topic, ...args]: Words): Words {
   const { subscriptions } = context;
   switch (topic) {
@@ -42,7 +48,7 @@ export async function listClients(session: Session, [option, ...values]: Words):
   }
   const hasIds = values.length > 0 && values.every((id) => /^\d+$/.test(id));
   if (!/^id$/i.test(option) || !hasIds) throw syntaxError();
-  // Each gateway numbers its own connections.
+  // Connection ids are local to a gateway, so CLIENT LIST ID does not query the other gateways.
   const ids = new Set(values.map(Number));
   const sessions = session.context.sessions().filter(({ id }) => ids.has(id));
   return plainText(sessions.map(describeClient).join(''));
@@ -54,7 +60,7 @@ async function pubsub(session: Session, [subcommand, ...args]: Arguments): Promi
   switch (subcommand.toUpperCase()) {
     case 'CHANNELS':
       if (length > 1) throw wrongArity('pubsub|channels');
-      // The pattern has to be valid before other gateways get it.
+      // Validate the pattern before sending it to other gateways. The constructor throws if it is invalid.
       if (length === 1) void new Glob(args[0]);
       return [...new Set((await ask(session, ['channels', ...args])).flat())];
     case 'NUMPAT':

@@ -1,4 +1,7 @@
-/** Tracks the reads of one connection, and sends their invalidations. ../near-cache/README.md has the rules. */
+/**
+ * Implements CLIENT TRACKING for one connection: records which keys the client reads, and sends it an
+ * invalidation when a key may have changed. ../near-cache/README.md explains the design.
+ */
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
 import {
@@ -37,53 +40,66 @@ export interface TrackingSession {
 }
 
 export interface TrackingOptions {
-  /** The id of the connection that gets the invalidations, or 0 if they go to this one. */
+  /** The id of the connection that receives the invalidations (REDIRECT), or 0 without redirection. */
   readonly redirectId: number;
   readonly mode: 'optin' | 'optout' | undefined;
   readonly isNoLoop: boolean;
 }
 
-/** What a tracker knows of the commands that are running. */
+/** The tracking state of the running commands, which `Tracker.begin` returns and `Tracker.end` consumes. */
 export interface TrackedRun {
-  /** These are the queued commands for an EXEC, and none for a command that is only queued. */
+  /**
+   * The commands that really execute: for EXEC the queued commands, and none while MULTI is only queueing.
+   */
   readonly commands: readonly Words[];
   readonly isExec: boolean;
-  /** As in Redis, a CLIENT command does not use up the choice of CLIENT CACHING. */
+  /**
+   * True for a CLIENT command. As in Redis, a preceding CLIENT CACHING then still applies to the next
+   * command.
+   */
   readonly keepsChoice: boolean;
-  /** This is undefined unless the commands are tracked. */
+  /** The keys that the commands read, or undefined if tracking does not apply to these commands. */
   readonly reads: Reads | undefined;
 }
 
 interface Reads {
-  /** The keys that the commands may read, by their names. A key that no loan can cover is undefined. */
+  /**
+   * The keys that the commands may read, by name. The value is undefined if no cache lease can cover the
+   * read, so that the gateway might not learn of the key's next change.
+   */
   readonly keys: Map<Bytes, TrackedKey | undefined>;
-  /** The names that the client tracks afterwards. A script adds those that it has read. */
+  /** The keys to track once the commands finish. Keys that a Lua script reads are added when it has run. */
   readonly names: Set<Bytes>;
 }
 
 interface DueInvalidation {
   readonly name: Bytes;
   readonly dueMs: number;
-  /** The version that the client has, if that is known. */
+  /** The version of the key that the client has cached, if known. */
   readonly version: Version | undefined;
 }
 
-/** Running commands of a client with NOLOOP, which may write keys that it tracks. */
+/**
+ * The state kept while a client with CLIENT TRACKING NOLOOP runs commands that may write its tracked keys.
+ */
 interface OwnWrite {
   readonly recorder: WriteRecorder;
-  /** A recall does not name its writer. So invalidations wait for the result, but no longer than until this time. */
+  /**
+   * Invalidations are delayed until the client's write finishes, but not beyond this time. The primary's
+   * invalidations don't identify the writer, so only the write's result shows whether the client caused them.
+   */
   readonly untilMs: number;
   readonly deferredKeys: Set<string>;
 }
 
 const INVALIDATION_CHANNEL = '__redis__:invalidate';
-/** A key without a loan is invalidated within this time after its reply. */
+/** The interval at which queued invalidations are sent to the client. */
 const SOON_MS = 100;
-/** NOLOOP holds an invalidation back for this long at most, while the client's own write runs. */
+/** With NOLOOP, the longest time that an invalidation is delayed while the client's own write is running. */
 const OWN_WRITE_MS = 400;
 
 export class Tracker implements KeyHolder {
-  /** This is undefined while tracking is off. */
+  /** The options of CLIENT TRACKING ON, or undefined while tracking is off. */
   options: TrackingOptions | undefined;
   /** True after CLIENT CACHING, until the end of the next command or transaction. */
   hasCachingChoice = false;
@@ -100,7 +116,7 @@ export class Tracker implements KeyHolder {
     this.#session = session;
   }
 
-  /** @param target is the session that `redirectId` names. */
+  /** Turns tracking on. `target` is the session that receives the invalidations, if REDIRECT was given. */
   start(options: TrackingOptions, target: TrackingSession | undefined): void {
     this.options = options;
     this.#target = target;
@@ -115,7 +131,7 @@ export class Tracker implements KeyHolder {
     this.hasCachingChoice = this.isRedirectBroken = false;
   }
 
-  /** Call this before the commands run, and `end` before their replies are sent. */
+  /** Prepares to track the commands' reads. Call this before they run, and `end` before replying. */
   begin(sent: readonly Words[]): TrackedRun {
     const { multi } = this.#session;
     const isExec = multi !== undefined && nameOf(sent[0]!) === 'exec';
@@ -130,7 +146,10 @@ export class Tracker implements KeyHolder {
     };
   }
 
-  /** @param sentReplies is undefined if the commands have not run, and will run again. */
+  /**
+   * Starts tracking the keys that the commands have read.
+   * @param sentReplies is undefined if the commands did not run and will be retried.
+   */
   end({ commands, isExec, keepsChoice, reads }: TrackedRun, sentReplies: Reply[] | undefined): void {
     const { context, caller, database, multi } = this.#session;
     const { trackedKeys } = context;
@@ -140,9 +159,11 @@ export class Tracker implements KeyHolder {
       trackedKeys.noteWrite(ownWrites?.keys().toArray() ?? this.#writtenKeysOf(commands));
     }
     if (this.options !== undefined && replies !== undefined) {
-      // A client that reads its own write must not find an earlier value in its cache.
+      // Send queued invalidations before the reply to a write. Otherwise the client could still read the old
+      // value from its cache after its own write.
       if (this.#due.size > 0 && commands.some((words) => this.#hasFlag(words, 'write'))) this.#sendDue();
-      // A transaction may have turned tracking on.
+      // If CLIENT TRACKING ON ran inside this transaction, the reads were not tracked, so invalidate their
+      // keys.
       const lateNames = reads === undefined && this.#tracksNext ? this.#keysOf(commands, 'readonly') : [];
       for (const name of lateNames) this.#sendLater(database.layout.storedKey(name), name, 0);
       if (reads !== undefined) this.#holdReads(reads, ownWrites);
@@ -168,7 +189,10 @@ export class Tracker implements KeyHolder {
     return this.options !== undefined && this.hasCachingChoice === (this.options.mode === 'optin');
   }
 
-  /** True if a reply may still wait for its socket, while invalidations take another one. */
+  /**
+   * True if an invalidation could reach the client before an earlier reply. That can happen with REDIRECT,
+   * which uses a second socket, while the reply is still buffered.
+   */
   get #mayOvertake(): boolean {
     return this.#target !== undefined && this.#session.connection.unsentBytes > 0;
   }
@@ -176,8 +200,9 @@ export class Tracker implements KeyHolder {
   #beginReads(commands: readonly Words[]): Reads {
     const { context, caller, database } = this.#session;
     const reads: Reads = { keys: new Map(), names: new Set(this.#keysOf(commands, 'readonly')) };
-    // The primary evaluates what may write or wait, and a script may read past the near cache.
-    // But the gateway evaluates recorded commands, and reads their declared keys through the near cache.
+    // Work out whether the reads go through the near cache. Writes and blocking commands don't, because they
+    // run on the primary, and scripts may bypass the cache too. Commands whose writes are recorded for NOLOOP
+    // are the exception: they run in the gateway, and read their declared keys through the cache.
     const isRecorded = this.#ownWrite !== undefined;
     const passesNearCache =
       isRecorded || !commands.some((words) => this.#hasFlag(words, 'write', 'blocking', 'script_runner'));
@@ -206,8 +231,9 @@ export class Tracker implements KeyHolder {
   }
 
   /**
-   * Borrows keys again that the client has both read and written. Each gets an invalidation, which is cancelled only
-   * if a read still finds the version that the client has stored.
+   * Resumes tracking keys that a NOLOOP client has both read and written. The write ended their cache leases,
+   * so the keys are read again to get new leases. An invalidation is queued for each key, and cancelled only
+   * if the read finds the version that the client wrote.
    */
   async #holdWritten(versions: ReadonlyMap<Bytes, Version>): Promise<void> {
     const { context, database } = this.#session;
@@ -240,7 +266,7 @@ export class Tracker implements KeyHolder {
 
   #mayWriteTracked(commands: readonly Words[]): boolean {
     const { database, multi } = this.#session;
-    // The primary serves a blocked command, so the gateway can't record its write.
+    // Blocking commands run on the primary, so the gateway can't record their writes for NOLOOP.
     if (multi === undefined && commands.some((words) => this.#hasFlag(words, 'blocking'))) return false;
     const isWritingScript = (words: Words): boolean =>
       this.#hasFlag(words, 'script_runner') && this.#hasFlag(words, 'write');
@@ -259,7 +285,10 @@ export class Tracker implements KeyHolder {
     this.#ownWrite = { recorder: caller.recorder, untilMs, deferredKeys: new Set() };
   }
 
-  /** Drops the invalidations that the client has caused. Returns its writes, if they were recorded. */
+  /**
+   * Implements NOLOOP by dropping the invalidations that the client's own writes caused. Returns the writes,
+   * if they were recorded.
+   */
   #endOwnWrite(): WriteRecorder['writes'] | undefined {
     if (this.#ownWrite === undefined) return undefined;
     const { caller, context } = this.#session;
@@ -298,7 +327,10 @@ export class Tracker implements KeyHolder {
     if (due.length > 0) this.#send(due.map(([, { name }]) => name));
   }
 
-  /** As in Redis, a connection in RESP2 gets invalidations only as a subscriber that another one redirects to. */
+  /**
+   * Sends an invalidation for the given keys. As in Redis, a RESP2 connection receives it only if the
+   * connection is a REDIRECT target and has a subscription.
+   */
   #send(names: Bytes[]): void {
     const own = this.#session;
     const { connection, version, subscriber, id } = this.#target ?? own;
@@ -311,7 +343,9 @@ export class Tracker implements KeyHolder {
     }
   }
 
-  /** Returns the stored keys that the writes among these commands name. */
+  /**
+   * Returns the keys in the arguments of the write commands, in their stored form (with the database prefix).
+   */
   #writtenKeysOf(commands: readonly Words[]): string[] {
     return this.#keysOf(commands, 'write').map((name) => this.#session.database.layout.storedKey(name));
   }
@@ -334,7 +368,10 @@ export class Tracker implements KeyHolder {
   }
 }
 
-/** Returns true if the key can't hold a change that another client has made since this client got its version. */
+/**
+ * Returns true if NOLOOP may suppress the invalidation for a client's own write. That is safe if the new
+ * value can't contain a change that another client made after this client cached `version`.
+ */
 function hidesNoChange({ before }: RecordedWrite, version: Version | undefined): boolean {
   return before === ANY_VERSION || (before !== undefined && before === version);
 }

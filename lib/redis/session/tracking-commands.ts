@@ -1,4 +1,4 @@
-/** The subcommands of CLIENT for caching in the client. */
+/** The subcommands of CLIENT for client-side caching. */
 import { parseInteger, syntaxError, wrongArity } from '../../evaluator/commands/command.ts';
 import { OK, type Reply, ReplyError } from '../../evaluator/resp/reply.ts';
 import type { Words } from '../../evaluator/resp/words.ts';

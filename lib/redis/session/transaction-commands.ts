@@ -34,7 +34,8 @@ export function addToMulti(session: Session, multi: Multi, words: Words): Reply 
     throw session.refusal(`ERR the transaction has more than ${GATEWAY_LIMITS.commandBytesMax} bytes`);
   }
   multi.bytes = bytes;
-  // Queueing waits for nothing, so a long transaction would keep other connections waiting.
+  // Queueing needs no I/O, so yield to the event loop regularly. Otherwise a long MULTI block would starve
+  // other connections.
   const mayGoOn = multi.commands.push(words) % QUEUED_PER_TURN !== 0;
   return mayGoOn ? QUEUED : session.context.untilTurnEnds().then(() => QUEUED);
 }
@@ -47,8 +48,9 @@ async function execute(session: Session): Promise<Reply> {
   try {
     return (await runQueued(session, multi.commands, watched)) ?? { isNullArray: true };
   } catch (error) {
-    // phpredis 5 waits for a reply to each queued command even after an error, unless it has sent a pipeline.
-    // Only the end of its connection stops that wait. Other clients would not notice errors within an array.
+    // After a failed EXEC, phpredis 5 still waits for one reply per queued command, unless it sent a
+    // pipeline. Only closing the connection ends that wait. Replying with an array of errors is not an
+    // option, because other clients would take the array for success.
     const mayBePhpredis = !session.hasIntroducedItself && !multi.isPipelined;
     if (mayBePhpredis && multi.commands.length > 0) session.connection.endUnlessUsed(messageOf(error));
     throw error;
@@ -56,8 +58,9 @@ async function execute(session: Session): Promise<Reply> {
 }
 
 /**
- * Runs the keyless commands first, so that an EVALSHA finds the script that its transaction has loaded before it.
- * Those about the client's name run last, because a spoiled transaction must not change it.
+ * Runs the commands of a MULTI block. Keyless commands run first, so that EVALSHA finds a script from a
+ * SCRIPT LOAD in the same block. CLIENT SETNAME and GETNAME run last, because an aborted transaction must not
+ * change the name.
  */
 async function runQueued(
   session: Session,

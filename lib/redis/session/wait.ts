@@ -8,7 +8,8 @@ const POLL_MS = 50;
 /**
  * WAIT replicas timeout
  *
- * Replies how many replicas have synced all earlier writes. With the timeout 0, it waits until there are enough.
+ * Replies with the number of replicas that have synced all earlier writes. With a timeout of 0, it waits
+ * until the requested number is reached.
  */
 export async function waitForReplicas(
   { context, caller, connection }: Session,
@@ -23,7 +24,8 @@ export async function waitForReplicas(
     const count = await caller.call('read', (options) => cluster.countCopies(wantedCount, options));
     const leftMs = endMs - clock.monotonicMs();
     if (count >= wantedCount || leftMs <= 0) return count;
-    // A count that is too low would pass for success with a client that has asked to wait for ever.
+    // Reply with an error, not the count so far: a client that waits without a timeout takes any count for
+    // success.
     if (connection.isEnding) {
       throw new ReplyError('ERR the gateway is stopping: too few replicas have confirmed');
     }

@@ -1,8 +1,9 @@
 /**
- * Detects the workers of job queues that have not logged in as `worker`. ../README.md has the rules.
+ * Guesses from a connection's commands whether it belongs to a job-queue worker that has not logged in as
+ * `worker`. Workers wait out outages, and may use reserved space to requeue jobs. See ../README.md.
  *
- * Traffic can't tell a retry from a new job, so this only keeps the common libraries working with their plain settings.
- * Add no rule here: the cure for any other case is the login.
+ * Commands alone can't distinguish a retried job from a new job, so these heuristics only keep the common
+ * libraries working with their default settings. Don't add more: any other worker should log in as `worker`.
  */
 import type { Clock } from '../../env/time/clock.ts';
 import { type DataCommands, nameOf } from '../../evaluator/commands/command.ts';
@@ -15,48 +16,54 @@ import type { QueueRole } from '../../protocol/redis-document.ts';
 import type { Job } from '../transactions/job.ts';
 
 const PUSHES = new Set(['lpush', 'rpush', 'xadd']);
-/** A connection polls while this many of its latest commands hold two pops. */
+/** A connection is considered to poll a queue if it has sent two pops within this many recent commands. */
 const POLL_COMMANDS = 64;
-/** A connection that has removed an element may store it elsewhere with this many commands. */
+/** A write within this many commands after removing an element may count as a worker moving a job. */
 const STORE_COMMANDS = 8;
-/** A library may add fields to a job before it stores the job again. */
+/** A requeued job may be this many times its original size, because queue libraries add fields to it. */
 const JOB_GROWTH_FACTOR = 1.5;
 const POPPED_KEYS_MAX = 128;
 const POPPED_KEY_BYTES_MAX = 256;
-/** A worker notes a job this soon after it has got it. */
+/** A worker is expected to record a job as in progress within this time after popping it. */
 const NOTE_MS = 2_000;
 const COUNTED_JOBS_MAX = 128;
-/** A connection that is refused this often is a sender, which must leave the jobs to the workers' retries. */
+/**
+ * A connection that is repeatedly denied the workers' reserved space, at shorter intervals than this, is
+ * treated as a sender of new jobs. It stays denied, so that workers can still requeue their jobs.
+ */
 const SENDER_MS = 10_000;
 
-/** What one connection has done with queues. */
+/** One connection's history of pops and removals, used to guess whether it is a job-queue worker. */
 export class QueueUse {
   hasBlocked = false;
   #hasPopped = false;
   readonly #poppedKeys = new Set<Bytes>();
   #commandCount = 0;
-  /** These hold the numbers of commands. */
+  /** This field and the next two hold the value of `#commandCount` at the time of the event. */
   #lastPop = -Infinity;
   #previousPop = -Infinity;
   #lastRemoval = -Infinity;
-  /** The connection may store this much in return for the elements that it has removed. */
+  /** The bytes that the connection may write with worker privileges, earned by removing queue elements. */
   #creditBytes = 0;
   #hasStoredSinceRemoval = false;
 
-  /** True if the connection waits for jobs, so that no user waits for its reads. */
+  /** True if the connection blocks on or polls a queue. It is then taken for a background worker. */
   get awaitsJobs(): boolean {
     return this.hasBlocked || this.#commandCount - this.#previousPop <= POLL_COMMANDS;
   }
 
-  /** Returns true if these writes wait for the end of an outage, even if the connection's reads don't. */
+  /** Returns true if the writes look like a worker's, and so should wait out an outage instead of failing. */
   waitsWith(writes: readonly Words[], workers: BlockingWorkers): boolean {
     return this.#hasPopped || writes.some(isPop) || (workers.arePresent && mayBeTaskNote(writes));
   }
 
-  /** Returns the role of a transaction that is about to run, and charges what it stores to the credit. */
+  /**
+   * Decides whether a transaction runs as a `worker`, which may use reserved space, or as a `sender` of new
+   * jobs. If it stores a job that was just removed, its size is deducted from `#creditBytes`.
+   */
   claimRole(commands: readonly Words[]): QueueRole {
     if (this.#hasJustRemoved && this.#spendCredit(storedBytesOf(commands))) return 'worker';
-    // A worker puts jobs back into the lists that it pops. Its pushes to other keys send new jobs.
+    // A push to a key that this connection has popped requeues a job. A push to any other key is a new job.
     const sendsJob = (words: Words): boolean => PUSHES.has(nameOf(words)) && !this.#poppedKeys.has(words[1]!);
     return this.#hasPopped && !commands.some(sendsJob) ? 'worker' : 'sender';
   }
@@ -65,12 +72,17 @@ export class QueueUse {
     this.#commandCount += 1;
   }
 
-  /** If the primary does not tell the size of a removal, any size is credited, so that no job is lost. */
+  /**
+   * Records a finished transaction's pops, and credits the removed bytes so that the connection can requeue
+   * the job. If the primary does not report the removed size, the credit is unlimited, so that no job is
+   * lost.
+   */
   noteResult({ take, keys, transaction, removedBytes = Infinity }: Readonly<Job>): void {
     if (take === undefined) return;
     if (take !== 'removed') this.notePop(keys);
     if (take === 'asked') return;
-    // Only consecutive removals add up, so that a rate limiter can't save up for a job.
+    // Credit accumulates only over consecutive removals. Otherwise a rate limiter, which alternately removes
+    // and adds entries, could save up enough credit to enqueue a new job beyond the quota.
     if (this.#hasStoredSinceRemoval || !this.#hasJustRemoved) this.#creditBytes = 0;
     this.#creditBytes += JOB_GROWTH_FACTOR * Math.max(0, removedBytes - storedBytesOf(transaction.commands));
     this.#hasStoredSinceRemoval = false;
@@ -100,14 +112,17 @@ export class QueueUse {
   }
 }
 
-/** The connections that have sent a blocking pop in one database. Their workers may store jobs on other connections. */
+/**
+ * Tracks the connections that have sent a blocking pop in one database, and counts the jobs they received.
+ * This state is shared, because a worker may pop a job on one connection and store it on another.
+ */
 export class BlockingWorkers {
   readonly #clock: Clock;
-  /** Each connection is known by the signal of its end. */
+  /** Each connection is represented by the signal that aborts when it closes. */
   readonly #connections = new Set<AbortSignal>();
   #lastJobMs = -Infinity;
   #jobCount = 0;
-  /** Holds the last time at which each connection has found no job left to redeem. */
+  /** The last time at which `redeemJob` returned false for each connection. */
   readonly #refusedMs = new WeakMap<QueueUse, number>();
 
   constructor(clock: Clock) {
@@ -133,7 +148,10 @@ export class BlockingWorkers {
     this.#jobCount = Math.min(this.#jobCount + 1, COUNTED_JOBS_MAX);
   }
 
-  /** Returns true if a write that was refused for lack of space may be repeated as a worker's, once for each job. */
+  /**
+   * Returns true if a write that was rejected for lack of space may be retried with worker privileges. Each
+   * job that a blocking pop has delivered allows one retry.
+   */
   redeemJob(connection: QueueUse): boolean {
     const nowMs = this.#clock.monotonicMs();
     const isSender = nowMs - (this.#refusedMs.get(connection) ?? -Infinity) < SENDER_MS;
