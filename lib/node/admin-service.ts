@@ -100,7 +100,8 @@ export class AdminService implements AdminApi {
     if (isHolder()) {
       throw new ShiplogError(
         'bad-request',
-        `the arbiter's record may still name ${node.name} as a holder: shiplog status says why it stays`,
+        `can't forget ${node.name} yet: the arbiter may still name ${node.name} as a holder, which can take over. ` +
+          'Run shiplog status to see why the primary has not removed it',
       );
     }
     await dropMember(node.nodeId);

@@ -195,7 +195,10 @@ export class Rewind {
       onStored: (batches) => {
         const inForkEpoch = batches.filter(({ epochNumber }) => epochNumber === plan.history.current?.number);
         if (inForkEpoch.some(({ payload }) => renewedBytesOf(payload) > 0)) {
-          failing.abort(new ShiplogError('position-gone', `${url} may renew values from before the fork`));
+          const message =
+            `can't rewind: the log of ${url} changes the TTL of keys ` +
+            'whose values this node may have overwritten since the two logs diverged';
+          failing.abort(new ShiplogError('position-gone', message));
         }
         for (const batch of batches) awaited.delete(nameOf({ lsn: batch.lastLsn, chain: batch.chain }));
         storedLsn = batches.at(-1)!.lastLsn;

@@ -185,8 +185,8 @@ export function salvagedOperation(
 export function salvageDamaged(path: string, what: string, cause?: unknown): ShiplogError {
   return new ShiplogError(
     'data-directory-invalid',
-    `${path} is damaged: ${what}; nothing of it was used. Look for a copy, ` +
-      'or for the operations themselves in a generation that the node may have kept (`shiplog wal dump`)',
+    `${path} is damaged: ${what}; none of its writes were applied. Use a backup of the file. ` +
+      'If the node has kept its old data, `shiplog wal dump` can also print the writes from the old log',
     { cause },
   );
 }
