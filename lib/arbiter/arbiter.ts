@@ -1,5 +1,5 @@
 /**
- * An arbiter is an outside store for one small text: the record that names the primary. It offers a
+ * An arbiter is an outside store for one small text: the leader record that names the primary. It offers a
  * consistent read and a compare-and-swap, which is all that automatic failover needs.
  */
 
@@ -48,7 +48,7 @@ export interface Arbiter extends ArbiterEntry {
    * @throws Error if the arbiter gives no answer. The caller tries again later.
    */
   verify(signal: AbortSignal): Promise<void>;
-  /** Only a witness checks itself. */
+  /** Fetches the arbiter's own failed health checks. Only a witness (a Shiplog node as arbiter) has any. */
   readonly failedChecks?: FailedChecks | undefined;
   close(): Promise<void>;
 }

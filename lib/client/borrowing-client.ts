@@ -1,6 +1,7 @@
 /**
- * The client of the Redis gateway, which can also borrow keys for its near cache. The package does not export it,
- * because each program that exits with a lease would stall writers.
+ * The client that the Redis gateway uses. Unlike the public client, it can obtain cache leases for the
+ * gateway's near cache. The package does not export it, because a program that exits while it holds a lease
+ * stalls writers.
  */
 import { isShiplogError } from '../base/coded-error.ts';
 import { GATEWAYS_ROUTE, type GatewayReport } from '../protocol/gateway-document.ts';
@@ -45,7 +46,10 @@ const POLL_TIMEOUT = '1500ms';
 const REPORT_TIMEOUT = '2s';
 
 export interface BatchTerms {
-  /** If the batch asks for a turn, `turnIn` finds that in its `PreconditionFailed`. */
+  /**
+   * Asks for a key reservation. If a condition of the batch fails, `turnIn` reads the granted reservation
+   * from the `PreconditionFailed` error.
+   */
   readonly turn?: TurnRequest | undefined;
   /** Lets the primary answer at `ack=memory`, if the batch is a fill. */
   readonly mayFill?: boolean;
@@ -115,7 +119,7 @@ export class BorrowingClient extends Client {
     return (await Promise.all(answers)).filter((facts) => facts !== undefined);
   }
 
-  /** Sends a `RedisRequest`. It is ordered and settled like a batch. */
+  /** Sends a `RedisRequest`. As with a batch, earlier in-doubt writes of its keys are resolved first. */
   async runRedis(body: string, terms: RedisTerms, options: CallOptions): Promise<RedisResult> {
     const result = await this.session.run(redisCall(body, terms), options);
     if (result.isFill) this.session.nodes.readAtWriter();

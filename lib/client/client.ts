@@ -4,7 +4,7 @@
  * 1. `guard` checks the arguments against `signatures.ts`.
  * 2. `KeyCalls` combines the calls of one event loop turn into one request.
  * 3. `Session` tracks the latest log position, so that reads never go back in time.
- * 4. `Nodes` settles the writes that were given up, and limits the requests in flight.
+ * 4. `Nodes` resolves earlier in-doubt writes, and limits the requests in flight.
  * 5. `RetriedRequest` chooses a node, and retries on the others.
  * 6. `Exchange` sends one attempt. The calls for operators, in `admin/`, use this layer too.
  */

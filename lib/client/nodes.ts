@@ -55,7 +55,8 @@ export interface NodesOptions {
   readonly ordered?: boolean | undefined;
   /**
    * How long a request that has been sent may go on after its call's signal has aborted. It is not retried. An
-   * answer in that time keeps the connection open, and spares the next write a settlement. Default: no time.
+   * answer in that time keeps the connection open, and leaves no in-doubt write for the next write to
+   * resolve. Default: no time.
    */
   readonly abortGrace?: string | undefined;
 }

@@ -1,4 +1,4 @@
-/** Says when a primary may lend keys to gateways (write/loans/README.md). */
+/** Says when a primary may grant cache leases to gateways (write/loans/README.md). */
 import { assert } from '../base/errors.ts';
 import { LOAN_LEASE_MS } from '../protocol/loan-document.ts';
 import type { DataDirectory } from '../storage/directory/data-directory.ts';

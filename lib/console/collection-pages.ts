@@ -10,7 +10,7 @@ export interface PageCopy {
   readonly value: string;
 }
 
-/** One batch has to put all pages back, together with their head. */
+/** One batch has to put all pages back, together with their root. */
 const COPIED_BYTES_MAX = 8 * 1024 * 1024;
 const COPIED_PAGES_MAX = 10_000;
 const PAGES_PER_READ = 1_000;

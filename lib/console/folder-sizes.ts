@@ -15,7 +15,10 @@ export type Scan = (prefix: string, delimiter: string) => Promise<UsageDocument>
 const FOLDERS_MAX = 100;
 const KEYS_MAX = 10;
 
-/** A scan groups by one delimiter. A second scan follows only if some folder may end at a colon. */
+/**
+ * Measures the subfolders of `prefix`. A scan groups keys by only one delimiter, so this function scans by
+ * `/` first. It scans again by `:` if the folders found so far don't account for all keys.
+ */
 export async function measureFolder(scan: Scan, prefix: string): Promise<FolderSizes> {
   const ownFoldersIn = ({ folders }: UsageDocument): FolderUsage[] =>
     folders.filter((folder) => subfolderOf(folder.prefix, prefix) === folder.prefix);

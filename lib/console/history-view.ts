@@ -157,7 +157,7 @@ export class HistoryView {
   }
 }
 
-/** The head of a large collection has only the ids of its pages, so its size says more. */
+/** The root of a large collection has only the ids of its pages, so its size says more. */
 function comparedValueOf(write: PastWrite | undefined): StoredValue {
   const value = write?.value ?? '';
   return (hasPages(value) ? collectionPreview(value as string) : undefined) ?? value;

@@ -10,7 +10,7 @@ export type StoredValue = string | Uint8Array;
 export const SHOWN_LENGTH_MAX = 50_000;
 export const SHOWN_BYTES_MAX = 4_096;
 
-/** The size of a large collection is that of its members, not of its head. */
+/** The size of a large collection is that of its members, not of its root. */
 export function sizeOf(value: StoredValue): number {
   return typeof value === 'string' ? (measureHead(value)?.bytes ?? bytesOf(value).length) : value.length;
 }
@@ -20,7 +20,7 @@ export function isMarked(value: StoredValue): boolean {
   return typeof value === 'string' && markedTypeOf(value) !== undefined;
 }
 
-/** Returns true for the head of a large collection, whose members are in pages under other keys. */
+/** Returns true for the root of a large collection, whose members are in pages under other keys. */
 export function hasPages(value: StoredValue | undefined): boolean {
   return typeof value === 'string' && beginsLikeHead(value);
 }

@@ -1,8 +1,9 @@
 /**
- * Creates and connects the parts that make a node a member of a cluster.
+ * Creates and connects the components that make a node a member of a cluster.
  *
- * The parts are created in order, and each constructor receives only parts that already exist. To call a part
- * that is created later, a part uses a callback. No callback runs until all parts exist.
+ * The components are created in order, and each constructor receives only components that already exist. To
+ * call a component that is created later, a component uses a callback. No callback runs until all components
+ * exist.
  */
 import { Broadcast } from '../base/async/broadcast.ts';
 import { acknowledgementRules } from '../cluster/acknowledgement-rules.ts';
@@ -57,8 +58,8 @@ export interface AssemblyOptions {
 }
 
 /**
- * The parts that make a node a member of a cluster. Only the class `Node` holds all of them; other code is
- * given the parts that it needs.
+ * The components that make a node a member of a cluster. Only the class `Node` holds all of them; other code
+ * is given the components that it needs.
  */
 export interface ClusterParts {
   readonly control: ControlLoop;

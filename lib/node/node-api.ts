@@ -36,7 +36,7 @@ export interface NodeApi {
   readonly admin: AdminApi;
   readonly report: ReportApi;
 
-  /** Answers the poll of a gateway that borrows keys. @throws ShiplogError `not-primary`. */
+  /** Answers a gateway's long poll for cache leases. @throws ShiplogError `not-primary`. */
   lend(poll: LoanPoll): Promise<LoanAnswer>;
 }
 

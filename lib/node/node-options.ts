@@ -41,7 +41,7 @@ export interface NodeOptions extends ClusterOptions {
   readonly peerTokens?: () => readonly string[];
   /** If true, the node tries its disk every few seconds, and has the checks `disk-space` and `disk-speed`. */
   readonly triesDisk?: boolean;
-  /** The checks of the parts around the node, such as its certificates. */
+  /** The checks of the components around the node, such as its certificates. */
   readonly checkSources?: readonly CheckSource[];
   /** Holds the initial values of the options that can be reloaded while the node runs. */
   readonly live: LiveNodeOptions;

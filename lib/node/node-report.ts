@@ -65,7 +65,10 @@ export interface NodeReportOptions {
   readonly arbitration: Pick<Arbitration, 'status'> | undefined;
   readonly snapshots: Pick<SnapshotService, 'tasks'>;
   readonly queues: Pick<QueueService, 'measureSites' | 'stuckAfterMs'>;
-  /** Returns the parts that contribute checks. A part that this node lacks at the moment is undefined. */
+  /**
+   * Returns the components that contribute checks. A component that this node lacks at the moment is
+   * undefined.
+   */
   readonly checkSources: () => readonly (CheckSource | undefined)[];
 }
 

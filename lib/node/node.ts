@@ -1,8 +1,8 @@
 /**
  * Assembles a node, starts it and stops it.
  *
- *   assemble-cluster   creates the parts for the node's role, replication, storage and failover
- *   data-host          connects those parts to the services that clients use
+ *   assemble-cluster   creates the components for the node's role, replication, storage and failover
+ *   data-host          connects those components to the services that clients use
  *   peer-service       serves the requests of other nodes
  *   admin-service      executes an operator's commands
  *   recovery           opens the data directory and determines the first role
@@ -400,7 +400,7 @@ export class Node implements NodeApi {
     this.#cluster.generation.current?.applyBounds(live.bounds ?? []);
   }
 
-  // ——— loans ———
+  // ——— cache leases ———
 
   async lend(poll: LoanPoll): Promise<LoanAnswer> {
     const lender = this.#cluster.generation.current?.lender;

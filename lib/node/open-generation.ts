@@ -82,7 +82,7 @@ type DownstreamNeeds = Pick<
 export interface ArchivingNeeds extends Pick<ArchivingOptions, 'saveArchivedIn'> {
   /** Returns false while this process may be a clone, or may run on a disk that was rolled back. */
   readonly mayArchive: () => boolean;
-  /** Returns true once this node has seen a record in its arbiter. */
+  /** Returns true once this node has seen a leader record in its arbiter. */
   readonly hasRecord: () => boolean;
 }
 
@@ -354,7 +354,7 @@ export class OpenGeneration {
         hasRenewals: () => table.writeLevel >= WRITE_KINDS.renewals.level,
         corrections: () => time.ofDay.corrections,
         heldLsn: () => (mayArchive() ? (this.#downstream?.leases.holdersLsn ?? -1) : -1),
-        // The record that ends an epoch is committed outside the queue.
+        // The log record that ends an epoch is committed outside the queue.
         isQuiet: () =>
           this.groupCommit.isIdle &&
           !this.engine.committer.isCommitting &&

@@ -4,7 +4,7 @@
  * 1. Check that the order still holds.
  * 2. Restore the table into a generation that is not current yet.
  * 3. Check that the old cluster is dead. This comes after the download, during which its machines may return.
- * 4. Swap the old cluster's record for a reservation: a record of the new cluster with the epoch number 0.
+ * 4. Swap the old cluster's leader record for a provisional one, which names the new cluster and epoch 0.
  * 5. Make the generation current. The node then opens its first epoch, and writes that into the record.
  *
  * After a crash before step 5, the node has no data and begins again.
@@ -50,7 +50,7 @@ export class OrderedRestore {
   /**
    * Gives the data directory its data. If the order was carried out earlier, and that cluster runs, it returns
    * the URL of a node to follow instead.
-   * @throws ShiplogError `bad-config` if the order is void, or the old cluster lives; `no-primary`.
+   * @throws ShiplogError `bad-config` if the order is invalid, or the old cluster lives; `no-primary`.
    */
   async run(): Promise<string | undefined> {
     const node = this.#node;

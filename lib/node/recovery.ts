@@ -121,8 +121,8 @@ export class Recovery {
         return begin;
       }
       case 'open-replica':
-        // The arbiter's record names holders by id. Under one id, the original and its copy would vouch for
-        // each other's writes.
+        // The arbiter's leader record names holders by id. Under one id, the original and its copy would
+        // vouch for each other's writes.
         if (facts.isCopy && this.#options.node.arbiter !== undefined) {
           await this.#options.idChange.takeNewId('this data directory is a copy, so it is no holder');
         }
@@ -146,7 +146,7 @@ export class Recovery {
     }
   }
 
-  /** Returns the node to follow. If no peer belongs to a cluster, the arbiter's record may name one. */
+  /** Returns the node to follow. If no peer belongs to a cluster, the leader record may name one. */
   async #askPeers(peers: readonly string[], knownUrl: string | undefined): Promise<string> {
     const { node } = this.#options;
     try {

@@ -61,7 +61,7 @@ export class RivalClusterSearch {
     return typeof record === 'object' ? record : 'none';
   }
 
-  /** A record outlives its cluster, so only an answer shows that the cluster runs. */
+  /** A leader record outlives its cluster, so only an answer shows that the cluster runs. */
   async #challenge(clusterId: string): Promise<RivalCluster | undefined> {
     const { arbiter, environment } = this.#node;
     const evidence = await challengeCluster(clusterId, {

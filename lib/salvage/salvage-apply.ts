@@ -4,7 +4,8 @@
  * `planApply` reads each key's current value. `executeApply` then writes a key only if the key has not changed
  * since that read, so it never overwrites a concurrent write.
  *
- * The pages of a head go first. The primary refuses the head unless all are there.
+ * A large collection's pages are written before its root, because the primary rejects a root with missing
+ * pages.
  *
  * An interrupted run can be repeated, and skips the keys that it has already written.
  */
@@ -64,7 +65,7 @@ export interface ApplyPlan {
    * cluster lacks the key. If that position changes after the plan is made, the key is not restored.
    */
   readonly chosen: ReadonlyMap<string, string | null>;
-  /** The keys of the pages of each chosen head. */
+  /** The keys of the pages of each chosen root. */
   readonly pages: ReadonlyMap<string, ReadonlySet<string>>;
   readonly lackingPages: readonly string[];
   /** The chosen keys that are lists or streams. */
@@ -183,7 +184,9 @@ export async function executeApply(
   };
 }
 
-/** Writes the file's pages that the chosen heads need. Pages never change, so the writes need no condition. */
+/**
+ * Writes the file's pages that the chosen roots need. Pages never change, so the writes need no condition.
+ */
 async function writePages(
   comparison: SalvageComparison,
   { pages }: ApplyPlan,

@@ -1,6 +1,7 @@
 /**
- * Keeps track of the pages in a salvage file. Salvage deletes no page, since the cluster's head may name it. It
- * writes a page only for the sake of a head that it writes back.
+ * Tracks the pages of large collections in a salvage file. Salvage never deletes a page, because the
+ * collection's current root may refer to it. Salvage writes a page only if it also writes back a root that
+ * needs the page.
  */
 import { fetchPagesOf, hasIndex } from '../protocol/page-walk.ts';
 import { type Value, valueInDocument } from '../protocol/value.ts';
@@ -20,8 +21,8 @@ export class SalvagePages {
   }
 
   /**
-   * Returns the keys of the pages that a write needs, which are none unless it writes a head. Returns undefined
-   * if one of them is neither in the file nor in the cluster.
+   * Returns the keys of the pages that a write needs, which are none unless it writes a root. Returns
+   * undefined if one of them is neither in the file nor in the cluster.
    */
   async neededBy(write: SalvagedWrite, client: ShiplogClient): Promise<ReadonlySet<string> | undefined> {
     if (write.kind !== 'put') return new Set();

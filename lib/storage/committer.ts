@@ -3,7 +3,7 @@
  * it visible to reads. Commits never overlap. They have three sources:
  * - clients' writes, on a primary
  * - operations received through replication, on a replica
- * - the records that end or begin an epoch, when the primary changes
+ * - the log records that end or begin an epoch, when the primary changes
  */
 import type { EpochHistory } from '../protocol/epoch-history.ts';
 import { type ShiplogError, assert, isShiplogError, isDiskFull } from '../base/errors.ts';
@@ -71,7 +71,7 @@ export class Committer {
     return this.#options.wal.end.lsn;
   }
 
-  /** The epoch history of the log, up to its last durable record. */
+  /** The epoch history of the log, up to its last durable log record. */
   get history(): EpochHistory {
     return this.#options.wal.history;
   }

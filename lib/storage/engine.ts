@@ -1,5 +1,5 @@
 /**
- * The storage engine ties together the parts that hold a node's data:
+ * The storage engine ties together the components that hold a node's data:
  * - the log
  * - the SQLite store
  * - the visible table, which is what reads see

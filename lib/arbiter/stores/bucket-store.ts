@@ -16,7 +16,7 @@ const RETRY_PAUSES_MS: Readonly<Record<number, readonly number[]>> = {
 export class BucketStore implements ConditionalStore<string> {
   readonly #bucket: S3Bucket;
   readonly #clock: Clock;
-  /** How this store wants the ETag in `If-Match`. The first write that succeeds with an ETag settles it. */
+  /** How this store wants the ETag in `If-Match`. The first write that succeeds with an ETag decides it. */
   #etagForm: 'unknown' | 'quoted' | 'bare' = 'unknown';
 
   constructor(bucket: S3Bucket, clock: Clock) {

@@ -7,7 +7,9 @@ export interface ProbeOptions {
   readonly store: ObjectStore;
   readonly clusterId: string;
   readonly nodeId: string;
-  /** The probe's content. It tells this probe from one that an earlier trial has left behind. */
+  /**
+   * The content of the test object. It distinguishes the object from any that an earlier probe left behind.
+   */
   readonly nowMs: number;
   readonly signal: AbortSignal;
 }

@@ -1,4 +1,4 @@
-/** Repeats one trial of the archive, and turns its latest result into a check. */
+/** Runs one probe of the archive periodically, and reports its latest result as a health check. */
 import { messageOf } from '../../base/errors.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
 import type { Logger } from '../../env/observe/logger.ts';
@@ -6,16 +6,18 @@ import type { Clock } from '../../env/time/clock.ts';
 import type { Check, CheckFailure } from '../../protocol/check-document.ts';
 import { LastTrial } from '../../protocol/last-trial.ts';
 
-/** A trial is repeated after this many of the archive's intervals, but within the bounds below. */
+/** A probe is repeated after this many of the archive's intervals, but within the bounds below. */
 const INTERVALS_PER_PERIOD = 60;
 const PERIOD_MS_MIN = 10_000;
 const PERIOD_MS_MAX = 3_600_000;
 /** The pause after a failure doubles from the first of these times to the second. */
 const RETRY_MS_MIN = 1_000;
 const RETRY_MS_MAX = 60_000;
-/** A store may fail now and then, so a check fails only after this many trials in a row have. */
+/**
+ * A store may fail now and then, so the health check fails only after this many consecutive failed probes.
+ */
 const FAILURE_COUNT_MIN = 3;
-/** A success proves nothing once the next trial is this much overdue. */
+/** A success proves nothing once the next probe is this much overdue. */
 const OVERDUE_MS_MAX = 300_000;
 
 const STORE_REMEDY =
@@ -23,7 +25,7 @@ const STORE_REMEDY =
 
 export interface TrialResult {
   readonly failure?: CheckFailure | undefined;
-  /** The time until the next trial, if this one has passed. */
+  /** The time until the next probe, if this one has passed. */
   readonly pauseMs: number;
 }
 
@@ -60,12 +62,12 @@ export class RepeatedTrial {
     return this.#last.check;
   }
 
-  /** Makes the next trial due at once. */
+  /** Makes the next probe due at once. */
   hurry(): void {
     this.#dueMs = 0;
   }
 
-  /** An error that `trial` throws counts as a failure of the store. A trial without a result is repeated. */
+  /** An error that `trial` throws counts as a failure of the store. A probe without a result is repeated. */
   startIfDue(trial: () => Promise<TrialResult | undefined>): void {
     if (this.#isRunning || this.#clock.monotonicMs() < this.#dueMs) return;
     this.#isRunning = true;

@@ -1,6 +1,7 @@
 /**
  * A restore order is what `shiplog init restore` writes into the option `restore`. It stays in the
- * configuration for good, so it describes the archive as the operator saw it, and is void once that has changed.
+ * configuration for good, so it describes the archive as the operator saw it, and is invalid once that has
+ * changed.
  */
 import * as v from 'valibot';
 import { ID, WHOLE_NUMBER } from '../../base/schema.ts';

@@ -280,7 +280,7 @@ export class Archiver {
 
   #startRound({ isLast } = { isLast: false }): void {
     if (this.#round !== undefined || !this.isRunning) return;
-    // Any object of this epoch makes it the archive's line of history, so its first record must be safe.
+    // Any object of this epoch makes it the archive's line of history, so its first log record must be safe.
     if (this.#updateUploadableLsn() < this.epoch.firstLsn) return;
     this.#isRoundRequested = false;
     this.#round = this.#runRound(isLast).then(() => {

@@ -59,7 +59,7 @@ export function storedFormOf(key: string, value: Value): Value {
   const bytes = bytesOfValue(value);
   const content = withoutName(key, bytes);
   const type = markedTypeOf(`{${OPENING.exec(content)?.[1] ?? ''}:`);
-  // The primary checks heads and pages itself.
+  // The primary checks roots and pages itself.
   if (type === undefined || beginsLikeHead(content) || isPageKey(key)) return value;
   try {
     const name = bytes.slice(0, bytes.length - content.length);

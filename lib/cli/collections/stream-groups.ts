@@ -26,7 +26,7 @@ export function wholeGroupsOf(stream: Sequence): WholeGroup[] {
   }));
 }
 
-/** Returns the groups as format 4 has them: their heads, and the lines in front of the entries. */
+/** Lays out consumer groups as format 4 stores them: a summary of each, and the lines before the entries. */
 export function layOutGroups(groups: readonly WholeGroup[]): { heads: GroupHead[]; lines: Bytes[] } {
   const sorted = groups.toSorted(byName);
   const heads = sorted.map(({ name, lastId, entriesRead, consumers, pending }) => ({

@@ -1,8 +1,9 @@
 /**
  * Turns the rows of an export into the keys that a client of the gateway sees.
  *
- * The pages of a large collection follow its head in the order of their ids, mixed with orphans. Only the index
- * pages tell which of them count, and those may come last. So the pages of one head stay in memory until its last.
+ * The pages of a large collection follow its root in the order of their ids, mixed with orphans. Only the
+ * index pages tell which of them count, and those may come last. So the pages of one root stay in memory
+ * until its last.
  */
 import { ShiplogError } from '../../base/errors.ts';
 import { type CollectionType, type MarkedType, isSequenceType } from '../../protocol/collection-mark.ts';
@@ -62,7 +63,7 @@ export async function* gatewayEntries(
   prefix: string,
 ): AsyncGenerator<GatewayEntry, void> {
   const layout = new KeyLayout(prefix);
-  // A rare key sorts between a head and its pages, and may be a head itself.
+  // A rare key sorts between a root and its pages, and may be a root itself.
   const heads: StoredEntry[] = [];
   for await (const row of rows) {
     while (heads.length > 0 && !isAmongPages(row.key, heads.at(-1)!.storedKey)) yield entryOf(heads.pop()!);

@@ -110,7 +110,7 @@ function detectDialect(sample: string, delimiter: string, { line, isWhole }: Sam
       // The next cell is not valid CSV. Only a sample of the file is examined here, so check whether the
       // sample merely ends in the middle of a quoted cell.
       const isCutOff = !isWhole && /^ *"[^"]*(?:""[^"]*)*$/.test(sample.slice(index));
-      // A complete cell that is not valid CSV settles what the file's quotation marks mean:
+      // A complete cell that is not valid CSV decides what the file's quotation marks mean:
       // - If earlier cells used CSV quoting, the file is damaged CSV. The CSV parser will report the error.
       // - Otherwise the quotation marks are part of the values.
       if (!isCutOff) return isCsv ? 'csv' : 'literal';

@@ -10,8 +10,8 @@ export interface LogLocation {
   /** The cluster's id. It is undefined if the user named a directory of segments, not a data directory. */
   readonly clusterId?: string;
   /**
-   * The point where the log begins: the LSN before the first record, and the log's checksum up to that LSN.
-   * Undefined if the user named a directory of segments, not a data directory.
+   * The point where the log begins: the LSN before the first log record, and the log's checksum up to that
+   * LSN. Undefined if the user named a directory of segments, not a data directory.
    */
   readonly base?: LogPoint;
 }

@@ -142,8 +142,8 @@ function conclude(
     const olderCount = table?.olderCount ?? 0;
     // No damage was found, but the check may be incomplete. The check compares the SQLite table with the log,
     // so it can't vouch for rows that are older than the log. Report the directory as sound only if the log
-    // reaches back to the very first write. LSN 1 may be missing, because that record only begins the first
-    // epoch.
+    // reaches back to the very first write. LSN 1 may be missing, because that log record only begins the
+    // first epoch.
     if (olderCount === 0 && log.start.lsn <= 1) return terminal.success(`${path} is sound`);
     const unchecked = olderCount === 0 ? 'whether older rows are missing' : `${olderCount} older rows`;
     terminal.fail(

@@ -88,7 +88,7 @@ async function segmentPathsOf(disk: Disk, source: string): Promise<string[]> {
   return names.filter((name) => firstLsnOfFileName(name) !== undefined).map((name) => `${directory}/${name}`);
 }
 
-/** Prints all readable records of the files, and returns an error message for each damaged file. */
+/** Prints all readable log records of the files, and returns an error message for each damaged file. */
 async function dumpFiles(
   disk: Disk,
   paths: readonly string[],

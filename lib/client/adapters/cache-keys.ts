@@ -87,7 +87,9 @@ export class CacheKeys {
     return [...this.#unconfirmed.keys(), ...this.#outdated.keys()].filter((key) => key.startsWith(start));
   }
 
-  /** Waits for a change of `keys`. Its outcome also settles their unconfirmed values up to `throughNumber`. */
+  /**
+   * Waits for a change of `keys`. Its outcome also applies to their unconfirmed values up to `throughNumber`.
+   */
   async #track<Result>(
     keys: readonly string[],
     throughNumber: number,

@@ -56,7 +56,7 @@ export interface CallRequest extends HttpRequest {
    * such a result, this function returns the headers with which a repeat demands a record. Otherwise it returns undefined.
    */
   readonly headersForRecord?: (result: unknown) => Readonly<Record<string, string>> | undefined;
-  /** A write settles earlier writes at its own ack level. */
+  /** The write's ack level. The client also uses it to resolve earlier in-doubt writes of the same keys. */
   readonly ack?: WriteOptions['ack'];
 }
 

@@ -46,7 +46,11 @@ export function linePoll(body: string): Call<LineAnswer | undefined> {
   };
 }
 
-/** Sends the request of a place by itself. Its answer is recorded, so that the place has only this outcome. */
+/**
+ * Resolves the in-doubt pop of a blocked client that was registered on the primary, by sending the pop as an
+ * ordinary request. The primary stores an idempotency record under the registration's id, so the pop has only
+ * one outcome.
+ */
 export function placeSettlement(id: string, body: string): Call<RedisResult> {
   const call = redisCall(body, { keys: [], anyKeyUnder: undefined, mayFill: false });
   return { ...call, idempotencyKey: id, headers: { ...call.headers, [RECORD_HEADER]: 'true' } };

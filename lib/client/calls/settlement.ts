@@ -1,6 +1,7 @@
 /**
- * A settlement is a request that changes nothing, sent under the idempotency key of a write that was given up.
- * The primary executes whichever of the two arrives first, and refuses the other.
+ * Resolves an in-doubt write: a write that the client has given up, but that may still reach the primary. The
+ * client sends a no-op request with the write's idempotency key. The primary executes whichever of the two
+ * arrives first, and rejects the other.
  */
 import { CodedError, isShiplogError } from '../../base/coded-error.ts';
 import type { ErrorCode } from '../../base/errors.ts';
@@ -18,7 +19,7 @@ export interface Settlement {
 }
 
 const SETTLING_REFUSALS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
-  // The settlement came first.
+  // The no-op request arrived first, so the write will never be executed.
   'precondition-failed',
   // The write came first.
   'idempotency-key-reused',
@@ -29,7 +30,7 @@ const SETTLING_REFUSALS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
 ]);
 
 /**
- * Sends a settlement as a delete whose condition never holds.
+ * Sends the no-op request that resolves an in-doubt write. It is a delete whose condition never holds.
  * @throws the reason of the failure, in a form that does not suggest that the caller's own write was sent.
  */
 export async function sendSettlement(

@@ -1,4 +1,7 @@
-/** Asks for a turn with a conditional batch, and reads the turn that its failure grants. */
+/**
+ * Asks for a key reservation with a conditional batch. If a condition fails, the primary can reserve the keys
+ * for the client's retry, and this module reads that reservation from the response.
+ */
 import {
   TURN_HEADER,
   type TurnDocument,
@@ -14,7 +17,9 @@ export interface GrantedTurn {
   readonly id: string;
   /** The key whose condition has failed. */
   readonly key: string;
-  /** The rows that came with the turn, by their keys. A missing key maps to undefined. */
+  /**
+   * The rows that the primary sent with the key reservation, by their keys. A missing key maps to undefined.
+   */
   readonly rows: ReadonlyMap<string, ReadValue<Uint8Array> | undefined>;
 }
 

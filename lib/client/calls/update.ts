@@ -76,7 +76,7 @@ async function runUpdate<Value extends string | Uint8Array>(
   }
 }
 
-/** Takes the row from the turn if it can, and otherwise reads it. */
+/** Uses the row that the primary sent with the key reservation, if there is one. Otherwise reads the row. */
 async function currentRow<Value>(
   key: string,
   turn: GrantedTurn | undefined,

@@ -1,8 +1,9 @@
 /**
  * Keeps a write that the program has given up from overtaking a later write of the same key.
  *
- * An attempt of such a write may still wait in a proxy, a replica or a frozen primary. So the later write first
- * settles it: afterwards, the earlier write has either happened or never will.
+ * The abandoned write is in doubt: its request may still wait in a proxy, a replica or a frozen primary. So
+ * the client resolves it before sending the later write. Afterwards, the abandoned write has either happened
+ * or never will.
  *
  * A script may change any key under a prefix. So it is ordered with all writes there that may have been given up.
  */
@@ -29,11 +30,14 @@ interface SentWrite extends WriteScope {
 
 interface GivenUpWrite extends WriteScope {
   readonly idempotencyKey: string;
-  /** Resolves when the settlement that is under way has ended, with or without success. */
+  /** Completes when the current attempt to resolve this in-doubt write has ended, with or without success. */
   settling?: Promise<void> | undefined;
 }
 
-/** Above this many keys, every new write first settles the oldest writes. That bounds the memory. */
+/**
+ * If in-doubt writes cover more keys than this, every new write first resolves the oldest in-doubt writes.
+ * That bounds the memory.
+ */
 const KEYS_MAX = 50_000;
 /** The caller of a request that has been out for this long may have given up, without saying so yet. */
 const LATE_MS = 100;
@@ -80,9 +84,9 @@ export class UnsettledWrites {
   }
 
   /**
-   * Makes later writes of these keys wait until this request has ended. They must not settle it, because that
-   * would fail the calls that still await it. An `ordered` client notes each write here. Any other client notes
-   * a request only when the program aborts one of the calls in it.
+   * Makes later writes of these keys wait until this request has ended. Resolving it as an in-doubt write
+   * would fail the calls that still await it. An `ordered` client notes each write here. Any other client
+   * notes a request only when the program aborts one of the calls in it.
    */
   noteRunning(keys: readonly string[], request: Promise<unknown>): void {
     const ended: Promise<void> = Promise.allSettled([request]).then(() => this.#running.delete(keys, ended));
@@ -115,7 +119,7 @@ export class UnsettledWrites {
     const running = [...this.#running.find(keys).keys(), ...late];
     if (running.length > 0) await waitFor(Promise.all(running), deadline);
     const due = new Map([...this.#excess(), ...this.#givenUpWrites(widest)]);
-    // All settlements have to end before a failure is reported, because the caller then stops the deadline.
+    // Wait for all requests before reporting a failure, because the caller then cancels their timeout.
     const settlements = Array.from(due, ([write, key]) => this.#settleOne(write, key, ack, deadline));
     await Promise.allSettled(settlements);
     await Promise.all(settlements);
@@ -129,7 +133,9 @@ export class UnsettledWrites {
     return [...this.#sent].filter((write) => isLate(write) && mayMeet(write, selection));
   }
 
-  /** Returns the writes that have to be settled before one of these keys, each with a key of its own. */
+  /**
+   * Returns the in-doubt writes that may change the selected keys. Each write maps to one of its own keys.
+   */
   #givenUpWrites(selection: KeySelection): Map<GivenUpWrite, string> {
     const found = this.#givenUp.find(selection);
     for (const write of this.#givenUpScripts) if (mayMeet(write, selection)) found.set(write, write.keys[0]!);
@@ -152,7 +158,7 @@ export class UnsettledWrites {
     ack: AckLevel | undefined,
     deadline: Deadline,
   ): Promise<void> {
-    // If another call's settlement fails, this call tries again within its own deadline.
+    // If another call fails to resolve the write, this call tries again within its own deadline.
     while (write.settling !== undefined) await waitFor(write.settling, deadline);
     if (!this.#oldestFirst.has(write)) return;
     const { idempotencyKey } = write;

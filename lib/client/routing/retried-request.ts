@@ -21,7 +21,7 @@ import type { NodeSelector } from './node-selector.ts';
 import { decideRetry, reportedErrorOf } from './retry-policy.ts';
 import type { TokenSource } from './token-source.ts';
 
-/** The parts of a client that all its requests share. */
+/** The dependencies of a client that all its requests share. */
 export interface RequestContext {
   readonly channel: Channel;
   readonly selector: NodeSelector;

@@ -61,7 +61,7 @@ export class ArbiterCheck {
     return this.#writeFailure;
   }
 
-  /** The monotonic time at which the arbiter last took a trial's write. */
+  /** The monotonic time at which the arbiter last accepted a probe write. */
   get passedMs(): number {
     return this.#passedMs;
   }
@@ -71,14 +71,14 @@ export class ArbiterCheck {
     return reads.verdict === 'ok' ? this.#writes.check : reads;
   }
 
-  /** Returns the time until the next trial is due. */
+  /** Returns the time until the next probe is due. */
   async tryWrite(): Promise<number> {
     const { environment, register, probe, calls } = this.#parts;
     if (!hasVersion(register.reading)) {
       this.#errorCount = 0;
       return TICK_MS;
     }
-    // The register verifies the arbiter before its first read. Those writes count as the first trial.
+    // The register verifies the arbiter before its first read. Those writes count as the first probe.
     if (this.#writes.check.ageMs === null) return this.#pass();
     try {
       if (await probe.rewrite(objectionWindowMs(CALL_TIMEOUT_MS + calls.allowanceMs))) return this.#pass();

@@ -1,18 +1,18 @@
 /**
- * Holds the parts of automatic failover on one node. It exists only if the node has an arbiter.
+ * Holds the components of automatic failover on one node. It exists only if the node has an arbiter.
  * ../README.md has the rules.
  *
- *   RecordRegister    reads and swaps the record
+ *   RecordRegister    reads and swaps the leader record
  *   RecordKeeper      on the primary: keeps the record's holders true, and decides for whom writes wait
  *   Takeover          on a replica: replaces a silent primary
- *   Resignation       on the primary: gives the role to a holder, before a stop or when it is sick
+ *   Resignation       on the primary: gives the role to a holder, before a stop or when it is unhealthy
  *   untilSuccessor    on the primary: delays a stop while the only possible successor catches up
  *   proof/            keeps a process from leading whose disk is a clone or was rolled back
  *   EpochClaims       on any node: puts an epoch into the record before the node opens it
  *   ArbiterCheck      tries whether the arbiter takes this node's writes
  *   FailoverMonitor   says whether a failover could happen now
  *
- * The control loop calls `sample`, which never waits, and the duties, which wait for the arbiter.
+ * The control loop calls `sample`, which never waits, and the control tasks, which wait for the arbiter.
  */
 import type { Arbiter } from '../../arbiter/arbiter.ts';
 import { Broadcast } from '../../base/async/broadcast.ts';
@@ -98,7 +98,7 @@ export class Arbitration {
   readonly resignation: Resignation;
   readonly arbiterCheck: ArbiterCheck;
   readonly witnessCheck: WitnessCheck;
-  /** Fires when something has happened that a duty may have to act on. */
+  /** Fires when something has happened that a control task may have to act on. */
   readonly news = new Broadcast();
   readonly #parts: ArbitrationParts & SharedParts;
   readonly #keeper: RecordKeeper;
@@ -226,7 +226,7 @@ export class Arbitration {
     this.#stopping.abort(new Error('this node is stopping'));
   }
 
-  // ——— what other parts ask ———
+  // ——— what other components ask ———
 
   status(): FailoverStatus {
     return this.#monitor.status();
@@ -360,7 +360,7 @@ export class Arbitration {
     this.news.fire();
   }
 
-  // ——— the duties, each of which returns the time until it is due again ———
+  // ——— the control tasks, each of which returns the time until it is due again ———
 
   takeOver(): Promise<number> {
     return this.#takeover.attempt();
@@ -377,7 +377,7 @@ export class Arbitration {
   }
 }
 
-/** The parts that `Arbitration` creates for its other parts. */
+/** The components that `Arbitration` creates for its other components. */
 interface SharedParts {
   readonly awaited: AwaitedHolders;
   readonly register: RecordRegister;

@@ -1,10 +1,13 @@
-/** Checks a planned swap of the record against the rules, independently of the code that has planned it. */
+/**
+ * Checks a planned swap of the leader record against the rules, independently of the code that has planned
+ * it.
+ */
 import type { Swap } from '../failover/claim-plan.ts';
 import type { Reading } from '../record/reading.ts';
 import type { AssertRule } from '../takeover-rules.ts';
 import type { HolderFacts } from './holder-plan.ts';
 
-/** @param replicaIds the replicas that the primary's new record is to name. */
+/** @param replicaIds the replicas that the primary's new leader record is to name. */
 export function assertHolderSwap(
   assertRule: AssertRule,
   facts: HolderFacts,

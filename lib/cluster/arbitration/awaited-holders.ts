@@ -2,8 +2,8 @@
  * Lists the replicas that the primary waits for before it acknowledges a write. `LeaseGranter` does the
  * waiting.
  *
- * The list always contains every replica that the record names, or could come to name through a swap that is
- * still under way. So whichever holder takes over has every acknowledged write.
+ * The list always contains every replica that the leader record names, or could come to name through a swap
+ * that is still under way. So whichever holder takes over has every acknowledged write.
  */
 import { Broadcast } from '../../base/async/broadcast.ts';
 import type { HolderFence } from '../step/holder-fence.ts';
@@ -60,7 +60,9 @@ export class AwaitedHolders implements HolderFence {
     this.changes.fire();
   }
 
-  /** Begins a term as the primary. With null, no record binds this node, and it waits for no holder. */
+  /**
+   * Begins a term as the primary. With null, no leader record binds this node, and it waits for no holder.
+   */
   reset(ids: readonly string[] | null, endLsn: number): void {
     this.#joinLsns = new Map(ids?.map((id) => [id, endLsn]));
     this.#ids = ids;

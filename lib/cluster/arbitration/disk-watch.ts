@@ -2,7 +2,7 @@
  * Notices that this node's disk hangs, is slow or is full, or that another process has locked the table. It
  * takes samples, so the write path pays nothing.
  *
- * A commit may also stall because SQLite is busy, and load is no sickness. So a stalled commit only starts a
+ * A commit may also stall because SQLite is busy, and load is not a fault. So a stalled commit only starts a
  * probe, which is a small write to a file of its own, and the probe decides. Time is counted in samples, so
  * that a stall of the process is not held against the disk.
  */

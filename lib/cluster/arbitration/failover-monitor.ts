@@ -56,7 +56,8 @@ export class FailoverMonitor {
     const { arbiterUrl, file, register, arbiterCheck } = this.#parts;
     const { reading, known } = register;
     const view = this.#view();
-    // A replica whose primary has returned never repeats its swap, so only a trial can show a mended arbiter.
+    // A replica never repeats a failed swap once its primary is back, so only a probe write can show that the
+    // arbiter has recovered.
     const sinceMs = view.role === 'replica' ? arbiterCheck.passedMs : Number.NEGATIVE_INFINITY;
     const swapFailure = register.swapFailureSince(sinceMs) ?? arbiterCheck.writeFailure;
     const ailment = this.#parts.ailment();
@@ -80,7 +81,7 @@ export class FailoverMonitor {
 
   logChange(): void {
     const { environment, logger } = this.#parts.node;
-    // A node does not read the record before it has data, and so has nothing to say about it.
+    // A node does not read the leader record before it has data, and so has nothing to say about it.
     if (this.#parts.facts.clusterId === null) return;
     const nowMs = environment.clock.monotonicMs();
     const { obstacles, sickness } = this.status();

@@ -27,7 +27,7 @@ export interface PrimaryView {
   readonly replicas: readonly ReplicaFacts[];
   /** The replicas that follow the primary, but do not announce its arbiter. */
   readonly dissenters: readonly ReplicaFacts[];
-  /** Says why the primary may not make a swap that the record needs. */
+  /** Says why the primary may not make a swap that the leader record needs. */
   readonly waitReason: string | undefined;
   /** Says why the primary refuses writes. */
   readonly stallReason: string | undefined;

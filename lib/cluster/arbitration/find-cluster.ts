@@ -1,5 +1,5 @@
 /**
- * Keeps a node that has lost its data from founding a second cluster. If the arbiter holds a record, a
+ * Keeps a node that has lost its data from founding a second cluster. If the arbiter holds a leader record, a
  * cluster exists, and the node joins it.
  */
 import type { Arbiter, StoredText } from '../../arbiter/arbiter.ts';
@@ -44,8 +44,8 @@ export async function findCluster(
 
 /**
  * Finds the cluster for a member that has lost its data, and whose configuration leads to no node. The nodes
- * that it names may have moved or died. Returns undefined if the record does not list this node, or leads
- * nowhere either.
+ * that it names may have moved or died. Returns undefined if the leader record does not list this node, or
+ * leads nowhere either.
  */
 export async function findFormerCluster(node: ClusterOptions): Promise<string | undefined> {
   const { arbiter, advertiseUrl, environment, logger } = node;
@@ -65,7 +65,7 @@ export async function findFormerCluster(node: ClusterOptions): Promise<string | 
 }
 
 /**
- * Reads the record for a node without data. Returns undefined if there is none.
+ * Reads the leader record for a node without data. Returns undefined if there is none.
  * @throws ShiplogError `no-primary` if the arbiter does not answer, or holds some other text.
  */
 export async function readRecord(

@@ -1,4 +1,6 @@
-/** Decides which replicas the primary waits for, and which record it writes. All functions are pure. */
+/**
+ * Decides which replicas the primary waits for, and which leader record it writes. All functions are pure.
+ */
 import type { EpochRef } from '../../protocol/epoch-history.ts';
 import type { FailoverRecord } from '../record/failover-record.ts';
 import type { FailoverReport } from '../record/failover-report.ts';
@@ -34,7 +36,7 @@ export interface ReplicaFacts {
 export interface HolderFacts {
   readonly epoch: EpochRef;
   readonly reading: VersionedReading;
-  /** The latest record that the primary knows. */
+  /** The latest leader record that the primary knows. */
   readonly known: FailoverRecord | null;
   readonly pause: Pause;
   readonly replicas: readonly ReplicaFacts[];
@@ -49,13 +51,14 @@ export interface HolderFacts {
 
 export type HolderPlan =
   | { readonly kind: 'rest' }
-  /** The record needs a swap, but the primary may not make it yet. */
+  /** The leader record needs a swap, but the primary may not make it yet. */
   | { readonly kind: 'wait'; readonly reason: string }
   | { readonly kind: 'swap'; readonly replicas: readonly string[] };
 
 /**
  * Returns the replicas to wait for while `record` is certainly in force: those that it names, and those that
- * are on their way into it. The end of a lease releases no replica that the record names. Only a swap does.
+ * are on their way into it. The end of a lease releases no replica that the leader record names. Only a swap
+ * does.
  */
 export function replicasToAwait(
   record: FailoverRecord,
@@ -71,7 +74,8 @@ export function planHolders(facts: HolderFacts): HolderPlan {
   const { epoch, reading, pause, replicas, isInDoubt } = facts;
   const reason = reasonToWait(facts);
   if (reason !== undefined) return { kind: 'wait', reason };
-  // A swap on "absent" can take effect after any later deletion, so its record must stay true for good.
+  // A swap on "absent" can take effect after any later deletion, so its leader record must stay true for
+  // good.
   if (reading.kind === 'absent') return { kind: 'swap', replicas: [] };
   const isOwn = reading.kind === 'current' && reading.record.epoch.id === epoch.id;
   const named = isOwn ? reading.record.holders.filter((id) => id !== reading.record.primary) : [];

@@ -1,6 +1,6 @@
 /**
- * Keeps the latest report of each member. Reports also spread the record and the pause, so that a node learns
- * of them without the arbiter.
+ * Keeps the latest report of each member. Reports also spread the leader record and the pause, so that a node
+ * learns of them without the arbiter.
  */
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../env/time/clock.ts';

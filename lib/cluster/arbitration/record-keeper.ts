@@ -1,5 +1,5 @@
 /**
- * The primary's side of automatic failover: keeps the holders in the record true.
+ * The primary's side of automatic failover: keeps the holders in the leader record true.
  *
  * - Shrink first: when a holder is gone, the primary swaps it out, and only then stops waiting for it.
  * - Grow last: the primary waits for a replica, lets it catch up, and only then swaps it in.
@@ -54,12 +54,14 @@ export class RecordKeeper {
     this.#parts = parts;
   }
 
-  /** Says why the primary may not make a swap that the record needs. */
+  /** Says why the primary may not make a swap that the leader record needs. */
   get waitReason(): string | undefined {
     return this.#waitReason;
   }
 
-  /** Returns true if the arbiter is in order, its record names the replica, and no swap is under way. */
+  /**
+   * Returns true if the arbiter is in order, its leader record names the replica, and no swap is under way.
+   */
   isCertainHolder(nodeId: string): boolean {
     const knowledge = this.#knowledge;
     const isCurrent = this.#parts.register.reading.kind === 'current';
@@ -68,14 +70,14 @@ export class RecordKeeper {
 
   /**
    * Call this at the start, before the node takes writes. The previous process may have swapped any member
-   * into the record without saving that, so a bound primary waits for all of them.
+   * into the leader record without saving that, so a bound primary waits for all of them.
    * @returns true if a record binds this node.
    */
   resumeTerm(): boolean {
     const { directory, facts, members, file, register, awaited } = this.#parts;
     const { known } = register;
     if (directory.identity.role !== 'primary' || known === null) return false;
-    // A disk that was rolled back may lack its binding. Only a forced epoch is ahead of the record.
+    // A disk that was rolled back may lack its binding. Only a forced epoch is ahead of the leader record.
     if (file.binding === null && known.epoch.number < (this.#epoch?.number ?? 0)) return false;
     const ids = new Set([...members.all.map(({ nodeId }) => nodeId), ...known.holders]);
     ids.delete(facts.nodeId);
@@ -86,7 +88,8 @@ export class RecordKeeper {
   /**
    * Prepares an epoch that this node is about to open. Resolves once a restart would continue in the same
    * way.
-   * @param record the record that names the epoch, or null if the epoch begins without the arbiter. The
+   * @param leader record the record that names the epoch, or null if the epoch begins without the arbiter.
+   *   The
    * primary then waits for no holder until it has written a record.
    */
   async beginTerm(record: FailoverRecord | null): Promise<void> {
@@ -99,7 +102,7 @@ export class RecordKeeper {
     await file.save();
   }
 
-  /** Brings the record up to date, with at most one swap. Returns true if it has stored a record. */
+  /** Brings the leader record up to date, with at most one swap. Returns true if it has stored a record. */
   async keep(): Promise<boolean> {
     const { register, file, proof, assertRule } = this.#parts;
     assertRule('proof', proof.isProven || !this.#isInCharge);
@@ -131,8 +134,8 @@ export class RecordKeeper {
   }
 
   /**
-   * Removes the members that have come back under a new id, once the record no longer names the old one. If
-   * the old disk returns, it is no holder, so it can't take over.
+   * Removes the members that have come back under a new id, once the leader record no longer names the old
+   * one. If the old disk returns, it is no holder, so it can't take over.
    */
   async dropReplacedMembers(): Promise<void> {
     const { logger, dropMember } = this.#parts;
@@ -148,7 +151,7 @@ export class RecordKeeper {
     await dropMember(replaced.nodeId);
   }
 
-  /** A primary leaves the record alone while it promotes itself, and while its disk hangs. */
+  /** A primary leaves the leader record alone while it promotes itself, and while its disk hangs. */
   get #isInCharge(): boolean {
     const { facts, failover, awaited } = this.#parts;
     return commitsWrites(facts.state) && failover.changeUnderWay?.kind !== 'promotion' && !awaited.isMuted;
@@ -162,7 +165,10 @@ export class RecordKeeper {
     return surveyReplicas(this.#parts).some(({ isAwaited, hasLease }) => isAwaited && !hasLease);
   }
 
-  /** Fences this node if a record shows that another node has taken over. An arbiter's failure never does. */
+  /**
+   * Fences this node if a leader record shows that another node has taken over. An arbiter's failure never
+   * does.
+   */
   stepDownIfReplaced(): boolean {
     const epoch = this.#epoch!;
     const { register, members, fencing, failover } = this.#parts;
@@ -202,7 +208,8 @@ export class RecordKeeper {
   #updateAwaited(): void {
     const { register, file } = this.#parts;
     if (this.#knowledge.kind !== 'certain') return;
-    // The binding must be on disk before the record names a replica, or a restart would not wait for it.
+    // The binding must be on disk before the leader record names a replica, or a restart would not wait for
+    // it.
     const mayGrow = register.reading.kind === 'current' && file.isBindingSaved;
     this.#waitFor(replicasToAwait(this.#knowledge.record, surveyReplicas(this.#parts), mayGrow));
   }
@@ -230,7 +237,9 @@ export class RecordKeeper {
     return true;
   }
 
-  /** Takes a record of this node as certain. This releases the writes that waited for a removed holder. */
+  /**
+   * Takes a leader record of this node as certain. This releases the writes that waited for a removed holder.
+   */
   #adopt(record: FailoverRecord): void {
     const { logger, members, file } = this.#parts;
     this.#knowledge = { kind: 'certain', record };

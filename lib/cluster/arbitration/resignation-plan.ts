@@ -9,7 +9,7 @@ export interface ResignationFacts {
   /** `stop`: the primary is about to stop. `sickness`: it can't do its work. */
   readonly cause: 'stop' | 'sickness';
   readonly isPaused: boolean;
-  /** True if this node has lately given or taken the role because of a sickness. */
+  /** True if this node has lately given or taken the role because of a fault. */
   readonly isCoolingDown: boolean;
   readonly replicas: readonly (ReplicaFacts & { readonly confirmedLsn: number })[];
 }

@@ -33,10 +33,10 @@ const STOP_ATTEMPTS_MAX = 3;
  * up its lease as it stops, so that the successor's writes need not wait for that lease to expire.
  */
 const IN_STEP_TIMEOUT_MS = 1_000;
-/** A sick primary may need several slow writes to end its epoch. */
+/** An unhealthy primary may need several slow writes to end its epoch. */
 const SICK_SWITCHOVER_TIMEOUT_MS = 20_000;
 const RETRY_MS = 5_000;
-/** After a resignation because of a sickness, neither of the two nodes begins another one for this long. */
+/** After a resignation because of a fault, neither of the two nodes begins another one for this long. */
 const COOLDOWN_MS = 180_000;
 /** A primary that can't end its epoch is silent for `failoverAfterMs` and this much more. */
 const TAKEOVER_MS = 6_000;

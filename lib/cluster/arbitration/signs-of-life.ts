@@ -60,7 +60,8 @@ export async function challengeCluster(
 }
 
 /**
- * Asks the addresses in the record. That also finds nodes of releases up to 0.19, which answer no challenge.
+ * Asks the addresses in the leader record. That also finds nodes of releases up to 0.19, which answer no
+ * challenge.
  * @throws ShiplogError `bad-config` if the cluster lives.
  */
 export async function refuseIfAnswering(

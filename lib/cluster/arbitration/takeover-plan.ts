@@ -21,9 +21,9 @@ export interface TakeoverFacts {
   readonly pause: Pause;
   /** True if this process has shown that its disk is neither rolled back nor a clone. */
   readonly isProven: boolean;
-  /** True if the record's primary, when last heard, used another arbiter or none. */
+  /** True if the leader record's primary, when last heard, used another arbiter or none. */
   readonly isRecordIgnored: boolean;
-  /** How long this node has heard nothing from the record's primary. */
+  /** How long this node has heard nothing from the leader record's primary. */
   readonly silentMs: number;
   /** The silence after which a node takes over. */
   readonly timeoutMs: number;

@@ -1,7 +1,7 @@
 /**
  * A replica's side of automatic failover: watches the primary's silence, and takes over. The steps:
  *
- *   read the record and ask the members ▶ `planTakeover` ▶ vote for itself ▶ `succeed`
+ *   read the leader record and ask the members ▶ `planTakeover` ▶ vote for itself ▶ `succeed`
  *
  * The vote lets a restart finish or cancel the takeover. It also proves that the disk works before the record
  * names this node.
@@ -56,7 +56,7 @@ export class Takeover {
   readonly #parts: TakeoverParts;
   readonly #failoverAfterMs: number;
   readonly #silence: PrimarySilence;
-  /** The epoch of the latest record, and when this node first saw it. */
+  /** The epoch of the latest leader record, and when this node first saw it. */
   #recorded: { readonly epochId: string; readonly seenMs: number } | undefined;
   #barrier: { readonly reason: string; readonly foundMs: number } | undefined;
 
@@ -97,7 +97,8 @@ export class Takeover {
   }
 
   /**
-   * Takes over if the primary is gone and the record allows it. Returns the time until the next call is due.
+   * Takes over if the primary is gone and the leader record allows it. Returns the time until the next call
+   * is due.
    */
   async attempt(): Promise<number> {
     const { register, facts, members, failover, assertRule } = this.#parts;

@@ -1,6 +1,6 @@
 /**
- * Notices that the primary can't acknowledge writes, because a holder is gone and the record still names it.
- * Clients then get an error that says why, instead of waiting for their timeouts.
+ * Notices that the primary can't acknowledge writes, because a holder is gone and the leader record still
+ * names it. Clients then get an error that says why, instead of waiting for their timeouts.
  */
 import type { Clock } from '../../env/time/clock.ts';
 import { type ReplicaFacts, namesOf } from './holder-plan.ts';
@@ -25,7 +25,7 @@ export class WriteStall {
     return this.#reason;
   }
 
-  /** @param cause returns what keeps the primary from changing the record. */
+  /** @param cause returns what keeps the primary from changing the leader record. */
   sample(replicas: readonly ReplicaFacts[], cause: () => string): void {
     const nowMs = this.#clock.monotonicMs();
     const gone = replicas.filter(({ isAwaited, isGone }) => isAwaited && isGone);

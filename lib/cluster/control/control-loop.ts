@@ -1,9 +1,9 @@
 /**
- * The one loop that looks after a node's role. Each turn gathers facts, lets `planDuties` decide, and begins
- * the duties that are due. ARCHITECTURE.md has a picture.
+ * The loop that manages a node's role. Each iteration gathers facts, lets `planDuties` decide, and starts the
+ * control tasks that are due, such as polling the peers. ARCHITECTURE.md has a picture.
  *
- * A turn never waits. Duties run beside the loop, so that a silent peer, a silent arbiter or a hung disk holds
- * up only the duty that needs it.
+ * An iteration never waits. The tasks run concurrently with the loop, so an unresponsive peer, arbiter or
+ * disk delays only the task that needs it.
  */
 import { isFailedAssertion } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -30,7 +30,7 @@ export interface ControlLoopParts {
 export class ControlLoop {
   readonly #parts: ControlLoopParts;
   readonly #running = new Map<Duty, Promise<void>>();
-  /** The monotonic time at which each duty is due again. A duty without an entry is due now. */
+  /** The monotonic time at which each control task is due again. A task without an entry is due now. */
   readonly #dueMs = new Map<Duty, number>();
   readonly #failures = new Map<Duty, LogOnce>();
   #sampleDueMs = 0;
@@ -48,7 +48,7 @@ export class ControlLoop {
     this.#turn();
   }
 
-  /** Call this once the node is stopping or has failed. Resolves when no duty runs any more. */
+  /** Call this once the node is stopping or has failed. Resolves when no control task runs any more. */
   async stop(): Promise<void> {
     this.#timer?.cancel();
     this.#parts.arbitration?.stop();
@@ -96,14 +96,14 @@ export class ControlLoop {
     const running = this.#attempt(duty).then((restMs) => {
       this.#running.delete(duty);
       const dueMs = nextDueMs(duty, this.#parts.clock.monotonicMs(), restMs);
-      // If news have removed the entry meanwhile, the duty is due again at once.
+      // If an event has removed the task's due time meanwhile, the task is due again at once.
       if (this.#dueMs.has(duty)) this.#dueMs.set(duty, dueMs);
       this.#wake();
     });
     this.#running.set(duty, running);
   }
 
-  /** Performs a duty, and returns the time until it is due again. Never rejects. */
+  /** Performs a control task, and returns the time until it is due again. Never rejects. */
   async #attempt(duty: Duty): Promise<number> {
     const { logger, role } = this.#parts;
     try {
@@ -150,7 +150,7 @@ export class ControlLoop {
     }
   }
 
-  /** Makes the given duties due, and queues a turn. */
+  /** Makes the given control tasks due, and schedules an iteration of the loop. */
   #wake(...duties: readonly Duty[]): void {
     for (const duty of duties) this.#dueMs.delete(duty);
     if (this.#isTurnQueued) return;

@@ -1,4 +1,4 @@
-/** Decides what a node has to do about the question who the primary is. This module is pure. */
+/** Decides which control tasks a node runs to find, remain or replace the primary. This module is pure. */
 import { TICK_MS, lastTickMs } from '../../env/time/ticks.ts';
 import type { Ailment } from '../record/fitness.ts';
 import { type RoleState, commitsWrites } from '../role-machine.ts';
@@ -8,11 +8,11 @@ export type Duty =
   | 'upkeep'
   /** Asks the peers for their states. A primary looks for a rival, and any other node for the primary. */
   | 'poll'
-  /** Keeps the holders in the arbiter's record true. */
+  /** Keeps the holders in the leader record true. */
   | 'keep-record'
   /** Replaces the primary if it is silent. */
   | 'take-over'
-  /** Gives the role of a sick primary to a fitter holder. */
+  /** Gives the role of an unhealthy primary to a fitter holder. */
   | 'hand-over'
   /** Decides whether a restarted primary may go on. */
   | 'prove'
@@ -29,7 +29,7 @@ export type Duty =
 
 export interface DutyFacts {
   readonly state: RoleState;
-  /** The duties that are still under way. */
+  /** The control tasks that are still under way. */
   readonly running: ReadonlySet<Duty>;
   /** This is undefined if the node has no arbiter. */
   readonly arbitration: ArbitrationFacts | undefined;
@@ -42,13 +42,13 @@ export interface ArbitrationFacts {
   readonly ailment: Ailment | undefined;
 }
 
-/** Each of these duties may swap the record, so only one of them runs at a time. */
+/** Each of these control tasks may swap the leader record, so only one of them runs at a time. */
 const SWAPPING: readonly Duty[] = ['keep-record', 'take-over'];
 
-/** These duties go on in a healthy cluster, and it does no harm if they come up to a tick early. */
+/** These control tasks go on in a healthy cluster, and it does no harm if they come up to a tick early. */
 const ROUTINE: readonly Duty[] = ['upkeep', 'poll', 'keep-record', 'object'];
 
-/** Returns the duties that the node may begin now. */
+/** Returns the control tasks that the node may begin now. */
 export function planDuties({ state, running, arbitration }: DutyFacts): readonly Duty[] {
   const duties: Duty[] = ['upkeep', 'poll'];
   if (arbitration !== undefined) {
@@ -58,12 +58,14 @@ export function planDuties({ state, running, arbitration }: DutyFacts): readonly
   return duties.filter((duty) => !running.has(duty) && !(isSwapping && SWAPPING.includes(duty)));
 }
 
-/** Returns the monotonic time at which a duty is due again, if it asks for a rest of `restMs` now. */
+/** Returns the monotonic time at which a control task is due again, after a pause of `restMs` from now. */
 export function nextDueMs(duty: Duty, nowMs: number, restMs: number): number {
-  // A rest with jitter keeps its exact length, and so do the last steps towards a takeover.
+  // Only routine pauses are aligned to ticks. Pauses with jitter, and those just before a takeover, stay
+  // exact.
   const isRoutine =
     duty === 'take-over' ? restMs > TICK_MS : restMs > 0 && restMs % TICK_MS === 0 && ROUTINE.includes(duty);
-  // A tiny fraction of a millisecond would vanish in the sum, and the duty would be due without a rest.
+  // Round up: a tiny fraction of a millisecond would vanish in the sum, and the task would run without a
+  // pause.
   const dueMs = nowMs + Math.ceil(restMs);
   return isRoutine ? lastTickMs(dueMs) : dueMs;
 }

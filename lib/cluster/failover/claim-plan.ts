@@ -1,6 +1,6 @@
 /**
- * Decides whether the record lets a node open an epoch. A takeover and an operator's promotion obey the same
- * rule. This module is pure.
+ * Decides whether the leader record lets a node open an epoch. A takeover and an operator's promotion obey
+ * the same rule. This module is pure.
  */
 import type { PeerState } from './peer-state.ts';
 import type { FailoverRecord } from '../record/failover-record.ts';
@@ -11,28 +11,28 @@ export interface ClaimFacts {
   /** The states of the members that have answered. */
   readonly peers: readonly PeerState[];
   readonly reading: Reading;
-  /** The latest record that this node knows. */
+  /** The latest leader record that this node knows. */
   readonly known: FailoverRecord | null;
   /** True if the primary ends its epoch for this node, which then has the whole log. */
   readonly isSwitchover: boolean;
 }
 
-/** The swap with which a node puts itself into the record. */
+/** The swap with which a node puts itself into the leader record. */
 export interface Swap {
   readonly judged: VersionedReading;
-  /** The other holders of the new record. */
+  /** The other holders of the new leader record. */
   readonly replicas: readonly string[];
 }
 
 export type ClaimPlan =
   | ({ readonly kind: 'swap' } & Swap)
-  /** The cluster has never had a record and can't have one now, so the promotion needs none. */
+  /** The cluster has never had a leader record and can't have one now, so the promotion needs none. */
   | { readonly kind: 'unrecorded' }
   | { readonly kind: 'objection'; readonly reason: string };
 
 export function planClaim({ own, peers, reading, known, isSwitchover }: ClaimFacts): ClaimPlan {
   if (known === null && reading.kind === 'absent') {
-    // Make the first record now, so that it can't be made by the old primary at the same time.
+    // Make the first leader record now, so that it can't be made by the old primary at the same time.
     const isAgreed = peers.every((peer) => peer.failover?.arbiter === own.failover?.arbiter);
     return isAgreed ? { kind: 'swap', judged: reading, replicas: [] } : { kind: 'unrecorded' };
   }

@@ -1,6 +1,6 @@
 /**
- * Writes an epoch into the record before this node opens it. Of two nodes that want to become the primary,
- * only one wins that swap. Only a forced promotion opens an epoch that the record does not name.
+ * Writes an epoch into the leader record before this node opens it. Of two nodes that want to become the
+ * primary, only one wins that swap. Only a forced promotion opens an epoch that the record does not name.
  */
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
@@ -29,7 +29,7 @@ export interface EpochClaimsParts {
   readonly isToldToStop: () => boolean;
   /** Tries to show that this node's disk is neither rolled back nor a clone. Returns why that has failed. */
   readonly doubtOf: (peers: readonly PeerState[]) => string | undefined;
-  /** Is told which record binds this node in its new epoch. Null means that none does. */
+  /** Is told which leader record binds this node in its new epoch. Null means that none does. */
   readonly keeper: { beginTerm(record: FailoverRecord | null): Promise<void> };
 }
 
@@ -38,7 +38,7 @@ export interface Claim {
   /** The states of the members that have answered. */
   readonly peers: readonly PeerState[];
   readonly isSwitchover: boolean;
-  /** If true, the operator has accepted any loss, and the record's objections don't count. */
+  /** If true, the operator has accepted any loss, and the leader record's objections don't count. */
   readonly isForced: boolean;
   /** True if an operator or the primary has asked for the promotion. Otherwise the process must be proven. */
   readonly isRequested: boolean;
@@ -69,7 +69,7 @@ export class EpochClaims {
     return this.#parts.isToldToStop();
   }
 
-  /** The number of the latest epoch that a record has named. A new epoch needs a higher one. */
+  /** The number of the latest epoch that a leader record has named. A new epoch needs a higher one. */
   get recordedEpochNumber(): number {
     return this.#parts.register.known?.epoch.number ?? 0;
   }
@@ -109,7 +109,7 @@ export class EpochClaims {
     swap,
   }: Claim): Promise<string | undefined> {
     const { facts, register, keeper, doubtOf } = this.#parts;
-    // A holder vouches for this process under a record that the process has read itself.
+    // A holder vouches for this process under a leader record that the process has read itself.
     if (!isRequested && !register.hasReadRecord) await register.read();
     const doubt = isRequested ? undefined : doubtOf(peers);
     if (doubt !== undefined) throw refusal(doubt);

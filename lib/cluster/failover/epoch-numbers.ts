@@ -12,7 +12,7 @@ import type { VoteBook } from './vote-book.ts';
 /**
  * Returns the highest epoch number that this node has opened, seen or voted for.
  *
- * If the log ends with a handover, its last record names the epoch that the next primary is to open. That
+ * If the log ends with a handover, its last log record names the epoch that the next primary is to open. That
  * epoch counts too, because it may be open by now.
  */
 export function highestEpochNumber(facts: NodeFacts, book: VoteBook): number {

@@ -180,7 +180,7 @@ export class FailoverRequests {
       if (!this.#parts.members.all.some((member) => member.nodeId === state.nodeId)) {
         refuse(`does not know ${state.name} as a member`);
       }
-      // A primary that ignores the record could acknowledge writes while a holder takes over.
+      // A primary that ignores the leader record could acknowledge writes while a holder takes over.
       const isBound = this.#facts.recordedIds !== null && own.failover?.pause.isPaused === false;
       if (isBound && state.failover?.arbiter !== own.failover.arbiter) {
         refuse(`uses an arbiter that ${state.name} does not use: run shiplog failover pause first`);

@@ -56,7 +56,7 @@ export interface FailoverParts extends PeerQuestionsParts {
   readonly earlyMark: Pick<EarlyMark, 'isInherited'>;
   readonly epochs: Pick<EpochChanges, 'endEpoch' | 'openEpoch'>;
   readonly replacement: Pick<ReplacementApi, 'maySetAside' | 'setAside'>;
-  /** Returns the part that puts a new epoch into the arbiter's record, or undefined without an arbiter. */
+  /** Returns the part that puts a new epoch into the leader record, or undefined without an arbiter. */
   readonly claims: () => EpochClaims | undefined;
   /** Removes a node from the member list. Call it for a node that will never return. */
   readonly dropMember: (nodeId: string) => Promise<void>;

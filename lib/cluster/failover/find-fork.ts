@@ -21,7 +21,8 @@ const POINTS_MAX = 4_096;
  * Returns the last LSN up to which this node's log equals the log of the node at `url`.
  *
  * The other node may have deleted the part of its log where the two logs begin to differ. The function then
- * assumes that the logs have nothing in common, and returns the LSN just before this node's oldest record.
+ * assumes that the logs have nothing in common, and returns the LSN just before this node's oldest log
+ * record.
  */
 export async function findFork(
   wal: Wal,

@@ -210,7 +210,7 @@ export class NodeFacts {
   // ——— the followers ———
 
   /**
-   * Returns the ids of the replicas that the arbiter's record may name as holders. It is null unless this
+   * Returns the ids of the replicas that the leader record may name as holders. It is null unless this
    * node is a primary that a record binds.
    */
   get recordedIds(): readonly string[] | null {

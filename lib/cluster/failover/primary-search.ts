@@ -34,7 +34,7 @@ export interface PrimarySearchParts {
   readonly fencing: Pick<Fencing, 'untilIdle' | 'diverge' | 'isRejoinAllowed'>;
   readonly following: Following;
   readonly replacement: Pick<ReplacementApi, 'maySetAside' | 'setAside'>;
-  /** Returns the part that puts a new epoch into the arbiter's record, or undefined without an arbiter. */
+  /** Returns the part that puts a new epoch into the leader record, or undefined without an arbiter. */
   readonly claims: () => EpochClaims | undefined;
   /** Fences this node, so that it acknowledges no more writes, and polls the peers again. */
   readonly fence: (kind: FenceKind, reason: string) => void;
@@ -162,7 +162,7 @@ export class PrimarySearch {
     await this.giveUp(vote);
   }
 
-  /** Opens the epoch that follows a handover. Returns false if the arbiter's record does not allow that. */
+  /** Opens the epoch that follows a handover. Returns false if the leader record does not allow that. */
   async #openAfterHandover(epoch: EpochRef, peers: readonly PeerState[]): Promise<boolean> {
     const outcome = await this.#parts.succeed({ kind: 'switchover', epoch, peers });
     if (outcome.kind === 'refused') this.#claimFailure.note(outcome.error);
@@ -310,7 +310,8 @@ export class PrimarySearch {
     // over the epoch opened here, so it must have the higher number. That is guaranteed: the failover needed
     // the target's vote, and the target votes only for numbers above its assigned number.
     //
-    // With an arbiter, the record decides between epochs instead, and the number must be higher than its own.
+    // With an arbiter, the leader record decides between epochs instead, and the number must be higher than
+    // its own.
     const claims = this.#parts.claims();
     const number = Math.max(ended.nextEpoch.number, (claims?.recordedEpochNumber ?? 0) + 1);
     const epoch = { number, id: randomId(this.#parts.environment.random) };

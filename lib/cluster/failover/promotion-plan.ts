@@ -111,7 +111,7 @@ export function judgePromotion(facts: PromotionFacts): JudgedPromotion {
       // replication when it voted for another node, and that node has died. A vote ends when the voter
       // reaches a later epoch. So the primary opens a new epoch by running a failover to itself.
       // With `--force`, a primary also frees itself from holders that it can't remove from the arbiter's
-      // record, or takes the archive over from another primary.
+      // leader record, or takes the archive over from another primary.
       kind = hasLaterVote(facts) || (facts.options.force && isStuck(facts)) ? 'failover' : 'none';
       refusal = kind === 'none' ? null : judgeFailover(facts, announcedLsn, warnings);
       if (kind === 'none' && facts.answers.size === 0 && facts.members.length > 1) {
@@ -254,7 +254,7 @@ function judgeRecordForSwitchover(facts: PromotionFacts, warnings: string[]): Pr
 }
 
 /**
- * Returns why the arbiter's record does not allow the promotion, or null if it does or there is no arbiter.
+ * Returns why the leader record does not allow the promotion, or null if it does or there is no arbiter.
  */
 function recordObjection({ own, answers, arbiter }: PromotionFacts, isSwitchover: boolean): string | null {
   if (arbiter === undefined) return null;
@@ -382,7 +382,7 @@ function whyUncounted(facts: PromotionFacts): string | null {
   // on that replica's disk. A disk that was reset to an older state may have lost such writes. So if a reset
   // is suspected, the old primary must answer too.
   const isSure = rolledBackTargets([own, ...peers]).length === 0;
-  // A member that the arbiter's record does not name has no acknowledged write that the holders lack.
+  // A member that the leader record does not name has no acknowledged write that the holders lack.
   const holders = arbiter?.reading.kind === 'current' ? arbiter.reading.record.holders : undefined;
   const unreachableMembers = members.filter(
     (member) =>

@@ -160,8 +160,8 @@ export class Promotion {
    * answered.
    *
    * A replica without a stream may have been forgotten, and then its list can lack any member. So it also asks
-   * its former members, and adopts the list of any node whose log is further. With an arbiter, the record
-   * stops a forgotten node instead.
+   * its former members, and adopts the list of any node whose log is further. With an arbiter, the leader
+   * record stops a forgotten node instead.
    */
   async #askEveryone(): Promise<Asked> {
     const { peerUrls, upstreamUrl, nodeId } = this.#facts;

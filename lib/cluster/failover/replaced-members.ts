@@ -39,7 +39,8 @@ export class ReplacedMembers {
    */
   async remove(peers: readonly PeerState[]): Promise<void> {
     const { members, logger } = this.#parts;
-    // With an arbiter, `RecordKeeper` removes the old id, after it has taken that id out of the record.
+    // With an arbiter, `RecordKeeper` removes the old id, after it has taken that id out of the leader
+    // record.
     if (this.#facts.state !== 'primary' || this.#facts.recordedIds !== null) return;
     const own = this.#facts.peerState();
     const termStartLsn = this.#termStartLsn(own);

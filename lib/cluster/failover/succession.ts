@@ -23,7 +23,7 @@ export interface SuccessionParts {
   readonly fencing: Pick<Fencing, 'untilIdle'>;
   readonly following: Pick<Following, 'pause'>;
   readonly epochs: Pick<EpochChanges, 'openEpoch'>;
-  /** Returns the part that puts a new epoch into the arbiter's record, or undefined without an arbiter. */
+  /** Returns the part that puts a new epoch into the leader record, or undefined without an arbiter. */
   readonly claims: () => EpochClaims | undefined;
   /** Sends this node's state to all members. */
   readonly announce: () => Promise<void>;
@@ -44,14 +44,15 @@ export interface Candidacy extends Pick<Claim, 'epoch' | 'peers' | 'swap'> {
 }
 
 export type SuccessionOutcome =
-  /** The epoch is open. Its kind is `forced` if the operator has overridden the arbiter's record. */
+  /** The epoch is open. Its kind is `forced` if the operator has overridden the leader record. */
   | { readonly kind: Candidacy['kind']; readonly warnings: readonly string[] }
   /** The epoch has not begun, and the caller has to withdraw the votes for it. */
   | { readonly kind: 'refused'; readonly error: ShiplogError };
 
 /**
  * The caller holds the lock for role changes.
- * @throws if the disk fails or the node stops. The next poll or start then settles the promotion.
+ * @throws if the disk fails or the node stops. The next poll or start then finishes or withdraws the
+ *   promotion.
  */
 export async function succeed(parts: SuccessionParts, candidacy: Candidacy): Promise<SuccessionOutcome> {
   const { logger, facts, epochs } = parts;
@@ -86,7 +87,7 @@ export async function succeed(parts: SuccessionParts, candidacy: Candidacy): Pro
 }
 
 /**
- * Resolves when the record names the epoch, and no other node serves fresh reads any more.
+ * Resolves when the leader record names the epoch, and no other node serves fresh reads any more.
  * @returns the record's objection, if the operator has overridden one.
  * @throws ShiplogError `promotion-refused`.
  */

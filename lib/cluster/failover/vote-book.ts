@@ -22,8 +22,8 @@ import { DurableJsonFile, readValidatedJson } from '../../env/disk/durable-file.
  * A node's commitment to support the promotion of one node, the target. `epoch` is the epoch that the target
  * will open. There are two kinds:
  * - `failover`: the voter stops confirming writes of earlier epochs.
- * - `switchover`: only the target votes, for itself. The old primary then ends its own epoch with a record
- *   that names `epoch` as the next one. The target opens `epoch` once it has received that record.
+ * - `switchover`: only the target votes, for itself. The old primary then ends its own epoch with a log
+ *   record that names `epoch` as the next one. The target opens `epoch` once it has received that record.
  */
 export interface Vote {
   readonly kind: 'switchover' | 'failover';

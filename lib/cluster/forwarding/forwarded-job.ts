@@ -1,8 +1,9 @@
 /**
- * Forwards a job to the primary. A job is a write of many batches: an import, an undo or a range delete.
+ * Forwards a bulk request to the primary: an import, an undo or a range delete, which writes many batches.
  *
- * Each job is an HTTP request of its own, which a primary of any release understands. Its body is streamed, so
- * it is never sent twice. A job may run for hours, so probes of the primary take the place of a deadline.
+ * Each bulk request is an HTTP request of its own, which a primary of any release understands. Its body is
+ * streamed, so it is never sent twice. A bulk request may run for hours, so probes of the primary take the
+ * place of a deadline.
  */
 import { messageOf } from '../../base/errors.ts';
 import {
@@ -14,12 +15,15 @@ import {
 import { type Clock, deadlineAfter, sleep } from '../../env/time/clock.ts';
 import { probePrimary } from './probe-primary.ts';
 
-/** The caller aborts `signal` when it has finished with the job, whatever the outcome. That ends the probes. */
+/**
+ * The caller aborts `signal` when it has finished with the bulk request, whatever the outcome. That ends the
+ * probes.
+ */
 export type ForwardedJob = TransportRequest & { readonly signal: AbortSignal };
 
 export interface PrimaryLink {
   readonly clock: Clock;
-  /** This transport carries the job, and adds no token to the client's. */
+  /** This transport carries the bulk request, and adds no token to the client's. */
   readonly transport: Transport;
   /** This transport carries the probes, with this node's token. */
   readonly peerTransport: Transport;
@@ -33,7 +37,7 @@ const MISSED_PROBES_MAX = 3;
 
 /** @throws TransportError, as does the response's body, if the link breaks or the primary falls silent. */
 export async function forwardJob(link: PrimaryLink, job: ForwardedJob): Promise<TransportResponse> {
-  // The socket of a frozen primary would take the job, and leave its outcome unknown.
+  // The socket of a frozen primary would take the bulk request, and leave its outcome unknown.
   await probe(link, job.signal).catch((cause: unknown) => {
     throw new TransportError(messageOf(cause), { cause, mayHaveArrived: false });
   });

@@ -22,7 +22,7 @@ export interface MembershipOptions {
   /** Returns true if this node is the primary, and therefore owns the cluster's member list. */
   readonly isPrimary: () => boolean;
   /**
-   * Returns the ids of the replicas that the arbiter's record may name, or null if no record binds this node.
+   * Returns the ids of the replicas that the leader record may name, or null if no record binds this node.
    * No other replica can become the primary unless an operator forces it.
    */
   readonly recordedIds: () => readonly string[] | null;
@@ -55,7 +55,7 @@ export class Membership {
   /**
    * True if the cluster has other members, but none has followed this node since this node's start or
    * promotion. This node may then be an old primary that cannot reach its successor. With an arbiter, the
-   * record settles that question instead.
+   * leader record decides that question instead.
    */
   get isIsolated(): boolean {
     return !this.#hasConfirmation && this.others.length > 0 && this.#options.recordedIds() === null;
@@ -132,8 +132,9 @@ export class Membership {
    * have saved the current member list. If they have, the primary flags every member as known to all
    * (`isSettled`). Only members with that flag count toward acknowledging a write.
    *
-   * With an arbiter, only the holders in its record must have saved the list. A holder that has come back
-   * under a new id never will. If the record is gone too, the primary can make it again only with that new id.
+   * With an arbiter, only the holders in its leader record must have saved the list. A holder that has come
+   * back under a new id never will. If the record is gone too, the primary can make it again only with that
+   * new id.
    */
   noteConfirmation(): void {
     const { members, followers, isPrimary, logger } = this.#options;

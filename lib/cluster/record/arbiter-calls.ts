@@ -12,7 +12,7 @@ import { CALL_TIMEOUT_MS, callArbiter } from './call-arbiter.ts';
 /** A timeout grows by this multiple of the slowest recent answer's time. */
 const ALLOWANCE_FACTOR = 2;
 const ALLOWANCE_MS_MAX = 12_000;
-/** A slow answer counts for this long, which covers the time between two trial writes of `ArbiterCheck`. */
+/** A slow answer counts for this long, which covers the time between two probe writes of `ArbiterCheck`. */
 const RECENT_MS = 40_000;
 
 interface SlowAnswer {

@@ -1,6 +1,6 @@
 /**
- * Stores in failover.json what this node knows about automatic failover: the latest record, the pause, and
- * whether the record binds this node as the primary. Earlier releases ignore the file.
+ * Stores in failover.json what this node knows about automatic failover: the latest leader record, the pause,
+ * and whether the record binds this node as the primary. Earlier releases ignore the file.
  *
  * A change takes effect in memory at once, and is durable after `save`.
  */
@@ -82,7 +82,9 @@ export class FailoverFile {
     return this.binding !== null && this.binding.copiedMs !== (copiedMs ?? null);
   }
 
-  /** Returns the latest record of the given cluster that this node has read, written or been told of. */
+  /**
+   * Returns the latest leader record of the given cluster that this node has read, written or been told of.
+   */
   recordOf(clusterId: string | null): FailoverRecord | null {
     const { record } = this.#content;
     return record?.clusterId === clusterId ? record : null;
@@ -116,7 +118,7 @@ export class FailoverFile {
     return this.#content === this.#saved;
   }
 
-  /** Keeps a record of this node's cluster, unless a newer one is known. */
+  /** Keeps a leader record of this node's cluster, unless a newer one is known. */
   noteRecord(record: FailoverRecord): void {
     const known = this.recordOf(record.clusterId);
     if (known === null || isNewer(record, known)) this.#content = { ...this.#content, record };

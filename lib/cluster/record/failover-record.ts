@@ -1,6 +1,7 @@
 /**
- * Defines the record that the arbiter holds, and its text. Nothing in the record expires or is renewed. A
- * node replaces it by compare-and-swap, and only when the primary, the holders or the pause change.
+ * Defines the leader record that the arbiter holds, and its text. Nothing in the record expires or is
+ * renewed. A node replaces it by compare-and-swap, and only when the primary, the holders or the pause
+ * change.
  */
 import * as v from 'valibot';
 import { LIMITS } from '../../base/limits.ts';
@@ -11,7 +12,7 @@ import { PAUSE, type Pause } from './pause.ts';
 
 export interface FailoverRecord {
   readonly clusterId: string;
-  /** Rises with every swap, so that a node notices a record that was restored from a backup. */
+  /** Rises with every swap, so that a node notices a leader record that was restored from a backup. */
   readonly sequence: number;
   /** A random id. It makes each text unique, because some stores keep the version of an unchanged text. */
   readonly nonce: string;
@@ -51,7 +52,10 @@ export function encodeRecord(record: FailoverRecord): string {
   return JSON.stringify({ format: FORMAT, ...record });
 }
 
-/** Returns the record, or a phrase that says what the text is instead. The phrase quotes nothing from it. */
+/**
+ * Returns the leader record, or a phrase that says what the text is instead. The phrase quotes nothing from
+ * it.
+ */
 export function parseRecord(text: string): FailoverRecord | string {
   let content: unknown;
   try {
@@ -67,7 +71,7 @@ export function parseRecord(text: string): FailoverRecord | string {
 
 /**
  * Returns true if `record` comes after `other`. The epoch decides first, because a node that takes over on a
- * restored record continues that record's low sequence number.
+ * restored leader record continues that record's low sequence number.
  */
 export function isNewer(record: FailoverRecord, other: FailoverRecord): boolean {
   return record.epoch.number === other.epoch.number

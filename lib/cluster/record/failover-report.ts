@@ -11,7 +11,7 @@ export interface FailoverReport {
   readonly arbiter: string;
   /** The kind of the node's latest `Reading`. A later release may report a kind that this one lacks. */
   readonly reading: string;
-  /** The latest record that the node knows. */
+  /** The latest leader record that the node knows. */
   readonly record: FailoverRecord | null;
   /** The pause as it is on the node's disk. */
   readonly pause: Pause;
@@ -25,7 +25,7 @@ export interface FailoverReport {
   readonly priority: number;
   /** Releases up to 0.19 do not report their fitness. */
   readonly fitness?: Fitness | undefined;
-  /** True if the arbiter refuses the node's trial writes. Releases up to 0.20 make none. */
+  /** True if the arbiter refuses the node's probe writes. Releases up to 0.20 make none. */
   readonly isWriteRefused?: boolean | undefined;
   /** The id of the node whose log stream is open here. Releases that take no early groups omit it. */
   readonly streamsFrom?: string | undefined;

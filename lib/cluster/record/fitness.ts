@@ -13,7 +13,7 @@ export const AILMENTS = {
 export type Ailment = keyof typeof AILMENTS;
 
 export interface Fitness {
-  /** An `Ailment`, or null if the node is fit. A later release may report one that this release lacks. */
+  /** The fault that makes the node unhealthy, or null. A later release may report an unknown fault. */
   readonly ailment: string | null;
   /** The share of the last seconds in which a small write to the disk was overdue, from 0 to 1. */
   readonly slowShare: number;
@@ -34,7 +34,9 @@ export const LOW_SPACE_BYTES = 64 * MIB;
 /** A node that may have to take over should have this much free space. */
 export const AMPLE_SPACE_BYTES = 2 * LOW_SPACE_BYTES;
 
-/** A clearly fit node is far from each threshold, so that nodes which are equally sick never swap roles. */
+/**
+ * A clearly fit node is far from each threshold, so that nodes which are equally unhealthy never swap roles.
+ */
 export function isClearlyFit(fitness: Fitness | undefined): boolean {
   return (
     fitness?.ailment === null &&

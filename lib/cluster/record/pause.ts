@@ -1,5 +1,6 @@
 /**
- * Defines the operator's switch for automatic failover. The record holds it, and so does each node's disk.
+ * Defines the operator's switch for automatic failover. The leader record holds it, and so does each node's
+ * disk.
  */
 import * as v from 'valibot';
 import { WHOLE_NUMBER } from '../../base/schema.ts';
@@ -21,7 +22,7 @@ export function isLaterPause(pause: Pause, other: Pause): boolean {
 
 /**
  * Returns true if no node may take over by itself. A resume counts only once the primary has written it into
- * the record. That proves that the record was written after any restore that the pause was meant for.
+ * the leader record. That proves that the record was written after any restore that the pause was meant for.
  */
 export function forbidsTakeover(own: Pause, recorded: Pause): boolean {
   return recorded.isPaused || isLaterPause(own, recorded);

@@ -1,7 +1,7 @@
 /**
  * Reads and writes the arbiter's second entry. A process that has just started puts a challenge there, and a
- * node that knows better replaces it with an objection. The record can't carry these messages, because a
- * newer record would fence a live primary. All methods throw if the arbiter does not answer in time.
+ * node that knows better replaces it with an objection. The leader record can't carry these messages, because
+ * a newer record would fence a live primary. All methods throw if the arbiter does not answer in time.
  */
 import * as v from 'valibot';
 import { ID, WHOLE_NUMBER, validated } from '../../base/schema.ts';

@@ -5,7 +5,7 @@ import { type FailoverRecord, isNewer, parseRecord } from './failover-record.ts'
 /** A reading with a version, on which a node can swap. */
 export type VersionedReading =
   | { readonly kind: 'current'; readonly record: FailoverRecord; readonly version: string }
-  /** The record is older than one that this node knows, so the arbiter has gone back in time. */
+  /** The leader record is older than one that this node knows, so the arbiter has gone back in time. */
   | { readonly kind: 'outdated'; readonly record: FailoverRecord; readonly version: string }
   | { readonly kind: 'absent'; readonly version: null };
 
@@ -14,10 +14,13 @@ export type Reading =
   | { readonly kind: 'down'; readonly reason: string }
   /** The arbiter ignores the condition of a swap. */
   | { readonly kind: 'unfit'; readonly reason: string }
-  /** The arbiter holds a text that is not a record of this cluster. Only a restore overwrites such a text. */
+  /**
+   * The arbiter holds a text that is not a leader record of this cluster. Only a restore overwrites such a
+   * text.
+   */
   | { readonly kind: 'foreign'; readonly reason: string; readonly isReplacement?: true };
 
-/** @param known the latest record that this node knew before it began to read. */
+/** @param known the latest leader record that this node knew before it began to read. */
 export function judgeStored(
   stored: StoredText | null,
   clusterId: string,

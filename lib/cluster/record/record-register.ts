@@ -1,6 +1,7 @@
 /**
- * Reads and swaps the record in the arbiter. It verifies the arbiter before the first use, limits the time of
- * each call, and keeps the latest record in `FailoverFile`. No method rejects: a failure becomes a `Reading`.
+ * Reads and swaps the leader record in the arbiter. It verifies the arbiter before the first use, limits the
+ * time of each call, and keeps the latest record in `FailoverFile`. No method rejects: a failure becomes a
+ * `Reading`.
  */
 import { type Arbiter, UnfitArbiterError } from '../../arbiter/arbiter.ts';
 import { messageOf } from '../../base/errors.ts';
@@ -61,17 +62,20 @@ export class RecordRegister {
     return this.#reading;
   }
 
-  /** The latest record that this node knows, from any source. */
+  /** The latest leader record that this node knows, from any source. */
   get known(): FailoverRecord | null {
     return this.#options.file.recordOf(this.#options.facts.clusterId);
   }
 
-  /** True once this process has found a current record in the arbiter. Until then, `known` may be of any age. */
+  /**
+   * True once this process has found a current leader record in the arbiter. Until then, `known` may be of
+   * any age.
+   */
   get hasReadRecord(): boolean {
     return this.#hasReadRecord;
   }
 
-  /** Says why the last swap failed, as long as the record has not changed since. */
+  /** Says why the last swap failed, as long as the leader record has not changed since. */
   get swapFailure(): string | undefined {
     return this.#failedSwap?.reason;
   }
@@ -88,7 +92,9 @@ export class RecordRegister {
     return isSlow || this.#reading.kind !== 'current' || this.#failedSwap !== undefined;
   }
 
-  /** Starts a read if the latest reading is no longer recent, or a peer has reported a later record. */
+  /**
+   * Starts a read if the latest reading is no longer recent, or a peer has reported a later leader record.
+   */
   refresh(): void {
     const nowMs = this.#options.environment.clock.monotonicMs();
     const intervalMs = this.#reading.kind === 'unfit' ? UNFIT_INTERVAL_MS : REST_INTERVAL_MS;
@@ -110,7 +116,8 @@ export class RecordRegister {
   }
 
   /**
-   * Stores a record that names this node as the primary, if the arbiter still holds the version of `judged`.
+   * Stores a leader record that names this node as the primary, if the arbiter still holds the version of
+   * `judged`.
    * @param replicas the ids of the holders other than this node.
    * @returns the new record, or undefined if the swap has lost or its outcome is unknown. In the second case
    * the swap may still happen, until the arbiter's version has moved.
@@ -177,7 +184,8 @@ export class RecordRegister {
         await this.#timed(calls.run((signal) => arbiter.verify(signal), VERIFY_TIMEOUT_MS));
       }
       this.#isVerified = true;
-      // Take the known record before the read. A peer may report a later one while the answer is under way.
+      // Take the known leader record before the read. A peer may report a later one while the answer is under
+      // way.
       const { known } = this;
       const stored = await this.#timed(calls.run((signal) => arbiter.read(signal)));
       const reading = judgeStored(stored, clusterId, known);

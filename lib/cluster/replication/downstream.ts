@@ -1,5 +1,6 @@
 /**
- * Wires together the parts that serve a node's followers. Both primaries and replicas can have followers.
+ * Wires together the components that serve a node's followers. Both primaries and replicas can have
+ * followers.
  *
  *   GET /wal           ─▶ LogSender ──────────┬─▶ FollowerTable   what each follower was sent and has confirmed
  *   POST /peer/confirm ─▶ ConfirmationIntake ─┘        │

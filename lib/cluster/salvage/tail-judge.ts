@@ -16,7 +16,7 @@ import { type LogTail, readTail } from './log-tail.ts';
 
 export const EPOCH_PATH = '/peer/epoch';
 
-/** `begin` is an `EpochBeginKind`, or null if the peer's log no longer has the epoch's first record. */
+/** `begin` is an `EpochBeginKind`, or null if the peer's log no longer has the epoch's first log record. */
 const EPOCH_ANSWER = v.object({ begin: v.nullable(v.string()) });
 
 export interface JudgedTail {

@@ -3,10 +3,10 @@ import type { AssertRule } from '../takeover-rules.ts';
 
 /**
  * Tells `LeaseGranter` what automatic failover demands of the primary. A "holder" here is a replica that the
- * arbiter's record may name as having every acknowledged write, and that may therefore take over.
+ * arbiter's leader record may name as having every acknowledged write, and that may therefore take over.
  */
 export interface HolderFence {
-  /** The ids of the holders, or null if no record binds this node. */
+  /** The ids of the holders, or null if no leader record binds this node. */
   readonly ids: readonly string[] | null;
   /** True if the primary must send no sign of life, so that a holder takes over. */
   readonly isMuted: boolean;

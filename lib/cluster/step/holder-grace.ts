@@ -1,5 +1,5 @@
 /**
- * Decides how long a holder without a lease stays in the arbiter's record. Keeping it is always safe, because
+ * Decides how long a holder without a lease stays in the leader record. Keeping it is always safe, because
  * writes wait for every holder. Dropping it may leave no node that can take over.
  *
  * So the primary spares a holder until it has had a whole lease of the primary's running time to renew. After
@@ -24,9 +24,9 @@ export interface HolderGraceOptions {
   readonly clock: Clock;
   readonly stalls: OwnStalls;
   readonly failoverAfterMs: number;
-  /** Returns the fence while a record binds this node. */
+  /** Returns the fence while a leader record binds this node. */
   readonly fence: () => HolderFence | undefined;
-  /** Returns true if a write or a fresh read can't go on while this silent holder is in the record. */
+  /** Returns true if a write or a fresh read can't go on while this silent holder is in the leader record. */
   readonly isWaitedFor: (nodeId: string) => boolean;
   readonly onUnmuted: () => void;
 }
@@ -56,7 +56,7 @@ export class HolderGrace {
     return this.#graces.has(nodeId);
   }
 
-  /** Makes sure that the graces are reviewed regularly, for as long as a record binds this node. */
+  /** Makes sure that the graces are reviewed regularly, for as long as a leader record binds this node. */
   watch(): void {
     const { clock, stalls, fence } = this.#options;
     if (this.#timer !== undefined) return;

@@ -22,7 +22,7 @@ export interface LeaseStream {
   readonly nodeId: string | undefined;
   /** Says whether the replica is fast enough to serve up-to-date reads. */
   readonly readerPace: StepPace;
-  /** Says whether the replica is fast enough to stay in the arbiter's record. */
+  /** Says whether the replica is fast enough to stay in the leader record. */
   readonly holderPace: StepPace;
   readonly link: ReplicaLink;
   /** The monotonic time at which the next heartbeat is due. */
@@ -100,7 +100,7 @@ export class LeaseGranter {
 
   /**
    * The LSN through which every lease holder has applied the log, and so has every holder in the arbiter's
-   * record. Special values:
+   * leader record. Special values:
    * - -1: the LSN is not known yet.
    * - Infinity: there is no replica to wait for.
    */
@@ -113,7 +113,8 @@ export class LeaseGranter {
    * - This node is the only member.
    * - A replica has recently confirmed a lease that this node granted.
    *
-   * With an arbiter, any holder in its record may take over. So each of them must have confirmed a lease.
+   * With an arbiter, any holder in its leader record may take over. So each of them must have confirmed a
+   * lease.
    *
    * If false, another node may have taken over and acknowledged writes.
    */
@@ -124,7 +125,7 @@ export class LeaseGranter {
   }
 
   /**
-   * The ids of the replicas that the arbiter's record may name as holders, or null if no record binds this
+   * The ids of the replicas that the leader record may name as holders, or null if no record binds this
    * node.
    */
   get recordedIds(): readonly string[] | null {
@@ -132,13 +133,13 @@ export class LeaseGranter {
     return ids !== null && this.#options.isPrimary() ? ids : null;
   }
 
-  /** True if a holder in the arbiter's record may have taken over. */
+  /** True if a holder in the leader record may have taken over. */
   get mayBeReplaced(): boolean {
     return this.recordedIds !== null && !this.isFollowed;
   }
 
   /**
-   * The LSN through which every holder in the arbiter's record has the log, so that no automatic failover
+   * The LSN through which every holder in the leader record has the log, so that no automatic failover
    * discards it. It is Infinity if no replica is a holder, and -1 until all are known to have this epoch.
    */
   get holdersLsn(): number {
@@ -265,7 +266,7 @@ export class LeaseGranter {
   }
 
   /**
-   * Ends the lease of a replica that has connected again. A holder in the arbiter's record keeps its lease,
+   * Ends the lease of a replica that has connected again. A holder in the leader record keeps its lease,
    * so that it has time to renew it before it is removed from the record.
    */
   revoke(nodeId: string): void {
@@ -422,7 +423,7 @@ export class LeaseGranter {
   }
 
   /**
-   * Returns the LSN that every holder in the arbiter's record has synced and applied, with or without a
+   * Returns the LSN that every holder in the leader record has synced and applied, with or without a
    * lease. A holder that takes over confirms nothing more, so this fences the primary without any clock.
    *
    * The result is -1 while a holder may have taken over. An answer such as 412 rests on writes that were

@@ -8,10 +8,10 @@ import { LEASE_MS } from './step-lease.ts';
 
 /** A follower that takes longer than this to apply an operation is late, and gets no read lease. */
 export const STEP_LAG_MS_MAX = 200;
-/** A late holder stays in the arbiter's record up to this lag. */
+/** A late holder stays in the leader record up to this lag. */
 export const HOLDER_LAG_MS_MAX = 400;
 /**
- * A holder that the primary can't remove from the arbiter's record keeps its lease up to this lag, whatever
+ * A holder that the primary can't remove from the leader record keeps its lease up to this lag, whatever
  * its strikes. Writes must wait for it in any case, and slow writes are better than none.
  */
 export const FIXED_HOLDER_LAG_MS_MAX = 2_000;

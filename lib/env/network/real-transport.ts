@@ -164,7 +164,7 @@ interface SecureClient {
 
 /** Returns a body that is read from a socket of its own, past node:http, if the request asks for one. */
 function ownBodyOf(request: TransportRequest, isSecure: boolean): SocketBody | undefined {
-  // Over TLS, lending saves nothing, because decrypting allocates new buffers anyway.
+  // Over TLS, reusing buffers saves nothing, because decrypting allocates new buffers anyway.
   const isLent = request.borrowsBody === true && !isSecure;
   return isLent || request.leavesUnread === true ? new SocketBody(request.method, isLent) : undefined;
 }

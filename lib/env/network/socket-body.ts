@@ -28,7 +28,7 @@ export class SocketBody implements AsyncIterator<Uint8Array>, ResponseListener {
   #wake: (() => void) | undefined;
 
   /**
-   * @param isLent If true, two buffers take turns: the reader borrows one while the socket fills the other.
+   * @param isLent If true, two buffers take turns: the reader uses one while the socket fills the other.
    * If false, the reader gets copies, and the socket pauses while the reader is busy.
    */
   constructor(method: string, isLent: boolean) {
@@ -65,7 +65,8 @@ export class SocketBody implements AsyncIterator<Uint8Array>, ResponseListener {
     }
     // node:http has not seen the body, so it would leave the socket open.
     if (this.#outcome !== undefined) this.#socket.destroy();
-    // A lent body yields its last bytes before an error, because a download can resume after them.
+    // A body with reused buffers yields its last bytes before an error, because a download can resume after
+    // them.
     if (this.#outcome instanceof Error && !(this.#isLent && this.#filledBytes > 0)) throw this.#outcome;
     if (this.#filledBytes === 0) return { done: true, value: undefined };
     const chunk = this.#filling.subarray(0, this.#filledBytes);

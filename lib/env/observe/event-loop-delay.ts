@@ -1,6 +1,6 @@
 /**
- * Samples how late a timer fires. `monitorEventLoopDelay` of Node.js does the same, but would wake a process at
- * rest for each sample. At rest, these samples share the wake-ups of the other periodic work.
+ * Samples how late a timer fires. `monitorEventLoopDelay` of Node.js does the same, but would wake an idle
+ * process for each sample. In an idle process, this module shares the wake-ups of other periodic work.
  */
 import { createHistogram } from 'node:perf_hooks';
 import type { Clock, Timer } from '../time/clock.ts';
@@ -9,7 +9,7 @@ import { TICK_MS, endOfRestMs } from '../time/ticks.ts';
 const BUSY_INTERVAL_MS = 100;
 /** The event loop is busy if it works for this share of the time between two samples. */
 const BUSY_SHARE_MIN = 0.1;
-/** The event loop is at rest if it has not been busy for this long. */
+/** The event loop is idle if it has not been busy for this long. */
 const REST_AFTER_MS = 2_000;
 
 export class EventLoopDelay {

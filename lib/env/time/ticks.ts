@@ -1,15 +1,17 @@
 /**
  * Lets the periodic work of a process share its wake-ups. A tick is a multiple of `TICK_MS` on the monotonic
- * clock. Periodic work ends its rest a little early until it has met a tick, and then stays on the ticks, if
+ * clock. Periodic work ends its pause a little early until it has met a tick, and then stays on the ticks, if
  * its interval is a multiple of theirs. It is never late for the sake of a tick.
  */
 import type { Clock, Timer } from './clock.ts';
 
 export const TICK_MS = 250;
-/** A rest is shortened by at most this share, because some callers count their rounds as time. */
+/**
+ * A pause is shortened by at most this fraction, because some callers measure time by counting their runs.
+ */
 const EARLY_SHARE_MAX = 0.2;
 
-/** Returns the monotonic time at which a rest of at most `restMs`, which begins at `fromMs`, ends. */
+/** Returns the monotonic time at which a pause of at most `restMs`, which begins at `fromMs`, ends. */
 export function endOfRestMs(fromMs: number, restMs: number): number {
   if (restMs < TICK_MS) return fromMs + restMs;
   return Math.max(lastTickMs(fromMs + restMs), fromMs + restMs * (1 - EARLY_SHARE_MAX));
@@ -20,7 +22,7 @@ export function lastTickMs(atMs: number): number {
   return Math.floor(atMs / TICK_MS) * TICK_MS;
 }
 
-/** Sets the timer for the next round of periodic work. */
+/** Sets the timer for the next run of periodic work. */
 export function setRestTimer(clock: Clock, restMs: number, callback: () => void): Timer {
   const nowMs = clock.monotonicMs();
   return clock.setTimer(endOfRestMs(nowMs, restMs) - nowMs, callback);

@@ -20,7 +20,7 @@ export const ROUTE_SCOPES: Readonly<Record<string, Scope | 'open'>> = {
   'GET /snapshot': 'client-read',
   // The traffic names keys, so a monitor may not see it.
   'GET /traffic': 'client-read',
-  // Any gateway may ask. The route lends only to a token that may write.
+  // Any gateway may ask. The route grants cache leases only to a token that may write.
   'POST /borrow': 'client-read',
   // A gateway that only reads reports too. A report names a prefix of keys, so a monitor may not see it.
   'POST /gateways': 'client-read',

@@ -1,6 +1,6 @@
 /**
  * The fast path answers data calls (`/get`, `/set` and the like) directly from the socket, without node:http
- * and Koa. New connections start here. For any other request, the fast path lends the connection to
+ * and Koa. New connections start here. For any other request, the fast path hands the connection to
  * node:http, and takes it back after the response.
  *
  * The fast path has no error responses of its own. They all come from the data calls, node:http or Koa.

@@ -38,7 +38,7 @@ export function metering({ accounting, access, clock }: RouteOptions): HttpMiddl
   };
 }
 
-/** A gateway polls any of its URLs for loans, and learns from a replica's 503 that it has to find the primary. */
+/** A gateway asks any of its nodes for cache leases. A replica's 503 just tells it to find the primary. */
 function isSearchForLender({ state, status }: HttpContext): boolean {
   const { target }: Partial<HttpState> = state;
   return status === 503 && target?.route === '/borrow';

@@ -42,8 +42,8 @@ export function addBorrowRoute(router: Router<HttpState>, options: RouteOptions)
 }
 
 /**
- * A loan can delay the writes of its key, so it needs a token that could write that key. A gateway that only reads
- * has made no mistake, so its poll gets a refusal and no error status.
+ * A cache lease can delay writes to the leased key, so it needs a token that could write that key. A
+ * read-only gateway has made no mistake, so the node declines its poll without an error status.
  */
 function mayWrite({ req, state }: HttpContext): boolean {
   try {

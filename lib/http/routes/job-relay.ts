@@ -1,8 +1,8 @@
 /**
- * Relays a job (an import, an undo or a range delete) between a replica's client and the primary.
+ * Relays a bulk request (an import, an undo or a range delete) between a replica's client and the primary.
  *
  * The replica always asks the primary for progress lines, and applies `progress=false` itself. So it knows how
- * far the job came if the link breaks, and the primary may be of a release without that parameter.
+ * far the bulk request came if the link breaks, and the primary may be of a release without that parameter.
  */
 import { ERROR_KINDS, ShiplogError, isErrorCode, isShiplogError, messageOf } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -46,7 +46,7 @@ export class JobRelay {
     this.#signal = options.streams.open(ctx.res, { hasWrites: true });
   }
 
-  /** Runs the job on the primary, and answers the client. */
+  /** Runs the bulk request on the primary, and answers the client. */
   async run(upload?: JobUpload): Promise<void> {
     this.#signal.throwIfAborted();
     // The primary's log has only this replica's address.
@@ -69,7 +69,7 @@ export class JobRelay {
     await this.#progress.fail(failure, fields);
   }
 
-  /** Relays a question about a job, which writes nothing and has a short answer. */
+  /** Relays a question about a bulk request, which writes nothing and has a short answer. */
   async ask(): Promise<void> {
     try {
       await this.#relayWhole(await this.#forward());
@@ -78,7 +78,7 @@ export class JobRelay {
     }
   }
 
-  /** @throws ShiplogError `no-primary` if the job certainly has not begun. */
+  /** @throws ShiplogError `no-primary` if the bulk request certainly has not begun. */
   async #send(body: JobUpload['chunks'] | undefined): Promise<TransportResponse> {
     const response = await this.#forward(body).catch((error: unknown) => {
       throw error instanceof TransportError && !error.mayHaveArrived ? this.#unreachable(error) : error;
@@ -137,7 +137,7 @@ export class JobRelay {
     });
   }
 
-  /** Delays the last line until the client can read the job's writes from this replica. */
+  /** Delays the last line until the client can read the bulk request's writes from this replica. */
   async #endWhenShown(done: Progress): Promise<void> {
     try {
       if (done['isDryRun'] !== true) await this.#untilShown(done.position);
@@ -153,7 +153,10 @@ export class JobRelay {
     await this.#progress.end(done);
   }
 
-  /** A large job can leave this replica far behind, so the wait goes on for as long as the replica advances. */
+  /**
+   * A large bulk request can leave this replica far behind, so the wait goes on for as long as the replica
+   * advances.
+   */
   async #untilShown(position: Position): Promise<void> {
     const { reads } = this.#options.node;
     for (;;) {

@@ -1,6 +1,6 @@
 /**
  * Tries the room and the speed of this node's disk, also while nothing is written. Speed is judged by a small
- * write to a file of its own and not by commits, because load is no sickness. Time is counted in samples, so
+ * write to a file of its own and not by commits, because load is not a fault. Time is counted in samples, so
  * that a stall of the process is not held against the disk.
  */
 import { messageOf } from '../../base/errors.ts';
@@ -34,7 +34,7 @@ export class DiskChecks implements CheckSource {
   readonly #parts: DiskChecksParts;
   readonly #space: LastTrial;
   readonly #speed: LastTrial;
-  /** The number of samples since the latest trial began. */
+  /** The number of samples since the latest probe began. */
   #sampleCount = INTERVAL_SAMPLES;
   #isTrying = false;
   #slowCount = 0;

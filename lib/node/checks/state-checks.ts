@@ -1,4 +1,4 @@
-/** The checks that need no trial, because the node learns their facts in its daily work. */
+/** The health checks that need no probe, because the node learns their results during normal operation. */
 import type { MemberList } from '../../cluster/membership/member-list.ts';
 import type { Follower } from '../../cluster/membership/follower.ts';
 import type { UpstreamLink } from '../../cluster/replication/upstream-link.ts';

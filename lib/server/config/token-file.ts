@@ -53,7 +53,7 @@ export function parseTokens(file: string, text: string): readonly AccessToken[] 
       throw new ShiplogError('bad-config', `${file}: line ${number} ${fault}`);
     };
     const token = tokenOf(words, fail);
-    // If one line of a secret had prefixes and another had none, the limit would silently be void.
+    // If one line of a secret had prefixes and another had none, the limit would silently have no effect.
     if (!isDeepStrictEqual(formatTerms(earlier.get(token.secret) ?? token), formatTerms(token))) {
       fail('repeats a token with another name, quota or prefix, expected the same or another token');
     }

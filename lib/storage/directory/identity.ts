@@ -36,7 +36,10 @@ export interface Identity {
   readonly reignBeganIn?: string | undefined;
   /** The epoch in which this primary streams groups before it has synced them. A clean stop removes it. */
   readonly earlyEpochId?: string | undefined;
-  /** True once this node has lent keys to a gateway. A clean stop ends all leases, and removes it. */
+  /**
+   * True once this node has granted a cache lease to a gateway. A clean stop ends all leases, and clears this
+   * flag.
+   */
   readonly hasLent?: true | undefined;
   /**
    * The reason why this node is fenced (taken out of service), or null. It is stored so that a restart does

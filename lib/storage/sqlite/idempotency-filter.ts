@@ -10,8 +10,9 @@ const BITS = 2 ** 24;
 /** The filter loads at most this many request ids in one query, which then takes only a few milliseconds. */
 const ROWS_PER_READ = 8_192;
 /**
- * The bitmap of known request ids is rebuilt after this many new ids. An id's bit stays set when its record
- * is deleted. Without rebuilds, nearly all bits would end up set, and the bitmap would rule out no id.
+ * The bitmap of known request ids is rebuilt after this many new ids. An id's bit stays set when its
+ * idempotency record is deleted. Without rebuilds, nearly all bits would end up set, and the bitmap would
+ * rule out no id.
  */
 const NEW_IDS_MAX = BITS / 8;
 

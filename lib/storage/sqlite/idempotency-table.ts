@@ -45,7 +45,7 @@ export class IdempotencyTable {
   readonly #database: Database;
   readonly #bounds: IdempotencyBounds;
   #statements: Statements | undefined;
-  /** The number of records in the table. */
+  /** The number of idempotency records in the table. */
   #count = 0;
 
   constructor(database: Database, bounds: IdempotencyBounds) {
@@ -54,7 +54,7 @@ export class IdempotencyTable {
   }
 
   /**
-   * Inserts records and removes old ones. The caller must have a transaction open.
+   * Inserts idempotency records and removes old ones. The caller must have a transaction open.
    * @param wallMs the timestamp of the transaction's last operation, by the primary's clock.
    */
   write(records: Iterable<LoggedRecord>, wallMs: number, sleeps: Pick<ShortSleeps, 'count'>): void {

@@ -44,7 +44,7 @@ const MARKED_KEYS = `kv INDEXED BY kv_marked WHERE ${HAS_PAGE_MARK} AND`;
 const SOURCES = {
   all: 'kv WHERE',
   pages: `${MARKED_KEYS} ${IS_PAGE} = 1 AND`,
-  /** These are ordinary keys that contain the mark of pages. No other key can sort among the pages of a head. */
+  /** Ordinary keys that contain the page marker. No other key can sort among the pages of a collection. */
   lookalikes: `${MARKED_KEYS} ${IS_PAGE} = 0 AND`,
 } as const;
 
@@ -204,7 +204,9 @@ class PageBuilder {
     return hasHadPages(this.#database) && this.#firstKeyOf(SOURCES.pages, this.#bounds) !== undefined;
   }
 
-  /** Continues behind this page and the other pages of its head, or at an ordinary key that sorts among them. */
+  /**
+   * Continues behind this page and the other pages of its root, or at an ordinary key that sorts among them.
+   */
   #jumpOverPages(pageKey: string): void {
     const { low, high } = this.#bounds;
     const prefix = pageKey.slice(0, -PAGE_ID_LENGTH);

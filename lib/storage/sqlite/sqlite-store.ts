@@ -721,7 +721,7 @@ function joined(
       batch.firstLsn === lsn + 1,
       `the batch holds LSNs ${batch.firstLsn} to ${batch.lastLsn}, expected ${lsn + 1} and on`,
     );
-    // Check whether this batch begins a new epoch. The record that begins an epoch is always the only
+    // Check whether this batch begins a new epoch. The log record that begins an epoch is always the only
     // operation of its batch, so larger batches need not be decoded.
     const control = operationCount(batch) === 1 ? checkOperations(batch.payload, 1) : undefined;
     if (control?.kind === 'epoch-begin') {

@@ -1,7 +1,7 @@
 /**
  * Judges a short run of rows for eviction: which may go, what they weigh, and how old they are.
  *
- * A large collection is judged by its head alone, and weighs as much as the head and the pages that it names.
+ * A large collection is judged by its root alone, and weighs as much as the root and the pages that it names.
  * A list or stream without a deadline is probably a job queue, so no bound evicts it.
  * Orphan pages and expired keys weigh nothing, because they are about to be deleted anyway.
  */

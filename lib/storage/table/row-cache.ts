@@ -5,9 +5,9 @@
  *   ring    entry ▸ entry ▸ … ▸ head ▸ (free) ▸ tail ▸ entry ▸ … ▸ lapEnd
  *   entry   hash u32 | key length 11 bits | value length 20 bits | is binary 1 bit | LSN u64 |
  *           1 + deadline u64, 0 = never | key | value | padding to a multiple of 4
- *   index   buckets of 8 slots: hash u32 | 1 + place of the entry, 0 = free
+ *   index   buckets of 8 slots: hash u32 | 1 + offset of the entry, 0 = free
  *
- * - An entry's "place" is its offset in the ring. Places and sizes are counted in 4-byte words.
+ * - Offsets in the ring and sizes are counted in 4-byte words.
  * - New rows are written at the head, and overwrite the oldest.
  * - Reading a row that is close to eviction moves it to the head, so rows in regular use stay cached.
  * - Adding a row to a full index bucket evicts another row of that bucket.
@@ -132,7 +132,7 @@ export class RowCache {
   }
 
   /**
-   * Returns the ring buffer offset ("place") of the row with the key `source[start, end)`. Returns undefined
+   * Returns the ring buffer offset of the row with the key `source[start, end)`. Returns undefined
    * if the row is not cached or has expired.
    */
   find(source: Uint8Array, start: number, end: number): number | undefined {
@@ -379,7 +379,7 @@ export class RowCache {
     const hash = this.#words[place + HASH]!;
     const size = this.#entrySizeAt(place);
     this.#clearSlot(place);
-    // The new place may overlap the old one. That is safe, because `#allocate` does not change any bytes. The
+    // The new entry may overlap the old one. That is safe, because `#allocate` does not change any bytes. The
     // entry is still intact when it is copied below.
     const newPlace = this.#allocate(size);
     this.#words.copyWithin(newPlace, place, place + size);

@@ -43,7 +43,7 @@ export function usageSliceOf(
   let rowsRead = 0;
   let bytesRead = 0;
   for (const [key, bytes, expiresAtMs] of rows) {
-    // A page is no key of its own. Its bytes count with its head, and in the folder of its head.
+    // A page does not count as a key. Its bytes count towards its collection's key, and that key's folder.
     const isPage = isPageKey(key);
     const ownerKey = isPage ? splitPageKey(key).headKey : key;
     if ((rowsRead >= SLICE_ROWS_MAX || bytesRead >= SLICE_BYTES_MAX) && !sizes.has(ownerKey)) {

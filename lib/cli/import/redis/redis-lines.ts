@@ -57,7 +57,7 @@ export class RedisLines {
     }
   }
 
-  /** The pages of a collection follow its head, which the node holds back until it has stored them. */
+  /** The pages of a collection follow its root, which the node holds back until it has stored them. */
   *#chunksOf(group: Group): Generator<Uint8Array, void> {
     let text = '';
     for (const entry of group) {

@@ -5,7 +5,7 @@
  *
  * A collection takes the same steps with the commands of its type, and is also measured. A large one is
  * read alone, with the SCAN of its type. A large list, and any stream, is read alone and in order, and its leaves go
- * to the cluster ahead of its head.
+ * to the cluster ahead of its root.
  * Each step is one round trip, and drops the keys that Shiplog can't store. So Redis never has to send a value
  * that is too large. Other clients may change or delete a key between any two steps.
  */
@@ -44,11 +44,11 @@ import { KeyRefused, type SequenceEnd, ask, linesOfList, readerOf, stepsOf } fro
 import { type Pages, SequenceBuilder } from './sequence-builder.ts';
 
 export interface RedisEntry {
-  /** The key as Shiplog will store it. It is the key of a page if that page goes ahead of its head. */
+  /** The key as Shiplog will store it. It is the key of a page if that page goes ahead of its root. */
   readonly key: string;
   readonly value: Buffer;
   readonly expiresAtMs: number | undefined;
-  /** The pages of a collection, by their ids. If there are any, `value` is their head. */
+  /** The pages of a collection, by their ids. If there are any, `value` is their root. */
   readonly pages?: ReadonlyMap<string, Bytes>;
 }
 

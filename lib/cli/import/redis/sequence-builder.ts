@@ -54,7 +54,8 @@ export class SequenceBuilder {
   /**
    * Adds lines at the end, and returns the leaves that have become final.
    * @param lastId is needed for a stream.
-   * @param ledger comes with the last call, and declares the first lines to be those of its groups.
+   * @param ledger is the stream metadata, which the last call passes. It says how many of the first lines
+   *   describe consumer groups.
    */
   append(lines: readonly Bytes[], lastId?: Bytes, ledger?: Ledger): Pages {
     const sequence = new Sequence('', this.#type, this.#value, (ids) => ids.map((id) => this.#heldPage(id)));

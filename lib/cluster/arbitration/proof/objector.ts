@@ -46,7 +46,7 @@ export class Objector {
     try {
       if ((await this.#answer()) === 'conflict') return RETRY_MS;
     } catch (error) {
-      // The reads of the record report an arbiter that is down.
+      // The reads of the leader record report an arbiter that is down.
       this.#parts.logger.debug('the poll for a challenge has failed', { reason: messageOf(error) });
     }
     return REST_INTERVAL_MS;

@@ -18,7 +18,10 @@ import { EarlyGroupRecovery, type EarlyGroupRecoveryParts } from './early-group-
 import { type EpochRenewalParts, renewEpoch, unsettledMembers } from './epoch-renewal.ts';
 import type { Proof } from './proof.ts';
 
-/** A primary whose first decision depends on the holders waits this long for the record, which names them. */
+/**
+ * A primary whose first decision depends on the holders waits this long for the leader record, which names
+ * them.
+ */
 const FIRST_READ_MS = 1_500;
 const ASK_AGAIN_MS = 250;
 

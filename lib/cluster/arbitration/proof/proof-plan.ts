@@ -9,7 +9,7 @@ import type { PeerState } from '../../failover/peer-state.ts';
 import type { FailoverRecord } from '../../record/failover-record.ts';
 import { namesOf } from '../holder-plan.ts';
 
-/** The result so far of a challenge, or of a look at the archive. */
+/** The result so far of one half of the start-up check: the challenge, or the comparison with the archive. */
 export type Finding =
   | { readonly kind: 'pending' | 'passed' }
   /** The store does not answer, or takes no writes. */
@@ -22,9 +22,11 @@ export interface ProofFacts {
   readonly peers: readonly PeerState[];
   /** The ids of the peers that stream from this process. */
   readonly followerIds: readonly string[];
-  /** The latest record that this node knows. */
+  /** The latest leader record that this node knows. */
   readonly record: FailoverRecord;
-  /** True if this process has read the record from the arbiter. Otherwise it may be as old as the disk. */
+  /**
+   * True if this process has read the leader record from the arbiter. Otherwise it may be as old as the disk.
+   */
   readonly hasReadRecord: boolean;
   /** True if the files of the data directory are known to be copies. */
   readonly isCopy: boolean;
@@ -40,7 +42,7 @@ export type ProofPlan =
   | { readonly kind: 'refuted'; readonly reason: string }
   /** No challenge could prove the process now. */
   | { readonly kind: 'wait'; readonly reason: string }
-  /** The process needs a challenge and a look at the archive. With `mayServe`, a primary goes on meanwhile. */
+  /** The process needs the start-up check. With `mayServe`, a primary keeps serving during the check. */
   | { readonly kind: 'challenge'; readonly reason: string; readonly mayServe: boolean };
 
 export function planProof(facts: ProofFacts): ProofPlan {
@@ -57,7 +59,8 @@ export function planProof(facts: ProofFacts): ProofPlan {
   if (engaged !== undefined) return { kind: 'wait', reason: `${engaged.name} hears another primary` };
   // A proven holder has every acknowledged write, so a node whose log reaches as far has lost none.
   const isVouchedFor = holders.some(({ failover }) => failover?.isProven === true);
-  // An old record may name a replica that was dropped since. Only the archive or another member can show that.
+  // An old leader record may name a replica that was dropped since. Only the archive or another member can
+  // show that.
   const isWordEnough = facts.hasReadRecord || (archive.kind === 'passed' && membersAway(facts).length === 0);
   if (isVouchedFor && isWordEnough) return { kind: 'proven' };
 
@@ -83,8 +86,9 @@ function hasMore(peer: PeerState, own: PeerState): boolean {
 }
 
 /**
- * The record may name this node for an epoch that its log lacks. Either the node never opened that epoch, or
- * its disk was rolled back. If all members answer and none has more, there is no better node to wait for.
+ * The leader record may name this node for an epoch that its log lacks. Either the node never opened that
+ * epoch, or its disk was rolled back. If all members answer and none has more, there is no better node to
+ * wait for.
  */
 function isFurthestOfAll({ own, peers, record }: ProofFacts): boolean {
   const otherIds = [...record.holders, ...own.members.map(({ nodeId }) => nodeId)].filter(

@@ -1,10 +1,11 @@
 /**
  * Tracks whether this process is proven, which means that its disk is known to be neither rolled back nor a
- * clone. Only a proven process may prove other nodes, swap the arbiter's record without an operator, or archive.
+ * clone. Only a proven process may prove other nodes, swap the leader record without an operator, or archive.
  *
  * A process becomes proven in one of three ways:
  * - It is a replica, and gets in step with a proven primary.
- * - It is about to become the primary, and `planProof` accepts its peers' states or the result of a trial.
+ * - It is about to become the primary, and `planProof` accepts its peers' states or the result of a start-up
+ *   check.
  * - An operator promotes it.
  */
 import { Broadcast } from '../../../base/async/broadcast.ts';
@@ -24,7 +25,7 @@ import type { MemberReports } from '../member-reports.ts';
 import { Challenger, type ChallengerParts } from './challenger.ts';
 import { type Finding, type ProofPlan, planProof } from './proof-plan.ts';
 
-/** A trial ends if `planProof` has not asked for it for this long. */
+/** A start-up check ends if `planProof` has not asked for it for this long. */
 const TRIAL_IDLE_MS = 10_000;
 
 export interface ProofParts extends ChallengerParts {
@@ -43,19 +44,19 @@ export interface ProofParts extends ChallengerParts {
 }
 
 /**
- * A trial runs two checks at once. A challenge in the arbiter lets other nodes object to this process, and the
- * archive shows whether this node's log lacks writes.
+ * The start-up check has two concurrent halves. A challenge in the arbiter lets other nodes object to this
+ * process, and the archive shows whether this node's log lacks writes.
  */
 interface Trial {
   readonly challenger: Challenger;
   readonly beganMs: number;
-  /** The time at which `planProof` last asked for this trial. */
+  /** The time at which `planProof` last asked for this start-up check. */
   wantedMs: number;
   archive: Finding;
 }
 
 export class Proof {
-  /** Fires when this process has become proven, or a trial has begun. */
+  /** Fires when this process has become proven, or a start-up check has begun. */
   readonly changes = new Broadcast();
   readonly #parts: ProofParts;
   #isProven = false;
@@ -95,8 +96,9 @@ export class Proof {
   /** Updates the proof from the node's state. Call it several times a second, and when the role changes. */
   sample(): void {
     const { facts, register, step } = this.#parts;
-    // A replica loses its proof when the record drops it from the holders. A clone with the same node id could
-    // become a holder next. This process would then find its id in the record, but lack acknowledged writes.
+    // A replica loses its proof when the leader record drops it from the holders. A clone with the same node
+    // id could become a holder next. This process would then find its id in the record, but lack acknowledged
+    // writes.
     const isDropped = register.known?.holders.includes(facts.nodeId) === false;
     if (register.known !== this.#sampledRecord && isDropped && !commitsWrites(facts.state)) {
       this.#isProven = false;
@@ -106,14 +108,17 @@ export class Proof {
     if (this.#trial && !this.#isWanted(this.#trial)) this.#trial = undefined;
   }
 
-  /** A node that hears a primary needs no trial, and its challenges would overwrite those of the primary. */
+  /**
+   * A node that hears a primary needs no start-up check, and its challenges would overwrite those of the
+   * primary.
+   */
   #isWanted({ wantedMs }: Trial): boolean {
     const { facts, upstream } = this.#parts;
     const hearsPrimary = facts.state === 'following' && upstream.primaryContactMs > wantedMs;
     return !hearsPrimary && this.#nowMs() - wantedMs <= TRIAL_IDLE_MS;
   }
 
-  /** Marks this process as proven, and ends its trial. */
+  /** Marks this process as proven, and ends its start-up check. */
   accept(): void {
     if (this.#isProven) return;
     this.#isProven = true;
@@ -122,7 +127,10 @@ export class Proof {
     this.changes.fire();
   }
 
-  /** Tries to prove this process with the states of its peers, and begins a trial if they are not enough. */
+  /**
+   * Tries to prove this process with the states of its peers, and begins a start-up check if they are not
+   * enough.
+   */
   attempt(peers: readonly PeerState[]): ProofPlan {
     const { node, directory, facts, file, register, hasArchive } = this.#parts;
     const record = register.known;
@@ -156,7 +164,8 @@ export class Proof {
     this.changes.fire();
   }
 
-  // The control loop calls the next two methods during a trial. Each returns the time until its next call.
+  // The control loop calls the next two methods during a start-up check. Each returns the time until its next
+  // call.
 
   challenge(): Promise<number> | number {
     return this.#trial?.challenger.advance() ?? 0;
