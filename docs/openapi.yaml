@@ -258,9 +258,9 @@ paths:
         - name: Shiplog-Turn
           in: header
           description: |
-            Waits until no other caller has the turn for a key that the batch writes with a condition. After a `412`, the
-            primary keeps the turn for the given time, at most 1 s. The next batch names it, as in `50ms; id=ID`, or gives it
-            back with `0ms; id=ID`. With `1000ms; id=ID; renew`, a batch only extends the turn, for up to 30 s in all.
+            Waits until no other client has the reservation for a key that the batch writes with a condition. After a `412`, the
+            primary keeps the reservation for the given time, at most 1 s. The next batch names it, as in `50ms; id=ID`, or gives it
+            back with `0ms; id=ID`. With `1000ms; id=ID; renew`, a batch only extends the reservation, for up to 30 s in all.
             This header is experimental, and may change with any release.
           schema: { type: string, examples: [50ms] }
       requestBody:
@@ -1725,7 +1725,7 @@ components:
       properties:
         name: { type: string, examples: [disk-space] }
         verdict: { type: string, enum: [ok, failed, unknown] }
-        ageMs: { type: [integer, 'null'], format: int64, description: The time since the last trial. }
+        ageMs: { type: [integer, 'null'], format: int64, description: The time since the last probe. }
         cause: { type: [string, 'null'], description: Why the check does not hold. The wording may change. }
         remedy: { type: [string, 'null'], description: What to do about a failed check. }
     Positions:
@@ -1781,7 +1781,7 @@ components:
         operation: { type: integer, description: 'The operation of a batch that failed, counted from 0.' }
         outcome: { $ref: '#/components/schemas/WriteOutcome' }
         turn:
-          description: The turn that a batch has asked for with `Shiplog-Turn`.
+          description: The key reservation that a batch has asked for with `Shiplog-Turn`.
           type: object
           required: [id]
           properties:
