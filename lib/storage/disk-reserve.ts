@@ -51,7 +51,10 @@ const SHARES_LEFT = {
 export type ReserveUse = keyof typeof SHARES_LEFT;
 
 const BASE_BYTES = 16 * MIB;
-/** A shortage begins this far above the reserve, so that the primary sees the takes that precede the first refusal. */
+/**
+ * A shortage begins this far above the reserve, so that the primary already counts dequeues before it rejects
+ * the first write.
+ */
 const APPROACH_BYTES = 16 * MIB;
 /**
  * Each byte that the store has not applied yet costs disk space three times: in the log, in SQLite's WAL and

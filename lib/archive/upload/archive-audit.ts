@@ -83,7 +83,8 @@ export class ArchiveAudit {
     await this.#readBack.run(checker.withoutDamage(listing.catalog), signal);
     // A listing is not atomic. Beside retention, it may miss both a joined object and its pieces.
     if (this.#lossIn(listing) !== undefined) listing = await this.#list();
-    // A survey or a snapshot may have replaced the base meanwhile, and retention may have deleted the old one.
+    // `ArchiveSurvey` or a new snapshot may have replaced the base snapshot meanwhile, and
+    // retention may have deleted the old one.
     if (listing.run?.base !== progress.run?.base) return undefined;
     this.#loss = this.#lossIn(listing);
 
@@ -92,7 +93,7 @@ export class ArchiveAudit {
       source.logger.error('the archive has lost an object, and gets a new snapshot', fields);
       this.#needsSnapshot = true;
       this.#readBack.renewCredit();
-      // After a survey, the archiver uploads lost log again if the node still has it.
+      // After it lists the archive, the archiver uploads lost log again if the node still has it.
       this.#survey.request();
     } else {
       progress.noteCatalog(checker.withoutDamage(listing.catalog));

@@ -27,7 +27,7 @@ export class CorrectionWriter {
     this.#written = corrections;
   }
 
-  /** Is called after a survey, whose catalog shows what the store really has. */
+  /** Call this with the catalog from a fresh listing of the archive. */
   reset(): void {
     this.#written = undefined;
   }

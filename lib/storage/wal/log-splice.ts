@@ -44,7 +44,7 @@ const SPLICE = v.object({
 });
 
 /**
- * Finds the place at which to cut the log so that it ends with `lsn`.
+ * Finds the offset at which to cut the log so that it ends with `lsn`.
  * @returns undefined if the readable log has no frame boundary at that LSN.
  * @throws ShiplogError `log-damaged`.
  */
