@@ -1,8 +1,9 @@
 /**
- * Makes and keeps a primary's ack bound (see protocol/ack-bound.ts).
+ * Maintains the primary's ack bound: a promise on its disk that it acknowledges only writes that a replica
+ * has confirmed (see protocol/ack-bound.ts).
  *
- * The primary sets a bound while all its writes wait for replicas. It withdraws the bound before it logs a write
- * at `ack=local` or `ack=memory`, and before it acknowledges a write that no replica has confirmed.
+ * The primary sets a bound while all its writes wait for replicas. It withdraws the bound before it logs a
+ * write at `ack=local` or `ack=memory`, and before it acknowledges a write that no replica has confirmed.
  */
 import type { Clock } from '../env/time/clock.ts';
 import type { EpochRef } from '../protocol/epoch-history.ts';
@@ -17,15 +18,23 @@ export interface AckBoundKeeperOptions {
   readonly groupCommit: Pick<GroupCommit, 'whenFlushed'>;
   /** Returns the epoch in which this node may write now, or undefined if it is not the primary. */
   readonly writableEpoch: () => EpochRef | undefined;
-  /** Returns true if writes to this primary usually wait for replicas. Otherwise a bound would not last. */
+  /**
+   * Returns true if writes to this primary usually wait for replicas. If they don't, no ack bound is set,
+   * because the next write would withdraw it again.
+   */
   readonly awaitsReplicas: () => boolean;
   /** Called when a write for which `mayAcknowledge` returned false may be acknowledged. */
   readonly onWithdrawn: () => void;
 }
 
-/** A withdrawal delays writes by one sync. So after a write at `ack=local`, the next bound waits this long. */
+/**
+ * After a write at `ack=local`, the primary waits this long before it promises again that all acknowledged
+ * writes are replicated (the ack bound). Each withdrawal of that promise delays writes by one disk sync.
+ */
 const PAUSE_AFTER_LOCAL_MS = 10_000;
-/** After a write that no replica has confirmed, the next bound waits this long. */
+/**
+ * After a write that no replica has confirmed, the primary waits this long before it sets a new ack bound.
+ */
 const PAUSE_AFTER_ALONE_MS = 500;
 /** The bound's `acknowledgedLsn` is brought up to date at most this often. */
 const RENEWAL_MS = 5_000;
@@ -33,9 +42,12 @@ const RENEWAL_MS = 5_000;
 export class AckBoundKeeper {
   readonly #options: AckBoundKeeperOptions;
   #acknowledgedLsn = 0;
-  /** The pause that writes have called for since `beginPause`. Writes don't read the clock, for speed. */
+  /**
+   * How long the next ack bound must be delayed because of recent unreplicated writes. `beginPause` converts
+   * this duration to a time, so that the write path need not read the clock.
+   */
   #owedPauseMs = 0;
-  /** No bound is set before this time. */
+  /** No ack bound is set or renewed before this monotonic time. */
   #nextChangeMs = Number.NEGATIVE_INFINITY;
   #renewedMs = Number.NEGATIVE_INFINITY;
   #isSetting = false;
@@ -45,7 +57,10 @@ export class AckBoundKeeper {
     this.#options = options;
   }
 
-  /** Call this before queueing a write that waits for no replica. Its commit then waits for the withdrawal. */
+  /**
+   * Call this before queueing a write that waits for no replica. It starts to remove the ack bound from the
+   * disk, and the write's commit waits for that removal.
+   */
   noteLocalWrite(): void {
     this.#owedPauseMs = PAUSE_AFTER_LOCAL_MS;
     this.#options.file.set(undefined);
@@ -61,7 +76,7 @@ export class AckBoundKeeper {
     return true;
   }
 
-  /** Begins the pause that recent writes call for. Call it about once a second. */
+  /** Postpones the next ack bound if there have been unreplicated writes. Call it about once a second. */
   beginPause(): void {
     if (this.#owedPauseMs === 0) return;
     const endMs = this.#options.clock.monotonicMs() + this.#owedPauseMs;
@@ -85,7 +100,7 @@ export class AckBoundKeeper {
     }
   }
 
-  /** Returns true if no bound is on the disk any more. */
+  /** Withdraws the ack bound for a write that no replica has confirmed. Returns true once that is on disk. */
   #withdrawForLoneWrite(): boolean {
     const { file, onWithdrawn } = this.#options;
     this.#owedPauseMs = Math.max(this.#owedPauseMs, PAUSE_AFTER_ALONE_MS);

@@ -34,8 +34,9 @@ export interface AckPolicy {
     timeoutError: () => ShiplogError,
   ): Promise<number>;
   /**
-   * Waits as `reached` does, for an answer that writes nothing and rests on the log through `lsn`. Replicas
-   * may have confirmed that log before another node took over, so they must also show that they still follow.
+   * Like `reached`, but for a request that wrote nothing, and whose response depends on the log through
+   * `lsn`. Replicas may have confirmed that LSN before a failover, so they must also confirm that this node
+   * is still their primary.
    */
   stillReached(
     lsn: number,

@@ -5,7 +5,8 @@
  * has its own list, sorted by LSN. So a check can stop at the first write that must still wait. One shared
  * timer handles the deadlines of all writes.
  *
- * An answer that writes nothing first waits for a roll call, in a separate list, so that it holds up no write.
+ * A request that wrote nothing first waits until replicas confirm that this node is still their primary (a
+ * `RollCall`). These requests have separate lists, so that they delay no write.
  */
 import { type AckLevel, strongerAck } from '../protocol/ack-level.ts';
 import { counted } from '../base/counted.ts';
@@ -27,9 +28,12 @@ export interface ConfirmedMember {
   readonly durableLsn: number | null;
 }
 
-/** Asks the replicas whether they still follow this node. */
+/** A leadership check: it asks the replicas whether this node is still their primary. */
 export interface RollCall {
-  /** Counts the replicas that have followed since the call began, among those on which a write may rely. */
+  /**
+   * Returns how many replicas have confirmed this node as their primary since the check began. It counts only
+   * replicas that may also confirm writes.
+   */
   answerCount(): number;
 }
 
@@ -50,18 +54,18 @@ export interface AcknowledgementsOptions {
    */
   readonly minAppliedLsn: () => number;
   /**
-   * Returns true if the leases of the holders in the arbiter's record rule out another primary. If the leases
-   * have run out, it brings `minAppliedLsn` up to date.
+   * Returns true if no other node can have become the primary, because the replicas that may take over still
+   * hold leases from this node. If the leases have expired, it updates `minAppliedLsn`.
    */
   readonly checkLeases: () => boolean;
-  /** Begins a roll call. After each answer, `noteChange` must be called. */
+  /** Asks the replicas whether this node is still their primary. Call `noteChange` after each response. */
   readonly beginRollCall: () => RollCall;
   /**
-   * Has the last word on a write that has reached its level (see `AckBoundKeeper`). After it has returned
-   * false, `noteChange` must be called.
+   * A final check that can delay the acknowledgement of a write that has reached its ack level (see
+   * `AckBoundKeeper`). After it has returned false, call `noteChange` to repeat the check.
    */
   readonly mayAcknowledge?: (lsn: number, isReplicated: boolean) => boolean;
-  /** This is present if the node has an arbiter. */
+  /** Present if automatic failover is configured. */
   readonly failover?: FailoverLimits | undefined;
 }
 
@@ -81,7 +85,10 @@ export class Acknowledgements implements AckPolicy {
   readonly #options: AcknowledgementsOptions;
   /** Each level has a list of waiters, sorted by LSN. */
   readonly #waiting = new Map<ReplicaLevel, AcknowledgementWaiter[]>();
-  /** Each level has a list of waiters, in the order of their roll calls. They move on to `#waiting`. */
+  /**
+   * For each ack level, the requests that wait for replicas to confirm that this node is still the primary,
+   * oldest first. They then move to `#waiting`.
+   */
   readonly #awaitingRollCall = new Map<ReplicaLevel, RollCallWaiter[]>();
   #lastWaitMs = Number.NEGATIVE_INFINITY;
   /**

@@ -57,12 +57,23 @@ export interface ReachedQuota {
   admit(growth: Growth, workerWrite?: WorkerWrite): void;
 }
 
-/** These writes of a queue's worker may exceed a quota a little. A take includes the storing of a taken job. */
+/**
+ * The kinds of write with which a job queue's worker may exceed a storage quota a little: any write of a
+ * client that is configured as a worker, a dequeue (which includes storing the dequeued job elsewhere), and a
+ * small bookkeeping write such as a heartbeat.
+ */
 export type WorkerWrite = 'declared' | 'take' | 'upkeep';
 
-/** A quota that is used up, or nearly so. It keeps its last part for the workers of job queues: see queues/README.md. */
+/**
+ * A storage quota that is full or nearly full. Its last part is reserved for the workers of job queues, so
+ * that they can still drain their queues (see queues/README.md).
+ */
 export interface TightQuota {
-  /** @throws ShiplogError `quota-exceeded` for a push that the quota has no room for. */
+  /**
+   * Returns the kind of worker's write that the request is, or undefined if it may not exceed the quota.
+   * @throws ShiplogError `quota-exceeded` if the request pushes to a list, and the quota has no room for
+   *   that.
+   */
   review(change: PagedChange, origin: Origin): WorkerWrite | undefined;
 }
 
@@ -88,8 +99,8 @@ export interface Commit extends ResultCallbacks<CommitOutcome> {
    */
   readonly request?: AliasedRequest | undefined;
   /**
-   * Set instead of `request` if several requests share these operations. If one of them has a record already, nothing is
-   * written, and the outcome is `precondition-failed` at the index -1.
+   * Set instead of `request` if these operations combine several requests. If any of the requests already has
+   * an idempotency record, nothing is written, and the outcome is `precondition-failed` at the index -1.
    */
   readonly sharedBy?: readonly SharingRequest[];
   /**
@@ -97,26 +108,39 @@ export interface Commit extends ResultCallbacks<CommitOutcome> {
    * The queue decides that last, so a retry still gets the outcome of its first attempt.
    */
   readonly reachedQuota?: ReachedQuota | undefined;
-  /** Only batches need this, because gateways and imports write lists in no other way. */
+  /**
+   * Set if the client's quota is nearly full, so that pushes to lists can be rejected early. Only batches
+   * need it, because gateways and imports write lists only in batches.
+   */
   readonly tightQuota?: TightQuota | undefined;
-  /** True if the request is known to merge several transactions, which its sender can send apart. */
+  /**
+   * True if the request combines several Redis transactions, which can be retried separately if it is
+   * rejected.
+   */
   readonly isMerged?: boolean;
-  /** Only gateways name a role. */
+  /** Whether the Redis client is a worker or a producer of a job queue. Only Redis gateways set this. */
   readonly role?: QueueRole | undefined;
-  /** With this tree, the keeper of pages checks the deletes of its orphans without a walk through all of it. */
+  /**
+   * The pages of a large collection, as the caller has already traversed them. With it, `PageKeeper` can
+   * verify that the deleted pages are unreferenced without traversing the whole tree again.
+   */
   readonly walkedTree?: WalkedTree | undefined;
   /**
    * Returns true if the condition at this index can never hold again once it has failed. Such a failure needs no
    * idempotency record, because each further attempt fails too.
    */
   readonly failsForGood?: ((index: number) => boolean) | undefined;
-  /** If the queue takes the request for a fill, it reports `accepted` at once, as if `awaitsSync` were false. */
+  /**
+   * Set if the request may be an asynchronous cache write. If the write queue treats it that way, it reports
+   * `accepted` at once, as if `awaitsSync` were false.
+   */
   readonly fill?: Fill | undefined;
-  /** The locks of the transaction to which this request belongs: see staging/README.md. */
+  /** The key locks of the transaction that sent this request. They don't block it (see staging/README.md). */
   readonly ownLocks?: KeyLocks | undefined;
   /**
-   * Returns the deletes that join this batch in its frame. If it returns undefined, the transaction has been aborted,
-   * and the outcome is `precondition-failed`.
+   * Returns the deletes that a large transaction has sent in advance, which commit atomically with this
+   * batch. If it returns undefined, the transaction has been aborted, and the outcome is
+   * `precondition-failed`.
    * @param ownBytes the size of the batch's own operations in the log.
    * @throws ShiplogError `batch-too-large`.
    */
@@ -139,14 +163,23 @@ export interface StagedDeletes {
 
 export interface SharingRequest {
   readonly request: AliasedRequest;
-  /** If all conditions hold, this text goes into the request's record, in the frame of the operations. */
+  /**
+   * The response to store in the request's idempotency record if all conditions hold. The record is logged
+   * atomically with the operations.
+   */
   readonly outcome: string | undefined;
 }
 
-/** Describes a request that only puts evictable keys: see fills/README.md. */
+/**
+ * A candidate for an asynchronous cache write: a request that only puts evictable keys, and may be
+ * acknowledged before it is on disk (see fills/README.md).
+ */
 export interface Fill {
   readonly keys: readonly string[];
-  /** Returns true if the request may be answered before its sync, provided that no write of its keys is under way. */
+  /**
+   * Returns true if the request may be acknowledged before it is on disk. The caller must also check that no
+   * other write of its keys is in flight.
+   */
   readonly isAllowed: () => boolean;
 }
 
@@ -168,7 +201,8 @@ export interface OperationsCommit extends Commit {
 }
 
 /**
- * The queue calls a guard for each operation in order, right before it adds the request to the log.
+ * Returns whether an operation should be logged or skipped. The write queue calls a guard for each operation
+ * in order, right before it adds the request to the log.
  * @param unsyncedWriteOf returns a key's last write that reads can't see yet, if there is one.
  */
 export type Guard = (
@@ -193,7 +227,7 @@ export type CommitOutcome = FinalOutcome | Accepted;
 export type FinalOutcome = (Written | PreconditionFailed | NotCounted) & {
   /**
    * The LSN of the request's last write. If the request has changed no key, this is the LSN of the data on
-   * which its outcome rests.
+   * which its outcome depends.
    */
   readonly endLsn: number;
   /** Set if the request was a retry, and this is the stored outcome of the first attempt. */

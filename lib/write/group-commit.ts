@@ -2,8 +2,8 @@
  * The primary's write queue. Writes are synced to disk in groups. During the sync of one group, new writes
  * collect for the next group.
  *
- * The queue has two kinds of entry: `QueuedPuts`, which are encoded already, and `QueuedOperations`, which depend
- * on the data. A `WriteGroup` decides them in order, until it is full.
+ * The queue has two kinds of entry: `QueuedPuts`, which are encoded already, and `QueuedOperations`, which
+ * depend on the data. A `WriteGroup` evaluates them in order, until it is full.
  */
 import type { EpochRef } from '../protocol/epoch-history.ts';
 import { Broadcast } from '../base/async/broadcast.ts';
@@ -57,9 +57,15 @@ const GATHER_TURNS_MAX = 8;
  * sync. At this size the fixed cost of a sync hardly matters, so waiting would only leave the disk idle.
  */
 const GATHER_BYTES_MAX = 256 * KIB;
-/** Fills have their answers already, so they wait this long for further writes: see fills/README.md. */
+/**
+ * Asynchronous cache writes are already acknowledged, so their disk sync is delayed this long to let more
+ * writes share it (see fills/README.md).
+ */
 const FILL_REST_MS = 20;
-/** In a longer queue, a fill is an ordinary write. That bounds what a failover can lose. */
+/**
+ * If the write queue exceeds these limits, cache writes are acknowledged only after their disk sync. That
+ * limits how many acknowledged writes a failover can lose.
+ */
 const FILL_QUEUE_BYTES_MAX = 4 * MIB;
 const FILL_QUEUE_OPERATIONS_MAX = 1_024;
 const WARNING_INTERVAL_MS = 60_000;
@@ -76,7 +82,10 @@ export class GroupCommit {
   #queueOperations = 0;
   /** The group that is being synced. */
   #committing: WriteGroup | undefined;
-  /** True if anybody waits for the queued writes. Otherwise they are all fills. */
+  /**
+   * True if a caller waits for the queued writes. False if all are cache writes that are already
+   * acknowledged.
+   */
   #isAwaited = false;
   readonly #unshownFills = new UnshownFills<QueueEntry>();
   #endRest: (() => void) | undefined;
@@ -142,7 +151,8 @@ export class GroupCommit {
       return commit.onResult({ outcome: 'accepted', isWritten: commit.fill!.keys.map(() => true) });
     }
     this.#hurry();
-    // If only the disk can still fail a put, a client that awaits no sync need not wait for a group either.
+    // A client that does not wait for the disk sync is acknowledged right away, if its write is a single put
+    // that no later check can reject.
     if (commit.awaitsSync || commit.isBatch || !(entry instanceof QueuedPuts)) return;
     if (
       (commit.request ?? commit.reachedQuota ?? this.#shortage?.refusal) === undefined &&
@@ -175,7 +185,8 @@ export class GroupCommit {
   /** @throws ShiplogError `batch-too-large`. */
   #checkBatch({ operationCount, bytes }: QueueEntry): void {
     checkBatchSize(operationCount, bytes);
-    // The smallest configurable queue takes any ordinary frame. A large one may never fit, so a retry is futile.
+    // A batch that is larger than the whole write queue can never fit, so it gets an error that clients don't
+    // retry. Batches of ordinary size fit even the smallest configurable queue.
     const queueBytesMax = this.#options.queueBytesMax();
     if (isLargeFrame(bytes) && bytes > queueBytesMax) {
       throw new ShiplogError(
@@ -236,7 +247,10 @@ export class GroupCommit {
     this.#becameIdle.fire();
   }
 
-  /** Lets fills wait for further writes, until somebody waits for the queue. */
+  /**
+   * Delays the disk sync briefly while only asynchronous cache writes are queued. The delay ends as soon as a
+   * caller waits for the queue.
+   */
   async #rest(): Promise<void> {
     const { clock } = this.#options;
     const { promise, resolve } = Promise.withResolvers<void>();
@@ -339,12 +353,18 @@ export class GroupCommit {
     for (const { commit } of queue) commit.onFailed(error);
   }
 
-  /** Tells a listener of the committer which heads have left no orphan in the frame that ends at this LSN. */
+  /**
+   * Returns the keys of the large collections that the batch ending at `lastLsn` changed without leaving
+   * unreferenced pages. The result is available only while that batch is being committed.
+   */
   tidyHeadsAt(lastLsn: number): ReadonlySet<string> | undefined {
     return this.#committing?.tidyHeads.get(lastLsn);
   }
 
-  /** Returns true if reads do not show a fill yet that its client has been told of. With `read`, only fills of those keys count. */
+  /**
+   * Returns true if an asynchronous cache write is acknowledged, but not yet visible to reads. With `read`,
+   * only writes of the keys of that read count.
+   */
   hasUnshownFill(read?: ReadKeys): boolean {
     return this.#unshownFills.has(read);
   }

@@ -50,7 +50,10 @@ export async function commitGuarded(
   return { written, endLsn: written.length > 0 ? result.endLsn : null };
 }
 
-/** A put does not yield to the removal of an expired key, because no client has asked for that removal. */
+/**
+ * Returns true if the operation must be skipped because of an earlier, unsynced write of its key. A put is
+ * not skipped after the removal of an expired key, because no client asked for that removal.
+ */
 function yieldsTo(operation: DataOperation, earlier: DataOperation | undefined): boolean {
   return earlier !== undefined && !(operation.kind === 'put' && isExpiry(earlier));
 }

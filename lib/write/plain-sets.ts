@@ -10,11 +10,12 @@ import type { Commit, CommitOutcome, PlainSetCommit, SyncListener } from './comm
 const SHARED_BYTES_INITIAL = 4 * KIB;
 
 /**
- * Encodes the plain sets of many clients into one buffer, so that the queue handles them as one request. An entry
- * for each set would be too costly at a hundred thousand writes a second.
+ * Encodes the unconditional single-key writes (sets) of many clients into one buffer, so that the queue
+ * handles them as one request. An entry for each set would be too costly at a hundred thousand writes a
+ * second.
  *
- * A set with an idempotency key stays alone, because it may turn out to be a retry, which must be left out. So does
- * the set of a head or a page, which may be refused.
+ * A set with an idempotency key gets its own buffer, because it may turn out to be a retry, which must be
+ * left out. So does the set of a large collection's root or page, which may be refused.
  */
 export class PlainSets implements Commit, EncodedPuts {
   readonly isBatch = false;
@@ -22,7 +23,9 @@ export class PlainSets implements Commit, EncodedPuts {
   readonly request: AliasedRequest | undefined;
   readonly #committer: Committer;
   readonly #listeners: SyncListener[] = [];
-  /** The pool that the buffer comes from, unless the set is alone. */
+  /**
+   * The pool that the buffer comes from. Undefined if the buffer holds a single write that can't share it.
+   */
   readonly #spare: SpareMemory | undefined;
   #bytes: Buffer;
   #length = 0;

@@ -8,7 +8,10 @@ import type { OperationsCommit } from './commit-request.ts';
 import { keysOf } from './loans/held-write.ts';
 import { type Decision, type QueueEntry, type WriteGroup, unwritten } from './write-group.ts';
 
-/** A queue entry of operations that depend on the data: deletes, increments, touches, and all with a condition. */
+/**
+ * An entry of the write queue whose effect depends on the current data: deletes, increments, TTL changes
+ * (touches), and conditional operations.
+ */
 export class QueuedOperations implements QueueEntry {
   readonly commit: OperationsCommit;
   readonly bytes: number = 0;
@@ -83,7 +86,8 @@ export class QueuedOperations implements QueueEntry {
       ownRows.set(key, row);
       if (requested.kind === 'increment') (counts ??= new Map()).set(index, String(row!.value));
       if (requested.kind === 'touch') {
-        // The size is checked after each touch, so that an oversized batch does not load all its values.
+        // A touch (a TTL change) loads the key's value. Check the size each time, so that an oversized batch
+        // fails before it has loaded all its values.
         bytes += Buffer.byteLength(row!.value);
         checkBatchSize(requests.length, bytes);
         group.noteTouch(key);
@@ -101,7 +105,10 @@ export class QueuedOperations implements QueueEntry {
     };
   }
 
-  /** An outcome that changes no key rests on the group only if the group has written one of the request's keys. */
+  /**
+   * For a request that changes no key, returns the LSN that must be durable before the response is sent. The
+   * response waits for the current group commit only if that group writes one of the request's keys.
+   */
   #restsOnLsn(group: WriteGroup): number {
     const isAffected = this.commit.operations.some(({ operation }) => group.unsyncedWriteOf(operation.key));
     return isAffected ? group.endLsn : group.afterLsn;

@@ -1,6 +1,7 @@
 /**
- * Takes the values out of a group's touches, just before the group goes to the log. Until then a touch is a
- * put with its value, so limits and quotas count it at the size that it has in every node's memory.
+ * Keeps unchanged values out of the log when only a key's TTL changes (a touch). A touch is processed as a
+ * put with the full value, so that limits and quotas count the size that it has in every node's memory. Just
+ * before it is logged, this class replaces the put with a renewal, a log record without the value.
  */
 import { hashOfValue, replaceOperations } from '../protocol/renewal.ts';
 import type { OperationCursor } from '../protocol/operation-codec.ts';
@@ -10,33 +11,42 @@ import { isSameValue } from '../protocol/value.ts';
 import type { VisibleTable } from '../storage/table/visible-table.ts';
 import type { Wal } from '../storage/wal/wal.ts';
 
-/** A smaller value stays in its put: a renewal would save little, and costs each node a read of the row. */
+/**
+ * A TTL change of a smaller value is logged with the value. Omitting it would save little, and would make
+ * each node read the row.
+ */
 const RENEWED_BYTES_MIN = 256;
 
 export interface RenewerOptions {
   readonly wal: Pick<Wal, 'segments' | 'history'>;
   readonly table: Pick<VisibleTable, 'get'>;
-  /** Returns whether the log may take a renewal. If so, older followers are refused from then on. */
+  /**
+   * Returns whether a TTL change may be logged without its value. If so, replicas that are too old to read
+   * that format are rejected from then on.
+   */
   readonly admitRenewal: () => boolean;
 }
 
 export class Renewer {
   readonly #options: RenewerOptions;
-  /** The rows from before the open group whose values the group's puts may leave out. */
+  /** The rows whose TTL the current group commit changes, and whose values may be omitted from the log. */
   readonly #rows = new Map<string, StoredRow>();
 
   constructor(options: RenewerOptions) {
     this.#options = options;
   }
 
-  /** Call this while a group is being formed, for each key that it touches. */
+  /** Call this while a group commit is being formed, for each key whose TTL it changes. */
   noteTouch(key: string): void {
     const row = this.#options.table.get(key);
     if (row === undefined || Buffer.byteLength(row.value) < RENEWED_BYTES_MIN) return;
     if (row.lsn >= this.#renewableFromLsn) this.#rows.set(key, row);
   }
 
-  /** Returns a frame's payloads for the log. The frames of a group must come in their order. */
+  /**
+   * Returns a log frame's payloads, with the values removed from TTL changes. Call it for each frame in log
+   * order.
+   */
   compact(payloads: readonly Buffer[]): readonly Buffer[] {
     if (this.#rows.size === 0) return payloads;
     const payload = Buffer.concat(payloads);
@@ -48,9 +58,10 @@ export class Renewer {
   }
 
   /**
-   * A key's first touch in each segment and in each epoch logs the value. The segment bounds the values that
-   * nodes keep for renewals by the size of the log. The epoch lets a rewound node replay the log without the
-   * rows from before the fork.
+   * A TTL change may omit the value only if the row was written at or after this LSN, that is, in the current
+   * log segment and epoch. The segment condition limits the old values that nodes must keep to the size of
+   * the log. The epoch condition lets a node that was rolled back after a failover replay the log without
+   * older rows.
    */
   get #renewableFromLsn(): number {
     const { segments, history } = this.#options.wal;

@@ -19,7 +19,8 @@ type StorableOutcome = Exclude<FinalOutcome, { readonly outcome: 'not-counted' }
 const NO_RECORDS: readonly IdempotencyOperation[] = [];
 
 /**
- * Returns the records to log behind a request's writes. A refused increment has none, so its retry is decided again.
+ * Returns the idempotency records to log after a request's writes. A rejected increment has none, so its
+ * retry is executed again.
  * @throws ShiplogError `batch-too-large` if the results of the increments don't fit the record.
  */
 export function recordsOf(
@@ -73,7 +74,7 @@ export function replayedOutcome(request: IdempotentRequest, first: IdempotencyRe
   }
   const written = stored.written ?? (stored.absent === true ? '0' : '1');
   const counts = stored.count === undefined ? stored.counts : { 0: stored.count };
-  // The request's writes stand right before its record.
+  // In the log, the request's writes come directly before its idempotency record, so count back from there.
   let lsn = first.lsn - written.replaceAll('0', '').length - 1;
   return {
     outcome: 'written',
@@ -86,7 +87,7 @@ export function replayedOutcome(request: IdempotentRequest, first: IdempotencyRe
   };
 }
 
-/** @throws ShiplogError `idempotency-key-reused` if the record belongs to a different request. */
+/** @throws ShiplogError `idempotency-key-reused` if the idempotency record belongs to a different request. */
 export function checkIsRetry({ fingerprint }: IdempotentRequest, first: IdempotencyRecord): void {
   if (fingerprint !== first.fingerprint) {
     throw expectedError(

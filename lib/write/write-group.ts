@@ -1,9 +1,10 @@
 /**
  * The writes that share one sync of the log.
  *
- * Nothing else appends to the log between the forming of a group and its sync, so the group foresees the LSN of
- * each write. Each request is therefore decided at once, against the table and the group's earlier writes. Those
- * writes may still be lost, so an outcome that rests on them is held back until the group is synced.
+ * Nothing else appends to the log between the forming of a group and its sync, so the group can predict the
+ * LSN of each write. Each request is therefore evaluated at once, against the table and the group's earlier
+ * writes. Those writes may still be lost, so an outcome that depends on them is held back until the group is
+ * synced.
  */
 import { LIMITS } from '../base/limits.ts';
 import type { IdempotencyRecord } from '../protocol/idempotency-record.ts';
@@ -33,7 +34,10 @@ export interface QueueEntry {
   readonly onlyDeletes: boolean;
   /** Returns the keys that the request may change. */
   keys(): readonly string[];
-  /** Works out what the request writes behind the group's earlier writes. It does not change the group. */
+  /**
+   * Computes what the request writes, given the earlier writes of the same group commit. It adds nothing to
+   * the group.
+   */
   decide(group: WriteGroup): Decision;
 }
 
@@ -44,7 +48,7 @@ export interface Decision {
   readonly operationCount: number;
   /** The same operations as objects, if the entry has them. Otherwise the group decodes them on demand. */
   readonly operations?: readonly DataOperation[];
-  /** The heads whose change leaves no orphan. */
+  /** The keys of the large collections that the request changes without leaving unreferenced pages. */
   readonly tidyHeads?: ReadonlySet<string>;
   readonly staged?: StagedDeletes;
 }
@@ -56,7 +60,10 @@ export interface WriteGroupOptions {
   readonly diskGuard: DiskGuard;
   /** @throws ShiplogError `outdated-member` unless every reader of the log knows large frames. */
   readonly admitLargeFrame: () => void;
-  /** Without a renewer, every touch is logged with its value. */
+  /**
+   * Removes unchanged values from logged TTL changes. Without it, each TTL change is logged with the full
+   * value.
+   */
   readonly renewer?: Renewer | undefined;
 }
 
@@ -71,7 +78,10 @@ const NO_BYTES = Buffer.alloc(0);
 
 export class WriteGroup {
   readonly frames: Frame[] = [];
-  /** The heads whose change leaves no orphan, by the last LSN of their batch's frame. */
+  /**
+   * The large collections that each batch changes without leaving unreferenced pages, by the batch's last
+   * LSN.
+   */
   readonly tidyHeads = new Map<number, ReadonlySet<string>>();
   /** The end of the log before this group. */
   readonly afterLsn: number;
@@ -79,7 +89,10 @@ export class WriteGroup {
   readonly #shortage: DiskShortage | undefined;
   #endLsn: number;
   #bytes = 0;
-  /** Staged deletes are too many to index. A later request could not see them, so they end their group. */
+  /**
+   * True once the group contains the deletes of a large transaction. They are too many to index, so later
+   * requests could not see them, and must wait for the next group.
+   */
   #hasStagedDeletes = false;
   /** The last write of each key, except for the writes that are still in `#unindexed`. */
   readonly #lastWrites = new Map<string, { readonly operation: DataOperation; readonly lsn: number }>();
@@ -87,7 +100,10 @@ export class WriteGroup {
   readonly #unindexed: { readonly decision: Decision; readonly afterLsn: number }[] = [];
   /** The idempotency records that this group logs, by request id. */
   readonly #records = new Map<string, IdempotencyRecord>();
-  /** The requests that wait for the sync, each with its outcome or with the record of its first attempt. */
+  /**
+   * The requests that wait for the sync, each with its outcome or with the idempotency record of its first
+   * attempt.
+   */
   readonly #waiting: { readonly commit: Commit; readonly result: FinalOutcome | IdempotencyRecord }[] = [];
 
   constructor(options: WriteGroupOptions, afterLsn: number, shortage: DiskShortage | undefined) {
@@ -123,13 +139,13 @@ export class WriteGroup {
     return this.#lastWriteOf(key)?.operation;
   }
 
-  /** Lets the renewer leave the value of a touched key out of the log. */
+  /** Notes that only the key's TTL changes, so that its value may be omitted from the log. */
   noteTouch(key: string): void {
     this.#options.renewer?.noteTouch(key);
   }
 
   /**
-   * Decides a request, and either answers it or keeps it until the sync.
+   * Evaluates a request, and reports its outcome either at once or after the group's disk sync.
    * @returns false if the request does not fit, and has to wait for the next group.
    * @throws if the request is refused, or a row can't be read. The request has then written nothing.
    */
@@ -160,7 +176,8 @@ export class WriteGroup {
     this.#append(commit, decision, recordPayload, records.length);
     for (const { requestId, fingerprint, outcome: stored } of records) {
       this.#records.set(requestId, { fingerprint, outcome: stored, lsn: this.#endLsn });
-      // A request that changes no key rests on its record, because its retry must get the same answer.
+      // Even a request that changes no key waits until its idempotency record is durable, because a retry
+      // must get the same response.
       if (decision.operationCount === 0) outcome = { ...outcome, endLsn: this.#endLsn };
     }
     if (decision.staged !== undefined && decision.staged.operationCount > 0) {
@@ -186,7 +203,9 @@ export class WriteGroup {
     return this.#bytes === 0 || this.#bytes + bytes <= LIMITS.groupBytesMax;
   }
 
-  /** Returns the decision without the writes that the keeper of pages leaves out. */
+  /**
+   * Checks the request's writes to large collections, and removes the writes that `PageKeeper` says to skip.
+   */
   #keepPages(commit: Commit, decision: Decision): Decision {
     const { outcome, payload } = decision;
     if (outcome.outcome !== 'written' || !concernsPages(payload)) return decision;
@@ -259,7 +278,10 @@ export class WriteGroup {
     );
   }
 
-  /** Returns true if one of the requests has a record. The answer then waits until reads show that record. */
+  /**
+   * Fails a combined write, and returns true, if one of its requests already has an idempotency record. The
+   * failure is reported only once reads can see that record.
+   */
   #failIfRepeated(commit: Commit, requests: readonly SharingRequest[]): boolean {
     for (const { request } of requests) {
       const endLsn = this.#firstAttemptOf(request)?.lsn;
@@ -282,7 +304,10 @@ export class WriteGroup {
     return undefined;
   }
 
-  /** A refusal that rests on this group is never answered early, because it may name an unsynced write's LSN. */
+  /**
+   * Responds before the disk sync, for a client that does not wait for it. A failure that depends on this
+   * group's writes still waits, because it may reveal the LSN of a write that is not durable yet.
+   */
   #answerEarly(commit: Commit, outcome: FinalOutcome): void {
     if (outcome.outcome === 'written') commit.onResult(acceptedOf(outcome));
     else if (outcome.endLsn <= this.afterLsn) commit.onResult(outcome);
@@ -311,13 +336,17 @@ export class WriteGroup {
     if (isBatch && decision.tidyHeads !== undefined) this.tidyHeads.set(this.#endLsn, decision.tidyHeads);
   }
 
-  /** The deletes follow the batch's idempotency record, because a retry counts its LSNs back from that record. */
+  /**
+   * Appends a large transaction's deletes. They go after the batch's idempotency record, because a retry
+   * computes the LSNs of the batch's own writes by counting back from that record.
+   */
   #appendStaged({ payloads, operationCount }: StagedDeletes, frame: Frame): void {
     for (const payload of payloads) frame.payloads.push(payload);
     frame.operationCount += operationCount;
     this.#endLsn += operationCount;
     this.#hasStagedDeletes = true;
-    // The group's touches keep their values, because the renewer would have to look at each delete.
+    // Log this group's TTL changes with their full values. Removing the values would mean scanning every
+    // delete.
     this.#options.renewer?.endGroup();
   }
 

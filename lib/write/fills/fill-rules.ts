@@ -1,4 +1,7 @@
-/** Decides whether a write is a fill, which is answered before its sync. README.md in this folder has the rules. */
+/**
+ * Decides whether a write qualifies as a cache fill: an asynchronous write of new, evictable keys, which the
+ * primary acknowledges before it is on disk. README.md in this folder explains the conditions.
+ */
 import type { EvictionBound } from '../../protocol/eviction-bound.ts';
 import { isEvictable } from '../../protocol/eviction-bound.ts';
 import { beginsLikeHead, isPageKey } from '../../protocol/pages.ts';
@@ -29,7 +32,7 @@ export class FillRules {
     return this.#bounds.length > 0;
   }
 
-  /** Replaces the bounds. Only those with `,async` count. */
+  /** Sets the configured cache size limits. Only those with the flag `,async` allow asynchronous writes. */
   apply(bounds: readonly EvictionBound[]): void {
     this.#bounds = bounds.filter(({ isAsync }) => isAsync === true);
   }
@@ -38,7 +41,9 @@ export class FillRules {
     return this.#bounds.find(({ prefix }) => key.startsWith(prefix));
   }
 
-  /** Returns the part of a read that may have fills, or undefined if there is none. */
+  /**
+   * Narrows a read to the keys that may be written asynchronously. Returns undefined if it has no such keys.
+   */
   covered(read: ReadKeys): ReadKeys | undefined {
     if ('keys' in read) {
       const keys = read.keys.filter((key) => this.boundOf(key) !== undefined);
@@ -48,7 +53,10 @@ export class FillRules {
     return holdsBound || this.boundOf(read.prefix) !== undefined ? read : undefined;
   }
 
-  /** Returns undefined unless the write consists of puts that a bound could evict. The queue checks the rest. */
+  /**
+   * Returns a candidate for an asynchronous cache write, or undefined unless all operations put evictable
+   * keys. The write queue checks the remaining conditions.
+   */
   fillOf(operations: readonly ConditionalOperation[], request: AliasedRequest | undefined): Fill | undefined {
     const isPlain = ({ operation, condition }: ConditionalOperation): boolean =>
       this.#putsEvictable(operation) && condition?.(null) !== false;
@@ -59,7 +67,10 @@ export class FillRules {
     return { keys, isAllowed };
   }
 
-  /** The keeper of pages may still refuse a head or a page, so neither is answered early. Nor is a job. */
+  /**
+   * Returns true if the operation puts an evictable cache entry. Roots and pages of large collections are
+   * excluded, because `PageKeeper` may still reject them. So are lists and streams, which may hold jobs.
+   */
   #putsEvictable(operation: RequestedOperation): boolean {
     if (operation.kind !== 'put' && operation.kind !== 'timed-put') return false;
     const { key, value } = operation;
@@ -73,13 +84,19 @@ export class FillRules {
     return isEvictable(bound, key, expiresAtMs && expiresAtMs - this.#options.table.nowMs());
   }
 
-  /** `ackMinimum` raises the level, and so does a primary that may have been replaced. */
+  /**
+   * Returns true if the primary may acknowledge a write from memory. It may not if `ackMinimum` demands more,
+   * or if another node may have taken over.
+   */
   #mayAnswerAlone(): boolean {
     const { ackPolicy, settings, isWritable } = this.#options;
     return isWritable() && ackPolicy.levelOf('memory', settings()) === 'memory';
   }
 
-  /** The key's last delete has to be as durable as an ordinary write, or a failover could bring the old value back. */
+  /**
+   * Returns true if the key does not exist, and its last delete is as durable as an ordinary write. Otherwise
+   * a failover could bring the old value back.
+   */
   #isAbsent(key: string): boolean {
     const { table, ackPolicy, settings } = this.#options;
     return (

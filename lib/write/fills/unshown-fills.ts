@@ -1,17 +1,17 @@
-/** Remembers the keys of the fills that have been answered, and that reads don't show yet. */
+/** Tracks the keys of asynchronous cache writes that are acknowledged, but not yet visible to reads. */
 
-/** The keys that a read has missed, or the prefix of all keys that it may show. */
+/** What a read depends on: the keys that it did not find, or the prefix that it lists. */
 export type ReadKeys = { readonly keys: readonly string[] } | { readonly prefix: string };
 
 export class UnshownFills<Entry> {
-  /** A key has at most one fill under way. */
+  /** The write queue's entry for each key. A key has at most one asynchronous write in flight. */
   readonly #entries = new Map<string, Entry>();
 
   add(keys: readonly string[], entry: Entry): void {
     for (const key of keys) this.#entries.set(key, entry);
   }
 
-  /** Without a read, it returns whether there is any such fill. */
+  /** Returns true if an acknowledged write is not yet visible. With `read`, only writes of its keys count. */
   has(read?: ReadKeys): boolean {
     if (read === undefined || this.#entries.size === 0) return this.#entries.size > 0;
     return 'keys' in read
@@ -19,7 +19,7 @@ export class UnshownFills<Entry> {
       : this.#entries.keys().some((key) => key.startsWith(read.prefix));
   }
 
-  /** Forgets the fills that have left the queue. Call this while no group is being synced. */
+  /** Forgets the cache writes that are no longer in the write queue. Don't call this during a disk sync. */
   keepOnly(queue: readonly Entry[]): void {
     if (this.#entries.size === 0) return;
     const queued = new Set(queue);

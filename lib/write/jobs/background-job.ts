@@ -1,13 +1,16 @@
 /**
- * The loop of a background job: it plans a pass, rests, runs the pass, and plans the next one. A job without
- * work has no timer, and a job that has stopped never starts again.
+ * The base class of the primary's background tasks, such as expiry and eviction. A task loops: it plans a
+ * pass, pauses, and runs the pass. An idle task has no timer, and a stopped task never restarts.
  */
 import type { Clock, Timer } from '../../env/time/clock.ts';
 import { setRestTimer } from '../../env/time/ticks.ts';
 
 export interface PlannedPass {
   readonly restMs: number;
-  /** If true, the rest may end early, to share a wake-up with other periodic work (see env/time/ticks.ts). */
+  /**
+   * If true, the pause before the pass may end early, to share a wake-up with other periodic work (see
+   * env/time/ticks.ts).
+   */
   readonly meetsTicks: boolean;
   /** Does the work. It handles its own failures. */
   readonly run: () => Promise<void> | void;
@@ -23,7 +26,10 @@ export abstract class BackgroundJob {
     this.#clock = clock;
   }
 
-  /** Starts the loop unless it is going. Call this whenever writes reach SQLite, because they may bring work. */
+  /**
+   * Starts the task's loop if it is idle. Call this whenever writes reach SQLite, because they may create
+   * work.
+   */
   wake(): void {
     if (this.#timer === undefined) this.replan();
   }
@@ -33,7 +39,7 @@ export abstract class BackgroundJob {
     this.#timer?.cancel();
   }
 
-  /** Returns the next pass, or undefined if the job has nothing to do until it is woken. */
+  /** Returns the next pass, or undefined if the task has nothing to do until it is woken. */
   protected abstract plan(): PlannedPass | undefined;
 
   protected get stopping(): AbortSignal {
@@ -56,7 +62,7 @@ export abstract class BackgroundJob {
   async #run(pass: PlannedPass): Promise<void> {
     const timer = this.#timer;
     await pass.run();
-    // A plan that was made during the pass stays.
+    // If `replan` was called during the pass, the next pass is already scheduled.
     if (this.#timer === timer) this.replan();
   }
 }

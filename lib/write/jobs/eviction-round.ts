@@ -1,13 +1,13 @@
 /**
- * Brings the keys under one prefix below their bound, by evicting those with the oldest writes.
+ * Brings the keys under one prefix below their size limit (the bound), by evicting the least recently
+ * written.
  *
- * The table has no index by LSN, so a round reads the prefix twice, in short slices:
+ * The table has no index by LSN, so an eviction run scans the prefix twice, in short slices:
+ * - The first scan sums the sizes of the keys and samples their LSNs, which gives a cut-off LSN.
+ * - The second scan deletes the keys that were last written at or before the cut-off.
  *
- *   survey   weighs the keys, and samples their LSNs. The samples tell through which LSN keys have to go
- *   sweep    deletes those keys as it finds them
- *
- * Neither keeps a list of keys. So one round removes an excess of any size, and faster writers only make the
- * rounds larger.
+ * Neither scan keeps a list of keys. So one run can free any amount, and faster writers only make runs
+ * larger.
  */
 import type { Clock } from '../../env/time/clock.ts';
 import { whileOverloaded } from '../../env/time/while-overloaded.ts';
@@ -38,34 +38,38 @@ export interface EvictionParts {
 
 export interface RoundOptions {
   readonly bound: EvictionBound;
-  /** What the meter shows at the start of the round. */
+  /** The measured size of the keys under the prefix when the eviction starts. */
   readonly usedBytes: number;
   readonly signal: AbortSignal;
   readonly onEvicted: (keyCount: number) => void;
 }
 
-/** The live keys that may not go. */
+/** The size of the unexpired keys that are exempt from eviction. */
 export type SparedKeys = Pick<EvictionSlice, 'sparedBytes' | 'shortLivedBytes'>;
 
 export interface RoundOutcome extends SparedKeys {
-  /** False if the round has found nothing to evict. */
+  /** False if there was nothing to evict. */
   readonly hadVictims: boolean;
 }
 
-/** A round frees this share of the bound in addition to the excess, so that one scan serves many writes. */
+/** Eviction frees this share of the size limit in addition to the excess, so that scans are rare. */
 export const HEADROOM_SHARE = 0.05;
 
 /**
- * If spared keys take more than this share of a bound, keeping the bound would wipe out all other keys. Those then
- * get `CROWDED_ROOM_SHARE` of the bound, on top of the spared keys.
+ * If keys that are exempt from eviction take more than this share of the size limit, enforcing the limit
+ * would evict nearly all other keys. The evictable keys then get `CROWDED_ROOM_SHARE` of the limit to
+ * themselves.
  */
 const CROWDED_SHARE = 0.9;
 const CROWDED_ROOM_SHARE = 0.5;
 
 const SAMPLE_COUNT = 16_384;
-/** A sweep adds no deletes to a write queue of this length, so that the queue keeps its room for clients. */
+/** Eviction pauses while the write queue has this many operations, to leave room for clients' writes. */
 const QUEUED_OPERATIONS_MAX = 16_384;
-/** So many of the longest keys fit into a frame. Further pages of a collection are left behind as orphans. */
+/**
+ * At most this many pages are deleted together with an evicted collection, so that the deletes fit one log
+ * frame even with the longest keys. `PageSweeper` deletes the remaining pages later.
+ */
 const PAGES_PER_VICTIM_MAX = 8_192;
 const KEYS_PER_BATCH = 1_024;
 
@@ -78,7 +82,10 @@ export class EvictionRound {
     this.#options = options;
   }
 
-  /** Resolves once SQLite has the deletes. Until then the meter shows the same excess, which would go twice. */
+  /**
+   * Evicts keys, and resolves once SQLite has applied the deletes. Until then the measured size is unchanged,
+   * so another run would evict the same amount again.
+   */
   async run(): Promise<RoundOutcome> {
     const { table } = this.#parts;
     const { bound, signal } = this.#options;
@@ -105,14 +112,17 @@ export class EvictionRound {
     return total;
   }
 
-  /** The scan goes on while deletes wait for the disk. With one batch for each sync, clients could outrun it. */
+  /**
+   * Deletes the evictable keys that were last written at or before the given LSN. The scan continues while
+   * deletes wait for the disk, because otherwise clients could write faster than keys are evicted.
+   */
   async #sweep(victimsThroughLsn: number): Promise<void> {
     const { groupCommit } = this.#parts;
     let deleting: Promise<unknown> = Promise.resolve();
     for await (const { victims, foundAtLsn } of this.#slices({ victimsThroughLsn })) {
       if (groupCommit.queueOperations >= QUEUED_OPERATIONS_MAX) await deleting;
       deleting = Promise.all([deleting, ...batchesOf(victims).map((keys) => this.#delete(keys, foundAtLsn))]);
-      // A failure is thrown at the next wait.
+      // Avoid an unhandled rejection. The next `await deleting` throws the error.
       deleting.catch(() => {});
     }
     await deleting;
@@ -140,7 +150,10 @@ export class EvictionRound {
     }
   }
 
-  /** Deletes the keys in one frame, except those that were written after `foundAtLsn`. A head that stays keeps its pages. */
+  /**
+   * Deletes the keys atomically, except those that were written after `foundAtLsn`. If the root of a large
+   * collection is skipped, its pages are kept too.
+   */
   async #delete(keys: readonly string[], foundAtLsn: number): Promise<void> {
     const { table, groupCommit, clock } = this.#parts;
     const { signal, onEvicted } = this.#options;
@@ -152,12 +165,17 @@ export class EvictionRound {
   }
 }
 
-/** Returns true if the spared keys leave too little of the bound to the other keys, so that it is not kept. */
+/**
+ * Returns true if keys that are exempt from eviction take so much space that the size limit isn't enforced.
+ */
 export function isCrowded({ boundBytes }: EvictionBound, { sparedBytes }: SparedKeys): boolean {
   return sparedBytes > CROWDED_SHARE * boundBytes;
 }
 
-/** Returns the LSN through which the oldest keys add up to `wantedBytes`, or undefined if all are too few. */
+/**
+ * Returns the cut-off LSN at which evicting the oldest keys frees `wantedBytes`, or undefined if all sampled
+ * keys together are smaller than that.
+ */
 function lsnCovering(samples: readonly AgeSample[], wantedBytes: number): number | undefined {
   let coveredBytes = 0;
   for (const [lsn, bytes] of samples.toSorted(([one], [other]) => one - other)) {
@@ -167,7 +185,7 @@ function lsnCovering(samples: readonly AgeSample[], wantedBytes: number): number
   return undefined;
 }
 
-/** Divides the keys of the victims into batches. A head and its pages stay together. */
+/** Divides the keys to evict into batches. A large collection's root and its pages stay in one batch. */
 function batchesOf(victims: readonly Victim[]): readonly (readonly string[])[] {
   const batches: string[][] = [];
   for (const { key, pageKeys } of victims) {

@@ -1,6 +1,7 @@
 /**
- * Keeps the prefixes of the option `evict` within their bounds. The primary begins an `EvictionRound` whenever a
- * meter shows an excess. Replicas keep the meters too, so a new primary goes on at once. No write is refused.
+ * Enforces the size limits (bounds) that the option `evict` sets for key prefixes. The primary starts an
+ * `EvictionRound` whenever a prefix exceeds its limit, and rejects no write. Replicas measure the sizes too,
+ * so a new primary can evict at once.
  */
 import { readableBytes, readableDuration } from '../../base/readable-units.ts';
 import { mixText } from '../../base/text-hash.ts';
@@ -33,31 +34,46 @@ export interface EvictorOptions extends EvictionParts {
 
 interface BoundState {
   readonly bound: EvictionBound;
-  /** Ends the running round when the bound is changed or removed. */
+  /** Aborts a running eviction when its size limit is changed or removed. */
   readonly ending: AbortController;
   readonly warning: LogOnce;
   evictedKeys: number;
-  /** What the last round could not evict. */
+  /** The size of the keys that were exempt in the last eviction run. */
   spared: SparedKeys;
   isRunning: boolean;
   lastChange?: { readonly bytes: number; readonly atMs: number };
-  /** After a round without success, the next one waits for this time, or for the meter to pass this mark. */
+  /**
+   * The back-off after an unsuccessful eviction. It ends at `untilMs`, or when the prefix outgrows
+   * `untilBytes`.
+   */
   pause?: { readonly untilMs: number; readonly untilBytes: number } | undefined;
 }
 
 const INTERVAL_MS = 100;
-/** A bound is at risk if the writes that its meter lacks could exceed it by this share. */
+/**
+ * The measured size of a prefix omits writes that SQLite has not applied yet. If those writes could exceed
+ * the size limit by this share, the evictor asks for a shorter backlog.
+ */
 const LAG_SHARE = 0.1;
-/** A prefix whose size has not changed for this long is taken to have no part in SQLite's backlog. */
+/**
+ * If the size of a prefix has not changed for this long, assume that none of the unapplied writes are under
+ * it.
+ */
 const ACTIVE_MS = 5_000;
 const PAUSE_MS_MIN = 5_000;
-/** A pause is this many times as long as its round, so that futile scans of a large prefix cost little. */
+/**
+ * After an unsuccessful eviction run, the evictor backs off for this multiple of the run's duration, so that
+ * futile scans of a large prefix cost little.
+ */
 const PAUSE_FACTOR = 20;
 
 export class Evictor extends BackgroundJob {
   readonly #options: EvictorOptions;
   #states: readonly BoundState[] = [];
-  /** True while no prefix has changed lately. Only a write that reaches SQLite ends that. */
+  /**
+   * True if no prefix has changed its size recently. The evictor then checks less often, until the next
+   * write.
+   */
   #isAtRest = false;
 
   constructor(options: EvictorOptions) {
@@ -65,14 +81,17 @@ export class Evictor extends BackgroundJob {
     this.#options = options;
   }
 
-  /** Is equal on nodes with the same bounds, in any order, and undefined without bounds. Heartbeats carry it. */
+  /**
+   * A hash of the configured size limits, regardless of their order, or undefined if there are none.
+   * Heartbeats carry it, so that nodes can compare their configurations.
+   */
   get boundsHash(): number | undefined {
     if (this.#states.length === 0) return undefined;
     const texts = this.#states.map(({ bound }) => textOf(bound));
     return mixText(0, texts.toSorted().join()) >>> 0;
   }
 
-  /** Replaces the bounds. */
+  /** Replaces the configured size limits, and aborts evictions whose limit has changed. */
   apply(bounds: readonly EvictionBound[]): void {
     if (this.stopping.aborted) return;
     const before = this.#states;
@@ -87,7 +106,10 @@ export class Evictor extends BackgroundJob {
     this.replan();
   }
 
-  /** Begins the rounds that are due. Call this whenever writes reach SQLite, because that moves the meters. */
+  /**
+   * Starts the evictions that are due. Call this whenever writes reach SQLite, which updates the measured
+   * sizes.
+   */
   override wake(): void {
     if (this.#isAtRest) this.replan();
     this.#beginDueRounds();
@@ -100,7 +122,7 @@ export class Evictor extends BackgroundJob {
     });
   }
 
-  /** Says why this node, as the primary, can't keep a bound. */
+  /** Explains why eviction can't keep a prefix within its size limit, or returns undefined if it can. */
   failure(): CheckFailure | undefined {
     for (const { bound, spared, warning } of this.#states) {
       const { prefix, boundBytes } = bound;
@@ -130,7 +152,10 @@ export class Evictor extends BackgroundJob {
     return { bound, ending: new AbortController(), warning, evictedKeys, spared, isRunning: false };
   }
 
-  /** A round can also become due without a write: by a promotion, a new bound, or the end of a pause. */
+  /**
+   * Schedules a periodic check, because eviction can become due without a write: when this node becomes the
+   * primary, a size limit changes, or a back-off ends.
+   */
   protected plan(): PlannedPass | undefined {
     this.#watchBacklog();
     if (this.#states.length === 0) return undefined;
@@ -142,8 +167,8 @@ export class Evictor extends BackgroundJob {
   }
 
   /**
-   * The meters trail the log by SQLite's backlog, in which a fast client can write a small bound several times
-   * over. So the backlog has to stay short while that is a risk. A large bound is never at risk.
+   * Keeps SQLite's backlog of unapplied writes short while it could hide a large overrun of a size limit. The
+   * measured sizes omit the backlog, which can be several times as large as a small limit.
    */
   #watchBacklog(): void {
     const { meters, table, clock, isWritable } = this.#options;
@@ -190,7 +215,8 @@ export class Evictor extends BackgroundJob {
       hasSucceeded = hadVictims && !isCrowded(bound, spared);
       warning.end();
     } catch (error) {
-      // A failure is expected if the bound has changed, or if this node is stopping or no longer the primary.
+      // A failure is expected if the size limit has changed, or if this node is stopping or no longer the
+      // primary.
       if (!ending.signal.aborted && isWritable()) warning.note(error, { prefix: bound.prefix });
     }
     const nowMs = clock.monotonicMs();
@@ -205,7 +231,10 @@ export class Evictor extends BackgroundJob {
   }
 }
 
-/** Blames the larger group of spared keys, because each group has a remedy of its own. */
+/**
+ * Builds the health check's failure for a prefix that is full of keys exempt from eviction. It names the main
+ * reason for their exemption, because each reason has a different remedy.
+ */
 function crowdingOf(bound: EvictionBound, { sparedBytes, shortLivedBytes }: SparedKeys): CheckFailure {
   const { prefix, boundBytes, evictsAll, sparedTtlMs = SPARED_TTL_MS } = bound;
   const cause = `${readableBytes(sparedBytes)} under ${prefix} may not be evicted, and its bound is ${readableBytes(boundBytes)}`;
@@ -225,7 +254,10 @@ function crowdingOf(bound: EvictionBound, { sparedBytes, shortLivedBytes }: Spar
   };
 }
 
-/** A bound without `spare` and `async` has the text that it has in release 0.31, so that both compute one hash. */
+/**
+ * Serializes a size limit for comparing and hashing. Unset options are omitted, so that the hash matches that
+ * of release 0.31, which has neither `spare` nor `async`.
+ */
 function textOf({ prefix, boundBytes, evictsAll, sparedTtlMs, isAsync }: EvictionBound): string {
   const terms = [prefix, boundBytes, evictsAll, sparedTtlMs, isAsync];
   return JSON.stringify(terms.filter((term) => term !== undefined));

@@ -2,8 +2,8 @@
  * Deletes expired keys on the primary. Reads already hide an expired key, but it takes up space on every node
  * until the primary logs a delete for it.
  *
- * The keys are deleted in rounds, with pauses for clients' writes. The faster clients write, the more keys
- * each round deletes, so that deletion keeps up.
+ * The keys are deleted in steps, with pauses for clients' writes. The faster clients write, the more keys
+ * each step deletes, so that deletion keeps up.
  */
 import { NO_REQUEST } from '../../protocol/operation.ts';
 import { WRITE_KINDS } from '../../protocol/write-level.ts';
@@ -81,9 +81,10 @@ export class Expirer extends BackgroundJob {
       if (due.length === 0) return;
       last = due.at(-1);
       const deletedCount = await this.#delete(due, foundAtLsn);
-      // Pause for as long as this round took, so that deleting expired keys uses at most half of the time.
+      // Pause for as long as this iteration took, so that deleting expired keys uses at most half of the
+      // time.
       await sleep(clock, clock.monotonicMs() - begunMs, this.stopping);
-      // Let the next round delete about two keys for each write that clients made during this round. Every
+      // Let the next iteration delete about two keys for each write that clients made during this one. Every
       // written key may expire later, so deleting has to be faster than writing.
       const clientWrites = table.visible.lsn - begunLsn - deletedCount;
       batchCount = Math.min(1 + Math.floor((2 * clientWrites) / KEYS_PER_BATCH), BATCHES_PER_ROUND_MAX);

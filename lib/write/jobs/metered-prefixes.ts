@@ -1,4 +1,7 @@
-/** Has the store measure the prefixes of quotas and of eviction bounds, which share its one list of meters. */
+/**
+ * Tells the store which key prefixes to track the size of. Quotas and eviction limits both need sizes, and
+ * the store takes a single list, so this class merges their prefixes.
+ */
 import { messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Clock } from '../../env/time/clock.ts';
@@ -24,7 +27,9 @@ export class MeteredPrefixes extends BackgroundJob {
     this.#options = options;
   }
 
-  /** Replaces the prefixes of one purpose. Only new prefixes have to be counted. */
+  /**
+   * Replaces the prefixes that are tracked for quotas or for eviction. Only new prefixes have to be scanned.
+   */
   choose(purpose: 'quotas' | 'bounds', prefixes: readonly string[]): void {
     if (this.stopping.aborted || (prefixes.length === 0 && this.#chosen[purpose].length === 0)) return;
     this.#chosen = { ...this.#chosen, [purpose]: prefixes };
@@ -36,7 +41,7 @@ export class MeteredPrefixes extends BackgroundJob {
     return this.#options.store.prefixSizes.get(prefix) ?? UNCOUNTED;
   }
 
-  /** A count begins with each choice. The loop only repeats a count that has failed. */
+  /** Schedules a retry if measuring the prefixes has failed. The first attempt is started by `choose`. */
   protected plan(): PlannedPass | undefined {
     if (!this.#hasCountFailed) return undefined;
     return { restMs: RECOUNT_DELAY_MS, meetsTicks: false, run: () => this.#count() };

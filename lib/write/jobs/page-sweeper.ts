@@ -1,9 +1,12 @@
 /**
- * Deletes orphans on the primary: the pages that their head does not reach (see protocol/pages.ts).
+ * Garbage-collects the pages of large collections on the primary. A collection is a root key and a tree of
+ * pages, and an orphan is a page that its root no longer references (see protocol/pages.ts).
  *
- * A new primary scans the index of pages once. After that, a pass looks only at heads whose change may have left
- * orphans. It spares pages that were written since the previous pass, because a writer may send pages ahead of their head.
- * A head may name a page again before its delete is committed. The `PageKeeper` then skips that delete.
+ * A new primary scans all page keys once. After that, a pass inspects only the collections whose changes may
+ * have left orphans. It keeps pages that were written since the previous pass, because a writer may send
+ * pages before their root.
+ *
+ * If a root references a page again before the page's delete is committed, `PageKeeper` skips that delete.
  */
 import { type KeyBounds, boundsOf } from '../../protocol/key-range.ts';
 import { type WalkedTree, hasIndex, pagesOf } from '../../protocol/page-walk.ts';
@@ -36,31 +39,40 @@ export interface PageSweeperOptions {
 
 interface Pass {
   readonly heads: PagedHeads;
-  /** Pages that were written after this LSN are too young to go. */
+  /**
+   * Pages written after this LSN are not deleted yet, because the root that references them may still arrive.
+   */
   readonly throughLsn: number;
-  /** The orphans that wait for the next batch, each with the LSN of its write. */
+  /** The unreferenced pages to delete in the next batch, each with the LSN at which it was written. */
   readonly orphans: Map<string, number>;
   restedMs: number;
 }
 
-/** The pages that a head names at `lsn`. */
+/** The pages that a collection's root references as of `lsn`. */
 interface Tree extends WalkedTree {
   readonly lsn: number;
 }
 
-/** A page may come this long before its head. An orphan goes within two intervals. */
+/**
+ * The time between two passes. A writer has at least this long to reference a page that it has written, and
+ * an unreferenced page is deleted within two intervals.
+ */
 const INTERVAL_MS = 8_000;
 const KEYS_PER_LISTING = 1_024;
-/** Batches are small, because the commit reads each page to check its position. */
+/**
+ * Pages are deleted in small batches, because the commit reads each page to check that it was not rewritten.
+ */
 const PAGES_PER_BATCH = 128;
 const WORK_MS_MAX = 10;
 
 export class PageSweeper extends BackgroundJob {
   readonly #options: PageSweeperOptions;
   readonly #warning: LogOnce;
-  /** Only a primary follows the log. */
+  /**
+   * The subscription to commits that tracks which collections have changed. It exists only on the primary.
+   */
   #following: { readonly heads: PagedHeads; readonly stop: () => void } | undefined;
-  /** The rest of a scan for heads. A pass that ends early leaves it to the next. */
+  /** The key range that the full scan for large collections has yet to cover. The next pass resumes there. */
   #unscanned: KeyBounds | undefined;
 
   constructor(options: PageSweeperOptions) {
@@ -70,7 +82,7 @@ export class PageSweeper extends BackgroundJob {
     this.wake();
   }
 
-  /** The sweeper has nothing to do until the table has had a page. */
+  /** There is no garbage to collect until the table has stored a page of a large collection. */
   protected plan(): PlannedPass | undefined {
     const { store, table } = this.#options;
     if (!store.hasHadPages) return undefined;
@@ -90,7 +102,8 @@ export class PageSweeper extends BackgroundJob {
       await this.#sweep({ heads, throughLsn, orphans: new Map(), restedMs: clock.monotonicMs() });
       this.#warning.end();
     } catch (error) {
-      // A head with orphans stays a suspect, so the next pass finds them again.
+      // Only warn. The collection stays marked for inspection, so the next pass finds its unreferenced pages
+      // again.
       if (this.#mayGoOn) this.#warning.note(error);
     }
   }
@@ -118,7 +131,8 @@ export class PageSweeper extends BackgroundJob {
       this.#unscanned = boundsOf({});
     }
     while (this.#unscanned !== undefined && this.#mayGoOn) {
-      // With the mark as the delimiter, all pages of a head make one entry.
+      // With `PAGE_MARK` as the delimiter, the listing returns one entry per collection instead of one per
+      // page.
       const { lsn, entries, isLast } = await this.#listPages(this.#unscanned, PAGE_MARK);
       const heads = entries.map(({ key }) => key.slice(0, -PAGE_MARK.length));
       for (const head of heads) pass.heads.suspect(head, lsn);
@@ -128,7 +142,10 @@ export class PageSweeper extends BackgroundJob {
     await this.#deleteOrphans(pass);
   }
 
-  /** Collects the orphans behind a head. The head stays a suspect until a pass finds none, young or old. */
+  /**
+   * Finds a collection's unreferenced pages, and queues them for deletion. The collection stays marked for
+   * inspection until a pass finds no unreferenced page, however recently written.
+   */
   async #inspect(pass: Pass, head: string): Promise<void> {
     const { table } = this.#options;
     const prefix = head + PAGE_MARK;
@@ -142,11 +159,12 @@ export class PageSweeper extends BackgroundJob {
       for (const { key, lsn, expiresAtMs } of listing.entries) {
         const { headKey } = splitPageKey(key);
         if (expiresAtMs !== null) continue;
-        // The key of another head may begin with this head and the mark.
+        // The page may belong to another collection, whose key happens to begin with the listed prefix.
         if (headKey !== head && headKey !== tree?.headKey) pass.heads.suspect(headKey, listing.lsn);
         if (headKey !== tree?.headKey) tree = this.#treeOf(headKey);
         if (!tree.isComplete || tree.keys.has(key)) continue;
-        // The listing and the tree are of different moments. A change between them has named its own suspects.
+        // The listing and the tree were read at different times, so skip a page that has changed in between.
+        // If that change left garbage, it has marked the collection for another inspection.
         if (lsn! > tree.lsn || table.hasChanged(key, listing.lsn)) continue;
         hasOrphan = true;
         if (lsn! <= pass.throughLsn) pass.orphans.set(key, lsn!);
@@ -154,7 +172,7 @@ export class PageSweeper extends BackgroundJob {
       }
       await this.#rest(pass);
       if (listing.isLast) {
-        // In a later batch, these orphans would cost another walk through their large tree.
+        // Delete a large tree's unreferenced pages now. A later batch would have to traverse the tree again.
         if (tree !== undefined && tree.keys.size > PAGES_PER_BATCH) await this.#deleteOrphans(pass, tree);
         const hasPages = first.entries.length > 0 || hasIndex(table.storedRow(head)?.value);
         if (!hasOrphan) pass.heads.clear(head, first.lsn, hasPages);
@@ -178,14 +196,17 @@ export class PageSweeper extends BackgroundJob {
     });
   }
 
-  /** An expired head keeps its pages until the expirer has deleted it. */
+  /**
+   * Returns the pages that a collection references. An expired collection keeps them until its root is
+   * deleted.
+   */
   #treeOf(head: string): Tree {
     const valueOf = (key: string): Value | undefined => this.#options.table.storedRow(key)?.value;
     const { headKey, keys, indexIds, isComplete } = pagesOf(head, valueOf(head), valueOf);
     return { headKey, lsn: this.#options.table.visible.lsn, keys, indexIds, isComplete };
   }
 
-  /** A page that has been written again is young, and stays. */
+  /** Deletes the unreferenced pages found so far, except those that have been written again since. */
   async #deleteOrphans(pass: Pass, walkedTree?: WalkedTree): Promise<void> {
     const { table, groupCommit, swept } = this.#options;
     const orphans = new Map(pass.orphans);

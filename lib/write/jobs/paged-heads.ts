@@ -1,20 +1,25 @@
 /**
- * Follows the log to learn which heads may have orphans, so that the sweeper can skip all others. A page becomes
- * an orphan only when it is written, or when its head is written or deleted. Most such changes are *tidy*: they
- * delete the pages that they free. So a busy collection of any size usually costs the sweeper nothing.
+ * Tracks which large collections may have orphans (unreferenced pages), so that `PageSweeper` can skip all
+ * others. A page becomes an orphan only when it is written, or when its collection's root is written or
+ * deleted. Most writes delete the pages that they free, so even a busy collection usually needs no
+ * inspection.
  */
 import type { Batch } from '../../protocol/operation.ts';
 import { OperationCursor } from '../../protocol/operation-codec.ts';
 import { splitPageKey } from '../../protocol/pages.ts';
 
-/** Beyond this many heads with pages, each pass of the sweeper looks at all heads. */
+/**
+ * At most this many large collections are tracked. With more, each garbage collection pass scans them all.
+ */
 const HEADS_MAX = 250_000;
 
 export class PagedHeads {
   readonly #known = new Set<string>();
-  /** The heads that need a look, each with the LSN of its last change. */
+  /** The collections that may have unreferenced pages, each with the LSN of its last change. */
   readonly #suspects = new Map<string, number>();
-  /** Changes through this LSN may have gone unnoticed. It is undefined once a scan has begun that covers them. */
+  /**
+   * Changes through this LSN were not tracked, so a full scan is needed. Undefined once that scan has begun.
+   */
   #missedLsn: number | undefined;
 
   constructor(beganLsn: number) {
@@ -25,7 +30,10 @@ export class PagedHeads {
     return [...this.#suspects.keys()];
   }
 
-  /** Returns whether the caller has to scan the store for heads. The store has applied the log through `lsn`. */
+  /**
+   * Returns true if the caller must scan the store for all large collections, because some changes were not
+   * tracked. The store has applied the log through `lsn`.
+   */
   takeScan(lsn: number): boolean {
     if (this.#missedLsn === undefined) return false;
     if (lsn >= this.#missedLsn) this.#missedLsn = undefined;
@@ -45,7 +53,7 @@ export class PagedHeads {
     }
   }
 
-  /** Notes a head that has pages, and that may have changed at `lsn`. */
+  /** Marks a collection for inspection, because a change at `lsn` may have left unreferenced pages. */
   suspect(head: string, lsn: number): void {
     if (this.#known.size >= HEADS_MAX && !this.#known.has(head)) {
       this.#missedLsn = Math.max(lsn, this.#missedLsn ?? 0);
@@ -55,7 +63,7 @@ export class PagedHeads {
     this.#suspects.set(head, Math.max(lsn, this.#suspects.get(head) ?? 0));
   }
 
-  /** Notes that a head had nothing to sweep at `lsn`. A head that has changed since stays a suspect. */
+  /** Notes that a collection had no unreferenced pages at `lsn`. If it has changed since, it stays marked. */
   clear(head: string, lsn: number, hasPages: boolean): void {
     if ((this.#suspects.get(head) ?? 0) > lsn) return;
     this.#suspects.delete(head);

@@ -1,6 +1,10 @@
 /**
- * Compares the quotas of tokens with the sizes that the store keeps. Those follow the log by one SQLite
- * transaction, and so do refusals. Replicas keep the sizes too, so a new primary knows them at once.
+ * Enforces the storage quotas of access tokens. The store's measured sizes lag the log by one SQLite
+ * transaction, so rejections begin a little late. Replicas measure the sizes too, so a new primary knows them
+ * at once.
+ *
+ * Workers of job queues may exceed a quota by a margin, so that they can drain a full queue (see
+ * ../queues/README.md).
  */
 import { ShiplogError } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
@@ -20,41 +24,60 @@ export interface QuotaKeeperOptions {
   readonly logger: Logger;
 }
 
-/** A quota with what this node has refused because of it. */
+/**
+ * A storage quota, with this node's counts of the writes that it has rejected or allowed beyond the quota.
+ */
 interface QuotaState extends Quota {
   refusals: number;
   nextWarningMs: number;
   period: Period;
-  /** How much upkeep has added since the spare room ran out. */
+  /** The bytes that bookkeeping writes, such as heartbeats, have added since `hasSpareRoom` became false. */
   overdraftBytes: number;
   readonly takenJobs: TakenJobs;
 }
 
-/** What a full quota has admitted in the period that ends at `untilMs`. */
+/** The bytes that were accepted in spite of a full quota, in the time window that ends at `untilMs`. */
 interface Period {
   readonly untilMs: number;
-  /** The size of the pages that have come ahead of their heads. */
+  /** The size of the collection pages that were written before the root that will reference them. */
   readonly aheadBytes: number;
   readonly upkeepBytes: number;
 }
 
 const WARNING_INTERVAL_MS = 60_000;
-/** A removal may rewrite a whole collection. The sweeper deletes unused pages within one period. */
+/**
+ * At a full quota, a client may still write this many bytes of unreferenced pages per period, because
+ * removing members may rewrite a whole collection. Pages that stay unreferenced are deleted within one
+ * period.
+ */
 const AHEAD_BYTES_PER_PERIOD = 128 * MIB;
 const PERIOD_MS = 20_000;
-/** From this share of a quota on, the keeper counts taken jobs, so that it knows of them when pushes begin to fail. */
+/**
+ * Once this share of a quota is used, dequeued jobs are counted. Workers can then still put those jobs back
+ * when other pushes begin to be rejected.
+ */
 const TIGHT_SHARE = 0.8;
 const PUSH_SHARE = 0.9;
 const TAKE_EXCESS_SHARE = 0.1;
-/** The meters lag, so producers can overrun a small quota by more than its share. */
+/**
+ * The minimum margin by which workers may exceed a quota. Size measurements lag, so producers alone could
+ * overrun a margin that is only a percentage of a small quota.
+ */
 const TAKE_EXCESS_BYTES_MIN = 64 * MIB;
-/** Half of the excess is spare room, in which the jobs that detected workers store are not counted. */
+/**
+ * Workers may exceed a quota by a margin. Until this share of the margin is used, they may enqueue any number
+ * of jobs. After that, they may only store as many as were dequeued.
+ */
 const SPARE_EXCESS_SHARE = 0.5;
-/** Declared workers may write anything up to this share of the excess. The rest is for takes, which free the quota. */
+/**
+ * Workers may exceed a quota by a margin. Clients that are configured as workers may write anything until
+ * this share of the margin is used. The remainder is reserved for dequeues, which lead to free space.
+ */
 const DECLARED_EXCESS_SHARE = 0.75;
 /**
- * Upkeep may add this much beyond the spare room. One move of many due jobs can fill that room until the sweeper has
- * deleted their old pages, and heartbeats must go on meanwhile.
+ * Bookkeeping writes, such as workers' heartbeats, may add this much after `hasSpareRoom` has become false.
+ * Moving many scheduled jobs at once can use up that room until their old pages are garbage-collected, and
+ * heartbeats must not fail meanwhile.
  */
 const OVERDRAFT_BYTES_MAX = 4 * MIB;
 
@@ -152,7 +175,8 @@ export class QuotaKeeper {
       if (isTake(flow) || storesTakenJob()) return 'take';
       return isUpkeep(change) ? 'upkeep' : undefined;
     }
-    // In a merged request, each pop could hide a push, and a take could carry any other write.
+    // A request that combines several transactions passes only if it shortens the lists overall. Otherwise
+    // one client's pop could hide another's push, or let an unrelated write exceed the quota.
     if (isMerged) {
       if (flow.listGain < 0) return undefined;
     } else {
@@ -178,7 +202,8 @@ export class QuotaKeeper {
       aheadBytes > AHEAD_BYTES_PER_PERIOD;
     if ((growth.addedBytes > 0 && !mayAdd) || isBeyondAllowance) throw this.#refuse(state, usedBytes, FULL);
     state.overdraftBytes = overdraftBytes;
-    // Each take renews the allowance for upkeep, because each job may need a note and a result.
+    // Each dequeue resets the allowance for bookkeeping writes, because each job may store a status and a
+    // result.
     state.period = { ...period, aheadBytes, upkeepBytes: workerWrite === 'take' ? 0 : upkeepBytes };
   }
 
@@ -198,7 +223,9 @@ export class QuotaKeeper {
   }
 }
 
-/** Returns the share of the workers' excess that is in use. It is negative below the quota. */
+/**
+ * Workers may exceed a quota by a margin. Returns the used share of that margin, negative below the quota.
+ */
 function excessShareOf({ quotaBytes }: Quota, usedBytes: number): number {
   return (usedBytes - quotaBytes) / Math.max(TAKE_EXCESS_SHARE * quotaBytes, TAKE_EXCESS_BYTES_MIN);
 }

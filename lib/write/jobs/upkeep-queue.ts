@@ -5,8 +5,8 @@ import type { GroupCommit } from '../group-commit.ts';
 type Queue = Pick<GroupCommit, 'execute' | 'queueOperations'>;
 
 /**
- * Returns the queue as the node's own deletes use it. They must end when a handover begins, because the handover
- * lets the queue drain, and then appends to the log itself.
+ * Wraps the write queue for background tasks, so that their deletes are rejected once a switchover begins.
+ * The switchover waits for the queue to drain, and then appends to the log directly.
  */
 export function upkeepQueue(queue: Queue, isWritable: () => boolean): Queue {
   return {

@@ -1,51 +1,78 @@
-/** What the primary knows of one borrower: its loans, its lease, and the news that wait for its poll. */
+/**
+ * The primary's state for one caching gateway: the keys that the gateway caches, its lease, and the grants
+ * and invalidations to send in the next poll response.
+ */
 import type { Clock } from '../../env/time/clock.ts';
 import { type LoanNews, type LoanPoll, type Offer, loanBytesOf } from '../../protocol/loan-document.ts';
 
-/** A borrower whose lease has run out while a write waited for it, or whose debt is too high, gets no lease for this long. */
+/**
+ * A gateway that has delayed writes by confirming invalidations too slowly gets no cache lease for this long.
+ */
 const PENALTY_MS = 10_000;
-/** The time that writes wait for a borrower beyond this adds to its debt. */
+/**
+ * A write may wait this long for a gateway to confirm an invalidation. Any further delay is added to the
+ * gateway's debt, and at `DEBT_MS_MAX` the gateway is denied a lease for a while.
+ */
 const FREE_WAIT_MS = 50;
 const DEBT_MS_MAX = 250;
-/** One wait adds at most this much, because the pause may have been the primary's own. */
+/**
+ * One delayed write counts against a gateway by at most this much, because the primary itself may have
+ * stalled.
+ */
 const CHARGE_MS_MAX = 150;
-/** A hit repays about the time that a node needs to read one key. */
+/**
+ * Each cache hit offsets this much of the write delay that a gateway has caused. It is about the time that a
+ * node needs to read one key.
+ */
 const REPAID_MS_PER_HIT = 0.01;
-/** This share of the time outside a penalty repays debt too. */
+/**
+ * The write delay that is held against a gateway decays by this share of the elapsed time, except during a
+ * penalty.
+ */
 const REPAID_TIME_SHARE = 0.01;
-/** A borrower that has not polled for this long, which is longer than a lease, is idle or dead. */
+/** A gateway that has not polled for this long, which is longer than a lease, is idle or dead. */
 const SILENT_MS = 2_000;
 
-/** Says why a penalty has begun. */
+/**
+ * Why a gateway is denied a cache lease: a write waited until its lease expired, or it delayed writes
+ * repeatedly.
+ */
 export type Offence = 'lease-ran-out' | 'slow';
 
 export class Account {
   readonly name: string;
-  /** What the loans rest on. It is undefined once they are void, until the borrower starts over. */
+  /**
+   * Identifies the epoch and the clock correction under which the gateway's cached keys are valid. Undefined
+   * once all keys are revoked, until the gateway starts over with an empty cache.
+   */
   basisId: string | undefined;
   lastNumber = 0;
   polledMs = 0;
   leaseEndsMs = -Infinity;
-  /** The memory that the offers and loans take. */
+  /** The memory that the primary uses to track this gateway's requested and leased keys. */
   bytes = 0;
-  /** True once the log has said that the borrower's share is full. */
+  /** True once the primary has logged the warning that this gateway has used up its share of the memory. */
   wasFull = false;
   readonly #clock: Clock;
-  /** The offers that the borrower has no answer to. */
+  /** The keys that the gateway has asked to cache, and for which it has had no response yet. */
   readonly #offers = new Map<string, Offer>();
-  /** The offers that the next answer lends. */
+  /** The requested keys that the next poll response will allow the gateway to cache. */
   readonly #accepted = new Set<string>();
   /**
-   * The keys of which the borrower may have a copy, each with the time at which that copy is useless. That is the
-   * end of the lease that ran at the key's recall, because every later lease comes with the recall.
+   * The keys that the gateway may have cached, each with the time after which it can't serve the cached
+   * value. The time is Infinity until the key is invalidated, and then the end of the current lease. Later
+   * leases don't extend it, because the response that renews a lease also delivers the invalidation.
    */
   readonly #loans = new Map<string, number>();
   readonly #unsentRecalls = new Set<string>();
   #sentRecalls: readonly string[] = [];
-  /** These two are set while a write waits for the borrower. */
+  /**
+   * While a write waits for this gateway to confirm an invalidation: when the wait began, and when it times
+   * out.
+   */
   #awaitedSinceMs = Infinity;
   #awaitedUntilMs = Infinity;
-  /** The time that the loans have cost writes lately, less the time that they have saved. */
+  /** How long this gateway's cache has recently delayed writes, minus the time that its hits have saved. */
   #debtMs = 0;
   #penaltyEndsMs = -Infinity;
   #wake: (() => void) | undefined;
@@ -71,7 +98,10 @@ export class Account {
     return this.#clock.monotonicMs() - this.polledMs > SILENT_MS;
   }
 
-  /** Takes note of all that a poll confirms or gives back. Returns the offence if a penalty begins with it. */
+  /**
+   * Processes a gateway's poll, which confirms the invalidations last sent and lists the keys that it has
+   * evicted. If the gateway is now penalized for delaying writes, returns the reason.
+   */
   notePoll({ number, basisId, wantsLease, returns, hits }: LoanPoll): Offence | undefined {
     const offence = this.#settleWait(hits);
     this.lastNumber = number;
@@ -90,14 +120,16 @@ export class Account {
     return offence;
   }
 
-  /** Marks a key, so that a write from now on spoils the offer. */
+  /** Registers the gateway's request to cache a key. From now on, a write of the key cancels the request. */
   addOffer(offer: Offer): void {
     this.#forget(offer.key);
     this.#offers.set(offer.key, offer);
     this.bytes += loanBytesOf(offer.key);
   }
 
-  /** Answers an offer, unless a write has spoiled it since it was added. */
+  /**
+   * Grants or rejects a request to cache a key, unless a write of the key has already cancelled the request.
+   */
   decide(offer: Offer, isAccepted: boolean): void {
     if (this.#offers.get(offer.key) !== offer) return;
     if (isAccepted) this.#accepted.add(offer.key);
@@ -105,7 +137,10 @@ export class Account {
     this.wake();
   }
 
-  /** Asks the borrower to drop a key. Returns the time until which it may still use a copy, if that lies ahead. */
+  /**
+   * Invalidates a key in the gateway's cache. Returns the time until which the gateway may still serve the
+   * old value, or undefined if a write need not wait for this gateway.
+   */
   recall(key: string): number | undefined {
     const uselessMs = this.#loans.get(key);
     if (uselessMs === undefined) {
@@ -126,7 +161,7 @@ export class Account {
     return untilMs;
   }
 
-  /** Resolves when there is something to tell the borrower, or after `waitMs`. */
+  /** Resolves when there is a granted key or an invalidation to send to the gateway, or after `waitMs`. */
   untilNews(waitMs: number): Promise<void> {
     if (this.#unsentRecalls.size + this.#accepted.size > 0) return Promise.resolve();
     return new Promise((resolve) => {
@@ -144,7 +179,10 @@ export class Account {
     this.#wake = undefined;
   }
 
-  /** Returns what the borrower has yet to hear. From now on, it may have the accepted keys. */
+  /**
+   * Returns the unsent grants and invalidations, and marks them as sent. The granted keys now count as
+   * cached.
+   */
   takeNews(): Pick<LoanNews, 'lent' | 'recalls'> {
     const lent = [...this.#accepted];
     for (const key of lent) {
@@ -157,7 +195,10 @@ export class Account {
     return { lent, recalls: this.#sentRecalls };
   }
 
-  /** Weighs the time that writes have waited since the previous poll against the hits of that time. */
+  /**
+   * Weighs how long the gateway has delayed writes since its previous poll against its cache hits. If the
+   * gateway should be denied a lease for a while, returns the reason.
+   */
   #settleWait(hits: number): Offence | undefined {
     const nowMs = this.#clock.monotonicMs();
     if (nowMs >= this.#awaitedUntilMs) return 'lease-ran-out';

@@ -1,4 +1,6 @@
-/** Reads the keys of a write, and prepares it for a wait in front of the queue. */
+/**
+ * Helpers for writes that must wait before they enter the write queue, for example for a cache invalidation.
+ */
 import { type ByteRange, type EncodedPuts, OperationCursor, textOf } from '../../protocol/operation-codec.ts';
 import type { CommitRequest } from '../commit-request.ts';
 
@@ -22,7 +24,7 @@ export function keysOfPuts({ payload }: EncodedPuts): readonly string[] {
   return keys;
 }
 
-/** Returns the key that names a write in the log of slow calls. */
+/** Returns the key under which a write appears in the slow-request log. */
 export function firstKeyOf(write: CommitRequest, keys: readonly string[]): string | undefined {
   return write.kind === 'operations' ? write.operations[0]?.operation.key : keys[0];
 }

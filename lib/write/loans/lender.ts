@@ -1,4 +1,8 @@
-/** Lends keys to gateways, which answer reads from their copies while they have a lease. README.md has the rules. */
+/**
+ * Grants cache leases on the primary. While its lease lasts, a Redis gateway serves reads of the leased keys
+ * from its own memory, and the primary invalidates a leased key before writing it. See README.md in this
+ * folder.
+ */
 import { Broadcast } from '../../base/async/broadcast.ts';
 import { expectedError } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
@@ -17,19 +21,26 @@ import { Account, type Offence } from './account.ts';
 import { type OpenRecall, RecallGate, type RecallGateOptions } from './recall-gate.ts';
 import { idsToClose, shareOf } from './room.ts';
 
-/** What a lender has to know of its node's place in the cluster. */
+/** The facts about the cluster that decide whether this node may grant cache leases. */
 export interface LendingTerms {
   /** Returns true while this node is the primary, and is not about to hand over or stop. */
   isPrimary(): boolean;
-  /** Returns true if a successor would wait out this node's leases, or if there can be none. */
+  /**
+   * Returns true if a new primary would wait for this node's cache leases to expire, or if there is no other
+   * node.
+   */
   isOutwaited(): boolean;
   /** Returns true if no other node can have taken over yet. */
   isInStep(): boolean;
-  /** Returns the LSN that all nodes in step have applied. */
+  /** Returns the highest LSN that all in-sync nodes have applied. */
   minAppliedLsn(): number;
-  /** Returns true if the data directory says that a process on it may have granted leases. */
+  /**
+   * Returns true if the data directory has the flag that says that this node may have granted cache leases.
+   */
   hasMark(): boolean;
-  /** Returns true if that mark is durable. Otherwise it begins to save the mark. */
+  /**
+   * Returns true if the flag that this node has granted cache leases is on disk. If not, starts to write it.
+   */
   ensureMark(): boolean;
 }
 
@@ -38,18 +49,26 @@ export interface LenderOptions extends Pick<RecallGateOptions, 'clock' | 'groupC
   readonly logger: Logger;
   readonly metrics: Pick<Metrics, 'nearCacheHits' | 'recallWaits'>;
   readonly terms: LendingTerms;
-  /** The memory that the borrowers share. */
+  /** The primary's memory budget for tracking cached keys, shared by all gateways. */
   readonly roomBytes?: number;
 }
 
-/** The lender lets a lease last 1 % longer than the borrower does, in case their clocks run at different rates. */
+/**
+ * The primary honours a lease 1 % longer than the gateway uses it, in case their clocks run at different
+ * rates.
+ */
 export const HONOURED_LEASE_MS = 1.01 * LOAN_LEASE_MS;
-/** A poll without news is answered after this time. The next answer then still comes within the lease. */
+/**
+ * The primary responds to a gateway's long poll after this time even if it has nothing to report, so that the
+ * lease is renewed before it expires.
+ */
 const POLL_MS = LOAN_LEASE_MS / 3;
-/** The loans of a borrower that has not polled for this long are void. */
+/** The primary forgets the cached keys of a gateway that has not polled for this long. */
 const IDLE_MS_MAX = 600_000;
 const BORROWERS_MAX = 256;
-/** This holds 50,000 keys of 120 bytes for each of twelve gateways. */
+/**
+ * The default memory budget for tracking cached keys: 50,000 keys of 120 bytes for each of twelve gateways.
+ */
 const ROOM_BYTES = 128 * MIB;
 const LOANS_VOID = { refusal: 'the loans are void' };
 const EARLIER_BORROWERS = 'the gateways from before the restart';
@@ -62,9 +81,12 @@ export class Lender {
   readonly gate: RecallGate;
   readonly #options: LenderOptions;
   readonly #accounts = new Map<string, Account>();
-  /** Fires when a borrower has polled. */
+  /** Fires when a gateway's poll arrives. */
   readonly #polls = new Broadcast();
-  /** Any key may be lent until this time, because this process does not know the loans of the previous one. */
+  /**
+   * After a restart, all keys count as cached until this time, because the previous process may have granted
+   * leases that this process does not know.
+   */
   #presumedUntilMs: number | undefined;
 
   constructor(options: LenderOptions) {
@@ -78,12 +100,16 @@ export class Lender {
     });
   }
 
-  /** False if no borrower can have a copy. */
+  /** False if no gateway can have a cached key, so that writes need no invalidation. */
   get hasLoans(): boolean {
     return this.#accounts.size > 0 || this.#presumedUntilMs !== undefined;
   }
 
-  /** Answers a borrower's poll as soon as there is news. @throws ShiplogError `not-primary`. */
+  /**
+   * Handles a gateway's long poll. Responds as soon as there are granted keys or invalidations, or the lease
+   * needs renewing.
+   * @throws ShiplogError `not-primary`.
+   */
   async poll(poll: LoanPoll): Promise<LoanAnswer> {
     const { terms, logger, metrics } = this.#options;
     const known = this.#accounts.get(poll.borrowerId);
@@ -92,7 +118,8 @@ export class Lender {
     }
     const startsOver = poll.basisId === undefined;
     const continues = !startsOver && known?.basisId === poll.basisId && poll.number === known.lastNumber + 1;
-    // A node that hands over or stops waits for this poll, so it counts even if it is refused below.
+    // Process the poll's confirmations even if the poll is rejected below. A primary that is stepping down or
+    // stopping waits for them.
     let offence;
     if (known !== undefined && (startsOver || continues)) {
       offence = known.notePoll(poll);
@@ -109,13 +136,17 @@ export class Lender {
     account.basisId = basisId;
     metrics.nearCacheHits.increment(poll.hits);
     this.#takeOffers(account, poll.offers);
-    // A slow borrower should give its lease back at once, and one that shrinks has more keys to return.
+    // Respond at once if the gateway has just been penalized, so that it releases its lease. Do the same if
+    // it is shrinking its cache, and probably has more evicted keys to report.
     const isUrgent =
       offence === 'slow' || (poll.returns.length === POLL_KEYS_MAX && poll.offers.length === 0);
     return await this.#answer(account, poll, isUrgent);
   }
 
-  /** Voids all loans. They are honoured until their borrowers start over, or their leases end. */
+  /**
+   * Revokes all leased keys. Writes still wait until each gateway has emptied its cache, or its lease has
+   * expired.
+   */
   voidLoans(): void {
     for (const account of this.#accounts.values()) {
       account.basisId = undefined;
@@ -123,7 +154,10 @@ export class Lender {
     }
   }
 
-  /** Resolves when no borrower can use a copy, and no write is held. The node must have stopped lending. */
+  /**
+   * Revokes all cache leases. Resolves when no gateway can serve cached values, and no write waits for an
+   * invalidation. The node must already have stopped granting leases.
+   */
   async endLeases(): Promise<void> {
     const { clock } = this.#options;
     this.voidLoans();
@@ -140,14 +174,16 @@ export class Lender {
     return `${history.current!.id}/${timeOfDay.corrections.at(-1)?.number ?? 0}`;
   }
 
-  /** The time for which some borrower may still use a copy. */
+  /** How much longer any gateway may still serve cached values. */
   get #leftMs(): number {
     const using = [...this.#accounts.values()].filter((account) => account.mayUseCopies);
     const endMs = Math.max(this.#presumedUntilMs ?? -Infinity, ...using.map((each) => each.leaseEndsMs));
     return endMs - this.#options.clock.monotonicMs();
   }
 
-  /** Opens an account. If there are too many, one without a lease gives way. */
+  /**
+   * Registers a new gateway. At the limit, it replaces a gateway without a lease, or else returns undefined.
+   */
   #open(poll: LoanPoll): Account | undefined {
     if (this.#accounts.size >= BORROWERS_MAX) {
       const [idleId] = [...this.#accounts].find(([, account]) => !account.hasLease) ?? [];
@@ -160,7 +196,10 @@ export class Lender {
     return account;
   }
 
-  /** Marks the offered keys, and decides on them once the writes that have passed the gate are visible. */
+  /**
+   * Registers the keys that a gateway asks to cache. They are granted or rejected only once all queued writes
+   * are visible, because those writes will trigger no invalidation any more.
+   */
   #takeOffers(account: Account, offers: readonly Offer[]): void {
     if (offers.length === 0) return;
     const { engine, groupCommit, logger } = this.#options;
@@ -172,7 +211,7 @@ export class Lender {
         account.wasFull = true;
         logger.warn("a gateway's near cache has filled its share of the memory", { gateway: account.name });
       }
-      // Each refusal frees memory, so the last offers may fit.
+      // Each rejected key reduces `account.bytes`, so later keys may fit the gateway's memory budget.
       for (const offer of offers) {
         account.decide(offer, account.bytes <= shareBytes && this.#isCurrent(offer));
       }
@@ -181,17 +220,20 @@ export class Lender {
     void prefetching.catch(() => {}).then(() => groupCommit.whenFlushed(decide));
   }
 
-  /** Voids the loans of silent borrowers if memory is short. Returns the share of this borrower. */
+  /** If memory is short, forgets gateways that have stopped polling. Returns this gateway's memory budget. */
   #makeRoomFor(account: Account): number {
     const { roomBytes = ROOM_BYTES } = this.#options;
     for (const id of idsToClose(this.#accounts, roomBytes)) this.#accounts.delete(id);
     return shareOf(account, [...this.#accounts.values()], roomBytes);
   }
 
-  /** Returns true if every node in step shows the key as it was offered. */
+  /**
+   * Returns true if the version of the key that the gateway has read is still current, and all in-sync nodes
+   * have it.
+   */
   #isCurrent({ key, position, deadlineMs }: Offer): boolean {
     const { table, history, timeOfDay } = this.#options.engine;
-    // The commit of a large transaction does not recall its staged keys again.
+    // A key that a large transaction has locked must not be cached: the commit will not invalidate it again.
     if (this.gate.isLocked(key)) return false;
     try {
       const row = table.get(key);
@@ -200,7 +242,8 @@ export class Lender {
       const isEverywhere = (row?.lsn ?? table.lastLsnOf(key)) <= this.#options.terms.minAppliedLsn();
       return isUnchanged && isEverywhere && deadlineMs === timeOfDay.shownDeadline(row?.expiresAtMs ?? null);
     } catch {
-      // A table that is closed or damaged reports that to the reads and writes that need it.
+      // The table is closed or damaged. Just don't let the key be cached: ordinary reads and writes report
+      // the error.
       return false;
     }
   }

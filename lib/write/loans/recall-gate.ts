@@ -1,7 +1,10 @@
 /**
- * Stands in front of the write queue. A write of a lent key waits here, as if it had not arrived, until no borrower
- * can use a copy of its keys any more. Later writes of its keys wait behind it. They also wait behind a
- * reservation, which is the place of a write that is still being worked out, and for the locks of a large transaction.
+ * Delays writes before they enter the write queue. A write of a key that gateways have cached waits here
+ * until no gateway can serve the old value. Later writes of the same keys wait behind it, to keep their
+ * order.
+ *
+ * Writes also wait for the locks of a large transaction, and behind a write barrier, which stands in for a
+ * write that is still being computed.
  */
 import { ShiplogError } from '../../base/errors.ts';
 import type { Metrics } from '../../env/observe/metrics.ts';
@@ -10,13 +13,16 @@ import { type CommitRequest, type KeyLocks, callbacksOf } from '../commit-reques
 import type { GroupCommit } from '../group-commit.ts';
 import { bytesOf, detached, firstKeyOf, keysOf } from './held-write.ts';
 
-/** Says that a borrower may use a copy of a key until a monotonic time, unless it confirms the recall first. */
+/**
+ * An unconfirmed invalidation. The gateway may serve the old value until it confirms, or until the monotonic
+ * time `untilMs`.
+ */
 export interface OpenRecall {
   readonly borrowerName: string;
   readonly untilMs: number;
 }
 
-/** Explains the time that a write has spent in front of the queue. */
+/** How long a write has waited for a cache invalidation, and for which gateway. */
 export interface RecallWait {
   readonly borrowerName: string;
   readonly waitedMs: number;
@@ -26,31 +32,39 @@ export interface RecallGateOptions {
   readonly clock: Clock;
   readonly metrics: Pick<Metrics, 'recallWaits'>;
   readonly groupCommit: Pick<GroupCommit, 'execute' | 'whenFlushed' | 'queueOperations'>;
-  /** The held writes may take as much memory as the queue. */
+  /** Returns the write queue's size limit. The same limit applies separately to the writes that wait here. */
   readonly queueBytesMax: () => number;
-  /** Returns false if no key can be lent, which spares the writes a look at their keys. */
+  /** Returns false if no gateway can have a cached key. The keys of a write then need not be decoded. */
   readonly hasLoans: () => boolean;
-  /** Recalls these keys, and returns the recall that stays open for longest. */
+  /**
+   * Invalidates these keys in all gateways' caches. Returns the unconfirmed invalidation that times out last.
+   */
   readonly recall: (keys: readonly string[]) => OpenRecall | undefined;
 }
 
 export interface Reservation {
-  /** Resolves when reads show all earlier writes of the keys. */
+  /** Resolves when all earlier writes of the barrier's keys are visible to reads. */
   readonly ready: Promise<void>;
-  /** Puts the write in the reservation's place. Without a write, it gives the place up. Only the first call counts. */
+  /**
+   * Removes the write barrier. If `write` is given, it goes ahead of the writes that waited behind the
+   * barrier. Only the first call has an effect.
+   */
   end(write?: CommitRequest): void;
 }
 
 interface HeldWrite {
-  /** A reservation has no write yet. */
+  /** Undefined for a write barrier, whose write is still being computed. */
   write: CommitRequest | undefined;
-  /** A reservation has this callback until it waits for nothing. */
+  /**
+   * Set only for a write barrier. Called once, when no invalidation, lock or earlier write blocks the
+   * barrier.
+   */
   onFree?: (() => void) | undefined;
   readonly ownLocks: KeyLocks | undefined;
   keys: readonly string[];
   bytes: number;
   readonly sinceMs: number;
-  /** The borrower that this write has waited for last. */
+  /** The gateway whose cache invalidation this write has most recently waited for. */
   borrowerName: string;
 }
 
@@ -59,14 +73,14 @@ interface PastWait extends RecallWait, Pick<HeldWrite, 'sinceMs'> {
 }
 
 const PAST_WAITS_MAX = 256;
-/** This stands for the name of a borrower while a write waits only for a reservation or a lock. */
+/** Used instead of a gateway's name when a write waits only for a write barrier or a lock. */
 const NO_BORROWER = '';
 
 export class RecallGate {
   readonly #options: RecallGateOptions;
   #held: HeldWrite[] = [];
   #heldBytes = 0;
-  /** Maps each key of a held write to the last of those writes. */
+  /** For each key with waiting writes, the most recent of those writes. */
   readonly #heldKeys = new Map<string, HeldWrite>();
   readonly #locks = new Set<KeyLocks>();
   #timer: Timer | undefined;
@@ -88,7 +102,7 @@ export class RecallGate {
     return this.#options.groupCommit.queueOperations + this.#heldKeys.size;
   }
 
-  /** Works like `GroupCommit.execute`. */
+  /** Like `GroupCommit.execute`, but first waits until the write's keys are neither cached nor locked. */
   execute(write: CommitRequest): void {
     const { groupCommit, hasLoans, clock, queueBytesMax } = this.#options;
     if (!this.holdsWrites && this.#locks.size === 0 && !hasLoans()) return groupCommit.execute(write);
@@ -104,7 +118,10 @@ export class RecallGate {
     this.#hold({ write: detached(write), ownLocks, keys, bytes, sinceMs: clock.monotonicMs(), borrowerName });
   }
 
-  /** Keeps later writes of these keys waiting, so that they can't overtake a write that depends on them. */
+  /**
+   * Sets a write barrier: later writes of these keys wait, while the caller reads the keys and computes its
+   * own write.
+   */
   reserve(keys: readonly string[], ownLocks?: KeyLocks): Reservation {
     const { clock, groupCommit } = this.#options;
     const { promise: ready, resolve } = Promise.withResolvers<void>();
@@ -130,7 +147,7 @@ export class RecallGate {
     return { ready, end };
   }
 
-  /** From now on, a write of a locked key waits, unless the locks are its own. */
+  /** Registers a transaction's locks. From now on, other clients' writes of the locked keys wait. */
   addLocks(locks: KeyLocks): void {
     this.#locks.add(locks);
   }
@@ -151,7 +168,10 @@ export class RecallGate {
     else groupCommit.whenFlushed(callback);
   }
 
-  /** Queues the writes that need wait no longer. It also spoils the offers of the keys that stay held. */
+  /**
+   * Moves the writes that are no longer blocked to the write queue. For writes that are still blocked, it
+   * cancels any new requests of gateways to cache their keys.
+   */
   review(): void {
     if (this.holdsWrites) this.#reviewAll();
   }
@@ -177,12 +197,18 @@ export class RecallGate {
     }
   }
 
-  /** Finds the wait of a recent write that has this first key, and arrived at the monotonic time `sinceMs`. */
+  /**
+   * Looks up how long a recent write waited for a cache invalidation. The write is identified by its first
+   * key, and by its arrival at or after the monotonic time `sinceMs`.
+   */
   waitOf(firstKey: string, sinceMs: number): RecallWait | undefined {
     return this.#pastWaits.find((wait) => wait.firstKey === firstKey && wait.sinceMs >= sinceMs);
   }
 
-  /** Recalls the keys. Returns the name of a borrower for which a write of them has to wait. */
+  /**
+   * Invalidates the keys in gateways' caches, and returns what blocks a write of them: the name of a gateway,
+   * `NO_BORROWER` for a lock or a write barrier, or undefined if the write can proceed.
+   */
   #obstacleOf(keys: readonly string[], ownLocks: KeyLocks | undefined): string | undefined {
     const open = this.#options.recall(keys);
     if (open !== undefined) {

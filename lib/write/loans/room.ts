@@ -1,10 +1,16 @@
-/** Shares the memory that the primary has for loans among its borrowers. */
+/** Divides the primary's memory budget for tracking cached keys among the gateways. */
 import type { Account } from './account.ts';
 
-/** All loans may exceed the room by this factor, so that a new borrower need not wait until others have shrunk. */
+/**
+ * All gateways together may exceed the memory budget by this factor, so that a new gateway need not wait
+ * until the others have shrunk their caches.
+ */
 const OVERDRAFT = 1.25;
 
-/** Returns the ids of the silent borrowers whose loans have to go, so that the rest fits. The longest silent go first. */
+/**
+ * Returns the ids of the gateways to forget in order to meet the memory budget. Only gateways that have
+ * stopped polling qualify, beginning with the least recently seen.
+ */
 export function idsToClose(accounts: ReadonlyMap<string, Account>, roomBytes: number): readonly string[] {
   let excessBytes = bytesOf([...accounts.values()]) - roomBytes;
   const silent = [...accounts].filter(([, account]) => account.isSilent);
@@ -17,7 +23,10 @@ export function idsToClose(accounts: ReadonlyMap<string, Account>, roomBytes: nu
   return ids;
 }
 
-/** Returns the memory that a borrower's loans may take: an equal part of what the smaller borrowers leave. */
+/**
+ * Returns a gateway's max-min fair share of the memory budget: gateways that use less than an equal share
+ * keep what they use, and the others split the remainder equally.
+ */
 export function shareOf(account: Account, accounts: readonly Account[], roomBytes: number): number {
   const others = accounts.filter((other) => other !== account && !other.isSilent);
   let leftBytes = roomBytes;
@@ -27,7 +36,7 @@ export function shareOf(account: Account, accounts: readonly Account[], roomByte
     leftBytes -= bytes;
     sharerCount -= 1;
   }
-  // A gateway of release 0.31 does not shrink to its share, so the sum needs a bound of its own.
+  // A gateway of release 0.31 does not shrink its cache to its share, so the total needs a limit too.
   const freeBytes = OVERDRAFT * roomBytes - bytesOf(accounts);
   return Math.floor(Math.min(leftBytes / sharerCount, account.bytes + freeBytes));
 }

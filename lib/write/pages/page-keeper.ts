@@ -1,6 +1,6 @@
 /**
- * Keeps large collections whole. The write queue shows it each request that writes a head or a page, whoever sent
- * it. README.md in this folder has the rules.
+ * Protects the integrity of large collections, which are stored as a root key and a tree of pages. The write
+ * queue passes it every request that writes a root or a page. README.md in this folder lists the invariants.
  */
 import { ShiplogError } from '../../base/errors.ts';
 import type { DataOperation, PutOperation } from '../../protocol/operation.ts';
@@ -8,18 +8,21 @@ import { hasIndex, isIntact } from '../../protocol/page-walk.ts';
 import { PAGE_ID_LENGTH, isPageKey, splitPageKey } from '../../protocol/pages.ts';
 import type { PagedChange } from './paged-change.ts';
 
-/** While a head's key is in `heads`, none of its pages is deleted. */
+/** Pins large collections: while a collection's key is in this set, none of its pages is deleted. */
 export interface PageHold extends Disposable {
   readonly heads: Set<string>;
 }
 
-/** Gateways of release 0.31 store a short-lived marker under this id, which names no page. */
+/** Gateways of release 0.31 store a short-lived marker under this page id. The marker is not a real page. */
 const MARKER_ID = '0'.repeat(PAGE_ID_LENGTH);
 
 export class PageKeeper {
   readonly #holds = new Set<PageHold>();
 
-  /** A writer that sends pages ahead of their head holds them until the head follows. */
+  /**
+   * Returns a handle that pins collections' pages against deletion. A writer that sends pages before their
+   * root keeps the handle until it has written the root.
+   */
   hold(): PageHold {
     const hold = { heads: new Set<string>(), [Symbol.dispose]: () => void this.#holds.delete(hold) };
     this.#holds.add(hold);
@@ -44,7 +47,10 @@ export class PageKeeper {
     return skipped;
   }
 
-  /** The sweeper deletes such a page later, if it is still an orphan then. */
+  /**
+   * Returns true if the operation deletes a page of a pinned collection, and must be skipped. `PageSweeper`
+   * deletes the page later if it is still unreferenced.
+   */
   #isHeld({ kind, key }: DataOperation, change: PagedChange): boolean {
     if (this.#holds.size === 0 || kind !== 'delete' || !isPageKey(key)) return false;
     const { headKey } = splitPageKey(key);
@@ -67,7 +73,10 @@ function harmOf(operation: DataOperation, change: PagedChange): string | undefin
   return `this key is a page of the large collection ${head}: change that with a Redis client, or delete it as a whole`;
 }
 
-/** The pages that the previous head has named need no check, because this keeper has let none of them go. */
+/**
+ * Returns true if all pages that a collection's new root references exist. Only newly referenced pages are
+ * checked, because referenced pages can't be deleted.
+ */
 function hasItsPages(headKey: string, change: PagedChange): boolean {
   const { keys, isComplete } = change.treeOf(headKey).added;
   return isComplete && keys.values().every((key) => change.existsAfter(key));
@@ -83,7 +92,10 @@ function isNeeded(pageKey: string, change: PagedChange): boolean {
   return change.mayName(pageKey);
 }
 
-/** Reads hide such a row after its deadline, so holding back its delete would save nothing. */
+/**
+ * Returns true if the page has a TTL. Reads hide it once it expires, so blocking its delete would protect
+ * nothing.
+ */
 function expires(pageKey: string, change: PagedChange): boolean {
   return (change.rowBefore(pageKey)?.expiresAtMs ?? null) !== null;
 }

@@ -1,4 +1,7 @@
-/** What one request does to rows and to the trees of their pages. It walks each tree once, and only on demand. */
+/**
+ * Describes how one request changes rows, and the page trees of large collections. Each tree is traversed
+ * only on demand, and the result is cached.
+ */
 import type { DataOperation } from '../../protocol/operation.ts';
 import {
   type NamedPages,
@@ -14,7 +17,10 @@ import type { Value } from '../../protocol/value.ts';
 export interface Growth {
   /** How many more bytes the keys and values take after the request than before, or 0 if they take no more. */
   readonly addedBytes: number;
-  /** The size of the pages that come ahead of a collection's next head. They count when that head follows. */
+  /**
+   * The size of the written pages that no root references yet. They count towards `addedBytes` in the later
+   * request that writes their collection's root.
+   */
   readonly aheadBytes: number;
 }
 
@@ -23,7 +29,9 @@ interface Row {
   readonly expiresAtMs?: number | null | undefined;
 }
 
-/** The rows as they are before a request. An expired row still counts. */
+/**
+ * Reads the rows as they are before the request, including rows that have expired but are not deleted yet.
+ */
 interface EarlierRows {
   readonly rowBefore: (key: string) => Row | undefined;
   readonly existsBefore: (key: string) => boolean;
@@ -40,8 +48,8 @@ export class PagedChange {
   #growth: Growth | undefined;
 
   /**
-   * @param walkedTree a tree of any age, whose subtrees need no second walk.
-   * @param freedBytes the size of further rows that the request deletes.
+   * @param walkedTree an earlier traversal of a collection's pages, whose subtrees need not be read again.
+   * @param freedBytes the size of the rows that the request deletes in addition to `operations`.
    */
   constructor(
     operations: readonly DataOperation[],
@@ -61,7 +69,7 @@ export class PagedChange {
     return this.#lastWrites.values();
   }
 
-  /** The keys that the request writes, without pages. */
+  /** The keys that the request writes, except for the internal page keys of large collections. */
   get writtenKeys(): Iterable<string> {
     return this.#lastWrites.keys().filter((key) => !isPageKey(key));
   }
@@ -72,7 +80,10 @@ export class PagedChange {
     return last.kind === 'put' ? last : undefined;
   }
 
-  /** Works like `rowAfter`, but reads no value. A new head may name thousands of pages. */
+  /**
+   * Returns whether the key exists after the request. It loads no value, because one request may need this
+   * check for thousands of pages.
+   */
   existsAfter(key: string): boolean {
     const last = this.#lastWrites.get(key);
     return last === undefined ? this.#existsBefore(key) : last.kind === 'put';
@@ -91,8 +102,8 @@ export class PagedChange {
   }
 
   /**
-   * Returns false only if the page's head does not name it after the request. This reads each index page of that head
-   * which the walked tree lacks.
+   * Returns false only if the page is certainly unreferenced after the request. This reads all index pages of
+   * its collection, except those that `walkedTree` covers.
    */
   mayName(pageKey: string): boolean {
     const { headKey } = splitPageKey(pageKey);
@@ -106,7 +117,10 @@ export class PagedChange {
     return !pages.isComplete || pages.keys.has(pageKey) || walked?.keys.has(pageKey) === true;
   }
 
-  /** Returns the written heads that leave no orphan: the request deletes all pages that they free, and puts no other. */
+  /**
+   * Returns the written collections that need no garbage collection: the request deletes every page that they
+   * stop referencing, and writes only pages that they start to reference.
+   */
   tidyHeads(): ReadonlySet<string> {
     const heads = new Set<string>();
     for (const key of this.writtenKeys) {
@@ -122,7 +136,10 @@ export class PagedChange {
     return heads;
   }
 
-  /** A page counts with the write of the head that names or frees it, whenever the page itself comes or goes. */
+  /**
+   * Returns how much data the request adds. A collection's page counts when the root starts or stops
+   * referencing it, not when the page itself is written or deleted.
+   */
   growth(): Growth {
     return (this.#growth ??= this.#weigh());
   }
@@ -144,7 +161,8 @@ export class PagedChange {
       if (kind === 'delete' || this.treeOf(headKey).added.keys.has(key)) continue;
       aheadBytes += ownBytes;
     }
-    // Weighing a page means reading it, so this ends as soon as the answer is clear.
+    // Getting a freed page's size means reading the page, so stop once it is clear that the request adds no
+    // data.
     for (const key of freedKeys.values().flatMap((keys) => keys)) {
       if (bytes <= 0) break;
       bytes -= bytesOf(key, this.rowBefore(key));

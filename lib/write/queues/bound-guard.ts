@@ -1,4 +1,7 @@
-/** Keeps new lists and streams away from the bounds with `,all`. README.md in this folder has the rule. */
+/**
+ * Rejects new lists and streams under a prefix where any key may be evicted (the flag `,all` of the option
+ * `evict`), because a job queue there could lose its jobs. See README.md in this folder.
+ */
 import { ShiplogError } from '../../base/errors.ts';
 import type { EvictionBound } from '../../protocol/eviction-bound.ts';
 import { isSequence } from '../../protocol/queue-warning.ts';
@@ -12,7 +15,10 @@ export class BoundGuard {
     return this.#prefixes.length > 0;
   }
 
-  /** Replaces the bounds. Only those with `,all` count. */
+  /**
+   * Sets the configured eviction limits. Only those with `,all`, which also evict keys without a TTL, matter
+   * here.
+   */
   apply(bounds: readonly EvictionBound[]): void {
     this.#prefixes = bounds.filter(({ evictsAll }) => evictsAll).map(({ prefix }) => prefix);
   }
@@ -23,7 +29,8 @@ export class BoundGuard {
       if (!isSequence(change.rowAfter(key)?.value)) continue;
       const prefix = this.#prefixes.find((each) => key.startsWith(each));
       if (prefix === undefined || isSequence(change.rowBefore(key)?.value)) continue;
-      // Workers have to drain a queue that is older than the bound, and they may move its jobs to a new list.
+      // Allow dequeues. Workers must be able to drain a queue that existed before eviction was configured,
+      // and they may move its jobs to a new list.
       if (isTake(flowOf(change))) return;
       throw new ShiplogError(
         'evictable-queue',

@@ -1,4 +1,7 @@
-/** Decides which batches may use the reserve of a full disk. README.md in this folder has the rule. */
+/**
+ * Decides which batches may use the reserved space of a nearly full disk, so that workers can still drain job
+ * queues while producers are rejected. See README.md in this folder.
+ */
 import type { QueueRole } from '../../protocol/redis-document.ts';
 import type { DiskShortage, ReserveUse } from '../../storage/disk-reserve.ts';
 import type { PagedChange } from '../pages/paged-change.ts';
@@ -10,7 +13,7 @@ export interface ReviewedBatch {
   readonly isMerged: boolean;
   readonly role: QueueRole | undefined;
   readonly onlyDeletes: boolean;
-  /** The size of the batch's group in the log, with this batch. */
+  /** The bytes that the current group commit will log, including this batch. */
   readonly groupBytes: number;
   readonly nowMs: number;
 }
@@ -44,7 +47,10 @@ export class DiskGuard {
   }
 }
 
-/** In a merged request, a take could carry any other write. A refusal makes its sender halve it. */
+/**
+ * A request that combines several transactions may use the disk's reserve only if it adds no data, because
+ * any other write could be bundled with a dequeue. A rejected request is split in half and retried.
+ */
 function mergedUseOf(change: PagedChange, { listKeys, listGain }: QueueFlow): ReserveUse | undefined {
   const drains = listKeys.length === 0 || listGain < 0;
   return drains && change.growth().addedBytes === 0 ? 'removal' : undefined;

@@ -1,4 +1,4 @@
-/** Tells from the values before and after a request what it does to job queues. This module is pure. */
+/** Infers what a request does to job queues, by comparing values before and after it. This module is pure. */
 import { KIB } from '../../base/limits.ts';
 import {
   COLLECTION_MARK,
@@ -16,16 +16,16 @@ import type { PagedChange } from '../pages/paged-change.ts';
 export interface QueueFlow {
   /** The keys of the lists that the request creates, changes or deletes. */
   readonly listKeys: readonly string[];
-  /** How many more elements those lists have in sum. It is negative if they have fewer. */
+  /** The net change in the total length of the lists that the request writes. */
   readonly listGain: number;
   readonly shortensList: boolean;
-  /** How many members the sorted sets that shrink lose. */
+  /** The total number of members lost by the sorted sets that the request shrinks. */
   readonly sortedLoss: number;
-  /** How many members the sorted sets that grow gain. */
+  /** The total number of members gained by the sorted sets that the request grows. */
   readonly sortedGain: number;
   /** How many entries the streams with consumer groups gain. Other streams hold events, not jobs. */
   readonly streamGain: number;
-  /** True if a stream with consumer groups changes, and gets no further entry. */
+  /** True if a stream with consumer groups changes without growing, as it does with XREADGROUP or XACK. */
   readonly worksOffStream: boolean;
 }
 
@@ -33,10 +33,15 @@ export const UPKEEP_BYTES_MAX = 16 * KIB;
 
 const SMALL_SET_BYTES_MAX = 32 * KIB;
 const MARK_BYTES = Buffer.from(COLLECTION_MARK);
-/** Laravel pushes a job to one list, and a notice of it to another. */
+/**
+ * One job may add this many list elements: Laravel pushes the job to one list, and a notification to another.
+ */
 const ELEMENTS_PER_JOB_MAX = 2;
 
-/** Returns false if the operations only put plain values. It decodes nothing. */
+/**
+ * A cheap pre-check on encoded operations. Returns false if they only put values that are not Redis
+ * collections, and so can't be pushes or pops.
+ */
 export function mayConcernQueues(payload: Buffer): boolean {
   const operation = new OperationCursor(payload);
   while (operation.next()) {
@@ -79,7 +84,10 @@ export function flowOf(change: PagedChange): QueueFlow {
   return { listKeys, listGain, shortensList, sortedLoss, sortedGain, streamGain, worksOffStream };
 }
 
-/** Returns true if the request takes jobs from lists or streams, or moves jobs between lists and sorted sets, and brings no new ones. */
+/**
+ * Returns true if the request is a dequeue: it consumes jobs from lists or streams, or moves jobs between
+ * lists and sorted sets, and enqueues no new jobs.
+ */
 export function isTake(flow: QueueFlow): boolean {
   const { listKeys, listGain, shortensList, sortedLoss, sortedGain, worksOffStream } = flow;
   if (listKeys.length === 0) return (sortedGain > 0 || worksOffStream) && sortedGain <= sortedLoss;
@@ -87,10 +95,14 @@ export function isTake(flow: QueueFlow): boolean {
   return hasSource && listGain <= ELEMENTS_PER_JOB_MAX * sortedLoss;
 }
 
-/** Returns true for a write like a heartbeat, a lock or a note: it adds little, and sends no job to a queue. */
+/**
+ * Returns true for a bookkeeping write, such as a worker's heartbeat, lock or job status. It adds little
+ * data, and enqueues no job.
+ */
 export function isUpkeep(change: PagedChange): boolean {
   const rows = [...change.writtenKeys].flatMap((key) => change.rowAfter(key) ?? []);
-  // An event in a stream may accompany upkeep, but is no upkeep by itself.
+  // Ignore streams. A worker may log an event along with a heartbeat or a lock, but a write that only appends
+  // to a stream does not count as bookkeeping.
   const others = rows.filter(({ value }) => !hasType(value, 'stream'));
   return (
     !others.some(({ value }) => isLarge(value) || hasType(value, 'list')) &&
@@ -99,7 +111,10 @@ export function isUpkeep(change: PagedChange): boolean {
   );
 }
 
-/** A sorted set may have pages while it is still small. */
+/**
+ * Returns true for a collection that is split into pages. Even a small sorted set may have pages, so sorted
+ * sets are judged by their size.
+ */
 function isLarge(value: Value): boolean {
   if (!hasIndex(value)) return false;
   const entries = hasType(value, 'zset') ? validIndexIn(value)?.entries : undefined;

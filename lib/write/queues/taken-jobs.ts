@@ -1,22 +1,30 @@
 /**
- * Decides which writes may store a job that a worker has taken. Some workers remove a job in one call, and store it in
- * the next: as a due job, a retry, or a task under way. They lose the job if that write is refused.
+ * Lets a worker store a job that it has dequeued, even when a quota or the disk is full. Some workers remove
+ * a job with one command, and store it with the next: as ready to run, as a retry, or as in progress. They
+ * lose the job if the second write is rejected.
  */
 import type { QueueRole } from '../../protocol/redis-document.ts';
 import type { QueueFlow } from './queue-flow.ts';
 
 const COUNTED_JOBS_MAX = 256;
-/** A request without a role may be a worker's for this long after a take. */
+/**
+ * For this long after a dequeue, a request that does not say whether it comes from a worker or a producer is
+ * treated as a worker's.
+ */
 const TAKE_MEMORY_MS = 600_000;
 
 export class TakenJobs {
-  /** So many taken jobs may still be stored. The counts are apart, so that pushes can't use up the room for retries. */
+  /**
+   * How many dequeued jobs may still be stored again. Lists and sorted sets have separate allowances, so that
+   * pushes to lists can't use up the allowance for retries, which go to sorted sets.
+   */
   readonly #counts = { list: 0, sorted: 0 };
   #lastTakeMs = -Infinity;
 
   /** Counts the jobs that a request removes. */
   note({ listGain, sortedGain, sortedLoss }: QueueFlow, nowMs: number): void {
-    // A round may remove one job from a sorted set and add another to a list, so each kind counts by itself.
+    // One batch may remove a job from a sorted set and push an unrelated job to a list. Count the two types
+    // separately, so that the push does not cancel out the removal.
     const count = Math.max(0, -listGain) + Math.max(0, sortedLoss - sortedGain);
     if (count === 0) return;
     this.#lastTakeMs = nowMs;
@@ -25,8 +33,9 @@ export class TakenJobs {
   }
 
   /**
-   * Returns true if the request may use the workers' reserve.
-   * @param hasSpareRoom true while the reserve is so large that the jobs need not be counted.
+   * Returns true if the request may store jobs in the space that is reserved for workers.
+   * @param hasSpareRoom true while so much of that space is free that workers may store more jobs than they
+   *   dequeued.
    */
   admits(flow: QueueFlow, role: QueueRole | undefined, nowMs: number, hasSpareRoom: boolean): boolean {
     const pushCount = Math.max(0, flow.listGain) + flow.streamGain;

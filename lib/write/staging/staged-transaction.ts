@@ -16,7 +16,9 @@ interface Part {
   readonly freedBytes: number;
 }
 
-/** A lock or a part takes about this much memory on top of its keys. */
+/**
+ * The approximate memory overhead of one key lock, or of one staged chunk of a transaction, without its keys.
+ */
 const ENTRY_BYTES = 80;
 
 export class StagedTransaction implements KeyLocks {
@@ -25,7 +27,9 @@ export class StagedTransaction implements KeyLocks {
    * is undefined while earlier writes of the key may still be in the queue.
    */
   readonly #lockedLsns = new Map<string, number | null | undefined>();
-  /** The parts of the latest attempt whose conditions all hold, by their numbers. */
+  /**
+   * The chunks that the transaction's latest attempt has sent, and whose conditions hold, by sequence number.
+   */
   readonly #parts = new Map<number, Part>();
   #attempt = 0;
   #lockBytes = 0;

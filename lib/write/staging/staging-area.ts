@@ -57,7 +57,10 @@ export class StagingArea {
     return {};
   }
 
-  /** Returns the fields that make a batch a part of its transaction. */
+  /**
+   * Returns the fields to add to a batch, so that it bypasses its transaction's locks and, for a commit,
+   * includes the staged deletes.
+   */
   commitFieldsOf(step: WritingStep): Pick<Commit, 'ownLocks' | 'stagedDeletes'> {
     this.#renew(step.id);
     const ownLocks = this.#open.get(step.id)?.transaction;
@@ -70,7 +73,10 @@ export class StagingArea {
     this.#end(id);
   }
 
-  /** A node that hands over or stops calls this, so that the waiting writes get their answers. */
+  /**
+   * Aborts all open transactions. Call it before a switchover or a shutdown, to unblock writes of locked
+   * keys.
+   */
   endAll(): void {
     for (const id of this.#open.keys()) this.#end(id);
   }
@@ -87,7 +93,8 @@ export class StagingArea {
     this.#renew(step.id);
     if (transaction === undefined || !this.#tryLock(transaction, keys)) return { isBlocked: true };
 
-    // Wait until reads show the writes that passed before the locks, and gateways have dropped their cached copies.
+    // Wait until the writes that were queued before the locks are visible, and gateways have dropped the keys
+    // to delete from their caches.
     const deletedKeys = keys.filter((_, index) => operations[index]!.operation.kind === 'delete');
     const reservation = gate.reserve(deletedKeys, transaction);
     await reservation.ready;
@@ -149,7 +156,10 @@ export class StagingArea {
     return true;
   }
 
-  /** Reads past the row cache, which a large transaction would flush. Large values are read in slices. */
+  /**
+   * Returns each key's LSN and size. It bypasses the row cache, which a large transaction would flush, and
+   * yields to the event loop when it has read many bytes.
+   */
   async #versionsOf(keys: readonly string[]): Promise<(KeyVersion | undefined)[]> {
     const { engine, clock } = this.#options;
     await engine.prefetchFromDisk(keys);

@@ -1,33 +1,37 @@
 /**
- * Lets the callers that compete for a key have it one after another. Each key has a queue, and a caller has its turn
- * while it is the first in the queues of all its keys. README.md in this folder has the rules.
+ * Key reservations give clients that compete for a key fair access to it, so that optimistic transactions
+ * don't starve. Each key has a FIFO queue. A client holds its reservation while it is first in the queues of
+ * all its keys. README.md in this folder lists the invariants.
  */
 import { expectedError } from '../../base/errors.ts';
 import type { Environment } from '../../env/environment.ts';
 import { randomId } from '../../env/random.ts';
 import type { Timer } from '../../env/time/clock.ts';
 
-/** A caller's place in the queues of its keys. */
+/** A client's reservation of a set of keys, either granted or still waiting in the keys' queues. */
 export interface Turn {
   readonly keys: Set<string>;
-  /** This is set while the caller waits. */
+  /** Grants the reservation to the waiting client. It is set only while the client waits. */
   begin?: (() => void) | undefined;
-  /** Ends the wait, or the turn that was kept for the caller. */
+  /** Times out the wait for the reservation or, once it is granted, the reservation itself. */
   timer?: Timer;
-  /** The time of the first renewal, if there was one. */
+  /** When the client first extended the reservation, if it has done so. */
   renewedMs?: number;
 }
 
-/** A client takes a node for silent after 2 s, so no batch waits as long. */
+/**
+ * The longest wait for a key reservation. It stays below the 2 s after which a client considers a node
+ * unresponsive.
+ */
 const WAIT_MS_MAX = 1_500;
-/** Renewals keep a turn for at most this long. */
+/** A client can keep extending a key reservation for at most this long. */
 const RENEWED_MS_MAX = 30_000;
 const TURNS_MAX = 4_096;
 
 export class Turns {
   readonly #environment: Pick<Environment, 'clock' | 'random'>;
   readonly #queues = new Map<string, Turn[]>();
-  /** The turns that wait for their callers' next batches, by their ids. */
+  /** The granted reservations that are being kept for their clients' next requests, by id. */
   readonly #kept = new Map<string, Turn>();
   #count = 0;
 
@@ -35,14 +39,17 @@ export class Turns {
     this.#environment = environment;
   }
 
-  /** Returns the turn that was kept under this id, unless it has lapsed, or others are after a further key. */
+  /**
+   * Returns the reservation with this id, extended to cover `keys`. Returns undefined if it has expired, or
+   * if another client holds or awaits one of the additional keys.
+   */
   resume(id: string, keys: readonly string[]): Turn | undefined {
     const turn = this.#kept.get(id);
     if (turn === undefined) return undefined;
     this.#kept.delete(id);
     turn.timer!.cancel();
     const further = keys.filter((key) => !turn.keys.has(key));
-    // A caller that waited for a further key while it holds others could wait in a circle.
+    // Waiting for an additional key while holding others could deadlock, so release the reservation instead.
     if (further.some((key) => this.#queues.has(key))) {
       this.end(turn);
       return undefined;
@@ -51,14 +58,16 @@ export class Turns {
     return turn;
   }
 
-  /** Returns true if a caller has or awaits the turn of this key. */
+  /** Returns true if a client holds or awaits a reservation of this key. */
   isTaken(key: string): boolean {
     return this.#queues.has(key);
   }
 
   /**
-   * Waits for all these keys at once. Resolves with undefined if the wait is too long, or too many callers wait.
-   * @throws ShiplogError `overloaded` after too long a wait for a renewed turn, whose work the caller would spoil.
+   * Waits until all these keys can be reserved together. Resolves with undefined after a timeout, or if too
+   * many clients wait. The caller then proceeds without a reservation.
+   * @throws ShiplogError `overloaded` if the wait times out behind a renewed reservation, because proceeding
+   *   would make that long transaction fail.
    */
   async take(keys: readonly string[]): Promise<Turn | undefined> {
     if (this.#count >= TURNS_MAX) return undefined;
@@ -77,7 +86,10 @@ export class Turns {
     });
   }
 
-  /** Keeps a turn for its caller's next batch, but no longer than `lengthMs`. Returns the id for `resume`. */
+  /**
+   * Keeps the keys reserved for the client's next request, for at most `lengthMs`. Returns the id for
+   * `resume`.
+   */
   keep(turn: Turn, lengthMs: number): string {
     const id = randomId(this.#environment.random);
     this.#kept.set(id, turn);
@@ -85,7 +97,9 @@ export class Turns {
     return id;
   }
 
-  /** Keeps a turn for `lengthMs` from now on, unless it has lapsed, or has been renewed for too long. */
+  /**
+   * Extends a reservation to `lengthMs` from now, unless it has expired or has been extended for too long.
+   */
   renew(id: string, lengthMs: number): void {
     const turn = this.#kept.get(id);
     const nowMs = this.#environment.clock.monotonicMs();
@@ -94,7 +108,10 @@ export class Turns {
     this.#endAfter(id, turn, lengthMs);
   }
 
-  /** Gives the keys to the next callers. Call it once for each turn that is not kept. */
+  /**
+   * Releases a reservation, and grants its keys to the next waiting clients. Call it exactly once for each
+   * reservation that is not passed to `keep`.
+   */
   end(turn: Turn): void {
     this.#count -= 1;
     for (const key of turn.keys) {
