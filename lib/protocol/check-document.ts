@@ -1,6 +1,8 @@
 /** What a node has tried of the promises that it may have to keep: the `checks` field of `GET /status`. */
 
-/** `unknown` means that the check has not been tried yet, or that its last trial is too old to prove anything. */
+/**
+ * `unknown` means that the check has not been tried yet, or that its last probe is too old to prove anything.
+ */
 export type CheckVerdict = 'ok' | 'failed' | 'unknown';
 
 export interface Check {
@@ -10,7 +12,7 @@ export interface Check {
    */
   readonly name: string;
   readonly verdict: CheckVerdict;
-  /** The time since the last trial, or null if there was none. */
+  /** The time since the last probe, or null if there was none. */
   readonly ageMs: number | null;
   /** Why the check does not hold, or null if it does. */
   readonly cause: string | null;

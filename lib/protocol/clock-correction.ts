@@ -34,7 +34,7 @@ export const CLOCK_CORRECTIONS: v.GenericSchema<unknown, ClockCorrections> = v.p
   v.maxLength(CORRECTIONS_MAX),
 );
 
-/** Appends a correction. It replaces those that begin after it, which a restart has made void. */
+/** Appends a correction. It replaces those that begin after it, which a restart has made obsolete. */
 export function withCorrection(corrections: ClockCorrections, next: ClockCorrection): ClockCorrections {
   return [...corrections.filter(({ fromMs }) => fromMs < next.fromMs), next].slice(-CORRECTIONS_MAX);
 }

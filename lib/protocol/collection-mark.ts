@@ -5,7 +5,7 @@ import { beginsLikeHead, validIndexIn } from './pages.ts';
 export const COLLECTION_TYPES = ['hash', 'set', 'zset'] as const;
 export type CollectionType = (typeof COLLECTION_TYPES)[number];
 
-/** These types find a member by its place. */
+/** The collection types whose members are addressed by index. */
 export const SEQUENCE_TYPES = ['list', 'stream'] as const;
 export type SequenceType = (typeof SEQUENCE_TYPES)[number];
 

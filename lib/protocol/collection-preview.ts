@@ -52,12 +52,12 @@ export function measureHead(
     total.bytes += Number(bytes);
   }
   if (!isSequenceType(markedTypeOf(stored))) return total;
-  // The head of a list or stream also holds both ends.
+  // The root of a list or stream also holds both ends.
   if (!stored.includes('\n]')) return undefined;
   return { members: countMembers(stored), bytes: total.bytes + new TextEncoder().encode(stored).length };
 }
 
-/** A head that is cut off tells no size. */
+/** Describes a large collection from its root. A truncated root gives no size. */
 function describeHead(stored: string): string {
   const size = measureHead(stored);
   if (size === undefined) return 'a large collection';

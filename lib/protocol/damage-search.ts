@@ -22,7 +22,10 @@ interface OpenHead {
 const NAMED_BYTES_MAX = 8 * KIB;
 
 export class DamageSearch {
-  /** The heads whose pages may still come. A rare key sorts between a head and its pages, and may be a head. */
+  /**
+   * The roots of the collections whose pages may still follow. There can be several, because in rare cases
+   * another root sorts between a root and its pages.
+   */
   readonly #heads: OpenHead[] = [];
   readonly #damaged = { count: 0, keys: [] as string[] };
   #namedBytes = 0;

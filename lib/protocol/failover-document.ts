@@ -7,8 +7,8 @@
  *   arbiter-unfit    the arbiter ignores the condition of a swap, so it is not used
  *   arbiter-down     the arbiter does not answer, or refuses
  *   arbiter-differs  a member names another arbiter, or none
- *   no-record        the arbiter holds no record of this cluster
- *   record-refused   the arbiter holds an outdated record, or that of another cluster
+ *   no-record        the arbiter holds no leader record of this cluster
+ *   record-refused   the arbiter holds an outdated leader record, or that of another cluster
  *   no-successor     no running replica has every acknowledged write and may take over
  */
 export const FAILOVER_OBSTACLES = [
@@ -34,11 +34,11 @@ export interface FailoverStatus {
   /** The id of the node that this primary would hand over to, pause aside. Releases up to 0.28 omit it. */
   readonly successorId?: string | undefined;
   /**
-   * This is present while the node could not do the work of a primary. The kinds are `disk-hung`, `disk-full`,
-   * `disk-slow`, `table-locked` and `no-arbiter`.
+   * The fault that makes this node too unhealthy to be the primary, if any. The kinds are `disk-hung`,
+   * `disk-full`, `disk-slow`, `table-locked` and `no-arbiter`.
    */
   readonly sickness?: { readonly kind: string; readonly reason: string } | undefined;
-  /** The latest record that this node knows, or null if it knows none. */
+  /** The latest leader record that this node knows, or null if it knows none. */
   readonly record: FailoverRecordStatus | null;
 }
 

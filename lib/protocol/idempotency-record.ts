@@ -24,7 +24,7 @@ import type { IdempotencyOperation } from './operation.ts';
 export type IdempotentRequest = Pick<IdempotencyOperation, 'requestId' | 'fingerprint'>;
 
 export interface IdempotencyRecord extends Omit<IdempotencyOperation, 'kind' | 'requestId'> {
-  /** The LSN of the record itself. */
+  /** The LSN of the idempotency record itself. */
   readonly lsn: number;
 }
 

@@ -3,7 +3,7 @@ import { type Check, type CheckFailure, triedCheck, untriedCheck } from './check
 export interface LastTrialOptions {
   readonly name: string;
   readonly clock: { monotonicMs(): number };
-  /** How long a passed trial counts as proof. A failure stands until the next trial. */
+  /** How long a successful probe stays valid. A failure stands until the next probe. */
   readonly validMs: number;
 }
 

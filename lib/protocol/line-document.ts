@@ -1,56 +1,68 @@
 /**
- * The polls with which a gateway keeps the places of its blocked commands on the primary. A poll is a `RedisRequest`
- * without transactions. This is an inner protocol: lib/redis/blocking/README.md has its rules.
+ * The long polls with which a gateway registers its blocked clients (BLPOP and the like) as waiters on the
+ * primary, and receives their replies. A poll is a `RedisRequest` without transactions. This protocol is
+ * internal: see lib/redis/blocking/README.md.
  */
 import type { DeclineReason, RedisResults } from './redis-document.ts';
 
 /**
- * The primary answers a poll after this time, even if no place has an outcome. That leaves a slow machine most of a
- * session's life, and of the time after which Shiplog's client tries another node.
+ * The primary responds to a poll after this time, even if no waiter has a result. It is well below both the
+ * session timeout and the time after which Shiplog's client tries another node, to allow for slow machines.
  */
 export const POLL_HOLD_MS = 500;
-/** A session and its places end this long after its last poll has arrived. */
+/**
+ * A gateway's session expires, with all its registered waiters, this long after its last poll has arrived.
+ */
 export const SESSION_LIFE_MS = 2_000;
-/** A poll brings at most this many new places. */
+/** One poll registers at most this many new waiters. */
 export const POLL_PLACES_MAX = 256;
 
 export interface LinePoll {
-  /** A primary that does not know this session ignores the poll, and names a new session. */
+  /** The session id. A primary that does not know it ignores the poll, and responds with a new id. */
   readonly session: string;
-  /** The polls of a session count from 1. A number that has come before ends the session, and so does 0. */
+  /** The poll's sequence number in its session, from 1. A repeated number or 0 ends the session. */
   readonly number: number;
+  /** The waiters to register, one for each blocked command. */
   readonly places: readonly PlaceDocument[];
-  /** The ids of the places that have to end. */
+  /** The ids of the registered waiters to cancel. */
   readonly withdrawals: readonly string[];
-  /** These places stand for further blocked commands, which have none of their own. Only the figures of queues use this. */
+  /**
+   * For each registered waiter that represents several blocked clients, the number of additional clients.
+   * Used only for queue statistics.
+   */
   readonly crowds?: readonly { readonly id: string; readonly count: number }[];
 }
 
 export interface PlaceDocument {
-  /** The idempotency key of the place. */
+  /** The id of the registered waiter, which is also its idempotency key. */
   readonly id: string;
   /**
-   * The JSON of a `RedisRequest` with one blocking command. The place's record answers this text as a request of its
-   * own too, so a primary of any release can tell the outcome.
+   * The JSON of a `RedisRequest` with one blocking command. Sent as an ordinary request, the same text
+   * matches the waiter's idempotency record, so a primary of any release can report the outcome.
    */
   readonly request: string;
-  /** How long the command has been waiting. The lines are in this order. */
+  /** How long the client has been blocked. The primary orders its wait queues by this time. */
   readonly waitedMs: number;
-  /** True if an earlier session may have had the place, so that it may have a record. */
+  /**
+   * True if an earlier session may have registered this waiter, so that it may have an idempotency record.
+   */
   readonly isRepeated: boolean;
 }
 
 export interface LineAnswer {
-  /** If this differs from the poll's session, the gateway has to present all its places again. It may be empty. */
+  /**
+   * The session id, which may be empty. If it differs from the poll's, the gateway must register all its
+   * waiters again.
+   */
   readonly session: string;
-  /** The primary sends each outcome once. */
+  /** The results of registered waiters. The primary sends each result only once. */
   readonly outcomes: readonly (readonly [id: string, outcome: PlaceOutcome])[];
 }
 
-/** Null says that the place has ended without a reply. */
+/** The result for a registered waiter. Null means that the registration has ended without a reply. */
 export type PlaceOutcome = RedisResults | { readonly declined: DeclineReason } | null;
 
-/** This poll ends the session that it names, and gets a new one. */
+/** Returns a poll that ends the given session, and asks for a new session. */
 export function emptyPoll(session: string): LinePoll {
   return { session, number: 0, places: [], withdrawals: [] };
 }

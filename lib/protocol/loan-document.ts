@@ -1,62 +1,75 @@
 /**
- * The messages of `POST /borrow`, the long poll through which a gateway borrows keys from the primary.
- * lib/write/loans/README.md has the rules. A reader ignores the fields that it does not know.
+ * The messages of `POST /borrow`, the long poll through which a gateway gets cache leases and invalidations
+ * from the primary (see lib/write/loans/README.md). A receiver ignores unknown fields.
  */
 
-/** A borrower may answer from its copies for this long after it has sent a poll whose answer grants a lease. */
+/**
+ * The duration of a cache lease. It counts from when the gateway sent the poll whose response grants the
+ * lease.
+ */
 export const LOAN_LEASE_MS = 600;
-/** A poll has at most this many offers, and as many returns. */
+/** One poll asks to cache at most this many keys, and reports at most as many evicted keys. */
 export const POLL_KEYS_MAX = 256;
 
-/** Returns about how much of the primary's memory the loan of a key takes. */
+/** Estimates the memory that the primary needs to track one leased key. */
 export function loanBytesOf(key: string): number {
   return 100 + key.length;
 }
 
-/** A key that the borrower has read, and would like to keep. */
+/** A gateway's request to cache a key, with the version of the key that it has read. */
 export interface Offer {
   readonly key: string;
   /** The position of the key's last write, or null if the key was missing. */
   readonly position: string | null;
-  /** The key's deadline in ms since 1970, or null if it has none. */
+  /** The key's expiry time in ms since 1970, or null if it has none. */
   readonly deadlineMs: number | null;
 }
 
 export interface LoanPoll {
-  /** The random id of the borrower's process. */
+  /** The random id of the caching gateway's process. */
   readonly borrowerId: string;
-  /** Names the borrower in the primary's log. */
+  /** The gateway's name, for the primary's log messages. */
   readonly name: string;
-  /** Counts the borrower's polls. Each poll confirms that the answer to the previous one is applied. */
+  /** The poll's sequence number. Each poll confirms that the gateway has applied the previous response. */
   readonly number: number;
-  /** The `basisId` of the previous answer. A poll without it starts over: the borrower has dropped all copies. */
+  /** The `basisId` of the previous response. If it is absent, the gateway starts over with an empty cache. */
   readonly basisId?: string | undefined;
-  /** If this is false, the borrower has stopped using its copies, and gives its lease back. */
+  /** If false, the gateway has stopped serving cached values, and releases its lease. */
   readonly wantsLease: boolean;
-  /** The keys that reads have taken from copies since the previous poll, for the primary's metrics. */
+  /** The number of cache hits since the previous poll. */
   readonly hits: number;
-  /** The keys whose copies the borrower has dropped by itself. */
+  /** The keys that the gateway has evicted from its cache on its own. */
   readonly returns: readonly string[];
+  /** The keys that the gateway asks to cache. */
   readonly offers: readonly Offer[];
 }
 
 export interface LoanNews {
-  /** Loans end when this id changes: with a new epoch, or when a correction of the clock moves the deadlines. */
+  /**
+   * All cached keys become invalid when this id changes: in a new epoch, or when a clock correction moves
+   * expiry times.
+   */
   readonly basisId: string;
-  /** The offered keys that the borrower may use from now on. */
+  /** The newly leased keys: the gateway asked to cache them, and may serve them from now on. */
   readonly lent: readonly string[];
-  /** The keys that the borrower has to drop, whether they were lent or only offered. */
+  /** The invalidations: the keys that the gateway must drop, whether they were leased or only requested. */
   readonly recalls: readonly string[];
   readonly grantsLease: boolean;
   /** The cluster's time, in ms since 1970. */
   readonly timeMs: number;
-  /** The borrower's share of the primary's memory, in `loanBytesOf`. Release 0.31 sends neither this nor the next field. */
+  /**
+   * The gateway's budget for leased keys, as measured by `loanBytesOf`. Release 0.31 sends neither this field
+   * nor `isPenalized`.
+   */
   readonly shareBytes?: number;
-  /** True while the borrower gets no lease because it has delayed writes. It should give back the one that it has. */
+  /**
+   * True while the gateway is denied new leases because it has delayed writes. It should release its current
+   * lease.
+   */
   readonly isPenalized?: boolean;
 }
 
-/** After this answer, as after any error, all loans of the borrower are void. */
+/** After this response, as after any error, the gateway must drop all its cached keys. */
 export interface LoanRefusal {
   readonly refusal: string;
 }

@@ -693,7 +693,7 @@ export function hasPagePut(payload: Buffer): boolean {
   return false;
 }
 
-/** Returns true if an operation writes or deletes a page, or writes a head. */
+/** Returns true if an operation writes or deletes a page, or writes a root. */
 export function concernsPages(payload: Buffer): boolean {
   const operation = new OperationCursor(payload);
   while (operation.next()) {

@@ -60,22 +60,22 @@ export interface IdempotencyOperation {
 
 export type EpochBeginKind = 'first' | 'switchover' | 'failover' | 'forced';
 
-/** The first record of an epoch. It is never batched with other operations. */
+/** The first log record of an epoch. It is never batched with other operations. */
 export interface EpochBeginOperation {
   readonly kind: 'epoch-begin';
   readonly begin: EpochBeginKind;
   readonly epoch: EpochRef;
   /** The previous epoch, or null if this is the cluster's first epoch. */
   readonly parent: EpochRef | null;
-  /** The end of the previous epoch, which is the point in the log just before this record. */
+  /** The end of the previous epoch, which is the point in the log just before this log record. */
   readonly parentEnd: LogPoint;
   /** How many operations the operator allowed a forced promotion to lose. Null means an unknown number. */
   readonly acceptedLoss: number | null;
 }
 
 /**
- * The last record of an epoch whose primary handed its role to another node. The old primary accepts no write
- * after this record.
+ * The last log record of an epoch whose primary handed its role to another node. The old primary accepts no
+ * write after this record.
  */
 export interface EpochEndOperation {
   readonly kind: 'epoch-end';

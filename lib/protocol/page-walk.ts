@@ -1,4 +1,7 @@
-/** Follows a head to its pages. Outside the gateway, which also reads their content, no other code does. */
+/**
+ * Traverses a large collection from its root to its pages. All code outside the Redis gateway uses this
+ * module for that.
+ */
 import { hash } from 'node:crypto';
 import {
   PAGE_ID_LENGTH,
@@ -15,7 +18,7 @@ export type ReadPage = (pageKey: string) => Value | undefined;
 
 export interface NamedPages {
   readonly keys: ReadonlySet<string>;
-  /** False if an index is missing, altered or malformed. The head may then name any further page. */
+  /** False if an index is missing, altered or malformed. The root may then name any further page. */
   readonly isComplete: boolean;
 }
 
@@ -35,13 +38,13 @@ export function isIntact(pageKey: string, value: Value | undefined): value is Va
   return value !== undefined && pageKey.endsWith(pageIdOf(value));
 }
 
-/** Returns true for a head or an index page, even a malformed one. */
+/** Returns true for a root or an index page, even a malformed one. */
 export function hasIndex(value: Value | undefined): value is Value {
   if (value === undefined) return false;
   return typeof value === 'string' ? beginsLikeHead(value) : beginsLikeHeadAt(value, 0, value.length);
 }
 
-/** Returns the pages that a value names. There are none unless it is a head. */
+/** Returns the pages that a value names. There are none unless it is a root. */
 export function pagesOf(headKey: string, head: Value | undefined, read: ReadPage): WalkedTree {
   return new Descent(headKey, head, read).finish(NO_IDS);
 }
@@ -55,7 +58,8 @@ export function pagesBeyond(earlier: WalkedTree, head: Value | undefined, read: 
 }
 
 /**
- * Works like `pagesOf` for many heads, whose pages take time to get. Returns the pages by the keys of the heads.
+ * Works like `pagesOf` for many collections, whose pages take time to get. Returns the pages by the keys of
+ * the roots.
  * @param load gets each named page once, a level at a time, and passes those that exist to `take`.
  */
 export async function fetchPagesOf(
@@ -162,7 +166,7 @@ class Descent implements WalkedTree {
   }
 }
 
-/** A head that damage has turned into a binary value still protects its pages. */
+/** A root that damage has turned into a binary value still protects its pages. */
 function textOf(value: Value): string {
   return typeof value === 'string' ? value : value.toString('latin1');
 }

@@ -1,15 +1,19 @@
 /**
- * Defines all that a node knows of pages. A large value can be split into a *head*, which is an ordinary key, and
- * immutable *pages*, which belong to that head. lib/evaluator/stored/FORMAT.md has the whole format.
+ * Defines all that a node knows of pages. A large value can be split into a *root*, which is an ordinary key,
+ * and immutable *pages*, which belong to that root. lib/evaluator/stored/FORMAT.md has the whole format.
  *
- *     key of a page   <key of the head> \x01 ~shiplog-c7f3e19a-page- <id>
+ *     key of a page   <key of the root> \x01 ~shiplog-c7f3e19a-page- <id>
  *     index           {"~shiplog-c7f3e19a/pages":[["<id>",…],…],"height":<n>}
  *
- * An index is one line in the value of a head or a page. At height 1, the pages that it names hold the data. At a
- * greater height, each holds an index that is one lower. A page that no index reaches from its head is an orphan.
+ * An index is one line in the value of a root or a page. At height 1, the pages that it names hold the data.
+ * At a greater height, each holds an index that is one lower. A page that no index reaches from its root is
+ * an orphan.
  */
 
-/** The control character sorts pages right behind their head, and the random digits rule out an accident. */
+/**
+ * Separates a collection's key from a page id. The control character sorts pages directly after their root,
+ * and the random digits prevent accidental collisions with users' keys.
+ */
 export const PAGE_MARK = '\x01~shiplog-c7f3e19a-page-';
 /** An id is this many hex digits from the beginning of the SHA-256 of the page's value. */
 export const PAGE_ID_LENGTH = 32;
@@ -18,7 +22,10 @@ export const PAGE_SUFFIX_BYTES = PAGE_MARK.length + PAGE_ID_LENGTH;
 const INDEX_FIELD = '~shiplog-c7f3e19a/pages';
 const INDEX_START = `{"${INDEX_FIELD}":`;
 const PAGE_ID = /^[0-9a-f]{32}$/;
-/** A head's index follows its mark. A user's text that merely quotes an index is no head. */
+/**
+ * Matches the start of a root: an optional type marker, and then the page index. It is anchored, so that a
+ * user's value that merely contains an index does not match.
+ */
 const HEAD_START = /^(\{"~shiplog-c7f3e19a\/\w+":\n)?\{"~shiplog-c7f3e19a\/pages":/;
 const HEAD_START_BYTES_MAX = 64;
 /** Each level at least doubles the pages, so no real tree is this high. */
@@ -26,7 +33,7 @@ const HEIGHT_MAX = 32;
 
 export interface PageIndex {
   readonly height: number;
-  /** Each entry begins with the id of a page. The rest of it is the writer's affair. */
+  /** Each entry begins with the id of a page. Its other elements depend on the type of the collection. */
   readonly entries: readonly (readonly [id: string, ...rest: unknown[]])[];
 }
 
@@ -52,7 +59,7 @@ export function isPageKeyAt(bytes: Buffer, start: number, end: number): boolean 
   );
 }
 
-/** Returns true if the text is a head, or the beginning of one. */
+/** Returns true if the text is the root of a large collection, or the beginning of a root. */
 export function beginsLikeHead(text: string): boolean {
   return HEAD_START.test(text);
 }
@@ -63,12 +70,14 @@ export function beginsLikeHeadAt(bytes: Buffer, start: number, end: number): boo
   return beginsLikeHead(bytes.toString('latin1', start, Math.min(end, start + HEAD_START_BYTES_MAX)));
 }
 
-/** The key has to be that of a page. */
+/** Splits a page's key into the key of its collection and the page id. The key must satisfy `isPageKey`. */
 export function splitPageKey(key: string): { readonly headKey: string; readonly id: string } {
   return { headKey: key.slice(0, -PAGE_SUFFIX_BYTES), id: key.slice(-PAGE_ID_LENGTH) };
 }
 
-/** Returns true for a page of this head, and for the rare key that sorts between a head and its pages. */
+/**
+ * Returns true for a page of this collection, and for the rare key that sorts between a root and its pages.
+ */
 export function isAmongPages(key: string, headKey: string): boolean {
   return key.startsWith(headKey) && key.charCodeAt(headKey.length) <= PAGE_MARK.charCodeAt(0);
 }
@@ -78,8 +87,8 @@ export function formatPageIndex({ entries, height }: PageIndex): string {
 }
 
 /**
- * Returns the index in a value, or undefined if it has none.
- * @throws SyntaxError if a line begins like an index, and is none.
+ * Returns the page index in a value, or undefined if it has none.
+ * @throws SyntaxError if a line begins like an index, but is malformed.
  */
 export function pageIndexIn(value: string): PageIndex | undefined {
   const start = value.startsWith(INDEX_START) ? 0 : value.indexOf(`\n${INDEX_START}`);

@@ -1,16 +1,20 @@
 /**
- * The answer of `GET /queues`, from which the console, `shiplog status` and the metrics tell how job queues fare.
- * It takes either `prefix=…`, or `sites=true` for the prefixes of all gateways that report to the node.
+ * The response of `GET /queues`, from which the console, `shiplog status` and the metrics report the state of
+ * job queues. It takes either `prefix=…`, or `sites=true` for the prefixes of all gateways that report to the
+ * node.
  */
 
 export type QueueType = 'list' | 'zset' | 'stream';
 
-/** Counts members. An entry leaves a stream when a consumer group delivers it for the first time. */
+/**
+ * How many elements have entered and left a queue. A stream entry counts as having left when a consumer group
+ * first delivers it.
+ */
 export interface MemberFlow {
   readonly type: QueueType;
   readonly entered: number;
   readonly left: number;
-  /** This is the part of `left` that a pop or a move has taken. */
+  /** How many of the elements in `left` were removed by a pop or a move. */
   readonly popped: number;
 }
 
@@ -26,7 +30,7 @@ export interface QueueTraffic {
   readonly isFilledByWorkers: boolean;
 }
 
-/** For how long a queue has had waiting jobs while none was taken. */
+/** For how long a queue has had waiting jobs while none was dequeued. */
 export interface Stall {
   readonly durationMs: number;
   /** True if the duration exceeds the primary's option `queueStuckMs`. */
@@ -44,24 +48,30 @@ export interface QueueGroup {
 export interface Queue {
   readonly key: string;
   readonly type: QueueType;
-  /** False for a key that is only long or busy. Release 0.34 sends neither this, nor labels or stalls. */
+  /**
+   * False for a key that is not a job queue, and is listed only because it is long or busy. Release 0.34
+   * sends neither this field, nor `label` or `stall`.
+   */
   readonly isQueue?: boolean;
-  /** This replaces the name in the metrics for a token that may see no keys. */
+  /** Replaces the queue's name in the metrics if the access token is not allowed to see keys. */
   readonly label?: string;
-  /** Only a primary knows this, and only of a job queue. A stream has the longest stall of its groups. */
+  /**
+   * How long no job has been dequeued. Only the primary reports it, and only for job queues. A stream has the
+   * longest stall of its consumer groups.
+   */
   readonly stall?: Stall;
   /** This is 0 for a queue that was in use lately, and is empty or gone now. */
   readonly length: number;
-  /** A stream has its consumer groups here, or those that have stalled longest. */
+  /** A stream's consumer groups. If there are many, only those that have stalled longest are listed. */
   readonly groups?: readonly QueueGroup[];
-  /** Only a primary knows this. */
+  /** Only the primary reports traffic. */
   readonly traffic?: QueueTraffic;
 }
 
 export interface QueuesDocument {
   /** The job queues, and the longest and busiest other keys of their types, in the order of `byUrgency`. */
   readonly queues: readonly Queue[];
-  /** While this is true, a queue that no client writes may be missing. */
+  /** True while the initial key scan runs. Until it ends, a queue that no client writes may be missing. */
   readonly isSearching: boolean;
 }
 
@@ -92,12 +102,16 @@ export function byUrgency(one: Queue, other: Queue): number {
   );
 }
 
-/** A primary of release 0.34 measures no stalls, so its traffic of the last minute has to do. */
+/**
+ * Guesses from the last minute's traffic whether a queue is stuck, for a primary of release 0.34, which
+ * reports no stalls.
+ */
 function onlyGrows(queue: Queue): boolean {
   const { type, traffic } = queue;
   if (traffic === undefined || (type === 'zset' && traffic.total.popped === 0)) return false;
   const { lastMinute, unservedMs } = traffic;
-  // The primary counts the pops that a gateway runs itself only at the next push. A short queue shows them earlier.
+  // The primary notices pops that a gateway evaluates itself only at the next push. But if the queue is
+  // shorter than the number of recent pushes, some elements must have left.
   const hasLostMembers = lastMinute.left > 0 || (backlogOf(queue) ?? 0) < lastMinute.entered;
   return lastMinute.entered > 0 && !hasLostMembers && unservedMs >= UNSERVED_MS_MIN;
 }

@@ -1,6 +1,7 @@
 /**
- * The messages of `POST /redis`, with which a gateway lets the primary evaluate Redis transactions. This is an inner
- * protocol: lib/data/redis/README.md has its rules. Each character of a word, a key or a script stands for one byte.
+ * The messages of `POST /redis`, with which a gateway lets the primary evaluate Redis transactions. This is
+ * an internal protocol: lib/data/redis/README.md has its rules. Each character of a command argument, a key
+ * or a script stands for one byte.
  */
 
 export const REDIS_ROUTE = '/redis';
@@ -8,27 +9,31 @@ export const REDIS_ROUTE = '/redis';
 /** Raise this number whenever a command is added or changes, so that gateway and primary never disagree on one. */
 export const EVALUATOR_VERSION = 3;
 
-/** A gateway runs larger work itself. */
+/** The size limit of a request. A gateway evaluates larger transactions itself. */
 export const REDIS_BODY_BYTES_MAX = 1024 * 1024;
 
-/** This is the highest `leafBytes`, and the usual one. */
+/** The default and maximum of `leafBytes`, the size limit for the leaf pages of a large collection. */
 export const LEAF_BYTES_MAX = 16 * 1024;
 
-/** With this header, the primary logs its answer even if it has written nothing. */
+/** With this header, the primary logs an idempotency record even if the request writes nothing. */
 export const RECORD_HEADER = 'shiplog-record';
 
-/** A gateway's own batch has its `RoleFields` in these two headers. */
+/** When a gateway evaluates commands itself and sends a batch, these two headers carry the `RoleFields`. */
 export const ROLE_HEADER = 'shiplog-queue-role';
 export const DECLARED_HEADER = 'shiplog-declared-worker';
 
 /**
- * Decides what a request may write when space runs out. A `declared` worker may write anything into the workers'
- * reserve. A `worker` that the gateway has only detected may store the jobs that it has taken. A gateway of release 0.33
- * names no role.
+ * A client's role in a job queue, which decides what it may write when space runs out. A `declared` worker
+ * may write anything into the space reserved for workers. A `worker`, which the gateway has detected from its
+ * commands, may store the jobs that it has dequeued. A `sender` is any other client. A gateway of release
+ * 0.33 sends no role.
  */
 export type QueueRole = 'declared' | 'worker' | 'sender';
 
-/** A role as it is sent. A node of release 0.34 would refuse a third role, but ignores `isDeclared`. */
+/**
+ * The wire format of a `QueueRole`. A node of release 0.34 would reject a third role, but ignores
+ * `isDeclared`.
+ */
 export interface RoleFields {
   readonly role?: 'worker' | 'sender' | undefined;
   readonly isDeclared?: boolean | undefined;
@@ -58,22 +63,24 @@ export function sharedRoleOf(roles: readonly (QueueRole | undefined)[]): QueueRo
 }
 
 /**
- * Says what a transaction has done to lists and sorted sets. It has `taken` elements with a pop, or has `removed` them
- * in another way. It has `asked` for one if its pops have found nothing. LTRIM counts as none of these.
+ * How a transaction has dequeued from lists and sorted sets: `taken` if it popped elements, `removed` if it
+ * removed them in another way, and `asked` if its pops found nothing. LTRIM counts as none of these.
  */
 export type Take = 'taken' | 'removed' | 'asked';
 
 export interface RedisRequest extends RoleFields {
   readonly version: number;
-  /** The prefix of the database. */
+  /** The key prefix under which the Redis database is stored. */
   readonly prefix: string;
-  /** The prefix of the gateway's channels. */
+  /** The key prefix of the gateway's Pub/Sub channels. */
   readonly channelPrefix: string;
   readonly allowsPages: boolean;
   readonly leafBytes: number;
   readonly collectionBytesMax?: number | undefined;
   readonly transactions: readonly RedisTransaction[];
-  /** The sources of the scripts come only after the primary has asked for them. */
+  /**
+   * The sources of Lua scripts. The gateway sends them only after the primary has reported an unknown script.
+   */
   readonly scripts?: readonly string[] | undefined;
 }
 
@@ -84,14 +91,24 @@ export interface RedisTransaction {
   readonly watched: readonly (readonly [key: string, position: string | null])[];
   readonly seed: number;
   readonly respVersion: 2 | 3;
+  /** The gateway's subscriber counts, for scripts that publish. */
   readonly audience?: RedisAudience | undefined;
-  /** True for a pipeline. The primary serves blocked commands between its commands too. */
+  /**
+   * True for a pipeline, which need not be atomic: the primary may serve blocked clients between its
+   * commands.
+   */
   readonly isDivisible?: true | undefined;
-  /** With this promise, the primary declines a script that publishes, or writes a key that the commands do not name. */
+  /**
+   * If set, the primary declines a script that publishes, or that writes a key which the commands don't
+   * declare.
+   */
   readonly declaresWrites?: true | undefined;
 }
 
-/** The gateway's subscribers, which a script's PUBLISH counts, or else the error with which PUBLISH fails. */
+/**
+ * The gateway's subscriber counts, from which PUBLISH in a script computes its reply. If `refusal` is set,
+ * PUBLISH fails with that error.
+ */
 export interface RedisAudience {
   readonly channels: readonly (readonly [name: string, count: number])[];
   readonly patterns: readonly (readonly [name: string, count: number])[];
@@ -99,7 +116,10 @@ export interface RedisAudience {
 }
 
 export interface RedisResponse {
-  /** True if each attempt of the request gets this answer. Otherwise the request has written nothing so far. */
+  /**
+   * True if the response is stored in an idempotency record, so that every retry gets it too. Otherwise the
+   * request has written nothing so far.
+   */
   readonly isRecorded: boolean;
   readonly answer: RedisResults | { readonly declined: DeclineReason };
 }
@@ -107,21 +127,24 @@ export interface RedisResponse {
 export interface RedisResults {
   /** Each transaction has a reply for each command, or null if a watched key has changed. */
   readonly results: readonly (readonly RedisReply[] | null)[];
-  /** This has an entry for each transaction, unless all would be null. */
+  /** How each transaction has dequeued elements. Omitted if all entries would be null. */
   readonly takes?: readonly (Take | null)[];
   /** The size of the elements that each transaction has removed. Release 0.34 and replayed answers omit it. */
   readonly removedBytes?: readonly number[];
   /** These count the keys that reading commands have found and missed. */
   readonly hits?: number;
   readonly misses?: number;
-  /** True if the frame of this answer has messages. */
+  /** True if the log frame that holds this request's writes also has Pub/Sub messages. */
   readonly hasMessages?: true;
-  /** The gateway logs these. */
+  /** Warnings for the gateway to log. */
   readonly warnings?: readonly string[];
   readonly sizeWarnings?: readonly string[];
 }
 
-/** The gateway adds up numbers and counts errors. It passes any other reply on as it is encoded. */
+/**
+ * The reply to one command. Integers and errors are kept apart, because the gateway sums or counts them. It
+ * forwards any other reply as encoded RESP.
+ */
 export type RedisReply = number | { readonly error: string } | { readonly encoded: string };
 
 /** The gateway runs a request itself if the primary declines it. docs/monitoring.md explains the reasons. */

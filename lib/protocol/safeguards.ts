@@ -1,4 +1,4 @@
-/** Says on which checks automatic failover and the archive rest. */
+/** Says which health checks automatic failover and the archive depend on. */
 import type { Check } from './check-document.ts';
 
 export type Safeguard = 'failover' | 'archive';
@@ -9,7 +9,7 @@ const CHECK_NAMES: Readonly<Record<Safeguard, RegExp>> = {
   archive: /^(archive.*|clock|table|disk-.+)$/,
 };
 
-/** Returns true if each of a node's checks holds on which the safeguard rests. */
+/** Returns true if a node passes all the checks that the safeguard depends on. */
 export function supports(checks: readonly Check[], safeguard: Safeguard): boolean {
   return checks.every(({ name, verdict }) => verdict === 'ok' || !CHECK_NAMES[safeguard].test(name));
 }

@@ -76,7 +76,7 @@ export interface SlowCall extends Caller {
 export interface CallPhases {
   /** The client was sending the body. */
   readonly uploadMs?: number;
-  /** The call waited for its turn, for SQLite to catch up, or for data that is fresh enough. */
+  /** The call waited in a queue, for SQLite to catch up, or for data that is fresh enough. */
   readonly queueMs: number;
   /** The primary was evaluating the call's Redis transactions. */
   readonly evaluationMs?: number;

@@ -1,26 +1,37 @@
-/** How a batch asks for a turn, and how a `412` grants one. lib/write/turns/README.md has the rules. */
+/**
+ * How a batch asks for a key reservation, and how a `412` response grants it. On the wire, a key reservation
+ * is called a "turn". See lib/write/turns/README.md.
+ */
 import type { ValueDocument } from './value.ts';
 
 export const TURN_HEADER = 'shiplog-turn';
 
-/** The primary keeps a turn for at most this long, unless its caller renews it. */
+/** The primary keeps keys reserved for at most this long, unless the client renews the reservation. */
 export const TURN_MS_MAX = 1_000;
-/** This is enough for a round trip and a quick computation, also on a busy machine. */
+/**
+ * The shortest reservation that a client asks for. It covers a round trip and a quick computation on a busy
+ * machine.
+ */
 const TURN_MS_MIN = 50;
 
 export interface TurnRequest {
-  /** The caller needs at most this long from the answer to its next batch. With 0, it gives its turn back. */
+  /**
+   * How long the keys should stay reserved between the response and the client's next batch. 0 releases them.
+   */
   readonly lengthMs: number;
-  /** Names the turn that the caller's previous answer has granted. */
+  /** The id of the reservation that the previous response granted. */
   readonly id?: string | undefined;
-  /** If this is set, the batch only keeps that turn for `lengthMs` more. Nodes up to 0.33 refuse it. */
+  /**
+   * If set, the batch only extends the reservation to `lengthMs` from now. Nodes up to release 0.33 reject
+   * it.
+   */
   readonly isRenewal?: true;
 }
 
-/** The member `turn` of a `412`. */
+/** A granted key reservation, which a `412` response carries in its member "turn". */
 export interface TurnDocument {
   readonly id: string;
-  /** The row of each key that has a condition. They are left out if they are many or large. */
+  /** The current row of each key that has a condition. Omitted if the rows are too many or too large. */
   readonly rows?: readonly TurnRow[];
 }
 
@@ -30,7 +41,10 @@ export type TurnRow = { readonly key: string } & (
   | (ValueDocument & { readonly position: string; readonly expires?: string })
 );
 
-/** Returns the time to ask for, if the caller's last computation took `workedMs`. The next one may be larger. */
+/**
+ * Returns how long to reserve keys if the client's last computation took `workedMs`, with a margin for a
+ * slower one.
+ */
 export function turnLengthFor(workedMs: number): number {
   return Math.min(TURN_MS_MAX, TURN_MS_MIN * Math.ceil((1 + 4 * workedMs) / TURN_MS_MIN));
 }

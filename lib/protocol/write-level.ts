@@ -28,11 +28,14 @@ export const WRITE_KINDS = {
   largeFrames: { level: 6, what: 'batches above 17 MiB' },
   /** Touches that are logged without their values. An older release refuses such an operation. */
   renewals: { level: 7, what: 'renewals without their values' },
-  /** Puts of pages (see pages.ts). An older release would list them, and delete them from under their head. */
+  /**
+   * Puts of pages (see pages.ts). An older release would list them, and delete them while their root still
+   * references them.
+   */
   pages: { level: 8, what: 'large collections in pages' },
   /**
-   * Redis transactions that the primary evaluates. An older release can store their effects and their records, so no
-   * format changes. But as the primary, it could not answer a retry.
+   * Redis transactions that the primary evaluates. An older release can store their effects and their
+   * idempotency records, so no format changes. But as the primary, it could not answer a retry.
    */
   redisCalls: { level: 9, what: 'Redis commands on the primary' },
   /** Streams with consumer groups. An older release stores them whole, but as the primary it could not serve them. */
