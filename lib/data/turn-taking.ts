@@ -1,4 +1,7 @@
-/** Executes the batches that ask for a turn. lib/write/turns/README.md has the rules. */
+/**
+ * Executes conditional batches that ask for a key reservation. If a condition fails, the client gets the
+ * current rows, and the keys stay reserved for its retry. See lib/write/turns/README.md.
+ */
 import { MIB } from '../base/limits.ts';
 import { formatPosition } from '../protocol/position.ts';
 import { formatDeadline } from '../protocol/row.ts';
@@ -16,7 +19,10 @@ export interface TurnHost {
 /** @param onWritten is called when the batch is synced on this node, before the replicas have confirmed it. */
 type ExecuteBatch = (writes: readonly BatchWrite[], onWritten?: () => void) => Promise<BatchResult>;
 
-/** A caller reads further rows by itself. */
+/**
+ * Limits on the current rows that are sent with a key reservation. Above them, the client reads the rows
+ * itself.
+ */
 const ROWS_MAX = 256;
 const ROW_BYTES_MAX = MIB;
 
@@ -70,7 +76,9 @@ export class TurnTaking {
     }
   }
 
-  /** Executes the batch for which a turn was kept. The turn passes on as soon as the batch is queued. */
+  /**
+   * Executes the batch for which keys were reserved, and releases the keys as soon as the batch is queued.
+   */
   #executeResumed(turn: Turn, writes: readonly BatchWrite[], execute: ExecuteBatch): Promise<BatchResult> {
     const executing = execute(writes);
     this.#turns.end(turn);
@@ -92,12 +100,17 @@ export class TurnTaking {
   }
 }
 
-/** A key never returns to a position, so a batch that has failed on one fails in every attempt. */
+/**
+ * Returns true if the condition can never hold again once it has failed. That is so if it requires a specific
+ * version (log position) of the key, because versions never repeat.
+ */
 export function failsForGood({ ifMatch }: WriteCondition): boolean {
   return typeof ifMatch === 'object';
 }
 
-/** Returns the keys for which a batch waits, and those whose rows come with its turn. */
+/**
+ * Returns the keys to reserve for a batch, and the keys whose current rows the client gets after a conflict.
+ */
 function keysOf(writes: readonly BatchWrite[]): {
   readonly keys: readonly string[];
   readonly conditionalKeys: readonly string[];
@@ -109,7 +122,7 @@ function keysOf(writes: readonly BatchWrite[]): {
   );
   const conditionalKeys = conditional.map(keyOf);
   const onlyChecks = writes.every(isCheck);
-  // A batch that writes takes no turn for the keys that it only checks. Otherwise all batches that check one
+  // A batch that writes does not reserve the keys that it only checks. Otherwise all batches that check one
   // shared key, such as a setting, would wait for each other.
   const keys = onlyChecks ? conditionalKeys : conditional.filter((write) => !isCheck(write)).map(keyOf);
   return { keys, conditionalKeys };

@@ -51,7 +51,7 @@ export interface Writes {
    */
   mayOrderRequestIds(): boolean;
 
-  /** Keeps pages from being deleted until their head follows. @throws ShiplogError `not-primary`. */
+  /** Keeps pages from being deleted until their root follows. @throws ShiplogError `not-primary`. */
   holdPages(): PageHold;
 
   /**
@@ -145,12 +145,15 @@ export interface Batch extends WriteOptions, ResultCallbacks<BatchResult> {
    * both in the request and as the node's default.
    */
   readonly awaitsSync?: boolean | undefined;
-  /** If present, the batch waits for its turn, and a failed condition grants one. */
+  /**
+   * If present, the batch waits until it can reserve its keys. After a failed condition, they stay reserved
+   * for a retry.
+   */
   readonly turn?: TurnRequest | undefined;
   readonly role?: QueueRole | undefined;
   /** Present if the batch belongs to a large transaction: see write/staging/README.md. */
   readonly transaction?: WritingStep | undefined;
-  /** A caller that has hung up gets no turn. */
+  /** Tells whether the client has disconnected, in which case no keys stay reserved for it. */
   readonly caller?: { readonly isGone: boolean } | undefined;
 }
 
@@ -202,7 +205,7 @@ export interface RedisResult {
   readonly text: string;
   readonly isRecorded: boolean;
   readonly ack: ReachedAck;
-  /** This is null for a fill, and for an answer that rests on no data. */
+  /** Null for an asynchronous cache write, and for a response that depends on no data. */
   readonly position: Position | null;
   readonly evaluationMs: number;
   /** How long a poll has waited for outcomes. That time is no latency. */

@@ -372,8 +372,9 @@ export class WriteService implements Writes {
   }
 
   /**
-   * Rethrows the error of a batch. A client that settles a write concludes from `idempotency-key-reused` that
-   * the write is in the log for good. So that refusal waits for replicas, as a failed condition does.
+   * Rethrows the error of a batch. A client that resolves an in-doubt write concludes from
+   * `idempotency-key-reused` that the write is in the log for good. So that refusal waits for replicas, as a
+   * failed condition does.
    */
   async #failBatch(
     error: unknown,
@@ -413,7 +414,8 @@ export class WriteService implements Writes {
     if (typeof lsn !== 'number') {
       return { ...outcome, ack: lsn === 'fill' ? 'memory' : 'local', position: null };
     }
-    // An answer without a record is a read. It waits while this node may have been replaced, and for no other copies.
+    // A response without an idempotency record is a read. It waits while another node may have taken over,
+    // but needs no replication.
     const readLevel = keepsStep(this.#host.settings()) ? 'step' : 'local';
     const ack = await this.#acknowledged(lsn, isRecorded ? level : readLevel, durability, isRecorded);
     return { ...outcome, ack, position: engine.history.positionOf(lsn) };
@@ -438,8 +440,9 @@ export class WriteService implements Writes {
   }
 
   /**
-   * A gateway does better by itself if writes need no sync. So it does if they are refused, because it can still answer
-   * the commands that turn out to write nothing.
+   * Returns whether the primary should evaluate Redis commands. The gateway does better by itself if writes
+   * need no disk sync. It also does if writes are being rejected, because it can still serve commands that
+   * write nothing.
    */
   #runsRedisAt(durability: WriteDurability): boolean {
     const { settings, isSupported, ackPolicy } = this.#host;
@@ -511,8 +514,8 @@ export class WriteService implements Writes {
   }
 
   /**
-   * Ends a call that has found nothing to write. Its answer rests on earlier writes, such as those of its own
-   * first attempt, so it waits for them as a write would.
+   * Ends a call that has found nothing to write. Its response depends on earlier writes, such as those of its
+   * own first attempt, so it waits for them as a write would.
    * @throws ShiplogError with the codes of `execute`.
    */
   async acknowledgeUnchanged(scanned: Engine, durability: WriteDurability): Promise<void> {

@@ -5,9 +5,10 @@
  *
  *   body ─▶ LineSplitter ─▶ ImportLines ─▶ pending batch ─▶ batch in flight ─▶ Writes.execute
  *
- * An export has a head before its pages, and the primary takes a head only after them. So the import moves each
- * head behind its pages. Until then their lines don't count, and a resumed import sends them again. A head that
- * still lacks pages is skipped, and the import ends with a failure that names it.
+ * An export lists a large collection's root before its pages, but the primary accepts a root only after them.
+ * So the import delays each root until its pages are written. Until then their lines don't count as imported,
+ * and a resumed import sends them again. A root that still lacks pages is skipped, and the import ends with a
+ * failure that names it.
  */
 import { Broadcast } from '../../base/async/broadcast.ts';
 import type { BodyReservation } from '../../base/body-budget.ts';
@@ -59,7 +60,10 @@ interface ImportFailure {
  */
 const DELETE_BYTES = 8 * KIB;
 
-/** An export has few collections under way at a time. A file of pages without heads must not fill the memory. */
+/**
+ * Limits how many large collections an import pins at a time. A real export needs few, but a file of pages
+ * without their roots must not fill the memory.
+ */
 const HELD_HEADS_MAX = 4_096;
 const NAMED_KEYS_MAX = 10;
 
@@ -79,7 +83,9 @@ export class ImportRun implements RunningImport {
   readonly #stopped = new AbortController();
   #lineBytes = 0;
   #pending: PendingBatch = { writes: [], bytes: 0, throughLine: 0 };
-  /** The heads whose pages may still come. The key of each begins with the key of the one before it. */
+  /**
+   * The roots of the large collections whose pages may still follow. Each key begins with the key before it.
+   */
   readonly #heads: WaitingHead[] = [];
   /** This begins with the first page. */
   #hold: PageHold | undefined;
@@ -233,7 +239,7 @@ export class ImportRun implements RunningImport {
     if (heads.size > HELD_HEADS_MAX) heads.delete(heads.values().next().value!);
   }
 
-  /** Passes on the heads whose pages can't follow `nextKey`, or all of them at the end of the input. */
+  /** Passes on the roots whose pages can't follow `nextKey`, or all of them at the end of the input. */
   async #releaseHeads(nextKey: string | undefined): Promise<void> {
     for (let head = this.#heads.at(-1); head !== undefined; head = this.#heads.at(-1)) {
       const { operation, bytes, line } = head;
@@ -341,7 +347,9 @@ export class ImportRun implements RunningImport {
     return null;
   }
 
-  /** An altered page does no harm by itself. If a head needs it, that head is refused too. */
+  /**
+   * Notes a rejected line. A corrupt page is not reported by itself: a root that needs it is rejected too.
+   */
   #noteSkipped({ operation: { kind, key }, line }: LineWrite): void {
     if (isPageKey(key) && kind !== 'delete') return;
     this.#skipped.count += 1;

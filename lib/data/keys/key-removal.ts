@@ -79,7 +79,8 @@ async function* batchesOf(parts: RemovalParts, range: KeyRange): AsyncGenerator<
     const bounds = boundsOf({ ...range, ...(after !== undefined && { after }) });
     return store.keyPage({
       bounds,
-      // A head that is written meanwhile stays, and needs its pages. The sweeper deletes the others.
+      // Don't delete pages here. A collection that is written meanwhile survives, and needs its pages.
+      // `PageSweeper` deletes the pages of the deleted collections.
       pages: 'hidden',
       nowMs,
       throughLsn,

@@ -7,7 +7,7 @@ import { UsageTally } from './usage-tally.ts';
 
 /**
  * Measures what takes the space under a prefix. Each slice is a short read of its own, so listings and
- * checkpoints get their turn in between. In return, the result is not of one moment.
+ * checkpoints can run in between. In return, the result is not a consistent snapshot.
  */
 export class UsageScans {
   readonly #source: Pick<EngineSource, 'readableEngine'>;

@@ -257,7 +257,7 @@ export class Past {
         }
         assert(lsn > begunLsn, `the log ends at ${lsn}, expected ${throughLsn}`);
       } catch (error) {
-        // If retention has removed the segment meanwhile, the next round reads the archive.
+        // If retention has removed the segment meanwhile, the next iteration reads the archive.
         const isRemoved = isOwn && lsn < engine.wal.start.lsn;
         if (!isRemoved || signal.aborted) throw error;
       }

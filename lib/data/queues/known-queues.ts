@@ -7,18 +7,33 @@ import type { Engine } from '../../storage/engine.ts';
 import type { ListedKey } from '../../storage/table/store.ts';
 
 export type NamedQueue = Pick<Queue, 'key' | 'type'>;
-/** Tells a job queue from any other list, sorted set or stream. */
+/** Returns true if a list, sorted set or stream is a job queue. */
 export type QueueTest = (candidate: NamedQueue) => boolean;
 
-/** Job queues have this limit to themselves, so that no other key displaces them. */
+/**
+ * At most this many job queues are reported. Other collections have separate limits, so they can't displace
+ * queues.
+ */
 export const QUEUES_MAX = 100;
-/** A site may have a list for each of its users, so only the longest other keys of each type are kept. */
+/**
+ * How many of the longest collections that are not job queues are reported, by type. A limit is needed
+ * because an application may have a list for each user.
+ */
 const KEPT_MAX: Readonly<Record<QueueType, number>> = { list: 30, zset: 15, stream: 15 };
-/** Between two measurements, writes can bring the keys up to this number, and job queues up to twice as many. */
+/**
+ * Between two measurements, newly written collections are tracked until there are this many. Job queues are
+ * still added up to twice this number.
+ */
 const CANDIDATES_MAX = 400;
-/** An empty list has no row. It still counts as a queue for this long, because the next job brings it back. */
+/**
+ * A list is deleted when it becomes empty. It is still reported for this long, because the next job recreates
+ * it.
+ */
 const EMPTY_MS = 300_000;
-/** The search pauses this many times as long as each of its pages took. */
+/**
+ * To limit its load, the key scan pauses after each page of results for this multiple of the time that the
+ * page took.
+ */
 const PAUSE_FACTOR = 3;
 const PAGE = {
   pages: 'hidden',
@@ -30,14 +45,17 @@ const PAGE = {
   delimiter: undefined,
 } as const;
 
-/** The longest queues under one prefix. A search for those that exist already begins at once. */
+/**
+ * Tracks the longest queues under one key prefix. The constructor starts a background scan for existing
+ * queues.
+ */
 export class KnownQueues {
-  /** Resolves when the search has ended, even by an error. */
+  /** Resolves when the initial scan for queues has finished or failed. */
   readonly searched: Promise<unknown>;
   readonly #engine: Engine;
   readonly #clock: Clock;
   readonly #isQueue: QueueTest;
-  /** Each queue has the time at which it was last seen to exist. */
+  /** The tracked queues by key, each with the time at which it was last seen to exist. */
   readonly #known = new Map<string, { readonly type: QueueType; readonly seenMs: number }>();
   readonly #ending = new AbortController();
   #search: 'running' | 'done' | { readonly error: unknown } = 'running';
@@ -60,8 +78,10 @@ export class KnownQueues {
   }
 
   /**
-   * @param shown are included however short they are. A queue whose jobs leave at once never has a row.
-   * @throws the error of the search, if it has failed.
+   * Returns the current lengths of the tracked queues.
+   * @param shown queues to include whatever their length. A queue whose jobs are consumed at once is never
+   *   stored.
+   * @throws the error of the initial scan, if it has failed.
    */
   measure(shown: readonly NamedQueue[]): QueuesDocument {
     if (typeof this.#search === 'object') throw this.#search.error;
@@ -91,7 +111,10 @@ export class KnownQueues {
     }
   }
 
-  /** Reads the known queues, and forgets all but those that it returns. */
+  /**
+   * Reads the lengths of the tracked queues. Returns the longest and those in `shownKeys`, and stops tracking
+   * the others.
+   */
   #keepLongest(shownKeys: ReadonlySet<string> = new Set()): readonly Queue[] {
     const nowMs = this.#clock.monotonicMs();
     const current = [...this.#known].flatMap(([key, { type: knownType, seenMs }]) => {

@@ -1,14 +1,23 @@
-/** Remembers what enters and leaves the queues in the commands that this node runs as the primary, and who waits for them. */
+/**
+ * Collects statistics for queue monitoring: how many elements enter and leave each queue, and how many
+ * clients are blocked on it. It sees the Redis commands that this node evaluates as the primary.
+ */
 import type { Clock } from '../../env/time/clock.ts';
 import type { MemberFlow, QueueTraffic, QueueType } from '../../protocol/queues-document.ts';
 
-/** What one transaction has done to a stored key. */
+/** How many elements one transaction has added to and removed from a list, sorted set or stream. */
 export interface KeyFlow extends MemberFlow {
   readonly key: string;
   readonly isByWorker: boolean;
-  /** In a round, the first flow of a list or sorted set has the length that the round has found. */
+  /**
+   * The length of the list or sorted set before the batch of transactions ran. Set only on the batch's first
+   * entry for the key.
+   */
   readonly foundLength?: number | undefined;
-  /** The first flow of a stream has its groups before and after the round. */
+  /**
+   * A stream's consumer groups before and after the batch of transactions. Set only on the batch's first
+   * entry for the key.
+   */
   readonly groups?: { readonly found: readonly GroupProgress[]; readonly written: readonly GroupProgress[] };
 }
 
@@ -32,12 +41,18 @@ interface Slot {
 interface Tally {
   readonly type: QueueType;
   readonly total: { entered: number; left: number; popped: number };
-  /** The slots of the last minute that have seen a flow. The newest comes last. */
+  /**
+   * The counts of the last minute in time buckets of `SLOT_MS`, oldest first. Buckets without traffic are
+   * omitted.
+   */
   slots: Slot[];
   hasSender: boolean;
-  /** The length that the key has, unless a write outside the rounds has changed it. */
+  /**
+   * The queue's length after the last command that the primary evaluated. Other writes may have changed it
+   * since.
+   */
   expectedLength: number;
-  /** The groups of a stream, as the last round has left them. */
+  /** A stream's consumer groups after the last command that the primary evaluated. */
   expectedGroups: readonly GroupProgress[];
   unservedSinceMs?: number | undefined;
   lastLeftMs?: number;
@@ -45,7 +60,10 @@ interface Tally {
 
 const SLOT_MS = 5_000;
 const SLOTS_PER_MINUTE = 60_000 / SLOT_MS;
-/** A site may have a list for each of its users. At twice this number, the quieter half is forgotten. */
+/**
+ * Limits the keys with statistics, because an application may have a list for each user. At twice this
+ * number, the less active half is dropped.
+ */
 const KEPT_COUNT = 1_000;
 const AWAITED_LISTS_MAX = 10_000;
 
@@ -53,7 +71,7 @@ export class QueueActivity {
   readonly #clock: Clock;
   #tallies = new Map<string, Tally>();
   readonly #lines = new Map<string, Line>();
-  /** The lists on which a client has blocked. The latest comes last. */
+  /** The lists on which a client has blocked, for example with BLPOP. The most recent comes last. */
   readonly #awaitedLists = new Set<string>();
 
   constructor(clock: Clock) {
@@ -64,7 +82,8 @@ export class QueueActivity {
     for (const flow of flows) {
       const tally = this.#tallyFor(flow.key, flow.type);
       const { entered, popped, isByWorker, groups, foundLength = tally.expectedLength } = flow;
-      // The pops that a gateway runs itself show only in the length, and its deliveries only in the groups.
+      // The primary does not see the commands that a gateway evaluates itself. Infer their pops from the
+      // change in length, and their stream reads from the progress of the consumer groups.
       const unseenCount =
         groups === undefined
           ? Math.max(0, tally.expectedLength - foundLength)
@@ -85,7 +104,10 @@ export class QueueActivity {
     if (this.#tallies.size >= 2 * KEPT_COUNT) this.#forgetQuietest();
   }
 
-  /** @param places is read only when a caller asks, so the counts of its places may still change. */
+  /**
+   * Notes which clients are blocked on a key. The array is kept by reference and read when statistics are
+   * requested, so later changes of its waiter counts are included.
+   */
   noteLine(key: string, type: QueueType, places: Line['places']): void {
     if (places.length === 0) this.#lines.delete(key);
     else this.#lines.set(key, { type, places });
@@ -104,12 +126,15 @@ export class QueueActivity {
     this.#awaitedLists.clear();
   }
 
-  /** Returns the monotonic time at which a command last took a member. */
+  /** Returns the monotonic time at which a command last removed an element from this queue. */
   lastLeftMsOf(key: string): number {
     return this.#tallies.get(key)?.lastLeftMs ?? -Infinity;
   }
 
-  /** Returns the keys under a prefix that have waiters, or a flow in the last minute. The busiest comes first. */
+  /**
+   * Returns the keys under a prefix that have blocked clients, or had traffic in the last minute, busiest
+   * first.
+   */
   busiestUnder(prefix: string): { readonly key: string; readonly type: QueueType }[] {
     return [...new Map<string, { readonly type: QueueType }>([...this.#lines, ...this.#tallies])]
       .filter(([key]) => key.startsWith(prefix))
@@ -172,7 +197,10 @@ export class QueueActivity {
     return lastMinute.entered + lastMinute.left + waitingCount;
   }
 
-  /** The totals decide, so that a queue with a few jobs a minute outlasts a flood of keys with one write each. */
+  /**
+   * Drops the statistics of the least active keys. All-time totals count too, so that a queue with a few jobs
+   * a minute survives a flood of keys with one write each.
+   */
   #forgetQuietest(): void {
     const weighed = Array.from(this.#tallies, ([key, tally]) => {
       const { entered, left } = tally.total;
@@ -183,7 +211,10 @@ export class QueueActivity {
   }
 }
 
-/** A group that has moved on without a count of its entries has delivered at least one. */
+/**
+ * Returns how many stream entries the consumer groups have delivered between two states. A group that has
+ * advanced, but whose `entriesRead` is unknown, counts as one delivery.
+ */
 function countDeliveries(before: readonly GroupProgress[], after: readonly GroupProgress[]): number {
   const byName = new Map(before.map((group) => [group.name, group]));
   let count = 0;

@@ -1,10 +1,10 @@
 /**
- * Tells the lengths of the job queues under a prefix, and of the longest other lists, sorted sets and streams.
- * It ignores keys with a deadline.
+ * Reports the lengths of the job queues under a prefix, and of the longest other lists, sorted sets and
+ * streams. It ignores keys with a TTL.
  *
- * No index has the types of values. So the first question about a prefix starts one search of its keys, and from then
- * on the census learns of new queues from the commits. A later question reads only the queues that are known. Some
- * minutes after the last question, all this work ends.
+ * There is no index by value type. So the first request for a prefix starts one scan of its keys, and from
+ * then on new queues are discovered from commits. Later requests read only the known queues. The tracking
+ * stops ten minutes after the last request.
  */
 import { headOf } from '../../protocol/collection-mark.ts';
 import { OperationCursor } from '../../protocol/operation-codec.ts';
@@ -24,7 +24,7 @@ const HEADS = (['list', 'zset', 'stream'] as const).map((type) => ({
 export class QueueCensus {
   readonly #clock: Clock;
   readonly #isQueue: QueueTest;
-  /** The prefix that was asked for last comes last. */
+  /** The tracked queues of each key prefix, with the least recently requested prefix first. */
   readonly #byPrefix = new Map<string, KnownQueues>();
   #followed: { readonly engine: Engine; readonly stop: () => void } | undefined;
   #idleTimer: Timer | undefined;
@@ -34,19 +34,22 @@ export class QueueCensus {
     this.#isQueue = isQueue;
   }
 
-  /** Resolves when the searches that run now have ended. */
+  /** Resolves when the running scans for existing queues have ended. */
   async untilSearched(): Promise<void> {
     await Promise.all(Array.from(this.#byPrefix.values(), ({ searched }) => searched));
   }
 
-  /** Forgets all keys, so that the next question starts a new search. */
+  /** Forgets all tracked queues, so that the next call of `measure` starts a new scan. */
   reset(): void {
     for (const prefix of this.#byPrefix.keys()) this.#forget(prefix);
     this.#followed?.stop();
     this.#followed = undefined;
   }
 
-  /** @throws the error of a search that has failed. The next call starts another. */
+  /**
+   * Returns the lengths of the queues under a prefix.
+   * @throws the error of a failed key scan. The next call starts a new scan.
+   */
   measure(engine: Engine, prefix: string, shown: readonly NamedQueue[]): QueuesDocument {
     this.#follow(engine);
     const known = this.#byPrefix.get(prefix) ?? new KnownQueues(engine, prefix, this.#clock, this.#isQueue);
@@ -57,7 +60,10 @@ export class QueueCensus {
     return queues;
   }
 
-  /** A node opens another engine when it replaces its data. */
+  /**
+   * Subscribes to the storage engine's commits, and restarts the idle timeout. A different engine means that
+   * the node has replaced its data, so all tracked queues are forgotten.
+   */
   #follow(engine: Engine): void {
     if (this.#followed?.engine !== engine) this.reset();
     this.#followed ??= {
@@ -86,7 +92,10 @@ export class QueueCensus {
   }
 }
 
-/** Returns undefined unless the operation puts a queue. For an ordinary value, this reads one byte and allocates nothing. */
+/**
+ * Returns the type of the list, sorted set or stream that the operation puts, or undefined for any other
+ * operation and for keys with a TTL. For an ordinary value, this reads one byte and allocates nothing.
+ */
 export function queueTypeIn(operation: OperationCursor, payload: Buffer): QueueType | undefined {
   const { valueStart, end } = operation;
   if (payload[valueStart + 2] !== HEADS[0]!.head[2]) return undefined;

@@ -6,7 +6,8 @@ const LIBRARY_PATTERNS = Object.values({
   resque: ['resque:queue:*'],
   rq: ['rq:queue:*', '!rq:queue:*:intermediate'],
   bullMq: ['*bull*:wait', '*bull*:prioritized'],
-  // Celery appends two control characters and a priority. A pidbox holds replies to its remote control.
+  // Celery names a priority queue by appending two control characters and the priority. Its "pidbox" lists
+  // hold replies to control commands, not jobs.
   celery: ['celery', 'celery\x06\x16*', '!*.pidbox*'],
   laravel: ['*queues:*', '!*:delayed', '!*:reserved', '!*:notify', '!*tag:*:entries'],
 }).flat();
@@ -15,7 +16,10 @@ export class QueuePatterns {
   readonly declared: readonly string[];
   readonly #rules: readonly { readonly literals: readonly string[]; readonly isQueue: boolean }[];
 
-  /** @param declared follow the libraries' patterns. `*` matches any text, and a leading `!` excludes keys. */
+  /**
+   * @param declared the user's key patterns, which override the built-in patterns for job libraries. `*`
+   *   matches any text, and a leading `!` excludes keys.
+   */
   constructor(declared: readonly string[]) {
     this.declared = declared;
     this.#rules = [...LIBRARY_PATTERNS, ...declared].map((pattern) => ({
@@ -24,14 +28,18 @@ export class QueuePatterns {
     }));
   }
 
-  /** The last matching pattern decides. Returns undefined if none matches. */
+  /**
+   * Returns whether the key is a job queue according to the last matching pattern, or undefined if none
+   * matches.
+   */
   verdictOn(redisKey: string): boolean | undefined {
     return this.#rules.findLast(({ literals }) => matches(literals, redisKey))?.isQueue;
   }
 }
 
 /**
- * The primary calls this for each write to a list or sorted set, so it must be cheap and must not backtrack.
+ * Matches a key against a glob pattern. The primary calls this for each write to a list or sorted set, so it
+ * must be cheap and must not backtrack.
  * @param literals the texts around the pattern's stars.
  */
 function matches(literals: readonly string[], key: string): boolean {

@@ -1,9 +1,9 @@
 /**
- * Measures for how long each queue has had waiting jobs while none was taken.
+ * Measures for how long each queue has had waiting jobs while none was dequeued.
  *
- * The timers follow the commits, so they also see what a gateway, an import or an undo writes. The timer of a list or
- * sorted set restarts when the key gets shorter. That of a consumer group restarts when its last delivered id changes,
- * which trimming the stream does not do. An empty queue has no timer.
+ * The timers follow the commits, so they also see what a gateway, an import or an undo writes. The timer of a
+ * list or sorted set restarts when the key gets shorter. The timer of a consumer group restarts when its last
+ * delivered id changes, which trimming the stream does not do. An empty queue has no timer.
  */
 import type { Clock } from '../../env/time/clock.ts';
 import { countMembers, groupsBehindIn } from '../../protocol/collection-mark.ts';
@@ -22,9 +22,12 @@ interface GroupTimer {
 interface QueueTimer {
   readonly type: QueueType;
   readonly length: number;
-  /** For a stream, this is the earliest start among its groups. */
+  /**
+   * Since when jobs have waited without any being dequeued. A stream has the earliest time of its consumer
+   * groups.
+   */
   readonly sinceMs: number;
-  /** The groups that have entries to deliver, by the JSON of their names. */
+  /** The timers of the consumer groups that have undelivered entries, by JSON-encoded group name. */
   readonly groups?: ReadonlyMap<string, GroupTimer>;
 }
 
@@ -47,7 +50,10 @@ export class StallTimers {
     this.stop = engine.committer.onCommitted((batches) => batches.forEach((batch) => this.#note(batch)));
   }
 
-  /** Returns false once the node has replaced its data, or the primary has changed. */
+  /**
+   * Returns whether these timers are still valid. They aren't once the node has replaced its data, or the
+   * primary has changed.
+   */
   follows(engine: Engine | undefined): boolean {
     return engine === this.#engine && engine.history.current?.number === this.#start.epoch;
   }
@@ -60,7 +66,10 @@ export class StallTimers {
       .map(([key, { type }]) => ({ key, type }));
   }
 
-  /** Returns undefined if no job waits. A queue that no commit has changed has stalled since the timers began. */
+  /**
+   * Returns the timer that says since when no job was dequeued, or undefined if no job waits. A queue that
+   * has not been written since monitoring began counts as stalled since that time.
+   */
   timerOf(queue: NamedQueue): QueueTimer | undefined {
     const row = this.#engine.table.get(queue.key);
     if (typeof row?.value !== 'string') return undefined;

@@ -1,9 +1,9 @@
 /**
- * Brings back the pages of heads that an undo writes or keeps. It follows the heads' indexes one level at a
+ * Brings back the pages of roots that an undo writes or keeps. It follows the roots' indexes one level at a
  * time, so pages that came and went since the target cost nothing.
  *
  * A page's key names its content, so any copy will do: that in the table, in the snapshot, or in the log. The
- * search goes on behind the target, because a position may lie between a head and the pages of its batch.
+ * search goes on behind the target, because a position may lie between a root and the pages of its batch.
  */
 import { LIMITS } from '../../base/limits.ts';
 import { type KeyBounds, boundsOfKey } from '../../protocol/key-range.ts';
@@ -30,9 +30,9 @@ export interface PageRestorerParts {
 const TURN_PAGES = 64;
 
 export interface RestoredPages {
-  /** The keys of the heads of which a page is nowhere. */
+  /** The keys of the collections with a missing page that could not be found anywhere. */
   readonly damaged: ReadonlySet<string>;
-  /** The keys of the heads of which the table lacked a page that was found elsewhere. */
+  /** The keys of the collections with a missing page that was recovered from the snapshot or the log. */
   readonly mended: ReadonlySet<string>;
 }
 
@@ -49,7 +49,10 @@ export class PageRestorer {
     this.#parts = parts;
   }
 
-  /** Writes the pages that these heads name and that the table lacks. The caller has to hold them. */
+  /**
+   * Writes the pages that these roots reference and that the table lacks. The caller must have pinned the
+   * collections with `holdPages`.
+   */
   async restore(heads: ReadonlyMap<string, Value>): Promise<RestoredPages> {
     const trees = await fetchPagesOf(heads, async (level, take) => {
       this.#missing = new Set(level);

@@ -12,8 +12,8 @@
  *
  * If the keys don't fit into memory, the steps are repeated for one slice of the range after another.
  *
- * Pages are no changed keys. They follow their head, wherever the range ends: see page-restorer.ts. A head that
- * stays as it is also gets back the pages that it has lost.
+ * The pages of a large collection don't count as changed keys. They are restored with their root, wherever
+ * the range ends: see page-restorer.ts. An unchanged root also gets back the pages that it has lost.
  */
 import { counted } from '../../base/counted.ts';
 import { ShiplogError } from '../../base/errors.ts';
@@ -58,7 +58,7 @@ export class UndoRun implements RunningUndo {
   readonly #writer: UndoWriter;
   #slice: ChangedKeys | undefined;
   #earlierKeyCount = 0;
-  /** The heads of the range of which a page was written or deleted between `to` and `until`. */
+  /** The large collections in the key range that had a page written or deleted between `to` and `until`. */
   readonly #pagedHeads = new Set<string>();
 
   private constructor(parts: UndoParts, request: UndoRequest, { base, toLsn, untilLsn }: UndoPlan) {
@@ -94,7 +94,10 @@ export class UndoRun implements RunningUndo {
       request.until === undefined ? past.headLsn : await unambiguousLsnOf(past, 'until', request.until);
     if (untilLsn < toLsn) {
       const [until, to] = [untilLsn, toLsn].map((lsn) => formatPosition(past.positionOf(lsn)));
-      throw new ShiplogError('bad-request', `"until" is at ${until}, expected it after "to", at ${to}`);
+      throw new ShiplogError(
+        'bad-request',
+        `"until" refers to log position ${until}, expected it after "to", which refers to position ${to}`,
+      );
     }
     return new UndoRun(parts, request, { base: await past.baseOf(toLsn), toLsn, untilLsn });
   }

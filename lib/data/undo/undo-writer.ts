@@ -2,7 +2,7 @@
  * Compares keys with their old rows, and writes those that differ. It commits one batch at a time, and waits
  * outside the write queue while SQLite is behind, as an import does.
  *
- * A head waits until its pages are back. The writer deletes no page: that is left to the primary's sweeper.
+ * A root waits until its pages are back. The writer deletes no page: that is left to the primary's sweeper.
  */
 import { LIMITS } from '../../base/limits.ts';
 import type { DataOperation, PutOperation } from '../../protocol/operation.ts';
@@ -42,7 +42,9 @@ interface PendingHead extends PendingWrite {
   readonly operation: PutOperation;
 }
 
-/** The pages of this many heads are looked for together. The keys of one head's pages may take 2 MiB. */
+/**
+ * The pages of this many collections are searched for together. One collection's page keys may take 2 MiB.
+ */
 const HEADS_MAX = 64;
 
 /** A batch has at most this many keys, because the node does nothing else while it looks them up. */
@@ -50,14 +52,14 @@ export const BATCH_KEYS = 1_024;
 
 export class UndoWriter {
   readonly tally: UndoTally;
-  /** The heads that stay as they are, because the past lacks one of their pages. */
+  /** The collections that the undo leaves unchanged, because one of their old pages can't be found. */
   readonly damagedHeads: string[] = [];
   readonly #parts: UndoWriterParts;
   readonly #request: UndoRequest;
   readonly #sparesLocks: boolean;
   #pending = new Map<string, PendingWrite>();
   #heads = new Map<string, PendingHead>();
-  /** The heads that this undo has dealt with, pages and all. */
+  /** The large collections that this undo has finished, including their pages. */
   readonly #doneHeads = new Set<string>();
   /** The keys that were looked up since the last commit, and the length of their old and current values. */
   #batch = { keyCount: 0, length: 0 };
@@ -92,7 +94,10 @@ export class UndoWriter {
     if (this.#heads.size > 0) await this.#writeHeads();
   }
 
-  /** Restores the missing pages of those heads that stay as they are. Call it after the last `finish`. */
+  /**
+   * Restores the missing pages of collections whose roots the undo leaves unchanged. Call it after the last
+   * `finish`.
+   */
   async mend(headKeys: ReadonlySet<string>): Promise<void> {
     const { engine, writes } = this.#parts;
     const keys = [...headKeys.difference(this.#doneHeads)];
@@ -141,7 +146,8 @@ export class UndoWriter {
     this.#heads = new Map();
     using hold = writes.holdPages();
     for (const key of heads.keys()) hold.heads.add(key);
-    // The delete of a page may have passed the keeper just before the hold.
+    // The delete of a page may have been accepted just before its collection was pinned, so wait until it is
+    // visible.
     await writes.untilFlushed();
     const values = new Map(heads.entries().map(([key, { operation }]) => [key, operation.value]));
     const { damaged } = await this.#restorePages(values);
