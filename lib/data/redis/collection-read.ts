@@ -1,4 +1,7 @@
-/** Reads a page of members from the table of any node. All its rows are read in one turn, so they fit together. */
+/**
+ * Reads one page of a collection's members from the local table, on any node. The rows are read
+ * synchronously, so they form a consistent snapshot.
+ */
 import { ShiplogError } from '../../base/errors.ts';
 import { KIB, MIB } from '../../base/limits.ts';
 import { type Bytes, ReplyError, bytesOfText } from '../../evaluator/resp/reply.ts';
@@ -17,11 +20,11 @@ import type { CollectionResult, Reads } from '../read-api.ts';
 import { readMemberPage } from './member-page.ts';
 
 export interface CollectionRows extends Pick<Reads, 'read'> {
-  /** Returns a promise only if these rows have to come from the disk. */
+  /** Loads these rows from disk in the background. Returns undefined if there is nothing to wait for. */
   readonly prefetch: (keys: readonly string[]) => Promise<void> | undefined;
 }
 
-/** Ends an attempt that would wait for the disk in the main thread. */
+/** Thrown to abort a read that would block the main thread on disk I/O. The read restarts after `done`. */
 class Prefetching extends Error {
   readonly done: Promise<void>;
 
@@ -31,9 +34,12 @@ class Prefetching extends Error {
   }
 }
 
-/** A read starts over after each prefetch. This many are enough for a descent to the first leaves. */
+/** A read restarts after each prefetch. This many prefetches are enough to reach the tree's first leaves. */
 const PREFETCHES_MAX = 6;
-/** A sound tree stays below this bound even with the largest members. One that names a page many times may not. */
+/**
+ * Limits the bytes that one request reads. An intact tree stays below the limit even with the largest
+ * members, but a damaged tree that references one page many times may not.
+ */
 const READ_BYTES_MAX = 256 * MIB;
 const PAGE_OVERHEAD_BYTES = 4 * KIB;
 
@@ -85,8 +91,8 @@ function readOnce(
   if (type === 'string') return undefined;
   const source = (ids: readonly string[]): Bytes[] => readPages(ids.map((id) => pageKeyOf(key, id)));
   const page = readMemberPage({ key: bytesOfText(key), type, value, source }, request);
-  // Release 0.33.0 reads whole streams with this limit, and its `get | set` would drop the groups.
-  // After this error, its `get` prints the stored value instead.
+  // The CLI of release 0.33.0 reads whole streams with this limit, and copying a stream with its `get | set`
+  // would lose the consumer groups. This error makes its `get` print the raw stored value instead.
   if (page.groupsCursor !== undefined && request.limit === PAGE_MEMBERS_MAX && request.groups !== true) {
     const message = `${JSON.stringify(key)} has consumer groups: to read it whole, use release 0.34.0 or later`;
     throw new ShiplogError('damages-collection', message);
@@ -94,7 +100,10 @@ function readOnce(
   return { ...page, position: row.position, ...(redisKey && { redisKey }) };
 }
 
-/** A node does not know the prefixes of gateways. But any prefix of an ordinary key leads to the same row. */
+/**
+ * Splits a stored key into a prefix and a Redis key name. A node does not know which prefixes the gateways
+ * use. Unless the key is hashed, that does not matter: every split addresses the same row.
+ */
 function redisKeyOf(key: string, value: Value): RedisKey | undefined {
   const hashedUnder = prefixOfHashedKey(key);
   if (hashedUnder !== undefined) {

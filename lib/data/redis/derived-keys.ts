@@ -17,7 +17,7 @@ interface Derivation {
   readonly suffix: Bytes;
 }
 
-/** A script with more suffixes than this probably takes them from its data, so that they don't recur. */
+/** A script with more key suffixes than this probably builds them from data, so they can't be predicted. */
 const DERIVATIONS_MAX = 8;
 const ENTRY_BYTES = 256;
 
@@ -27,8 +27,8 @@ export class DerivedKeys {
   );
 
   /**
-   * Returns the keys that these EVAL commands will probably derive. It forgets the predictions until `learn` renews
-   * them, so that one which leads to an oversized row can't fail the next round too.
+   * Returns the undeclared keys that these EVAL commands will probably read. The predictions are dropped
+   * until `learn` renews them, so a predicted row that is too large can't fail the next evaluation too.
    */
   predict(evals: readonly Words[]): Bytes[] {
     const predicted = evals.flatMap((words) => {

@@ -1,23 +1,26 @@
 import { KIB, MIB } from '../../base/limits.ts';
 
-/** The limits of one round. The primary splits a round that exceeds one, and declines a single call. */
+/**
+ * Limits for one evaluation batch: the gateway requests that the primary evaluates together. The primary
+ * splits a batch that exceeds a limit. If a single request exceeds it, its gateway has to run the commands.
+ */
 export const REDIS_LIMITS = {
   callsMax: 64,
-  /** A round takes up to this many places along that wait for its keys. */
+  /** At most this many blocked commands join a batch because they wait for its keys. */
   companionsMax: 128,
-  /** This bounds the memory of all places of one token. */
+  /** Limits the memory of all blocked commands that are registered with one access token. */
   placeBytesPerTokenMax: 128 * MIB,
   scriptsMax: 256,
-  /** A round is evaluated at most this often while others change its keys. */
+  /** How often the primary evaluates a batch if concurrent writes keep changing its keys. */
   attemptsMax: 5,
-  /** This bounds the rows and pages that a round reads. */
+  /** Limits the total size of the rows and collection pages that a batch reads. */
   readBytesMax: 4 * MIB,
-  /** The replies go into the idempotency records, and those of one frame have to fit beside its operations. */
+  /** Replies are stored in idempotency records, which must fit into one log frame with the batch's writes. */
   replyBytesMax: 128 * KIB,
-  /** This bounds what a round adds in memory, and the values and pages that it writes. */
+  /** Limits the data that a batch creates in memory, and the values and pages that it writes. */
   heldBytesMax: 4 * MIB,
   keysMax: 2_048,
-  /** A round that goes beyond one of these limits moves from the main thread to another. */
+  /** A batch that exceeds one of these limits moves from the main thread to a worker thread. */
   mainThread: { commandBytesMax: 64 * KIB, readBytesMax: 128 * KIB, pagesMax: 32, msMax: 5 },
   mainThreadScoreCache: { indexBytes: 2 * MIB, scoreBytes: 64 * KIB, nameBytes: 256 * KIB },
   scriptThread: {
@@ -26,6 +29,6 @@ export const REDIS_LIMITS = {
     countsWaits: true,
     heapMibMax: 128,
   },
-  /** This thread runs no Lua, and the limits above bound its work. */
+  /** The worker thread for expensive commands. It runs no Lua, so the size limits above bound its work. */
   commandThread: { msMax: 1_000, countsWaits: true, heapMibMax: 128 },
 } as const;

@@ -25,12 +25,12 @@ export interface StoredCollection {
   readonly key: Bytes;
   readonly type: MarkedType;
   readonly value: Bytes;
-  /** This source throws if it lacks a page. */
+  /** Loads stored pages by id. It throws if a page is missing. */
   readonly source: PageSource;
 }
 
 interface Found {
-  /** A page that begins at this cursor begins with this member. Members with equal cursors stay on one page. */
+  /** The cursor that resumes a listing at this member. Members with equal cursors are returned together. */
   readonly cursor: number | string;
   readonly parts: readonly (Bytes | number)[];
   readonly index?: number;
@@ -38,14 +38,14 @@ interface Found {
 
 class TooLargeToSort extends Error {}
 
-/** This work runs in the main thread, so a page ends after this many bytes, whether their members match or not. */
+/** The scan runs in the main thread, so it stops after this many bytes, even if no member has matched. */
 const SCANNED_BYTES_MAX = MIB;
-/** Even an empty member costs as much time as this many bytes. */
+/** The fixed cost that each member adds to the scanned bytes, because even an empty member takes time. */
 const MEMBER_OVERHEAD_BYTES = 64;
-/** Each leaf of a sorted set has any scores, so sorting reads up to one leaf for each rank. */
+/** A sorted set's leaves are not ordered by score, so sorting may have to read one leaf for each result. */
 const SORTED_PAGES_MAX = 320;
 const SORTED_MEMBERS_MAX = 100_000;
-/** Each request of a search sorts the whole set anew. */
+/** A search sorts the whole set again for each request, so it has a lower limit. */
 const SEARCHED_SORTED_MEMBERS_MAX = 20_000;
 const SLICE_LINES_MAX = 1_024;
 const SHOWN_GROUPS_MAX = 100;
@@ -84,7 +84,9 @@ function pageOfSequence(sequence: Sequence, request: CollectionRequest): MemberP
   return { ...page, groupsCursor: `${GROUP_LINES_CURSOR}0`, ...(groups && { groups }) };
 }
 
-/** The cursor counts the lines from the first one. */
+/**
+ * Returns a page of the stored lines that describe a stream's consumer groups. The cursor is a line offset.
+ */
 function pageOfGroupLines(
   stream: Sequence,
   { cursor, limit }: CollectionRequest,
@@ -107,7 +109,10 @@ function summaryOf(group: ConsumerGroup): GroupSummary {
   return { name: memberTextOf(name), consumerCount, consumers, pendingCount, lag: group.lag };
 }
 
-/** A stream's cursor is an id. A list's cursor counts the elements from the end at which the order begins. */
+/**
+ * Yields the members of a list or stream from the cursor on. A stream's cursor is an entry id. A list's
+ * cursor is the number of elements to skip in the requested order.
+ */
 function* membersOfSequence(
   sequence: Sequence,
   { order, cursor }: CollectionRequest,
@@ -115,12 +120,12 @@ function* membersOfSequence(
   const { type, size } = sequence;
   const isFalling = order === 'falling';
   let passed = type === 'list' ? numberIn(cursor) : entriesBefore(sequence, cursor, isFalling);
-  // The slices grow, because a few lines may be enough to fill a page.
+  // Start with one element and double the count, because a few large elements may already fill the response.
   for (let count = 1; passed < size; count = Math.min(2 * count, SLICE_LINES_MAX)) {
     const lines = isFalling
       ? sequence.slice(Math.max(0, size - passed - count), size - passed).reverse()
       : sequence.slice(passed, passed + count);
-    // Only a damaged index counts more lines than its pages have.
+    // The collection is damaged: its index counts more elements than its pages contain.
     if (lines.length === 0) throw new SyntaxError('a page lacks lines');
     for (const line of lines) {
       if (type === 'list') {
@@ -143,7 +148,7 @@ function entriesBefore(stream: Sequence, cursor: string | undefined, isFalling: 
   return isFalling ? stream.size - placeOf(stream, id + 1n, 'newest') : placeOf(stream, id, 'oldest');
 }
 
-/** The cursor is a rank. @throws TooLargeToSort. */
+/** Returns a page of a sorted set in score order. The cursor is a rank. @throws TooLargeToSort. */
 function pageByScore({ key, value, source }: StoredCollection, request: CollectionRequest): MemberPage {
   const { order, limit, cursor, match } = request;
   let pageCount = 0;
@@ -167,7 +172,10 @@ function pageByScore({ key, value, source }: StoredCollection, request: Collecti
   return { type: 'zset', count: members.size, order, ...take(found.slice(start), request) };
 }
 
-/** In a collection with pages the cursor is a checksum, which stays valid while members come and go. */
+/**
+ * Yields members in storage order. If the collection spans several pages, the cursor is the checksum of a
+ * member's name, so it stays valid while other members are added or removed.
+ */
 function* membersAsStored(tree: MemberTree, from: number, branch = tree.root): Generator<Found, void> {
   tree.open([branch]);
   const { children, members } = branch;

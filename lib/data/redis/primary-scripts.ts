@@ -1,4 +1,8 @@
-/** Knows the scripts that gateways have sent, those that have ended well, and those that have to stay in the gateways for a while. */
+/**
+ * Caches the Lua scripts that gateways have sent to the primary. It also tracks which scripts have completed
+ * within the limits, and which are temporarily banned for exceeding one. Gateways run banned scripts
+ * themselves.
+ */
 import type { Clock } from '../../env/time/clock.ts';
 import { ScriptCache, isEval } from '../../evaluator/lua/script-cache.ts';
 import type { Words } from '../../evaluator/resp/words.ts';
@@ -6,13 +10,15 @@ import type { RedisWrite } from '../write-api.ts';
 import { Declined } from './redis-call.ts';
 
 interface Conduct {
-  /** The length of the script's last ban. It is 0 once the script has ended well. */
+  /** The duration of the script's last ban, or 0 if the script has since completed within the limits. */
   readonly banMs: number;
   readonly banEndsMs: number;
 }
 
 const PROVEN: Conduct = { banMs: 0, banEndsMs: -Infinity };
-/** A first ban is short, because a stall of the machine or another script of the round may have been at fault. */
+/**
+ * The first ban is short, because the cause may have been a stalled machine or another script in the batch.
+ */
 const BAN_MS_MIN = 2_000;
 const BAN_MS_MAX = 600_000;
 const BAN_GROWTH = 8;
@@ -21,7 +27,7 @@ const CONDUCTS_MAX = 4_096;
 export class PrimaryScripts {
   readonly #clock: Clock;
   readonly #cache = new ScriptCache();
-  /** Each script that has run stands here under its token's namespace and its SHA-1. The oldest entry comes first. */
+  /** The ban status of each script that has run, keyed by token namespace and SHA-1, oldest update first. */
   readonly #conducts = new Map<string, Conduct>();
 
   constructor(clock: Clock) {
@@ -32,7 +38,10 @@ export class PrimaryScripts {
     for (const source of document.scripts ?? []) this.#cache.add(source, grant.namespace);
   }
 
-  /** Puts the source of a script in place of its SHA-1. @throws Declined. */
+  /**
+   * Replaces the SHA-1 in an EVAL command with the script's source. @throws Declined if the script is
+   * unknown.
+   */
   resolve(words: Words, { grant: { namespace } }: RedisWrite): Words {
     if (!isEval(words)) return words;
     const source = this.#cache.get(words[1]!, namespace);
@@ -40,7 +49,7 @@ export class PrimaryScripts {
     return words.with(1, source);
   }
 
-  /** @throws Declined if one of the scripts has hit a limit lately. */
+  /** @throws Declined if one of the scripts is banned because it recently exceeded a limit. */
   checkBans(writes: readonly RedisWrite[]): void {
     const nowMs = this.#clock.monotonicMs();
     const isBanned = (name: string): boolean => nowMs < (this.#conducts.get(name) ?? PROVEN).banEndsMs;
@@ -55,7 +64,7 @@ export class PrimaryScripts {
     for (const name of namesOf(writes)) this.#note(name, PROVEN);
   }
 
-  /** Bans the scripts of a round that has hit a limit, and returns their SHA-1s. */
+  /** Bans all scripts of a batch that has exceeded a limit, and returns their SHA-1s. */
   ban(writes: readonly RedisWrite[]): readonly string[] {
     const names = namesOf(writes);
     for (const name of names) {

@@ -9,7 +9,7 @@ import type { DeclineReason } from '../../protocol/redis-document.ts';
 import type { RedisWrite } from '../write-api.ts';
 import type { RoundMember } from './rounds.ts';
 
-/** Says that the primary leaves some work to the gateway. Nothing was written. */
+/** Thrown if the primary will not run a request, so the gateway must run it itself. Nothing was written. */
 export class Declined extends Error {
   readonly reason: DeclineReason;
 
@@ -19,18 +19,21 @@ export class Declined extends Error {
   }
 }
 
-/** The answer to a request, before replicas have confirmed it. */
+/** The response to a gateway's request. Replicas may not have confirmed its writes yet. */
 export interface RedisOutcome {
-  /** The JSON of the answer, as the request's record holds it. */
+  /** The response body, as JSON. */
   readonly text: string;
   readonly isRecorded: boolean;
-  /** The answer rests on the log through this LSN. A fill has none yet, and an unrecorded refusal rests on nothing. */
+  /**
+   * The last LSN on which the response depends. It is `fill` for an asynchronous cache write, which has no
+   * LSN yet, and undefined if the response does not depend on the log.
+   */
   readonly lsn: number | 'fill' | undefined;
   readonly declined?: DeclineReason | undefined;
   readonly heldMs?: number;
 }
 
-/** One request of a gateway on its way through the primary. */
+/** One request from a gateway, with the Redis transactions that the primary should run for it. */
 export class RedisCall implements RoundMember {
   readonly write: RedisWrite;
   readonly layout: KeyLayout;
@@ -41,17 +44,17 @@ export class RedisCall implements RoundMember {
   readonly queueKeys: readonly string[];
   readonly scriptCount: number = 0;
   readonly bytes: number = 0;
-  /** False if no earlier attempt can have left a record. */
+  /** False if it is certain that no earlier attempt of this request has stored an idempotency record. */
   mayHaveRecord = true;
   isAnswered = false;
   isDeclined = false;
-  /** Is called as soon as the call has its outcome or its error. */
+  /** Called once, when the call is resolved or rejected. */
   onAnswered: (() => void) | undefined;
-  /** The time that the evaluations of this call's rounds have taken. */
+  /** The total time spent evaluating the batches that included this call. */
   evaluationMs = 0;
   readonly #outcome = Promise.withResolvers<RedisOutcome>();
 
-  /** All commands have to be known, with the right number of words. */
+  /** The caller must have checked that all commands exist and have a valid number of arguments. */
   constructor(write: RedisWrite, transactions: readonly Transaction[]) {
     const layout = new KeyLayout(write.document.prefix);
     const keys = new Set<Bytes>();
@@ -68,7 +71,7 @@ export class RedisCall implements RoundMember {
     this.transactions = transactions;
     this.keys = [...keys];
     this.storedKeys = this.keys.map((key) => layout.storedKey(key));
-    // Scripts that declare no keys queue together, because they would otherwise spoil each other's attempts.
+    // Scripts that declare no keys share one queue, because they might conflict if they ran concurrently.
     this.queueKeys = keys.size > 0 ? this.storedKeys : [layout.prefix];
   }
 
@@ -93,7 +96,10 @@ export class RedisCall implements RoundMember {
     this.onAnswered?.();
   }
 
-  /** Calls share a view only if the same rules hold for all their keys. Two attempts of one request never do. */
+  /**
+   * Returns true if two calls may be evaluated in one batch, which requires the same token and settings. A
+   * request never shares a batch with its own retry.
+   */
   mayShareWith({ write: other }: RedisCall): boolean {
     const { grant, document, durability, request } = this.write;
     return (

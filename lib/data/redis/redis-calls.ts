@@ -1,4 +1,7 @@
-/** Takes the Redis transactions of gateways, and declines those that the primary should not run. README.md has the rules. */
+/**
+ * The primary's entry point for Redis transactions from gateways. It validates each request, and either
+ * queues it for evaluation or declines it, so that the gateway runs it. README.md explains the design.
+ */
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Metrics } from '../../env/observe/metrics.ts';
 import type { Random } from '../../env/random.ts';
@@ -30,7 +33,7 @@ export interface RedisHost extends CommitHost {
   >;
   readonly turns: Turns;
   readonly allowsGroups: () => boolean;
-  /** Returns false if this primary runs no Redis commands for such a request at the moment. */
+  /** Returns false if the primary currently can't run Redis commands for this request. */
   readonly isOpenFor: (write: RedisWrite) => boolean;
 }
 
@@ -90,7 +93,10 @@ export class RedisCalls {
     return this.#parts.evaluator.stop();
   }
 
-  /** @throws Declined. */
+  /**
+   * Creates the waiter for a blocked command. @throws Declined unless the request is one valid blocking
+   * command.
+   */
   #placeOf(placeWrite: PlaceWrite, session: PlaceSession): Place {
     const [transaction, ...others] = this.#transactionsOf(placeWrite.write);
     const blocking = others.length === 0 ? blockingOf(transaction) : undefined;
@@ -100,7 +106,10 @@ export class RedisCalls {
     return place;
   }
 
-  /** @throws Declined. */
+  /**
+   * Decodes a request's transactions. @throws Declined for an unknown version, command or script, or a banned
+   * script.
+   */
   #transactionsOf(write: RedisWrite): Transaction[] {
     const { version, transactions } = write.document;
     const isKnown =
@@ -120,17 +129,20 @@ export class RedisCalls {
   }
 }
 
-/** @throws Declined. */
+/** @throws Declined if the call has too many scripts or keys, or its token does not cover its keys. */
 function checkAdmission({ write, scriptCount, queueKeys, storedKeys }: RedisCall): void {
   if (scriptCount > REDIS_LIMITS.scriptsMax || storedKeys.length > REDIS_LIMITS.keysMax) {
     throw new Declined('too-large');
   }
-  // A gateway settles a request with one of its keys, or else with the prefix. So its token has to cover those.
+  // If the response is lost, the gateway resolves the in-doubt request with an empty write to one of its
+  // keys, or to the database prefix if it has none. The token must allow that write.
   if (!queueKeys.every((key) => write.grant.covers(key))) throw new Declined('token');
   for (const key of storedKeys) write.noteKey(key);
 }
 
-/** Returns undefined unless the transaction is one valid command that waits. */
+/**
+ * Returns what a blocking command waits for, or undefined unless the transaction is exactly one such command.
+ */
 function blockingOf(transaction: Transaction | undefined): Blocking | undefined {
   if (transaction?.commands.length !== 1 || transaction.watched!.size > 0) return undefined;
   const words = transaction.commands[0]!;

@@ -3,12 +3,16 @@ import type { Clock } from '../../env/time/clock.ts';
 
 const BYTES_PER_RECORD = KIB;
 const RESERVE_BYTES = 128 * MIB;
-/** While the disk is low on space, a record holds no more than this. A pop would otherwise free nothing for a day. */
+/**
+ * The largest reply that an idempotency record may hold while disk space is low. Without this limit, a pop
+ * would free no space, because the record would keep the popped element for a day.
+ */
 const LOW_SPACE_RECORD_BYTES_MAX = 128;
 
 /**
- * Bounds the disk space of the replies in idempotency records. A node keeps a fixed number of records, so each may
- * have an average size. Larger replies draw on a reserve, which refills in the time for which a record is kept.
+ * Limits the disk space that replies use in idempotency records. A node keeps a bounded number of records, so
+ * each record gets a fixed allowance. Larger replies draw on a shared reserve, which refills over the
+ * records' retention period.
  */
 export class ReplyBudget {
   readonly #clock: Clock;
@@ -20,7 +24,7 @@ export class ReplyBudget {
     this.#updatedMs = clock.monotonicMs();
   }
 
-  /** Returns false, and takes nothing, if there is no room for these replies. */
+  /** Charges these replies to the budget. Returns false, and charges nothing, if they don't fit. */
   take(texts: readonly string[], diskFreeBytes: number): boolean {
     const isLowOnSpace = diskFreeBytes < LIMITS.diskFreeBytesMin;
     if (isLowOnSpace && texts.some((text) => text.length > LOW_SPACE_RECORD_BYTES_MAX)) return false;

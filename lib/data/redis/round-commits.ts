@@ -1,4 +1,7 @@
-/** Gives calls their outcomes: from the write queue, or from the records of their earlier attempts. */
+/**
+ * Commits an evaluated batch through the write queue and responds to its calls. A retried call gets the
+ * response that is stored in its idempotency record.
+ */
 import { ShiplogError } from '../../base/errors.ts';
 import type { Metrics } from '../../env/observe/metrics.ts';
 import type { Clock } from '../../env/time/clock.ts';
@@ -21,7 +24,10 @@ export interface CommitHost {
   readonly queueActivity: QueueActivity;
   /** @throws ShiplogError `not-primary`, or `outdated-member` unless all members know these operations. */
   readonly writable: (operations: readonly RequestedOperation[]) => WriteTarget;
-  /** Announces a write. @throws ShiplogError if the cluster has too few replicas for it. */
+  /**
+   * Called before each write. @throws ShiplogError if there are too few replicas for the requested
+   * durability.
+   */
   readonly admit: (durability: WriteDurability) => void;
 }
 
@@ -40,7 +46,7 @@ export class RoundCommits {
   }
 
   /**
-   * Answers a call from the record of its earlier attempt. Returns false if reads show no such record.
+   * Responds to a retried call from its idempotency record. Returns false if no such record is visible.
    * @throws ShiplogError `not-primary`.
    */
   replay(call: RedisCall): boolean {
@@ -61,9 +67,9 @@ export class RoundCommits {
   }
 
   /**
-   * Sends a round's operations and records through the write queue, and answers its calls.
-   * @param engine the engine from which the round has read.
-   * @returns undefined, or else the keys that have changed since. Nothing was written then.
+   * Commits a batch's operations and idempotency records through the write queue, and responds to its calls.
+   * @param engine the storage engine from which the batch has read.
+   * @returns undefined on success. After a conflict, nothing is written, and it returns the changed keys.
    * @throws Declined; the errors of `Writes.execute`.
    */
   async commit(
@@ -140,7 +146,8 @@ export class RoundCommits {
       if (!call.write.needsRecord) {
         return call.resolve({ text, isRecorded: false, lsn: undefined, declined: reason });
       }
-      // Only the record of another attempt can make this commit fail.
+      // This commit writes no data, so it only conflicts if another attempt of the request was recorded
+      // first.
       const isRepeated = (await this.commit(plan, this.target().engine, undefined, reason)) !== undefined;
       if (isRepeated && !this.replay(call)) {
         throw new ShiplogError('overloaded', 'the request has a twin; try again');

@@ -1,4 +1,7 @@
-/** Evaluates a round on the table: light commands at once in the main thread, and scripts and heavy work in others. */
+/**
+ * Evaluates a batch of Redis calls against the primary's table. Cheap commands run in the main thread. Lua
+ * scripts and expensive commands run in worker threads.
+ */
 import type { Clock } from '../../env/time/clock.ts';
 import { nameOf } from '../../evaluator/commands/command.ts';
 import { isEval } from '../../evaluator/lua/script-cache.ts';
@@ -27,14 +30,17 @@ interface Work {
   readonly transactions: readonly Transaction[];
   readonly commandCount: number;
   readonly table: TableRows;
-  /** These rows grow with those that `table` reads. */
+  /**
+   * The evaluator's input. It shares its maps with `table`, so it includes every row that `table` reads
+   * later.
+   */
   readonly rows: ScriptRequest['rows'];
 }
 
-/** Ends an evaluation in the main thread. */
+/** Thrown to abort an evaluation in the main thread, so that it can restart in a worker thread. */
 class TooHeavy extends Error {}
 
-/** One of these commands can take long on a small key. */
+/** These commands can be slow even on a small value, so they never run in the main thread. */
 export const HEAVY_COMMANDS: ReadonlySet<string> = new Set([
   'hscan',
   'sscan',
@@ -49,11 +55,15 @@ export const HEAVY_COMMANDS: ReadonlySet<string> = new Set([
 const { replyBytesMax, heldBytesMax, keysMax } = REDIS_LIMITS;
 const BOUNDS = { replyBytesMax, heldBytesMax, keysMax };
 /**
- * Each row that a thread waits for costs about as much as a short script. So the first runs wait for only a few rows,
- * and find the others in a void run. The rows of one DEL count as one.
+ * How often a worker thread may block to fetch a row, in each successive evaluation of a batch. One fetch
+ * costs about as much as a short script. So the first evaluations fetch only a few rows, and just collect the
+ * other missing keys, which are then read together. All rows of one DEL count as one fetch.
  */
 const WAITS_BY_RUN = [8, 8, Infinity, Infinity, Infinity];
-/** BullMQ needs six waits to finish a job, trim an old one and take the next. */
+/**
+ * Extra row fetches allowed for each script. BullMQ needs six to finish a job, trim an old job and get the
+ * next.
+ */
 const WAITS_PER_SCRIPT = 7;
 
 export class RoundEvaluator {
@@ -65,7 +75,7 @@ export class RoundEvaluator {
   readonly #derivedKeys = new DerivedKeys();
   readonly #scoreCache = new ScoreCache(REDIS_LIMITS.mainThreadScoreCache);
 
-  /** The threads start with the first work for them. */
+  /** The worker threads start lazily, on first use. */
   constructor(clock: Clock, allowsGroups: () => boolean) {
     this.#clock = clock;
     this.#allowsGroups = allowsGroups;
@@ -75,7 +85,7 @@ export class RoundEvaluator {
   }
 
   /**
-   * @param isOnTrial true if one of the scripts has never ended well on this primary.
+   * @param isOnTrial true if one of the scripts is on probation: it has yet to complete within the limits.
    * @throws the errors of `TableRows` and of `ScriptThread.evaluate`.
    */
   async evaluate(calls: readonly RedisCall[], engine: Engine, isOnTrial: boolean): Promise<EvaluatedRound> {
@@ -179,7 +189,7 @@ async function evaluateIn(
   { calls, transactions, table, rows }: Work,
   derivedKeys: DerivedKeys,
 ): Promise<EvaluatedRound> {
-  // The thread has to ask for each further row, and most commands read the keys that they name.
+  // Read the keys in the commands' arguments up front, because each later row costs the thread a round trip.
   for (const { keys } of calls) keys.forEach((key) => table.read(key));
   const declared = new Set(table.items.keys());
   const evals = transactions.flatMap(({ commands }) => commands.filter(isEval));
@@ -195,7 +205,7 @@ async function evaluateIn(
     table.readPages(miss.key, miss.pageIds);
     return { pages: new Map(miss.pageIds.map((id) => [id, table.pages.get(id)!])) };
   };
-  // A further run repeats all scripts, so each script justifies some more waits.
+  // Another evaluation would repeat every script, so a batch with more scripts may fetch more rows on demand.
   const scriptCount = calls.reduce((count, call) => count + call.scriptCount, 0);
   for (const waitCount of WAITS_BY_RUN) {
     const waitsMax = waitCount + WAITS_PER_SCRIPT * scriptCount;

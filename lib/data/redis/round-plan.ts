@@ -1,4 +1,7 @@
-/** Turns an evaluated round into operations for the write queue, and an answer for each call. This module is pure. */
+/**
+ * Turns an evaluated batch into operations for the write queue, and a response for each call. This module is
+ * pure.
+ */
 import { type Reply, type RespVersion, encodeReply, isErrorReply } from '../../evaluator/resp/reply.ts';
 import { type Effect, effectOn } from '../../evaluator/run/effects.ts';
 import { ChannelLayout } from '../../evaluator/stored/channel-layout.ts';
@@ -17,27 +20,31 @@ import { Declined, type RedisCall } from './redis-call.ts';
 import type { EvaluatedRound } from './round-evaluator.ts';
 
 export interface RoundPlan {
-  /** All calls of a round have the token and the ack level of this request. */
+  /** The batch's first request. All calls in the batch have the same token and ack level. */
   readonly write: RedisWrite;
-  /** The calls that get an answer. A place that goes on waiting is not among them. */
+  /** The calls that get a response. Waiters that stay blocked are not included. */
   readonly calls: readonly RedisCall[];
-  /** There is at least one operation. Each row that the commands have looked at has a condition. */
+  /** Never empty. Each row that the commands have read has a condition, which detects concurrent changes. */
   readonly operations: readonly ConditionalOperation[];
   readonly answers: readonly PlannedAnswer[];
-  /** The stored keys that the round changes, without pages. */
+  /** The stored keys that the batch changes, excluding the keys of collection pages. */
   readonly writtenKeys: readonly string[];
-  /** The stored keys of the round's messages. They have no rows, so they need no turn. */
+  /**
+   * The keys under which pub/sub messages are logged. They leave no rows, so they need no key reservation.
+   */
   readonly messageKeys: readonly string[];
   readonly flows: readonly KeyFlow[];
 }
 
 export interface PlannedAnswer {
-  /** The JSON for the gateway. */
+  /** The JSON response for the gateway. */
   readonly text: string;
-  /** The JSON for a retry, without the statistics and sizes that a gateway can do without. */
+  /** The response to store in the idempotency record for retries. It omits statistics, sizes and warnings. */
   readonly recordText: string;
   readonly hasWritten: boolean;
-  /** True if a record would keep a copy of data that the call has only read. */
+  /**
+   * True if the replies contain data that the call has only read, which an idempotency record must not store.
+   */
   readonly returnsData: boolean;
 }
 
@@ -77,7 +84,11 @@ export function noChange({ prefix }: KeyLayout): readonly ConditionalOperation[]
   return [{ operation: { kind: 'check', key: prefix } }];
 }
 
-/** A gateway orders a request only by the keys that it declares, if it has said that those are all. @throws Declined. */
+/**
+ * Checks that scripts wrote only their declared keys, if the gateway has assumed so. The gateway has ordered
+ * the request against its other writes by those keys alone.
+ * @throws Declined if a script wrote another key.
+ */
 function checkDeclarations(calls: readonly RedisCall[], { evaluation }: EvaluatedRound): void {
   const promises = calls.flatMap(({ write }) =>
     write.document.transactions.map((each) => each.declaresWrites),
@@ -87,7 +98,7 @@ function checkDeclarations(calls: readonly RedisCall[], { evaluation }: Evaluate
   }
 }
 
-/** The warnings concern the whole round, so only the first call gets them. */
+/** Builds the response for each call. Warnings apply to the whole batch, so only the first call gets them. */
 function answersOf(
   calls: readonly RedisCall[],
   { evaluation, rows }: EvaluatedRound,
@@ -134,7 +145,10 @@ function replyOf(reply: Reply, version: RespVersion): RedisReply {
   return { encoded: encodeReply(reply, version) };
 }
 
-/** A key with a deadline is no queue. */
+/**
+ * Collects the pushes and pops of each key for the job queue statistics. Keys with a TTL don't count as
+ * queues.
+ */
 function flowsOf(calls: readonly RedisCall[], { evaluation, rows }: EvaluatedRound): KeyFlow[] {
   const callOfEach = calls.flatMap((call) => call.transactions.map(() => call));
   const keyFlows: KeyFlow[] = [];
@@ -168,7 +182,10 @@ function stateOf(
   return { foundLength: found !== undefined && markedTypeOf(found) === type ? countMembers(found) : 0 };
 }
 
-/** New pages come before their heads, and the deletes of replaced pages after them. */
+/**
+ * Returns the operations in commit order: new collection pages, the keys' own rows, deletes of replaced
+ * pages.
+ */
 function operationsOf(layout: KeyLayout, { evaluation, rows, lsns }: EvaluatedRound): ConditionalOperation[] {
   const { reads, writes } = evaluation;
   const pagePuts: ConditionalOperation[] = [];

@@ -1,4 +1,8 @@
-/** Runs one round: it evaluates the calls ahead of the write queue, which checks their rows. README.md has the rules. */
+/**
+ * Runs one evaluation batch: gateway requests on overlapping keys, which the primary evaluates and commits
+ * together. Evaluation happens outside the write queue. At commit, the queue checks that the rows that were
+ * read are unchanged, and after a conflict the batch is retried. README.md explains the design.
+ */
 import { isShiplogError, messageOf, refusalOf } from '../../base/errors.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Metrics } from '../../env/observe/metrics.ts';
@@ -33,9 +37,12 @@ export class Round {
   readonly #parts: RoundParts;
   /** The calls that have no answer yet. */
   #calls: readonly RedisCall[];
-  /** The stored keys whose turn the round takes. */
+  /** The stored keys that the batch reserves before each attempt. */
   readonly #turnKeys: Set<string>;
-  /** Other writes have spoiled an attempt on these stored keys, so they wait during the next. */
+  /**
+   * The stored keys involved in earlier conflicts. A write barrier blocks other writes to them during the
+   * retry.
+   */
   readonly #reservedKeys = new Set<string>();
 
   constructor(calls: readonly RedisCall[], parts: RoundParts) {
@@ -44,7 +51,7 @@ export class Round {
     this.#turnKeys = new Set(calls.flatMap(({ storedKeys }) => storedKeys));
   }
 
-  /** Gives each call its outcome or its error, except the places that go on waiting. Never rejects. */
+  /** Resolves or rejects every call, except the waiters that stay blocked. Never rejects. */
   async run(): Promise<void> {
     try {
       for (let attemptCount = 0; attemptCount < REDIS_LIMITS.attemptsMax; attemptCount += 1) {
@@ -73,10 +80,11 @@ export class Round {
     return this.#calls.filter(({ scriptCount }) => scriptCount > 0).map(({ write }) => write);
   }
 
-  /** Returns false if the round has to start over. */
+  /** Evaluates and commits the batch once. Returns false if it has to be retried. */
   async #attempt(): Promise<boolean> {
     const { clock, turns, commits } = this.#parts;
-    // The turn comes first, because a reservation could hold up the batch of the turn's holder.
+    // Reserve the keys before raising the write barrier. The barrier could otherwise block the write of the
+    // client whose reservation this batch is waiting for.
     const turn = await turns.take([...this.#turnKeys]);
     let reservation: Reservation | undefined;
     try {
@@ -85,14 +93,16 @@ export class Round {
       if (reservation !== undefined) await reservation.ready;
       const startMs = clock.monotonicMs();
       const plan = await this.#plan(target.engine);
-      // A place that goes on waiting may still have created its consumer.
+      // Check for writes as well as replies: an XREADGROUP that stays blocked may still have created its
+      // consumer.
       if (plan.calls.length + plan.writtenKeys.length === 0) return true;
-      // An element that is popped for a dead gateway is lost. The next attempt skips that gateway's places.
+      // An element that is popped for a dead gateway is lost. So check that each gateway is alive, and
+      // otherwise retry without its waiters.
       const checks = plan.calls
         .filter((call) => call instanceof Place)
         .map((place) => place.mayBeServedAt(startMs));
       if (checks.length > 0 && (await Promise.all(checks)).includes(false)) return false;
-      // A place ends with its session, which may have happened while the round has waited.
+      // A gateway's session may have ended in the meantime and cancelled its waiters. Retry without them.
       if (plan.calls.some(({ isAnswered }) => isAnswered)) return false;
       const undeclared = plan.writtenKeys.filter((key) => !this.#turnKeys.has(key));
       for (const key of undeclared) this.#turnKeys.add(key);
@@ -127,7 +137,9 @@ export class Round {
     }
   }
 
-  /** A round that fails is halved, so that only the call at fault is declined or refused. */
+  /**
+   * Handles a failed batch. If one call may be the cause, the batch is bisected so that only that call fails.
+   */
   async #recover(error: unknown): Promise<void> {
     const places = this.#places;
     const calls = this.#calls.filter((call) => !(call instanceof Place));
@@ -147,7 +159,10 @@ export class Round {
     else await this.#decline(calls, error);
   }
 
-  /** The gateway of the place at fault takes the element itself. Younger places would fail at it too, so they wait. */
+  /**
+   * Bisects a failed batch of waiters. The waiter that fails is declined, and its gateway pops the element
+   * itself. Newer waiters stay blocked, because they would fail on the same element.
+   */
   async #recoverPlaces(places: readonly Place[], error: unknown): Promise<void> {
     if (places.length <= 1) return this.#decline(places, error);
     const older = places.slice(0, places.length >> 1);

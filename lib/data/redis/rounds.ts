@@ -1,6 +1,7 @@
 /**
- * Decides when calls run, and with which others. The calls that wait for the same keys form a *round*: they share one
- * view, one frame and one sync. A key is in one round at a time, and calls never overtake each other on a key.
+ * Schedules the Redis calls on the primary. Calls that wait for the same keys form an *evaluation batch*:
+ * they are evaluated together, and share one log frame and one disk sync. A key is in one batch at a time,
+ * and the calls on a key run in order.
  */
 import type { Clock } from '../../env/time/clock.ts';
 import { REDIS_LIMITS } from './limits.ts';
@@ -8,22 +9,22 @@ import { REDIS_LIMITS } from './limits.ts';
 export interface RoundMember {
   readonly queueKeys: readonly string[];
   readonly scriptCount: number;
-  /** A call that has got its answer while it waited needs no round. */
+  /** True if the call was answered while it was queued. The scheduler then drops it. */
   readonly isAnswered?: boolean;
   mayShareWith(other: this): boolean;
 }
 
 export interface RoundHost<Call> {
-  /** Returns the keys that the round of a call needs. */
+  /** Returns the keys to which a batch with this call needs exclusive access. */
   keysOf(call: Call): readonly string[];
-  /** Resolves when reads show the round's writes. It never rejects. */
+  /** Runs a batch, and resolves when its writes are visible to reads. Never rejects. */
   run(calls: readonly Call[], keys: ReadonlySet<string>): Promise<void>;
 }
 
 export class Rounds<Call extends RoundMember> {
   readonly #clock: Pick<Clock, 'defer'>;
   readonly #host: RoundHost<Call>;
-  /** The keys of the rounds that are running. */
+  /** The keys in use by running batches. */
   readonly #busyKeys = new Set<string>();
   #urgent: Call[] = [];
   #waiting: Call[] = [];
@@ -39,13 +40,15 @@ export class Rounds<Call extends RoundMember> {
     this.#schedule();
   }
 
-  /** Adds a call ahead of all that `add` has brought. */
+  /** Queues a call with priority over all calls that were queued with `add`. */
   addFirst(call: Call): void {
     this.#urgent.push(call);
     this.#schedule();
   }
 
-  /** The calls that arrive in one turn of the event loop may share a round. */
+  /**
+   * Starts batches at the end of this event loop turn, so that calls that arrive together can share a batch.
+   */
   #schedule(): void {
     if (this.#isDue || this.#urgent.length + this.#waiting.length === 0) return;
     this.#isDue = true;
@@ -69,7 +72,9 @@ export class Rounds<Call extends RoundMember> {
   }
 }
 
-/** Sorts the calls into new rounds, and those that go on waiting. This function is pure. */
+/**
+ * Divides the calls into batches that can start now, and calls that must keep waiting. This function is pure.
+ */
 export function planRounds<Call extends RoundMember>(
   calls: readonly Call[],
   busyKeys: ReadonlySet<string>,
@@ -77,7 +82,7 @@ export function planRounds<Call extends RoundMember>(
 ): { readonly rounds: Call[][]; readonly waiting: Call[] } {
   const rounds: Call[][] = [];
   const waiting: Call[] = [];
-  /** Maps each key to the list that has its latest call. */
+  /** For each key, the list that holds the latest call on that key: a new batch, or `waiting`. */
   const lists = new Map<string, Call[]>();
   const listFor = (call: Call): Call[] => {
     if (keysOf(call).some((key) => busyKeys.has(key))) return waiting;

@@ -1,6 +1,7 @@
 /**
- * The primary's two threads for Lua. A script that has never ended well here is on trial, and such scripts get only one
- * thread at a time. So the other thread keeps serving the proven scripts, however many runaways arrive.
+ * The primary's two worker threads for Lua. A script is on probation until it has completed within the limits
+ * on this primary. Scripts on probation may use only one thread at a time, so runaway scripts can't keep the
+ * other thread from serving well-behaved scripts.
  */
 import { ShiplogError } from '../../base/errors.ts';
 import type { Clock } from '../../env/time/clock.ts';
@@ -16,10 +17,10 @@ interface Waiter {
 
 export class ScriptThreads {
   readonly #threads: readonly ScriptThread[];
-  /** The thread that has worked last comes last. It has the warmest caches. */
+  /** The idle threads, as a stack: the most recently used thread has the warmest caches. */
   readonly #free: ScriptThread[] = [];
   #waiters: Waiter[] = [];
-  /** This thread runs a script on trial, or recovers from one. */
+  /** The thread that is running a script on probation, or is restarting after such a script was killed. */
   #trialThread: ScriptThread | undefined;
   #isTrialThreadRecovering = false;
   #state: 'unused' | 'running' | 'stopped' = 'unused';
@@ -28,7 +29,10 @@ export class ScriptThreads {
     this.#threads = [0, 1].map(() => new ScriptThread(clock, REDIS_LIMITS.scriptThread));
   }
 
-  /** Gives `work` a thread of its own. The first call starts both threads. @throws Declined. */
+  /**
+   * Runs `work` with exclusive use of a thread. The first call starts both threads.
+   * @throws Declined if the script is on probation, and the thread for such scripts is restarting.
+   */
   async use<Result>(isOnTrial: boolean, work: (thread: ScriptThread) => Promise<Result>): Promise<Result> {
     if (this.#state === 'unused') {
       this.#state = 'running';
@@ -61,7 +65,7 @@ export class ScriptThreads {
     await Promise.all(this.#threads.map((thread) => thread.stop()));
   }
 
-  /** A thread that can't start is freed too, so that the next call meets its error. */
+  /** Returns a thread to the pool once it is ready. If it fails to start, its next user gets the error. */
   #freeWhenReady(thread: ScriptThread): void {
     const starting = this.#state === 'stopped' ? [] : [thread.untilReady()];
     void Promise.allSettled(starting).then(() => {
@@ -75,7 +79,8 @@ export class ScriptThreads {
   }
 
   #assign(): void {
-    // A script that waited for the new thread would hold up its gateway's other writes, as rule P13 demands.
+    // Decline scripts on probation while their thread restarts. If they waited, they would delay the later
+    // writes that their gateways have to order behind them.
     if (this.#isTrialThreadRecovering) {
       for (const { isOnTrial, decline } of this.#waiters) {
         if (isOnTrial) decline(new Declined('script-limit'));

@@ -10,7 +10,7 @@ import type { RedisWrite } from '../write-api.ts';
 import { REDIS_LIMITS } from './limits.ts';
 import { Declined } from './redis-call.ts';
 
-/** Says that the row of this stored key has changed since it was read. */
+/** Thrown if another write has changed a row since the evaluation read it. */
 export class RowChanged extends Error {
   readonly key: string;
 
@@ -36,7 +36,10 @@ export class TableRows {
     this.#grant = grant;
   }
 
-  /** @throws Declined; ShiplogError `prefix-required`. */
+  /**
+   * Reads the row of a Redis key, once for each evaluation.
+   * @throws Declined if a read limit is exceeded; ShiplogError `prefix-required` if the token lacks access.
+   */
   read(key: Bytes): StoredItem | undefined {
     if (this.items.has(key)) return this.items.get(key);
     if (this.items.size >= REDIS_LIMITS.keysMax) throw new Declined('too-large');
@@ -53,8 +56,9 @@ export class TableRows {
   }
 
   /**
-   * Reads the rows that a void run has asked for.
-   * @param areCertain false if the run may have asked for keys that the real one won't. Those may lie beyond the token.
+   * Reads the rows that an incomplete evaluation needed but did not have.
+   * @param areCertain false if the final evaluation may not need all these keys. Keys that the token does not
+   * cover are then skipped instead of causing an error.
    */
   async readMissed(keys: readonly Bytes[], areCertain: boolean): Promise<void> {
     const isWanted = (key: Bytes): boolean => areCertain || this.#grant.covers(this.#layout.storedKey(key));
@@ -63,7 +67,10 @@ export class TableRows {
     for (const key of missed) this.read(key);
   }
 
-  /** @throws RowChanged if a page is gone, because another write has replaced its head; the errors of `read`. */
+  /**
+   * Reads pages of a collection.
+   * @throws RowChanged if a concurrent write to the collection has removed a page; the errors of `read`.
+   */
   readPages(key: Bytes, ids: readonly string[]): void {
     for (const id of ids.filter((each) => !this.pages.has(each))) {
       const row = this.#rowOf(this.#layout.pageKey(key, id));
@@ -73,7 +80,7 @@ export class TableRows {
     }
   }
 
-  /** Returns a promise only if these rows or pages have to come from the disk. */
+  /** Loads a key's row, or the given pages, from disk. Returns undefined if there is nothing to wait for. */
   prefetch(key: Bytes, pageIds?: readonly string[]): Promise<void> | undefined {
     const layout = this.#layout;
     return this.#engine.prefetchFromDisk(

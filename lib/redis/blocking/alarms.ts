@@ -4,7 +4,7 @@ export interface Sleeper {
   onAlarm(): void;
 }
 
-/** Wakes all sleepers of the same time with one timer. */
+/** Schedules timeouts. All timeouts with the same deadline share one timer. */
 export class Alarms {
   readonly #clock: Clock;
   readonly #alarms = new Map<number, { readonly timer: Timer; readonly sleepers: Set<Sleeper> }>();

@@ -4,15 +4,15 @@ import type { Reply, RespVersion } from '../../evaluator/resp/reply.ts';
 import type { Words } from '../../evaluator/resp/words.ts';
 import type { Database } from '../store/database.ts';
 
-/** A blocking command as all clients that send it share it, whatever their timeouts. */
+/** A blocking command without its client. Clients whose commands differ only in the timeout can share it. */
 export class BlockedCommand {
   readonly words: Words;
   readonly blocking: Blocking;
   readonly database: Database;
   readonly version: RespVersion;
   /**
-   * A command that takes nothing first looks for its client alone, on any node. Its arguments may refer to the moment
-   * of its arrival.
+   * True for the first attempt of a read-only command (XREAD). That attempt runs separately for each client,
+   * on any node, because an argument such as `$` refers to the moment at which the command arrived.
    */
   readonly isFirstLook: boolean;
 
@@ -28,27 +28,33 @@ export class BlockedCommand {
     return this.blocking.undo !== undefined || this.blocking.delivers === true;
   }
 
-  /** A delivery is for the client that has asked for it. If that client has left, the entry stays pending. */
+  /**
+   * True if the reply may go to any client that sent the same command. XREADGROUP is never shared: its
+   * entries go to the client that asked, and stay pending if that client disconnects.
+   */
   get isShared(): boolean {
     return !this.isFirstLook && this.blocking.delivers !== true;
   }
 
-  /** Equal commands have the same name. */
+  /** Identifies the command's wait queue. Identical commands have the same name. */
   get lineName(): string {
     return JSON.stringify([this.database.layout.prefix, this.version, this.words]);
   }
 
-  /** All keys of the command, also the destination of a move. */
+  /** All keys of the command, including the destination of a move such as BLMOVE. */
   get keys(): Words {
     return keysOf(dataCommandOf(this.words), this.words);
   }
 
-  /** The commands of one look. */
+  /** The commands that one non-blocking attempt runs: this command, and any reads needed to resolve `$`. */
   get commands(): readonly Words[] {
     return [this.words, ...(this.blocking.pinning?.reads ?? [])];
   }
 
-  /** Returns the command for all later looks. It gets the replies that the first look has had behind its nil. */
+  /**
+   * Returns the command to use after the first attempt has found nothing, with `$` replaced by a fixed id.
+   * @param replies the replies to the extra reads in `commands`.
+   */
   afterFirstLook(replies: readonly Reply[]): BlockedCommand {
     const { pinning, ...blocking } = this.blocking;
     const args = pinning?.pin(replies) ?? argumentsOf(this.words);

@@ -1,6 +1,7 @@
 /**
- * Runs the looks of blocked clients, and the commands that undo or note their pops. These calls belong to the gateway,
- * not to a connection: once one is sent, it is followed until its outcome is known, even if its client has left.
+ * Runs transactions that must outlive a client's connection: non-blocking attempts of blocked commands,
+ * pushes that return undelivered elements, and writes with which workers record popped jobs. Once such a
+ * transaction is sent, the gateway waits for its outcome even if the client disconnects.
  */
 import { messageOf, refusalOf } from '../../base/errors.ts';
 import { type ShiplogError, isShiplogError } from '../../client/index.ts';
@@ -25,18 +26,18 @@ export interface FollowParts {
 export interface FollowedCall {
   /** @throws the errors of `TransactionQueue.execute`. */
   readonly replies: Promise<Reply[]>;
-  /** Ends the call unless it may have written. */
+  /** Cancels the call, unless it may already have written something. */
   readonly withdraw: () => void;
 }
 
-/** Nodes remember the outcome of a request for much longer. */
+/** How long the gateway retries a call. This is safe, because nodes keep idempotency records much longer. */
 const FOLLOW_MS = 3_600_000;
 const RETRY_MS = 1_000;
 
 export class FollowedCalls {
   readonly #parts: FollowParts;
   readonly #callers = new Set<Caller>();
-  /** The calls and returns that have not ended. */
+  /** The unfinished work of `putBack` and `insist`, which `close` waits for. */
   readonly #pending = new Set<Promise<unknown>>();
   #hasGivenUp = false;
 
@@ -70,8 +71,9 @@ export class FollowedCalls {
   }
 
   /**
-   * Runs commands that undo pops, in this order, until the cluster takes them.
-   * @returns a promise for their first attempt. Workers must not wait any longer, because only they may make room.
+   * Pushes undelivered elements back by running these commands in order, and retries until they succeed.
+   * @returns a promise that resolves after the first attempt. Pops must not wait for the retries, because if
+   * a quota is full, only pops can free the space that the retries need.
    */
   putBack(undos: readonly Words[], database: Database): Promise<unknown> {
     const firstCalls = undos.map((words) => {
@@ -83,8 +85,10 @@ export class FollowedCalls {
   }
 
   /**
-   * Runs a transaction whose failure would lose an element. It outlasts an outage, a full disk and a full quota.
-   * @throws the error of the last attempt, if it is a refusal, or if an hour has passed or the gateway has stopped.
+   * Runs a transaction whose failure would lose a job. It retries through an outage, a full disk or a full
+   * quota.
+   * @throws the last error if it is permanent, the outcome is unknown, an hour has passed, or the gateway
+   * stops.
    */
   insist(transaction: Transaction, database: Database, role: QueueRole): Promise<Reply[]> {
     const replies = this.#repeat(transaction, database, role);
@@ -92,7 +96,7 @@ export class FollowedCalls {
     return replies;
   }
 
-  /** Waits until no member is on its way back, but at most for this time. */
+  /** Waits for the writes of `putBack` and `insist` to finish, and cancels them after the timeout. */
   async close(timeoutMs: number): Promise<void> {
     const timer = this.#parts.clock.setTimer(timeoutMs, () => {
       this.#hasGivenUp = true;
@@ -124,7 +128,9 @@ export class FollowedCalls {
     }
   }
 
-  /** Tries until the cluster takes the command, for instance after an outage or a full quota. */
+  /**
+   * Retries the command that pushes an element back, for example until an outage ends or a quota has room.
+   */
   async #return(first: FollowedCall, words: Words, database: Database): Promise<void> {
     const { clock, stats, warn } = this.#parts;
     for (let call = first; ; call = this.start({ commands: [words] }, database)) {
@@ -148,7 +154,7 @@ export class FollowedCalls {
   }
 }
 
-/** Returns true for an error that no wait will mend. A worker outlives all others, also a full disk or quota. */
+/** Returns true for a permanent error. Other errors, including a full disk or quota, are worth retrying. */
 export function isRefusal(error: unknown): boolean {
   if (isShiplogError(error)) return refusalOf(error) === 'request' || error.code === 'bad-config';
   if (error instanceof SplitAndRetry) return !error.message.startsWith('TRYAGAIN');

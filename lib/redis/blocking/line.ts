@@ -1,12 +1,16 @@
 /**
- * The waiters of this gateway that have sent the same command, and the *attempts* that may bring them a reply.
+ * The queue of this gateway's clients (*waiters*) that are blocked on the same command.
  *
- * An attempt is a place on the primary, or else a look. It belongs to the line, not to a waiter: its element goes to the
- * oldest waiter. So a few places serve any number of waiters, and most timeouts concern no place.
+ * The queue gets replies through *attempts*. An attempt is normally a registration on the primary. If the
+ * primary declines it, the gateway polls by running the command without blocking. Attempts belong to the
+ * queue, and each popped element goes to the oldest waiter. So a few registrations serve any number of
+ * waiters, and most timeouts need no request to the primary.
  *
- *     placing ──a place is declined──▶ looking ──a look finds nothing──▶ pausing ──▶ placing
+ * The queue cycles through three phases: it registers until the primary declines, then makes non-blocking
+ * attempts until one finds nothing, then pauses.
  *
- * Tickets order the arrivals of waiters and the moments at which the keys were seen empty.
+ * Each waiter gets a sequence number, its *ticket*. Tickets tell which waiters had already arrived when the
+ * keys were last found empty.
  */
 import type { Clock, Timer } from '../../env/time/clock.ts';
 import { type Reply, isErrorReply, isNil, stringsOf } from '../../evaluator/resp/reply.ts';
@@ -17,35 +21,40 @@ import type { Waiter, WaiterLine } from './waiter.ts';
 
 export interface LineParts {
   readonly clock: Clock;
-  /** How long other commands wait for the cluster. */
+  /** The gateway's timeout for ordinary, non-blocking commands. */
   readonly timeoutMs: number;
   readonly places: Places;
   readonly followedCalls: FollowedCalls;
   readonly warn: (message: string) => void;
 }
 
-/** What a line asks of the room around it. */
+/** What a wait queue needs from the `WaitingRoom` that owns it. */
 export interface LineHost {
-  /** The time between two looks that find nothing. */
+  /** The polling interval: the pause after a non-blocking attempt has found nothing. */
   readonly pauseMs: number;
-  /** Returns true if an element of these keys may still come back from another line. */
+  /**
+   * Returns true if this queue must not pop yet, because another queue may push an element back to its keys.
+   */
   isHeldUp(line: Line): boolean;
-  /** Hears that the line has handled all events so far. */
+  /** Called after the queue has processed all pending events. */
   noteBalanced(line: Line): void;
-  /** Takes over a waiter whose command needs a first look of its own, when that look has found nothing. */
+  /** Moves an XREAD client to the shared queue for its command, after its first attempt has found nothing. */
   readmit(waiter: Waiter, command: BlockedCommand, replies: readonly Reply[]): void;
 }
 
 interface Attempt {
-  /** The attempt has this waiter's age, and an error goes to this waiter. */
+  /**
+   * The waiter for which the attempt was started. It determines the attempt's priority, and receives any
+   * error.
+   */
   readonly owner: Waiter;
   readonly isLook: boolean;
-  /** If the attempt finds nothing, the keys were empty after this ticket. */
+  /** If the attempt finds nothing, all waiters up to this sequence number have seen the keys empty. */
   ticket: number;
   withdraw(): void;
 }
 
-/** A line keeps this many places, and more while the primary serves them all at once. */
+/** The usual limit on a queue's registrations. It grows while the primary serves many of them at once. */
 const PLACES_MIN = 16;
 const ATTEMPTS_MAX = 256;
 
@@ -56,19 +65,23 @@ export class Line implements WaiterLine {
   /** The oldest waiter comes first. */
   readonly #waiters = new Set<Waiter>();
   readonly #expired = new Set<Waiter>();
-  /** The places that wait for an element, from the oldest. */
+  /** The active registrations on the primary, oldest first. */
   #standing: Attempt[] = [];
-  /** The looks, and the places that are being withdrawn. */
+  /**
+   * The attempts that will finish soon: non-blocking attempts, and registrations that are being withdrawn.
+   */
   readonly #ending = new Set<Attempt>();
-  /** The elements that have found no waiter, in the order of their pops. */
+  /** Popped elements that no client was left to receive, in the order in which they were popped. */
   readonly #strays: Reply[] = [];
   #isReturning = false;
-  /** True if the gateway is stopping, and the only waiter stays just for the outcome of its attempt. */
+  /**
+   * True if the gateway is shutting down, and the queue's only client just awaits the result of its attempt.
+   */
   #isDraining = false;
   #phase: 'placing' | 'looking' | 'pausing';
   #pauseTimer: Timer | undefined;
   #ticketCount = 0;
-  /** The waiters up to this ticket have been there while the keys were empty. */
+  /** The sequence number of the newest waiter that had arrived when the keys were last found empty. */
   #emptyTicket = 0;
   #placesMax = PLACES_MIN;
   #looksMax = 1;
@@ -86,7 +99,7 @@ export class Line implements WaiterLine {
     return this.#waiters.size;
   }
 
-  /** True while an element may have left its key for which no waiter is there. */
+  /** True while an element may have been popped with no client to receive it, and is not pushed back yet. */
   get isUnsettled(): boolean {
     const mayStray = this.command.blocking.undo !== undefined && this.#attemptCount > this.#waiters.size;
     return mayStray || this.#strays.length > 0 || this.#isReturning;
@@ -109,7 +122,10 @@ export class Line implements WaiterLine {
     this.balanceSoon();
   }
 
-  /** A popped element can go back to its key. A group's entry can't, so its consumer has to receive it. */
+  /**
+   * Ends a wait because the gateway is shutting down. A pop ends at once, because its element can be pushed
+   * back. XREADGROUP can't be undone, so its client first waits for the result of the current attempt.
+   */
   drain(waiter: Waiter): void {
     if (this.command.blocking.delivers !== true) return waiter.resolve(undefined);
     this.#isDraining = true;
@@ -123,7 +139,10 @@ export class Line implements WaiterLine {
     this.balanceSoon();
   }
 
-  /** The line acts once on all outcomes of a poll. */
+  /**
+   * Schedules a pass that answers timed-out waiters, and starts or withdraws attempts to match the remaining
+   * waiters. It runs in a microtask, so one pass handles all results of a poll.
+   */
   balanceSoon(): void {
     if (this.#isBalanceDue) return;
     this.#isBalanceDue = true;
@@ -142,7 +161,10 @@ export class Line implements WaiterLine {
     return this.#standing.length + this.#ending.size;
   }
 
-  /** A waiter gets nil once the keys have been empty in its time, and each attempt has another waiter. */
+  /**
+   * Replies nil to waiters that have timed out. The keys must have been empty since the waiter arrived, and
+   * enough waiters must remain to receive whatever the outstanding attempts pop.
+   */
   #answerExpired(): void {
     const { takes, isFirstLook } = this.command;
     const hasLookedItself = !takes && !isFirstLook;
@@ -173,12 +195,15 @@ export class Line implements WaiterLine {
     for (const waiter of unplaced.take(newCount)) this.#takePlace(waiter);
   }
 
-  /** Withdraws the places that no waiter needs, and one more if an expired waiter has yet to see the keys empty. */
+  /**
+   * Withdraws surplus registrations. If a timed-out waiter still needs proof that the keys are empty, at
+   * least one registration is withdrawn, because the primary's response provides that proof.
+   */
   #withdrawAttempts(): void {
     const surplus = this.#standing.length - (this.#waiters.size - this.#expired.size);
     const needsLook = this.#expired.size > 0 && this.#ending.size === 0 && this.#standing.length > 0;
     for (let count = Math.max(surplus, Number(needsLook)); count > 0; count -= 1) {
-      // Without such a place, the youngest goes.
+      // Prefer a registration whose client has timed out or is gone. Otherwise index -1 selects the newest.
       const index = this.#standing.findIndex(({ owner }) => owner.isExpired || !this.#waiters.has(owner));
       const place = this.#standing.splice(index, 1)[0]!;
       place.ticket = this.#ticketCount;
@@ -189,7 +214,10 @@ export class Line implements WaiterLine {
     for (const attempt of this.#ending) if (attempt.isLook) attempt.withdraw();
   }
 
-  /** The elements go back together, once no later one can arrive, so that they keep their order. */
+  /**
+   * Pushes undelivered elements back. It waits until no attempt is outstanding, so that they keep their
+   * order.
+   */
   #returnStrays(): void {
     if (this.#strays.length === 0 || this.#attemptCount > 0) return;
     const { database, blocking } = this.command;
@@ -248,7 +276,10 @@ export class Line implements WaiterLine {
     this.#host.readmit(look.owner, this.command, furtherReplies);
   }
 
-  /** No failover, outage or lack of space ends a wait. */
+  /**
+   * Handles a failed non-blocking attempt. After a failover, an outage or a full disk, the client stays
+   * blocked.
+   */
   #failLook({ owner }: Attempt, error: unknown): void {
     if (isRefusal(error) && this.#waiters.has(owner)) return owner.reject(error);
     if (lacksSpace(error)) {
@@ -259,7 +290,7 @@ export class Line implements WaiterLine {
 
   #handOut(reply: Reply, { owner }: Attempt): void {
     if (isErrorReply(reply)) {
-      // As in Redis, a command that already waits goes on waiting if its only key gets another type.
+      // As in Redis, a command that is already blocked stays blocked if its only key changes type.
       const hasWaited =
         owner.ticket <= this.#emptyTicket || (!this.command.takes && !this.command.isFirstLook);
       const isIgnored =

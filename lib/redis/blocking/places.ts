@@ -1,8 +1,9 @@
 /**
- * Keeps this gateway's places on the primary, all in one *session* of polls (protocol/line-document.ts).
+ * Registers this gateway's blocked commands on the primary, through one *session* of long polls
+ * (protocol/line-document.ts).
  *
- * A session holds only while each of its polls gets an answer. After any failure the gateway opens another, and
- * presents its places again. It forgets no place that was sent before a primary has told the outcome.
+ * If any poll fails, the gateway opens a new session and sends its registrations again. A registration that
+ * was sent may have popped an element, so the gateway keeps it until a primary reports its outcome.
  */
 import { messageOf, refusalOf } from '../../base/errors.ts';
 import { KIB } from '../../base/limits.ts';
@@ -31,15 +32,23 @@ export interface PlaceParts extends GroupParts {
   readonly closed: AbortSignal;
 }
 
-/** After `empty`, the keys had nothing at the withdrawal. `lapsed` says nothing about them. After `declined`, look. */
+/**
+ * How a registration has ended, if not with a reply:
+ * - `empty`: it was withdrawn, and the keys were empty at that time.
+ * - `lapsed`: it ended without showing whether the keys are empty.
+ * - `declined`: the gateway has to poll with non-blocking attempts instead.
+ */
 export type PlaceEnd = { readonly reply: Reply } | 'empty' | 'lapsed' | 'declined';
 
-/** What a place knows of the line that has taken it. */
+/** What a registration needs from the wait queue that created it. */
 export interface PlaceHolder {
   readonly startMs: number;
-  /** Is called once, and never before `take` has returned. */
+  /** Called exactly once, and always asynchronously, when the registration ends. */
   readonly onEnd: (end: PlaceEnd) => void;
-  /** Returns the number of waiters without a place for which this one stands. */
+  /**
+   * Returns how many additional blocked clients, without their own registration, this registration
+   * represents.
+   */
   readonly countCrowd: () => number;
 }
 
@@ -47,38 +56,49 @@ interface Place extends PlaceHolder {
   readonly id: string;
   readonly takes: boolean;
   request?: RedisRequest;
-  /** The number of sessions in which the place was sent. */
+  /** The number of sessions in which this registration was sent. */
   sentCount: number;
   isWithdrawn: boolean;
 }
 
 interface Session {
-  /** This is undefined until the primary has named the session. */
+  /** Undefined until the primary has assigned an id. */
   readonly id: string | undefined;
   pollCount: number;
   unansweredCount: number;
 }
 
-/** The polls that wait for replicas may overlap with a held one. */
+/** Limits the polls in flight. Responses that wait for replication may overlap with the open long poll. */
 const UNANSWERED_MAX = 4;
 const POLL_BYTES = 128 * KIB;
-/** JSON may make a byte of a command seven times as long, and a poll still has to fit a request. */
+/**
+ * Larger commands are not registered. JSON escaping can grow them sevenfold, and a poll must fit one request.
+ */
 const COMMAND_BYTES_MAX = 64 * KIB;
 const RETRY_MS = 250;
-/** No new place is taken for this long after a failed poll, and for `REST_MS` if the cluster offers this gateway none. */
+/**
+ * After a failed poll, the gateway registers no new commands for this long. If the cluster does not accept
+ * registrations at all, the longer back-off below applies.
+ */
 const AFTER_FAILURE_MS = 1_000;
 const REST_MS = 10_000;
-/** The places are given up after this many polls have failed in a row although writes succeed, as behind a proxy. */
+/**
+ * The gateway drops its registrations after this many consecutive polls have failed while ordinary writes
+ * succeed. That happens if a proxy blocks the polls.
+ */
 const LONE_FAILURES_MAX = 5;
 
 export class Places {
   readonly #parts: PlaceParts;
   readonly #places = new Map<string, Place>();
-  /** The places that the present session has not sent. */
+  /** The registrations that have not been sent in the current session. */
   #unsent = new Set<Place>();
   #withdrawals: string[] = [];
   #session: Session = { id: undefined, pollCount: 0, unansweredCount: 0 };
-  /** The first poll of the next session ends the one with this id. */
+  /**
+   * The id of the previous session. The next session's first poll carries it, so that the primary ends that
+   * session.
+   */
   #formerId = '';
   #restEndsMs = -Infinity;
   #loneFailureCount = 0;
@@ -89,7 +109,7 @@ export class Places {
     this.#parts = parts;
   }
 
-  /** Takes a place, and returns the function that withdraws it. */
+  /** Registers a blocked command on the primary, and returns a function that withdraws it. */
   take(command: BlockedCommand, { startMs, onEnd, countCrowd }: PlaceHolder): () => void {
     const id = this.#parts.client.newPlaceId();
     const place: Place = {
@@ -118,7 +138,10 @@ export class Places {
     };
   }
 
-  /** Call this just before the client gets other URLs. They may lead to another cluster, so the old places end at once. */
+  /**
+   * Ends the current session. Call this just before the node URLs change: the new URLs may belong to another
+   * cluster, and the old cluster must stop popping elements for this gateway.
+   */
   leaveCluster(): void {
     const { id } = this.#session;
     if (id !== undefined && this.#places.size > 0) {
@@ -128,7 +151,10 @@ export class Places {
     this.#beginSession(undefined);
   }
 
-  /** Returns undefined if the command has to look by itself at the moment. */
+  /**
+   * Builds the request that registers a command. Returns undefined if the gateway has to poll instead for
+   * now.
+   */
   async #requestOf({
     words,
     keys,
@@ -138,7 +164,8 @@ export class Places {
   }: BlockedCommand): Promise<RedisRequest | undefined> {
     const { clock, cluster, queue } = this.#parts;
     if (clock.monotonicMs() < this.#restEndsMs || sizeOfWords(words) > COMMAND_BYTES_MAX) return undefined;
-    // Only a look waits for such a write, which must not overtake a pop of its client's next connection.
+    // A disconnected client's write to these keys may still be in flight, and must not be applied after a pop
+    // that the client sends on a new connection. Only a non-blocking attempt waits for that write.
     if (takes && queue.hasAbandoned(database, keys)) return undefined;
     if (!(await cluster.primaryRoute.isOpen())) return undefined;
     const head = requestHeadOf(database, this.#parts, await cluster.allowsPages());
@@ -146,7 +173,7 @@ export class Places {
     return { ...head, role: 'worker', transactions: [transaction] };
   }
 
-  /** A poll has the fields of a request, so that a node of any release can read it. */
+  /** A template for polls. A poll has all fields of an ordinary request, so that older nodes can parse it. */
   get #anyRequest(): RedisRequest {
     return this.#places.values().next().value!.request!;
   }
@@ -222,7 +249,8 @@ export class Places {
   #noteOutcome(id: string, outcome: PlaceOutcome): void {
     const place = this.#places.get(id);
     if (place === undefined) return;
-    // A primary does not look at the keys for a place that it gets again only to withdraw it.
+    // If a registration was resent only to be withdrawn, the primary has not checked whether its keys are
+    // empty.
     if (outcome === null) return this.#end(place, place.sentCount > 1 ? 'lapsed' : 'empty');
     if ('results' in outcome) {
       const reply = outcome.results[0]![0]!;
@@ -242,7 +270,10 @@ export class Places {
     this.#restEndsMs = this.#parts.clock.monotonicMs() + durationMs;
   }
 
-  /** Ends the session, and the places that can't have taken anything. No poll leaves during `work`. */
+  /**
+   * Ends the session after a failure, and drops the registrations that can't have popped anything. Polling is
+   * paused while `work` runs.
+   */
   async #recover(work: () => Promise<void>): Promise<void> {
     this.#isRecovering = true;
     this.#beginSession(undefined);
@@ -254,7 +285,10 @@ export class Places {
     this.#isRecovering = false;
   }
 
-  /** A primary of an earlier release knows no places, but it answers the request of each from its record. */
+  /**
+   * Asks for the outcome of each registration separately. This is for a primary of an older release, which
+   * does not support registrations but can respond from their idempotency records.
+   */
   async #settleEach(): Promise<void> {
     const { client, closed } = this.#parts;
     this.#rest(REST_MS);

@@ -1,6 +1,7 @@
 /**
- * Runs the transaction with which a worker notes a job that a blocked pop has just given it, on another connection. The
- * job is stored nowhere else, so the note outlasts an outage, a lack of space and its client.
+ * Runs the transaction with which a worker, such as Celery's, records a job that it has just popped on
+ * another connection. The job is stored nowhere else at that point. So the gateway retries the write through
+ * an outage or a lack of space, even if the client disconnects.
  */
 import type { Reply, RespVersion } from '../../evaluator/resp/reply.ts';
 import type { Words } from '../../evaluator/resp/words.ts';
@@ -17,7 +18,8 @@ interface BlockedClient {
 }
 
 /**
- * The client's timeout begins only when it closes its side, or the gateway stops. The note goes on even after that.
+ * Writes the transaction. The command timeout starts only when the client half-closes its connection or the
+ * gateway shuts down, and the write is retried even after that timeout.
  * @throws the errors of `FollowedCalls.insist` and of `Caller.wait`.
  */
 export async function writeTaskNote(

@@ -2,11 +2,13 @@
 import type { Reply } from '../../evaluator/resp/reply.ts';
 import type { Alarms, Sleeper } from './alarms.ts';
 
-/** What a waiter asks of the line in which it stands. */
+/** What a waiter needs from its wait queue. */
 export interface WaiterLine {
-  /** The line gives the waiter its nil as soon as no element can be on the way to it. */
+  /**
+   * Handles the waiter's timeout. The queue replies nil as soon as no popped element can be in flight for it.
+   */
   expire(waiter: Waiter): void;
-  /** Handles a stop of the gateway. The line resolves the waiter as soon as that loses no element. */
+  /** Handles a gateway shutdown. The queue ends the wait as soon as that can't lose an element. */
   drain(waiter: Waiter): void;
   remove(waiter: Waiter): void;
 }
@@ -14,21 +16,26 @@ export interface WaiterLine {
 export interface WaitTimes {
   readonly startMs: number;
   readonly timeoutMs: number;
-  /** After its timeout, the command waits this long for the cluster. */
+  /** After its timeout, the command waits this much longer for the result of a pop that is in flight. */
   readonly graceMs: number;
 }
 
-/** A command waits for the cluster for at least this long from its arrival. */
+/** However short a command's timeout is, the cluster gets this long to report whether there is an element. */
 const FIRST_LOOK_MS = 1_000;
-/** Longer timeouts end on a grid, as in Redis, so that one wake-up of the gateway answers many idle workers. */
+/**
+ * Longer timeouts are rounded up to a multiple of this, as in Redis, so that one timer serves many clients.
+ */
 const GRID_MS = 100;
 const GRID_TIMEOUT_MS_MIN = 500;
 
 export class Waiter implements Sleeper {
   readonly startMs: number;
-  /** True if, at the timeout, the line's places have had enough time to find any element that was there. */
+  /**
+   * True if the timeout is long enough to assume that an unanswered registration means that the keys are
+   * empty.
+   */
   readonly waitsLong: boolean;
-  /** Its line sets this field and the next. */
+  /** The wait queue sets this field and `ticket`, the waiter's sequence number in the queue. */
   line!: WaiterLine;
   ticket = 0;
   isExpired = false;
@@ -38,7 +45,7 @@ export class Waiter implements Sleeper {
   readonly #graceMs: number;
   #alarmMs: number;
 
-  /** @param interrupted aborts when the client closes its side, or the gateway stops. */
+  /** @param interrupted aborts when the client half-closes its connection, or the gateway shuts down. */
   constructor(alarms: Alarms, { startMs, timeoutMs, graceMs }: WaitTimes, interrupted: AbortSignal) {
     const endMs = startMs + timeoutMs;
     this.startMs = startMs;
@@ -66,13 +73,13 @@ export class Waiter implements Sleeper {
     this.#result.reject(error);
   }
 
-  /** Handles the interruption. */
+  /** The listener for the `abort` event of the `interrupted` signal. */
   handleEvent(): void {
     if (this.#interrupted.reason === 'drain') this.line.drain(this);
     else this.resolve(undefined);
   }
 
-  /** Moves the timeout forward to this time. The grace period follows as usual. */
+  /** Makes the command time out now. It still gets the grace period for a pop that is in flight. */
   expireAt(nowMs: number): void {
     if (this.isExpired) return;
     this.#alarms.delete(this.#alarmMs, this);

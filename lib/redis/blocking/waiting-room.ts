@@ -1,4 +1,7 @@
-/** Holds the lines of a gateway, and keeps later pops of a key behind the elements that may still come back to it. */
+/**
+ * Owns all wait queues of a gateway's blocked clients. While an undelivered element may still be pushed back
+ * to a key, it delays other pops of that key, so that elements stay in order.
+ */
 import { Broadcast } from '../../base/async/broadcast.ts';
 import { isPop } from '../../evaluator/commands/pops.ts';
 import { type Reply, ReplyError } from '../../evaluator/resp/reply.ts';
@@ -11,19 +14,22 @@ import type { BlockedCommand } from './blocked-command.ts';
 import { Line, type LineHost, type LineParts } from './line.ts';
 import { Waiter } from './waiter.ts';
 
-/** Without a place, a line looks this often. With very many lines the pause grows, which bounds all looks together. */
+/**
+ * The polling interval while no waiter is registered on the primary. With very many wait queues the interval
+ * grows, which limits the total polling rate.
+ */
 const PAUSE_MS = 200;
 const LOOKS_PER_MS_MAX = 4;
-/** After its timeout, a command waits this long for the cluster. */
+/** After its timeout, a command waits this much longer for the result of a pop that is in flight. */
 const GRACE_MS = 250;
 
 export class WaitingRoom implements LineHost {
   readonly #parts: LineParts;
   readonly #alarms: Alarms;
-  /** Each line has its name here, unless it serves one client alone. */
+  /** All wait queues with their names. A queue that is private to one client has no name. */
   readonly #names = new Map<Line, string | undefined>();
   readonly #lines = new Map<string, Line>();
-  /** Counts the lines of each key. A key has the prefix of its database. */
+  /** The number of wait queues on each key. Keys include their database prefix. */
   readonly #lineCounts = new Map<string, number>();
   readonly #unsettled = new Set<Line>();
   readonly #heldUp = new Set<Line>();
@@ -43,15 +49,17 @@ export class WaitingRoom implements LineHost {
   }
 
   /**
-   * Resolves with undefined if the timeout or an interruption comes first. No failover and no outage causes an error.
-   * @param interrupted aborts when the client closes its side, or the gateway stops.
-   * @throws ReplyError or the client's error, if the command is refused.
+   * Blocks until the command has a reply. Resolves with undefined after a timeout or an interruption. A
+   * failover or an outage never causes an error.
+   * @param interrupted aborts when the client half-closes its connection, or the gateway shuts down.
+   * @throws ReplyError or an error of the client library, if the command is rejected.
    */
   wait(command: BlockedCommand, interrupted: AbortSignal): Promise<Reply | undefined> {
     if (interrupted.aborted) return Promise.resolve(undefined);
     const line = this.#lineOf(command);
     const { timeoutMs, delivers } = command.blocking;
-    // An entry that arrives after the nil would stay pending, so a consumer waits for the outcome through a failover.
+    // If XREADGROUP replied nil while an entry was in flight, the entry would stay pending. So its grace
+    // period is long enough for a failover.
     const graceMs = delivers ? this.#parts.timeoutMs : GRACE_MS;
     const waiter = new Waiter(
       this.#alarms,
@@ -62,7 +70,10 @@ export class WaitingRoom implements LineHost {
     return waiter.reply;
   }
 
-  /** Returns a promise only if these commands pop a key to which an element may still come back. */
+  /**
+   * Waits until undelivered elements have been pushed back to the keys that these commands pop. Returns
+   * undefined if there is nothing to wait for.
+   */
   untilSettled(database: Database, commands: readonly Words[]): Promise<void> | undefined {
     if (this.#unsettled.size === 0 || !this.#mayComeBack(database, namedKeysOf(commands.filter(isPop)))) {
       return undefined;
@@ -70,7 +81,9 @@ export class WaitingRoom implements LineHost {
     return this.#settled.next().then(() => this.untilSettled(database, commands));
   }
 
-  /** Waits until no element is on its way, but at most for this time. No command may wait any more. */
+  /**
+   * Waits up to the timeout for undelivered elements to be pushed back. Call this when no client is blocked.
+   */
   async close(timeoutMs: number): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
     const timer = this.#parts.clock.setTimer(timeoutMs, resolve);

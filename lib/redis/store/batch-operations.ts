@@ -25,7 +25,10 @@ export function blindOperation(
   }
 }
 
-/** Returns the reply of the command that these writes stand for. */
+/**
+ * Builds the Redis reply to a command that needed no read, such as SET or DEL, from the results of its
+ * writes.
+ */
 export function blindReply(writes: readonly BlindWrite[], results: BatchWritten['results']): Reply {
   const { kind } = writes[0]!;
   if (kind === 'set') return OK;
@@ -33,7 +36,9 @@ export function blindReply(writes: readonly BlindWrite[], results: BatchWritten[
   return kind === 'incr' ? BigInt(written[0]!.value!) : written.length;
 }
 
-/** Returns an operation for each key. Together they make the writes if all that they depend on is still as in `rows`. */
+/**
+ * Returns one operation for each key, with the condition that what the commands read in `rows` is unchanged.
+ */
 export function conditionalOperations(
   layout: KeyLayout,
   keys: readonly Bytes[],

@@ -1,11 +1,15 @@
-/** Deletes one part of a large script's keys, if the script can't be committed atomically. */
+/**
+ * Deletes a chunk of the keys that a large script has deleted, if the script can't be committed atomically.
+ */
 import { LIMITS } from '../../base/limits.ts';
 import { type CallOptions, PreconditionFailed } from '../../client/index.ts';
 import type { KeyAtPosition } from '../../evaluator/run/key-parts.ts';
 import type { WritingStep } from '../../protocol/staging-document.ts';
 import type { Database } from './database.ts';
 
-/** Sends one batch. It leaves out the keys that have a position and have changed since. */
+/**
+ * Deletes the keys in one batch. A key that is given with a log position is skipped if it has changed since.
+ */
 export async function removeKeys(
   database: Database,
   keys: readonly KeyAtPosition[],

@@ -1,4 +1,6 @@
-/** Turns messages into operations, and remembers how far in the log this gateway has published. */
+/**
+ * Turns pub/sub messages into write operations, and tracks the log position of this gateway's latest message.
+ */
 import { type BatchCheck, type BatchOperation, comparePositions } from '../../client/index.ts';
 import { ChannelLayout, type Message, type StoredMessage } from '../../evaluator/stored/channel-layout.ts';
 
@@ -21,26 +23,33 @@ export class Channels {
     return messages.flatMap((message) => passingOperations(this.layout.stored(message)));
   }
 
-  /** Messages are the last operations of their batch. */
+  /**
+   * Returns true if a batch publishes messages. Messages always come last, so it checks only the last
+   * operation.
+   */
   hasMessages(operations: readonly Operation[]): boolean {
     const last = operations.at(-1);
     return last !== undefined && 'del' in last && last.del.startsWith(this.layout.prefix);
   }
 
-  /** A write that was answered before its sync has no position. */
+  /**
+   * Advances `publishedPosition`. The position is null if the write was acknowledged before its disk sync.
+   */
   notePublished(position: string | null): void {
     if (position !== null && comparePositions(position, this.#publishedPosition ?? position) >= 0) {
       this.#publishedPosition = position;
     }
   }
 
-  /** Call this when the log may be another one, whose positions don't follow the known ones. */
+  /**
+   * Call this when the gateway may have switched to another cluster, whose log positions are not comparable.
+   */
   forgetPosition(): void {
     this.#publishedPosition = undefined;
   }
 }
 
-/** Returns the operations that take a value through the log, and leave no row. */
+/** Returns a set and a delete of the same key. They put the message into the log without leaving a row. */
 export function passingOperations({ key, value }: StoredMessage): Operation[] {
   return [{ set: key, value }, { del: key }];
 }

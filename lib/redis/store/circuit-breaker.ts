@@ -1,12 +1,13 @@
 /**
- * Tells a failover, which commands wait for, from an outage, in which they fail at once. There is one breaker for
- * reads and one for writes.
+ * Distinguishes a failover, during which commands wait, from an outage, during which they fail immediately.
+ * There is one breaker for reads and one for writes.
  *
- *     available ──a call gets no service──▶ in doubt ──a whole timeout without service──▶ outage
- *         ▲──────────────── any call or probe is served ────────────────────────────────────┘
+ *     available ──a request fails──▶ in doubt ──no success for a whole timeout──▶ outage
+ *         ▲──────────────── any request or probe succeeds ──────────────────────────┘
  *
- * Probes run from the first doubt on, because an impatient client never waits for a whole timeout itself.
- * A probe that finds a wrong URL, CA or token begins the outage at once, because no failover will mend that.
+ * The breaker sends its own probes from the first failure on, because clients may disconnect before a whole
+ * timeout has passed. If a probe finds a wrong URL, CA or token, the outage begins immediately, because no
+ * failover will fix that.
  */
 import { messageOf } from '../../base/errors.ts';
 import { isShiplogError } from '../../client/index.ts';
@@ -26,13 +27,16 @@ export interface BreakerParts {
 }
 
 const PROBE_PAUSE_MS = 250;
-/** A call ends up to this long before its timeout, if no further attempt fits in. */
+/** A request may fail up to this long before its timeout, if there is no time left for another retry. */
 const EARLY_END_MS = 1_000;
-/** In an outage, one command in each pause starts a probe and waits this long for it. So a recovery shows at once. */
+/**
+ * During an outage, one command every `RECHECK_PAUSE_MS` starts a probe and waits this long for it, so that
+ * the gateway notices a recovery quickly.
+ */
 const RECHECK_WAIT_MS = 100;
 const RECHECK_PAUSE_MS = 500;
 
-/** Says that a call was not made, because no node serves it. */
+/** Thrown instead of sending a request while the cluster is unavailable. */
 export class Outage extends ReplyError {}
 
 export class CircuitBreaker {
@@ -55,7 +59,7 @@ export class CircuitBreaker {
     return this.#outage === undefined;
   }
 
-  /** True from a failed call until one is served. */
+  /** True from a failed request until the next successful request. */
   get isInDoubt(): boolean {
     return this.#doubtSinceMs !== undefined;
   }
@@ -75,7 +79,7 @@ export class CircuitBreaker {
     if (this.#outage !== undefined) throw this.#outage;
   }
 
-  /** Starts a probe if nothing was served for `idleMs`. */
+  /** Starts a probe if no request has succeeded for `idleMs`. */
   probeIfIdle(idleMs: number): void {
     if (this.#parts.clock.monotonicMs() - this.#servedMs >= idleMs) void this.#probeUntilServed();
   }
@@ -93,8 +97,8 @@ export class CircuitBreaker {
   }
 
   #noteError(startMs: number, error: unknown, isProbe: boolean): void {
-    // A gateway may have a token that only reads, or that lacks some databases. But it must be able to read the
-    // probe's key, as at its start. So only a probe can tell what a forbidden read means.
+    // A 403 may only mean that the token is read-only, or does not cover some database. But every valid token
+    // can read the probe's key, so a probe decides whether a forbidden read means an outage.
     const isForbiddenRead = this.#subject === 'reads' && isShiplogError(error) && error.status === 403;
     if (isForbiddenRead && !isProbe) void this.#probeUntilServed();
     else if (!isForbiddenRead && isOwnFault(error)) this.#noteServed();
@@ -118,7 +122,8 @@ export class CircuitBreaker {
     this.#doubtSinceMs = Math.min(this.#doubtSinceMs ?? Infinity, Math.max(startMs, this.#servedMs));
     void this.#probeUntilServed();
     const doubtMs = clock.monotonicMs() - this.#doubtSinceMs;
-    // A call that was served since the probe began may have had newer settings.
+    // Ignore a configuration error if a request has succeeded since the probe began: the settings may be
+    // newer.
     const isLasting = isProbe && startMs >= this.#servedMs && isMisconfiguration(error);
     if (!isLasting && doubtMs < Math.max(timeoutMs / 2, timeoutMs - EARLY_END_MS)) return;
 
@@ -141,18 +146,21 @@ export class CircuitBreaker {
   }
 
   async #probeOnce(): Promise<void> {
-    // The state of the breaker holds what the error says.
+    // `#observe` has already recorded the error in the breaker's state.
     await this.#observe(this.#probe, true).catch(() => {});
   }
 }
 
-/** Returns true if a working cluster has refused this one call. */
+/** Returns true if the cluster is working, and has rejected only this particular request. */
 function isOwnFault(error: unknown): boolean {
   if (!isShiplogError(error) || error.code === 'bad-config' || error.status === 401) return false;
   return error.status < 500 || error.code === 'disk-full' || error.code === 'outdated-member';
 }
 
-/** A command that fails at once has written nothing, so its error must not be that of an unknown outcome. */
+/**
+ * Returns the cause to report during an outage. It unwraps `outcome-unknown`, because a command that the
+ * breaker rejects has certainly written nothing.
+ */
 function causeOf(error: unknown): { readonly code: string; readonly message: string } {
   if (!isShiplogError(error)) return { code: 'timeout', message: 'no answer came in time' };
   if (error.code === 'outcome-unknown') return causeOf(error.cause);

@@ -1,4 +1,7 @@
-/** The gateway's only way to the nodes. It fails at once in an outage, and otherwise calls Shiplog's client. */
+/**
+ * The gateway's access to the nodes. It wraps the client library in circuit breakers, to fail fast in an
+ * outage.
+ */
 import { isUtf8 } from 'node:buffer';
 import { LIMITS } from '../../base/limits.ts';
 import type { Base64Set, BatchTerms, BorrowingClient, GrantedTurn } from '../../client/borrowing-client.ts';
@@ -26,7 +29,7 @@ import { RECORDER, type WriteRecorder } from './write-recorder.ts';
 
 export type Operation = BatchOperation<string | Uint8Array> | BatchCheck;
 
-/** This is long enough for the client to leave a silent node. */
+/** Long enough for the client library to give up on an unresponsive node and try another. */
 const PROBE_TIMEOUT = '3s';
 /** A gateway without traffic reads a key this often, so that PING and the metrics know of an outage. */
 const IDLE_PROBE_MS = 4_000;
@@ -76,14 +79,17 @@ export class Cluster {
     this.#probeWhileIdle();
   }
 
-  /** Drops what the gateway has learned at its former URLs. */
+  /** Call this when the node URLs change. It drops the cached state, which may belong to another cluster. */
   noteMove(): void {
     this.nearCache?.noteMove();
     this.channels.forgetPosition();
     this.#routeCheck.forget();
   }
 
-  /** Retries after `PositionLost`, which a restore causes, because a Redis client could do nothing about it. */
+  /**
+   * Runs a read. It retries `PositionLost`, which follows a restore, because Redis clients can't handle that
+   * error.
+   */
   async read<Result>(call: (client: BorrowingClient) => Promise<Result>): Promise<Result> {
     for (let repeats = 0; ; repeats += 1) {
       try {
@@ -94,18 +100,24 @@ export class Cluster {
     }
   }
 
-  /** The client mostly knows the time without a request, so its answer is no sign that the cluster is there. */
+  /**
+   * Returns the cluster's time. This usually needs no request, so it does not count as a success for the
+   * breaker.
+   */
   async nowMs(): Promise<number> {
     if (!this.reads.isAvailable) await this.reads.check();
     return this.#client.now();
   }
 
-  /** Call this right after `nowMs` or `primaryRoute.isOpen`, which has fetched the answer. */
+  /**
+   * Returns true if the cluster can store collections as pages. Call this right after `nowMs` or
+   * `primaryRoute.isOpen`, which cache the answer.
+   */
   allowsPages(): Promise<boolean> {
     return this.#client.allowsFormat('pages');
   }
 
-  /** Call this together with `allowsPages`. */
+  /** Returns true if all nodes support consumer groups. It uses the same cached status as `allowsPages`. */
   allowsGroups(): Promise<boolean> {
     return this.#client.allMembersKnow('groups');
   }
@@ -125,8 +137,9 @@ export class Cluster {
   }
 
   /**
-   * Sends a batch. Shiplog's client sends it after the earlier batches of its keys have ended, or were settled.
-   * @throws SplitAndRetry if the operations exceed a batch.
+   * Sends a batch. The client library holds it back until earlier writes to its keys can no longer be
+   * applied.
+   * @throws SplitAndRetry if the operations are too many or too large for one batch.
    */
   async write(
     operations: readonly Operation[],
@@ -134,7 +147,7 @@ export class Cluster {
     terms: BatchTerms = {},
   ): Promise<BatchWritten> {
     checkKeyCount(operations.length, LIMITS.batchOperationsMax);
-    // Batches on one channel do not wait for each other, so that they can share a sync.
+    // Batches that publish to the same channel are sent concurrently, so that they can share a disk sync.
     const anyKeyUnder = this.channels.hasMessages(operations) ? this.channels.layout.prefix : undefined;
     const written = await this.writes
       .run(() => this.#client.batchOnTerms(operations.map(inJsonForm), { ...terms, anyKeyUnder }, options))
@@ -152,7 +165,10 @@ export class Cluster {
     this.#changeTurn(turn, { lengthMs: TURN_MS_MAX, isRenewal: true });
   }
 
-  /** Sends one set without a condition. It is ordered and settled like a batch, and costs the primary less. */
+  /**
+   * Sends one unconditional set. It has the same ordering guarantees as a batch, but is cheaper for the
+   * primary.
+   */
   set(
     key: string,
     value: string | Uint8Array,
@@ -167,19 +183,19 @@ export class Cluster {
     const checks = [{ check: this.#absentKey, ifAbsent: true }] as const;
     const { ack } = await this.write(checks, options);
     let count = typeof ack === 'number' ? ack : 0;
-    // The cluster's default level may wait for fewer replicas than have the writes.
+    // The default ack level may report fewer replicas than really have the writes, so try higher levels.
     try {
       for (; count < wantedCount; count += 1) {
         await this.#client.batch(checks, { ack: count + 1, timeout: COPIES_TIMEOUT, signal: options.signal });
       }
     } catch (error) {
-      // The next replica is missing or behind, so the count stands.
+      // No further replica has confirmed in time, so the current count is the result.
       if (!isShiplogError(error)) throw error;
     }
     return count;
   }
 
-  /** Asks with a batch that writes nothing. */
+  /** Tests whether the cluster accepts writes, by sending a batch that changes nothing. */
   takesWrites(): Promise<boolean> {
     return this.countCopies(0, { timeout: PROBE_TIMEOUT, signal: this.#parts.closed }).then(
       () => true,
@@ -191,17 +207,21 @@ export class Cluster {
     return this.#client.hasGivenUp(keys);
   }
 
-  /** Resolves when no earlier write of these keys can land any more. */
+  /** Resolves when every earlier write to these keys has either been applied, or can no longer be applied. */
   async settle(keys: readonly string[] | { readonly prefix: string }, options: CallOptions): Promise<void> {
     if (this.writes.isAvailable) return this.#client.settle(keys, options);
-    // In an outage, only keys without such a write are settled, and those take no time.
+    // During an outage, succeed if the keys have no in-doubt write, which needs no request. Otherwise fail
+    // fast.
     await this.#client.settle(keys, { timeout: '1ms' }).catch(async () => {
       await this.writes.check();
       await this.#client.settle(keys, options);
     });
   }
 
-  /** Sends a batch that writes nothing. Its answer does not matter, because conditions decide, and a turn lapses anyway. */
+  /**
+   * Renews or releases a key reservation with a batch that writes nothing. Errors are ignored: reservations
+   * expire anyway, and correctness depends only on the conditions of each write.
+   */
   #changeTurn({ id, key }: GrantedTurn, change: TurnRequest): void {
     const options = { timeout: PROBE_TIMEOUT, signal: this.#parts.closed };
     this.#client
@@ -219,7 +239,10 @@ export class Cluster {
   }
 }
 
-/** Encodes a binary value with Node's own functions. The portable ones of Shiplog's client take several times as long. */
+/**
+ * Encodes a binary value as base64 with Node's `Buffer`. The client library's portable encoder is much
+ * slower.
+ */
 function inJsonForm(operation: Operation): Operation | Base64Set {
   if (!('set' in operation) || typeof operation.value === 'string') return operation;
   const { value, ...others } = operation;

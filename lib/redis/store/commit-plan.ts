@@ -1,4 +1,7 @@
-/** Arranges the writes of an evaluation in batches. Almost always, that is one guarded batch. This module is pure. */
+/**
+ * Turns the writes of an evaluation into batches, almost always a single conditional batch. This module is
+ * pure.
+ */
 import { MIB } from '../../base/limits.ts';
 import { COMMAND_LIMITS } from '../../evaluator/limits.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
@@ -11,8 +14,8 @@ import { type KeyLayout, sendable } from '../../evaluator/stored/key-layout.ts';
 
 export interface CommitPlan {
   /**
-   * New pages that do not fit into the guarded batch. No reader finds them before it, and it checks that they exist.
-   * Each function makes one batch, so that the work is spread over the requests.
+   * Batches that upload new collection pages in advance, if the pages don't fit into the final batch. Readers
+   * can't reach the pages until the final batch commits. Each batch is built lazily, to spread the CPU work.
    */
   readonly pagesAhead: readonly (() => Operation[])[];
   readonly guarded: readonly Operation[];
@@ -23,7 +26,9 @@ interface NewPage {
   readonly value: Bytes;
 }
 
-/** New pages of this size go into the guarded batch, which holds up the writes of other clients only briefly. */
+/**
+ * New pages up to this total size go into the final batch. More would delay other clients' writes too long.
+ */
 const GUARDED_PAGE_BYTES_MAX = 4 * MIB;
 const PART_BYTES = MIB;
 
@@ -47,7 +52,8 @@ export function planCommit(layout: KeyLayout, rows: Rows, evaluation: Evaluation
   const forPages = goAhead
     ? pages.slice(0, checkedCount).map(({ key }): Operation => ({ check: key, ifMatch: '*' }))
     : pages.map(putOf);
-  // The primary sweeps the replaced pages that this batch has no room for.
+  // If the deletes of replaced pages don't fit into the batch, the primary garbage-collects those pages
+  // later.
   const hasRoom = forPages.length + heads.length + replacedKeys.length <= PAGE_OPERATIONS_MAX;
   return {
     pagesAhead: goAhead ? inParts(pages, PART_BYTES).map((part) => () => part.map(putOf)) : [],

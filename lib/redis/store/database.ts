@@ -14,16 +14,16 @@ import { checkKeyCount, checkReadBytes, isTooLarge, rethrowForSplit } from './re
 export interface ReadRequest {
   readonly keys: Words;
   readonly needsValues: boolean;
-  /** If this is at most `LIMITS.readKeysMax`, keys that one request can't read are refused. */
+  /** The most keys allowed. Up to `LIMITS.readKeysMax`, the read must also fit into a single request. */
   readonly keysMax: number;
   /** If this is true, the read does not count towards caching its keys. */
   readonly skipsNearCache?: boolean;
-  /** Hears how many bytes have been read so far. */
+  /** Called with the number of bytes read so far, for memory accounting. */
   readonly hold?: (bytes: number) => void;
 }
 
 export interface FetchedRows extends Omit<Rows, 'pages'> {
-  /** True if one request has read all rows, so that they are of one position. */
+  /** True if all rows were read at once, so that they form a consistent snapshot. */
   readonly isSnapshot: boolean;
 }
 
@@ -54,7 +54,9 @@ export class Database {
     );
   }
 
-  /** Asks a node. The calls of one turn of the event loop share a request. */
+  /**
+   * Reads a key from a node, bypassing the near cache. Reads in the same event loop turn share one request.
+   */
   async get(key: Bytes): Promise<StoredItem | undefined> {
     const storedKey = this.layout.storedKey(key);
     const item = this.#itemOf(key, await this.cluster.read((client) => client.entryBytes(storedKey)));
@@ -63,8 +65,8 @@ export class Database {
   }
 
   /**
-   * Takes all rows from the near cache, or else all from a node.
-   * @throws SplitAndRetry if the keys or their values are too many.
+   * Reads the keys from the near cache if it has all of them, and otherwise from a node.
+   * @throws SplitAndRetry if there are too many keys, or their values are too large.
    */
   async read(request: ReadRequest, options: CallOptions): Promise<FetchedRows> {
     const { keys, needsValues, keysMax, hold } = request;
@@ -92,12 +94,13 @@ export class Database {
         copies.map(({ item }) => (needsValues ? item : item && { ...item, value: '' })),
       );
     }
-    // Each of these keys was alive when it was read, so the transaction takes place before its deadline.
+    // None of these keys had expired when it was read, so the transaction's time must precede every expiry
+    // time.
     const nowMs = Math.min(await this.cluster.nowMs(), earliestDeadlineMs - 1);
     return { items, nowMs, isSnapshot: partCount <= 1 };
   }
 
-  /** Reads pages of a key, and passes on those that exist and match their ids. */
+  /** Reads pages of a collection, and calls back with each page that exists and whose hash matches its id. */
   readPages(
     key: Bytes,
     { ids, mayBeStale }: { readonly ids: readonly string[]; readonly mayBeStale: boolean },
@@ -114,7 +117,7 @@ export class Database {
     });
   }
 
-  /** Resolves when no earlier write of these keys can land any more. */
+  /** Resolves when every earlier write to these keys has either been applied, or can no longer be applied. */
   settle(keys: Words, options: CallOptions): Promise<void> {
     const storedKeys = keys.map((key) => this.layout.storedKey(key));
     return this.cluster.settle(storedKeys, options);
@@ -135,7 +138,8 @@ export class Database {
     options: CallOptions,
     take: (start: number, items: readonly (StoredItem | undefined)[]) => void,
   ): Promise<void> {
-    // Only one request reads a snapshot. Keys that need several anyway go in small ones.
+    // Use a single request if possible, because that gives a snapshot. If the keys don't fit, use small
+    // requests.
     const size = keys.length > LIMITS.readKeysMax ? COMMAND_LIMITS.partKeys : LIMITS.readKeysMax;
     const parts = { size, mayShrink: keysMax > LIMITS.readKeysMax, needsValues };
     return this.#readInParts(storedKeys, parts, options, (start, entries) => {

@@ -1,4 +1,6 @@
-/** The numbered databases. One that nobody uses costs nothing, neither here nor in a flush or a count. */
+/**
+ * The numbered Redis databases. They are opened lazily, and flushes and key counts skip the unused databases.
+ */
 import { type CallOptions, isShiplogError } from '../../client/index.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import type { Cluster } from './cluster.ts';
@@ -31,8 +33,8 @@ export class Databases {
   }
 
   /**
-   * Returns true if a key of this database looks like one of a gateway whose prefix is that of the database. Releases
-   * up to 0.30 had only the usual databases, so a prefix such as `redis/42/` was free for a second gateway.
+   * Returns true if a stored key may belong to another gateway, whose prefix equals this database's prefix.
+   * Releases up to 0.30 had only 16 databases, so a second gateway could use a prefix such as `redis/42/`.
    */
   mayBeNeighbours(index: number, storedKey: string): boolean {
     if (index < USUAL_COUNT) return false;
@@ -40,7 +42,9 @@ export class Databases {
     return folder !== undefined && (isDatabaseName(folder) || folder === 'cursors');
   }
 
-  /** Resolves when no earlier write of any database can land any more. */
+  /**
+   * Resolves when every earlier write to any database has either been applied, or can no longer be applied.
+   */
   settle(options: CallOptions): Promise<void> {
     return this.#cluster.settle({ prefix: this.#prefix }, options);
   }

@@ -1,23 +1,26 @@
 /**
- * Lets one group of this gateway at a time ask for the turn of a key. Two groups meet on a key if a script has not
- * declared it. Shiplog's client sends the writes of a key in order. So the next batch of a turn's holder would wait for
- * the other group's batch, which in turn waits at the primary until that turn lapses.
+ * Per-key locks within the gateway, so that only one transaction group at a time asks the primary to reserve
+ * a key. Two groups can write the same key concurrently if a script has not declared it.
+ *
+ * Without these locks, the groups would deadlock until the reservation expires. One group's write would wait
+ * on the primary for the reservation. The group that holds it could not send its own write, because the
+ * client library sends the writes of a key in order.
  */
 export interface Claim {
-  /** Is undefined if no earlier claim has one of the keys. */
+  /** Resolves when earlier locks on the keys are released. Undefined if none of the keys was locked. */
   readonly granted: Promise<unknown> | undefined;
   readonly release: () => void;
 }
 
 export class KeyClaims {
-  /** The end of the latest claim of each key. */
+  /** For each key, a promise that resolves when its most recently requested lock is released. */
   readonly #ends = new Map<string, Promise<void>>();
 
   hasAny(keys: readonly string[]): boolean {
     return keys.some((key) => this.#ends.has(key));
   }
 
-  /** Claims all keys at once. A caller that has to wait must hold no other claim, or two could wait for each other. */
+  /** Locks all keys at once. To avoid deadlocks, a caller that has to wait must not hold other locks. */
   claim(keys: readonly string[]): Claim {
     const earlier = keys.flatMap((key) => this.#ends.get(key) ?? []);
     const { promise: end, resolve } = Promise.withResolvers<void>();

@@ -1,4 +1,4 @@
-/** Lists keys for SCAN and KEYS: first the ordinary keys in their order, and then the hashed ones. */
+/** Lists keys for SCAN and KEYS: first those stored under their own names, then those stored under a hash. */
 import type { CallOptions } from '../../client/index.ts';
 import { typeOf } from '../../evaluator/stored/stored-value.ts';
 import { Glob } from '../../evaluator/commands/glob.ts';
@@ -9,7 +9,9 @@ import type { Listing, ListingRequest } from '../../evaluator/view/view.ts';
 import type { Database } from './database.ts';
 import { type Place, START, type ScanCursors } from './scan-cursors.ts';
 
-/** Says how a listing waits for each page, and hears how many bytes it has gathered. */
+/**
+ * Lets the caller of a key listing wrap each page request, and account for the memory of the collected keys.
+ */
 export interface ListingReader {
   read<Result>(start: (options: CallOptions) => Promise<Result>): Promise<Result>;
   hold(bytes: number): void;
@@ -26,7 +28,7 @@ interface Page {
   readonly next: Place | undefined;
 }
 
-/** COUNT is only a hint, and a small page would cost as much as this one. */
+/** SCAN always reads this many keys. Its COUNT is only a hint, and a smaller page would be no cheaper. */
 const PAGE_KEYS = 1_000;
 
 export class KeyScans {
@@ -67,7 +69,8 @@ export class KeyScans {
     const { database, glob, type } = filter;
     const { layout } = database;
     const prefix = isHashed ? layout.hashedPrefix : layout.prefix + glob.prefix;
-    // Only the value tells a key's type, and the name of a hashed key.
+    // Fetch values only if needed: they hold a key's type, and the original name of a key stored under a
+    // hash.
     const values = isHashed || type !== undefined ? ({ values: true, bytes: 'base64' } as const) : {};
     const page = await database.page({ prefix, ...values, after, limit: PAGE_KEYS, ...options });
     const keys: Bytes[] = [];

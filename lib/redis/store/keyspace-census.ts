@@ -5,14 +5,17 @@ import type { Databases } from './databases.ts';
 
 export interface KeyspaceCount {
   readonly keyCount: number;
-  /** This and the mean are estimated from the first page of keys. */
+  /** The number of keys with a TTL. Like `meanTtlMs`, it is estimated from the first page of keys. */
   readonly expiringCount: number;
   readonly meanTtlMs: number;
 }
 
 const SAMPLE_KEYS = 1_000;
 const PAUSE_MS_MIN = 1_000;
-/** The pause after a census is this many times as long as the census, which bounds its load on the nodes. */
+/**
+ * After counting the keys, pause this many times as long as the counting took, to limit the load on the
+ * nodes.
+ */
 const PAUSE_FACTOR = 50;
 const WAIT_MS_MAX = 250;
 const OVERDUE_MS_MAX = 30_000;
@@ -29,8 +32,8 @@ export class KeyspaceCensus {
   }
 
   /**
-   * Returns the latest counts, by the number of the database. If new ones are due, it waits briefly for them: if
-   * `mayWait` allows that, or if the latest are very old.
+   * Returns the cached key counts by database number, and starts a refresh if one is due. It waits briefly
+   * for the refresh if `mayWait` is true, or if the cached counts are very old.
    */
   async counts({ mayWait }: { readonly mayWait: boolean }): Promise<ReadonlyMap<number, KeyspaceCount>> {
     const overdueMs = this.#clock.monotonicMs() - this.#dueMs;
@@ -45,11 +48,12 @@ export class KeyspaceCensus {
   async #refresh(): Promise<void> {
     const startMs = this.#clock.monotonicMs();
     this.#dueMs = Infinity;
-    // A token may be limited to some databases. An outage shows in other lines of INFO, and keeps the old counts.
+    // Errors keep the old counts: the token may not cover every database, and INFO reports an outage
+    // elsewhere.
     const indexes = await this.#databases.usedIndexes({}).catch(() => [...this.#counts.keys()]);
     const counts = new Map<number, KeyspaceCount>();
     let hasCounted = false;
-    // One count at a time leaves the connections to the nodes free for commands.
+    // Count one database at a time, so that the connections to the nodes stay free for commands.
     for (const index of indexes) {
       const count = await countKeys(this.#databases.get(index)).catch(() => undefined);
       counts.set(index, count ?? this.#counts.get(index) ?? NO_KEYS);

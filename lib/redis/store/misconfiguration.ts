@@ -1,6 +1,9 @@
 import { isShiplogError } from '../../client/index.ts';
 
-/** A proxy may answer with these while its nodes are away or busy, or for a single large request. */
+/**
+ * A correctly configured proxy may return these statuses if its nodes are down or busy, or a request is too
+ * large.
+ */
 const TRANSIENT_PROXY_STATUSES = new Set([404, 408, 413, 429]);
 
 /**

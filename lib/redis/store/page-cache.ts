@@ -3,10 +3,14 @@ import type { Bytes } from '../../evaluator/resp/reply.ts';
 
 /** An entry costs about this much memory on top of its page. */
 const ENTRY_BYTES = 128;
-/** A reader that has just got the previous head still needs the pages that a write has replaced. */
+/**
+ * This many replaced pages stay cached, for readers that are still on the previous version of a collection.
+ */
 const REPLACED_PAGES_MAX = 256;
 
-/** Keeps the pages that were used last. A page's id is the hash of its content, so no entry is ever out of date. */
+/**
+ * An LRU cache of collection pages. A page's id is the hash of its content, so entries never become stale.
+ */
 export class PageCache {
   readonly #pages: LruCache<string, Bytes>;
   readonly #replacedIds: string[] = [];
@@ -23,7 +27,10 @@ export class PageCache {
     this.#pages.set(id, value, value.length + ENTRY_BYTES);
   }
 
-  /** Drops these pages soon, so that the writes of one collection do not push out the pages of others. */
+  /**
+   * Evicts replaced pages early, so that a frequently written collection does not fill the cache with old
+   * pages.
+   */
   noteReplaced(ids: readonly string[]): void {
     this.#replacedIds.push(...ids);
     for (const id of this.#replacedIds.splice(0, this.#replacedIds.length - REPLACED_PAGES_MAX)) {

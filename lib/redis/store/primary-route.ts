@@ -1,4 +1,7 @@
-/** The way by which the primary evaluates this gateway's transactions. It rests while the cluster does not offer it. */
+/**
+ * Sends transactions to the primary for evaluation (`POST /redis`), and backs off while that route is
+ * unavailable.
+ */
 import type { BorrowingClient, RedisResult, RedisTerms } from '../../client/borrowing-client.ts';
 import { type CallOptions, OutcomeUnknown, isShiplogError } from '../../client/index.ts';
 import type { Clock } from '../../env/time/clock.ts';
@@ -11,7 +14,10 @@ import type { CircuitBreaker } from './circuit-breaker.ts';
 import type { RouteCheck } from './route-check.ts';
 
 const REST_MS = 10_000;
-/** An older node, a proxy, a replica that rejects writes, or a token that only reads keeps a request from the primary. */
+/**
+ * These errors mean that the route is unavailable. They come from an older node, a proxy, a replica that does
+ * not forward writes, or a read-only token.
+ */
 const CLOSING_CODES: readonly string[] = [
   'no-such-route',
   'peer-protocol',
@@ -33,20 +39,26 @@ export class PrimaryRoute {
     this.#clock = clock;
   }
 
-  /** While writes fail, a transaction stays in the gateway, because reads may be all that it needs. */
+  /**
+   * Returns true if transactions should be sent to the primary. While writes are failing, the gateway
+   * evaluates them itself, because they may turn out to need only reads.
+   */
   async isOpen(): Promise<boolean> {
     if (this.#writes.isInDoubt || this.#clock.monotonicMs() < this.#restEndsMs) return false;
     return (await this.#client.runsRedisCommands()) && this.#check.isPassed();
   }
 
-  /** Sends a request. If the answer says `declined`, no attempt has written anything. @throws the client's errors. */
+  /**
+   * Sends a request. If the response says `declined`, nothing was written. @throws the client library's
+   * errors.
+   */
   async send(request: RedisRequest, terms: RedisTerms, options: CallOptions): Promise<RedisResult> {
     const body = JSON.stringify(request);
     if (Buffer.byteLength(body) > REDIS_BODY_BYTES_MAX) return declined('too-large');
     const response = await this.#writes
       .run(() => this.#client.runRedis(body, terms, options))
       .catch((error: unknown) => {
-        // The request may have failed because a proxy has stopped passing the route.
+        // A proxy may have stopped forwarding this route, so probe it again before the next request.
         if (this.#writes.isInDoubt) this.#check.forget();
         if (error instanceof OutcomeUnknown || !isShiplogError(error)) throw error;
         if (error.code.endsWith('too-large')) return declined('too-large');

@@ -34,12 +34,12 @@ export class RemoteTransaction {
     this.#keepRenewing();
   }
 
-  /** A batch with this step commits the parts of the last call of `stage`. */
+  /** The step to attach to the final batch. It commits what the last call of `stage` has uploaded. */
   get commitStep(): WritingStep {
     return { id: this.#id, step: 'commit', attempt: this.#attempt, partCount: this.#partCount };
   }
 
-  /** A batch with this step passes the transaction's locks. */
+  /** The step to attach to a batch that has to write keys which this transaction has locked. */
   get writeStep(): WritingStep {
     return { id: this.#id, step: 'write' };
   }
@@ -79,7 +79,7 @@ export class RemoteTransaction {
     const waitEndMs = clock.monotonicMs() + STAGING_MS_MAX;
     for (;;) {
       const { changed = [], isBlocked = false } = await database.cluster.stage(step, operations, call);
-      // After the longest wait, the client's timeout ends this loop.
+      // Extend the client's timeout only up to `STAGING_MS_MAX`. After that, the timeout ends this loop.
       if (clock.monotonicMs() < waitEndMs) noteProgress();
       if (!isBlocked) return changed;
       await sleep(clock, BLOCKED_RETRY_MS, call.signal);

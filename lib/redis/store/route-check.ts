@@ -1,19 +1,19 @@
 /**
- * Knows whether the gateway's URLs pass the route for Redis commands. A write must not find that out, because a proxy's
- * page or its 502 would leave the outcome unknown.
+ * Probes whether `POST /redis` is reachable through each of the gateway's URLs. Trying it with a real write
+ * would be unsafe, because a proxy's error page or 502 would leave the write's outcome unknown.
  */
 import type { RouteState } from '../../client/borrowing-client.ts';
 import type { Clock } from '../../env/time/clock.ts';
 
 /** Unless the route is open at all URLs, the gateway probes again after this time. */
 const RECHECK_MS = 10_000;
-/** Commands wait this long for a first result. A silent URL then makes the gateway run them itself. */
+/** Commands wait this long for the first probe. If it takes longer, the gateway evaluates them itself. */
 const WAIT_MS = 1_000;
 
 export class RouteCheck {
   readonly #probe: () => Promise<readonly RouteState[]>;
   readonly #clock: Clock;
-  /** This is undefined until a probe has reached a node. */
+  /** Whether the route is usable. Undefined until a probe has reached a node. */
   #isPassed: boolean | undefined;
   #dueMs = -Infinity;
   /** Resolves when the running probe has ended, or has taken too long to wait for. */
@@ -24,14 +24,16 @@ export class RouteCheck {
     this.#clock = clock;
   }
 
-  /** Starts a probe if one is due. The last result holds meanwhile. */
+  /**
+   * Returns true if the route is usable. It starts a probe if one is due, and uses the last result meanwhile.
+   */
   async isPassed(): Promise<boolean> {
     if (this.#clock.monotonicMs() >= this.#dueMs) this.#probing ??= this.#startProbe();
     if (this.#isPassed === undefined) await this.#probing;
     return this.#isPassed === true;
   }
 
-  /** Drops the result, also that of a running probe. */
+  /** Discards the cached result, and ignores the result of any probe that is still running. */
   forget(): void {
     this.#isPassed = this.#probing = undefined;
     this.#dueMs = -Infinity;
@@ -53,7 +55,7 @@ export class RouteCheck {
     this.#probing = undefined;
     // An outage says nothing about the route, so the next command probes again.
     if (states.every((state) => state === 'unreachable')) return;
-    // A retry may go to any URL, so one that hides the route closes it for all.
+    // A retry may go to any URL, so the route is unusable if even one URL blocks it.
     this.#isPassed = !states.includes('closed');
     const isCertain = states.every((state) => state === 'open');
     this.#dueMs = isCertain ? Infinity : this.#clock.monotonicMs() + RECHECK_MS;

@@ -1,8 +1,9 @@
 /**
- * Clients take the cursor of a SCAN for a number, which can't hold a key. So a cursor is a hash of its place, and
- * the place is stored for an hour under `<prefix>cursors/<cursor>`, where every gateway finds it.
+ * Maps SCAN cursors to scan positions. Redis clients parse a cursor as a number, so it can't contain the last
+ * key. Instead, the cursor is a hash of the position, and the position is stored for an hour under
+ * `<prefix>cursors/<cursor>`, where every gateway can read it.
  *
- * SCAN is a read, so it waits for that write only briefly, and not at all while such writes fail.
+ * SCAN is a read, so it waits only briefly for that write, and not at all while such writes are failing.
  */
 import { hash } from 'node:crypto';
 import { type CallOptions, isShiplogError } from '../../client/index.ts';
@@ -21,7 +22,9 @@ export const START: Place = { isHashed: false };
 
 /** Lua prints a number with up to 14 digits exactly. */
 const CURSOR_MAX = 10 ** 14 - 1;
-/** A client's next call may go to another gateway, so the reply waits this long for the place to be stored. */
+/**
+ * SCAN waits up to this long for its cursor to be stored, because the next SCAN may reach another gateway.
+ */
 const STORE_WAIT_MS = 250;
 const STORED_PLACE = /^(hashed|ordinary) (.*)$/s;
 
@@ -35,7 +38,7 @@ export class ScanCursors {
   readonly prefix: string;
   readonly #parts: ScanCursorsParts;
   readonly #recent = new Map<string, Place>();
-  /** False from a write of a place that has failed or is late, until the next one succeeds. */
+  /** False after storing a cursor has failed or was too slow, until a cursor is stored successfully. */
   #canStore = true;
 
   constructor(gatewayPrefix: string, parts: ScanCursorsParts) {
@@ -62,8 +65,8 @@ export class ScanCursors {
     if (!/^\d{1,20}$/.test(cursor)) throw invalidCursor();
     const place = this.#recent.get(cursor) ?? (await this.#readPlace(cursor, options));
     if (place !== undefined) return place;
-    // A flush may have removed the place. A scan may return keys twice, so it can start over. But without stored
-    // places, a client that alternates between gateways would start over for ever.
+    // A flush may have deleted the stored cursor. SCAN may return duplicates, so restarting is allowed. But
+    // if cursors can't be stored, a client that alternates between gateways would restart forever.
     if (this.#canStore) return START;
     throw invalidCursor();
   }

@@ -1,6 +1,6 @@
 /**
- * Warns if the gateway stores a list or a stream while a node is too old to know them. No node refuses such a write,
- * because it is plain text to an older one.
+ * Warns if the gateway stores a list or a stream while some node is too old to support these types. An older
+ * node accepts the write without an error, because it treats the value as a plain string.
  */
 import type { StatusFacts } from '../../client/borrowing-client.ts';
 import type { Clock } from '../../env/time/clock.ts';
@@ -31,7 +31,10 @@ export class SequenceSupport {
     this.#warn = warn;
   }
 
-  /** Takes a value that the gateway has committed itself. The primary runs no commands while a member is too old. */
+  /**
+   * Call this for each value that the gateway commits itself. Commands that the primary evaluates need no
+   * check, because it evaluates none while any node is too old.
+   */
   noteStored(value: Bytes): void {
     if (!isSequenceType(typeOf(value)) || this.#clock.monotonicMs() < this.#dueMs) return;
     this.#dueMs = this.#clock.monotonicMs() + RECHECK_MS;
@@ -39,7 +42,7 @@ export class SequenceSupport {
   }
 }
 
-/** Nodes have known lists and streams for as long as they have run Redis commands. */
+/** Lists and streams came in the same release as `POST /redis`, so support for the route implies both. */
 function showsOlderNode({ hasRedisRoute, lowestWriteLevel = Infinity }: StatusFacts): boolean {
   return hasRedisRoute !== true || lowestWriteLevel < WRITE_KINDS.redisCalls.level;
 }

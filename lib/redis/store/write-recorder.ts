@@ -1,4 +1,7 @@
-/** Records which versions of keys a client's commands have replaced, and which they have stored. NOLOOP needs both. */
+/**
+ * Records the version of each key before and after a client's writes. CLIENT TRACKING with NOLOOP uses them
+ * to recognize the client's own writes.
+ */
 import type { BatchWritten } from '../../client/index.ts';
 import type { Version } from '../near-cache/copies.ts';
 
@@ -13,13 +16,18 @@ type GuardedOperation = Partial<Record<'set' | 'touch' | 'del' | 'ifMatch', stri
 };
 
 export const ANY_VERSION = '*';
-/** A recorder travels in the options of a job's calls. The client would warn of an unknown option with a name. */
+/**
+ * The key of the recorder in request options. It is a symbol, because the client library warns of unknown
+ * names.
+ */
 export const RECORDER = Symbol('recorder');
 
 export class WriteRecorder {
   /** The writes by their stored keys. An unknown version is undefined. */
   readonly writes = new Map<string, RecordedWrite>();
-  /** This stays false if the commands take a path that records nothing, such as another client's batch. */
+  /**
+   * Stays false if the commands ran without this recorder, for example in a batch shared with another client.
+   */
   isAttached = false;
 
   /** Takes note of a batch that the gateway has evaluated, and the primary has applied. */

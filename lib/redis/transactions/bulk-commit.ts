@@ -1,10 +1,10 @@
 /**
- * Commits a script that has used more keys than one batch takes.
+ * Commits a script that has used more keys than fit into one batch.
  *
- * The gateway stages all keys on the primary, which locks them and reports those that have changed. After a change, the
- * script runs again while the locks stay, so even a script on busy keys gets through. One last batch commits everything.
- *
- * If the nodes are too old for that, or the writes exceed a log frame, the gateway deletes the keys in steps instead.
+ * The gateway uploads (*stages*) all keys to the primary, which locks them and reports those that have
+ * changed. If any has, the script runs again with the locks held, so it succeeds even on busy keys. A final
+ * batch commits everything. If the nodes are too old for staging, or the writes exceed a log frame, the
+ * gateway deletes the keys in several batches instead, which is not atomic.
  */
 import { isShiplogError } from '../../base/errors.ts';
 import type { CallOptions } from '../../client/index.ts';
@@ -33,7 +33,9 @@ export interface BulkCommitOptions {
   readonly onChanged: (keys: readonly Bytes[]) => void;
 }
 
-/** Steps that have begun go on after their client has disconnected, and outlast a failover. */
+/**
+ * Once a non-atomic commit has begun, it continues even if the client disconnects or the primary fails over.
+ */
 const STEP_OPTIONS: CallOptions = { timeout: '30s' };
 
 export class BulkCommit {
@@ -49,15 +51,15 @@ export class BulkCommit {
   }
 
   /**
-   * Returns false if a key has changed, so that the script has to run again.
-   * @throws PreconditionFailed in the same case; the other errors of Shiplog's client.
+   * Commits the script's writes. Returns false if a key has changed, so that the script has to run again.
+   * @throws PreconditionFailed, which also means that a key has changed; other errors of the client library.
    */
   async commit(rows: FetchedRows, evaluation: BulkEvaluation): Promise<boolean> {
     const { cluster } = this.#options.parts;
     if (!(await cluster.allowsStaging())) return this.#commitWithoutLocks(rows, evaluation);
     if (changesLog(evaluation)) return this.#commitWithLocks(rows, evaluation);
 
-    // A script that only reads also has to work for a gateway that can't write, and so can't lock.
+    // Locking needs write access. A read-only script must also work without it, and then runs without locks.
     try {
       if (cluster.writes.isAvailable) return await this.#commitWithLocks(rows, evaluation);
     } catch (error) {
@@ -78,13 +80,14 @@ export class BulkCommit {
     const { job, parts, call, onChanged } = this.#options;
     const { reads, writes, bulk } = evaluation;
     const transaction = (this.#transaction ??= await this.#begin());
-    // The last batch does the writes of its own keys, so those are staged as checks.
+    // The final batch carries its own writes, so its keys are staged only to be checked and locked.
     const batchParts = keyPartsOf(reads.keys(), rows.items, { reads, writes: new Map() });
     const changedKeys = await transaction.stage([...batchParts, ...bulk.parts]);
     onChanged(changedKeys);
     if (changedKeys.length > 0) return false;
 
-    // Only a key that gets a value keeps its condition, because the value may depend on a key that has since expired.
+    // The keys are locked, but can still expire. So keep the condition on each key that gets a new value,
+    // because that value may be derived from an old value that has expired since.
     const conditions = new Map(reads.entries().filter(([key]) => writes.get(key) !== undefined));
     const lastBatch = await this.#prepareLastBatch(rows, { ...evaluation, reads: conditions });
     const terms = { role: job.role, transaction: transaction.commitStep };
@@ -105,8 +108,8 @@ export class BulkCommit {
   }
 
   /**
-   * Once the locks are taken, other writes of this gateway may wait for them, so the script must not wait for those
-   * writes in turn. It therefore waits for all earlier writes of its database now.
+   * Starts the staged transaction after all earlier writes to the database have finished. Waiting for them
+   * later could deadlock, because they might themselves be waiting for the transaction's locks.
    */
   async #begin(): Promise<RemoteTransaction> {
     const { job, parts, call, noteProgress } = this.#options;
@@ -129,7 +132,7 @@ export class BulkCommit {
     return true;
   }
 
-  /** Sends the new pages that the last batch has no room for, and returns that batch. */
+  /** Uploads the new collection pages that don't fit into the final batch, and returns the final batch. */
   async #prepareLastBatch(rows: FetchedRows, evaluation: Evaluation): Promise<Operation[]> {
     const { job, parts, call, noteProgress } = this.#options;
     for (const makeBatch of planCommit(job.database.layout, rows, evaluation).pagesAhead) {
@@ -148,8 +151,9 @@ export class BulkCommit {
   }
 
   /**
-   * A script that only removes data deletes its keys first, so that a second run finds what a crash has left. Any other
-   * script may have moved data out of its keys, so those go last, and only if they are unchanged.
+   * Commits a script non-atomically, in several batches. If the script only removes data, the deletes come
+   * first, so that running it again after a crash finds the remaining keys. Any other script may have moved
+   * data out of the deleted keys, so those are deleted last, and only if they are unchanged.
    */
   async #writeInSteps(bulk: BulkKeys, sendValues: () => Promise<unknown>): Promise<void> {
     const { job, call } = this.#options;

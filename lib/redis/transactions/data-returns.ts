@@ -1,6 +1,7 @@
 /**
- * Remembers which kinds of transaction have last both written and returned data. The primary would decline the next
- * one of that kind (rule P15), so the gateway saves the round trip. A kind is a sequence of commands and scripts.
+ * Remembers which kinds of transaction both wrote and returned stored data the last time they ran. The
+ * primary declines those, to keep the data out of its idempotency records, so the gateway saves the round
+ * trip and runs them itself. A transaction's *kind* is the list of its command names and script hashes.
  */
 import { nameOf } from '../../evaluator/commands/command.ts';
 import { type ScriptCache, isEval } from '../../evaluator/lua/script-cache.ts';
@@ -11,7 +12,7 @@ const NAMES_MAX = 16;
 
 export class DataReturns {
   readonly #scripts: ScriptCache;
-  /** The oldest kind comes first. */
+  /** The kinds of transaction that the primary is expected to decline, oldest first. */
   readonly #kinds = new Set<string>();
 
   constructor(scripts: ScriptCache) {
@@ -22,14 +23,16 @@ export class DataReturns {
     return this.#kinds.size > 0 && this.#kinds.has(this.#kindOf(transaction));
   }
 
-  /** Takes the report of a transaction that the gateway has run itself. */
+  /** Updates the prediction from a transaction that the gateway has run itself. */
   note(transaction: Transaction, { hasWritten, returnsData }: TransactionReport): void {
     if (hasWritten && returnsData) this.#kinds.add(this.#kindOf(transaction));
     else if (this.#kinds.size > 0) this.#kinds.delete(this.#kindOf(transaction));
     if (this.#kinds.size > KINDS_MAX) this.#kinds.delete(this.#kinds.values().next().value!);
   }
 
-  /** A name counts once, so that pipelines of any length are of one kind. */
+  /**
+   * Joins the distinct command names, so that pipelines that differ only in length count as the same kind.
+   */
   #kindOf({ commands }: Transaction): string {
     const names = commands.map((words) => (isEval(words) ? this.#scripts.shaOf(words[1]!) : nameOf(words)));
     return [...new Set(names)].slice(0, NAMES_MAX).join();

@@ -10,12 +10,15 @@ import type { ReadSources } from './read-set.ts';
 import type { SizeWatch } from './size-watch.ts';
 import type { WholeReads } from './whole-reads.ts';
 
-/** The parts of a gateway that run a group of jobs. */
+/** The dependencies that the gateway needs to run a group of transactions. */
 export interface GroupParts extends Pick<Environment, 'clock'>, ReadSources {
   readonly cluster: Cluster;
   readonly scripts: ScriptCache;
   readonly scriptThread: ScriptThread;
-  /** Scripts that read much, or wait for their rows, have a thread of their own, so that they hold up no others. */
+  /**
+   * A separate thread for scripts that read a lot or fetch rows on demand, so that they don't delay short
+   * scripts.
+   */
   readonly longScriptThread: ScriptThread;
   readonly scoreCache?: ScoreCache;
   readonly wholeReads: WholeReads;

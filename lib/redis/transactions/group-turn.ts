@@ -1,6 +1,7 @@
 /**
- * Sends the conditional batches of one group, and holds the turn that a failed batch brings. The primary then keeps the
- * group's keys for its next batch. lib/write/turns/README.md has the rules.
+ * Sends the conditional batches of one transaction group, and manages its key reservation. After a conflict,
+ * the primary reserves the keys for the group's retry, so that competing writers can't starve it.
+ * lib/write/turns/README.md explains the protocol.
  */
 import { type BatchTerms, type GrantedTurn, turnIn } from '../../client/borrowing-client.ts';
 import { type CallOptions, PreconditionFailed } from '../../client/index.ts';
@@ -18,7 +19,7 @@ export interface TurnOptions {
   readonly clock: Clock;
   readonly database: Database;
   readonly call: CallOptions;
-  /** If this is false, the group never asks for a turn. */
+  /** If false, the group never asks the primary to reserve keys. */
   readonly isWanted: boolean;
   readonly terms: () => BatchTerms;
 }
@@ -30,11 +31,11 @@ const RENEWAL_INTERVAL_MS = TURN_MS_MAX / 4;
 
 export class GroupTurn {
   readonly #options: TurnOptions;
-  /** The claims that the group holds in this gateway, by their stored keys. */
+  /** The gateway-local key locks that the group holds, by stored key. */
   readonly #claims = new Map<string, Claim>();
   #granted: GrantedTurn | undefined;
   #attemptStartMs = 0;
-  /** This is set while the group holds a turn of the greatest length, which it renews. */
+  /** The timer that renews the key reservation. Only reservations of the maximum duration are renewed. */
   #renewal: Timer | undefined;
 
   constructor(options: TurnOptions) {
@@ -45,12 +46,16 @@ export class GroupTurn {
     return this.#granted !== undefined;
   }
 
-  /** The group asks for a turn that is long enough for the work since this call. */
+  /**
+   * Marks the start of an attempt. The attempt's duration determines how long a reservation the retry needs.
+   */
   noteAttempt(): void {
     this.#attemptStartMs = this.#options.clock.monotonicMs();
   }
 
-  /** Returns undefined unless the group has to wait for another group of this gateway that writes one of these keys. */
+  /**
+   * Locks these keys against other groups in this gateway. Returns a promise only if it has to wait for them.
+   */
   claim(writtenKeys: readonly string[]): Promise<unknown> | undefined {
     if (!this.#options.isWanted) return undefined;
     const { claims } = this.#options.database.cluster;
@@ -62,7 +67,10 @@ export class GroupTurn {
     return claim.granted;
   }
 
-  /** Sends a batch with conditions on these rows. @throws PreconditionFailed, and the group may then hold the turn. */
+  /**
+   * Sends a batch that is conditional on these rows.
+   * @throws PreconditionFailed after a conflict. The primary may then have reserved the keys for a retry.
+   */
   async send(operations: readonly Operation[], { items }: Rows, call?: CallOptions): Promise<void> {
     const { clock, isWanted } = this.#options;
     const hasPages = items.values().some((item) => isHead(item?.value ?? ''));
@@ -70,7 +78,10 @@ export class GroupTurn {
     await this.#send(operations, isWanted && items.size > 0 ? turnLengthFor(workedMs) : undefined, call);
   }
 
-  /** Takes the turn of the declared and the stored keys ahead of long work. Returns false if one of their rows has changed. */
+  /**
+   * Reserves the keys that the commands declare or store, before slow work that a conflict would waste.
+   * Returns false if one of the keys has already changed.
+   */
   async hold(declaredKeys: readonly Bytes[], { items }: Rows, evaluation: Evaluation): Promise<boolean> {
     const { database, isWanted } = this.#options;
     const { reads, writes } = evaluation;
@@ -84,7 +95,8 @@ export class GroupTurn {
       const item = items.get(key);
       return item === undefined ? { check, ifAbsent: true } : { check, ifMatch: item.position };
     });
-    // Only a batch that fails brings a turn, so its last check contradicts its first.
+    // The primary grants a reservation only when a batch fails, so add a check that contradicts the first
+    // check.
     const check = database.layout.storedKey(keys[0]!);
     const contradiction =
       items.get(keys[0]!) === undefined ? { check, ifMatch: '*' } : { check, ifAbsent: true as const };
@@ -97,7 +109,10 @@ export class GroupTurn {
     }
   }
 
-  /** Without a turn, a gateway that lacks the pages of these rows could lose each race before it has a batch to send. */
+  /**
+   * Asks the primary to reserve the large collections among these rows. Otherwise a gateway with a cold cache
+   * could starve: other writers would keep replacing the pages while it is still fetching them.
+   */
   async askForHeads(rows: Rows): Promise<void> {
     const { database, isWanted } = this.#options;
     const checks = [...rows.items].flatMap(([key, item]) =>
@@ -111,7 +126,10 @@ export class GroupTurn {
     });
   }
 
-  /** Other gateways would wait until an unused turn lapses. Impatient clients would then cause more such turns. */
+  /**
+   * Releases the key reservation and the local locks. Other gateways would otherwise wait until the
+   * reservation expires. Their clients might disconnect meanwhile, and leave more unused reservations behind.
+   */
   giveBack(): void {
     if (this.#granted !== undefined) this.#options.database.cluster.giveTurnBack(this.#granted);
     this.#forget();
@@ -119,7 +137,10 @@ export class GroupTurn {
     this.#claims.clear();
   }
 
-  /** Asks for a turn of this length, if there is one. */
+  /**
+   * Sends a batch. If `lengthMs` is given, it asks for a key reservation of that duration in case of a
+   * conflict.
+   */
   async #send(
     operations: readonly Operation[],
     lengthMs: number | undefined,

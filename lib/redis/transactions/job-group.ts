@@ -1,4 +1,7 @@
-/** Runs jobs as one batch: at once if all their writes are blind, and otherwise on the primary or in an `OptimisticRun`. */
+/**
+ * Runs a group of pending transactions as one batch. If all are blind writes, which need no read, they are
+ * sent directly. Otherwise the primary evaluates them, or the gateway does in an `OptimisticRun`.
+ */
 import { refusalOf } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { type CallOptions, isShiplogError } from '../../client/index.ts';
@@ -21,9 +24,9 @@ import { runOnPrimary } from './primary-run.ts';
 /** Commands that need not be atomic are split after this many conflicts. */
 const DIVISIBLE_ATTEMPTS_MAX = 5;
 
-/** The jobs that have queued behind a group. */
+/** The transactions that are queued behind a running group. */
 export interface Followers {
-  /** Adds those that wait only for the group to its jobs, and returns them. */
+  /** Moves the transactions that wait only for this group into the group, and returns them. */
   readonly admit: () => readonly Job[];
   readonly noteProgress: () => void;
 }
@@ -43,14 +46,14 @@ export class JobGroup {
     this.#options = optionsUntil(parts.clock, deadlineMs, this.#stopping.signal);
   }
 
-  /** Gives each job its result or its error. Never rejects. */
+  /** Runs the group, and resolves or rejects the result of each transaction. Never rejects. */
   run(): Promise<void> {
     return this.#runInHalves(this.#jobs);
   }
 
   /**
-   * Makes one attempt for jobs on unrelated keys. Never rejects.
-   * @returns false if nothing was written, and each job has to run by itself.
+   * Tries once to commit transactions on unrelated keys together. Never rejects.
+   * @returns false if nothing was written, and each transaction has to run separately.
    */
   async tryTogether(): Promise<boolean> {
     try {
@@ -63,19 +66,24 @@ export class JobGroup {
     return true;
   }
 
-  /** Sends no further request if no caller waits any more. A request that has left gets a moment to finish. */
+  /**
+   * Stops the group if all its clients have stopped waiting. A request in flight gets a short time to finish.
+   */
   stopIfAbandoned(): void {
     if (this.#jobs.every((job) => job.isAbandoned)) this.#stopping.abort();
   }
 
-  /** Jobs that are refused together are halved, so that only the job at fault fails. */
+  /**
+   * Runs the transactions. If they are rejected together, it bisects them so that only the offending one
+   * fails.
+   */
   async #runInHalves(given: readonly Job[]): Promise<void> {
     const pausing = pauseIn(this.#parts.clock, workOf(given));
     if (pausing !== undefined) await pausing;
     const jobs = given.filter(isAwaited);
     if (jobs.length === 0) return;
     const isRecorded = jobs.some((job) => job.recorder !== undefined);
-    // A shared batch would not show which client has written a key.
+    // NOLOOP tracking needs to know which client wrote each key, so these transactions can't share a batch.
     if (isRecorded && jobs.length > 1) return this.#runEachHalf(jobs);
     try {
       if (isRecorded) return await this.#runRecorded(jobs[0]!);
@@ -96,23 +104,29 @@ export class JobGroup {
     await this.#runInHalves(jobs.slice(jobs.length >> 1));
   }
 
-  /** The gateway commits such a job itself, because the primary does not report the versions that it replaces. */
+  /**
+   * Runs the transaction of a NOLOOP tracking client in the gateway. Tracking needs the versions that the
+   * writes replace, which the primary does not report when it evaluates commands.
+   */
   async #runRecorded(job: Job): Promise<void> {
     const { caller, recorder } = job;
     const options = optionsUntil(this.#parts.clock, () => caller.deadlineMs, this.#stopping.signal);
     recorder!.isAttached = true;
     await new OptimisticRun([job], this.#parts, Object.assign(options, { [RECORDER]: recorder }), {
       attemptsMax: attemptsMaxOf([job]),
-      // The job takes turns on a busy key, but stays alone.
+      // An empty callback enables key reservations without letting other transactions join.
       admitFollowers: () => {},
       noteProgress: this.#followers.noteProgress,
     }).run();
   }
 
-  /** The caller of a divisible transaction splits it, so that no client meets the limit. */
+  /**
+   * Logs that a transaction exceeded a limit, unless it is a pipeline, which is split and retried
+   * automatically.
+   */
   #warnOfLimit({ transaction: { commands, isDivisible } }: Job, { message }: SplitAndRetry): void {
     const warning = isDivisible ? undefined : limitWarning(commands, message);
-    // The figures of a backlog change with each call, so they don't make a warning new.
+    // Deduplicate warnings without their numbers, which differ from call to call.
     if (warning !== undefined) this.#parts.warn(warning, warning.replaceAll(/ \d+ /g, ' '));
   }
 
@@ -131,7 +145,8 @@ export class JobGroup {
     const { cluster } = this.#parts;
     for (const operation of cluster.channels.operationsOf(messages)) operations.push(operation);
     const first = operations[0]!;
-    // Blind writes store no job, so only a declared worker's role matters. Only a batch can carry it.
+    // Blind writes never enqueue a job, so the role matters only if the client has logged in as a worker. A
+    // single-set request can't carry a role, so that client's writes always go in a batch.
     const role = roleOf(jobs) === 'declared' ? 'declared' : undefined;
     const maySendAlone = operations.length === 1 && role === undefined;
     try {
@@ -160,14 +175,14 @@ export class JobGroup {
   }
 
   /**
-   * Lets the primary decide jobs that may write. If their keys are read often and seldom written, the jobs probably
-   * write nothing, as a SET NX of an existing key does, so they first try the near cache.
-   * @returns false if the gateway has to commit the jobs itself.
+   * Has the primary evaluate transactions that may write. If their keys are read often and rarely written,
+   * they probably write nothing (like SET NX on an existing key), so the near cache is tried first.
+   * @returns false if the gateway has to commit the transactions itself.
    */
   async #tryPrimary(jobs: readonly Job[]): Promise<boolean> {
     const { nearCache, primaryRoute } = this.#parts.cluster;
     if (jobs.every(({ transaction }) => this.#parts.dataReturns.expects(transaction))) return false;
-    // The primary does not report which keys a script has read.
+    // Client tracking needs the keys that a script has read, and the primary does not report them.
     if (jobs.some((job) => job.hasScript && job.caller.onScriptReads !== undefined)) return false;
     if (this.#parts.scriptBatchKeys !== undefined && jobs.some((job) => job.hasScript)) return false;
     if (!(await primaryRoute.isOpen())) return false;
@@ -181,8 +196,9 @@ export class JobGroup {
   }
 
   /**
-   * Only the whole group can grow, because a follower must not overtake the jobs of a later half. A group that all its
-   * callers have left sends no further request, so it takes no follower either.
+   * Evaluates transactions on the primary if possible, and otherwise in the gateway. Queued transactions may
+   * join a retry, with two exceptions: in a bisected group they would overtake the second half, and a stopped
+   * group sends no more requests.
    */
   async #runOnView(jobs: Job[], isWholeGroup: boolean): Promise<void> {
     if (jobs[0]!.mayWrite && (await this.#tryPrimary(jobs))) return;
@@ -207,8 +223,9 @@ function mayBeOneJobsFault(error: unknown): boolean {
 }
 
 /**
- * A view words the error of a counter, and reaches the lowest 64-bit integer, which a node's counters lack. It also
- * merges the writes of a key, which may make them fit a batch.
+ * Returns true if a failed blind write should be retried through the evaluator. The evaluator produces
+ * Redis's error messages for counters, and supports the lowest 64-bit integer, which a node's counters don't.
+ * It also merges writes to the same key, which may make them fit into a batch.
  */
 function maySucceedOnView({ transaction }: Job, error: unknown): boolean {
   if (error instanceof SplitAndRetry) return transaction.isDivisible !== true;

@@ -12,7 +12,7 @@ import type { Transaction, TransactionResult } from '../../evaluator/run/evaluat
 import { type QueueRole, type Take, sharedRoleOf } from '../../protocol/redis-document.ts';
 import type { QueuedJob } from './key-queues.ts';
 
-/** A transaction on its way through the queue. */
+/** A pending transaction: its commands, its client, and its progress from being queued to having a result. */
 export class Job implements QueuedJob {
   readonly transaction: Transaction;
   readonly database: Database;
@@ -23,26 +23,31 @@ export class Job implements QueuedJob {
   readonly result = Promise.withResolvers<TransactionResult>();
   /** The keys that the commands name, and those that are watched. A script may use others too. */
   readonly keys: Words;
-  /** This is empty for a job that only reads, because such a job waits for nothing. */
+  /** The keys on which the transaction queues. Empty if it only reads, because reads never queue. */
   readonly queueKeys: readonly string[];
   readonly mayWrite: boolean;
   readonly mayWriteAnyKey: boolean;
   readonly hasScript: boolean;
   /** The writes of each command, if no command needs a read. */
   readonly blindWrites: readonly (readonly BlindWrite[])[] | undefined;
-  /** True from the moment a batch is sent for this job, until that batch is refused. */
+  /** True once the transaction's writes have been sent. It is reset if they are definitely rejected. */
   mayHaveWritten = false;
-  /** True once a script that exceeds a batch has begun to delete keys. */
+  /** True once a script that is committed in several batches has begun to delete keys. */
   hasWrittenPart = false;
-  /** True once the caller has stopped waiting. No further batch may hold the job's writes. */
+  /** True once the client has timed out or disconnected. The writes must not be sent after that. */
   isAbandoned = false;
-  /** True if the primary lets the job's scripts write any key of the database, and publish. */
+  /**
+   * True if the scripts may write undeclared keys or publish. Otherwise the primary declines them if they do.
+   */
   hasUndeclaredWrites = false;
-  /** True if the job has started beside an abandoned job, which its undeclared writes could overtake. */
+  /**
+   * True if a write whose client had stopped waiting was still in flight when this transaction started.
+   * Writes to undeclared keys could overtake that write.
+   */
   isBesideAbandoned = false;
-  /** This is set together with the result. */
+  /** Whether the transaction has dequeued elements, or tried to. It is set together with the result. */
   take: Take | undefined;
-  /** The size of the elements that `take` reports, if the primary has told it. */
+  /** The total size of the dequeued elements, if it is known. */
   removedBytes: number | undefined;
   ticket = 0;
   isRunning = false;
@@ -70,7 +75,7 @@ export class Job implements QueuedJob {
     this.blindWrites = mayBeBlind ? blindWritesOf(commands, layout) : undefined;
   }
 
-  /** True if the job has a PUBLISH outside its scripts. */
+  /** True if the transaction has a PUBLISH command. Calls from within scripts don't count. */
   get publishes(): boolean {
     return this.transaction.commands.some((words) => nameOf(words) === 'publish');
   }
@@ -80,7 +85,9 @@ export class Job implements QueuedJob {
     return this.database === other.database && (this.hasUndeclaredWrites || other.hasUndeclaredWrites);
   }
 
-  /** True if the job writes one collection and nothing else, as the update of a session does. */
+  /**
+   * True if the transaction writes one collection and nothing else, like a typical update of a web session.
+   */
   get writesOneCollection(): boolean {
     if (!this.mayWrite || this.hasScript || this.keys.length !== 1) return false;
     return this.transaction.commands.some((words) => nameOf(words) in COLLECTION_COMMANDS);
@@ -91,7 +98,10 @@ export function isAwaited(job: Job): boolean {
   return !job.isAbandoned;
 }
 
-/** Returns true if these jobs only store cache entries, so that a failover may lose their batch. */
+/**
+ * Returns true if these transactions only store cache entries. They may then be acknowledged before they are
+ * durable, because losing them in a failover is harmless.
+ */
 export function mayFill(jobs: readonly Job[]): boolean {
   return jobs.every(
     ({ transaction }) => !transaction.watched?.size && transaction.commands.every(mayBePartOfFill),
@@ -102,7 +112,10 @@ export function roleOf(jobs: readonly Job[]): QueueRole | undefined {
   return sharedRoleOf(jobs.map(({ role }) => role));
 }
 
-/** Sends the batch that holds the writes of these jobs. A job that is abandoned meanwhile has an unknown outcome. */
+/**
+ * Calls `send`, and tracks whether these transactions may have written. If a client times out while the
+ * request is in flight, its outcome is unknown.
+ */
 export async function sendFor<Result>(jobs: readonly Job[], send: () => Promise<Result>): Promise<Result> {
   assert(jobs.every(isAwaited), 'no batch holds the writes of an abandoned job');
   for (const job of jobs) job.mayHaveWritten = true;
@@ -119,7 +132,8 @@ function blindWritesOf(commands: readonly Words[], layout: KeyLayout): Job['blin
   for (const words of commands) {
     const writes = dataCommandOf(words).blind?.(argumentsOf(words));
     if (writes === undefined) return undefined;
-    // The stored value of a hashed key is no number.
+    // A node can't increment a key that is stored under a hash, because the stored value also holds the key's
+    // name.
     if (writes.some(({ kind, key }) => kind === 'incr' && !layout.isOrdinary(key))) return undefined;
     all.push(writes);
   }

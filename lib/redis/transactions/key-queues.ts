@@ -1,18 +1,20 @@
 /**
- * Keeps a queue for each key. A job that may write stands in the queues of all its keys, and starts when it is the
- * first in each.
+ * Orders a gateway's writes with one queue for each key. A transaction that may write joins the queues of all
+ * its keys, and starts when it is first in each.
  *
- * A connection whose client has closed its side also holds a *reservation*: a place for the commands that the
- * gateway has received, but not yet turned into jobs. Those jobs later take that place.
+ * A half-closed connection also gets a *placeholder* in the queues. It keeps the position for commands that
+ * the gateway has received but not yet queued.
  *
- * A script may write keys in whose queues it does not stand. So a job that has been sent, and whose caller has left,
- * holds back all later jobs that it may meet. One of them may be that caller's newer write.
+ * A script may write keys that it has not declared. So if a transaction is in flight and its client has
+ * stopped waiting (it is *abandoned*), it blocks all later transactions that might write the same keys. One
+ * of those could be a newer write from the same client, after a reconnect.
  *
- * Every place has a ticket, and waits only for lower tickets and for running jobs. So nothing waits in a circle.
+ * Every entry has a sequence number, its *ticket*, and waits only for lower tickets and for running
+ * transactions. That rules out deadlocks.
  */
 import { assert } from '../../base/errors.ts';
 
-/** The keys that a job or a reservation uses, each with the prefix of its database. No key comes twice. */
+/** The distinct keys that a queue entry uses, each with its database prefix. */
 export interface KeyClaim {
   readonly queueKeys: readonly string[];
   /** True for a flush, and for a script that declares no keys. */
@@ -20,13 +22,13 @@ export interface KeyClaim {
 }
 
 export interface QueuedJob extends KeyClaim {
-  /** Stands for the job's connection. */
+  /** Identifies the client connection that sent the transaction. */
   readonly caller: object;
   /** `KeyQueues` sets this field and the next two. */
   ticket: number;
   isRunning: boolean;
   isBesideAbandoned: boolean;
-  /** Returns true if both jobs may write a key or a channel that one of them does not name. */
+  /** Returns true if the two transactions might write the same key or channel without both declaring it. */
   mayMeet(other: this): boolean;
 }
 
@@ -46,11 +48,14 @@ const GROUP_JOBS_MAX = 256;
 export class KeyQueues<Job extends QueuedJob> {
   readonly #queues = new Map<string, (Job | Reservation)[]>();
   readonly #reservations = new Map<object, Reservation>();
-  /** The reservations that may write any key, by their callers. */
+  /** The placeholders for commands that may write any key, such as FLUSHDB, by connection. */
   readonly #wildcards = new Map<object, Reservation>();
-  /** The running jobs that may have written, and whose callers have left. */
+  /** The running transactions that may have written, and whose clients have timed out or disconnected. */
   readonly #abandoned = new Set<Job>();
-  /** The jobs that wait for a reservation or an abandoned job which is in none of their queues. */
+  /**
+   * The transactions that are blocked by a placeholder or an abandoned transaction outside their own key
+   * queues.
+   */
   readonly #heldBack = new Set<Job>();
   #ticketCount = 0;
 
@@ -60,19 +65,25 @@ export class KeyQueues<Job extends QueuedJob> {
     this.#insert(job);
   }
 
-  /** Returns the jobs that may be able to start now. */
+  /** Removes a transaction from its queues. Returns the transactions that this may unblock. */
   remove(job: Job): Job[] {
     this.#heldBack.delete(job);
     const advanced = this.#withdraw(job);
     return this.#abandoned.delete(job) ? [...advanced, ...this.#heldBack] : advanced;
   }
 
-  /** Holds back the later jobs that this running job may meet, until it is removed. */
+  /**
+   * Notes that a running transaction has lost its client. It now blocks later transactions that might
+   * conflict.
+   */
   noteAbandoned(job: Job): void {
     this.#abandoned.add(job);
   }
 
-  /** Gives a caller a reservation, or changes the keys of the one that it has. Returns the jobs that may start now. */
+  /**
+   * Creates or updates the placeholder that keeps a connection's position in the queues of these keys.
+   * Returns the transactions that this may unblock.
+   */
   reserve(caller: object, { queueKeys, mayWriteAnyKey }: KeyClaim): Job[] {
     const reservation = this.#reservations.get(caller) ?? new Reservation((this.#ticketCount += 1));
     const advanced = this.#withdraw(reservation);
@@ -83,7 +94,7 @@ export class KeyQueues<Job extends QueuedJob> {
     return [...advanced, ...this.#heldBack];
   }
 
-  /** Ends a caller's reservation, if it has one. Returns the jobs that may be able to start now. */
+  /** Removes a connection's placeholder, if it has one. Returns the transactions that this may unblock. */
   release(caller: object): Job[] {
     const reservation = this.#reservations.get(caller);
     if (reservation === undefined) return [];
@@ -93,14 +104,14 @@ export class KeyQueues<Job extends QueuedJob> {
     return [...this.#withdraw(reservation), ...this.#heldBack];
   }
 
-  /** Returns true if a client that may have left has a write in the queue of one of these keys. */
+  /** Returns true if one of these keys has a pending write from a client that may have disconnected. */
   hasAbandoned(keys: readonly string[]): boolean {
     const isAbandoned = (place: Job | Reservation): boolean =>
       place instanceof Reservation || this.#abandoned.has(place);
     return keys.some((key) => this.#queues.get(key)?.some(isAbandoned));
   }
 
-  /** Returns the ends of the reservations that come before this caller's next command. */
+  /** Returns a promise for each placeholder ahead of this connection, which resolves when it is removed. */
   reservationsAhead(caller: object): Promise<void>[] {
     const ticket = this.#reservations.get(caller)?.ticket ?? Infinity;
     const ahead = [...this.#reservations.values()].filter((reservation) => reservation.ticket < ticket);
@@ -108,20 +119,20 @@ export class KeyQueues<Job extends QueuedJob> {
   }
 
   /**
-   * Marks `first` as running, with the jobs that wait only for it or for each other, and returns them in their
-   * order. The group is empty if `first` has to wait.
+   * Forms a group from `first` and the transactions that wait only for it or for each other. Marks them as
+   * running, and returns them in order. The group is empty if `first` can't start yet.
    */
   startGroup(first: Job): Job[] {
     assert(!first.isRunning, 'a job starts once');
     return this.#grow([], [first]);
   }
 
-  /** Works like `startGroup` for the jobs that wait only for a running group, and returns those. */
+  /** Marks the transactions that wait only for this running group as running too, and returns them. */
   extendGroup(running: readonly Job[]): Job[] {
     return this.#grow(running, []);
   }
 
-  /** Returns the jobs that wait in the queues of a running group's keys. */
+  /** Returns the transactions that are queued on the keys of a running group. */
   waitingBehind(running: readonly Job[]): Job[] {
     const keys = new Set(running.flatMap(({ queueKeys }) => queueKeys));
     const places = new Set(keys.values().flatMap((key) => this.#queues.get(key) ?? []));
@@ -135,7 +146,7 @@ export class KeyQueues<Job extends QueuedJob> {
       this.#queues.get(key)![takenCounts.get(key) ?? 0];
     const take = (job: Job): void => {
       for (const key of job.queueKeys) {
-        // Most keys have no second job.
+        // Fast path: most keys have no other transaction queued.
         if (this.#queues.get(key)!.length === 1) continue;
         takenCounts.set(key, (takenCounts.get(key) ?? 0) + 1);
         const next = nextFor(key);
@@ -156,7 +167,7 @@ export class KeyQueues<Job extends QueuedJob> {
     return added;
   }
 
-  /** Returns true, and remembers the job, if it has to wait for a place outside its queues. */
+  /** Returns true if an entry outside the transaction's own key queues blocks it, and updates `#heldBack`. */
   #holdBack(job: Job): boolean {
     if (this.#reservations.size + this.#abandoned.size + this.#heldBack.size === 0) return false;
     const isHeldBack = this.#meetsReservation(job) || this.#meetsAbandoned(job);
@@ -165,9 +176,12 @@ export class KeyQueues<Job extends QueuedJob> {
     return isHeldBack;
   }
 
-  /** Returns true if the job or an earlier reservation may write any key. */
+  /**
+   * Returns true if an earlier placeholder blocks the transaction because one of the two may write any key.
+   */
   #meetsReservation(job: Job): boolean {
-    // Wildcards do not wait for each other, or a stream of them would run one at a time, and pile up.
+    // Half-closed connections that may write any key don't wait for each other. A steady stream of them would
+    // otherwise run serially and pile up.
     const ignoresWildcards = this.#wildcards.has(job.caller);
     for (const [caller, { ticket }] of job.mayWriteAnyKey ? this.#reservations : this.#wildcards) {
       if (ticket <= job.ticket && !(ignoresWildcards && this.#wildcards.has(caller))) return true;
@@ -193,7 +207,7 @@ export class KeyQueues<Job extends QueuedJob> {
     }
   }
 
-  /** Returns the waiting jobs that have become the first of a queue. */
+  /** Removes an entry from its queues. Returns the waiting transactions that are now first in a queue. */
   #withdraw(place: Job | Reservation): Job[] {
     const advanced: Job[] = [];
     for (const key of place.queueKeys) {

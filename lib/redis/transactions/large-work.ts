@@ -1,4 +1,4 @@
-/** Lets the commands of other clients pass between the steps of a large transaction, which all run in the main thread. */
+/** Pauses between the steps of a large transaction, so that the main thread can serve other clients. */
 import { type Clock, sleep } from '../../env/time/clock.ts';
 import { COMMAND_LIMITS } from '../../evaluator/limits.ts';
 import type { Evaluation } from '../../evaluator/run/evaluate.ts';
@@ -7,20 +7,27 @@ import type { Job } from './job.ts';
 export interface Work {
   /** The monotonic time at which the work has begun. */
   readonly startMs: number;
-  /** The number of its keys, commands or pages. */
+  /** The size of the work, as a number of keys, commands or pages. */
   readonly itemCount: number;
 }
 
-/** One turn of the event loop would not do, because another client's read needs a round trip to a node. */
+/**
+ * Yielding for one event loop turn would be too short, because another client's read needs a round trip to a
+ * node.
+ */
 const PAUSE_MS = 10;
 
-/** Returns undefined unless the work is large, and has already taken longer than a pause. */
+/**
+ * Pauses if the work is large and has already run for longer than `PAUSE_MS`. Otherwise returns undefined.
+ */
 export function pauseIn(clock: Clock, { startMs, itemCount }: Work): Promise<void> | undefined {
   const isDue = itemCount > COMMAND_LIMITS.partKeys && clock.monotonicMs() - startMs > PAUSE_MS;
   return isDue ? sleep(clock, PAUSE_MS) : undefined;
 }
 
-/** @param knownCount the rows or pages that the jobs have turned out to use. */
+/**
+ * Estimates the size of these transactions. @param knownCount how many rows or pages they are known to use.
+ */
 export function workOf(jobs: readonly Job[], knownCount = 0): Work {
   let [startMs, itemCount] = [Infinity, knownCount];
   for (const job of jobs) {

@@ -1,6 +1,7 @@
 /**
- * Runs jobs in the gateway: it reads their keys, evaluates their commands, and writes on the condition that the keys
- * are unchanged. If one has changed, it starts over. ../README.md explains the steps.
+ * Runs transactions in the gateway with optimistic concurrency control: it reads their keys, evaluates their
+ * commands, and writes on the condition that the keys are unchanged. After a conflict it starts over.
+ * ../README.md explains the steps.
  */
 import { assert } from '../../base/errors.ts';
 import { type CallOptions, PreconditionFailed } from '../../client/index.ts';
@@ -21,31 +22,34 @@ import { countItems, pauseIn, workOf } from './large-work.ts';
 import { PageReplaced } from './read-pages.ts';
 import { ReadSet } from './read-set.ts';
 
-/** Says how a group deals with others that write its keys. */
+/** Options for how a transaction group handles conflicts with other writers. */
 export interface Contention {
   readonly attemptsMax: number;
   /**
-   * Adds the jobs that have queued behind the group to its jobs. Without this function, the group takes no turns,
-   * because a single busy key would delay all its jobs.
+   * Adds the transactions that have queued behind the group to its next attempt. Groups on unrelated keys
+   * omit this function, which also disables key reservations: one busy key would delay the whole group.
    */
   readonly admitFollowers?: (() => void) | undefined;
-  /** Gives the jobs that have queued behind the group a whole timeout again. */
+  /** Restarts the timeouts of the transactions that are queued behind the group. */
   readonly noteProgress?: (() => void) | undefined;
-  /** If this is true, the run gives up once it sees that the jobs write. */
+  /** If true, the run gives up as soon as it finds that the transactions would write. */
   readonly onlyReads?: boolean | undefined;
 }
 
-/** A `void` attempt has missed rows, or has waited. */
+/**
+ * The result of one attempt. An incomplete attempt lacked some rows or had to wait for a lock, and is
+ * repeated without counting as a conflict. `whole-read` moves the work to the thread for large reads.
+ */
 type Outcome = 'done' | 'given-up' | 'whole-read' | 'void' | 'conflict';
 
 const PAUSE_MS_MAX = 10;
 const PROGRESS_INTERVAL_MS = 500;
-/** Locks commonly last half a minute. */
+/** Slower scripts cause a warning, because an application's lock commonly expires after 30 seconds. */
 const SLOW_SCRIPT_MS = 20_000;
-/** Commands with more words than this are not even tried in the main thread. */
+/** Commands with more arguments than this in total go straight to a worker thread. */
 const MAIN_THREAD_WORDS_MAX = 10_000;
 
-/** Ends an evaluation in the main thread. */
+/** Thrown to abort an evaluation in the main thread, so that it can restart in a worker thread. */
 class TooHeavy extends Error {}
 
 export class OptimisticRun {
@@ -60,13 +64,16 @@ export class OptimisticRun {
   #firstUs: number | undefined;
   #isWholeRead = false;
   #bulkCommit: BulkCommit | undefined;
-  /** The timeout is for a cluster that fails, and not for large work that advances. */
+  /**
+   * Restarts the clients' timeouts. They should detect a failing cluster, not end large work that makes
+   * progress.
+   */
   readonly #noteProgress = (): void => {
     for (const { caller } of this.#jobs.filter(isAwaited)) caller.noteProgress();
     this.#contention.noteProgress?.();
   };
 
-  /** All jobs have to use one database. */
+  /** All transactions must use the same database. */
   constructor(jobs: readonly Job[], parts: GroupParts, options: CallOptions, contention: Contention) {
     const { database, mayWrite } = jobs[0]!;
     this.#jobs = jobs;
@@ -85,7 +92,10 @@ export class OptimisticRun {
     });
   }
 
-  /** Gives each job its result. Returns false if it has given up. @throws SplitAndRetry; the errors of Shiplog's client. */
+  /**
+   * Resolves the result of each transaction. Returns false if it gave up because of `onlyReads`.
+   * @throws SplitAndRetry; the errors of the client library.
+   */
   async run(): Promise<boolean> {
     const startMs = this.#parts.clock.monotonicMs();
     const outcome = await this.#runAttempts().finally(() => {
@@ -135,13 +145,14 @@ export class OptimisticRun {
         );
       }
       if (!this.#turn.isHeld) await sleep(clock, random.uniform() * Math.min(conflictCount, PAUSE_MS_MAX));
-      // Only a job that is alone may exceed a batch.
+      // Nothing may join a long script, because only a transaction that runs alone may exceed the batch
+      // limits.
       else if (!this.#usesLongThread) admitFollowers?.();
     }
     return 'done';
   }
 
-  /** @throws the error, unless it says that another writer has come between. */
+  /** Returns `conflict` if a concurrent write caused the error, and rethrows any other error. */
   async #conflictOf(error: unknown, rows: Rows): Promise<Outcome> {
     if (error instanceof PageReplaced) await this.#turn.askForHeads(rows);
     else if (!(error instanceof PreconditionFailed)) throw error;
@@ -168,11 +179,12 @@ export class OptimisticRun {
       const jobs = this.#jobs.filter(isAwaited);
       const evaluation = await this.#evaluate(jobs, { ...rows, nowUs });
       if (evaluation === undefined) return 'whole-read';
-      // A time after the read is best, because no row is newer. But a key that is made from it would never be found.
+      // Normally TIME returns a time after the latest read, so that no row is newer. But a script that builds
+      // keys from TIME would then ask for a new key in each attempt, so reuse the first attempt's time.
       if (evaluation.usesTime && nowUs !== firstUs && readSet.fallsShortOf(evaluation)) nowUs = firstUs;
       else if (readSet.growFor(evaluation)) {
-        // The last run of a script beyond a batch takes seconds, in which a busy key is sure to change.
-        // Other writers don't have to wait for the earlier runs.
+        // The final run of a very large script takes seconds, during which a busy key is sure to change, so
+        // reserve its keys. The earlier runs only discover keys, and need not block other writers.
         if (readSet.isCutShort) this.#turn.giveBack();
         else if (evaluation.bulk !== undefined && !this.#holdsLocks) await this.#holdKeys(rows, evaluation);
         return readSet.isBulkRead && !this.#isWholeRead ? 'whole-read' : 'void';
@@ -207,7 +219,10 @@ export class OptimisticRun {
     return scriptThread.evaluate(transactions, { ...rows, pages: readSet.pages.byId }, { signal });
   }
 
-  /** The thread has a time limit of its own, which may be longer than the callers' timeout. */
+  /**
+   * Keeps restarting the clients' timeouts while a script runs. Its thread has its own, possibly longer, time
+   * limit.
+   */
   async #countAsProgress(running: Promise<Evaluation>): Promise<Evaluation> {
     const { clock } = this.#parts;
     let timer: Timer;
@@ -242,13 +257,16 @@ export class OptimisticRun {
     }
   }
 
-  /** Keeps other writers from the keys that the jobs write or name. Returns false if one of those has changed. */
+  /** Reserves the keys that the transactions declare or write. Returns false if one has already changed. */
   #holdKeys(rows: Rows, evaluation: Evaluation): Promise<boolean> {
     const declaredKeys = this.#jobs.flatMap((job) => job.keys);
     return this.#turn.hold(declaredKeys, rows, evaluation);
   }
 
-  /** Returns undefined if a job was abandoned before its writes left. The others then have to be evaluated again. */
+  /**
+   * Commits an evaluation. Returns undefined if a client stopped waiting before the writes were sent. The
+   * remaining transactions must then be evaluated again without that client's.
+   */
   async #commit(
     jobs: readonly Job[],
     rows: FetchedRows,
@@ -263,20 +281,23 @@ export class OptimisticRun {
     await pause();
     if (!jobs.every(isAwaited)) return undefined;
     const sizeWarnings = checkSizes(rows, writes, sizeWatch.bytesMax);
-    // A batch of checks confirms rows of several moments.
+    // Rows from several requests are not a snapshot, so even a read-only transaction checks that they are
+    // unchanged.
     const needsChecks = reads.size > 0 && !rows.isSnapshot && !this.#readSet.isBulkRead;
     if (bulk !== undefined) {
       if (!(await this.#bulkCommitOf(jobs[0]!).commit(rows, { ...evaluation, bulk }))) return 'conflict';
     } else if (changesLog(evaluation) || needsChecks) {
-      // A script that was large in an earlier attempt would wait for its own locks.
+      // Release any locks from an earlier, larger attempt of this script, or they would block its own batch.
       this.#bulkCommit?.releaseLocks();
       await pause();
       const { pagesAhead, guarded } = planCommit(layout, rows, evaluation);
       await pause();
       const claiming = this.#turn.claim(Array.from(writes.keys(), (key) => layout.storedKey(key)));
-      // The other group has probably changed the rows. The wait is no work, so it must not lengthen the turn.
+      // Another group is writing these keys, so wait and then read them again. Starting a new attempt also
+      // keeps the wait out of the measured time that determines the length of a key reservation.
       if (claiming !== undefined) return claiming.then(() => 'void');
-      // The batches before the guarded one would be wasted if it failed.
+      // Reserve the keys before uploading pages, because a conflict in the final batch would waste the
+      // upload.
       if (pagesAhead.length > 0 && !(await this.#holdKeys(rows, evaluation))) return 'conflict';
       for (const makeBatch of pagesAhead) {
         await cluster.write(makeBatch(), this.#options);
@@ -297,7 +318,7 @@ export class OptimisticRun {
     return 'done';
   }
 
-  /** Only a job that runs alone can exceed a batch. */
+  /** Returns the committer for a script that is too large for one batch. Such a script always runs alone. */
   #bulkCommitOf(job: Job): BulkCommit {
     return (this.#bulkCommit ??= new BulkCommit({
       job,

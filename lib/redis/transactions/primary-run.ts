@@ -1,4 +1,4 @@
-/** Sends jobs that may write to the primary, which evaluates them. lib/data/redis/README.md has the rules. */
+/** Sends transactions that may write to the primary, which evaluates them. See lib/data/redis/README.md. */
 import type { CallOptions } from '../../client/index.ts';
 import { type ScriptCache, isEval } from '../../evaluator/lua/script-cache.ts';
 import type { Bytes, Reply } from '../../evaluator/resp/reply.ts';
@@ -16,9 +16,9 @@ import type { GroupParts } from './group-parts.ts';
 import { type Job, isAwaited, mayFill, roleOf, sendFor } from './job.ts';
 
 /**
- * Gives each job its result. Returns false if nothing was written, and the gateway has to run the jobs itself.
- * All jobs have to use one database.
- * @throws the errors of Shiplog's client.
+ * Runs transactions of one database on the primary, and resolves their results. Returns false if nothing was
+ * written, and the gateway has to run them itself.
+ * @throws the errors of the client library.
  */
 export async function runOnPrimary(
   given: readonly Job[],
@@ -57,17 +57,20 @@ export async function runOnPrimary(
     else if (answer.declined !== 'undeclared-key' || !jobs.some(declaresWrites)) return false;
     else {
       noteUndeclaredWrites(jobs, parts.scripts);
-      // A run in the gateway learns the keys before it writes, so it waits for the right earlier writes.
+      // The script's undeclared writes could overtake a disconnected client's write that is still in flight.
+      // Run it in the gateway, which learns the keys first and can wait for earlier writes to them.
       if (jobs.some((job) => job.isBesideAbandoned)) return false;
     }
   }
 }
 
-/** Encoding a request only to find that it is too large would hold up other clients. */
+/**
+ * Estimates whether the request would be too large. Encoding it just to find out would delay other clients.
+ */
 function isTooLarge(jobs: readonly Job[]): boolean {
   let bytes = 0;
   for (const words of jobs.flatMap(({ transaction }) => transaction.commands)) {
-    // JSON puts each word in quotes, with a comma behind it. A script goes by its SHA-1.
+    // JSON adds two quotes and a comma to each argument. A script's source is skipped: it is sent as a SHA-1.
     for (const word of isEval(words) ? words.slice(2) : words) bytes += word.length + 3;
     if (bytes > REDIS_BODY_BYTES_MAX) return true;
   }
@@ -79,7 +82,7 @@ function noteUndeclaredWrites(jobs: readonly Job[], scripts: ScriptCache): void 
   for (const source of sourcesOf(jobs)) scripts.noteUndeclaredWrite(source);
 }
 
-/** Returns the prefix under which the jobs may write keys that they don't name. */
+/** Returns the prefix under which the transactions may write keys that they don't declare. */
 function undeclaredPrefixOf(jobs: readonly Job[]): string | undefined {
   const { layout, cluster } = jobs[0]!.database;
   if (jobs.some((job) => job.hasUndeclaredWrites || job.keys.length === 0)) return layout.prefix;

@@ -1,4 +1,7 @@
-/** The pages that a group of jobs has read. They stay at hand through all its attempts, whatever the cache drops. */
+/**
+ * The collection pages that a transaction group has read. They are kept across retries, even if evicted from
+ * the cache.
+ */
 import { LIMITS } from '../../base/limits.ts';
 import type { CallOptions } from '../../client/index.ts';
 import { damageMessage, typeOf } from '../../evaluator/stored/stored-value.ts';
@@ -9,7 +12,9 @@ import type { PageCache } from '../store/page-cache.ts';
 import { SplitAndRetry } from '../../evaluator/resp/split-and-retry.ts';
 import type { StoredItem } from '../../evaluator/view/view.ts';
 
-/** Says that another writer has replaced a page since its head was read, which is a conflict like any other. */
+/**
+ * Thrown if another writer has replaced a page since the collection's root was read. It counts as a conflict.
+ */
 export class PageReplaced extends Error {}
 
 export class ReadPages {
@@ -25,7 +30,7 @@ export class ReadPages {
     this.#options = options;
   }
 
-  /** Returns a page that needs no request. */
+  /** Returns a page if it is already loaded or cached. Never sends a request. */
   get(id: string): Bytes | undefined {
     if (this.byId.has(id)) return this.byId.get(id);
     const value = this.#cache.get(id);
@@ -34,11 +39,12 @@ export class ReadPages {
   }
 
   /**
-   * Makes sure that these pages of a head are at hand.
-   * @throws PageReplaced; SplitAndRetry if the pages are too many, or the collection is damaged.
+   * Loads these pages of a collection, unless they are already in memory.
+   * @throws PageReplaced; SplitAndRetry if the pages are too large in total, or the collection is damaged.
    */
   async load(key: Bytes, head: StoredItem, ids: readonly string[]): Promise<void> {
-    // A page can't be stale, so any node may send it. Only a node in step can tell that one is missing.
+    // Pages are immutable, so first ask any node. Only an in-sync node can confirm that a page is really
+    // missing.
     for (const mayBeStale of [true, false]) {
       const lacking = ids.filter((id) => this.get(id) === undefined);
       await this.#database.readPages(key, { ids: lacking, mayBeStale }, this.#options, (id, value) => {
@@ -47,7 +53,8 @@ export class ReadPages {
         checkPageBytes(this.bytes);
       });
       if (lacking.every((id) => this.byId.has(id))) return;
-      // If the head is still the same, it has named the page all along.
+      // A page is missing. If the collection's root has changed, the cause is a concurrent write and not
+      // damage.
       const request = { keys: [key], needsValues: false, keysMax: LIMITS.readKeysMax };
       const { items } = await this.#database.read(request, this.#options);
       if (items.get(key)?.position !== head.position) throw new PageReplaced();

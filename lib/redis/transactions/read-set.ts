@@ -1,4 +1,7 @@
-/** What a group of jobs has to read. Each evaluation may show that it needs more: keys, their values, pages or listings. */
+/**
+ * Tracks and fetches the data that a transaction group reads. The set grows whenever an evaluation asks for
+ * something that is not loaded: keys, their values, collection pages, or the results of SCAN and KEYS.
+ */
 import { LIMITS, MIB } from '../../base/limits.ts';
 import type { CallOptions } from '../../client/index.ts';
 import { type Random, randomId } from '../../env/random.ts';
@@ -20,19 +23,34 @@ import type { Job } from './job.ts';
 import { PageReplaced, ReadPages } from './read-pages.ts';
 import type { ListingRequest, ListingResult, Rows, StoredItem } from '../../evaluator/view/view.ts';
 
-/** A script with at most this many keys probably looks at their values. One with more may only delete them. */
+/**
+ * Values are fetched up front for a script with at most this many keys. With more, it may only delete them.
+ */
 const FEW_KEYS = 8;
-/** A script that has missed something in this many attempts probably learns of one key from each row that it reads. */
+/**
+ * A script that still lacks data after this many attempts probably follows a chain, where each row names the
+ * next key. It then moves to the thread that fetches rows on demand.
+ */
 const GROWTHS_MAX = 4;
-/** A point read misses one page for each level of a collection, and a write may also need a neighbour. */
+/**
+ * A script that needs this many page fetches counts as long. A single lookup needs one fetch for each level
+ * of a collection's tree, and a write may also need a neighbouring page.
+ */
 const PAGE_MISSES_MAX = 6;
-/** A script that reads more than this would hold up the others. */
+/** A script that reads more page data than this moves to the thread for long scripts. */
 const SHORT_SCRIPT_BYTES = MIB;
-/** More keys than this, which are only deleted, are read without their values even if other keys need theirs. */
+/**
+ * If more than this many keys are only deleted, they are read in a separate request, without their values.
+ */
 const FEW_REMOVALS = 64;
-/** A long script's first run waits for this many rows, one by one, and then only notes the keys that it misses. */
+/**
+ * A long script's first run fetches this many rows on demand. After that, it only collects the missing keys.
+ */
 const FIRST_WAITS_MAX = 64;
-/** Each further run may wait for this many times as many rows, or miss this many times as many. */
+/**
+ * The factor by which the limits on fetched rows and on missing keys grow from one run of a script to the
+ * next.
+ */
 const RUN_GROWTH = 16;
 
 export interface ReadSources {
@@ -45,7 +63,10 @@ export interface ReadSources {
 
 export class ReadSet {
   readonly pages: ReadPages;
-  /** True if the last void run was ended before it had named all its keys. */
+  /**
+   * True if the last evaluation was stopped at the limit on missing keys, so the script may need even more
+   * keys.
+   */
   isCutShort = false;
   readonly #jobs: readonly Job[];
   readonly #database: Database;
@@ -60,25 +81,34 @@ export class ReadSet {
   readonly #random: Random;
   readonly #scriptBatchKeys: number | undefined;
   #changedKeys: readonly Bytes[] = [];
-  /** False once the script has waited for all earlier writes of its database. Later ones may wait for its locks. */
+  /**
+   * Whether reads first wait for this gateway's writes in flight. False once a large script holds locks,
+   * because those writes may themselves be waiting for the locks.
+   */
   #awaitsWrites = true;
   #bulkId: string | undefined;
   #exceedsBatch = false;
   #waitsMax = FIRST_WAITS_MAX;
   #unreadMax: number = LIMITS.readKeysMax;
-  /** The number and the size of the rows that the thread keeps for a script beyond a batch. */
+  /**
+   * The number and total size of the rows fetched on demand. For a very large script, its thread retains
+   * them.
+   */
   #kept = { count: 0, bytes: 0 };
   #needsValues: boolean;
   #growthCount = 0;
   #pageMissCount = 0;
   #rowBytes = 0;
-  /** True if the latest evaluation has fetched rows by itself. Those are of different moments, so it is void. */
+  /**
+   * True if the latest evaluation fetched rows on demand. Those rows are not a snapshot, so it must be
+   * repeated.
+   */
   #hasFetched = false;
   readonly #listings = new Map<string, ListingResult>();
   #missingListings: Iterable<[string, ListingRequest]> = [];
   #listedBytes = 0;
 
-  /** All jobs have to use one database. */
+  /** All transactions must use the same database. */
   constructor(
     jobs: readonly Job[],
     { scans, pageCache, random, scriptBatchKeys }: ReadSources,
@@ -93,7 +123,8 @@ export class ReadSet {
     this.#scriptBatchKeys = scriptBatchKeys;
     this.#options = options;
     this.pages = new ReadPages(this.#database, pageCache, options);
-    // Without a script, a first run on no rows is cheap. It shows which keys are read, and not only written.
+    // Read keys up front only for scripts and WATCH. Other commands are cheap to evaluate once without any
+    // rows, which shows which keys they really read.
     const foreseen = jobs.filter((job) => job.hasScript || job.transaction.watched?.size);
     this.#keys = new Set(foreseen.flatMap((job) => job.keys));
     this.#hasManyScripts = foreseen.some(
@@ -104,24 +135,33 @@ export class ReadSet {
       jobs.some(({ hasScript, keys }) => hasScript && keys.length > 0 && keys.length <= FEW_KEYS);
   }
 
-  /** True if a script reads much, or if further attempts on missing rows would take quadratic time. */
+  /**
+   * True if scripts should use the thread for long scripts: they read a lot, or restarting them for each
+   * missing row would take quadratic time.
+   */
   get isForLongScript(): boolean {
     const growsSlowly = this.#growthCount >= GROWTHS_MAX || this.#pageMissCount >= PAGE_MISSES_MAX;
     const readsMuch = this.pages.bytes > SHORT_SCRIPT_BYTES || this.#unreadMax > LIMITS.readKeysMax;
     return growsSlowly || readsMuch || this.#hasManyScripts || this.#scriptBatchKeys !== undefined;
   }
 
-  /** True if the long script's thread has had so much data that it should give its memory back. */
+  /** True if a script has loaded so much data that its thread should release its memory afterwards. */
   get isLarge(): boolean {
     return this.#exceedsBatch || this.pages.bytes > LIMITS.valueBytesMax;
   }
 
-  /** Only a transaction that is alone, and can't be split, may exceed a request or a batch. */
+  /**
+   * True if the work may span several requests. That is allowed only for a single transaction that can't be
+   * split.
+   */
   get #allowsParts(): boolean {
     return this.#jobs.length === 1 && this.#jobs[0]!.transaction.isDivisible !== true;
   }
 
-  /** True if a lone command, such as SUNION, reads more keys than a batch could confirm. Its rows are of several moments. */
+  /**
+   * True if a single read-only command, such as SUNION, reads more keys than one batch could check for
+   * changes. It then does not see a consistent snapshot.
+   */
   get isBulkRead(): boolean {
     if (this.#keys.size <= LIMITS.batchOperationsMax || this.#jobs.length > 1) return false;
     const { mayWrite, hasScript, transaction } = this.#jobs[0]!;
@@ -129,13 +169,14 @@ export class ReadSet {
     return isLone && !mayWrite && !hasScript && transaction.isDivisible !== true;
   }
 
-  /** Reads all rows anew, and reads each listing once. @throws SplitAndRetry. */
+  /** Reads all rows again, and any SCAN or KEYS results that are still missing. @throws SplitAndRetry. */
   async read(): Promise<FetchedRows> {
     for (const [name, request] of this.#missingListings) await this.#list(name, request);
     this.#pageMissCount = 0;
     this.#hasFetched = false;
     const keysMax = this.#allowsParts ? LIMITS.batchOperationsMax : LIMITS.readKeysMax;
-    // The other keys come last, so that they have the least time to change.
+    // Read the keys that are only deleted first, so that the other keys have less time to change before the
+    // commit.
     const removed =
       this.#removedKeys.size > 0 && (await this.#read(this.#removedKeys, { needsValues: false, keysMax }));
     const kept = await this.#read(this.#keys, {
@@ -153,12 +194,15 @@ export class ReadSet {
     return { ...rows, items, nowMs: Math.min(removed.nowMs, rows.nowMs), isSnapshot: false };
   }
 
-  /** Returns true if the latest evaluation has needed more than the rows and listings that were read. */
+  /** Returns true if the latest evaluation needed data that `read` had not loaded. */
   fallsShortOf({ isVoid }: Evaluation): boolean {
     return isVoid || this.#hasFetched;
   }
 
-  /** Adds the rows and listings that an evaluation has asked for. Returns true if it has missed one, and so is void. */
+  /**
+   * Adds the data that an evaluation asked for. Returns true if some was missing, so the evaluation must be
+   * repeated.
+   */
   growFor(evaluation: Evaluation): boolean {
     const { reads, needsValues, missingListings, bulk } = evaluation;
     const unread = [...reads.keys()].filter((key) => !this.#keys.has(key));
@@ -167,7 +211,8 @@ export class ReadSet {
     const keyCount = this.#keys.size + this.#removedKeys.size;
     for (const key of unread) (hasManyRemovals && removed.has(key) ? this.#removedKeys : this.#keys).add(key);
     const hasGrown = this.#keys.size + this.#removedKeys.size > keyCount;
-    // The fetched rows of a script beyond a batch stay in its thread. The primary checks them at the commit.
+    // Rows fetched on demand normally force another run. A script too large for one batch is the exception:
+    // its thread keeps the rows, and the primary checks them at commit.
     const hasMissed = hasGrown || missingListings.size > 0 || (bulk ? evaluation.isVoid : this.#hasFetched);
     const hasScript = this.#jobs.some((job) => job.hasScript);
     const hasManyKeys = bulk !== undefined || this.#keys.size > LIMITS.batchOperationsMax;
@@ -189,14 +234,20 @@ export class ReadSet {
     this.#awaitsWrites = false;
   }
 
-  /** Fetches the pages that an evaluation of these rows has missed. @throws the errors of `ReadPages.load`. */
+  /**
+   * Fetches the collection pages that an evaluation needed but did not have. @throws the errors of
+   * `ReadPages.load`.
+   */
   async fetchPages({ items }: Rows, { missingPages }: Evaluation): Promise<void> {
     this.#pageMissCount += 1;
     await Promise.all([...missingPages].map(([key, ids]) => this.pages.load(key, items.get(key)!, [...ids])));
     this.#hold(this.#rowBytes);
   }
 
-  /** Returns the options with which one run of a long script gets the rows, pages and listings that it misses. */
+  /**
+   * Returns the evaluation options that let a long script fetch missing rows, pages and key listings on
+   * demand.
+   */
   optionsForLongScript(): EvaluationOptions {
     this.#hasFetched = false;
     const options = { fetch: this.#fetch, waitsMax: this.#waitsMax };
@@ -210,7 +261,10 @@ export class ReadSet {
     return { ...options, bulk, msMax: this.#exceedsBatch ? GATEWAY_LIMITS.bulkScriptMsMax : undefined };
   }
 
-  /** A whole read gets the pages that are at hand in parts, and finds all others in one void run. */
+  /**
+   * Returns the evaluation options for a large read, such as HGETALL. The thread receives the pages that are
+   * in memory in chunks, and reports all other pages as missing, so that they can be fetched together.
+   */
   optionsForWholeRead(): EvaluationOptions {
     const fetch: Fetch = async (miss) => ({
       pages: this.#pagesAtHand('pageIds' in miss ? miss.pageIds : []),
@@ -222,7 +276,8 @@ export class ReadSet {
     if ('pageIds' in miss) {
       await this.pages.load(miss.key, miss.head, miss.pageIds).catch((error: unknown) => {
         if (!(error instanceof PageReplaced)) throw error;
-        // The run ends as a void one, which keeps what it has found. The next one has to bring the new head.
+        // Let the evaluation end as incomplete, which keeps the keys it has discovered. The next attempt
+        // reads the collection's new root.
         this.#replacedKeys.add(miss.key);
       });
       this.#hold(this.#rowBytes);
@@ -246,7 +301,10 @@ export class ReadSet {
     return { items: needsValues ? items : withoutValues(items) };
   };
 
-  /** A script that finds many keys at once may find more in its next run. One that finds few follows a chain, and has to wait. */
+  /**
+   * Adjusts the limits for a script's next run. If the script hit the limit on missing keys, that limit
+   * grows. If it found only a few, it probably follows a chain of keys, so it may fetch more rows on demand.
+   */
   #adaptTo({ unreadCount, bulk }: Evaluation): void {
     this.#exceedsBatch ||= bulk !== undefined && bulk.keyCount > COMMAND_LIMITS.partKeys;
     this.isCutShort = unreadCount >= this.#unreadMax;
@@ -270,7 +328,8 @@ export class ReadSet {
   }
 
   async #readKeys(keys: readonly Bytes[], request: Omit<ReadRequest, 'keys'>): Promise<FetchedRows> {
-    // A DEL that finds no key writes nothing. A SET that was given up earlier must not land after it.
+    // Resolve in-doubt writes to these keys first. A DEL that finds no key sends no write, so an earlier SET
+    // that timed out could otherwise be applied after the DEL.
     if (this.#jobs[0]!.mayWrite && this.#awaitsWrites && keys.length > 0) {
       await this.#database.settle(keys, this.#options);
     }

@@ -1,33 +1,40 @@
 /**
- * Lets the busy callers of a key share a group. A gateway has one request out for each key. If the next group started
- * at once, a sender and a worker would take turns, and each would wait for the other's request before its own.
+ * Briefly delays the next group on a busy key, so that the key's clients can share one request.
  *
- * So a group that has ended keeps its keys for a moment, until those of its callers are back who came back quickly the
- * last time. That changes no order: their jobs queue behind those that already wait.
+ * A gateway has one request in flight for each key. If the next group started immediately, a producer and a
+ * worker would alternate, each waiting for the other's request. So a finished group keeps its keys for a
+ * moment, until the clients that followed up quickly last time have sent their next command. The order is
+ * unchanged: their transactions queue behind those that are already waiting.
  */
 import type { Clock } from '../../env/time/clock.ts';
 import type { QueuedJob } from './key-queues.ts';
 
 type Job = Pick<QueuedJob, 'caller' | 'queueKeys'>;
 
-/** One job of a caller. */
+/** The keys and timing of one transaction of a client. */
 interface Visit {
   readonly queueKeys: readonly string[];
-  /** The time from the end of the caller's previous job to this one. It is infinite if they share no key. */
+  /**
+   * The time between the end of the client's previous transaction and this one. Infinite if they share no
+   * key.
+   */
   readonly gapMs: number;
   endMs?: number;
   onReturn?: (() => void) | undefined;
 }
 
 const WAIT_MS_MAX = 10;
-/** More jobs than this share their requests well enough, and their callers can work while another group is out. */
+/**
+ * With more transactions than this, the next group is not delayed. Batching is then good enough, and some
+ * clients can work while the request of the others is in flight.
+ */
 const JOBS_MAX = 16;
-/** Only so many keys of a job are compared. */
+/** Only this many keys of a transaction are compared with those of the client's previous transaction. */
 const KEYS_MAX = 32;
 
 export class ReturningCallers {
   readonly #clock: Clock;
-  /** Each caller maps to its latest visit, and each job to its own. */
+  /** The timing of each transaction. Each client is also a key, for the timing of its latest transaction. */
   readonly #visits = new WeakMap<object, Visit>();
 
   constructor(clock: Clock) {
@@ -46,11 +53,12 @@ export class ReturningCallers {
 
   /**
    * Calls `release` when the next group should start.
-   * @param jobs the jobs of a group that has just ended, after `durationMs`.
-   * @param waitingCount the number of jobs that wait behind them.
+   * @param jobs the transactions of the group that has just finished, after running for `durationMs`.
+   * @param waitingCount the number of transactions that are queued behind the group.
    */
   hold(jobs: readonly Job[], waitingCount: number, durationMs: number, release: () => void): void {
-    // A caller that is back in time saves the duration of a group, and all the others pay for the wait.
+    // A client that joins in time saves one request's duration, but the delay costs every other client. So
+    // the more transactions are queued, the shorter the delay.
     const waitMs = Math.min(WAIT_MS_MAX, (durationMs * jobs.length) / (2 * jobs.length + waitingCount));
     const expected = new Set<Visit>();
     for (const job of jobs) {

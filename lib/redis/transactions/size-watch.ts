@@ -1,7 +1,7 @@
 import type { CollectionTooLarge } from '../../evaluator/view/size-limit.ts';
 import type { GatewayStats } from '../observe/gateway-stats.ts';
 
-/** Holds the gateway's limit for collections, and reports those that come near it. */
+/** Holds the gateway's size limit for collections, and reports collections that approach or exceed it. */
 export class SizeWatch {
   /** The value of `--collection-size`, if it was given. */
   readonly bytesMax: number | undefined;
@@ -20,7 +20,7 @@ export class SizeWatch {
     for (const warning of warnings) this.#warn(warning);
   }
 
-  /** Logs and counts a refusal that has reached a client. */
+  /** Logs and counts a write that was rejected because its collection would be too large. */
   noteRefused({ message }: CollectionTooLarge): void {
     this.#stats.counts.refusedCollectionWrites += 1;
     this.#warn(message);

@@ -1,9 +1,9 @@
 /**
- * Decides when transactions run, and with which others.
+ * Schedules a gateway's transactions, and groups them into batches.
  *
- * Transactions that write wait in the queues of their keys. So none overtakes an earlier one or spoils its attempts,
- * and those that have waited together share one read and one batch. Blind writes also share a batch across keys,
- * and so do lone writes of collections. Transactions that only read wait for nothing.
+ * Transactions that write wait in per-key queues, so they neither overtake nor conflict with each other.
+ * Those that have waited for the same keys share one read and one batch. Blind writes (which need no read)
+ * and writes to a single collection are also batched across keys. Read-only transactions never wait.
  */
 import { assert } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
@@ -18,9 +18,12 @@ import { ReturningCallers } from './returning-callers.ts';
 import type { GroupParts } from './group-parts.ts';
 import { SEED_COUNT } from '../../evaluator/view/view.ts';
 
-/** A batch of blind writes takes no further jobs beyond this size. */
+/**
+ * Once a batch of blind writes (writes that need no read) has this size, further transactions start a new
+ * batch.
+ */
 const SHARED_BATCH_BYTES = MIB / 4;
-/** A conflict on one of these collections costs all the others an attempt. */
+/** Limits how many unrelated collections share a batch, because a conflict on one makes all of them retry. */
 const SHARED_COLLECTIONS_MAX = 32;
 
 export class TransactionQueue {
@@ -28,7 +31,7 @@ export class TransactionQueue {
   readonly #keyQueues = new KeyQueues<Job>();
   readonly #returning: ReturningCallers;
   readonly #running = new Map<Job, JobGroup>();
-  /** The jobs that may be able to start at the end of this turn of the event loop. */
+  /** The transactions that may be able to start at the end of this turn of the event loop. */
   readonly #candidates = new Set<Job>();
 
   constructor(parts: GroupParts) {
@@ -36,12 +39,17 @@ export class TransactionQueue {
     this.#returning = new ReturningCallers(parts.clock);
   }
 
-  /** @throws SplitAndRetry; the errors of `Caller.wait` and of the client. */
+  /**
+   * Queues and runs a transaction. @throws SplitAndRetry; the errors of `Caller.wait` and of the client
+   * library.
+   */
   execute(transaction: Transaction, caller: Caller, database: Database): Promise<TransactionResult> {
     return this.start(transaction, caller, database).result;
   }
 
-  /** Works like `execute`, and also shows how far the job has come. */
+  /**
+   * Like `execute`, but also returns the pending transaction, so that the caller can inspect its progress.
+   */
   start(
     { commands, watched, isDivisible, version, audience }: Transaction,
     caller: Caller,
@@ -71,7 +79,10 @@ export class TransactionQueue {
     return { result, job };
   }
 
-  /** Makes the later writes of other callers wait for this caller's, until `release`. */
+  /**
+   * Adds a placeholder for this client's writes. Other clients' later writes to these keys wait until
+   * `release`.
+   */
   reserve(caller: Caller, claim: KeyClaim): void {
     this.#considerAll(this.#keyQueues.reserve(caller, claim));
   }
@@ -80,13 +91,17 @@ export class TransactionQueue {
     this.#considerAll(this.#keyQueues.release(caller));
   }
 
-  /** Returns true if a write of these keys may be on its way although its client has left. */
+  /** Returns true if a write to these keys may still be applied although its client has stopped waiting. */
   hasAbandoned({ layout, cluster }: Database, keys: Words): boolean {
     const isQueued = this.#keyQueues.hasAbandoned(keys.map((key) => layout.prefix + key));
     return isQueued || cluster.hasGivenUp(keys.map((key) => layout.storedKey(key)));
   }
 
-  /** A write that does not pass through this queue calls this first. @throws the errors of `Caller.wait`. */
+  /**
+   * Waits for the earlier writes of half-closed connections. Call this before a write that bypasses this
+   * queue.
+   * @throws the errors of `Caller.wait`.
+   */
   async waitForReservations(caller: Caller): Promise<void> {
     const ends = this.#keyQueues.reservationsAhead(caller);
     if (ends.length > 0) await caller.wait(() => Promise.all(ends));
@@ -138,7 +153,10 @@ export class TransactionQueue {
     }
   }
 
-  /** Tries the jobs as one batch. After a conflict or a refusal each runs alone, so that a busy key delays no other. */
+  /**
+   * Tries transactions on unrelated keys as one batch. After a conflict or a rejection, each runs separately,
+   * so that one busy key does not delay the others.
+   */
   async #runUnrelated(jobs: Job[]): Promise<void> {
     const isDone = jobs.length > 1 && (await this.#groupOf(jobs).tryTogether());
     for (const job of jobs) {
@@ -176,8 +194,9 @@ export class TransactionQueue {
   }
 
   /**
-   * Returns whether the job may have written. A waiting job leaves its queues at once, so that work for clients
-   * who have left never piles up. A running job keeps its place until its group has ended.
+   * Handles a client that has timed out or disconnected, and returns whether its transaction may have
+   * written. A queued transaction is removed immediately, so that unwanted work never piles up. A running
+   * transaction stays in the key queues until its group finishes.
    */
   #abandon(job: Job): boolean {
     job.isAbandoned = true;
@@ -199,7 +218,9 @@ export class TransactionQueue {
   }
 }
 
-/** Blind writes are cheap, and share their batches across keys anyway. */
+/**
+ * Returns true for a write that needs a read. Only those are worth delaying: blind writes are batched anyway.
+ */
 function isEvaluatedWrite(job: Job): boolean {
   return job.mayWrite && job.blindWrites === undefined;
 }

@@ -7,7 +7,10 @@ import { type Clock, sleep } from '../../env/time/clock.ts';
 import type { ScriptThread } from '../../evaluator/run/script-thread.ts';
 import { type Job, isAwaited } from './job.ts';
 
-/** A group waits this long for clients to take their replies. After that, the memory budget may have to close one. */
+/**
+ * A large read waits up to this long for clients to consume their replies and so free memory. It then starts
+ * anyway, and the gateway may have to disconnect a client to stay within its memory limit.
+ */
 const PATIENCE_MS = 5_000;
 const POLL_MS = 10;
 
@@ -24,7 +27,7 @@ export class WholeReads {
     this.#hasRoom = hasRoom;
   }
 
-  /** Starts the work after that of earlier groups, or as soon as the signal aborts. */
+  /** Runs `work` once the earlier large reads have finished, or as soon as the signal aborts. */
   async run<Result>(jobs: readonly Job[], signal: AbortSignal, work: () => Promise<Result>): Promise<Result> {
     const earlier = this.#last;
     const ended = Promise.withResolvers<void>();
@@ -40,7 +43,7 @@ export class WholeReads {
         await sleep(this.#clock, POLL_MS);
       }
       const result = await work();
-      // The timeout is for a cluster that fails, and not for a queue that moves.
+      // The queue is making progress, so restart the timeouts of the waiting clients.
       if (!signal.aborted) {
         for (const job of [...this.#queued].flat().filter(isAwaited)) job.caller.noteProgress();
       }

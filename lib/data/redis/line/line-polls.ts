@@ -1,4 +1,7 @@
-/** Answers the polls of gateways: it puts their places into the lines, and returns the outcomes. */
+/**
+ * Handles the long polls with which gateways register blocked commands (such as BRPOP) on the primary. It
+ * adds the commands to the wait queues of their keys, and responds with those that have finished.
+ */
 import { ShiplogError, isShiplogError } from '../../../base/errors.ts';
 import { KIB } from '../../../base/limits.ts';
 import { type Random, randomId } from '../../../env/random.ts';
@@ -18,18 +21,18 @@ export interface PollParts {
   readonly lines: Lines;
   readonly commits: Pick<RoundCommits, 'target' | 'decline'>;
   readonly isOpenFor: (write: RedisWrite) => boolean;
-  /** @throws Declined. */
+  /** Creates the waiter for a blocked command. @throws Declined if the primary will not run the command. */
   readonly placeOf: (write: PlaceWrite, session: LineSession) => Place;
 }
 
-/** A session or a place takes about this much memory on top of its request. */
+/** The estimated memory overhead of a session or a registered waiter, excluding its request. */
 const ENTRY_BYTES = 2 * KIB;
 const FAILED: RedisOutcome = { text: '{"declined":"failed"}', isRecorded: false, lsn: undefined };
 
 export class LinePolls {
   readonly #parts: PollParts;
   readonly #sessions = new Map<string, LineSession>();
-  /** The memory that the sessions and places of each token take. */
+  /** The memory used by sessions and registered waiters, for each access token. */
   readonly #usedBytes = new WeakMap<KeyGrant, number>();
   #followed: { readonly engine: Engine; readonly stop: () => void } | undefined;
 
@@ -47,7 +50,8 @@ export class LinePolls {
     if (session === undefined || !(await session.takeTurn(poll.number))) {
       return answerOf(this.#open(write.grant, engine), [], engine);
     }
-    // A gateway that has got a new token takes new places, so that none outlives the old token's rights.
+    // If the gateway's token has changed, its waiters are withdrawn and it has to register them again. So no
+    // waiter keeps the permissions of the old token.
     const isOpen = this.#parts.isOpenFor(write);
     for (const place of session.places.values()) {
       if (!isOpen) this.#parts.lines.withdraw(place, 'closed');
@@ -71,7 +75,10 @@ export class LinePolls {
     for (const session of this.#sessions.values()) session.end();
   }
 
-  /** A place that finds nothing passes no condition in the write queue, so its first look could miss an answered fill. */
+  /**
+   * Waits until acknowledged asynchronous cache writes are visible to reads. A new waiter could otherwise
+   * miss them: if it finds no element, it commits nothing, so no conflict check would catch its stale read.
+   */
   #untilFillsShown({ places }: PollWrite): Promise<void> | undefined {
     const { groupCommit } = this.#parts.commits.target();
     const prefixes = new Set(places.map(({ write }) => write.document.prefix));
@@ -97,7 +104,8 @@ export class LinePolls {
     this.#followed ??= {
       engine,
       stop: engine.committer.onCommitted((batches) => {
-        // A node that leads again later must not serve the places that its successor has ended.
+        // A demoted primary drops its waiters. If it is promoted again, it must not serve waiters that
+        // another primary has finished in the meantime.
         if (this.#isPrimary()) this.#parts.lines.noteCommit(batches);
         else this.endAll();
       }),
@@ -126,7 +134,8 @@ export class LinePolls {
     }
     call.outcome.then(
       (outcome) => session.noteOutcome(id, outcome),
-      // Only a node that has lost its role does not know whether the place has a record.
+      // A demoted primary can't tell whether the waiter has popped an element, so it ends the session and the
+      // gateway asks the new primary. After any other error, the gateway runs the command itself.
       (error: unknown) =>
         isShiplogError(error, 'not-primary') ? session.end() : session.noteOutcome(id, FAILED),
     );
@@ -149,7 +158,10 @@ export class LinePolls {
   }
 }
 
-/** An outcome without a record rests on all that reads show, so it waits like a read while the primary is in doubt. */
+/**
+ * Builds the response to a poll. An outcome without its own LSN gets the latest visible LSN. Like a read, it
+ * is then held back while this node can't be sure that it is still the primary.
+ */
 function answerOf(session: string, outcomes: readonly NamedOutcome[], engine: Engine): RedisOutcome {
   const lsns = outcomes.map(([, { lsn }]) => (typeof lsn === 'number' ? lsn : engine.visibleLsn));
   const texts = outcomes.map(([id, { text }]) => `[${JSON.stringify(id)},${text}]`);

@@ -1,4 +1,7 @@
-/** The places of one gateway, and the poll that waits for their outcomes. protocol/line-document.ts has the messages. */
+/**
+ * The primary's state for one gateway: its registered waiters (blocked commands), and the long poll that
+ * waits for their outcomes. protocol/line-document.ts defines the messages.
+ */
 import { Broadcast } from '../../../base/async/broadcast.ts';
 import { KIB } from '../../../base/limits.ts';
 import type { Clock, Timer } from '../../../env/time/clock.ts';
@@ -9,17 +12,19 @@ import type { Place, PlaceSession } from './place.ts';
 
 export type NamedOutcome = readonly [id: string, outcome: RedisOutcome];
 
-/** An answer takes no further outcome beyond this size. */
+/** Once a poll's response exceeds this size, the remaining outcomes wait for the next poll. */
 const ANSWER_BYTES = 256 * KIB;
-/** A place that seems older than an earlier one by less than this comes behind it. */
+/**
+ * Start times of waiters that differ by less than this are put down to network jitter: arrival order wins.
+ */
 const JITTER_MS = 50;
-/** A poll counts as proof that its gateway is alive for this long. So a busy queue needs no extra round trip. */
+/** A poll proves for this long that its gateway is alive, so a busy queue needs no extra liveness checks. */
 const ALIVE_MS = 100;
 /** A gateway polls again as soon as it has an answer. It counts as unresponsive if that takes longer than this. */
 const NEXT_POLL_TIMEOUT_MS = 500;
 
 export class LineSession implements PlaceSession {
-  /** The places without an outcome, by their ids. */
+  /** The registered waiters that have not finished, by id. */
   readonly places = new Map<string, Place>();
   isEnded = false;
   /** True while the gateway's next poll is overdue. */
@@ -42,7 +47,9 @@ export class LineSession implements PlaceSession {
     this.#lifeTimer = clock.setTimer(SESSION_LIFE_MS, () => this.end());
   }
 
-  /** Waits for the polls that this one has overtaken on their way. Returns false if the session has ended. */
+  /**
+   * Waits until all polls with lower sequence numbers have arrived. Returns false if the session has ended.
+   */
   async takeTurn(number: number): Promise<boolean> {
     while (!this.isEnded && number > this.#lastNumber + 1) await this.#changed.next();
     if (number <= this.#lastNumber) this.end();
@@ -58,8 +65,9 @@ export class LineSession implements PlaceSession {
   }
 
   /**
-   * Resolves with true if the gateway has polled shortly before this time, or since. An open connection proves
-   * nothing: a proxy or a frozen process keeps it open. So this method may answer the held poll, and wait for the next.
+   * Resolves with true if the gateway polled shortly before this time, or later. An open connection proves
+   * nothing, because a proxy or a frozen process keeps it open. So this method may respond to the pending
+   * long poll early, and wait for the gateway's next poll.
    */
   async wasAliveAt(monotonicMs: number): Promise<boolean> {
     while (this.#lastPollMs < monotonicMs - ALIVE_MS) {
@@ -70,7 +78,10 @@ export class LineSession implements PlaceSession {
     return true;
   }
 
-  /** Returns when a new place has begun to wait. The polls take different times, which must not swap two places. */
+  /**
+   * Converts the time that a new waiter has already waited into a start time on this node's clock. Small
+   * differences are rounded away, so that varying network delays can't reorder two waiters.
+   */
   sinceMsOf(waitedMs: number): number {
     const sinceMs = this.#clock.monotonicMs() - waitedMs;
     this.#youngestSinceMs = Math.max(this.#youngestSinceMs, sinceMs);
@@ -88,7 +99,10 @@ export class LineSession implements PlaceSession {
     this.#answerHeldPoll?.();
   }
 
-  /** Holds a poll until there are outcomes, or the next poll has arrived. The session ends if its connection does. */
+  /**
+   * Keeps a long poll open until a waiter finishes, the next poll arrives, or `POLL_HOLD_MS` passes. If the
+   * poll's connection closes, the session ends.
+   */
   async nextOutcomes({ caller, number }: PollWrite): Promise<NamedOutcome[]> {
     this.#answerHeldPoll?.();
     if (caller.isGone) this.end();
@@ -107,7 +121,10 @@ export class LineSession implements PlaceSession {
     return this.#outcomes.splice(0, count || this.#outcomes.length);
   }
 
-  /** Drops the places. The gateway presents them again, and gets the outcomes of those that have a record. */
+  /**
+   * Ends the session and drops its waiters. The gateway registers them again in a new session. A waiter that
+   * has already popped an element then gets its reply from its idempotency record.
+   */
   end(): void {
     if (this.isEnded) return;
     this.isEnded = true;

@@ -1,4 +1,7 @@
-/** Keeps a line of places for each key, and decides which places a round serves. lib/redis/blocking/README.md has the rules. */
+/**
+ * Keeps a queue of registered waiters (blocked commands) for each key, and decides which waiters an
+ * evaluation batch serves. lib/redis/blocking/README.md explains the design.
+ */
 import type { Gauge } from '../../../env/observe/metrics.ts';
 import type { Clock } from '../../../env/time/clock.ts';
 import type { Bytes } from '../../../evaluator/resp/reply.ts';
@@ -11,7 +14,7 @@ import type { RedisCall } from '../redis-call.ts';
 import type { Rounds } from '../rounds.ts';
 import { Place } from './place.ts';
 
-/** A place whose round has failed looks again after this time. */
+/** If a waiter's evaluation batch fails, the waiter is evaluated again after this delay. */
 const RETRY_MS = 250;
 
 export class Lines {
@@ -19,7 +22,7 @@ export class Lines {
   readonly #rounds: Pick<Rounds<RedisCall>, 'add' | 'addFirst'>;
   readonly #placeCount: Gauge;
   readonly #activity: QueueActivity;
-  /** The places of each stored key. The oldest comes first. */
+  /** The wait queue of each stored key, oldest waiter first. */
   readonly #lines = new Map<string, Place[]>();
 
   constructor(
@@ -34,7 +37,10 @@ export class Lines {
     this.#placeCount = placeCount;
   }
 
-  /** The place begins with a look, unless its keys are plainly missing. It leaves when it has an outcome. */
+  /**
+   * Adds a waiter to the queues of its keys, where it stays until it has an outcome. Its command is tried
+   * once right away, unless all its keys are known to be missing.
+   */
   enter(place: Place, engine: Engine): void {
     this.#placeCount.add(1);
     for (const key of place.lineKeys) {
@@ -50,20 +56,23 @@ export class Lines {
     this.#rounds.add(place);
   }
 
-  /** Ends a place without a reply, unless the round that it is in or waits for gives it one. */
+  /** Cancels a waiter. If an evaluation of the waiter is running or scheduled, it may still get a reply. */
   withdraw(place: Place, ending: NonNullable<Place['ending']>): void {
     place.ending ??= ending;
     this.#endIfWithdrawn(place);
   }
 
-  /** Lets a suspended place look for the elements that it has missed. */
+  /** Reactivates a suspended waiter, and retries its command in case elements have arrived meanwhile. */
   resume(place: Place): void {
     if (!place.isSuspended) return;
     place.isSuspended = false;
     this.#makeDue(place);
   }
 
-  /** Makes the places of each key that these batches change look again, whoever has written it. */
+  /**
+   * Retries the waiters of every key that these committed writes change, including writes made over plain
+   * HTTP.
+   */
   noteCommit(batches: readonly Batch[]): void {
     if (this.#lines.size === 0) return;
     for (const { payload } of batches) {
@@ -78,7 +87,9 @@ export class Lines {
     }
   }
 
-  /** Returns the keys that a round needs for this call: its own, and those of the places that it may serve. */
+  /**
+   * Returns the keys that a batch must lock for this call: the call's keys, and those of waiters it may wake.
+   */
   keysOf({ queueKeys }: RedisCall): readonly string[] {
     if (!queueKeys.some((key) => this.#lines.has(key))) return queueKeys;
     const keys = new Set(queueKeys);
@@ -93,8 +104,8 @@ export class Lines {
   }
 
   /**
-   * Runs a round for these calls, together with the oldest places of its keys.
-   * @param run gets the places behind the other calls, in the order of their age.
+   * Runs an evaluation batch with these calls and the oldest waiters on their keys.
+   * @param run receives the ordinary calls first, and then the waiters, oldest first.
    */
   async runRound(
     members: readonly RedisCall[],
@@ -109,7 +120,10 @@ export class Lines {
     for (const place of places) this.#leaveRound(place);
   }
 
-  /** Returns the places of a round, each with the keys from which it may be served. None overtakes an older place. */
+  /**
+   * Selects the waiters that join a batch, each with the keys from which it may pop. No waiter overtakes an
+   * older waiter on the same key.
+   */
   #placesFor(members: readonly RedisCall[], keys: ReadonlySet<string>): Map<Place, readonly Bytes[]> {
     const due = members.filter((call) => call instanceof Place);
     const companions = new Map<Place, Set<string>>();
@@ -164,7 +178,7 @@ export class Lines {
   }
 }
 
-/** Returns false if only the disk could tell. */
+/** Returns true if none of the keys exists. Returns false if finding out would need a disk read. */
 function areMissing(keys: readonly string[], engine: Engine): boolean {
   const prefetching = engine.prefetchFromDisk(keys);
   prefetching?.catch(() => {});

@@ -5,26 +5,29 @@ import type { DeclineReason } from '../../../protocol/redis-document.ts';
 import type { PlaceWrite } from '../../write-api.ts';
 import { RedisCall } from '../redis-call.ts';
 
-/** What a place needs from the `LineSession` of its gateway. */
+/** What a registered waiter needs from the `LineSession` of its gateway. */
 export interface PlaceSession {
   readonly isUnresponsive: boolean;
   sinceMsOf(waitedMs: number): number;
   wasAliveAt(monotonicMs: number): Promise<boolean>;
 }
 
-/** A blocked command in the lines of its keys. It is a call that may pass through many rounds before it has an outcome. */
+/**
+ * A blocked command, such as BRPOP, that a gateway has registered on the primary. Unlike an ordinary call, it
+ * may be evaluated in many batches before it gets a reply.
+ */
 export class Place extends RedisCall {
   readonly blocking: Blocking;
-  /** The stored keys in whose lines the place stands. */
+  /** The stored keys that the command waits for. */
   readonly lineKeys: readonly string[];
-  /** The monotonic time at which the command has begun to wait. */
+  /** The monotonic time at which the command began to wait. */
   readonly sinceMs: number;
   /** A due place waits for a round of its own. Any place may also join the round of a call on its keys. */
   isDue = false;
   isInRound = false;
   /** Rounds skip a suspended place until its gateway polls again. It keeps its position in the lines. */
   isSuspended = false;
-  /** The number of blocked commands for which the place stands, as its gateway has last said. */
+  /** The number of blocked clients that this registration represents, as last reported by its gateway. */
   waiterCount = 1;
   /** True once a round has left the place without a reply. */
   hasWaited = false;
@@ -48,9 +51,12 @@ export class Place extends RedisCall {
     this.mayHaveRecord = isRepeated;
   }
 
-  /** @param keys the keys from which the round may serve this place. */
+  /**
+   * Prepares the command for evaluation in a batch. @param keys the keys from which it may pop in that batch.
+   */
   enterRound(keys: Words): void {
-    // The first look of a new place comes before its withdrawal, or a short wait would miss the jobs that are there.
+    // A new waiter is tried once even if it is already withdrawn. Otherwise a command with a short timeout
+    // could return nil although its list has elements.
     const takesNothing = this.ending !== undefined && (this.ending !== 'withdrawn' || this.mayHaveRecord);
     const dueLook = this.hasWaited ? 'again' : 'first';
     const look = this.isDue && !takesNothing ? dueLook : 'none';
@@ -62,17 +68,26 @@ export class Place extends RedisCall {
     this.isInRound = true;
   }
 
-  /** Returns true if the place is suspended. */
+  /**
+   * Suspends the waiter if it would pop an element for an unresponsive gateway. Returns true if it is
+   * suspended.
+   */
   suspendIfUnresponsive(): boolean {
     return (this.isSuspended ||= this.#takes && this.#session.isUnresponsive);
   }
 
-  /** Resolves with false if the place would take an element for a gateway that may have died before this time. */
+  /**
+   * Resolves with false if the command would pop an element for a gateway that may have died before this
+   * time.
+   */
   async mayBeServedAt(monotonicMs: number): Promise<boolean> {
     return !this.#takes || this.#session.wasAliveAt(monotonicMs);
   }
 
-  /** Notes that a round has found neither a record nor a reply for this place. */
+  /**
+   * Notes that the waiter stays blocked: there is no element for it, and no idempotency record of an earlier
+   * pop.
+   */
   noteWaiting(): void {
     this.hasWaited = true;
     this.owesLook = this.mayHaveRecord = false;
