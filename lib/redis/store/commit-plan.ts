@@ -18,6 +18,7 @@ export interface CommitPlan {
    * can't reach the pages until the final batch commits. Each batch is built lazily, to spread the CPU work.
    */
   readonly pagesAhead: readonly (() => Operation[])[];
+  /** The final batch, which commits only if the rows that the commands have read are unchanged. */
   readonly guarded: readonly Operation[];
 }
 
@@ -47,8 +48,9 @@ export function planCommit(layout: KeyLayout, rows: Rows, evaluation: Evaluation
     item?.replacedIds?.forEach((id) => replacedKeys.push(layout.pageKey(key, id)));
   }
   const goAhead = inParts(pages, GUARDED_PAGE_BYTES_MAX).length > 1;
-  // A primary sweeps the oldest pages first. One of release 0.31 would take a head without them, and it knows no groups.
-  const checkedCount = rows.paging?.allowsGroups === true ? COMMAND_LIMITS.partPages : PAGE_OPERATIONS_MAX;
+  // The primary may garbage-collect uploaded pages before the final batch arrives. It removes the oldest
+  // first, so checking the first few is enough, unless it might accept a root whose pages are missing.
+  const checkedCount = mayAcceptMissingPages(rows) ? PAGE_OPERATIONS_MAX : COMMAND_LIMITS.partPages;
   const forPages = goAhead
     ? pages.slice(0, checkedCount).map(({ key }): Operation => ({ check: key, ifMatch: '*' }))
     : pages.map(putOf);
@@ -59,6 +61,14 @@ export function planCommit(layout: KeyLayout, rows: Rows, evaluation: Evaluation
     pagesAhead: goAhead ? inParts(pages, PART_BYTES).map((part) => () => part.map(putOf)) : [],
     guarded: [...forPages, ...heads, ...(hasRoom ? replacedKeys.map((del) => ({ del })) : [])],
   };
+}
+
+/**
+ * Returns true if the primary may run release 0.31, which accepts a collection's root without verifying that
+ * its pages exist. Consumer groups came later, so a cluster that supports them has no node of that release.
+ */
+function mayAcceptMissingPages({ paging }: Rows): boolean {
+  return paging?.allowsGroups !== true;
 }
 
 function putOf({ key, value }: NewPage): Operation {
