@@ -146,7 +146,7 @@ export class Round {
     const run = (part: readonly RedisCall[]): Promise<void> => new Round(part, this.#parts).run();
     if (isShiplogError(error) && refusalOf(error) === undefined) {
       for (const call of calls) call.reject(error);
-      for (const place of places) place.mayHaveRecord = true;
+      for (const place of places) place.noteInDoubt();
     } else if (calls.length === 0) await this.#recoverPlaces(places, error);
     else if (error instanceof ScriptEnded) await this.#decline(calls, error);
     else if (calls.length > 1) {

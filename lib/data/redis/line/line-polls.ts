@@ -54,14 +54,14 @@ export class LinePolls {
     // waiter keeps the permissions of the old token.
     const isOpen = this.#parts.isOpenFor(write);
     for (const place of session.places.values()) {
-      if (!isOpen) this.#parts.lines.withdraw(place, 'closed');
-      else if (place.write.grant !== write.grant) this.#parts.lines.withdraw(place, 'withdrawn');
+      if (!isOpen) place.cancel('closed');
+      else if (place.write.grant !== write.grant) place.cancel('withdrawn');
       this.#parts.lines.resume(place);
     }
     for (const each of poll.places) this.#present(each, session, isOpen, engine);
     for (const id of poll.withdrawals) {
       const place = session.places.get(id);
-      if (place !== undefined) this.#parts.lines.withdraw(place, 'withdrawn');
+      if (place !== undefined) place.cancel('withdrawn');
     }
     session.noteCrowds(poll.crowds);
     const { clock } = this.#parts;
@@ -126,7 +126,7 @@ export class LinePolls {
       void Promise.allSettled([place.outcome]).then(() => this.#count(write.grant, -bytes));
       session.places.set(id, place);
       lines.enter(place, engine);
-      if (refusal !== undefined) lines.withdraw(place, refusal);
+      if (refusal !== undefined) place.cancel(refusal);
     } catch (error) {
       if (!(error instanceof Declined)) throw error;
       call = new RedisCall(write, []);

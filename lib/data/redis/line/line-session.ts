@@ -90,7 +90,7 @@ export class LineSession implements PlaceSession {
 
   noteCrowds(crowds: PollWrite['crowds'] = []): void {
     const counts = new Map(crowds.map(({ id, count }) => [id, count]));
-    for (const [id, place] of this.places) place.waiterCount = 1 + (counts.get(id) ?? 0);
+    for (const [id, place] of this.places) place.noteWaiterCount(1 + (counts.get(id) ?? 0));
   }
 
   noteOutcome(id: string, outcome: RedisOutcome): void {

@@ -52,20 +52,13 @@ export class Lines {
     place.onAnswered = () => this.#leave(place);
     const mayHaveReply = place.mayHaveRecord || place.blocking.delivers === true;
     if (!mayHaveReply && areMissing(place.lineKeys, engine)) return place.noteWaiting();
-    place.isDue = true;
-    this.#rounds.add(place);
-  }
-
-  /** Cancels a waiter. If an evaluation of the waiter is running or scheduled, it may still get a reply. */
-  withdraw(place: Place, ending: NonNullable<Place['ending']>): void {
-    place.ending ??= ending;
-    this.#endIfWithdrawn(place);
+    if (place.wake()) this.#rounds.add(place);
   }
 
   /** Reactivates a suspended waiter, and retries its command in case elements have arrived meanwhile. */
   resume(place: Place): void {
     if (!place.isSuspended) return;
-    place.isSuspended = false;
+    place.resume();
     this.#makeDue(place);
   }
 
@@ -128,7 +121,7 @@ export class Lines {
     const due = members.filter((call) => call instanceof Place);
     const companions = new Map<Place, Set<string>>();
     const mayJoin = (place: Place): boolean =>
-      !place.isDue &&
+      !place.isScheduled &&
       companions.size < REDIS_LIMITS.companionsMax &&
       place.mayShareWith(members[0]!) &&
       place.queueKeys.every((key) => keys.has(key));
@@ -148,23 +141,12 @@ export class Lines {
   }
 
   #leaveRound(place: Place): void {
-    place.isInRound = false;
-    this.#endIfWithdrawn(place);
-    if (place.isAnswered || (!place.owesLook && !place.mayHaveRecord)) return;
-    this.#clock.setTimer(RETRY_MS, () => this.#makeDue(place));
+    place.leaveRound();
+    if (place.needsRetry) this.#clock.setTimer(RETRY_MS, () => this.#makeDue(place));
   }
 
   #makeDue(place: Place): void {
-    if (place.isDue || place.isSuspended || place.isAnswered) return;
-    place.isDue = true;
-    this.#rounds.addFirst(place);
-  }
-
-  #endIfWithdrawn(place: Place): void {
-    const { ending, isDue, isInRound, isSuspended, mayHaveRecord } = place;
-    if (ending === undefined || isDue || isInRound || isSuspended || mayHaveRecord) return;
-    const text = JSON.stringify(ending === 'withdrawn' ? null : { declined: ending });
-    place.resolve({ text, isRecorded: false, lsn: undefined });
+    if (place.wake()) this.#rounds.addFirst(place);
   }
 
   #leave(place: Place): void {

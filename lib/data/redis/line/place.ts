@@ -1,3 +1,4 @@
+import { assert } from '../../../base/errors.ts';
 import type { Blocking } from '../../../evaluator/commands/command.ts';
 import type { Words } from '../../../evaluator/resp/words.ts';
 import type { Transaction } from '../../../evaluator/run/evaluate.ts';
@@ -12,6 +13,23 @@ export interface PlaceSession {
   wasAliveAt(monotonicMs: number): Promise<boolean>;
 }
 
+/** Why a waiter should end without a reply: the primary declines it, or its gateway has withdrawn it. */
+type CancelReason = DeclineReason | 'withdrawn';
+
+type State = 'idle' | 'scheduled' | 'running' | 'rescheduled';
+type StateEvent = 'wake' | 'start' | 'finish';
+
+const TRANSITIONS: Readonly<Record<State, Partial<Record<StateEvent, State>>>> = {
+  // Blocked until a key changes. It can start without being woken, by joining another call's batch.
+  idle: { wake: 'scheduled', start: 'running' },
+  // Queued in the scheduler for an evaluation batch.
+  scheduled: { start: 'running' },
+  // Part of a running batch.
+  running: { wake: 'rescheduled', finish: 'idle' },
+  // Part of a running batch, and already queued for another because it was woken in the meantime.
+  rescheduled: { finish: 'scheduled' },
+};
+
 /**
  * A blocked command, such as BRPOP, that a gateway has registered on the primary. Unlike an ordinary call, it
  * may be evaluated in many batches before it gets a reply.
@@ -22,20 +40,16 @@ export class Place extends RedisCall {
   readonly lineKeys: readonly string[];
   /** The monotonic time at which the command began to wait. */
   readonly sinceMs: number;
-  /** A due place waits for a round of its own. Any place may also join the round of a call on its keys. */
-  isDue = false;
-  isInRound = false;
-  /** Rounds skip a suspended place until its gateway polls again. It keeps its position in the lines. */
-  isSuspended = false;
-  /** The number of blocked clients that this registration represents, as last reported by its gateway. */
-  waiterCount = 1;
-  /** True once a round has left the place without a reply. */
-  hasWaited = false;
-  /** True if the place has to look at its keys in its present round, until it has done so. */
-  owesLook = false;
-  /** This is set if the place has to end without a reply, as soon as no round can give it one. */
-  ending: DeclineReason | 'withdrawn' | undefined;
   readonly #session: PlaceSession;
+  #state: State = 'idle';
+  /** Suspension is independent of the state: it begins during a batch, and the gateway's next poll ends it. */
+  #isSuspended = false;
+  #cancelReason: CancelReason | undefined;
+  /** True once the command has found no element and blocked. */
+  #hasWaited = false;
+  /** True if the waiter was scheduled to check its keys, and its batch has not completed that check. */
+  #isCheckPending = false;
+  #waiterCount = 1;
 
   constructor(
     { write, isRepeated, waitedMs }: PlaceWrite,
@@ -51,21 +65,66 @@ export class Place extends RedisCall {
     this.mayHaveRecord = isRepeated;
   }
 
+  get isScheduled(): boolean {
+    return this.#state === 'scheduled' || this.#state === 'rescheduled';
+  }
+
+  /** Batches skip a suspended waiter until its gateway polls again. It keeps its position in the queues. */
+  get isSuspended(): boolean {
+    return this.#isSuspended;
+  }
+
+  /** True if the waiter's last batch did not establish whether there is a reply for it. */
+  get needsRetry(): boolean {
+    return !this.isAnswered && (this.#isCheckPending || this.mayHaveRecord);
+  }
+
+  /** The number of blocked clients that this registration represents, as last reported by its gateway. */
+  get waiterCount(): number {
+    return this.#waiterCount;
+  }
+
+  noteWaiterCount(count: number): void {
+    this.#waiterCount = count;
+  }
+
+  /** Requests an evaluation of the command. Returns true if the caller has to queue it in the scheduler. */
+  wake(): boolean {
+    if (this.isScheduled || this.#isSuspended || this.isAnswered) return false;
+    this.#transition('wake');
+    return true;
+  }
+
   /**
    * Prepares the command for evaluation in a batch. @param keys the keys from which it may pop in that batch.
    */
   enterRound(keys: Words): void {
     // A new waiter is tried once even if it is already withdrawn. Otherwise a command with a short timeout
     // could return nil although its list has elements.
-    const takesNothing = this.ending !== undefined && (this.ending !== 'withdrawn' || this.mayHaveRecord);
-    const dueLook = this.hasWaited ? 'again' : 'first';
-    const look = this.isDue && !takesNothing ? dueLook : 'none';
+    const reason = this.#cancelReason;
+    const takesNothing = reason !== undefined && (reason !== 'withdrawn' || this.mayHaveRecord);
+    const dueLook = this.#hasWaited ? 'again' : 'first';
+    const look = this.isScheduled && !takesNothing ? dueLook : 'none';
     const type = this.blocking.delivers ? undefined : this.blocking.type;
     const wait = { type, keys: takesNothing ? [] : keys, look } as const;
     this.transactions = [{ ...this.transactions[0]!, wait }];
-    this.owesLook = this.isDue;
-    this.isDue = false;
-    this.isInRound = true;
+    this.#isCheckPending = this.isScheduled;
+    this.#transition('start');
+  }
+
+  leaveRound(): void {
+    this.#transition('finish');
+    this.#endIfCancelled();
+  }
+
+  /** Ends the waiter without a reply. If an evaluation is running or scheduled, it may still get a reply. */
+  cancel(reason: CancelReason): void {
+    this.#cancelReason ??= reason;
+    this.#endIfCancelled();
+  }
+
+  resume(): void {
+    this.#isSuspended = false;
   }
 
   /**
@@ -73,7 +132,7 @@ export class Place extends RedisCall {
    * suspended.
    */
   suspendIfUnresponsive(): boolean {
-    return (this.isSuspended ||= this.#takes && this.#session.isUnresponsive);
+    return (this.#isSuspended ||= this.#takes && this.#session.isUnresponsive);
   }
 
   /**
@@ -89,8 +148,26 @@ export class Place extends RedisCall {
    * pop.
    */
   noteWaiting(): void {
-    this.hasWaited = true;
-    this.owesLook = this.mayHaveRecord = false;
+    this.#hasWaited = true;
+    this.#isCheckPending = this.mayHaveRecord = false;
+  }
+
+  /** Notes that a failed batch may have committed this pop, so the next must check for its idempotency record. */
+  noteInDoubt(): void {
+    this.mayHaveRecord = true;
+  }
+
+  #transition(event: StateEvent): void {
+    const next = TRANSITIONS[this.#state][event];
+    assert(next !== undefined, 'a registered waiter makes only valid transitions');
+    this.#state = next;
+  }
+
+  #endIfCancelled(): void {
+    const reason = this.#cancelReason;
+    if (reason === undefined || this.#state !== 'idle' || this.#isSuspended || this.mayHaveRecord) return;
+    const text = JSON.stringify(reason === 'withdrawn' ? null : { declined: reason });
+    this.resolve({ text, isRecorded: false, lsn: undefined });
   }
 
   get #takes(): boolean {
