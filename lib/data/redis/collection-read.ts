@@ -43,7 +43,10 @@ const PREFETCHES_MAX = 6;
 const READ_BYTES_MAX = 256 * MIB;
 const PAGE_OVERHEAD_BYTES = 4 * KIB;
 
-/** @throws ShiplogError `damages-collection` if the collection is damaged; `bad-request`; the errors of `Reads.read`. */
+/**
+ * @throws ShiplogError `damages-collection` if the collection is damaged; `bad-request`; the errors of
+ * `Reads.read`.
+ */
 export async function readCollection(
   rows: CollectionRows,
   key: string,

@@ -1,9 +1,10 @@
 /**
- * Predicts which undeclared keys a script will read, so that their rows can go to its thread together with the script.
+ * Predicts which undeclared keys a script will read, so that their rows can be sent to the worker thread
+ * together with the script.
  *
- * Scripts often derive keys from declared ones, as in `KEYS[1] .. ':lock'`. The thread would have to wait for the main
- * thread at each of them. So this class remembers the suffixes of each script's last run. A wrong prediction costs one
- * read, and changes no reply.
+ * Scripts often derive keys from declared keys, as in `KEYS[1] .. ':lock'`, and each would cost a round trip
+ * to the main thread. So this class remembers the suffixes of each script's last run. A wrong prediction
+ * costs one read, and changes no reply.
  */
 import { LruCache } from '../../base/lru-cache.ts';
 import { COMMAND_LIMITS } from '../../evaluator/limits.ts';

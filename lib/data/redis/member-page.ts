@@ -1,4 +1,6 @@
-/** Reads one page of a collection's members, and opens only the stored pages that hold them. This module is pure. */
+/**
+ * Reads a range of a collection's members, loading only the stored pages that hold them. This module is pure.
+ */
 import { unexpectedText } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
 import { ConsumerGroup } from '../../evaluator/commands/consumer-group.ts';

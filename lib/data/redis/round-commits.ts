@@ -127,7 +127,10 @@ export class RoundCommits {
     return undefined;
   }
 
-  /** Tells a call's gateway to run the commands itself, unless an earlier attempt has run them. Never rejects. */
+  /**
+   * Tells the gateway to run a call's commands itself. If the call is a retry of a request that has already
+   * run, it gets the stored response instead. Never rejects.
+   */
   async decline(call: RedisCall, reason: DeclineReason): Promise<void> {
     const text = JSON.stringify({ declined: reason });
     const answers = [{ text, recordText: text, hasWritten: false, returnsData: false }];

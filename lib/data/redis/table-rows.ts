@@ -1,4 +1,7 @@
-/** The rows that one evaluation has read from the table. The write queue later checks that they are unchanged. */
+/**
+ * The rows that one evaluation has read from the table. At commit, the write queue checks that they are
+ * unchanged.
+ */
 import type { Bytes } from '../../evaluator/resp/reply.ts';
 import { type KeyLayout, bytesOfValue } from '../../evaluator/stored/key-layout.ts';
 import { pageIdOf } from '../../evaluator/stored/page-refs.ts';

@@ -131,7 +131,10 @@ export class Cluster {
     return this.writes.run(() => this.#client.stage(step, operations, options)).catch(rethrowForSplit);
   }
 
-  /** Renews or aborts a large transaction. A failure does no harm: the locks time out, and a commit then fails. */
+  /**
+   * Renews or aborts a large transaction. Errors are ignored: the locks then expire, and a later commit
+   * fails.
+   */
   notifyTransaction(step: StagingStep): void {
     this.#client.stage(step, [], { timeout: PROBE_TIMEOUT, signal: this.#parts.closed }).catch(() => {});
   }

@@ -7,8 +7,8 @@ import { isShiplogError } from '../../client/index.ts';
 const TRANSIENT_PROXY_STATUSES = new Set([404, 408, 413, 429]);
 
 /**
- * Returns true if a call has failed because of the gateway's URLs, CA or token. Unlike a failover, such a fault
- * does not end by waiting.
+ * Returns true if a request has failed because of the gateway's URLs, CA or token. Unlike a failover, this
+ * kind of failure does not go away by itself.
  */
 export function isMisconfiguration(error: unknown): boolean {
   if (!isShiplogError(error)) return false;

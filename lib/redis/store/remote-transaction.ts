@@ -1,4 +1,7 @@
-/** The gateway's side of a transaction that it stages on the primary. lib/write/staging/README.md explains the protocol. */
+/**
+ * The gateway's side of a large transaction that it uploads (*stages*) to the primary in several requests.
+ * lib/write/staging/README.md explains the protocol.
+ */
 import type { CallOptions } from '../../client/index.ts';
 import type { Environment } from '../../env/environment.ts';
 import { randomId } from '../../env/random.ts';

@@ -6,7 +6,7 @@ import type { BatchWritten } from '../../client/index.ts';
 import type { Version } from '../near-cache/copies.ts';
 
 export interface RecordedWrite {
-  /** The version that the write has changed, or `ANY_VERSION` if it has replaced or deleted whatever was there. */
+  /** The key's version before the write, or `ANY_VERSION` if the write was unconditional. */
   readonly before: Version | undefined;
   readonly after: Version | undefined;
 }

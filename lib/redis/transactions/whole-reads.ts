@@ -1,6 +1,7 @@
 /**
- * Runs the groups that read many pages at once, as HGETALL and RENAME do. They run one at a time, so that only one
- * collection is decoded in memory, and they have a thread of their own, so that other commands go on meanwhile.
+ * Runs the transaction groups that read many collection pages, as HGETALL and RENAME do. They run one at a
+ * time, so that only one collection is decoded in memory. They use a separate thread, so that they don't
+ * block other commands.
  */
 import { unlessAborted } from '../../base/async/unless-aborted.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';

@@ -20,7 +20,9 @@ const ANSWER_BYTES = 256 * KIB;
 const JITTER_MS = 50;
 /** A poll proves for this long that its gateway is alive, so a busy queue needs no extra liveness checks. */
 const ALIVE_MS = 100;
-/** A gateway polls again as soon as it has an answer. It counts as unresponsive if that takes longer than this. */
+/**
+ * A gateway polls again right after each response. It counts as unresponsive after this long without a poll.
+ */
 const NEXT_POLL_TIMEOUT_MS = 500;
 
 export class LineSession implements PlaceSession {

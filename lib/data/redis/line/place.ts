@@ -152,7 +152,7 @@ export class Place extends RedisCall {
     this.#isCheckPending = this.mayHaveRecord = false;
   }
 
-  /** Notes that a failed batch may have committed this pop, so the next must check for its idempotency record. */
+  /** Notes that a failed batch may have committed this pop, so an idempotency record may exist. */
   noteInDoubt(): void {
     this.mayHaveRecord = true;
   }
