@@ -38,6 +38,11 @@ export class LruCache<Key, Value> {
     return entry.value;
   }
 
+  /** Like `get`, but does not mark the entry as recently used. */
+  peek(key: Key): Value | undefined {
+    return this.#entries.get(key)?.value;
+  }
+
   /** A value that is larger than the whole cache is not kept. */
   set(key: Key, value: Value, bytes: number): void {
     const bytesMax = this.#bytesMax();

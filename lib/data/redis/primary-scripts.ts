@@ -3,6 +3,7 @@
  * within the limits, and which are temporarily banned for exceeding one. Gateways run banned scripts
  * themselves.
  */
+import { LruCache } from '../../base/lru-cache.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import { ScriptCache, isEval } from '../../evaluator/lua/script-cache.ts';
 import type { Words } from '../../evaluator/resp/words.ts';
@@ -27,8 +28,8 @@ const CONDUCTS_MAX = 4_096;
 export class PrimaryScripts {
   readonly #clock: Clock;
   readonly #cache = new ScriptCache();
-  /** The ban status of each script that has run, keyed by token namespace and SHA-1, oldest update first. */
-  readonly #conducts = new Map<string, Conduct>();
+  /** The ban status of recently run scripts, keyed by token namespace and SHA-1. Each counts as size 1. */
+  readonly #conducts = new LruCache<string, Conduct>(() => CONDUCTS_MAX);
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -52,12 +53,12 @@ export class PrimaryScripts {
   /** @throws Declined if one of the scripts is banned because it recently exceeded a limit. */
   checkBans(writes: readonly RedisWrite[]): void {
     const nowMs = this.#clock.monotonicMs();
-    const isBanned = (name: string): boolean => nowMs < (this.#conducts.get(name) ?? PROVEN).banEndsMs;
+    const isBanned = (name: string): boolean => nowMs < (this.#conducts.peek(name) ?? PROVEN).banEndsMs;
     if (namesOf(writes).some(isBanned)) throw new Declined('script-limit');
   }
 
   areProven(writes: readonly RedisWrite[]): boolean {
-    return namesOf(writes).every((name) => this.#conducts.get(name) === PROVEN);
+    return namesOf(writes).every((name) => this.#conducts.peek(name) === PROVEN);
   }
 
   noteSuccess(writes: readonly RedisWrite[]): void {
@@ -68,7 +69,7 @@ export class PrimaryScripts {
   ban(writes: readonly RedisWrite[]): readonly string[] {
     const names = namesOf(writes);
     for (const name of names) {
-      const grownMs = BAN_GROWTH * (this.#conducts.get(name)?.banMs ?? 0);
+      const grownMs = BAN_GROWTH * (this.#conducts.peek(name)?.banMs ?? 0);
       const banMs = Math.min(BAN_MS_MAX, Math.max(BAN_MS_MIN, grownMs));
       this.#note(name, { banMs, banEndsMs: this.#clock.monotonicMs() + banMs });
     }
@@ -76,9 +77,7 @@ export class PrimaryScripts {
   }
 
   #note(name: string, conduct: Conduct): void {
-    this.#conducts.delete(name);
-    this.#conducts.set(name, conduct);
-    if (this.#conducts.size > CONDUCTS_MAX) this.#conducts.delete(this.#conducts.keys().next().value!);
+    this.#conducts.set(name, conduct, 1);
   }
 }
 

@@ -6,6 +6,7 @@
  * SCAN is a read, so it waits only briefly for that write, and not at all while such writes are failing.
  */
 import { hash } from 'node:crypto';
+import { LruCache } from '../../base/lru-cache.ts';
 import { type CallOptions, isShiplogError } from '../../client/index.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
@@ -37,7 +38,8 @@ export interface ScanCursorsParts {
 export class ScanCursors {
   readonly prefix: string;
   readonly #parts: ScanCursorsParts;
-  readonly #recent = new Map<string, Place>();
+  /** The cursors that this gateway has issued most recently. Each counts as size 1. */
+  readonly #recent = new LruCache<string, Place>(() => GATEWAY_LIMITS.cursorsMax);
   /** False after storing a cursor has failed or was too slow, until a cursor is stored successfully. */
   #canStore = true;
 
@@ -49,9 +51,7 @@ export class ScanCursors {
   async cursorOf(place: Place): Promise<string> {
     const value = `${place.isHashed ? 'hashed' : 'ordinary'} ${place.after}`;
     const cursor = String(1 + (hash('sha256', value, 'buffer').readUIntBE(0, 6) % CURSOR_MAX));
-    this.#recent.delete(cursor);
-    this.#recent.set(cursor, place);
-    if (this.#recent.size > GATEWAY_LIMITS.cursorsMax) this.#recent.delete(this.#recent.keys().next().value!);
+    this.#recent.set(cursor, place, 1);
     const storing = this.#store(cursor, value);
     if (this.#canStore) {
       const late = sleep(this.#parts.clock, STORE_WAIT_MS).then(() => false);
@@ -63,7 +63,7 @@ export class ScanCursors {
   async placeOf(cursor: string, options: CallOptions): Promise<Place> {
     if (cursor === '0') return START;
     if (!/^\d{1,20}$/.test(cursor)) throw invalidCursor();
-    const place = this.#recent.get(cursor) ?? (await this.#readPlace(cursor, options));
+    const place = this.#recent.peek(cursor) ?? (await this.#readPlace(cursor, options));
     if (place !== undefined) return place;
     // A flush may have deleted the stored cursor. SCAN may return duplicates, so restarting is allowed. But
     // if cursors can't be stored, a client that alternates between gateways would restart forever.
