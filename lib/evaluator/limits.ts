@@ -1,33 +1,53 @@
 import { KIB, MIB } from '../base/limits.ts';
 import { LEAF_BYTES_MAX } from '../protocol/redis-document.ts';
 
-/** The limits of Redis commands, wherever they run. docs/redis-commands.md states them. */
+/**
+ * The limits for Redis commands, on both the gateway and the primary. docs/redis-commands.md documents them.
+ */
 export const COMMAND_LIMITS = {
-  /** This bounds the replies of one evaluation. */
+  /** The maximum total size of the replies of commands that are evaluated together. */
   replyBytesMax: 64 * MIB,
-  /** XREAD and XREADGROUP stop at this size of pages. Entries are larger in pages than in a reply. */
+  /**
+   * XREAD and XREADGROUP read at most this many bytes of stored pages. This is above the limit for replies,
+   * because entries take more space in storage than in a reply.
+   */
   streamReadPageBytesMax: 96 * MIB,
-  /** The default COUNT of XREADGROUP. A backlog of small entries would otherwise outlast the command's timeout. */
+  /** The default COUNT of XREADGROUP. Without it, reading a large backlog of small entries would time out. */
   groupReadCount: 200_000,
-  /** This bounds the memory for what one evaluation adds: keys, values, members and messages. */
+  /** The memory limit for the keys, values, members and messages that one call of `evaluate` adds. */
   heldBytesMax: 192 * MIB,
-  /** This bounds the keys that one evaluation reads or deletes. */
+  /** The maximum number of keys that one call of `evaluate` may read or delete. */
   keysMax: 750_000,
-  /** The default limit for the stored form of a hash, set or sorted set. */
+  /** The default limit for the stored size of a hash, set or sorted set. */
   collectionBytes: 64 * MIB,
-  /** The same for a collection that can't have pages, of which each change logs the whole value. */
+  /**
+   * The default size limit for a collection that can't be split into pages. It is low because each change
+   * writes the whole value to the log.
+   */
   unpagedCollectionBytes: MIB,
   collectionMembersMax: 1_000_000,
-  /** The limits of a list or stream that may have pages. No command has to read one whole. */
+  /**
+   * The limits for a list or stream that can be split into pages. They are high because pushes and pops touch
+   * only the ends.
+   */
   sequenceBytesMax: 1_024 * MIB,
   sequenceMembersMax: 10_000_000,
-  /** The size that a page of members may reach. A collection of up to twice this size stays one value. */
+  /**
+   * The maximum size of a leaf page. A collection of up to twice this size is normally stored as a single
+   * value.
+   */
   leafBytes: LEAF_BYTES_MAX,
-  /** Work that need not be atomic reads or deletes this many keys in one request, so that other clients come between. */
+  /**
+   * Non-atomic bulk work reads or deletes this many keys per request, so that other clients are served in
+   * between.
+   */
   partKeys: 1_000,
-  /** The same for the pages of a collection. This many leaves have up to 1 MiB. */
+  /** The number of a collection's pages to handle per request. This many leaf pages hold up to 1 MiB. */
   partPages: 64,
-  /** The cache of sorted sets in each thread that evaluates commands. It holds the scores of the largest set. */
+  /**
+   * The sizes of each thread's cache of decoded sorted sets. `scoreBytes` fits the scores of the largest
+   * allowed set.
+   */
   scoreCache: { indexBytes: 4 * MIB, scoreBytes: 14 * MIB, nameBytes: 12 * MIB, lineBytes: 2 * MIB },
   patternBytesMax: KIB,
   scriptBytesMax: MIB,

@@ -22,7 +22,10 @@ type Operation = Change | { readonly name: 'GET'; readonly field: Field };
 type Overflow = (typeof OVERFLOWS)[number];
 
 const OVERFLOWS = ['WRAP', 'SAT', 'FAIL'] as const;
-/** Redis takes offsets within 512 MiB. Only a write has to stay within the size of a value. */
+/**
+ * Redis accepts bit offsets within 512 MiB. Shiplog's lower limit on the size of a value applies only to
+ * writes.
+ */
 const OFFSET_BITS_MAX = 2 ** 32 - 1;
 const BAD_OFFSET = 'ERR bit offset is not an integer or out of range';
 
@@ -31,7 +34,10 @@ export const BIT_FIELD_COMMANDS: DataCommands = {
   bitfield_ro: { arity: -2, flags: READ, readsOneValue: true, run: runOperations },
 };
 
-/** A change pads the string with zeros up to its field, even if it then fails by overflow. */
+/**
+ * Runs BITFIELD. SET and INCRBY pad the string with zeros to the end of their field, even if they then
+ * overflow.
+ */
 function runOperations(view: View, [key, ...words]: Arguments, commandName: string): Reply {
   const operations = parseOperations(words);
   const changes = operations.filter(({ name }) => name !== 'GET');
@@ -84,7 +90,7 @@ function parseOverflow(text: Bytes): Overflow {
   return overflow;
 }
 
-/** An offset that begins with `#` counts fields of this type instead of bits. */
+/** Parses a type such as `u8`, and an offset in bits. The offset `#N` means N times the width of the type. */
 function parseField(type: Bytes, offset: Bytes): Field {
   const isSigned = type.startsWith('i');
   const widthBits = Number(type.slice(1));
@@ -105,10 +111,10 @@ export function parseBitOffset(text: Bytes, unitBits = 1): number {
   return offsetBits;
 }
 
-/** SET returns the old number, and INCRBY the new one. */
+/** Applies BITFIELD's SET or INCRBY. SET returns the field's old value, and INCRBY its new value. */
 function apply(bytes: Buffer, { name, field, operand, overflow }: Change): Reply {
   const before = read(bytes, field);
-  // Redis takes a negative value for an unsigned field as a very large one.
+  // Redis interprets a negative value for an unsigned field as a very large unsigned number.
   const given = field.isSigned ? operand : BigInt.asUintN(64, operand);
   const after = fitted(name === 'SET' ? given : before + operand, field, overflow);
   if (after === undefined) return null;
@@ -116,7 +122,9 @@ function apply(bytes: Buffer, { name, field, operand, overflow }: Change): Reply
   return name === 'SET' ? before : after;
 }
 
-/** Returns undefined if the number does not fit, and the overflow is FAIL. */
+/**
+ * Applies the OVERFLOW mode to a number. Returns undefined if it does not fit the field and the mode is FAIL.
+ */
 function fitted(number: bigint, field: Field, overflow: Overflow): bigint | undefined {
   const wrapped = wrap(number, field);
   if (wrapped === number || overflow === 'WRAP') return wrapped;
@@ -129,7 +137,10 @@ function wrap(number: bigint, { isSigned, widthBits }: Field): bigint {
   return isSigned ? BigInt.asIntN(widthBits, number) : BigInt.asUintN(widthBits, number);
 }
 
-/** Takes the bytes of the field's span. Those beyond the string's end are zeros. */
+/**
+ * Reads a bit field from the bytes that contain it (see `spanOf`). Bytes past the end of the string count as
+ * zeros.
+ */
 function read(bytes: Buffer, field: Field): bigint {
   const { start, end, spareBits } = spanOf(field);
   let number = 0n;
@@ -146,7 +157,10 @@ function write(bytes: Buffer, field: Field, number: bigint): void {
   }
 }
 
-/** Returns the bytes that hold a field, without `end`, and the number of bits that follow it in its last byte. */
+/**
+ * Returns the byte range that contains a field (`end` is exclusive), and the number of bits after the field
+ * in its last byte.
+ */
 function spanOf({ offsetBits, widthBits }: Field): { start: number; end: number; spareBits: bigint } {
   const end = Math.ceil((offsetBits + widthBits) / 8);
   return { start: Math.floor(offsetBits / 8), end, spareBits: BigInt(8 * end - offsetBits - widthBits) };

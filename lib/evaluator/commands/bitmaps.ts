@@ -1,4 +1,4 @@
-/** The commands that take a string as an array of bits. Bit 0 is the highest bit of the first byte. */
+/** The commands that treat a string as an array of bits. Bit 0 is the highest bit of the first byte. */
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
 import type { Words } from '../resp/words.ts';
 import { encodeString } from '../stored/stored-value.ts';
@@ -7,7 +7,10 @@ import { parseBitOffset } from './bit-fields.ts';
 import { type Arguments, type DataCommands, READ, WRITE, parseInteger, syntaxError } from './command.ts';
 import { StringDraft } from './string-draft.ts';
 
-/** Both places belong to the range. A negative one counts from the end. */
+/**
+ * The range argument of BITCOUNT and BITPOS. Both offsets are inclusive. A negative offset counts from the
+ * end.
+ */
 interface BitRange {
   readonly first: number;
   readonly last: number;
@@ -92,7 +95,10 @@ function parseRange([first = '0', last = '-1', unit = 'BYTE', ...surplus]: Words
   return { first: firstPlace, last: Number(parseInteger(last)), unitBits: /^bit$/i.test(unit) ? 1 : 8 };
 }
 
-/** Returns the first and the last bit of a range. Unlike in a list, a place before the start counts as the first. */
+/**
+ * Returns the offsets of the first and last bit of a range. Unlike in LRANGE, even an end offset before the
+ * start of the string is clamped to 0.
+ */
 function bitsOf({ first, last, unitBits }: BitRange, value: Bytes): [number, number] {
   const size = (8 * value.length) / unitBits;
   const fitted = (place: number): number => Math.max(0, place < 0 ? size + place : place);
@@ -103,7 +109,7 @@ function maskOf(offset: number): number {
   return 0x80 >> (offset % 8);
 }
 
-/** Returns the bits of this byte that lie within the range. */
+/** Returns a mask for the byte at `index` that selects the bits from `firstBit` through `lastBit`. */
 function maskWithin(index: number, firstBit: number, lastBit: number): number {
   const fromFirst = index === firstBit >> 3 ? 0xff >> (firstBit % 8) : 0xff;
   return index === lastBit >> 3 ? fromFirst & (0xff00 >> ((lastBit % 8) + 1)) : fromFirst;

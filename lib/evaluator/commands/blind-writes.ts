@@ -1,6 +1,8 @@
 /**
- * The most common writes map to operations that a node decides by itself. Those need no read and never conflict.
- * Each function returns undefined for an unusual argument, and so leaves the command to a view.
+ * Blind writes: common commands such as SET, DEL and INCR map directly to operations of the key-value store.
+ * They need no prior read, so they never conflict with other writes.
+ *
+ * Each function returns undefined for unusual arguments. The command is then evaluated in the normal way.
  */
 import { encodeString } from '../stored/stored-value.ts';
 import type { Bytes } from '../resp/reply.ts';
@@ -10,7 +12,7 @@ export type BlindWrite = { readonly key: Bytes } & (
   | { readonly kind: 'del' }
   | { readonly kind: 'touch'; readonly ttl: string }
   | { readonly kind: 'incr'; readonly by: string }
-  /** The key is the name of a channel. */
+  /** For a `publish`, `key` is the name of the channel. */
   | { readonly kind: 'publish'; readonly value: Bytes }
 );
 

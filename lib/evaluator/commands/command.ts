@@ -1,4 +1,4 @@
-/** What defines a command, and the parsers of common arguments. */
+/** The types that define a Redis command, and the parsers for common arguments. */
 import type { QueueType } from '../../protocol/queues-document.ts';
 import type { Words } from '../resp/words.ts';
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
@@ -8,20 +8,25 @@ import type { BlindWrite } from './blind-writes.ts';
 export type CommandFlag =
   | 'readonly'
   | 'write'
-  /** The command runs Lua, which may use keys that the command does not name. */
+  /** The command runs a Lua script, which may access keys that are not among the command's arguments. */
   | 'script_runner'
-  /** Outside a transaction, the command may run in parts, each on some of its keys. */
+  /**
+   * Outside a transaction, the command may be split into several commands, each with a subset of its keys.
+   */
   | 'divisible'
-  /** Outside MULTI and Lua, the command waits while it finds nothing. */
+  /** Outside MULTI and Lua, the command blocks until data is available. */
   | 'blocking'
   | 'noscript'
   | 'no_multi'
-  /** After MULTI, the command runs at once. */
+  /** Inside MULTI, the command runs immediately instead of being queued. */
   | 'ends_multi'
-  /** The command needs no AUTH before it. */
+  /** The command is allowed before the client has authenticated. */
   | 'no_auth';
 
-/** The places of the keys among a command's words. A negative place counts from the end. */
+/**
+ * The positions of the keys in a command's argv, as in Redis' `COMMAND`. A negative position counts from the
+ * end.
+ */
 export interface KeyRange {
   readonly first: number;
   readonly last: number;
@@ -29,58 +34,85 @@ export interface KeyRange {
 }
 
 export interface CommandSpec {
-  /** The number of words, with the name. A negative number is a minimum, as in Redis' `COMMAND`. */
+  /** The number of arguments, including the command name. -N means at least N, as in Redis' `COMMAND`. */
   readonly arity: number;
   readonly flags: readonly CommandFlag[];
-  /** By default the first argument is the only key. */
+  /** Says which arguments are keys. By default, the first argument is the only key. */
   readonly keys?: KeyRange | ((args: Words) => Words);
   /** If `keys` is a function, `COMMAND` reports these keys, whose positions don't depend on the arguments. */
   readonly fixedKeys?: KeyRange;
 }
 
-/** The arguments of a command. Its arity says how many of them are really there. */
+/**
+ * The arguments after the command name. The type declares at least three for easy destructuring, but only the
+ * command's arity guarantees how many exist.
+ */
 export type Arguments = readonly [Bytes, Bytes, Bytes, ...Bytes[]];
 
 export interface DataCommand extends CommandSpec {
-  /** @throws ReplyError before it has changed the view. */
+  /** Executes the command. @throws ReplyError, but only before the command has changed any key. */
   readonly run: (view: View, args: Arguments, name: string) => Reply;
-  /** True if the reply depends only on the value of the first key: not on its deadline, the time or chance. */
+  /**
+   * True if the reply depends only on the value of the first key, and not on its TTL, the time or random
+   * numbers.
+   */
   readonly readsOneValue?: true;
-  /** Returns writes that do the same as `run` without a read, if these arguments allow that. */
+  /** Translates the command to store operations that need no prior read, if its arguments allow that. */
   readonly blind?: (args: Arguments) => readonly BlindWrite[] | undefined;
-  /** Says how a blocking command waits. It returns undefined if these arguments ask for no wait. @throws ReplyError. */
+  /**
+   * Describes what a blocking command waits for. Returns undefined if it does not block with these arguments.
+   * @throws ReplyError if the arguments are invalid.
+   */
   readonly blocks?: (args: Arguments) => Blocking | undefined;
 }
 
-/** What gateway and primary have to know of a command that may wait. The command's own `run` never waits, and replies nil. */
+/**
+ * Describes a blocking command to the gateway and the primary, which do the waiting. The command's own `run`
+ * never blocks: it replies nil if there is no data.
+ */
 export interface Blocking {
-  /** The command waits for a member of this type in one of these keys. */
+  /** The command waits until one of `keys` has this type and contains an element. */
   readonly type: QueueType;
   readonly keys: Words;
-  /** These arguments do the same as the given ones. Commands that differ only in their timeouts may share them. */
+  /**
+   * The arguments with which to retry the command. Pops set their timeout to 0 here, so that commands which
+   * differ only in their timeouts have equal arguments.
+   */
   readonly args: Words;
-  /** This is Infinity for a command that waits for ever. */
+  /** How long the command may block. Infinity means that it has no timeout. */
   readonly timeoutMs: number;
-  /** A command that takes a member has this. It gets the strings of the reply, and returns a command that undoes it. */
+  /**
+   * Returns a command that puts popped elements back, for use when the client has disconnected. `taken` holds
+   * the strings of the pop's reply.
+   */
   readonly undo?: (taken: Words) => Words;
-  /** True if the command notes what it gets as delivered, which nothing undoes. It fails when its key is deleted. */
+  /**
+   * True for XREADGROUP, which marks entries as delivered. That can't be undone. The blocked command fails if
+   * its key is deleted.
+   */
   readonly delivers?: true;
-  /** A command whose arguments refer to the moment of its arrival has this. */
+  /**
+   * Resolves arguments whose meaning depends on when the command arrived, such as XREAD's `$`, to fixed
+   * values.
+   */
   readonly pinning?: Pinning;
 }
 
 export interface Pinning {
   readonly reads: readonly Words[];
-  /** Returns the arguments for all later attempts, from the replies of `reads`. */
+  /**
+   * Takes the replies to the commands in `reads`, and returns the arguments for all retries of the blocked
+   * command.
+   */
   readonly pin: (replies: readonly Reply[]) => Words;
 }
 
 export type DataCommands = Readonly<Record<string, DataCommand>>;
 
-/** The four ways to give a deadline: in seconds or milliseconds, from now or since 1970. */
+/** The four ways to specify an expiry: in seconds or milliseconds, relative to now or as a Unix time. */
 export type TimeUnit = 'EX' | 'PX' | 'EXAT' | 'PXAT';
 
-/** The longest lifetime that a node stores. */
+/** The longest TTL that the store supports. */
 const TTL_MS_MAX = 36_500 * 86_400_000;
 
 export const READ: readonly CommandFlag[] = ['readonly'];
@@ -92,7 +124,7 @@ export const TWO_KEYS: KeyRange = { first: 1, last: 2, step: 1 };
 export const ALL_KEYS: KeyRange = { first: 1, last: -1, step: 1 };
 export const KEYS_OF_PAIRS: KeyRange = { first: 1, last: -1, step: 2 };
 
-/** Returns undefined if the places depend on the arguments. */
+/** Returns the positions of a command's keys, or undefined if the positions depend on the arguments. */
 export function keyRangeOf({ keys = ONE_KEY }: CommandSpec): KeyRange | undefined {
   return typeof keys === 'function' ? undefined : keys;
 }
@@ -105,12 +137,12 @@ export function keysOf({ keys = ONE_KEY }: CommandSpec, words: Words): Words {
   return step === 1 ? range : range.filter((_, index) => index % step === 0);
 }
 
-/** Returns the keys of arguments that begin with their number. */
+/** Returns the keys from arguments of the form `numkeys key [key ...]`. */
 export function countedKeys([count, ...rest]: Words): Words {
   return Number(count) >= 0 && Number(count) <= rest.length ? rest.slice(0, Number(count)) : [];
 }
 
-/** Returns true for a write that names no keys: a flush, or a script that declares none. */
+/** Returns true for a write command that does not list its keys, such as FLUSHDB or a script with no KEYS. */
 export function mayWriteAnyKey(command: CommandSpec, words: Words): boolean {
   const namesKeys = command.keys !== NO_KEYS && !command.flags.includes('script_runner');
   return !namesKeys && command.flags.includes('write') && keysOf(command, words).length === 0;
@@ -132,7 +164,7 @@ export function wrongArity(name: string): ReplyError {
   return new ReplyError(`ERR wrong number of arguments for '${name}' command`);
 }
 
-/** Quotes a word for an error. As in Redis, it ends at its first zero byte. */
+/** Quotes an argument for an error message. As in Redis, the text is cut at the first zero byte. */
 export function quoted(word: Bytes): string {
   return `'${word.split('\0', 1)[0]}'`;
 }
@@ -163,8 +195,9 @@ export function parseCount(text: Bytes, message = 'ERR value is out of range, mu
 }
 
 /**
- * Parses the first and the last place of a range, which count from the end if they are negative.
- * @returns a function that fits the range to a size. Its `end` is behind the range. An empty range is at place 0.
+ * Parses inclusive start and stop indexes, as in LRANGE. Negative indexes count from the end.
+ * @returns a function that clamps the range to a collection's size. Its `end` is exclusive. An empty range
+ *   starts and ends at 0.
  */
 export function parsePlaces(
   firstText: Bytes,
@@ -183,7 +216,7 @@ export function invalidExpireTime(name: string): ReplyError {
   return new ReplyError(`ERR invalid expire time in '${name}' command`);
 }
 
-/** Returns the deadline in ms since 1970. `name` is that of the command. */
+/** Converts an expiry argument to a Unix time in ms. `name` is the command's name, for the error message. */
 export function deadlineOf({ nowMs }: View, amount: bigint, unit: TimeUnit, name: string): number {
   const amountMs = unit.startsWith('E') ? 1_000n * amount : amount;
   const deadlineMs = unit.endsWith('AT') ? amountMs : amountMs + BigInt(nowMs);

@@ -1,9 +1,11 @@
 /**
- * One consumer group of a stream. Its lines stand in front of the stream's entries, so they share their pages:
+ * One consumer group of a stream. Each consumer and each pending entry is stored as a line of JSON. These
+ * lines come before the stream's entries, in the same pages:
  *
  *     consumers by name │ pending entries by id │ the lines of the next group │ entries
  *
- * A line whose page is missing looks absent. The evaluation is void then, so the counts need not stay right.
+ * If a page has not been fetched, its lines appear not to exist, and the group's counts may become wrong.
+ * That is harmless, because the result is discarded and the command runs again with the page.
  */
 import type { Bytes } from '../resp/reply.ts';
 import {
@@ -19,7 +21,10 @@ import {
 import type { Sequence } from '../stored/sequence.ts';
 import { type StreamId, idAt, parseId, placeAmong, placeOf } from './stream-ids.ts';
 
-/** Each slice that misses a page costs another evaluation, so a long read needs large slices. */
+/**
+ * The maximum number of pending entries to read in one step. It is large because each step that needs an
+ * unfetched page makes the command run again.
+ */
 const SLICE_LINES_MAX = 65_536;
 
 export class ConsumerGroup {
@@ -27,7 +32,11 @@ export class ConsumerGroup {
   readonly head: GroupHead;
   /** True once the group differs from its stored form. */
   isChanged = false;
-  /** A command mostly goes through its ids in rising order. Each change follows a search, so the index stays right. */
+  /**
+   * The result of the last search among the pending entries. Commands mostly process ids in ascending order,
+   * so the next search can start here. The index stays valid, because entries are inserted or removed only
+   * where the last search ended.
+   */
   #lastSearch: { readonly id: StreamId; readonly index: number } | undefined;
 
   constructor(stream: Sequence, head: GroupHead) {
@@ -44,7 +53,10 @@ export class ConsumerGroup {
     return head && new ConsumerGroup(stream, head);
   }
 
-  /** A stream without groups counts nothing, so its first group starts the counts from the entries that it has. */
+  /**
+   * Adds a group to a stream. Only streams with groups track `entriesAdded`, so the first group initializes
+   * it to the stream's length.
+   */
   static create(stream: Sequence, name: Bytes, lastId: Bytes, entriesRead: number | null): ConsumerGroup {
     const { groups } = (stream.ledger ??= { entriesAdded: stream.size, maxDeletedId: '0-0', groups: [] });
     const head = { name, lastId, entriesRead, consumerCount: 0, pendingCount: 0 };
@@ -59,7 +71,10 @@ export class ConsumerGroup {
     if (groups.length === 0) this.stream.ledger = undefined;
   }
 
-  /** Redis derives the lag from its counts, and has none after some deletions. Here it is always counted. */
+  /**
+   * The number of entries not yet delivered to the group. Redis derives the lag from counters, and reports
+   * nil after some deletions. Shiplog counts the entries, so the lag is always known.
+   */
   get lag(): number {
     return this.stream.size - placeOf(this.stream, parseId(this.head.lastId) + 1n, 'newest');
   }
@@ -72,13 +87,13 @@ export class ConsumerGroup {
     return this.#findConsumer(name).found;
   }
 
-  /** Creates a consumer that is not there yet. */
+  /** Creates the consumer if it does not exist. */
   join(name: Bytes, nowMs: number): void {
     if (this.consumer(name) !== undefined) return;
     this.setConsumer({ name, seenMs: nowMs, activeMs: -1, pendingCount: 0, lowestId: '0-0' });
   }
 
-  /** Notes that a consumer has asked for entries, and whether it has got new ones. */
+  /** Updates a consumer's `seen-time`, and also its `active-time` if `isActive` is set. */
   noteSeen(name: Bytes, nowMs: number, { isActive }: { readonly isActive: boolean }): void {
     this.#changeConsumer(name, () => ({ seenMs: nowMs, ...(isActive && { activeMs: nowMs }) }));
   }
@@ -88,7 +103,7 @@ export class ConsumerGroup {
     this.#splice('consumerCount', place, found === undefined ? 0 : 1, [encodeConsumer(consumer)]);
   }
 
-  /** Returns how many pending entries have gone with the consumer. */
+  /** Deletes a consumer and its pending entries. Returns the number of deleted entries. */
   deleteConsumer(name: Bytes): number {
     const owned = [...this.pendingOf(name, 0n)];
     for (const { id } of owned) this.#splice('pendingCount', this.#placeOf(parseId(id)), 1, []);
@@ -105,10 +120,12 @@ export class ConsumerGroup {
     return this.#decoded(this.#pendingStart + index, this.#pendingStart + index + 1, decodePending)[0];
   }
 
-  /** Yields the pending entries from this id on. The group must not change meanwhile. */
+  /**
+   * Yields the pending entries whose ids are at least `id`. The group must not change during the iteration.
+   */
   *pendingFrom(id: StreamId): Generator<PendingEntry, void> {
     const end = this.#pendingStart + this.head.pendingCount;
-    // The slices grow, because most callers want only a few lines.
+    // Start with one entry and double the count with each read, because most callers need only a few entries.
     for (
       let [place, count] = [this.#placeOf(id), 1];
       place < end;
@@ -121,7 +138,10 @@ export class ConsumerGroup {
     }
   }
 
-  /** Works like `pendingFrom` for one consumer. It reads only from the consumer's oldest entry to its newest. */
+  /**
+   * Yields one consumer's pending entries whose ids are at least `id`. The scan skips ahead to the consumer's
+   * oldest entry, and stops once it has found all of the consumer's entries.
+   */
   *pendingOf(name: Bytes, id: StreamId): Generator<PendingEntry, void> {
     const consumer = this.consumer(name);
     if (consumer === undefined || consumer.pendingCount === 0) return;
@@ -135,7 +155,9 @@ export class ConsumerGroup {
     }
   }
 
-  /** Adds a pending entry, or replaces the one with its id. Its consumer has to be there. */
+  /**
+   * Adds a pending entry, or replaces the pending entry with the same id. The entry's consumer must exist.
+   */
   setPending(entry: PendingEntry): void {
     const id = parseId(entry.id);
     const { place, found } = this.#findPending(id);
@@ -146,8 +168,9 @@ export class ConsumerGroup {
   }
 
   /**
-   * Works like `setPending` for entries of one consumer, in rising order. Each insertion copies a leaf, so they are
-   * appended together. Only after XGROUP SETID or a forced claim can they belong among the pending entries.
+   * Adds pending entries for one consumer, in ascending order of id. They are normally appended in one step,
+   * because each insertion copies a leaf page. After XGROUP SETID or XCLAIM FORCE, they may sort before
+   * existing pending entries, and are then inserted one by one.
    */
   setAllPending(entries: readonly PendingEntry[]): void {
     const [first] = entries;
@@ -160,7 +183,7 @@ export class ConsumerGroup {
     this.#assign(first, entries.length);
   }
 
-  /** Returns whether the entry was pending. */
+  /** Removes an entry from the pending entries list. Returns false if it was not pending. */
   deletePending(id: StreamId): boolean {
     const { place, found } = this.#findPending(id);
     if (found === undefined) return false;
@@ -169,7 +192,10 @@ export class ConsumerGroup {
     return true;
   }
 
-  /** The lines in front of the entries have negative places. */
+  /**
+   * The index in the stream at which this group's data starts. It is negative, because groups are stored
+   * before the first entry, which has index 0.
+   */
   get #start(): number {
     const { groups } = this.stream.ledger!;
     return -countGroupLines(groups.slice(groups.indexOf(this.head)));
@@ -211,7 +237,7 @@ export class ConsumerGroup {
     return place;
   }
 
-  /** Counts new pending entries of a consumer. The given entry has the lowest id among them. */
+  /** Adds `count` new pending entries to a consumer's counters. Pass the new entry with the lowest id. */
   #assign({ id, consumer }: PendingEntry, count: number): void {
     this.#changeConsumer(consumer, ({ pendingCount, lowestId }) => ({
       pendingCount: pendingCount + count,
@@ -230,7 +256,10 @@ export class ConsumerGroup {
     }
   }
 
-  /** Replaces the lines at a place. The places in front of it move, because they count from the first entry. */
+  /**
+   * Removes and inserts stored consumers or pending entries, like `Array.splice`. This shifts the indexes of
+   * the items before them, because those indexes count backwards from the stream's first entry.
+   */
   #splice(
     part: 'consumerCount' | 'pendingCount',
     place: number,

@@ -3,7 +3,10 @@ import { blindIncrement } from './blind-writes.ts';
 import { type Arguments, type DataCommands, WRITE, isInt64, parseInteger } from './command.ts';
 import type { View } from '../view/view.ts';
 
-/** Redis prints this many places. The gateway computes in decimal, because a double has too few digits for them. */
+/**
+ * Redis prints INCRBYFLOAT's result with up to this many decimal places. A double is not precise enough for
+ * that, so this module uses fixed-point decimal arithmetic.
+ */
 const DECIMAL_PLACES = 17;
 const DECIMAL = /^([+-]?)(?=\.?\d)(\d{0,2000})(?:\.(\d{0,2000}))?(?:e([+-]?\d{1,3}))?$/i;
 
@@ -53,7 +56,7 @@ function addDecimal(view: View, [key, amount]: Arguments): Reply {
   return sum;
 }
 
-/** Returns the number in units of the last decimal place. */
+/** Parses a decimal number into a fixed-point integer, scaled by 10 to the power of `DECIMAL_PLACES`. */
 export function parseDecimal(text: Bytes, message = 'ERR value is not a valid float'): bigint {
   const match = DECIMAL.exec(text);
   if (match === null) throw new ReplyError(message);

@@ -1,4 +1,7 @@
-/** The commands that run on a view. Each serves a lone call, MULTI and Lua alike. */
+/**
+ * The table of commands that operate on data. One definition serves standalone commands, MULTI and Lua
+ * scripts.
+ */
 import { HASH_COMMANDS } from './hashes.ts';
 import { LIST_COMMANDS } from './lists.ts';
 import { POP_COMMANDS, isPop } from './pops.ts';
@@ -34,7 +37,7 @@ import { MESSAGE_COMMANDS } from './messages.ts';
 import { STRING_COMMANDS } from './strings.ts';
 
 export const PING: DataCommand = { arity: -1, flags: [], keys: NO_KEYS, run: (_view, args) => ping(args) };
-/** Inside MULTI this does nothing, because EXEC ends all watches. */
+/** Inside MULTI, UNWATCH does nothing, because EXEC clears all watches anyway. */
 export const UNWATCH: DataCommand = { arity: 1, flags: ['noscript'], keys: NO_KEYS, run: () => OK };
 const EVAL: DataCommand = {
   arity: -3,
@@ -71,18 +74,21 @@ export const DATA_COMMANDS: ReadonlyMap<string, DataCommand> = new Map(
     unwatch: UNWATCH,
     eval: EVAL,
     eval_ro: EVAL_RO,
-    // A connection turns EVALSHA into EVAL if the gateway knows the script.
+    // The gateway rewrites EVALSHA to EVAL if it has the script cached, so only unknown scripts get here.
     evalsha: { ...EVAL, run: refuseUnknownScript },
     evalsha_ro: { ...EVAL_RO, run: refuseUnknownScript },
   }),
 );
 
-/** The command has to be known. */
+/** Returns the definition of a command, which must exist in `DATA_COMMANDS`. */
 export function dataCommandOf(words: Words): DataCommand {
   return DATA_COMMANDS.get(nameOf(words))!;
 }
 
-/** Runs a known command whose arity is right. @throws SplitAndRetry if the view has outgrown its bounds. */
+/**
+ * Runs a command whose name and arity the caller has validated.
+ * @throws SplitAndRetry if the commands so far exceed the limits on memory or on the number of keys.
+ */
 export function runCommand(view: View, words: Words): Reply {
   const command = dataCommandOf(words);
   if (command.flags.includes('readonly') && !command.flags.includes('script_runner')) {
@@ -117,7 +123,7 @@ function evaluateScript(view: View, [source, count, ...rest]: Arguments, name: s
   });
 }
 
-/** Valkey judges the number of keys before it looks for the script, unless the name can't be a SHA-1. */
+/** Replies NOSCRIPT. Like Valkey, it validates `numkeys` first, unless the SHA-1 has the wrong length. */
 function refuseUnknownScript(_view: View, [sha, count, ...rest]: Arguments): Reply {
   if (sha.length === SHA1_LENGTH) parseKeyCount(count, rest);
   return NO_SCRIPT;

@@ -1,19 +1,22 @@
-/** Draws random members of a hash, set or sorted set. */
+/** Picks random members of a hash, set or sorted set. */
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
 import type { Words } from '../resp/words.ts';
 import type { MemberMap } from '../stored/member-map.ts';
 import type { View } from '../view/view.ts';
 import { type DataCommand, READ, parseInteger, syntaxError } from './command.ts';
 
-/** A negative count repeats members, so the size of the collection does not bound the reply. */
+/**
+ * The limit for a negative count, as in SRANDMEMBER. Such a count allows duplicates, so the size of the
+ * collection does not limit the reply.
+ */
 const DRAWS_MAX = 100_000;
 
-/** Draws different members, or with a negative count any members. */
+/** Picks `count` distinct random members. A negative count allows duplicates, as in SRANDMEMBER. */
 export function drawNames(view: View, members: MemberMap, count: number): Bytes[] {
   if (count < -DRAWS_MAX) throw new ReplyError(`ERR value is out of range, must be at least ${-DRAWS_MAX}`);
   if (count >= members.size || members.size === 0) return members.keys();
   if (count < 0) return members.keysAt(Array.from({ length: -count }, () => view.randomBelow(members.size)));
-  // This makes the first steps of a Fisher-Yates shuffle, and remembers only the places that have moved.
+  // Run the first `count` steps of a Fisher-Yates shuffle. To save memory, store only the swapped indexes.
   const moved = new Map<number, number>();
   const places = Array.from({ length: count }, (_, index) => {
     const drawn = index + view.randomBelow(members.size - index);

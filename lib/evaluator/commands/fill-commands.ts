@@ -1,9 +1,15 @@
-/** Decides which commands may be answered before their sync: see rule F7 in lib/write/fills/README.md. */
+/**
+ * Decides which commands may be part of a cache fill: an asynchronous cache write, which is acknowledged
+ * before it is synced to disk. See lib/write/fills/README.md.
+ */
 import type { Words } from '../resp/words.ts';
 import { nameOf } from './command.ts';
 import { dataCommandOf } from './data-commands.ts';
 
-/** Caches store their entries with these writes. Any other write may count something, and so may any script. */
+/**
+ * The commands with which cache libraries store entries. Other writes and scripts may update a counter, such
+ * as a rate limit, so they must be durable before they are acknowledged.
+ */
 const STORING_COMMANDS: ReadonlySet<string> = new Set([
   ...['set', 'setex', 'psetex', 'setnx', 'mset', 'msetnx', 'hset', 'hmset', 'hsetnx'],
   ...['del', 'unlink', 'expire', 'pexpire', 'expireat', 'pexpireat'],

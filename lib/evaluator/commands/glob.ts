@@ -4,7 +4,10 @@ import { type Bytes, LimitError } from '../resp/reply.ts';
 const TOKEN = /\[\^?(?:\\.|[^\]])*\]?|\\.|./gs;
 const CLASS_MEMBER = /\\(.)|([^\]])-([^\]])|([^\]])/gs;
 
-/** A pattern of KEYS and SCAN. A regular expression in its place could take exponential time. */
+/**
+ * A glob pattern, as in KEYS and SCAN. It is not translated to a regular expression, which could take
+ * exponential time to match.
+ */
 export class Glob {
   /** Every matching key begins with this ASCII text. */
   readonly prefix: string;
@@ -20,7 +23,7 @@ export class Glob {
 
   matches(key: Bytes): boolean {
     let index = 0;
-    // After a mismatch, only the last star has to take one more byte.
+    // The most recent `*`. After a mismatch, it is enough to backtrack to it and let it match one more byte.
     let star: { readonly nextIndex: number; offset: number } | undefined;
     for (let offset = 0; offset < key.length;) {
       const token = this.#tokens[index];

@@ -21,10 +21,10 @@ import { entriesOf } from './streams.ts';
 
 interface Subcommand {
   readonly usage: string;
-  /** These bound the number of words behind the subcommand. */
+  /** The minimum and maximum number of arguments after the subcommand's name. */
   readonly countMin: number;
   readonly countMax: number;
-  /** @param misuse returns the error for a wrong option. */
+  /** @param misuse creates the error to throw for an invalid option. */
   readonly run: (view: View, args: Arguments, misuse: () => ReplyError) => Reply;
 }
 
@@ -156,7 +156,10 @@ function deleteConsumer(view: View, [key, groupName, name]: Arguments): Reply {
   return pendingCount;
 }
 
-/** Redis' two figures of its radix tree have no meaning here. Clients expect them, so they are those of one node. */
+/**
+ * XINFO STREAM. Shiplog has no radix tree, but clients expect the `radix-tree-*` fields. The reply describes
+ * a tree that has all entries under one key.
+ */
 function describeStream(view: View, [key, ...options]: Arguments, misuse: () => ReplyError): Reply {
   const stream = streamOf(view, key);
   const { size, ledger } = stream;

@@ -1,6 +1,7 @@
 /**
- * The commands with which consumers get, acknowledge and claim entries. One that finds nothing writes nothing, not even
- * the time at which its consumer was seen, so that idle consumers don't fill the log.
+ * The commands with which consumers read, acknowledge and claim stream entries. A command that finds no
+ * entries does not even update the consumer's `seen-time`, so that idle consumers don't fill the log with
+ * writes.
  */
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
 import type { Words } from '../resp/words.ts';
@@ -26,14 +27,14 @@ interface ClaimOptions {
   readonly minIdleMs: number;
   readonly isIdsOnly: boolean;
   readonly deliveredMs: number;
-  /** Without this, a claim counts as a delivery unless it returns only ids. */
+  /** The RETRYCOUNT option. By default, a claim increments the delivery count, unless JUSTID is given. */
   readonly deliveryCount?: number;
-  /** True if an entry that is not pending becomes so. */
+  /** The FORCE option: claim the entry even if it is not pending. */
   readonly isForced?: boolean;
 }
 
 const AUTOCLAIM_COUNT = 100;
-/** XAUTOCLAIM looks at this many pending entries for each that it may claim. */
+/** XAUTOCLAIM scans at most COUNT times this many pending entries. */
 const LOOKS_PER_CLAIM = 10;
 const AUTOCLAIM_COUNT_MAX = 2n ** 59n - 1n;
 
@@ -51,7 +52,9 @@ export const GROUP_DELIVERY_COMMANDS: DataCommands = {
   xautoclaim: { arity: -6, flags: WRITE, run: claimIdle },
 };
 
-/** The id `>` asks for new entries, and any other for the consumer's pending entries after it. */
+/**
+ * XREADGROUP. The id `>` reads new entries. Any other id reads the consumer's pending entries after that id.
+ */
 function read(view: View, args: Arguments): Reply {
   const query = parseRead(args, 'xreadgroup');
   const { keys, ids, groupName, consumer } = query;
@@ -106,7 +109,10 @@ function deliverNew(
   return entries;
 }
 
-/** An entry that was deleted from the stream comes without fields, and does not count as delivered. */
+/**
+ * Redelivers a consumer's pending entries. An entry that was deleted from the stream is returned without
+ * fields, and its delivery count does not change.
+ */
 function deliverAgain(
   view: View,
   group: ConsumerGroup,
@@ -118,12 +124,13 @@ function deliverAgain(
   const replies: Reply[] = [];
   const owned = [...group.pendingOf(consumer!, afterId + 1n).take(count)];
   if (owned.length === 0) return [];
-  // The entries of a large delivery are adjacent, so one range read saves a search for each of them.
+  // Entries that were delivered together are adjacent in the stream, so one range read avoids a search for
+  // each.
   const { stream } = group;
   const { pageMissCount } = view;
   const start = placeOf(stream, parseId(owned[0]!.id), 'newest');
   const adjacent = entriesOf(stream, start, budget.takeRange(stream, start, owned.length));
-  // The evaluation starts over once it has the missing pages.
+  // Stop early if a page has not been fetched. The command runs again once the page is available.
   if (view.pageMissCount > pageMissCount) return [];
   let hasDelivered = false;
   for (const [index, pending] of owned.entries()) {
@@ -140,7 +147,9 @@ function deliverAgain(
   return replies;
 }
 
-/** A read of pending entries always has a reply. */
+/**
+ * XREADGROUP blocks only if it has BLOCK and all ids are `>`. A read of pending entries replies immediately.
+ */
 function blockingOfRead(args: Arguments): Blocking | undefined {
   const { keys, ids, timeoutMs } = parseRead(args, 'xreadgroup');
   if (timeoutMs === undefined || ids.some((id) => id !== '>')) return undefined;
@@ -195,7 +204,10 @@ function summaryOf(group: ConsumerGroup): Reply {
   ];
 }
 
-/** XCLAIM key group consumer min-idle id [id ...] [IDLE ms] [TIME ms] [RETRYCOUNT n] [FORCE] [JUSTID] [LASTID id] */
+/**
+ * XCLAIM key group consumer min-idle id [id ...] [IDLE ms] [TIME ms] [RETRYCOUNT n] [FORCE] [JUSTID] [LASTID
+ * id]
+ */
 function claim(view: View, [key, groupName, consumer, minIdle, ...words]: Arguments): Reply {
   const group = groupOf(view, key, groupName);
   const minIdleMs = Number(parseInteger(minIdle!, 'ERR Invalid min-idle-time argument for XCLAIM'));
@@ -286,7 +298,10 @@ function parseAutoclaimOptions(words: Words): { readonly count: number; readonly
   return options;
 }
 
-/** A pending entry that the stream no longer has is dropped. */
+/**
+ * Claims one entry for a consumer. If the entry was deleted from the stream, it is removed from the pending
+ * entries instead.
+ */
 function claimOne(
   view: View,
   group: ConsumerGroup,

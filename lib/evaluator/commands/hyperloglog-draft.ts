@@ -12,20 +12,28 @@ import {
 } from './hyperloglog-format.ts';
 import { addElement, estimateCount, raiseRegisters } from './hyperloglog-registers.ts';
 
-/** A raised register adds at most this much to the sparse encoding, when it splits a long run of zeros. */
+/**
+ * Increasing one register grows the sparse encoding by at most this many bytes, by splitting a long run of
+ * zeros.
+ */
 const SPARSE_GROWTH_BYTES_MAX = 3;
 
-/** A HyperLogLog that a transaction decodes once, and encodes only now and then. */
+/**
+ * A decoded HyperLogLog. Consecutive commands update it in place, and it is re-encoded only when necessary.
+ */
 export class HyperLogLogDraft implements Draft {
-  /** The value as it was read, or last encoded. */
+  /** The encoded HyperLogLog. It lacks the latest changes while `#isEncoded` is false. */
   #value: Bytes;
   #isEncoded = true;
   #registers: Uint8Array | undefined;
   #count: bigint | undefined;
-  /** How much the sparse encoding may still grow. This is unknown for a value that Redis may have written. */
+  /**
+   * A lower bound on how much the sparse encoding can grow before it must become dense. It starts negative,
+   * to force a re-encoding, because Redis may have encoded the value differently.
+   */
   #spareBytes = -1;
 
-  /** @throws ReplyError if the value is no HyperLogLog. */
+  /** @throws ReplyError if the value is not a HyperLogLog. */
   constructor(value = EMPTY_HYPERLOGLOG) {
     checkHeader(value);
     this.#value = value;
@@ -40,7 +48,7 @@ export class HyperLogLogDraft implements Draft {
     return isDense(this.#value);
   }
 
-  /** @throws ReplyError if the value is damaged. So do the methods. */
+  /** Decodes the registers on first use. @throws ReplyError if the value is corrupt. */
   get registers(): Uint8Array {
     return (this.#registers ??= decodeRegisters(this.#value));
   }
@@ -49,7 +57,7 @@ export class HyperLogLogDraft implements Draft {
     return (this.#count ??= estimateCount(this.registers));
   }
 
-  /** Returns whether the value has to be saved. A new one always has to. */
+  /** Adds elements. Returns true if the key must be written, because a register changed or the key is new. */
   add(elements: Words, isNew: boolean): boolean {
     const { registers } = this;
     const raisedCount = elements.filter((element) => addElement(registers, element)).length;
@@ -70,7 +78,11 @@ export class HyperLogLogDraft implements Draft {
     return this.#value;
   }
 
-  /** A value turns dense for good with the first command after which it is too large, so no such moment may be missed. */
+  /**
+   * Records that registers have changed. Redis converts a value to the dense encoding, permanently, as soon
+   * as the sparse encoding is too large. To convert at the same command, this re-encodes whenever the limit
+   * may have been passed.
+   */
   #noteChange(raisedCount: number, mustBeDense: boolean): void {
     this.#isEncoded = false;
     this.#count = undefined;

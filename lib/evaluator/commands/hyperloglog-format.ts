@@ -1,10 +1,11 @@
 /**
  * The string in which Redis keeps the registers of a HyperLogLog.
  *
- *   "HYLL" | encoding (1 byte) | unused (3) | cached count (8, little-endian; its top bit marks it stale) | registers
+ *   "HYLL" | encoding (1 byte) | unused (3) | cached count (8, little-endian) | registers
  *
+ * The top bit of the cached count marks it as stale.
  * Encoding 0 is dense: each register has 6 bits, which fill each byte from its lowest bit.
- * Encoding 1 is sparse: it lists runs of equal registers, and stores each length and value less one.
+ * Encoding 1 is sparse: it lists runs of equal registers, and stores each length and value minus one.
  *
  *   00llllll            up to 64 zeros
  *   01llllll llllllll   up to 16,384 zeros
@@ -30,10 +31,13 @@ const SHORT_ZEROS_MAX = 64;
 const VALUE_RUN_MAX = 4;
 const SPARSE_VALUE_MAX = 32;
 
-/** All registers of this value are zero. */
+/** An encoded HyperLogLog whose registers are all zero. */
 export const EMPTY_HYPERLOGLOG: Bytes = `${(MAGIC + SPARSE).padEnd(HEADER_BYTES, '\0')}\x7f\xff`;
 
-/** The other functions take only values that have passed this check. @throws ReplyError. */
+/**
+ * Validates a HyperLogLog's header. The other functions of this module assume a valid header.
+ * @throws ReplyError.
+ */
 export function checkHeader(value: Bytes): void {
   const isSparse = value.startsWith(MAGIC + SPARSE) && value.length >= HEADER_BYTES;
   if (isSparse || (isDense(value) && value.length === DENSE_BYTES)) return;
@@ -44,7 +48,7 @@ export function isDense(value: Bytes): boolean {
   return value.startsWith(MAGIC + DENSE);
 }
 
-/** Returns undefined if the count is stale. */
+/** Returns the cardinality that is cached in the header, or undefined if it is marked stale. */
 export function cachedCountOf(value: Bytes): bigint | undefined {
   const count = Buffer.from(value.slice(COUNT_OFFSET, HEADER_BYTES), 'latin1').readBigInt64LE();
   return count < 0 ? undefined : count;
@@ -56,7 +60,7 @@ export function decodeRegisters(value: Bytes): Uint8Array {
   return isDense(value) ? decodeDense(body) : decodeSparse(body);
 }
 
-/** Returns `before` with these registers, and with its cached count marked stale. */
+/** Encodes the registers, reusing the header of `before`, and marks the cached cardinality as stale. */
 export function withRegisters(before: Bytes, registers: Uint8Array, mustBeDense: boolean): Bytes {
   const sparse = mustBeDense ? undefined : encodeSparse(registers);
   const header = Buffer.from(before.slice(0, HEADER_BYTES), 'latin1');
@@ -65,7 +69,7 @@ export function withRegisters(before: Bytes, registers: Uint8Array, mustBeDense:
   return Buffer.concat([header, sparse ?? encodeDense(registers)]).toString('latin1');
 }
 
-/** Three bytes hold four registers. */
+/** Decodes the dense encoding, in which every three bytes hold four 6-bit registers. */
 function decodeDense(body: Buffer): Uint8Array {
   const registers = new Uint8Array(REGISTER_COUNT);
   for (let group = 0; group < REGISTER_COUNT / 4; group += 1) {

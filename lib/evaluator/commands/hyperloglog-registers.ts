@@ -1,6 +1,7 @@
 /**
- * The arithmetic of a HyperLogLog. The hash of an element chooses a register, which keeps the highest *rank* that it has
- * seen: the place of the lowest set bit in the rest of the hash. Hash and estimate have to be those of Redis.
+ * The HyperLogLog algorithm. Some bits of an element's hash select a register. The register keeps the highest
+ * *rank* that it has seen: the position of the lowest set bit in the rest of the hash. The hash function and
+ * the estimator must match those of Redis.
  */
 import type { Bytes } from '../resp/reply.ts';
 import { REGISTER_COUNT } from './hyperloglog-format.ts';
@@ -35,7 +36,10 @@ export function raiseRegisters(registers: Uint8Array, other: Uint8Array): number
   return raisedCount;
 }
 
-/** This is the improved estimator of Otmar Ertl's "New cardinality estimation algorithms for HyperLogLog sketches". */
+/**
+ * This is the improved estimator of Otmar Ertl's "New cardinality estimation algorithms for HyperLogLog
+ * sketches".
+ */
 export function estimateCount(registers: Uint8Array): bigint {
   const countsByRank = new Uint16Array(64);
   for (let index = 0; index < REGISTER_COUNT; index += 1) countsByRank[registers[index]!]! += 1;
@@ -66,7 +70,7 @@ function tau(share: number): number {
 
 function murmurHash64A(element: Bytes): bigint {
   const wordCount = Math.floor(element.length / 8);
-  // The zeros at the end complete the last word.
+  // Pad with zeros, so that the last bytes can be read as a full 64-bit word.
   const bytes = Buffer.from(element + '\0'.repeat(8), 'latin1');
   const words = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   let hash = HASH_SEED ^ multiply(BigInt(element.length));

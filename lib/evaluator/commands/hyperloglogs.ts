@@ -19,13 +19,16 @@ function add(view: View, [key, ...elements]: Arguments): Reply {
   return Number(hasChanged);
 }
 
-/** Redis stores the count in the value. Here that would turn a read into a replicated write. */
+/**
+ * PFCOUNT. Unlike Redis, it does not cache the result in the value, which would turn a read into a replicated
+ * write.
+ */
 function count(view: View, keys: Words): Reply {
   if (keys.length === 1) return view.draft(keys[0]!, HyperLogLogDraft).count();
   return estimateCount(unionOf(view, keys).registers);
 }
 
-/** The first key is the destination, and also one of the sources. */
+/** PFMERGE. The first key is the destination, and also one of the sources. */
 function merge(view: View, keys: Arguments): Reply {
   const { registers, hasDenseSource } = unionOf(view, keys);
   const destination = view.draft(keys[0], HyperLogLogDraft);
@@ -34,7 +37,10 @@ function merge(view: View, keys: Arguments): Reply {
   return OK;
 }
 
-/** Decodes each key before it reads the next, so that the first bad one decides the error. */
+/**
+ * Merges the HyperLogLogs in `keys`. They are decoded in order, so the first invalid key determines the
+ * error.
+ */
 function unionOf(
   view: View,
   keys: Words,

@@ -20,7 +20,7 @@ import type { View } from '../view/view.ts';
 const NO_KEY = -2;
 const NO_DEADLINE = -1;
 
-/** Each says whether a deadline may change. A key without one has the deadline Infinity here. */
+/** The options of EXPIRE. Each function returns whether the expiry time may change. Infinity means no TTL. */
 const EXPIRE_CONDITIONS: Readonly<Record<string, (oldMs: number, newMs: number) => boolean>> = {
   NX: (oldMs) => oldMs === Infinity,
   XX: (oldMs) => oldMs !== Infinity,
@@ -50,7 +50,7 @@ export const KEY_COMMANDS: DataCommands = {
   del: DELETE,
   unlink: DELETE,
   exists: EXISTS,
-  // No key keeps a time of its last use.
+  // Shiplog does not track access times, so TOUCH only counts the keys that exist.
   touch: EXISTS,
   type: { arity: 2, flags: READ, run: (view, [key]) => ({ status: view.typeOf(key) }) },
   memory: { arity: -2, flags: READ, keys: keysOfMemory, run: memoryUsage },
@@ -72,7 +72,9 @@ function keysOfMemory([subcommand, ...args]: Words): Words {
   return /^usage$/i.test(subcommand!) ? args.slice(0, 1) : [];
 }
 
-/** MEMORY USAGE key [SAMPLES count] replies with the size of the key and its value, as the nodes store them. */
+/**
+ * MEMORY USAGE key [SAMPLES count] replies with the size of the key and its value, as the nodes store them.
+ */
 function memoryUsage(view: View, [subcommand, ...args]: Arguments): Reply {
   if (!/^usage$/i.test(subcommand)) {
     throw new ReplyError(

@@ -1,4 +1,4 @@
-/** SCAN and KEYS as a transaction or a script sees them. */
+/** SCAN and KEYS inside a transaction or a script, where they must reflect uncommitted writes. */
 import type { Words } from '../resp/words.ts';
 import type { Reply } from '../resp/reply.ts';
 import type { Listing, ListingRequest, View } from '../view/view.ts';
@@ -33,7 +33,10 @@ export function scanReply({ cursor, keys }: Listing): Reply {
   return [cursor, keys];
 }
 
-/** The keys that the view has written come on the last page. */
+/**
+ * Lists the stored keys, adjusted for uncommitted writes. Keys with such writes are returned at the end of
+ * the scan.
+ */
 function list(view: View, request: ListingRequest): Listing {
   const glob = new Glob(request.pattern);
   const { cursor, keys } = view.list(request);

@@ -1,4 +1,4 @@
-/** The commands of lists. Those that take an element from an end are in pops.ts. */
+/** The list commands, except for pops and moves, which are in pops.ts. */
 import { type Bytes, OK, type Reply, ReplyError } from '../resp/reply.ts';
 import type { Words } from '../resp/words.ts';
 import { decodeElement, encodeElement } from '../stored/sequence-format.ts';
@@ -18,7 +18,9 @@ import {
 
 export type ListEnd = 'left' | 'right';
 
-/** A search reads this many elements first, and then four times as many in each step. */
+/**
+ * A search in a list reads this many elements in its first step. Each further step reads four times as many.
+ */
 const FIRST_SEARCH_COUNT = 8;
 
 export const LIST_COMMANDS: DataCommands = {
@@ -46,7 +48,7 @@ export function push(view: View, key: Bytes, end: ListEnd, elements: Words): num
   return list.size;
 }
 
-/** Returns the elements from `start` to before `end`. */
+/** Returns the elements from `start` (inclusive) to `end` (exclusive). */
 export function elementsOf(list: Sequence, start: number, end: number): Bytes[] {
   return list.decoding(() => list.slice(start, end).map(decodeElement));
 }
@@ -66,7 +68,9 @@ function elementAt(view: View, [key, index]: Arguments): Reply {
   return place === undefined ? null : (elementsOf(list, place, place + 1)[0] ?? null);
 }
 
-/** Returns undefined for an index outside the list. */
+/**
+ * Parses a list index, which counts from the end if it is negative. Returns undefined if it is out of range.
+ */
 function placeIn({ size }: Sequence, text: Bytes): number | undefined {
   const index = Number(parseInteger(text));
   if (index >= size || index < -size) return undefined;
@@ -111,7 +115,7 @@ function parseRank(text: Bytes): number {
   );
 }
 
-/** Parses an integer whose negative also has 64 bits. */
+/** Parses a signed 64-bit integer, but rejects -2^63, which can't be negated. */
 function parseSymmetric(text: Bytes): number {
   const highest = 2n ** 63n - 1n;
   const value = parseInteger(text);
@@ -152,7 +156,7 @@ function remove(view: View, [key, countText, element]: Arguments): Reply {
     matchesMax: count === 0 ? Infinity : Math.abs(count),
     lengthMax: Infinity,
   });
-  // The last match goes first, so that the places of the others stay.
+  // Remove the highest index first, so that the indexes of the other matches stay valid.
   for (const place of count < 0 ? places : places.toReversed()) {
     list.remove(place, place + 1);
     view.noteRemoved(element);
@@ -175,11 +179,14 @@ function trim(view: View, [key, first, last]: Arguments): Reply {
 interface Search {
   readonly from: ListEnd;
   readonly matchesMax: number;
-  /** The search looks at no more elements than this. */
+  /** The maximum number of elements to compare (LPOS's MAXLEN). */
   readonly lengthMax: number;
 }
 
-/** Returns the places of an element, in the order of the search. A match near the first end reads only that end. */
+/**
+ * Returns the indexes at which an element occurs, in search order. The list is read in growing steps, so an
+ * early match avoids reading the remainder.
+ */
 function search(
   view: View,
   list: Sequence,

@@ -9,7 +9,10 @@ import type { View } from '../view/view.ts';
 import type { MemberMap } from '../stored/member-map.ts';
 import { checksumOf } from '../stored/page-refs.ts';
 
-/** Each call of a scan costs a read, so a smaller reply would only cost more. */
+/**
+ * HSCAN, SSCAN and ZSCAN raise a lower COUNT to this value. Each call costs a read from the store, so small
+ * replies would make a scan slower.
+ */
 const PAGE_MEMBERS_MIN = 1_000;
 const NAMES_ONLY_OPTIONS = { hash: 'NOVALUES', set: undefined, zset: 'NOSCORES' } as const;
 
@@ -31,7 +34,7 @@ export function removing(type: CollectionType): DataCommand {
   return { arity: -3, flags: WRITE, run: (view, [key, ...names]) => removeMembers(view, key, type, names) };
 }
 
-/** Returns how many of the members were there. */
+/** Removes members from a collection, and returns how many of them existed. */
 export function removeMembers(view: View, key: Bytes, type: CollectionType, names: Words): number {
   const members = view.members(key, type);
   members.openLeavesOf(names);
@@ -82,7 +85,10 @@ function parseScanOptions(
   return options;
 }
 
-/** A cursor is the least checksum that is still to come, so that it stays valid while members come and go. */
+/**
+ * Selects the members for one reply of HSCAN, SSCAN or ZSCAN. Members are scanned in the order of their
+ * checksums. The cursor is the next checksum, so it stays valid when members are added or removed.
+ */
 function pageOf(names: Words, cursor: number, count: number): { names: Words; nextCursor: number } {
   const left = names
     .map((name) => ({ name, checksum: checksumOf(name) }))

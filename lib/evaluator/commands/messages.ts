@@ -1,4 +1,7 @@
-/** PUBLISH. The commands that subscribe need a connection, so the gateway serves those. */
+/**
+ * PUBLISH. The gateway implements SUBSCRIBE and its relatives itself, because they need the client's
+ * connection.
+ */
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
 import type { Audience, View } from '../view/view.ts';
 import { type Arguments, type DataCommands, NO_KEYS, WRITE } from './command.ts';

@@ -1,6 +1,9 @@
 /**
- * The commands that take members from an end of a list or sorted set. A blocking form never waits here, as in MULTI and
- * Lua. Its `blocks` tells the gateway what to wait for, and how to undo a pop whose client has left.
+ * The commands that pop or move elements from either end of a list or sorted set.
+ *
+ * The blocking variants never block in this module: they reply nil, as they do inside MULTI and Lua. Their
+ * `blocks` function tells the gateway what to wait for, and how to put an element back if the client
+ * disconnects before it receives the element.
  */
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
 import type { Words } from '../resp/words.ts';
@@ -32,7 +35,7 @@ interface Move {
   readonly to: ListEnd;
 }
 
-/** Says how LMPOP or ZMPOP takes members, and puts them back. */
+/** The differences between LMPOP and ZMPOP: how each pops elements, and how to put the elements back. */
 interface ManyPop {
   readonly type: 'list' | 'zset';
   readonly ends: Words;
@@ -44,7 +47,10 @@ const NULL_ARRAY: Reply = { isNullArray: true };
 const BLOCKING_WRITE: readonly CommandFlag[] = ['write', 'blocking'];
 const KEYS_BEFORE_TIMEOUT: KeyRange = { first: 1, last: -2, step: 1 };
 const PUSH_AT = { left: 'lpush', right: 'rpush' } as const;
-/** Moves an element back, unless another client has taken it from the destination meanwhile. */
+/**
+ * A script that reverses an LMOVE, unless another client has already removed the element from the
+ * destination.
+ */
 const UNDO_MOVE = `if redis.call('lrem', KEYS[2], ARGV[2], ARGV[3]) == 1 then redis.call(ARGV[1], KEYS[1], ARGV[3]) end`;
 
 const FROM_LISTS: ManyPop = {
@@ -57,7 +63,7 @@ const FROM_SORTED_SETS: ManyPop = {
   type: 'zset',
   ends: ['min', 'max'],
   take: (view, key, end, count) => popScored(view, key, end === 'max', count).map(scoredReply),
-  // Each score has to stand in front of its name.
+  // The reply has each member before its score, and ZADD expects the opposite order.
   undo: (key, _end, namesAndScores) => ['zadd', key, 'NX', ...namesAndScores.toReversed()],
 };
 
@@ -127,7 +133,7 @@ function blockingPop(end: ListEnd): DataCommand {
   };
 }
 
-/** Replies with the first key from which `take` gets something, followed by that. */
+/** Tries to pop from each key in order. Replies with the first non-empty key, followed by what was popped. */
 function fromFirstKey(args: Words, take: (key: Bytes) => readonly Reply[]): Reply {
   parseTimeoutMs(args);
   for (const key of args.slice(0, -1)) {
@@ -141,7 +147,7 @@ function withoutTimeout(args: Words): Words {
   return [...args.slice(0, -1), '0'];
 }
 
-/** The last argument is the timeout, in seconds. */
+/** Parses the last argument as a timeout in seconds. Returns milliseconds, or Infinity for 0. */
 function parseTimeoutMs(args: Words): number {
   const timeoutMs = Math.ceil(1_000 * parseScore(args.at(-1)!, 'ERR timeout is not a float or out of range'));
   if (timeoutMs < 0) throw new ReplyError('ERR timeout is negative');
@@ -149,7 +155,7 @@ function parseTimeoutMs(args: Words): number {
   return timeoutMs === 0 ? Infinity : timeoutMs;
 }
 
-/** source destination LEFT | RIGHT LEFT | RIGHT */
+/** Parses LMOVE's arguments: source destination LEFT|RIGHT LEFT|RIGHT */
 function parseMove([source, destination, from, to]: Arguments): Move {
   return { source, destination, from: parseEnd(from), to: parseEnd(to!) };
 }
@@ -166,13 +172,13 @@ function rightToLeft([source, destination]: Arguments): Move {
 
 function move(view: View, { source, destination, from, to }: Move): Reply {
   if (view.sequence(source, 'list').size === 0) return null;
-  // A destination of another type has to fail before the pop.
+  // Check the destination's type first, so that a WRONGTYPE error leaves the source unchanged.
   view.sequence(destination, 'list');
   const deadlineMs = view.deadlineMsOf(destination);
   const [element] = pop(view, source, from, 1);
   if (element === undefined) return null;
   push(view, destination, to, [element]);
-  // A list that rotates keeps its deadline, even if the pop has emptied it.
+  // Rotating a list with one element briefly deletes the key, so restore its TTL.
   if (source === destination) view.replaceDeadline(destination, deadlineMs);
   return element;
 }
@@ -247,7 +253,7 @@ function poppingMany(kind: ManyPop): DataCommand {
   return { arity: -4, flags: WRITE, keys: countedKeys, run: (view, args) => popMany(view, kind, args) };
 }
 
-/** BLMPOP and BZMPOP have their timeout in front of those arguments. */
+/** BLMPOP and BZMPOP take a timeout, followed by the arguments of LMPOP and ZMPOP. */
 function blockingPopMany(kind: ManyPop): DataCommand {
   return {
     arity: -5,

@@ -1,4 +1,4 @@
-/** The ranges of a sorted set, by rank, by score and by name. */
+/** Parses and runs range queries on sorted sets: by rank, by score, and by member name (lexicographic). */
 import { parseInteger, parsePlaces, syntaxError } from './command.ts';
 import type { Words } from '../resp/words.ts';
 import { type Bytes, ReplyError } from '../resp/reply.ts';
@@ -6,7 +6,7 @@ import type { MemberMap } from '../stored/member-map.ts';
 import { ALL_SCORES, type Span } from '../stored/score-order.ts';
 import { type Limit, type NameSpan, type Scored, merge } from '../stored/sorted-run.ts';
 
-/** Selects members, and puts them in order. */
+/** A parsed range query. It returns the matching members of a sorted set, in the order of the reply. */
 export type Range = (members: MemberMap<'zset'>) => Scored[];
 
 export interface RangeKind {
@@ -29,7 +29,10 @@ export function parseScore(text: Bytes, message = 'ERR value is not a valid floa
   return score;
 }
 
-/** Both ranks belong to the range. A negative rank counts from the end. Only the nearer end of the set is read. */
+/**
+ * Parses an inclusive range of ranks. Negative ranks count from the end. The query reads the sorted set from
+ * whichever end is closer to the range.
+ */
 export function rankRange(startText: Bytes, stopText: Bytes, isReversed = false): Range {
   const places = parsePlaces(startText, stopText);
   return (members) => {
@@ -41,7 +44,10 @@ export function rankRange(startText: Bytes, stopText: Bytes, isReversed = false)
   };
 }
 
-/** Returns the lowest members in rising order, or if `isReversed` the highest in falling order. */
+/**
+ * Returns the `count` lowest members in ascending order, or with `isReversed` the highest in descending
+ * order.
+ */
 export function membersAtEnd(members: MemberMap<'zset'>, count: number, isReversed: boolean): Scored[] {
   return members.order.select({ span: ALL_SCORES, offset: 0, count, isReversed });
 }
@@ -51,7 +57,7 @@ export function scoreRange(minText: Bytes, maxText: Bytes): Range {
   return (members) => members.order.select({ span, offset: 0, count: Infinity, isReversed: false });
 }
 
-/** A bound that begins with `(` does not belong to the span. */
+/** Parses a range of scores. A bound that begins with `(` is exclusive. */
 export function parseSpan(minText: Bytes, maxText: Bytes): Span {
   const min = parseBound(minText);
   const max = parseBound(maxText);
@@ -62,7 +68,7 @@ export function parseSpan(minText: Bytes, maxText: Bytes): Span {
   };
 }
 
-/** Redis defines such a range only where all scores are equal. */
+/** Parses a lexicographic range, as in ZRANGEBYLEX. Redis defines the result only if all scores are equal. */
 export function nameRange(minText: Bytes, maxText: Bytes, limit = NO_LIMIT): Range {
   const names = parseNameSpan(minText, maxText);
   return (members) => merge(members.order.slicesOf(names), limit);
@@ -73,8 +79,9 @@ export function parseNameSpan(minText: Bytes, maxText: Bytes): NameSpan {
 }
 
 /**
- * start stop [BYSCORE | BYLEX] [REV] [LIMIT offset count] [WITHSCORES]
- * @param fixed is the kind of a command whose name says it, and which then takes no option for that.
+ * Parses `start stop [BYSCORE | BYLEX] [REV] [LIMIT offset count] [WITHSCORES]`.
+ * @param fixed the kind of range, if the command's name implies it, as ZRANGEBYSCORE does. BYSCORE, BYLEX and
+ *   REV are then rejected.
  */
 export function parseRangeQuery(
   [start, stop, ...options]: Words,
@@ -118,8 +125,8 @@ function partOfSpan(span: Span, part: Limit): Range {
 }
 
 /**
- * A bound is `-` or `+`, or a name behind `[`, or behind `(` to leave that name out.
- * @returns a test for the names that lie before the bound.
+ * Parses a lexicographic bound: `-`, `+`, `[name` (inclusive) or `(name` (exclusive).
+ * @returns a predicate that is true for the members that sort before the bound.
  */
 function parseNameBound(text: Bytes, side: 'min' | 'max'): (name: Bytes) => boolean {
   if (text === '-' || text === '+') return () => text === '+';
@@ -129,7 +136,10 @@ function parseNameBound(text: Bytes, side: 'min' | 'max'): (name: Bytes) => bool
   return liesBehindName ? (name) => name <= bound : (name) => name < bound;
 }
 
-/** Returns the lowest double that is higher. The bits of a double, read as an integer, rise with its magnitude. */
+/**
+ * Returns the next representable double above `score`. This relies on the bits of a double, read as an
+ * integer, increasing with its magnitude.
+ */
 function nextAbove(score: number): number {
   if (score === 0) return Number.MIN_VALUE;
   const double = Float64Array.of(score);

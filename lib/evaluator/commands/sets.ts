@@ -24,7 +24,9 @@ const NOT_POSITIVE = 'ERR value is out of range, must be positive';
 type Combine = (sets: readonly MemberMap<'set'>[]) => Bytes[];
 
 const union: Combine = (sets) => [...new Set(sets.flatMap((set) => set.keys()))];
-/** Only the smallest set is read whole. */
+/**
+ * Iterates over the smallest set and looks up its members in the others, to avoid reading large sets in full.
+ */
 const intersection: Combine = (sets) => {
   const [smallest, ...others] = sets.toSorted((one, other) => one.size - other.size);
   return smallest!.keys().filter((name) => others.every((other) => other.has(name)));
@@ -86,7 +88,7 @@ function parseDrawCount([count, ...rest]: Words, message?: string): number | und
 function move(view: View, [from, to, name]: Arguments): Reply {
   const source = view.members(from, 'set');
   if (source.size === 0) return 0;
-  // This read refuses a target of another type before the source changes.
+  // Check the destination's type first, so that a WRONGTYPE error leaves the source unchanged.
   view.members(to, 'set');
   if (from === to || !source.has(name)) return Number(source.has(name));
   add(view, to, [name]);

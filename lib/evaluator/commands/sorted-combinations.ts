@@ -1,4 +1,6 @@
-/** The union, intersection and difference of sorted sets. A plain set counts as one in which each score is 1. */
+/**
+ * The union, intersection and difference of sorted sets. The members of a plain set count as having score 1.
+ */
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
 import type { Words } from '../resp/words.ts';
 import type { MemberMap } from '../stored/member-map.ts';
@@ -131,7 +133,9 @@ function union({ sources, aggregate }: Query): Map<Bytes, number> {
   return totals;
 }
 
-/** Only the smallest set is read whole. */
+/**
+ * Iterates over the smallest set and looks up its members in the others, to avoid reading large sets in full.
+ */
 function intersection({ sources, aggregate }: Query): Map<Bytes, number> {
   const [smallest, ...others] = bySize(sources);
   const totals = new Map<Bytes, number>();
@@ -148,12 +152,18 @@ function difference({ sources: [first, ...others] }: Query): Map<Bytes, number> 
   return new Map(kept.map(([name, content]) => [name, Number(content)]));
 }
 
-/** Redis adds the scores in this order, which decides how a sum is rounded. */
+/**
+ * Sorts the input sets by size. Redis adds scores in this order, and the order affects floating-point
+ * rounding.
+ */
 function bySize(sources: readonly Source[]): Source[] {
   return sources.toSorted((one, other) => one.members.size - other.members.size);
 }
 
-/** Infinite scores can cancel each other, or meet a weight of 0. */
+/**
+ * Replaces NaN by 0, as Redis does. NaN results from adding inf to -inf, or from multiplying inf by a weight
+ * of 0.
+ */
 function zeroIfNaN(score: number): number {
   return Number.isNaN(score) ? 0 : score;
 }

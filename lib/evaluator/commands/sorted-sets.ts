@@ -64,7 +64,7 @@ function add(view: View, key: Bytes, words: Words): Reply {
     const before = members.get(name);
     lastScore = nextScore(options, before, given);
     if (lastScore === undefined || lastScore === before) continue;
-    // The stored form has no negative zero.
+    // Normalize -0 to 0, because the storage format has no negative zero.
     members.set(name, lastScore === 0 ? 0 : lastScore);
     changedCount += 1;
   }
@@ -98,7 +98,7 @@ function parseAdd(words: Words): {
   return { options, entries };
 }
 
-/** Returns undefined if the options forbid the change. */
+/** Returns a member's score after ZADD, or undefined if NX, XX, GT or LT prevents the update. */
 function nextScore(
   options: ReadonlySet<string>,
   before: number | undefined,
@@ -174,7 +174,7 @@ function storeRange(view: View, [destination, source, ...words]: Arguments): Rep
   return storeScored(view, destination, range(view.members(source, 'zset')));
 }
 
-/** Replaces whatever the key holds, and returns the number of members. The stored form has no negative zero. */
+/** Overwrites the key with a sorted set, and returns the number of members. A score of -0 is stored as 0. */
 export function storeScored(view: View, key: Bytes, scored: Iterable<Readonly<Scored>>): number {
   const members = new Map(Iterator.from(scored).map(([name, score]) => [name, score === 0 ? 0 : score]));
   view.replaceMembers(key, 'zset', members);

@@ -1,4 +1,7 @@
-/** The ids of a stream's entries. An id `MS-SEQUENCE` is one number here, with the milliseconds in its upper 64 bits. */
+/**
+ * Stream entry ids. An id `MS-SEQUENCE` is represented as one 128-bit integer, with the milliseconds in the
+ * upper half.
+ */
 import { type Bytes, ReplyError } from '../resp/reply.ts';
 import { idIn } from '../stored/sequence-format.ts';
 import type { Sequence } from '../stored/sequence.ts';
@@ -7,7 +10,10 @@ export type StreamId = bigint;
 
 const PART_BITS = 64n;
 const PART_MAX = (1n << PART_BITS) - 1n;
-/** A search first looks this far from its end. After `GUESSES_MAX` looks, it halves the rest. */
+/**
+ * The first probes of a search for an id skip this many entries from the end where the id is expected. The
+ * search then interpolates, and falls back to binary search after `GUESSES_MAX` probes.
+ */
 const END_STEPS = [0, 7, 55];
 const GUESSES_MAX = 12;
 export const ID_MAX: StreamId = idOf(PART_MAX, PART_MAX);
@@ -33,7 +39,9 @@ export function parseId(text: Bytes, missingSequence = 0n): StreamId {
   return idOf(BigInt(ms), BigInt(sequence));
 }
 
-/** Returns the first or last id of a range. Its bound may be `-` or `+`, or begin with `(` to leave its id out. */
+/**
+ * Parses a bound of XRANGE into an inclusive id. The bound is `-`, `+`, an id, or `(id`, which is exclusive.
+ */
 export function parseBound(text: Bytes, side: 'start' | 'end'): StreamId {
   if (text === '-') return 0n;
   if (text === '+') return ID_MAX;
@@ -50,21 +58,29 @@ export function lastIdOf({ lastId }: Sequence): StreamId {
   return lastId === undefined ? 0n : parseId(lastId);
 }
 
-/** Returns undefined behind the last entry, and for an entry whose page is missing. */
+/**
+ * Returns the id of the entry at an index. Returns undefined past the last entry, or if the entry's page has
+ * not been fetched.
+ */
 export function idAt(stream: Sequence, place: number): StreamId | undefined {
   const [line] = stream.slice(place, place + 1);
   return line === undefined ? undefined : parseId(stream.decoding(() => idIn(line)));
 }
 
-/** Returns how many entries have a lower id. */
+/**
+ * Returns the index of the first entry whose id is at least `id`. The search starts at the end given by
+ * `near`.
+ */
 export function placeOf(stream: Sequence, id: StreamId, near: 'oldest' | 'newest'): number {
   if (id <= 1n) return 0;
   return id > lastIdOf(stream) ? stream.size : placeAmong(stream, id, [0, stream.size], near);
 }
 
 /**
- * Returns the place of the first line in a range whose id is not lower. An id near the given end reads only that end.
- * Any other is found in a few pages, because ids rise with the time, which tells about where one stands.
+ * Returns the first index in a range whose id is at least `id`.
+ *
+ * The search first probes the end given by `near`, so that an id close to that end needs no other pages. It
+ * then uses interpolation search, which reads few pages because ids are timestamps.
  */
 export function placeAmong(
   stream: Sequence,
@@ -73,7 +89,9 @@ export function placeAmong(
   near: 'oldest' | 'newest',
 ): number {
   let [low, high] = [start, end];
-  /** The differences between the id and those just outside the range that is left, once they are known. */
+  /**
+   * The distances from `id` to the closest lower and higher ids probed so far. The interpolation uses them.
+   */
   let below: number | undefined;
   let above: number | undefined;
   let wasBelow: boolean | undefined;
@@ -87,11 +105,13 @@ export function placeAmong(
     else if (probeCount < GUESSES_MAX) offset = ((high - low) * below) / (below + above);
     const place = Math.min(low + Math.floor(offset), high - 1);
     const found = idAt(stream, place);
-    // After a missing page the evaluation is void, and further guesses would only fetch useless pages.
+    // A page has not been fetched, so the command will run again. More probes would only request useless
+    // pages.
     if (found === undefined) return near === 'oldest' ? start : end;
     if (found === id) return place;
     const isBelow = found < id;
-    // An end of the range that stays counts for less, so that the next guess probably lands beyond the id.
+    // If two probes in a row fall on the same side of `id`, halve the distance on the other side. The next
+    // probe then probably overshoots, which narrows the range from both sides.
     const weight = isBelow === wasBelow && step === undefined ? 0.5 : 1;
     if (isBelow) [low, below, above] = [place + 1, Number(id - found), above && weight * above];
     else [high, above, below] = [place, Number(found - id), below && weight * below];

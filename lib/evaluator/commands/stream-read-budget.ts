@@ -4,8 +4,9 @@ import type { Words } from '../resp/words.ts';
 import type { Sequence } from '../stored/sequence.ts';
 
 /**
- * Limits what one XREAD or XREADGROUP returns from all its streams. A reader that is far behind gets the entries
- * that fit a reply, and the rest with its next calls. After an error, it would never catch up.
+ * Limits how much one XREAD or XREADGROUP returns across all its streams. A reader that is far behind gets as
+ * many entries as fit in a reply, and the remainder in later calls. If the command failed instead, the reader
+ * could never catch up.
  */
 export class StreamReadBudget {
   #replyBytes: number;
@@ -15,14 +16,17 @@ export class StreamReadBudget {
     this.#replyBytes = COMMAND_LIMITS.replyBytesMax - sizeOfReply([...keys]);
   }
 
-  /** Charges for the pages of up to `count` entries before they are read. Returns the end of the entries that fit. */
+  /**
+   * Deducts the size of the pages of up to `count` entries from the budget, before they are read. Returns the
+   * index after the last entry that fits.
+   */
   takeRange(stream: Sequence, start: number, count: number): number {
     const { end, bytes } = stream.fit(start, Math.min(stream.size, start + count), this.#pageBytes);
     this.#pageBytes -= bytes;
     return end;
   }
 
-  /** Returns false for the first entry that does not fit the reply, and for all later ones. */
+  /** Deducts an entry from the reply budget. Returns false once the budget is exceeded. */
   takeEntry(entry: Reply): boolean {
     this.#replyBytes -= sizeOfReply(entry);
     return this.#replyBytes >= 0;

@@ -6,14 +6,14 @@ import { parseInteger, syntaxError } from './command.ts';
 import { parseId, placeOf } from './stream-ids.ts';
 
 export interface Trimming {
-  /** Returns how many of the oldest entries are too many, or too old. */
+  /** Returns how many of the oldest entries must be removed to satisfy MAXLEN or MINID. */
   readonly excessOf: (stream: Sequence) => number;
-  /** With `~`, some of those may stay. */
+  /** True for the `~` option, which allows the trim to remove fewer entries than requested. */
   readonly isApproximate: boolean;
   readonly countMax: number;
 }
 
-/** An approximate trim of a small stream removes a multiple of this, as Redis does. */
+/** An approximate trim (`~`) of a small stream removes entries in blocks of this size, as Redis does. */
 const BLOCK_ENTRIES = 100;
 /** An approximate trim without LIMIT removes at most this many entries. */
 const DEFAULT_LIMIT = 10_000;
@@ -68,7 +68,10 @@ export function parseTrimming(
   };
 }
 
-/** Returns how many entries it has removed. An approximate trim removes only whole pages, so it reads none. */
+/**
+ * Trims a stream, and returns the number of removed entries. An approximate trim stops at a page boundary, so
+ * it can drop leaf pages without reading them.
+ */
 export function trim(stream: Sequence, { excessOf, isApproximate, countMax }: Trimming): number {
   let count = Math.min(excessOf(stream), countMax);
   if (isApproximate && count > 0 && count < stream.size) {

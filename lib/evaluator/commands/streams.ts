@@ -31,7 +31,9 @@ import { StreamReadBudget } from './stream-read-budget.ts';
 import { keysOfRead, parseRead } from './stream-reads.ts';
 import { parseTrimming, trim } from './stream-trimming.ts';
 
-/** The count has to stay exact while further entries are added. */
+/**
+ * The cap for XSETID's ENTRIESADDED. It leaves room for the counter to grow and still be exact in a double.
+ */
 const ENTRIES_ADDED_MAX = 2 ** 52;
 
 export const STREAM_COMMANDS: DataCommands = {
@@ -76,7 +78,7 @@ function add(view: View, [key, ...words]: Arguments): Reply {
   return id;
 }
 
-/** A `*` stands for the whole id, or for its sequence number. */
+/** Returns the id for XADD's new entry. `*` generates the whole id, and `MS-*` only the sequence number. */
 function nextId({ nowMs }: View, lastId: StreamId, text: Bytes): StreamId {
   if (lastId === ID_MAX) {
     throw new ReplyError('ERR The stream has exhausted the last possible ID, unable to add more items');
@@ -114,7 +116,10 @@ function remove(view: View, [key, ...idTexts]: Arguments): Reply {
   return sizeBefore - stream.size;
 }
 
-/** XSETID key id [ENTRIESADDED count] [MAXDELETEDID id]. Only a stream with groups keeps the two options. */
+/**
+ * XSETID key id [ENTRIESADDED count] [MAXDELETEDID id]
+ * The two options are stored only if the stream has consumer groups.
+ */
 function setLastId(view: View, [key, idText, ...options]: Arguments): Reply {
   const id = parseId(idText);
   const { entriesAdded, maxDeletedId } = parseCounters(options, id);
@@ -196,7 +201,7 @@ export function entriesWithin(
   );
 }
 
-/** The id `$` stands for the stream's last id, and `+` for the id before its last entry. */
+/** XREAD. The id `$` means the stream's last id, and `+` reads the stream's last entry. */
 function read(view: View, args: Arguments): Reply {
   const { keys, ids, count } = parseRead(args, 'xread');
   const budget = new StreamReadBudget(keys);
@@ -222,7 +227,8 @@ function blockingOfRead(args: Arguments): Blocking | undefined {
   if (timeoutMs === undefined) return undefined;
   const pinnedId = (id: Bytes, lastEntries: Reply): Bytes => {
     const [[lastId] = ['0']] = Array.isArray(lastEntries) ? (lastEntries as [Bytes][]) : [];
-    // A `+` that has to wait belongs to an empty stream, and then takes all new entries.
+    // XREAD with `+` blocks only on an empty stream. The id then becomes 0, so that all new entries are
+    // returned.
     return id === '$' || (id === '+' && lastId === '0') ? lastId : id;
   };
   const pinning = {

@@ -2,9 +2,14 @@ import { LIMITS } from '../../base/limits.ts';
 import { type Bytes, LimitError } from '../resp/reply.ts';
 import type { Draft } from '../view/view.ts';
 
-/** A string of which commands read and write parts. A transaction copies it for its first write, and not for each. */
+/**
+ * A mutable string for commands such as APPEND and SETBIT. The first write copies the value into a buffer,
+ * and later writes change the buffer in place.
+ */
 export class StringDraft implements Draft {
-  /** A buffer has zeros behind the string's end. */
+  /**
+   * The original string until the first write, and then a buffer whose unused capacity is filled with zeros.
+   */
   #content: Bytes | Buffer;
   #length: number;
 
@@ -17,14 +22,20 @@ export class StringDraft implements Draft {
     return this.#length;
   }
 
-  /** Returns the bytes from `start` to before `end`, as far as the string has them. Neither may be negative. */
+  /**
+   * Returns the bytes from `start` to `end` (exclusive), clamped to the length. Neither offset may be
+   * negative.
+   */
   slice(start: number, end: number): Bytes {
     const content = this.#content;
     if (typeof content === 'string') return content.slice(start, end);
     return content.toString('latin1', start, Math.min(end, this.#length));
   }
 
-  /** Pads the string with zeros up to the offset. @throws ReplyError if it would grow too long. */
+  /**
+   * Writes bytes at an offset, and fills any gap with zeros.
+   * @throws ReplyError if the string would be too long.
+   */
   write(offset: number, part: Bytes): void {
     const length = Math.max(this.#length, offset + part.length);
     if (length > LIMITS.valueBytesMax) throw new LimitError('ERR string exceeds maximum allowed size');

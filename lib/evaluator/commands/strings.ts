@@ -22,7 +22,7 @@ import type { View } from '../view/view.ts';
 interface SetOptions {
   /** At most one of NX, XX and IFEQ. */
   condition?: Option;
-  /** At most one of the time units, KEEPTTL and PERSIST. */
+  /** At most one of EX, PX, EXAT, PXAT, KEEPTTL and PERSIST. */
   lifetime?: Option;
   get?: Option;
 }
@@ -166,7 +166,10 @@ function append(view: View, [key, tail]: Arguments): Reply {
   return writePart(view, key, view.draft(key, StringDraft).length, tail);
 }
 
-/** Both offsets belong to the range. A negative one counts from the end, and stops at the first byte. */
+/**
+ * GETRANGE. Both offsets are inclusive. A negative offset counts from the end, and is clamped to the first
+ * byte.
+ */
 function getRange(view: View, [key, startText, endText]: Arguments): Reply {
   const start = Number(parseInteger(startText));
   const end = Number(parseInteger(endText));

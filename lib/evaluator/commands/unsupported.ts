@@ -3,7 +3,7 @@ import type { Bytes } from '../resp/reply.ts';
 
 const NAME_LENGTH_MAX = 64;
 
-/** The gateway serves these commands itself, because they need a connection or a whole database. */
+/** The commands that the gateway implements itself, because they concern a connection or a whole database. */
 export const SESSION_COMMAND_NAMES: ReadonlySet<string> = new Set([
   ...['hello', 'auth', 'select', 'client', 'readonly', 'readwrite', 'quit'],
   ...['multi', 'exec', 'discard', 'watch'],
@@ -21,12 +21,17 @@ const FEATURE_PROBES = [
   /^subscribe __Booksleeve_MasterChanged$/i,
 ];
 
-/** Returns true for a command that clients and monitors try by themselves, and can do without. */
+/**
+ * Returns true for a command that client libraries and monitoring tools send automatically, and whose failure
+ * they tolerate.
+ */
 export function isFeatureProbe([name, first = '']: Words): boolean {
   return FEATURE_PROBES.some((probe) => probe.test(`${name} ${first}`));
 }
 
-/** Returns the error for a command that the gateway lacks. Libraries recognize it by its first words. */
+/**
+ * Returns the error for an unsupported command. Client libraries match on its prefix, `ERR unknown command`.
+ */
 export function unknownCommand(name: string): Bytes {
   const family = Object.keys(FAMILIES).find((each) => FAMILIES[each]!.test(name));
   const reason = family === undefined ? "Shiplog's gateway lacks this command" : `Shiplog has no ${family}`;

@@ -1,17 +1,26 @@
-/** Knows which scripts one interpreter has compiled. Lua takes longer to copy a long source than to run most scripts. */
+/**
+ * Tracks which scripts a Lua interpreter has compiled, so that each source is passed in only once. Copying a
+ * long source into Lua takes longer than running most scripts.
+ */
 import { KIB } from '../../base/limits.ts';
 import type { Bytes } from '../resp/reply.ts';
 
-/** The compiled scripts take memory from the running one, so their sources may have only this size. */
+/**
+ * The cache is cleared when its sources exceed this size, because compiled scripts reduce the Lua memory that
+ * is left for the running script.
+ */
 const SOURCE_BYTES_MAX = 512 * KIB;
-/** A script costs about this much memory on top of its source. */
+/** The estimated memory overhead per script, in addition to its source. */
 const ENTRY_BYTES = 256;
 
 export class CompiledScripts {
   readonly #numbers = new Map<Bytes, string>();
   #bytes = 0;
 
-  /** Returns what `compile` in run-script.lua takes. An empty source stands for a script that it has compiled. */
+  /**
+   * Returns the arguments for `compile` in run-script.lua. The source is empty if the script is already
+   * compiled.
+   */
   argumentsFor(body: Bytes): readonly [source: Bytes, number: string] {
     const known = this.#numbers.get(body);
     if (known !== undefined) return ['', known];

@@ -1,6 +1,7 @@
 /**
- * Starts lua-redis-wasm, and installs the shims. The library has Valkey's Lua and its modules, but is compiled with
- * 32-bit integers and has a `redis` table of its own. The shims replace the functions in which it differs.
+ * Starts the Lua engine, lua-redis-wasm. That library contains Valkey's Lua and its modules, but is compiled
+ * with 32-bit integers and has its own `redis` table. The Lua files in shims/ replace the functions that
+ * behave differently from Valkey's.
  */
 import assert from 'node:assert';
 import { extname, join } from 'node:path';
@@ -11,7 +12,7 @@ import { RealDisk } from '../../env/disk/real-disk.ts';
 import type { Bytes, RespVersion } from '../resp/reply.ts';
 import { bytesOf } from './values.ts';
 
-/** The shims call the host through these functions. */
+/** The callbacks through which Lua code calls into JavaScript. */
 export interface Host {
   readonly runCommand: (words: Bytes[]) => ReplyValue;
   readonly callHost: (name: string, args: Bytes[]) => ReplyValue;
@@ -20,16 +21,21 @@ export interface Host {
 
 export interface LuaLimits {
   readonly stepsMax: number;
-  /** This is a multiple of 8 below 1,024. Lua's stack takes 2 MiB of it. */
+  /**
+   * The interpreter's total memory, including 2 MiB of stack. It must be a multiple of 8, and below 1,024.
+   */
   readonly memoryMib: number;
 }
 
 /** bin/build copies the Lua files of this folder to dist/. */
 const SHIMS_DIRECTORY = join(import.meta.dirname, 'shims');
 const LARGE_STACK_MODULE = join(SHIMS_DIRECTORY, `large-stack${extname(import.meta.filename)}`);
-/** The tables that install.lua changes. */
+/** The global Lua tables whose functions install.lua replaces. */
 const SHIMMED_TABLES = ['_G', 'getmetatable(_G)', 'string', 'math', 'struct', 'cjson', 'cmsgpack', 'redis'];
-/** The offset of the field `readonly` in Lua's `struct Table`. package.json pins the library's version for it. */
+/**
+ * The offset of the field `readonly` in Lua's `struct Table`. package.json pins lua-redis-wasm's version, so
+ * that the offset can't change.
+ */
 const READONLY_OFFSET_BYTES = 8;
 
 export async function loadEngine(host: Host, { stepsMax, memoryMib }: LuaLimits): Promise<LuaEngine> {
@@ -51,9 +57,10 @@ export async function loadEngine(host: Host, { stepsMax, memoryMib }: LuaLimits)
   return engine;
 }
 
-/** The library's memory has a fixed size of 64 MiB. This function changes that size in its binary. */
+/** Patches the memory size in the WebAssembly binary, which lua-redis-wasm fixes at 64 MiB. */
 function withMemory(wasm: Buffer, memoryMib: number): Buffer {
-  // The section has an id, a length, the count of memories, a flag for a maximum, and two sizes in LEB128.
+  // WebAssembly's memory section: id, length, number of memories, a has-maximum flag, and the minimum and
+  // maximum size in LEB128.
   const sectionOf = (mib: number): Buffer => Buffer.of(5, 6, 1, 1, 0x80, mib / 8, 0x80, mib / 8);
   const start = wasm.indexOf(sectionOf(64));
   assert(start > 0, 'lua-redis-wasm has changed its memory');
@@ -75,9 +82,11 @@ async function installShims(engine: LuaEngine): Promise<void> {
 }
 
 /**
- * The library locks all global tables before it runs any Lua of ours, and has no call to unlock one. So this
- * sets the flag in memory. Copies of the tables in a script's own environment would not do: a script could
- * change them for the next one, and `('%d'):format(n)` would still find the library's `string`.
+ * Sets a Lua table's read-only flag directly in WebAssembly memory. lua-redis-wasm locks all global tables at
+ * start-up, and has no API to unlock them.
+ *
+ * Giving scripts patched copies of the tables would not work: one script could change the copies for the
+ * next, and `('%d'):format(n)` would still use the original `string` table.
  */
 function setReadonly(engine: LuaEngine, table: string, isReadonly: boolean): void {
   const address = engine.eval(`return tonumber(tostring(${table}):match('0x%x+'))`) as number;

@@ -1,4 +1,4 @@
-/** Runs Lua 5.1 on a view, with the results that Valkey gives. */
+/** Runs Lua 5.1 scripts against a `View` of the keys, with the same results as Valkey. */
 import type { ReplyValue } from 'lua-redis-wasm';
 import type { Words } from '../resp/words.ts';
 import { type Bytes, type Reply, ReplyError, type RespVersion } from '../resp/reply.ts';
@@ -14,13 +14,16 @@ import { formatInteger, parseUnsigned } from './wide-integers.ts';
 interface Run extends Script {
   readonly view: View;
   respVersion: RespVersion;
-  /** Counts the calls of a void run since the last one that named a new key. */
+  /**
+   * The number of consecutive `redis.call`s that have found no further key to fetch. It is counted only after
+   * the script has accessed unfetched data.
+   */
   idleCallCount: number;
-  /** Holds the internal error or the exceeded bound that has ended the run. */
+  /** The exception that aborted the script: an internal error, or an exceeded limit. */
   failure?: { readonly error: unknown };
 }
 
-/** This reply makes server-api.lua raise an error that `pcall` passes on. */
+/** A special reply that aborts the script. server-api.lua turns it into an error that `pcall` can't catch. */
 const END_OF_RUN: Reply = { status: 'the run is void' };
 const IDLE_CALLS_MAX = 100;
 
@@ -61,16 +64,18 @@ export async function loadInterpreter(limits: LuaLimits): Promise<Interpreter> {
     const result = engine.evalWithArgs('return __run_script()', keys.map(bufferOf), argv.map(bufferOf));
     if (run.failure !== undefined && !view.isVoid) throw run.failure.error;
     if (Array.isArray(result)) return fromLua(result.values());
-    // A limit that a void run exceeds says nothing about the run on the real rows.
+    // The script ran on incomplete data, so ignore that it hit the step limit. It will run again with the
+    // data.
     if (view.isVoid) return null;
-    // A script that fails keeps its writes, as in Redis. One that is cut off must not, since it has not chosen to end.
+    // A script that raises an error keeps its writes, as in Redis. A script that hits the step limit stops at
+    // an arbitrary point, so throw to discard its writes.
     throw new Error(`it has used up its ${limits.stepsMax} steps`);
   };
 }
 
 /**
- * Ends the run if a command throws. The library would pass the exception to the script as an error reply, and the
- * script would then keep a part of its writes.
+ * Handles a `redis.call`, and aborts the script if the command throws. Otherwise lua-redis-wasm would turn
+ * the exception into an error reply, and the script would commit only some of its writes.
  */
 function answerCall(run: Run, words: Words): ReplyValue {
   try {
@@ -82,8 +87,11 @@ function answerCall(run: Run, words: Words): ReplyValue {
 }
 
 /**
- * Ends the run at a missing page. After a missing row, the run goes on only while it names further keys, and only
- * until it has found enough. So a script that goes through thousands of keys does not need a round trip for each.
+ * Runs a script's command, and returns its reply, or `END_OF_RUN` to abort the script.
+ *
+ * An unfetched page aborts the script at once. After an unfetched key, the script continues as long as it
+ * reveals more keys to fetch, up to a limit. The keys are then fetched together, instead of with one round
+ * trip each.
  */
 function replyOrEnd(run: Run, words: Words): Reply {
   const { view } = run;
@@ -96,7 +104,10 @@ function replyOrEnd(run: Run, words: Words): Reply {
   return findsKeys && view.pageMissCount === pageMissCount ? reply : END_OF_RUN;
 }
 
-/** Lua forgets the caller's line in `return shim(…)`. The source tells it if only one line has such a call. */
+/**
+ * Guesses the line number for an error in a tail call, `return f(…)`, where Lua has dropped the caller's
+ * stack frame. Returns `?` unless only one line of the script can be meant.
+ */
 function lineOfTailCall(body: Bytes): string {
   const lines = body.split('\n');
   const candidates = lines.flatMap((line, index) => (/\breturn\s+[\w.:]*\(/.test(line) ? [index + 1] : []));

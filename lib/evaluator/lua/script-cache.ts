@@ -5,10 +5,10 @@ import type { Words } from '../resp/words.ts';
 import { type Bytes, ReplyError } from '../resp/reply.ts';
 import { nameOf } from '../commands/command.ts';
 
-/** An entry costs about this much memory on top of its script. */
+/** The estimated memory overhead per cached script, in addition to its source. */
 const ENTRY_BYTES = 256;
 
-/** Returns a script that has the same syntax errors, and does nothing. */
+/** Prefixes a script with a `return`, so that running it only checks its syntax. */
 export function onlyCompiled(source: Bytes): Bytes {
   return `do return end ${source}`;
 }
@@ -19,9 +19,9 @@ export function isEval(words: Words): boolean {
   return name === 'eval' || name === 'eval_ro';
 }
 
-/** Keeps scripts by their SHA-1. It drops those that were unused longest; clients then send them again. */
+/** An LRU cache of scripts by SHA-1. After an eviction, clients get NOSCRIPT and send the script again. */
 export class ScriptCache {
-  /** The sources, each under its owner and its SHA-1. */
+  /** The scripts' sources, keyed by owner (see `add`) and SHA-1. */
   readonly #sources = new LruCache<string, Bytes>(
     () => COMMAND_LIMITS.cachedScriptBytesMax,
     (source, name) => {
@@ -29,14 +29,14 @@ export class ScriptCache {
       this.#shas.delete(source);
     },
   );
-  /** The SHA-1 of each of those sources. */
+  /** The SHA-1 of each cached source, to avoid hashing it again. */
   readonly #shas = new Map<Bytes, string>();
-  /** The SHA-1s of the cached scripts that have written keys which they had not declared. */
+  /** The SHA-1s of the cached scripts that have written to a key that was not in their KEYS. */
   readonly #undeclaring = new Set<string>();
 
   /**
-   * Returns the script's SHA-1.
-   * @param owner keeps the scripts of several tokens apart, because SHA-1 has known collisions.
+   * Caches a script, and returns its SHA-1.
+   * @param owner separates the scripts of different access tokens, because SHA-1 has known collisions.
    */
   add(source: Bytes, owner = ''): string {
     if (source.length > COMMAND_LIMITS.scriptBytesMax) {
@@ -44,14 +44,15 @@ export class ScriptCache {
     }
     const sha = this.shaOf(source);
     if (this.get(sha, owner) !== undefined) return sha;
-    // The copy does not keep the connection's input alive, of which `source` is a slice.
+    // Copy the string. It is a slice of the connection's input, and caching it would keep all that input in
+    // memory.
     const copy = Buffer.from(source, 'latin1').toString('latin1');
     this.#sources.set(owner + sha, copy, source.length + ENTRY_BYTES);
     this.#shas.set(copy, sha);
     return sha;
   }
 
-  /** Hashes only a script that the cache lacks. */
+  /** Returns a script's SHA-1, from the cache if possible. */
   shaOf(source: Bytes): string {
     return this.#shas.get(source) ?? hash('sha1', Buffer.from(source, 'latin1'));
   }
@@ -65,7 +66,10 @@ export class ScriptCache {
     if (sha !== undefined) this.#undeclaring.add(sha);
   }
 
-  /** Returns true for an EVAL that declares no keys, or whose script has written beyond them before. */
+  /**
+   * Returns true for an EVAL that has no KEYS, or whose script has previously written to a key outside its
+   * KEYS.
+   */
   expectsUndeclaredWrites(words: Words): boolean {
     return isEval(words) && (words[2] === '0' || this.#undeclaring.has(this.shaOf(words[1]!)));
   }

@@ -6,13 +6,14 @@ import { type Reply, sizeOfReply } from '../resp/reply.ts';
 import { checkBounds } from '../view/bounds.ts';
 import type { View } from '../view/view.ts';
 
-/** A script can invent any number of commands. */
+/** Caps the warnings about unsupported commands, because a script can call any number of different names. */
 const WARNINGS_MAX = 100;
 
 /** Runs the command of a `redis.call`. @throws SplitAndRetry. */
 export function runFromScript(view: View, words: Words, isReadOnly: boolean): Reply {
   if (words.length === 0) return { error: 'ERR Please specify at least one argument for this call' };
-  // A command may copy its words several times, and one large allocation beyond a thread's heap ends the process.
+  // Check the memory limit first. A command may copy its arguments several times, and a single allocation far
+  // beyond the thread's heap limit crashes the whole process.
   checkBounds(view, sizeOfWords(words));
   const name = nameOf(words);
   const command = DATA_COMMANDS.get(name);
@@ -27,7 +28,7 @@ export function runFromScript(view: View, words: Words, isReadOnly: boolean): Re
     return { error: 'ERR Write commands are not allowed from read-only scripts.' };
   }
   const reply = runCommand(view, words);
-  // The reply is copied on its way into Lua.
+  // Passing the reply to Lua copies it, so check that the copy fits within the memory limit.
   checkBounds(view, sizeOfReply(reply));
   return reply;
 }

@@ -1,18 +1,27 @@
 import { type Bytes, ReplyError } from '../resp/reply.ts';
 import { onlyCompiled } from './script-cache.ts';
 
-/** Only `no-writes` has an effect. The others concern states that a gateway does not have. */
+/**
+ * The accepted shebang flags. Only `no-writes` has an effect. The others concern Redis states that a gateway
+ * does not have.
+ */
 const FLAGS = new Set(['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys']);
-/** SCRIPT LOAD puts this text before a script, and thus before its shebang. */
+/**
+ * SCRIPT LOAD prepends this text to check a script's syntax without running it. The shebang then comes after
+ * it.
+ */
 const LOAD_PREFIX = onlyCompiled('');
 
 export interface Script {
-  /** The Lua code, with the line numbers of the source. */
+  /** The Lua code. A shebang is replaced by an empty line, so that line numbers in errors stay correct. */
   readonly body: Bytes;
   readonly isReadOnly: boolean;
 }
 
-/** Reads a first line such as `#!lua flags=no-writes`, if there is one. @throws ReplyError if it is malformed. */
+/**
+ * Reads a first line such as `#!lua flags=no-writes`, if there is one.
+ * @throws ReplyError if it is malformed.
+ */
 export function parseShebang(source: Bytes): Script {
   const prefix = source.startsWith(LOAD_PREFIX) ? LOAD_PREFIX : '';
   if (!source.startsWith('#!', prefix.length)) return { body: source, isReadOnly: false };

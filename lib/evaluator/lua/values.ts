@@ -10,7 +10,10 @@ type Header =
   | readonly [kind: 'verbatim', text: Bytes, format: Bytes]
   | readonly [kind: 'array' | 'set' | 'map', length: number];
 
-/** Converts a command's reply for a script that has chosen this version with `redis.setresp`. */
+/**
+ * Converts a command's reply to a Lua value. `version` is the RESP version that the script chose with
+ * `redis.setresp`.
+ */
 export function toLua(reply: Reply, version: RespVersion): ReplyValue {
   const convert = (item: Reply): ReplyValue => toLua(item, version);
   if (typeof reply === 'string') return bufferOf(reply);
@@ -31,7 +34,10 @@ export function toLua(reply: Reply, version: RespVersion): ReplyValue {
   return { map: reply.map.map(([key, item]) => [convert(key), convert(item)]) };
 }
 
-/** Reads one reply from the flat list of `__run_script`. As in RESP, the items of a collection follow its header. */
+/**
+ * Parses a script's result from the flat list that run-script.lua returns. As in RESP, an array, set or map
+ * is a header followed by its items.
+ */
 export function fromLua(list: Iterator<ReplyValue, undefined>): Reply {
   const { value } = list.next();
   if (Buffer.isBuffer(value)) return bytesOf(value);
@@ -66,7 +72,7 @@ export function parseDouble(text: string): number {
   return Number(text.replace('inf', 'Infinity'));
 }
 
-/** Returns the part of the text that a function in C would read. */
+/** Cuts the text at its first NUL byte, as a C string function would. */
 export function beforeNul(text: Bytes): Bytes {
   return text.split('\0', 1)[0]!;
 }

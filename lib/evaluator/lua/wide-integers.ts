@@ -1,4 +1,7 @@
-/** Does the work on 64-bit integers that the shims can't do with Lua's doubles. Arguments and results are strings. */
+/**
+ * Formats and parses 64-bit integers for Lua, whose doubles can't hold them. Arguments and results are
+ * strings.
+ */
 import type { Bytes } from '../resp/reply.ts';
 import { beforeNul } from './values.ts';
 

@@ -1,4 +1,7 @@
-/** Writes a double as Valkey does: with the fewest digits, and with an exponent by the rules of its library fpconv. */
+/**
+ * Writes a double as Valkey does: with the fewest digits, and with an exponent by the rules of its library
+ * fpconv.
+ */
 export function formatDouble(number: number): string {
   if (Number.isNaN(number)) return 'nan';
   if (number < 0 || Object.is(number, -0)) return `-${formatDouble(-number)}`;

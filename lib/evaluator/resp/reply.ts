@@ -1,7 +1,10 @@
 /** The replies of Redis' protocol, as plain data that can pass between threads, and their encoding. */
 import { formatDouble } from './format-double.ts';
 
-/** Any bytes, as a string with one character for each (latin1). Such strings are cheap to compare and to join. */
+/**
+ * Binary data, as a string with one character per byte (latin1). Such strings are cheap to compare and
+ * concatenate.
+ */
 export type Bytes = string;
 
 export type Reply =
@@ -15,21 +18,24 @@ export type Reply =
   | { readonly error: Bytes }
   | { readonly double: number }
   | { readonly bigNumber: Bytes }
-  /** RESP3 marks this text with a format of three letters, and RESP2 has a plain string. */
+  /** A verbatim string with a three-letter format in RESP3, and a bulk string in RESP2. */
   | { readonly verbatim: Bytes; readonly format: Bytes }
   | { readonly map: readonly (readonly [Reply, Reply])[] }
   | { readonly set: Reply[] }
-  /** RESP3 has an array for each of these pairs, and RESP2 one flat array. */
+  /** An array of two-element arrays in RESP3, and one flat array in RESP2. */
   | { readonly pairs: [Reply, Reply][] }
-  /** RESP3 has a map of these pairs, and RESP2 an array for each. */
+  /** A map in RESP3, and an array of two-element arrays in RESP2. */
   | { readonly keyed: [Reply, Reply][] }
   | { readonly isNullArray: true }
-  /** A thread has already encoded this reply for its client. */
+  /** A reply that is already encoded in the client's RESP version, for example by a worker thread. */
   | { readonly encoded: Bytes };
 
 export type RespVersion = 2 | 3;
 
-/** A long list is encoded in slices, because the strings of its single items take several times its memory. */
+/**
+ * A long array is encoded this many items at a time. Holding a separate string for every item would take
+ * several times the memory of the result.
+ */
 const SLICE_ITEMS = 1_000;
 
 export const OK: Reply = { status: 'OK' };
@@ -37,10 +43,10 @@ export const OK: Reply = { status: 'OK' };
 /** Ends a command with an error reply. The message begins with a code, such as `ERR`. */
 export class ReplyError extends Error {}
 
-/** Ends a command that exceeds a limit which Redis does not have. */
+/** The error for a command that exceeds one of Shiplog's own limits, which Redis does not have. */
 export class LimitError extends ReplyError {}
 
-/** Returns a reply that is text for people. */
+/** Returns human-readable text as a verbatim string reply. */
 export function plainText(text: Bytes): Reply {
   return { verbatim: text, format: 'txt' };
 }
@@ -59,7 +65,9 @@ export function isNil(reply: Reply): boolean {
   return 'isNullArray' in reply || ('encoded' in reply && /^(_|[$*]-1)\r/.test(reply.encoded));
 }
 
-/** Takes a string or a flat array of strings and doubles, which may already be encoded. Returns their texts. */
+/**
+ * Extracts the strings and doubles of a reply as a flat list of strings. The reply may already be encoded.
+ */
 export function stringsOf(reply: Reply): Bytes[] {
   const encoded = encodeReply(reply, 2);
   const strings: Bytes[] = [];
@@ -76,7 +84,7 @@ export function stringsOf(reply: Reply): Bytes[] {
   return strings;
 }
 
-/** Returns about how many bytes a reply holds. */
+/** Estimates the size of a reply in bytes. */
 export function sizeOfReply(reply: Reply): number {
   if (typeof reply === 'string') return reply.length;
   if (typeof reply !== 'object' || reply === null) return 1;
@@ -119,7 +127,9 @@ export function encodeReply(reply: Reply, version: RespVersion): Bytes {
   return isResp3 ? `%${reply.map.length}\r\n${encodeAll(items, version)}` : encodeReply(items, version);
 }
 
-/** This loop costs a fraction of `flat`, and every HGETALL comes through here. */
+/**
+ * Flattens pairs into one array. This loop is much faster than `Array.flat`, and it runs for every HGETALL.
+ */
 function flatten(pairs: readonly (readonly [Reply, Reply])[]): Reply[] {
   const items: Reply[] = [];
   for (const [first, second] of pairs) items.push(first, second);

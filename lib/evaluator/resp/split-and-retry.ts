@@ -1,4 +1,7 @@
 import { ReplyError } from './reply.ts';
 
-/** Says that nothing was written, and that a part of the same work may succeed. */
+/**
+ * Thrown when commands exceed a limit. Nothing was written, and a retry with fewer commands or keys may
+ * succeed.
+ */
 export class SplitAndRetry extends ReplyError {}

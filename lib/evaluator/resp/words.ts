@@ -3,7 +3,10 @@ import type { Bytes } from './reply.ts';
 /** The name of a command, followed by its arguments. */
 export type Words = readonly Bytes[];
 
-/** Each word counts this much on top of its length, so that empty words can't fill the memory. */
+/**
+ * The overhead counted for each argument in addition to its length, so that empty arguments can't exhaust
+ * memory.
+ */
 export const WORD_BYTES = 32;
 
 export function sizeOfWords(words: Words): number {

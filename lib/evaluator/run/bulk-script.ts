@@ -1,8 +1,10 @@
 /**
- * Divides the keys of a script that uses more of them than one batch takes. These functions are pure.
+ * Plans the commit of a script that uses more keys than fit in one atomic write batch. These functions are
+ * pure.
  *
- * The last batch of the commit has the keys that the script declares or stores, and others if they fit. The rest are
- * only read or deleted. They go into parts (see key-parts.ts).
+ * The final batch has the keys that the script declares in KEYS or stores values in, and more keys if they
+ * fit. These are the *guarded* keys: the batch fails if any that the script read has changed. The remaining
+ * keys were only read or deleted, and go into separate requests (see key-parts.ts).
  */
 import type { Bytes } from '../resp/reply.ts';
 import { hasNotGrown } from '../view/size-limit.ts';
@@ -11,16 +13,22 @@ import type { Evaluation } from './evaluate.ts';
 import { keyPartsOf } from './key-parts.ts';
 
 interface KeySources {
-  /** All rows that the script has had. */
+  /** All rows that were available to the script, including those fetched while it ran. */
   readonly items: Rows['items'];
-  /** The rows that the main thread has read for this run. Only those can get a condition. */
+  /**
+   * The rows that the main thread read before the script started. The final write batch can check only these
+   * rows for conflicts.
+   */
   readonly given: Rows['items'];
   readonly declared: readonly Bytes[];
 }
 
-/** The guarded batch has room for this many operations on pages. */
+/** The final write batch of a commit has room for this many operations on the pages of large collections. */
 export const PAGE_OPERATIONS_MAX = 4_000;
-/** A script first reads the keys that lead it to all others, so this many of the first get a condition. */
+/**
+ * If a script reads too many keys to check them all in the final write batch, this many of the first are
+ * checked. A script usually starts with the keys from which it finds all the others.
+ */
 const FIRST_KEYS = 256;
 
 export function fitsBatch(evaluation: Evaluation, batchKeysMax: number): boolean {
@@ -29,7 +37,10 @@ export function fitsBatch(evaluation: Evaluation, batchKeysMax: number): boolean
   return keyCount <= roomForKeys(evaluation, batchKeysMax);
 }
 
-/** Returns an evaluation that has only the keys of the last batch, and all others in `bulk`. */
+/**
+ * Splits a large script's result. The keys of the final atomic batch stay in `reads` and `writes`, and all
+ * other keys move to `bulk`.
+ */
 export function divideBulk(evaluation: Evaluation, sources: KeySources, batchKeysMax: number): Evaluation {
   const { reads, writes, removals, isVoid } = evaluation;
   const { items } = sources;
@@ -53,12 +64,15 @@ export function divideBulk(evaluation: Evaluation, sources: KeySources, batchKey
   };
 }
 
-/** Returns true if the commands have deleted this key, and know no more of it than whether it existed. */
+/** Returns true if the commands deleted this key without reading its value or TTL. */
 export function isOnlyRemoved(key: Bytes, { reads, writes, removals }: Evaluation): boolean {
   return removals.has(key) && reads.get(key) === 'existence' && writes.get(key) === undefined;
 }
 
-/** A message takes two operations of the batch. A new page takes one, but most of many go ahead of it. */
+/**
+ * Returns how many keys fit in the final write batch. Each published message uses two operations. Each new
+ * page uses one, up to a limit beyond which pages are written in advance.
+ */
 function roomForKeys({ writes, messages }: Evaluation, batchKeysMax: number): number {
   const pageCount = writes.values().reduce((count, item) => count + (item?.pages?.size ?? 0), 0);
   return batchKeysMax - Math.min(pageCount, PAGE_OPERATIONS_MAX) - 2 * messages.length;
@@ -83,7 +97,8 @@ function guardedKeys(
   const fits = (count: number): boolean => guarded.size + count <= room;
   if (fits(looked.length + removed.length)) return new Set([...guarded, ...looked, ...removed]);
   if (fits(looked.length)) return new Set([...guarded, ...looked]);
-  // A complete run asks for no further row, because the first keys of a busy queue differ in each run.
+  // If the script had all its data, choose only keys that the main thread has already read. Any other key
+  // would force another run, and on a busy queue each run starts with different keys.
   const first = fits(FIRST_KEYS) ? looked.slice(0, FIRST_KEYS) : [];
   return new Set([...guarded, ...first.filter((key) => isVoid || given.has(key))]);
 }

@@ -1,11 +1,11 @@
 import type { Clock } from '../../env/time/clock.ts';
 
-/** If the cluster's time goes back by more than this, TIME follows it. */
+/** TIME normally never goes backwards. It does if the cluster's clock falls behind it by more than this. */
 const LEAD_US_MAX = 1_000_000;
 
 /**
- * Gives each command a microsecond of its own, as a Redis does by running one after the other. Rate limiters use
- * the reply of TIME as the unique name of a request.
+ * Assigns each command a distinct timestamp in microseconds, as Redis does in effect by running commands one
+ * at a time. Rate limiters use the reply of TIME as a unique id for a request.
  */
 export class CommandClock {
   readonly #clock: Clock;
@@ -15,9 +15,10 @@ export class CommandClock {
     this.#clock = clock;
   }
 
-  /** Returns the first of `count` microseconds that no other command of this gateway gets. */
+  /** Reserves `count` consecutive microsecond timestamps, and returns the first. */
   reserve(clusterMs: number, count: number): number {
-    // The cluster's time has whole milliseconds. The fraction keeps the times of several gateways apart.
+    // The cluster's clock has whole milliseconds. Adding a local fraction makes it unlikely that two gateways
+    // assign the same timestamp.
     const nowUs = 1_000 * clusterMs + Math.floor(1_000 * (this.#clock.monotonicMs() % 1));
     const firstUs = this.#nextUs - nowUs > LEAD_US_MAX ? nowUs : Math.max(nowUs, this.#nextUs);
     this.#nextUs = firstUs + count;

@@ -1,4 +1,7 @@
-/** Says what an evaluation does to a key, and what it relies on. The gateway and the primary each turn that into operations. */
+/**
+ * Describes the net effect of evaluated commands on one key: what to write, and what must be unchanged at the
+ * commit. The gateway and the primary each translate effects to operations of the store.
+ */
 import type { Bytes } from '../resp/reply.ts';
 import type { Dependency, Rows } from '../view/view.ts';
 import type { Evaluation } from './evaluate.ts';
@@ -10,7 +13,10 @@ export type Effect = { readonly dependency: Dependency | undefined } & (
   | { readonly kind: 'set'; readonly value: Bytes; readonly ttlMs: number | 'keep' | undefined }
 );
 
-/** A deadline becomes a lifetime, so that a key never gets less time than its client has asked for. */
+/**
+ * Returns what the commit must write and check for a key. An expiry time is converted to a relative TTL, so
+ * that a slow commit never shortens the TTL that the client requested.
+ */
 export function effectOn(key: Bytes, { items, nowMs }: Rows, { reads, writes }: Evaluation): Effect {
   const dependency = reads.get(key);
   const item = writes.get(key);

@@ -1,4 +1,7 @@
-/** Works out what transactions reply and write. This module is pure, so it can run in any thread, and again. */
+/**
+ * Computes the replies and writes of Redis transactions from a snapshot of rows. This module does no I/O, so
+ * it can run in any thread, and a caller can safely repeat an evaluation.
+ */
 import type { Take } from '../../protocol/redis-document.ts';
 import { SplitAndRetry } from '../resp/split-and-retry.ts';
 import type { Words } from '../resp/words.ts';
@@ -15,33 +18,54 @@ import { type Wait, Waiters } from './waiters.ts';
 
 export interface Transaction {
   readonly commands: readonly Words[];
-  /** The position of each watched key at the time of its WATCH. */
+  /**
+   * The version (log position) of each watched key at the time of its WATCH. Undefined means that it did not
+   * exist.
+   */
   readonly watched?: ReadonlyMap<Bytes, string | undefined> | undefined;
-  /** True if the commands need not be atomic, so that their caller splits them after `SplitAndRetry`. */
+  /**
+   * True if the commands need not be atomic, as in a pipeline. If they exceed a limit, the caller may split
+   * them and retry.
+   */
   readonly isDivisible?: boolean | undefined;
-  /** The queue draws this number, from which the scripts get their seeds. */
+  /**
+   * The random seed for scripts and for commands such as SPOP. It stays the same when the transaction is
+   * retried.
+   */
   readonly seed?: number;
-  /** The protocol of the client, in which a thread encodes large replies. */
+  /** The client's RESP version. A worker thread needs it to encode large replies. */
   readonly version?: RespVersion | undefined;
   readonly audience?: Audience | undefined;
   readonly wait?: Wait | undefined;
-  /** If this is true, a change of a deadline depends on the key's whole row, and not only on its existence. */
+  /**
+   * If true, a TTL change conflicts with any concurrent write to the key. By default, the key only has to
+   * still exist.
+   */
   readonly guardsTouches?: boolean;
 }
 
-/** One reply for each command, or undefined if a watched key has changed, or a blocked command goes on waiting. */
+/**
+ * One reply per command. Undefined means that a watched key has changed, or that a blocked command is still
+ * waiting.
+ */
 export type TransactionResult = Reply[] | undefined;
 
-/** Says what one transaction has done. */
+/** A summary of what one transaction did, apart from its replies. */
 export interface TransactionReport extends Readonly<Counts> {
-  /** True if it has changed a key, or has published. */
+  /** True if the transaction changed a key or published a message. */
   readonly hasWritten: boolean;
-  /** True if its scripts may have published, or have written a key that it does not name. */
+  /**
+   * True if the transaction has a script, and published a message or may have written a key that it did not
+   * declare.
+   */
   readonly hasUndeclaredWrites: boolean;
-  /** True if its replies hold more than the short results of writes, and it has taken no member out of a collection. */
+  /**
+   * True if the transaction also acts as a read: its replies are longer than the usual statuses and counts of
+   * writes, and it did not remove or dequeue any member.
+   */
   readonly returnsData: boolean;
   readonly take: Take | undefined;
-  /** The size of the elements that `take` reports. */
+  /** The total size of the elements removed from lists and sorted sets, except by LTRIM. */
   readonly removedBytes: number;
   readonly flows: MemberFlows['byKey'];
 }
@@ -59,31 +83,40 @@ export interface Evaluation extends Pick<
 > {
   readonly results: readonly TransactionResult[];
   readonly reports: readonly TransactionReport[];
-  /** True if a row, a value or a listing was missing. */
+  /**
+   * True if the commands needed a row, a value or a SCAN or KEYS result that had not been fetched. The caller
+   * must fetch it and evaluate again. Unfetched pages are reported separately, in `missingPages`.
+   */
   readonly isVoid: boolean;
-  /** The number of rows and listings that were missing. */
+  /** The number of rows and SCAN or KEYS results that the commands needed, but that had not been fetched. */
   readonly unreadCount: number;
-  /** This is set if the transaction exceeds a batch. The other fields then have only its guarded keys. */
+  /**
+   * The keys that don't fit in one atomic write batch, if any. `reads`, `writes` and `removals` omit these
+   * keys.
+   */
   readonly bulk?: BulkKeys;
   readonly hasWholeRead: boolean;
   readonly usesTime: boolean;
 }
 
 export interface EvaluationParts {
-  /** Transactions with scripts need this. */
+  /** The Lua interpreter. It is required if a transaction contains a script. */
   readonly interpreter?: Interpreter | undefined;
   readonly bounds?: Bounds | undefined;
-  /** Is called after each command. It may throw to end the evaluation. */
+  /** Called after each command. It may throw to abort the evaluation. */
   readonly afterCommand?: () => void;
 }
 
-/** What one transaction has replied and done. */
+/** The replies of one transaction, and a summary of its effects. */
 interface Outcome {
   readonly replies: TransactionResult;
   readonly report: TransactionReport;
 }
 
-/** A command that may write is expected to reply with a status, a number or a few of those. */
+/**
+ * The reply of a write command counts as a mere status up to this size. A longer reply counts as returning
+ * data.
+ */
 const SHORT_REPLY_BYTES = 40;
 const STILL_WAITING: Outcome = {
   replies: undefined,
@@ -100,8 +133,8 @@ const STILL_WAITING: Outcome = {
 };
 
 /**
- * Runs the transactions one after another, so that each sees the writes of those before it.
- * @throws SplitAndRetry if the result exceeds its bounds.
+ * Runs the transactions in order, so that each sees the writes of the earlier ones.
+ * @throws SplitAndRetry if they exceed a limit on memory, keys or reply size.
  */
 export function evaluate(
   transactions: readonly Transaction[],
@@ -124,7 +157,7 @@ export function evaluate(
     }
     return evaluationOf(view, outcomes);
   } catch (error) {
-    // A bound that a void run exceeds says nothing about the run on the real rows.
+    // Ignore a limit that was exceeded on incomplete data. The caller will fetch the data and evaluate again.
     if (error instanceof SplitAndRetry && view.isVoid) return evaluationOf(view, []);
     throw error;
   }
@@ -137,7 +170,8 @@ function runAll(
 ): Outcome[] {
   const outcomes = transactions.map(() => STILL_WAITING);
   const waiters = new Waiters(view, transactions, (index) => {
-    // A waiter may run between two commands of a pipeline, which then goes on with its own state.
+    // A blocked command may be served between two commands of a pipeline, so restore the pipeline's state
+    // afterwards.
     const interrupted = stateIn(view);
     const outcome = runTransaction(view, transactions[index]!, noteReply);
     Object.assign(view, interrupted);
@@ -214,7 +248,8 @@ function takeOf(
   replies: readonly Reply[],
 ): Take | undefined {
   if (removed === undefined) return hasPopped ? 'asked' : undefined;
-  // Redis can't pop by score, so schedulers do that with a script which returns the members that it removes.
+  // Redis has no command to pop by score, so job schedulers use a script that removes members and returns
+  // them. Count such a script as a pop.
   const isScriptedPop = (words: Words, index: number): boolean =>
     isEval(words) && [replies[index]].flat().includes(removed.last);
   return hasPopped || commands.some(isScriptedPop) ? 'taken' : 'removed';
@@ -225,7 +260,10 @@ function warnOfLimit({ metLimit, warnings }: View, commands: readonly Words[]): 
   if (warning !== undefined) warnings.add(warning);
 }
 
-/** A void evaluation leaves out the values that it has written, which would only be copied between threads. */
+/**
+ * Builds the result of `evaluate`. If data was missing, nothing will be committed, so the written values are
+ * dropped to avoid copying them between threads.
+ */
 function evaluationOf(view: View, outcomes: readonly Outcome[]): Evaluation {
   const { reads, writes, removals, needsValues, missingListings, missingPages, warnings } = view;
   const { unread, hasWholeRead, usesTime, isVoid } = view;

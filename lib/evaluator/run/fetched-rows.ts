@@ -1,4 +1,4 @@
-/** The rows and pages that an evaluation in a thread asks the main thread for, while it runs. */
+/** Lets commands in a worker thread fetch rows and pages from the main thread on demand, while they run. */
 import { KIB } from '../../base/limits.ts';
 import type { LruCache } from '../../base/lru-cache.ts';
 import { COMMAND_LIMITS } from '../limits.ts';
@@ -9,7 +9,7 @@ import type { Fetched, Miss, ScriptRequest } from './script-messages.ts';
 
 type Items = Map<Bytes, StoredItem | undefined>;
 
-/** A map that tries to fetch an entry before it says that there is none. */
+/** A read-through map: `get` tries to fetch a missing entry. `has` does not fetch. */
 class FetchingMap<Value> extends Map<string, Value> {
   readonly #fetched: ReadonlyMap<string, Value>;
   readonly #onMiss: (key: string) => void;
@@ -40,9 +40,10 @@ export class FetchedRows {
   #mayAsk = true;
 
   /**
-   * @param waitsMax the number of rows and listings for which the evaluation waits. Further ones look missing.
-   * @param items takes the given and the fetched rows. It may hold those of earlier evaluations.
-   * @param writtenPages the pages that earlier evaluations have passed to `keepPages`.
+   * @param waitsMax how often the thread may block to fetch rows or key listings. After that, they are
+   *   reported as unfetched.
+   * @param items receives the given and the fetched rows. It may still hold rows from earlier evaluations.
+   * @param writtenPages the cache of recently written pages, which `keepPages` fills.
    */
   constructor(
     given: ScriptRequest['rows'],
@@ -79,7 +80,7 @@ export class FetchedRows {
     };
   }
 
-  /** Fetches all rows that a void evaluation has missed. */
+  /** Fetches all rows that an incomplete evaluation needed but did not have, in preparation for the retry. */
   fetchMissed({ reads, isVoid }: Evaluation): void {
     if (!isVoid) return;
     const withValues: Bytes[] = [];
@@ -94,7 +95,7 @@ export class FetchedRows {
     for (const keys of partsOf(withoutValues, COMMAND_LIMITS.partKeys)) this.#fetchRows(keys, false);
   }
 
-  /** Replaces rows that are out of date. A row that was read without its value is read that way again. */
+  /** Refetches stale rows. A row that was first fetched without its value is again fetched without it. */
   fetchAgain(keys: readonly Bytes[]): void {
     const needsValue = (key: Bytes): boolean => this.#items.get(key)?.lacksValue !== true;
     for (const [needsValues, alike] of Map.groupBy(keys, needsValue)) {
@@ -102,7 +103,10 @@ export class FetchedRows {
     }
   }
 
-  /** The next change of a queue needs the pages of the last. A page's id is the hash of its content, so none goes stale. */
+  /**
+   * Caches newly written pages, because the next operation on a queue usually reads them. A page's id is the
+   * hash of its content, so cached pages never become stale.
+   */
   keepPages({ writes }: Evaluation): void {
     for (const [key, item] of writes) {
       item?.pages?.forEach((page, id) =>
@@ -111,7 +115,10 @@ export class FetchedRows {
     }
   }
 
-  /** A page serves only its own key, which the token has to cover. */
+  /**
+   * Returns a page's cache key. It includes the collection's key, so that a client can't get a cached page of
+   * a key that its access token does not cover.
+   */
   #nameOf(key: Bytes, id: string): string {
     return JSON.stringify([this.rows.paging?.prefix, key, id]);
   }

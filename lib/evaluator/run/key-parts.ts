@@ -1,33 +1,43 @@
 /**
- * Packs the keys of a large script into parts, of which each becomes one request. A part holds its keys as one string,
- * because the main thread would stall for seconds if it received hundreds of thousands of objects.
+ * Splits the keys of a large script into parts, each of which becomes one request to the store. A part holds
+ * its keys as one JSON string, because receiving hundreds of thousands of objects would stall the main thread
+ * for seconds.
  */
 import { COMMAND_LIMITS } from '../limits.ts';
 import type { Bytes } from '../resp/reply.ts';
 import type { Dependency, Rows, View } from '../view/view.ts';
 
-/** The keys of a script that the last batch of its commit has no room for. */
+/** The keys of a large script that don't fit in the final atomic batch of its commit. */
 export interface BulkKeys {
   readonly parts: readonly KeyPart[];
-  /** About how many keys the script has used in all. */
+  /** The approximate total number of keys that the script used. */
   readonly keyCount: number;
   /** True if no key has grown, so that the script can't have moved data from one key to another. */
   readonly onlyRemoves: boolean;
 }
 
-/** Keys that the script has all used in the same way. */
+/**
+ * The keys for one request. They all need the same kind of conflict check, and either all or none are
+ * deleted.
+ */
 export interface KeyPart {
-  /** This is undefined for keys that the script has overwritten before it deleted them. */
+  /**
+   * What must be unchanged about the keys at the commit. Undefined if the script overwrote and then deleted
+   * them without reading them.
+   */
   readonly dependency: Dependency | undefined;
   readonly isDeleted: boolean;
-  /** `keysIn` parses this text. */
+  /** The keys and their versions as JSON, which `keysIn` parses. */
   readonly json: string;
 }
 
-/** A key has a position if the script has read it, and it existed. */
+/**
+ * A key and its version (log position). The version is present only if the script read the key and it
+ * existed.
+ */
 export type KeyAtPosition = readonly [key: Bytes, position?: string];
 
-/** Sorts keys into parts. A key that is in `writes` counts as deleted. */
+/** Groups keys into request-sized parts. Any of `keys` that is in `writes` is treated as deleted. */
 export function keyPartsOf(
   keys: Iterable<Bytes>,
   items: Rows['items'],

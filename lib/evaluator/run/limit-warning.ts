@@ -6,15 +6,18 @@ import type { Words } from '../resp/words.ts';
 const NAMES_MAX = 5;
 
 /**
- * Words the warning about a script or transaction that has met a limit, because libraries often hide its error.
- * @returns undefined for a lone command, whose caller sees the error.
+ * Returns a log warning for a script or transaction that exceeded a limit, because client libraries often
+ * hide such errors.
+ * @returns undefined for a single ordinary command, whose client sees the error directly.
  */
 export function limitWarning(commands: readonly Words[], error: string): string | undefined {
   if (commands.length === 1 && !isEval(commands[0]!)) return undefined;
   return `${describeTransaction(commands)} has met a limit: ${error}`;
 }
 
-/** Names the scripts of a transaction by their SHA-1, or else its commands. */
+/**
+ * Describes a transaction for the log: by the SHA-1s of its scripts or, if it has none, by its command names.
+ */
 export function describeTransaction(commands: readonly Words[]): string {
   const sources = [...new Set(commands.filter(isEval).map(([, source]) => source!))].slice(0, NAMES_MAX);
   const scripts = sources.map((source) => `script ${hash('sha1', Buffer.from(source, 'latin1'))}`);

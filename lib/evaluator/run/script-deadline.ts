@@ -1,18 +1,20 @@
 import type { Clock, Timer } from '../../env/time/clock.ts';
 
-/** A script that gets no processor at all is ended after this many times its limit. */
+/**
+ * A script's wall-clock limit, as a multiple of its CPU time limit. It stops a script that is starved of CPU.
+ */
 const STRETCH_MAX = 5;
 /**
- * A script with processor time left may wait at least this long. Each row that it asks for needs a turn of the main
- * thread, and those turns are slow after a failover. Replacing its thread would only add to that load.
+ * The minimum wall-clock limit for a script. The main thread fetches each row that the script requests, and
+ * is slow to do so after a failover. Restarting the script's thread would only add to the load.
  */
 const ELAPSED_MS_MIN = 3_000;
 const RECHECK_MS_MIN = 10;
 
 /**
- * Calls back when a script has run for `limitMs`. Only the processor time of its own thread counts, because a busy
- * machine or a busy main thread would otherwise end scripts that work on an idle one.
- * @param usedCpuMs resolves with the processor time that the script has used so far. It never rejects.
+ * Calls `onLate` when a script has used `limitMs` of CPU time, or reaches a much longer wall-clock limit. CPU
+ * time is used so that a busy machine does not abort scripts that would succeed on an idle machine.
+ * @param usedCpuMs resolves with the CPU time that the script has used so far. It never rejects.
  */
 export function setScriptDeadline(
   clock: Clock,
@@ -26,7 +28,8 @@ export function setScriptDeadline(
   return { cancel };
 
   async function check(): Promise<void> {
-    // A thread that gets no processor does not answer either.
+    // Set the wall-clock timer first, because a thread that is starved of CPU does not answer `usedCpuMs`
+    // either.
     timer = clock.setTimer(latestMs - clock.monotonicMs(), expire);
     const leftMs = Math.min(limitMs - (await usedCpuMs()), latestMs - clock.monotonicMs());
     if (isOver) return;

@@ -8,13 +8,19 @@ import type { ListingResult, Rows, StoredItem } from '../view/view.ts';
 import type { Bounds } from '../view/bounds.ts';
 
 export interface WorkerData {
-  /** The main thread sets this cell to 1 when it has answered a miss. */
+  /** A shared flag. The main thread sets it to 1 after it has answered the worker's request for data. */
   readonly isAnswered: Int32Array;
-  /** The worker writes its total processor time here before it sends a message. The next deadline counts from that time. */
+  /**
+   * The worker stores its total CPU time here before it sends a message. The next timeout is measured from
+   * this value.
+   */
   readonly pausedAtCpuMs: Float64Array;
-  /** The worker writes its total processor time here before it starts a script, which thereby gets a deadline of its own. */
+  /**
+   * The worker stores its total CPU time here before it starts a script, so that each script gets the full
+   * time limit.
+   */
   readonly scriptAtCpuMs: Float64Array;
-  /** If this is undefined, the worker loads no Lua. */
+  /** The limits for the Lua interpreter. If undefined, the worker does not load an interpreter. */
   readonly lua: LuaLimits | undefined;
   readonly scoreCacheSizes: ScoreCacheSizes;
 }
@@ -22,34 +28,45 @@ export interface WorkerData {
 export interface ScriptRequest extends NamedTransactions {
   readonly rows: Rows & {
     readonly pages?: ReadonlyMap<string, Bytes>;
-    /** The primary sets this. There, a wait for the rows of a DEL costs less than a second run. */
+    /**
+     * If true, DEL blocks to fetch its rows. The primary sets this, because its local reads cost less than
+     * running the script again.
+     */
     readonly waitsForDeletes?: boolean;
   };
   readonly bounds: Bounds | undefined;
   /**
-   * If this is set, the worker sends a `Miss` for each page that `rows` lacks, and for this many rows and listings.
-   * It sleeps until it gets the answer.
+   * If set, the worker requests missing data from the main thread, and blocks until it arrives. It may do so
+   * this many times for rows and key listings, and without limit for pages.
    */
   readonly waitsMax: number | undefined;
-  /** If this is set, the transaction may exceed a batch (see bulk-script.ts). */
+  /** If set, the transaction may use more keys than fit in one atomic write batch (see bulk-script.ts). */
   readonly bulk: BulkRequest | undefined;
 }
 
 export interface BulkRequest {
-  /** The worker fetches all rows that a void run has missed, and keeps them for the next request with the same id. */
+  /**
+   * Identifies the transaction across retries. The worker keeps the fetched rows for the next request with
+   * the same id.
+   */
   readonly id: string;
   readonly batchKeysMax: number;
-  /** The kept rows of these keys are out of date. */
+  /** The keys that have changed since the previous attempt. The worker must fetch their rows again. */
   readonly changedKeys: readonly Bytes[];
 }
 
-/** Keys that a script reads, pages of a key, or the name of a listing. */
+/**
+ * A worker's request for data that it lacks: rows, pages of a collection, or the result of a SCAN or KEYS.
+ */
 export type Miss =
   | { readonly keys: readonly Bytes[]; readonly needsValues: boolean }
   | { readonly key: Bytes; readonly head: StoredItem; readonly pageIds: readonly string[] }
   | { readonly listing: string };
 
-/** An empty answer tells the worker to finish without asking again. */
+/**
+ * The main thread's response to a worker's request for data. An empty object tells the worker to finish
+ * without further requests.
+ */
 export interface Fetched {
   readonly items?: Rows['items'];
   readonly pages?: ReadonlyMap<string, Bytes | undefined>;
@@ -61,7 +78,10 @@ export type Fetch = (miss: Miss) => Promise<Fetched>;
 export type WorkerMessage =
   | { readonly miss: Miss }
   | { readonly evaluation: Evaluation }
-  /** The result has exceeded its bounds. */
+  /** The commands exceeded a limit. `refusal` is the error message. */
   | { readonly refusal: string }
-  /** The interpreter may be damaged. The worker loads a new one, and then says again that it is ready. */
+  /**
+   * The evaluation threw, so the interpreter may be corrupt. The worker loads a new one, and then sends
+   * `ready` again.
+   */
   | { readonly crash: string };

@@ -1,6 +1,7 @@
 /**
- * Evaluates transactions with scripts in a thread, one call at a time. One step of Lua can take any time, so only the
- * end of its thread is sure to stop a script. Other commands go on meanwhile. Heavy commands use such a thread too.
+ * Evaluates transactions in a worker thread, one call at a time, while the main thread serves other commands.
+ * It is used for Lua scripts and for expensive commands. A single Lua instruction can take arbitrarily long,
+ * so terminating the thread is the only reliable way to stop a script.
  */
 import { once } from 'node:events';
 import { extname, join } from 'node:path';
@@ -19,28 +20,34 @@ import type { Fetch, Fetched, ScriptRequest, WorkerData, WorkerMessage } from '.
 import { type NamedTransactions, SentScripts } from './sent-scripts.ts';
 
 export interface ThreadSettings {
-  /** A thread without these limits loads no Lua. */
+  /** The limits for the Lua interpreter. Without them, the thread does not load an interpreter. */
   readonly lua?: LuaLimits;
-  /** This time starts anew with each script. So it does with each row that a script has waited for, unless `countsWaits` is set. */
+  /**
+   * The CPU time limit for each script. Unless `countsWaits` is set, it restarts whenever the script has
+   * waited for data.
+   */
   readonly msMax: number;
   readonly countsWaits?: boolean;
-  /** This bounds the memory outside Lua. */
+  /** The limit for the thread's JavaScript heap, which does not include Lua's memory. */
   readonly heapMibMax?: number;
   readonly scoreCacheSizes?: ScoreCacheSizes | undefined;
 }
 
 export interface EvaluationOptions {
   readonly signal?: AbortSignal | undefined;
-  /** With this function, the commands wait for the pages that they miss, and for `waitsMax` rows. By default, that is all. */
+  /**
+   * Fetches missing data while the worker blocks. `waitsMax` limits the number of fetches for rows, and is
+   * unlimited by default.
+   */
   readonly fetch?: Fetch;
   readonly waitsMax?: number;
-  /** This replaces the thread's usual time limit. */
+  /** Overrides the thread's time limit for this call. */
   readonly msMax?: number | undefined;
   readonly bulk?: ScriptRequest['bulk'];
   readonly bounds?: Bounds;
 }
 
-/** Says that a script has used up its steps, its memory or its time. */
+/** Thrown when a script is aborted because it exceeded its limit on steps, memory or time. */
 export class ScriptEnded extends SplitAndRetry {
   constructor(cause: unknown) {
     super(`ERR the script was ended, and nothing was written: ${messageOf(cause)}`, { cause });
@@ -65,8 +72,9 @@ export class ScriptThread {
   }
 
   /**
-   * @throws ScriptEnded; SplitAndRetry if the result exceeds its bounds; the errors of `fetch`; the signal's reason if
-   * it aborts before the call's turn.
+   * Evaluates the transactions in the worker, after all earlier calls have finished.
+   * @throws ScriptEnded if a script is aborted, SplitAndRetry if another limit is exceeded, any error of
+   *   `fetch`, or the signal's reason if it aborts while the call is queued.
    */
   evaluate(
     transactions: readonly Transaction[],
@@ -84,12 +92,12 @@ export class ScriptThread {
       signal?.throwIfAborted();
       return this.#call(transactions, { rows, bounds, waitsMax: fetch && waitsMax, bulk }, { fetch, msMax });
     });
-    // The caller handles the error. The next call only waits for its turn.
+    // The caller handles the error. The next call only needs to know that this call has finished.
     this.#lastCall = call.catch(() => {});
     return call;
   }
 
-  /** Starts the thread if none runs, and resolves when it can take a call. */
+  /** Starts the worker thread if it is not running, and resolves when it is ready. */
   async untilReady(): Promise<Worker> {
     const worker = (this.#worker ??= this.#start());
     try {
@@ -101,14 +109,17 @@ export class ScriptThread {
     return worker;
   }
 
-  /** Ends the thread. The next call starts another. */
+  /** Terminates the worker thread. The next evaluation starts a new one. */
   async stop(): Promise<void> {
     const worker = this.#worker;
     this.#worker = undefined;
     await worker?.terminate();
   }
 
-  /** Ends the thread after the calls so far, which gives the memory of a large one back to the system. */
+  /**
+   * Terminates the worker once the queued calls have finished, to free the memory that a large evaluation
+   * used.
+   */
   release(): void {
     this.#lastCall = this.#lastCall.then(() => this.stop());
   }
@@ -120,7 +131,7 @@ export class ScriptThread {
   ): Promise<Evaluation> {
     const worker = await this.untilReady();
     const late = Promise.withResolvers<never>();
-    // The time may run out while the script waits for a row.
+    // Avoid an unhandled rejection if the timeout fires during a fetch, when nothing awaits this promise.
     late.promise.catch(() => {});
     let deadline = this.#startDeadline(worker, msMax, late.reject);
     let failure: { readonly error: unknown } | undefined;
@@ -130,7 +141,8 @@ export class ScriptThread {
         const message = await this.#nextMessage(worker, late.promise);
         if (!('miss' in message)) return this.#evaluationIn(message, worker, failure);
         if (this.#settings.countsWaits !== true) deadline.cancel();
-        // After a failure the script ends as a void run does, which is cheaper than a new thread.
+        // If the fetch fails, send an empty response, so that the script finishes and its result is
+        // discarded. That is cheaper than restarting the thread.
         const answer = await fetch!(message.miss).catch((error: unknown): Fetched => {
           failure = { error };
           return {};
@@ -149,7 +161,8 @@ export class ScriptThread {
     const { lua, heapMibMax, scoreCacheSizes = COMMAND_LIMITS.scoreCache } = this.#settings;
     this.#sentScripts = new SentScripts();
     this.#scriptAtCpuMs[0] = 0;
-    // V8's flag would override `resourceLimits`. The threads that already run keep the limit that it gave them.
+    // Clear V8's heap size flag, which would override `resourceLimits`. Running threads keep their current
+    // limits.
     if (heapMibMax !== undefined) setFlagsFromString('--max-old-space-size=0');
     const worker = new Worker(join(import.meta.dirname, `script-worker${extname(import.meta.filename)}`), {
       execArgv: [],
@@ -162,7 +175,7 @@ export class ScriptThread {
       } satisfies WorkerData,
       ...(heapMibMax !== undefined && { resourceLimits: { maxOldGenerationSizeMb: heapMibMax } }),
     });
-    // A thread that fails while no call waits for it must not end the process. The next call runs into its deadline.
+    // An error in an idle worker must not crash the process. The next call to that worker times out instead.
     worker.on('error', () => {}).unref();
     this.#expectReady(worker);
     return worker;
@@ -177,19 +190,20 @@ export class ScriptThread {
         resolve();
       });
     });
-    // The call that needs this thread reports the failure.
+    // Avoid an unhandled rejection. `untilReady` reports the failure to the next caller.
     this.#ready.catch(() => {});
   }
 
   #startDeadline(worker: Worker, msMax: number, onLate: (error: Error) => void): Timer {
     const startCpuMs = this.#pausedAtCpuMs[0]!;
-    // A thread that has ended will never finish its script.
+    // If the worker has exited, `cpuUsage` rejects. Report infinite CPU time then, so that the script times
+    // out.
     const usedCpuMs = (): Promise<number> =>
       worker.cpuUsage().then(
         (usage) => cpuMsOf(usage) - Math.max(startCpuMs, this.#scriptAtCpuMs[0]!),
         () => Infinity,
       );
-    // After a stall of this process, an answer that is already there gets its turn first.
+    // Defer the timeout, so that a result which arrived while this process was stalled is handled first.
     const expire = (): void => this.#clock.defer(() => onLate(new Error(`it ran for more than ${msMax} ms`)));
     return setScriptDeadline(this.#clock, msMax, expire, usedCpuMs);
   }

@@ -1,4 +1,4 @@
-/** The thread of `ScriptThread`. */
+/** The entry point of the worker thread that `ScriptThread` starts. */
 import { flushCompileCache } from 'node:module';
 import { parentPort, receiveMessageOnPort, workerData } from 'node:worker_threads';
 import { messageOf } from '../../base/errors.ts';
@@ -30,7 +30,10 @@ const { isAnswered, pausedAtCpuMs, scriptAtCpuMs, lua, scoreCacheSizes } = worke
 const scoreCache = new ScoreCache(scoreCacheSizes);
 const writtenPages = new LruCache<string, Bytes>(() => WRITTEN_PAGE_BYTES_MAX);
 const scripts = new ReceivedScripts();
-/** This has the rows of the last script that has exceeded a batch, under the id of its `BulkRequest`. */
+/**
+ * The rows of the last script that used too many keys for one write batch. They are kept for its retry, by
+ * `BulkRequest.id`.
+ */
 const bulkItems = new Map<string, Map<Bytes, StoredItem | undefined>>();
 
 void prepare();
@@ -48,7 +51,8 @@ async function prepare(): Promise<void> {
     port.off('message', onRequest);
     void prepare();
   });
-  // A node that is killed saves no compiled code, and the first script after its restart waits for this thread.
+  // Save Node's compile cache now, because a killed process does not save it. The cache speeds up this
+  // thread's start after a restart, which the first script has to wait for.
   flushCompileCache();
   send('ready');
 }
@@ -92,7 +96,10 @@ function evaluateFetching(
   return divideBulk(evaluation, { items, given: rows.items, declared }, bulk.batchKeysMax);
 }
 
-/** The main thread would take long to receive and encode a reply of many items, but not to pass on one string. */
+/**
+ * Encodes a large reply to RESP in the worker. The main thread can forward one string quickly, but would take
+ * long to receive and encode many items.
+ */
 function encodedIfLarge(reply: Reply, version: RespVersion | undefined): Reply {
   if (version === undefined || isErrorReply(reply) || sizeOfReply(reply) <= SMALL_REPLY_BYTES_MAX) {
     return reply;
@@ -100,11 +107,14 @@ function encodedIfLarge(reply: Reply, version: RespVersion | undefined): Reply {
   return { encoded: encodeReply(reply, version) };
 }
 
-/** Lua's calls of the host are synchronous, so the whole thread sleeps. */
+/**
+ * Requests data from the main thread, and blocks this thread until it arrives, because `redis.call` is
+ * synchronous.
+ */
 function waitForAnswer(miss: Miss): Fetched {
   Atomics.store(isAnswered, 0, 0);
   send({ miss });
-  // The wake-up for the previous answer may arrive only now, if this thread found that answer without sleeping.
+  // Wait in a loop, because a late notification for the previous response can wake this thread too early.
   while (Atomics.load(isAnswered, 0) === 0) Atomics.wait(isAnswered, 0, 0);
   return receiveMessageOnPort(port)!.message as Fetched;
 }

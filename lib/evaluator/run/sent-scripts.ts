@@ -1,21 +1,23 @@
-/** Lets the source of a script cross to a thread only once. After that, a short name stands in its place. */
+/**
+ * Sends each script's source to a worker thread only once. Later requests refer to the script by an index.
+ */
 import { COMMAND_LIMITS } from '../limits.ts';
 import { isEval } from '../lua/script-cache.ts';
 import type { Bytes } from '../resp/reply.ts';
 import type { Transaction } from './evaluate.ts';
 
 export interface NamedTransactions {
-  /** Each EVAL has the index of its source in place of that source. */
+  /** The transactions, with the source of each EVAL replaced by its index in the worker's list of scripts. */
   readonly transactions: readonly Transaction[];
-  /** The thread keeps this many of its sources, and appends the new ones. */
+  /** The worker truncates its list of scripts to this length, and then appends `newSources`. */
   readonly keptCount: number;
   readonly newSources: readonly Bytes[];
 }
 
-/** An entry costs about this much memory on top of its script. */
+/** The estimated memory overhead per script, in addition to its source. */
 const ENTRY_BYTES = 256;
 
-/** The main thread's record of the sources that one thread has. */
+/** Tracks, in the main thread, which scripts a worker has already received. */
 export class SentScripts {
   readonly #indexes = new Map<Bytes, string>();
   #bytes = 0;
@@ -29,7 +31,8 @@ export class SentScripts {
     const newSources: Bytes[] = [];
     const named = withScripts(transactions, (source) => {
       if (!this.#indexes.has(source)) {
-        // The copy does not keep a connection's input alive, of which `source` may be a slice.
+        // Copy the string. It may be a slice of a connection's input, and would keep all that input in
+        // memory.
         this.#indexes.set(structuredClone(source), String(this.#indexes.size));
         this.#bytes += source.length + ENTRY_BYTES;
         newSources.push(source);
@@ -40,7 +43,7 @@ export class SentScripts {
   }
 }
 
-/** The sources that a thread has received. */
+/** The worker's list of the script sources that it has received from the main thread. */
 export class ReceivedScripts {
   #sources: readonly Bytes[] = [];
 

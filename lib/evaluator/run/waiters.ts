@@ -1,28 +1,38 @@
-/** Serves blocked commands directly after the transaction that fills their key, as Redis does. */
+/**
+ * Serves blocked commands such as BLPOP directly after the transaction that adds data to their key, as Redis
+ * does.
+ */
 import type { MarkedType } from '../../protocol/collection-mark.ts';
 import type { Bytes } from '../resp/reply.ts';
 import type { Words } from '../resp/words.ts';
 import type { View } from '../view/view.ts';
 
-/** Marks a transaction that holds one blocked command. It runs only when one of its keys may have something for it. */
+/**
+ * Describes what a blocked command waits for. The command is retried only when one of its keys may have data.
+ */
 export interface Wait {
-  /** The command waits for a member of this type in one of these keys. Without a type, any change concerns it. */
+  /**
+   * The command is retried when one of `keys` changes and has this type. If undefined, any change triggers a
+   * retry.
+   */
   readonly type: MarkedType | undefined;
   readonly keys: Words;
   /**
-   * Says whether the command looks at its keys before any transaction has changed them. Only its first look fails
-   * at a key of another type.
+   * Whether to attempt the command at the start of the evaluation, before any transaction has run:
+   * - `first`: always. Only this initial attempt can fail because an awaited key has the wrong type.
+   * - `again`: only if one of the keys has the awaited type.
+   * - `none`: not until a key changes.
    */
   readonly look: 'first' | 'again' | 'none';
 }
 
 export class Waiters {
   readonly #view: View;
-  /** The waits that have no reply yet, by the indexes of their transactions. The oldest comes first. */
+  /** The commands that are still blocked, by transaction index, oldest first. */
   readonly #waits = new Map<number, Wait>();
   readonly #tryToServe: (index: number) => boolean;
 
-  /** @param tryToServe runs a waiting transaction, and returns false if its reply is nil. */
+  /** @param tryToServe runs a blocked command, and returns false if it found no data. */
   constructor(
     view: View,
     transactions: readonly { readonly wait?: Wait | undefined }[],
@@ -36,7 +46,10 @@ export class Waiters {
     if (this.#waits.size > 0) view.changedKeys = new Set();
   }
 
-  /** Serves the waiters that have to look at the rows as they were read. */
+  /**
+   * Runs the blocked commands that are due for an attempt at the start of the evaluation, before other
+   * transactions.
+   */
   serveDue(): void {
     for (const [index, wait] of this.#waits) {
       const mayFind = wait.look === 'again' && wait.keys.some((key) => this.#fits(key, wait));
@@ -45,7 +58,10 @@ export class Waiters {
     this.serveChanged();
   }
 
-  /** Serves the waiters of the keys that have changed, and then those of the keys that their moves fill. */
+  /**
+   * Retries the commands that are blocked on changed keys. If a served BLMOVE pushes to another key, the
+   * commands blocked on that key are retried too.
+   */
   serveChanged(): void {
     const { changedKeys } = this.#view;
     if (changedKeys === undefined) return;

@@ -1,6 +1,7 @@
 /**
- * Says how a message passes through the log. A batch sets its channel's key and deletes it again, so no row ever exists.
- * A channel's name and its message are stored like the key and the value of a string.
+ * Maps Pub/Sub messages to writes in the replicated log. To publish, one atomic batch sets the channel's key
+ * and deletes it again, so the message is logged but no row remains. The channel and the payload are encoded
+ * like the key and the value of a string.
  */
 import type { Bytes } from '../resp/reply.ts';
 import { KeyLayout, bytesOfValue } from './key-layout.ts';
@@ -18,7 +19,9 @@ export interface StoredMessage {
 
 export class ChannelLayout {
   readonly prefix: string;
-  /** Gateways ask each other under this key, which no channel can have. */
+  /**
+   * The key through which gateways exchange internal queries and responses. No client's channel maps to it.
+   */
   readonly surveyKey: string;
   readonly #keys: KeyLayout;
 
@@ -35,7 +38,9 @@ export class ChannelLayout {
     };
   }
 
-  /** Returns undefined for a write that no PUBLISH has made. */
+  /**
+   * Decodes a Pub/Sub message from a logged write. Returns undefined if the write did not come from PUBLISH.
+   */
   messageIn(key: string, value: Uint8Array): Message | undefined {
     const channel = key.startsWith(this.#keys.hashedPrefix)
       ? this.#keys.keyIn(key, value)

@@ -1,9 +1,9 @@
 /** An array in chunks, so that an insert or a removal moves only the items of one chunk. */
 
-/** Holds for the items up to some place, and for none behind it. */
+/** A predicate for binary search: true for all items before some index, and false from that index on. */
 export type IsBefore<Item> = (item: Item) => boolean;
 
-/** A chunk's index, and a place in that chunk or at its end. */
+/** A chunk's index, and an offset in that chunk. The offset may equal the chunk's length. */
 type Position = readonly [index: number, offset: number];
 
 const CHUNK_ITEMS_MAX = 512;
@@ -22,7 +22,7 @@ export class ChunkedList<Item> {
     return this.#size;
   }
 
-  /** Returns the items from `start` to before `end`. Both may lie outside the list. */
+  /** Returns the items from `start` to `end` (exclusive). Both indexes are clamped to the list. */
   slice(start = 0, end = this.#size): Item[] {
     const count = Math.min(end, this.#size) - Math.max(start, 0);
     const items: Item[] = [];
@@ -40,7 +40,7 @@ export class ChunkedList<Item> {
     return count;
   }
 
-  /** Puts items at a place, or behind those for which a test holds. */
+  /** Inserts items at an index or, given a predicate, after the items that satisfy it. */
   insert(where: number | IsBefore<Item>, items: readonly Item[]): void {
     const [index, offset] = this.#find(where);
     const chunk = this.#chunks[index];
@@ -53,7 +53,10 @@ export class ChunkedList<Item> {
     this.#size += items.length;
   }
 
-  /** Removes so many items from a place on, or behind those for which a test holds. They have to exist. */
+  /**
+   * Removes `count` items, which must exist. They start at an index, or at the first item that fails the
+   * predicate.
+   */
   remove(where: number | IsBefore<Item>, count: number): void {
     let [index, offset] = this.#find(where);
     for (let leftCount = count; leftCount > 0; offset = 0) {
@@ -65,7 +68,10 @@ export class ChunkedList<Item> {
     this.#size -= count;
   }
 
-  /** A place is counted from the nearer end. */
+  /**
+   * Finds the chunk and offset for an index or a predicate. For an index, it walks from the closer end of the
+   * list.
+   */
   #find(where: number | IsBefore<Item>): Position {
     const chunks = this.#chunks;
     if (chunks.length === 0) return [0, 0];
@@ -84,12 +90,15 @@ export class ChunkedList<Item> {
   }
 }
 
-/** Counts the first items, for which the test holds, by a binary search. */
+/** Counts the leading items that satisfy the predicate, by binary search. */
 export function countBefore<Item>(items: ArrayLike<Item>, isBefore: IsBefore<Item>): number {
   return search(0, items.length, (index) => isBefore(items[index]!));
 }
 
-/** Returns the first index from `start` on for which the test fails, or else `end`. */
+/**
+ * Binary search: returns the first index from `start` at which the predicate is false, or `end` if there is
+ * none.
+ */
 export function search(start: number, end: number, isBefore: IsBefore<number>): number {
   let low = start;
   let high = end;
@@ -101,7 +110,7 @@ export function search(start: number, end: number, isBefore: IsBefore<number>): 
   return low;
 }
 
-/** The chunks are half full, so that each has room for further items. */
+/** Splits items into half-full chunks, which leaves room for inserts. */
 function chunksOf<Item>(items: readonly Item[]): Item[][] {
   const length = CHUNK_ITEMS_MAX / 2;
   return Array.from({ length: Math.ceil(items.length / length) }, (_, index) =>

@@ -5,14 +5,14 @@ import { type Index, decodeIndex } from './page-refs.ts';
 import type { Decoder } from './member-map.ts';
 import { type Members, decodeMembers, typeOf } from './stored-value.ts';
 
-/** A decoded value, each of its members and each entry of an index cost about this much on top of their text. */
+/** The estimated memory overhead of a decoded value, and of each member or index entry in it. */
 const OVERHEAD_BYTES = 200;
-/** One value takes at most this share of the memory. */
+/** A value is not cached if it would take more than this fraction of the cache. */
 const VALUE_SHARE_MAX = 1 / 8;
 
 /**
- * Remembers decoded leaves and indexes by their stored form, so no entry is ever out of date. All callers get the
- * same members, so only commands that change nothing may use this decoder.
+ * Caches decoded pages of collections. The cache key is the encoded value, so entries never become stale. All
+ * callers share the decoded objects, so only read-only commands may use this decoder.
  */
 export class DecodeCache implements Decoder {
   readonly #decoded: LruCache<Bytes, Members | Index>;
@@ -25,7 +25,7 @@ export class DecodeCache implements Decoder {
 
   decodeMembers(type: CollectionType, stored: Bytes): Members {
     const known = this.#decoded.get(stored);
-    // A damaged index may name a page of another kind.
+    // Check the cached page's type, because a corrupt index may refer to the wrong kind of page.
     if (known instanceof Map && typeOf(stored) === type) return known;
     const members = decodeMembers(type, stored);
     this.#keep(stored, members, members.size);

@@ -3,11 +3,11 @@ import { markedTypeOf } from '../../protocol/collection-mark.ts';
 import type { Bytes } from '../resp/reply.ts';
 import { decodeBytes, encodeBytes, expectForm, textOf } from './stored-value.ts';
 
-/** What the head of a stream keeps once it has a group. */
+/** The metadata of a stream with consumer groups. It is stored in the value of the stream's own key. */
 export interface Ledger {
   entriesAdded: number;
   maxDeletedId: Bytes;
-  /** There is at least one group. They stand in the order of their names. */
+  /** The consumer groups, sorted by name. There is at least one. */
   readonly groups: GroupHead[];
 }
 
@@ -22,10 +22,10 @@ export interface GroupHead {
 export interface Consumer {
   readonly name: Bytes;
   readonly seenMs: number;
-  /** This is -1 until the consumer has got an entry. */
+  /** When the consumer last read or claimed a new entry (`active-time`), or -1 if it never has. */
   readonly activeMs: number;
   readonly pendingCount: number;
-  /** None of the consumer's pending entries has a lower id. */
+  /** A lower bound for the ids of the consumer's pending entries. */
   readonly lowestId: Bytes;
 }
 
@@ -38,12 +38,18 @@ export interface PendingEntry {
 
 export const STREAM_ID = /^\d{1,20}-\d{1,20}$/;
 
-/** Returns the number of lines that these groups have in front of the entries. */
+/**
+ * Returns the total number of consumers and pending entries in these groups. Each is stored as one line of
+ * JSON.
+ */
 export function countGroupLines(groups: readonly GroupHead[]): number {
   return groups.reduce((count, { consumerCount, pendingCount }) => count + consumerCount + pendingCount, 0);
 }
 
-/** The last id has another name than in format 3, so that earlier releases refuse the stream. */
+/**
+ * Returns the JSON fields of a stream with consumer groups. The last id is stored as `topId` instead of
+ * `lastId`, so that releases without consumer groups reject the stream instead of dropping its groups.
+ */
 export function ledgerFields(
   lastId: Bytes,
   { entriesAdded, maxDeletedId, groups }: Ledger,
@@ -58,7 +64,10 @@ export function ledgerFields(
   return { groupLines: countGroupLines(groups), topId: lastId, entriesAdded, maxDeletedId, groups: tuples };
 }
 
-/** Takes fields in whose strings each character is one byte. @throws SyntaxError. */
+/**
+ * Parses a stream's group metadata from JSON fields whose strings have one character per byte.
+ * @throws SyntaxError.
+ */
 export function ledgerIn({
   groupLines,
   entriesAdded,
@@ -82,7 +91,10 @@ export function ledgerIn({
   return { entriesAdded, maxDeletedId, groups };
 }
 
-/** Reads only the groups of a stored stream. Any other value, and a damaged stream, has none. */
+/**
+ * Returns the consumer groups of a stored stream without decoding its entries. Returns no groups for another
+ * type or a corrupt stream.
+ */
 export function groupsIn(stored: string | undefined): readonly GroupHead[] {
   if (stored === undefined || markedTypeOf(stored) !== 'stream') return [];
   const start = stored.indexOf('"groupLines":', stored.lastIndexOf('\n]'));
@@ -123,7 +135,7 @@ export function isCount(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0;
 }
 
-/** A client may set such a number to any 64-bit integer. */
+/** Validates a counter that a client can set to a 64-bit value, so it need not be a safe integer. */
 function isAmount(value: unknown): value is number {
   return Number.isInteger(value) && (value as number) >= 0;
 }

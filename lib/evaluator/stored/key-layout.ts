@@ -1,9 +1,10 @@
 /**
- * Says where the keys of one database are stored. A node takes only short UTF-8 keys, and Redis any bytes.
+ * Maps the Redis keys of one database to keys of the store. Redis allows any bytes in a key, but the store
+ * accepts only short UTF-8 keys, so other keys are hashed.
  *
- *     kind of key   stored key                                stored value
- *     ordinary      <prefix><key>                             <value>
- *     any other     <prefix>~shiplog-long/<SHA-256 of key>    <key as JSON>\n<value>
+ *     kind of key    stored key                              stored value
+ *     ordinary       <prefix><key>                           <value>
+ *     any other      <prefix>~shiplog-long/<SHA-256 of key>  <key as JSON>\n<value>
  */
 import { isUtf8 } from 'node:buffer';
 import { hash } from 'node:crypto';
@@ -37,7 +38,11 @@ export class KeyLayout {
     return this.prefix + (NOT_ASCII.test(key) ? Buffer.from(key, 'latin1').toString() : key);
   }
 
-  /** A page's key is longer than its head's. And nodes would not recognize a head behind the name of a hashed key. */
+  /**
+   * Returns whether a collection under this key can be split into pages. The key must leave room for the
+   * suffix of page keys. It also must not be stored as a hash: the value then starts with the original key,
+   * and nodes would not recognize it as a collection's root.
+   */
   hasRoomForPages(key: Bytes): boolean {
     return key.length + PAGE_SUFFIX_BYTES <= this.#keyBytesMax && this.isOrdinary(key);
   }
@@ -55,7 +60,10 @@ export class KeyLayout {
     return this.isOrdinary(key) ? bytes : bytes.slice(bytes.indexOf('\n') + 1);
   }
 
-  /** Returns the key of a row under `hashedPrefix`, or undefined if another program has put the row there. */
+  /**
+   * Recovers the original Redis key of a row that is stored under the key's hash. Returns undefined if
+   * another program wrote the row.
+   */
   keyIn(storedKey: string, stored: Uint8Array): Bytes | undefined {
     try {
       const key: unknown = JSON.parse(latin1Of(stored).split('\n', 1)[0]!);
@@ -66,17 +74,22 @@ export class KeyLayout {
   }
 }
 
-/** A gateway stores each database under its own prefix, the database's number and a slash. */
+/**
+ * Returns true if a key prefix ends like that of a Redis database: with the database's number and a slash.
+ */
 export function isDatabasePrefix(prefix: string): boolean {
   return /\d\/$/.test(prefix);
 }
 
-/** Returns bytes in a form that Shiplog's client stores unchanged. */
+/**
+ * Returns ASCII as a string and other bytes as a Buffer, so that Shiplog's client does not re-encode them as
+ * UTF-8.
+ */
 export function sendable(bytes: Bytes): string | Buffer {
   return Buffer.byteLength(bytes) === bytes.length ? bytes : Buffer.from(bytes, 'latin1');
 }
 
-/** Returns the bytes of a value that a node holds as text, or as bytes. */
+/** Converts a stored value, which is text or binary, to a string with one character per byte. */
 export function bytesOfValue(value: string | Uint8Array): Bytes {
   if (typeof value !== 'string') return latin1Of(value);
   return Buffer.byteLength(value) === value.length ? value : Buffer.from(value).toString('latin1');

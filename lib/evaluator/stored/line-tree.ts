@@ -1,10 +1,13 @@
-/** The lines of a list or stream that are in pages, found by their places. Each method opens only the pages that it needs. */
+/**
+ * Accesses the paged part of a list or stream by index. Each element is one line of JSON in a leaf page. Each
+ * method loads only the pages that it needs.
+ */
 import type { Bytes } from '../resp/reply.ts';
 import type { Branch, PageTree } from './page-tree.ts';
 
 type Lines = readonly Bytes[];
 
-/** A branch with the place of its first line. */
+/** A subtree, and the index of its first element. */
 interface Placed {
   readonly branch: Branch<Lines>;
   readonly start: number;
@@ -18,7 +21,7 @@ export interface FittedRange {
 export class LineTree {
   readonly tree: PageTree<Lines>;
 
-  /** The root of the tree has to be an index, which may be empty. */
+  /** The tree's root must be an index node, and not a leaf. It may have no children. */
   constructor(tree: PageTree<Lines>) {
     this.tree = tree;
   }
@@ -27,12 +30,14 @@ export class LineTree {
     return this.tree.root.count;
   }
 
-  /** Returns the lines from `start` to before `end`, or none if a page is missing. */
+  /**
+   * Returns the encoded elements from `start` to `end` (exclusive), or none if a page has not been fetched.
+   */
   slice(start: number, end: number): Bytes[] {
     if (end <= 0 || start >= this.size) return [];
     const leaves = this.#leavesWithin(start, end);
     const branches = leaves.map(({ branch }) => branch);
-    // A command that looks at one leaf often comes back to it.
+    // If only one leaf page is read, keep it decoded, because the command is likely to access it again.
     if (branches.length === 1 && !this.tree.open(branches)) return [];
     const lines: Bytes[] = [];
     this.tree.read(branches).forEach((leaf, index) => {
@@ -43,8 +48,9 @@ export class LineTree {
   }
 
   /**
-   * Shortens a range of lines until its leaves have at most `bytesMax` as they are stored. It reads only index pages.
-   * @returns the new end, and the size of the leaves before it.
+   * Shortens a range of elements until the stored size of its leaf pages is at most `bytesMax`. Reads only
+   * index pages.
+   * @returns the new end of the range, and the size of the leaves in the range.
    */
   fit(
     start: number,
@@ -70,7 +76,7 @@ export class LineTree {
     return { end, bytes };
   }
 
-  /** Returns where the leaf with this line begins and ends, without reading that leaf. */
+  /** Returns the index range of the leaf page that contains the given element, without reading that page. */
   leafAround(place: number): { readonly start: number; readonly end: number } {
     const [leaf] = this.#leavesWithin(place, place + 1);
     return {
@@ -79,12 +85,15 @@ export class LineTree {
     };
   }
 
-  /** Removes the lines from `start` to before `end`. A branch that goes as a whole is not read. */
+  /**
+   * Removes the elements from `start` to `end` (exclusive). A subtree that is removed entirely is not read.
+   */
   remove(start: number, end: number, branch = this.tree.root): void {
     if (Math.max(start, 0) >= Math.min(end, branch.count)) return;
     const isWhole = start <= 0 && end >= branch.count;
     if (isWhole && branch.members === undefined && branch.children === undefined) {
-      // The primary sweeps the pages under an index that was never opened.
+      // Empty the subtree without loading it. The primary garbage-collects the pages below a dropped index
+      // page.
       if (branch.height === 0) branch.members = [];
       else branch.children = [];
     }
@@ -99,7 +108,10 @@ export class LineTree {
     branch.isChanged = true;
   }
 
-  /** Puts lines before the one at this place. At either end of the tree, they get a new leaf, so no leaf is read. */
+  /**
+   * Inserts encoded elements at an index. At either end of the tree they go into a new leaf, so no leaf has
+   * to be read.
+   */
   insert(place: number, lines: Lines, branch = this.tree.root): void {
     if (lines.length === 0 || !this.tree.open([branch])) return;
     const { height, members, children = [] } = branch;
@@ -117,7 +129,9 @@ export class LineTree {
     branch.isChanged = true;
   }
 
-  /** Descends level by level, with one request to the source for each. */
+  /**
+   * Returns the leaves that overlap an index range. It loads the index pages with one request per tree level.
+   */
   #leavesWithin(start: number, end: number): readonly Placed[] {
     let level: readonly Placed[] = [{ branch: this.tree.root, start: 0 }];
     for (let height = this.tree.root.height; height > 0; height -= 1) {
@@ -128,7 +142,7 @@ export class LineTree {
   }
 }
 
-/** Returns the children that have a line from `start` to before `end`. */
+/** Returns the children that overlap the index range from `start` to `end` (exclusive). */
 function childrenWithin(parent: Placed, start: number, end: number): Placed[] {
   const within: Placed[] = [];
   let childStart = parent.start;

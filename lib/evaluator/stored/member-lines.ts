@@ -1,8 +1,9 @@
 /**
- * Encodes the members of a leaf for the tree writer.
+ * Encodes the members of a leaf page, as one line of JSON each.
  *
- * A job queue changes one member of the same few leaves again and again. So a thread caches the lines of the leaves
- * that it has written. The next change then parses nothing, and encodes only the members that differ.
+ * A job queue repeatedly changes single members in the same few leaves. Each worker thread therefore caches
+ * the lines of the leaves that it has written. The next change needs no parsing, and encodes only the changed
+ * members.
  */
 import type { Bytes } from '../resp/reply.ts';
 import { type Summary, checksumOf } from './page-refs.ts';
@@ -14,7 +15,10 @@ export interface MemberLine extends Summary {
   readonly content: Contents[keyof Contents];
 }
 
-/** The members of a leaf that was opened from its cached lines. */
+/**
+ * The members of a leaf page together with their cached encodings, so that unchanged members need no
+ * re-encoding.
+ */
 export class ReopenedMembers extends Map<Bytes, MemberLine['content']> {
   readonly lines: readonly MemberLine[];
 
@@ -25,11 +29,15 @@ export class ReopenedMembers extends Map<Bytes, MemberLine['content']> {
   }
 }
 
-/** Returns the lines in their stored order, which is that of their checksums. */
+/**
+ * Encodes each member as a line of JSON, and sorts the lines by the members' checksums, as a leaf page stores
+ * them.
+ */
 export function linesOf(members: Members): MemberLine[] {
   const earlier = members instanceof ReopenedMembers ? members.lines : [];
   const lines: MemberLine[] = [];
-  // A map keeps its order, and has new members at its end. So one pass finds all earlier lines.
+  // A Map keeps insertion order, so the members are in the same order as their cached encodings, and one pass
+  // matches them.
   let index = 0;
   members.forEach((content, name) => {
     while (index < earlier.length && earlier[index]!.name !== name) index += 1;

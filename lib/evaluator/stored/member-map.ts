@@ -1,4 +1,7 @@
-/** The members of a collection, as commands see them. Each method opens only the pages that it needs. */
+/**
+ * A map-like interface to the members of a hash, set or sorted set. Each method loads only the pages that it
+ * needs.
+ */
 import type { CollectionType } from '../../protocol/collection-mark.ts';
 import type { Bytes } from '../resp/reply.ts';
 import { ReopenedMembers } from './member-lines.ts';
@@ -14,23 +17,26 @@ export type MemberTree = PageTree<Members, CollectionType>;
 type Branch = AnyBranch<Members>;
 type Member<Type extends CollectionType> = [name: Bytes, content: Contents[Type]];
 
-/** Both methods throw a SyntaxError for a damaged value. */
+/** Decodes the pages of a collection. Both methods throw a SyntaxError for a corrupt value. */
 export interface Decoder {
   decodeMembers(type: CollectionType, stored: Bytes): Members;
   decodeIndex(stored: Bytes): Index;
 }
 
 export interface Caches {
-  /** Decodes the collections. It may share its results between views, so it is only for commands that read. */
+  /** A caching decoder for collections. Its results are shared, so pass it only for read-only commands. */
   readonly decoder?: Decoder | undefined;
   readonly scoreCache?: ScoreCache | undefined;
 }
 
-/** A member takes about this much memory on top of its bytes. */
+/** The estimated memory overhead per member, in addition to its bytes. */
 const MEMBER_BYTES = 100;
 const PLAIN_DECODER: Decoder = { decodeMembers, decodeIndex };
 
-/** Opens a stored value, or makes a tree of new members. @throws ReplyError if the value is damaged. */
+/**
+ * Creates a collection's page tree from its stored value, or from new members.
+ * @throws ReplyError if the value is corrupt.
+ */
 export function memberTreeOf(
   key: Bytes,
   type: CollectionType,
@@ -61,11 +67,14 @@ export function memberTreeOf(
 
 export class MemberMap<Type extends CollectionType = CollectionType> {
   readonly tree: MemberTree;
-  /** About how much more memory the members take than when they were read. */
+  /**
+   * The estimated growth in memory since the collection was read. It is negative if the collection has
+   * shrunk.
+   */
   addedBytes = 0;
   readonly #storedKey: string;
   #order: ScoreOrder | undefined;
-  /** The names of the leaves from which `keysAt` has drawn. */
+  /** The member names of each leaf that `keysAt` has accessed, as arrays for picking random members. */
   #drawnLeaves: Map<Branch, NameArray> | undefined;
 
   constructor(tree: MemberTree, storedKey = '') {
@@ -81,12 +90,12 @@ export class MemberMap<Type extends CollectionType = CollectionType> {
     return this.tree.root.count;
   }
 
-  /** Only a sorted set has an order. */
+  /** The members in rank order. Use this only for a sorted set. */
   get order(): ScoreOrder {
     return (this.#order ??= new ScoreOrder(this.tree, new SortedLeaves(this.tree, this.#storedKey)));
   }
 
-  /** Opens the leaves of these members together. A thread would otherwise wait for one page after the other. */
+  /** Prefetches the leaf pages of these members together, to avoid one round trip per page. */
   openLeavesOf(names: readonly Bytes[]): void {
     if (names.length <= 1 || this.tree.root.height === 0) return;
     const checksums = names.map(checksumOf);
@@ -109,7 +118,7 @@ export class MemberMap<Type extends CollectionType = CollectionType> {
     return this;
   }
 
-  /** Returns whether the member was there. */
+  /** Removes a member, and returns whether it existed. */
   delete(name: Bytes): boolean {
     if (!this.has(name)) return false;
     this.#change(name, undefined);
@@ -124,18 +133,24 @@ export class MemberMap<Type extends CollectionType = CollectionType> {
     return this.entries().map(([name]) => name);
   }
 
-  /** Returns more than `count` of the members from this checksum on, or else all of them. Others may come too. */
+  /**
+   * Returns candidates for a scan: more than `count` members whose checksums are at least `checksum`, or all
+   * that remain. It reads whole leaves, so members with lower checksums may be included.
+   */
   entriesFrom(checksum: number, count: number): Member<Type>[] {
     return this.#entriesOf((level) => {
       const start = indexFor(level, checksum);
       let end = start + 1;
-      // All members of the first branch may be before the checksum.
+      // Don't count the first subtree, because all its members may have checksums below `checksum`.
       for (let taken = 0; taken <= count && end < level.length; end += 1) taken += level[end]!.count;
       return level.slice(start, end);
     });
   }
 
-  /** Returns the names at these places of an order that any change may shuffle. */
+  /**
+   * Returns the member names at these indexes, for random sampling. The order is arbitrary, and any write may
+   * change it.
+   */
   keysAt(places: readonly number[]): Bytes[] {
     const drawnLeaves = (this.#drawnLeaves ??= new Map<Branch, NameArray>());
     return places.flatMap((place) => {
@@ -161,7 +176,7 @@ export class MemberMap<Type extends CollectionType = CollectionType> {
     return entries;
   }
 
-  /** Without a content, this removes the member, which has to be there. */
+  /** Sets a member's value or score. If `content` is undefined, it removes the member, which must exist. */
   #change(name: Bytes, content: Contents[Type] | undefined): void {
     const path = this.#pathTo(name);
     if (path === undefined) return;

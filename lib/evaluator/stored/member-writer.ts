@@ -1,4 +1,4 @@
-/** Works out the stored form of a changed hash, set or sorted set. */
+/** Encodes a changed hash, set or sorted set for storage, as a single value or as a tree of pages. */
 import { KIB, LIMITS } from '../../base/limits.ts';
 import { type MemberLine, linesOf } from './member-lines.ts';
 import type { MemberTree } from './member-map.ts';
@@ -8,12 +8,16 @@ import { type Members, encodeCollection, joinMembers } from './stored-value.ts';
 import { TreeWriter, type WrittenCollection, entriesMaxFor, withoutPages } from './tree-writer.ts';
 
 const QUEUE_LEAF_BYTES_MIN = 2 * KIB;
-/** A set has to be this far below the size at which it gets pages to lose them, so that it does not alternate. */
+/**
+ * A paged sorted set is merged into one value when it shrinks to this fraction of the size at which it is
+ * split. The gap keeps it from switching back and forth.
+ */
 const MERGE_SHARE = 7 / 8;
 
 /**
- * @param leafBytesMax the size that a leaf may reach, unless it has only one member.
- * @param mayBeginPaging false if a collection without pages has to stay one value.
+ * Encodes a changed collection, and returns its new value and pages.
+ * @param leafBytesMax the maximum size of a leaf page, unless it has only one member.
+ * @param mayBeginPaging false if a collection that is a single value must not be split into pages.
  */
 export function writeMembers(
   tree: MemberTree,
@@ -27,12 +31,14 @@ export function writeMembers(
   const unpagedBytesMax = 2 * (isPagedEarly ? leafBytes : leafBytesMax);
   if (root.members !== undefined) {
     const value = encodeCollection({ type, members: root.members });
-    // A session, or a cache entry with a few long fields, is read whole. Pages would only add round trips.
+    // A collection with few members, such as a web session, is usually read in full. Splitting it into pages
+    // would only add round trips.
     const hasFewMembers = root.members.size <= leafBytesMax / KIB;
     const bytesMax = hasFewMembers ? LIMITS.valueBytesMax - 64 * KIB : unpagedBytesMax;
     if (!mayBeginPaging || value.length <= bytesMax) return withoutPages(value);
   }
-  // A removal never merges all pages, so that it stays a small write on a full disk.
+  // Don't merge the pages into one value after a removal. A removal must stay a small write, to succeed on a
+  // full disk.
   const mayMerge = root.height > 0 && queue !== undefined && !isPagedEarly && queue.addedBytes >= 0;
   const merges = mayMerge && pagedBytesOf(root) + queue.addedBytes <= MERGE_SHARE * unpagedBytesMax;
   if (merges) return mergePages(tree);
@@ -47,13 +53,16 @@ export function writeMembers(
     onLeaf: (ref, lines) => tree.cache?.addLines(ref, lines as readonly MemberLine[]),
   });
   const index = writer.writeIndex();
-  // A single leaf is a value of format 1, and needs no head.
+  // If only one leaf page remains, store its content directly under the collection's key, without an index.
   return writer.finish(
     index.refs.length === 1 ? writer.dissolveLeaf(index.refs[0]!) : encodeHead(type, index),
   );
 }
 
-/** Makes one value of a sorted set that has shrunk, or that release 0.34 has split early. */
+/**
+ * Merges a sorted set's pages into a single value. The set has shrunk, or release 0.34 split it at a smaller
+ * size.
+ */
 function mergePages(tree: MemberTree): WrittenCollection {
   const replacedIds: string[] = [];
   const leaves = tree.leaves((level) => {

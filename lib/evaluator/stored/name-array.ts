@@ -1,6 +1,6 @@
 import type { Bytes } from '../resp/reply.ts';
 
-/** The names of a leaf in no fixed order, so that a random draw, an addition and a removal each take constant time. */
+/** An unordered array of member names. Picking a random name, adding and removing each take constant time. */
 export class NameArray {
   readonly #names: Bytes[] = [];
   readonly #places = new Map<Bytes, number>();
@@ -13,12 +13,12 @@ export class NameArray {
     return this.#names[place]!;
   }
 
-  /** The name has to be new. */
+  /** Adds a name, which must not be in the array yet. */
   add(name: Bytes): void {
     this.#places.set(name, this.#names.push(name) - 1);
   }
 
-  /** The name has to be there. The last name takes its place. */
+  /** Removes a name, which must be in the array, by moving the last name into its slot. */
   delete(name: Bytes): void {
     const place = this.#places.get(name)!;
     const last = this.#names.at(-1)!;

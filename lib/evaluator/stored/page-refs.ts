@@ -1,4 +1,4 @@
-/** Converts between the indexes of a large collection and their stored form, as FORMAT.md describes. */
+/** Encodes and decodes the index nodes of a large collection's page tree. FORMAT.md describes the format. */
 import { crc32 } from 'node:zlib';
 import {
   type CollectionType,
@@ -12,14 +12,14 @@ import { type PageIndex, formatPageIndex, pageIndexIn } from '../../protocol/pag
 import type { Bytes } from '../resp/reply.ts';
 import { decodeScore, expectForm, scoreInJson, typeOf } from './stored-value.ts';
 
-/** What a parent knows of the members under a page. */
+/** The statistics that an index entry stores about the members in its subtree. */
 export interface Summary {
-  /** This is 0 in a list or stream. */
+  /** The lowest checksum of a member in the subtree. It is 0 in a list or stream. */
   readonly firstChecksum: number;
   readonly count: number;
-  /** The size of the leaves. */
+  /** The total size of the subtree's leaf pages. */
   readonly bytes: number;
-  /** Both scores are 0 outside a sorted set. */
+  /** The range of scores in the subtree. Both bounds are 0 unless the collection is a sorted set. */
   readonly minScore: number;
   readonly maxScore: number;
 }
@@ -33,7 +33,7 @@ export interface Index {
   readonly refs: readonly PageRef[];
 }
 
-/** Members are spread over the leaves, and scanned, in the order of this number. */
+/** Returns the hash that determines a member's leaf page, and its order in scans. */
 export function checksumOf(name: Bytes): number {
   return crc32(name);
 }
@@ -42,7 +42,7 @@ export function pageIdOf(value: Bytes): string {
   return idOfValue(Buffer.from(value, 'latin1'));
 }
 
-/** Returns true if a stored value is the head of a collection in pages. */
+/** Returns true if a stored value is the root of a collection that is split into pages. */
 export function isHead(stored: Bytes): boolean {
   const type = typeOf(stored);
   return type !== 'string' && stored.startsWith('\n{', headOf(type).length);
@@ -52,7 +52,8 @@ export function isHead(stored: Bytes): boolean {
 export function measure(stored: Bytes): { readonly bytes: number; readonly count?: number } {
   if (!isHead(stored)) return { bytes: stored.length };
   const pages = summarize(decodeIndex(stored).refs);
-  // The head of a list or stream also holds both ends.
+  // A list or stream keeps its first and last elements in the root value, so count those in addition to the
+  // pages.
   return isSequenceType(typeOf(stored))
     ? { bytes: pages.bytes + stored.length, count: countMembers(stored) }
     : pages;
@@ -89,7 +90,7 @@ export function encodeIndex(type: MarkedType, { height, refs }: Index): Bytes {
   return formatPageIndex({ height, entries });
 }
 
-/** Takes a head or an index page. @throws SyntaxError. */
+/** Decodes the index in a collection's root value or in an index page. @throws SyntaxError. */
 export function decodeIndex(stored: Bytes): Index {
   const index = pageIndexIn(stored);
   expectForm(index !== undefined && index.entries.length > 0);

@@ -1,8 +1,9 @@
 /**
- * Chooses the size of a collection's pages. Readers take pages of any size.
+ * Chooses the page size for a collection that is being written. Readers accept pages of any size.
  *
- * A list, stream or sorted set without a deadline counts as a *queue*, which changes with each job. Each change logs
- * whole pages, so a short queue gets small ones. Any other collection may be a session or a cache entry, which is read whole.
+ * A list, stream or sorted set without a TTL is assumed to be a *queue*, which changes with each job. Each
+ * change writes whole pages to the log, so a short queue gets small pages. Other collections get large pages,
+ * because they may be sessions or cache entries, which are read in full.
  */
 import type { MarkedType } from '../../protocol/collection-mark.ts';
 import type { Bytes } from '../resp/reply.ts';
@@ -15,14 +16,20 @@ export interface ChangedQueue {
 }
 
 export interface PageSize {
-  /** The size that a leaf of a hash, set or sorted set may reach. The sizes of all other pages follow from it. */
+  /**
+   * The maximum size of a leaf page of a hash, set or sorted set. The sizes of other pages are derived from
+   * it.
+   */
   readonly bytes: number;
-  /** A changed page that is no fuller than this joins a neighbour. */
+  /** The minimum fill factor. A changed page at or below it is merged with a neighbour. */
   readonly fillMin: number;
 }
 
 const FILL_MIN = 0.25;
-/** A queue's pages grow with it from about this many on, so a long queue has as few as any other collection. */
+/**
+ * Once a queue has about this many pages, its page size grows with it, up to the page size of other
+ * collections.
+ */
 const QUEUE_PAGES = 128;
 
 /** The default names of the sorted sets that job libraries change with each job. */
@@ -34,7 +41,10 @@ const JOB_SET_NAMES = Object.values({
   sidekiq: /^(?:schedule|retry|dead)$/,
 });
 
-/** Only these sorted sets have pages while they are small. Others, such as rankings, are mostly read. */
+/**
+ * Returns true if the key is named like a job library's sorted set. Such sets change often, so they are split
+ * into pages even while small. Other sorted sets, such as rankings, are mostly read.
+ */
 export function isJobSet({ key }: ChangedQueue): boolean {
   return JOB_SET_NAMES.some((pattern) => pattern.test(key));
 }
@@ -44,7 +54,10 @@ export function pagedBytesOf(root: Branch): number {
   return root.children?.reduce((sum, { ref }) => sum + (ref?.bytes ?? 0), 0) ?? 0;
 }
 
-/** Returns undefined for a collection that is no queue. */
+/**
+ * Classifies a list, stream or sorted set without a TTL as a queue. Returns undefined for any other
+ * collection.
+ */
 export function asQueue(
   key: Bytes,
   { type, addedBytes }: Omit<ChangedQueue, 'key'>,
@@ -64,6 +77,7 @@ export function pageSizeOf(
   const evenBytes = Math.ceil((pagedBytesOf(root) + queue.addedBytes) / QUEUE_PAGES);
   const bytes = Math.min(bytesMax, Math.max(bytesMin, evenBytes));
   if (queue.addedBytes > 0) return { bytes, fillMin: FILL_MIN };
-  // A split adds data, and a full disk or quota admits a removal only if it adds none.
+  // Use the largest page size, so that a removal splits no page. A split adds data, and a write that adds
+  // data is rejected when the disk or the quota is full.
   return { bytes: bytesMax, fillMin: (FILL_MIN * bytes) / bytesMax };
 }

@@ -1,8 +1,9 @@
 /**
- * Holds the pages of one collection that a transaction has opened. A small collection is a tree of one leaf.
+ * The in-memory tree of one collection's pages, which are loaded on demand. A small collection is a single
+ * leaf.
  *
- * Pages come from a `PageSource`, which may not have them yet. Such a page looks empty here. The source notes the
- * miss, which makes the whole evaluation void, so no reply and no write ever rests on it.
+ * A page that the `PageSource` has not fetched yet appears empty. The source records the miss, and the
+ * evaluation is discarded and repeated, so no reply or write is ever based on a missing page.
  */
 import type { MarkedType } from '../../protocol/collection-mark.ts';
 import { type Bytes, ReplyError } from '../resp/reply.ts';
@@ -11,30 +12,34 @@ import type { Index, PageRef } from './page-refs.ts';
 import type { ScoreCache } from './score-cache.ts';
 import { damageMessage, expectForm } from './stored-value.ts';
 
-/** Returns the values of all these pages, or undefined if it lacks one of them. */
+/** Returns the contents of the given pages, or undefined if any of them has not been fetched. */
 export type PageSource = (ids: readonly string[]) => readonly Bytes[] | undefined;
 
-/** Both decoders throw a SyntaxError for a damaged value. */
+/**
+ * What a `PageTree` needs to load and decode its pages. Both decoders throw a SyntaxError for a corrupt page.
+ */
 export interface TreeParts<Leaf, Type extends MarkedType> {
   readonly key: Bytes;
   readonly type: Type;
   readonly source: PageSource;
   readonly decodeLeaf: (stored: Bytes, id: string) => Leaf;
   readonly decodeIndex: (stored: Bytes) => Index;
-  /** Only a sorted set has a cache. The source is not asked for the index pages in it. */
+  /** The cache of decoded pages, for sorted sets only. Cached index pages are not requested from `source`. */
   readonly cache?: ScoreCache | undefined;
 }
 
-/** A page, or the collection's own value. */
+/** A node of a collection's tree: a page, or the root, which is stored under the collection's own key. */
 export interface Branch<Leaf = unknown> {
   /** A leaf has the height 0. */
   readonly height: number;
-  /** What the parent's stored index says of this page. The root has none, and neither has a new page. */
+  /**
+   * The entry for this page in its parent's stored index. It is undefined for the root and for a new page.
+   */
   readonly ref: PageRef | undefined;
-  /** The number of members, with the changes so far. */
+  /** The number of members in this subtree, including uncommitted changes. */
   count: number;
   isChanged: boolean;
-  /** An opened leaf has members, and an opened index has children. */
+  /** Once the page is loaded, a leaf has `members`, and an index page has `children`. */
   members?: Leaf;
   children?: readonly Branch<Leaf>[];
 }
@@ -64,7 +69,9 @@ export class PageTree<Leaf, Type extends MarkedType = MarkedType> {
     return this.#parts.cache;
   }
 
-  /** Opens these branches, and keeps them open. Returns false if a page is missing. */
+  /**
+   * Loads and decodes these pages, and keeps them in the tree. Returns false if a page has not been fetched.
+   */
   open(branches: readonly Branch<Leaf>[]): boolean {
     for (const branch of branches) {
       const index = branch.height > 0 && isClosed(branch) ? this.cache?.indexOf(branch.ref!.id) : undefined;
@@ -76,14 +83,20 @@ export class PageTree<Leaf, Type extends MarkedType = MarkedType> {
     return values !== undefined;
   }
 
-  /** Yields the members of each leaf. It keeps none open, so a whole read holds only one decoded leaf at a time. */
+  /**
+   * Yields the members of each leaf without keeping them, so that a full scan holds only one decoded leaf at
+   * a time.
+   */
   *read(leaves: readonly Branch<Leaf>[]): Generator<Leaf, void> {
     const values = this.#valuesOf(leaves.filter(isClosed))?.values();
     if (values === undefined) return;
     for (const leaf of leaves) yield leaf.members ?? this.#decodeLeaf(leaf, values.next().value!);
   }
 
-  /** Descends level by level, with one request to the source for each. `select` chooses among a level's branches. */
+  /**
+   * Descends to the leaves, with one page request per tree level. At each level, `select` chooses the nodes
+   * to follow.
+   */
   leaves(select: (level: readonly Branch<Leaf>[]) => readonly Branch<Leaf>[]): readonly Branch<Leaf>[] {
     let level: readonly Branch<Leaf>[] = [this.root];
     for (let height = this.root.height; height > 0; height -= 1) {
@@ -93,7 +106,10 @@ export class PageTree<Leaf, Type extends MarkedType = MarkedType> {
     return level;
   }
 
-  /** Returns the opened branches from the root to a leaf, or undefined if a page is missing. */
+  /**
+   * Loads and returns the nodes from the root to the leaf for a member's checksum. Returns undefined if a
+   * page has not been fetched.
+   */
   pathTo(checksum: number): readonly Branch<Leaf>[] | undefined {
     const path = [this.root];
     for (let branch = this.root; branch.height > 0; path.push(branch)) {
@@ -129,7 +145,7 @@ export class PageTree<Leaf, Type extends MarkedType = MarkedType> {
   }
 }
 
-/** Turns the SyntaxError of a damaged value into the ReplyError that names its key. */
+/** Runs `decode`, and converts the SyntaxError for a corrupt value into an error reply that names the key. */
 export function decodingOf<Result>(key: Bytes, type: MarkedType, decode: () => Result): Result {
   try {
     return decode();
@@ -139,7 +155,7 @@ export function decodingOf<Result>(key: Bytes, type: MarkedType, decode: () => R
   }
 }
 
-/** Returns the place of the branch to which a member with this checksum belongs. */
+/** Returns the index of the sibling whose range of checksums contains `checksum`. */
 export function indexFor(siblings: readonly Branch[], checksum: number): number {
   return Math.max(0, countBefore(siblings, ({ ref }) => ref!.firstChecksum <= checksum) - 1);
 }

@@ -1,9 +1,9 @@
 /**
- * Keeps the decoded pages of sorted sets between evaluations. A page's id is the hash of its content, so no entry is
- * ever out of date.
+ * Caches the decoded pages of sorted sets between evaluations. A page's id is the hash of its content, so
+ * entries never become stale.
  *
- * Scores and names have separate bounds. The names of a set may take 64 MiB, but its scores always fit, and with those
- * a query has to decode only the leaves that hold its reply.
+ * Scores and member names have separate size limits. The names of one set may take 64 MiB, but its scores
+ * always fit in the cache. With the scores cached, a query decodes only the leaves that contain its result.
  */
 import { LruCache } from '../../base/lru-cache.ts';
 import type { MemberLine } from './member-lines.ts';
@@ -11,9 +11,12 @@ import type { Index, PageRef } from './page-refs.ts';
 import { type Scored, SortedRun } from './sorted-run.ts';
 
 export interface LeafScores {
-  /** The scores rise. */
+  /** The scores of the leaf's members, in ascending order. */
   readonly scores: Float64Array;
-  /** The first and the last member by rank decide between leaves that begin or end with equal scores. */
+  /**
+   * The leaf's first and last member by rank. Their names break ties between leaves that start or end with
+   * equal scores.
+   */
   readonly lowest: Scored;
   readonly highest: Scored;
 }
@@ -22,16 +25,22 @@ export interface SortedLeaf extends LeafScores {
   readonly run: SortedRun;
 }
 
-/** A main thread recognizes heavy work by the pages that it has to read, so its cache must hold only a few leaves. */
+/**
+ * The size limits of a `ScoreCache`. Keep them small in a main thread: it detects expensive commands by how
+ * many pages they read, and cache hits would hide those reads.
+ */
 export interface ScoreCacheSizes {
   readonly indexBytes: number;
   readonly scoreBytes: number;
   readonly nameBytes: number;
-  /** A main thread caches no lines, because their names may be slices that keep a connection's input alive. */
+  /**
+   * The limit for the encoded members of recently written leaves. A main thread caches none, because a
+   * member's name may be a slice that keeps a connection's whole input in memory.
+   */
   readonly lineBytes?: number;
 }
 
-/** A leaf, and each entry of an index, cost about this much memory on top of their scores and names. */
+/** The estimated memory overhead per cached leaf and per index entry, in addition to scores and names. */
 const OVERHEAD_BYTES = 400;
 const LINE_BYTES = 250;
 
@@ -45,7 +54,8 @@ export class ScoreCache {
     this.#indexes = new LruCache(() => indexBytes);
     this.#lines = new LruCache(() => lineBytes);
     this.#runs = new LruCache(() => nameBytes);
-    // A run refers to its scores, so it would keep them in memory beyond their bound.
+    // When a leaf's scores are evicted, evict its `SortedRun` too, which would otherwise keep the scores in
+    // memory.
     this.#scores = new LruCache(
       () => scoreBytes,
       (_, id) => this.#runs.delete(id),
@@ -60,7 +70,7 @@ export class ScoreCache {
     this.#indexes.set(id, index, index.refs.length * OVERHEAD_BYTES);
   }
 
-  /** Returns the lines of a leaf that this thread has written lately. */
+  /** Returns the encoded members of a leaf page, if this thread has written the page recently. */
   linesOf(id: string): readonly MemberLine[] | undefined {
     return this.#lines.get(id);
   }
@@ -73,7 +83,11 @@ export class ScoreCache {
     return this.#scores.get(id);
   }
 
-  /** @param owner the stored key of the set. Names serve only their own key, which the client's token has to cover. */
+  /**
+   * Returns a cached leaf's members in rank order.
+   * @param owner the sorted set's stored key. It must match the cached entry, so that a client can't read
+   *   members of a key that its access token does not cover.
+   */
   runOf(id: string, owner: string): SortedRun | undefined {
     const entry = this.#runs.get(id);
     return entry?.owner === owner ? entry.run : undefined;
@@ -82,7 +96,7 @@ export class ScoreCache {
   addLeaf(id: string, owner: string, { scores, lowest, highest, run }: SortedLeaf): void {
     const scoreBytes = scores.byteLength + lowest[0].length + highest[0].length + OVERHEAD_BYTES;
     this.#scores.set(id, { scores, lowest, highest }, scoreBytes);
-    // The copy does not keep a connection's input alive, of which the key may be a slice.
+    // Copy the key. It may be a slice of a connection's input, and would keep all that input in memory.
     this.#runs.set(
       id,
       { owner: Buffer.from(owner).toString(), run },

@@ -1,9 +1,11 @@
 /**
- * The members of a sorted set in the order of their ranks, for one transaction.
+ * Answers rank and score queries on a sorted set during one evaluation. The stored pages are ordered by
+ * member checksum, so a query has to merge several leaves.
  *
- * Each member is either in a sorted list, or under an *unread* branch, which is unchanged. The list has the leaves that
- * the transaction has changed. A query merges it with those unread leaves that may hold a part of the reply, which it
- * finds by the score ranges in the indexes, and then by the leaves' own scores.
+ * Each member is either in an in-memory sorted list, or in an *unread* subtree, which is unchanged. The list
+ * has the members of all changed leaves. A query merges the list with the unread leaves that may contain part
+ * of the result. It finds those leaves by the score ranges in the index pages, and then by the leaves' own
+ * scores.
  */
 import type { Bytes } from '../resp/reply.ts';
 import { ChunkedList } from './chunked-list.ts';
@@ -28,7 +30,7 @@ import type { Members } from './stored-value.ts';
 
 type Branch = AnyBranch<Members>;
 
-/** Both scores belong to the span. */
+/** A range of scores. Both bounds are inclusive. */
 export interface Span {
   readonly minScore: number;
   readonly maxScore: number;
@@ -38,7 +40,7 @@ export interface Selection extends Limit {
   readonly span: Span;
 }
 
-/** An unread leaf with its scores. */
+/** An unchanged leaf page and its scores. */
 interface KnownLeaf {
   readonly branch: Branch;
   readonly known: LeafScores;
@@ -46,7 +48,10 @@ interface KnownLeaf {
 
 export const ALL_SCORES: Span = { minScore: -Infinity, maxScore: Infinity };
 
-/** Each query searches each unread leaf anew. After this many queries, moving the leaves into the list is cheaper. */
+/**
+ * Each query searches the unchanged leaves one by one. After this many queries, it is cheaper to merge the
+ * leaves into the in-memory sorted list.
+ */
 const MERGED_QUERIES_MAX = 64;
 
 export class ScoreOrder {
@@ -54,11 +59,17 @@ export class ScoreOrder {
   readonly #leaves: SortedLeaves;
   #sorted = new ChunkedList<Scored>();
   #unread: readonly Branch[];
-  /** The leaves whose members are in the list, and the indexes whose children have taken their place. */
+  /**
+   * The tree nodes already processed: leaves whose members are in `#sorted`, and index nodes that were
+   * replaced by their children in `#unread`.
+   */
   readonly #read = new Set<Branch>();
   #hasUnreadChanges = true;
   #queryCount = 0;
-  /** The number of members that queries have asked for since a page was missing. */
+  /**
+   * The number of members that queries have requested since the first access to an unfetched page. It sizes
+   * the prefetch.
+   */
   #missedCount = 0;
 
   constructor(tree: PageTree<Members>, leaves: SortedLeaves) {
@@ -67,7 +78,10 @@ export class ScoreOrder {
     this.#unread = [tree.root];
   }
 
-  /** Takes note of a change in a leaf. A member that is absent has no score. */
+  /**
+   * Updates the order after a member's score has changed. `before` is undefined for an insert, and `after`
+   * for a removal.
+   */
   noteChange(leaf: Branch, name: Bytes, before: number | undefined, after: number | undefined): void {
     if (!this.#read.has(leaf)) {
       this.#hasUnreadChanges = true;
@@ -77,7 +91,10 @@ export class ScoreOrder {
     if (after !== undefined) this.#sorted.insert(isBelow([name, after]), [[name, after]]);
   }
 
-  /** The cache can name a member whose page is not at hand, so a pop may be the first to miss a page. */
+  /**
+   * Records that a lookup by member name hit an unfetched page. A pop can find its member in the cache, and
+   * miss the page only when it removes the member.
+   */
   noteMissingPage(): void {
     this.#missedCount ||= 1;
   }
@@ -94,7 +111,9 @@ export class ScoreOrder {
     return [];
   }
 
-  /** A branch that lies within the span as a whole is not read. */
+  /**
+   * Counts the members in a score range. A subtree entirely within the range is counted without being read.
+   */
   count(span: Span): number {
     if (this.#missedCount > 0) return 0;
     const isWithin = ({ ref }: Branch): boolean => has(span, ref!.minScore) && has(span, ref!.maxScore);
@@ -123,7 +142,10 @@ export class ScoreOrder {
     return throughCount - notBeforeCount;
   }
 
-  /** Returns the members with these names, for `merge` or `lengthOf`. Indexes know no names, so this searches each leaf. */
+  /**
+   * Returns the members in a lexicographic range, as sorted slices. Index pages store no names, so every leaf
+   * is searched.
+   */
   slicesOf(names: NameSpan): Slice[] {
     const runs = this.#leaves.runsOf(this.#descendToLeaves(() => this.#unread) ?? []) ?? [];
     const listed = this.#sorted
@@ -135,8 +157,10 @@ export class ScoreOrder {
   }
 
   /**
-   * After a missing page the evaluation is void, and its pops remove nothing. This asks for the pages of all those
-   * pops, each time that their number has doubled. Otherwise each pop would need an evaluation of its own.
+   * Requests pages in advance, once a query has hit an unfetched page and the evaluation must be repeated
+   * anyway. Further pops remove nothing in that state, so they would all request the same page, and each
+   * would need its own retry. Instead, this requests the pages for all pops so far, whenever their number has
+   * doubled.
    */
   #readAhead(selection: Selection): [] {
     const before = this.#missedCount;
@@ -148,7 +172,10 @@ export class ScoreOrder {
     return [];
   }
 
-  /** Works like `#descend`, for the branches that may hold one of the selected or skipped members. */
+  /**
+   * Returns the unchanged leaves that may contain any of the first `offset + count` members of the selection.
+   * Returns undefined if a page has not been fetched.
+   */
   #leavesFor({ span, offset, count, isReversed }: Selection): readonly KnownLeaf[] | undefined {
     const reach = offset + count;
     const upTo = (score: number | undefined): Span => {
@@ -160,7 +187,8 @@ export class ScoreOrder {
       const [last] = this.#sliceOf({ span, offset: reach - 1, count: 1, isReversed });
       const near = upTo(last?.[1]);
       const branches = this.#unreadAround(near);
-      // Each branch has a member with its first score. So once enough branches begin, no later one is needed.
+      // Each subtree has at least one member with its first score. So the first `reach` members lie no
+      // further than the `reach`-th of these scores, and subtrees that start later can be skipped.
       const firstScores = branches
         .map(({ ref }) => (isReversed ? ref!.maxScore : ref!.minScore))
         .filter((score) => has(near, score));
@@ -169,7 +197,10 @@ export class ScoreOrder {
     });
   }
 
-  /** Returns the unread leaves that `choose` leads to, with their scores, or undefined if a page is missing. */
+  /**
+   * Descends into the subtrees that `choose` returns, and returns their unchanged leaves with the scores.
+   * Returns undefined if a page has not been fetched.
+   */
   #descend(choose: () => readonly Branch[]): readonly KnownLeaf[] | undefined {
     const leaves = this.#descendToLeaves(choose);
     if (leaves === undefined) return undefined;
@@ -186,7 +217,7 @@ export class ScoreOrder {
     return [];
   }
 
-  /** Reads the indexes that `choose` returns, level by level, until it returns only leaves. */
+  /** Loads the index pages that `choose` returns, level by level, until `choose` returns only leaves. */
   #descendToLeaves(choose: () => readonly Branch[]): readonly Branch[] | undefined {
     this.#readChanges();
     let branches = choose();
@@ -197,8 +228,9 @@ export class ScoreOrder {
   }
 
   /**
-   * Works out the scores of the selected members first, so that it needs the names of only the leaves that have those.
-   * @returns undefined if a page is missing.
+   * Runs a range query over the in-memory list and the given leaves. It first finds the result's score range
+   * from the scores alone, so that it needs member names only from leaves with scores in that range.
+   * @returns undefined if a page has not been fetched.
    */
   #merge(selection: Selection, leaves: readonly KnownLeaf[]): Scored[] | undefined {
     const { span, offset, count, isReversed } = selection;
@@ -223,7 +255,10 @@ export class ScoreOrder {
     return merge([sliceOver(listed.filter((member) => has(narrowed.span, member[1]))), ...slices], narrowed);
   }
 
-  /** No stored index describes the root, or a branch that has changed. Both are open. */
+  /**
+   * Moves the members of changed leaves into the in-memory sorted list. Queries can't rely on stored score
+   * ranges for changed nodes, or for the root, which has none. These nodes are already loaded.
+   */
   #readChanges(): void {
     while (this.#hasUnreadChanges) {
       const changed = this.#unread.filter(({ ref, isChanged }) => isChanged || ref === undefined);
@@ -236,7 +271,10 @@ export class ScoreOrder {
     }
   }
 
-  /** Returns false if a page is missing. */
+  /**
+   * Loads index pages, and replaces them by their children in `#unread`. Returns false if a page has not been
+   * fetched.
+   */
   #readIndexes(indexes: readonly Branch[]): boolean {
     if (!this.#tree.open(indexes)) return false;
     for (const index of indexes) this.#read.add(index);
@@ -259,7 +297,7 @@ export class ScoreOrder {
     return this.#unread.filter(({ ref }) => overlaps(span, ref!));
   }
 
-  /** Selects among the members that are read. */
+  /** Runs a range query on the in-memory sorted list only. */
   #sliceOf({ span, offset, count, isReversed }: Selection): Scored[] {
     const [start, end] = this.#placesOf(span);
     if (!isReversed) return this.#sorted.slice(start + offset, Math.min(end, start + offset + count));
@@ -279,8 +317,9 @@ export class ScoreOrder {
 }
 
 /**
- * Returns a selection of the same members whose span is as narrow as possible, or undefined if there are none.
- * @param slices the scores within the selection's span.
+ * Returns an equivalent range query with the narrowest possible score range, or undefined if its result is
+ * empty.
+ * @param slices all scores within the query's current range.
  */
 function narrow(selection: Selection, slices: readonly ScoreSlice[]): Selection | undefined {
   const { offset, count, isReversed } = selection;
@@ -337,7 +376,10 @@ function scoresWithin(scores: Float64Array, { minScore, maxScore }: Span): Score
   return { scores, start, end: indexAbove(scores, maxScore, start) };
 }
 
-/** Many leaves may begin with the same score. Once enough of them have begun by name, no later one is needed. */
+/**
+ * Drops the leaves that start too late to contribute to the first `offset + count` members. Many leaves may
+ * start with the same score, so their first members are compared by name too.
+ */
 function withoutLateLeaves(leaves: readonly KnownLeaf[], selection: Selection): KnownLeaf[] {
   const firstOf = ({ known }: KnownLeaf): Scored => (selection.isReversed ? known.highest : known.lowest);
   const beginsWithin = (leaf: KnownLeaf): boolean => has(selection.span, firstOf(leaf)[1]);

@@ -1,6 +1,6 @@
 /**
- * Converts between lists and streams and their stored form, as FORMAT.md describes. A member stays a *line*, which is
- * its JSON, until a command looks at it. So a push or a pop decodes no other member.
+ * Encodes and decodes lists and streams, as FORMAT.md describes. Each element is one *line* of JSON, which is
+ * parsed only when a command needs it. So a push or a pop does not decode the other elements.
  */
 import { type SequenceType, headOf } from '../../protocol/collection-mark.ts';
 import type { Bytes } from '../resp/reply.ts';
@@ -8,16 +8,22 @@ import { type Ledger, STREAM_ID, countGroupLines, isCount, ledgerFields, ledgerI
 import { type Index, decodeIndex, encodeIndex, isHead } from './page-refs.ts';
 import { decodeBytes, encodeBytes, expectForm, textOf } from './stored-value.ts';
 
-/** What a sequence keeps under its own key. Without an index, all lines are in `back`. */
+/**
+ * The root of a list or stream, which is stored under its own key. If it has no pages, all elements are in
+ * `back`.
+ */
 export interface SequenceHead {
   readonly index: Index | undefined;
   readonly front: readonly Bytes[];
   readonly back: readonly Bytes[];
-  /** The number of the next leaf. It keeps two leaves with equal members from sharing a page. */
+  /**
+   * The serial number for the next leaf page. Page ids are content hashes, so the number gives leaves with
+   * equal elements different ids.
+   */
   readonly serial: number;
   /** The highest id that a stream has ever had. */
   readonly lastId: Bytes | undefined;
-  /** Only a stream with consumer groups has this. */
+  /** The stream's metadata. Only a stream with consumer groups has it. */
   readonly ledger?: Ledger | undefined;
 }
 
@@ -66,7 +72,10 @@ export function decodeSequenceLeaf(type: SequenceType, stored: Bytes): Bytes[] {
   return decodeLines(stored, headOf(type).length).lines;
 }
 
-/** Returns the line of a list's element. Equal elements have equal lines. */
+/**
+ * Encodes a list element as one line of JSON. Equal elements have equal encodings, so a search need not
+ * decode them.
+ */
 export function encodeElement(element: Bytes): Bytes {
   return encodeBytes(element);
 }
@@ -95,18 +104,21 @@ export function decodeEntry(line: Bytes): StreamEntry {
   return { id: id!, fields };
 }
 
-/** Returns the id with which the line of an entry or of a pending entry begins. @throws SyntaxError. */
+/**
+ * Extracts the id from an encoded stream entry or pending entry, normally without parsing the JSON.
+ * @throws SyntaxError.
+ */
 export function idIn(line: Bytes): Bytes {
   const id = line.slice(2, line.indexOf('"', 2));
   return STREAM_ID.test(id) ? id : decodeEntry(line).id;
 }
 
-/** Returns the size that these lines take in a value. */
+/** Returns the stored size of these encoded elements, including their separators. */
 export function sizeOfLines(lines: readonly Bytes[]): number {
   return lines.reduce((bytes, line) => bytes + line.length + SEPARATOR.length, 0);
 }
 
-/** The fields follow the array on its last line, and close the document. */
+/** Encodes a JSON array with one element per line, followed by `fields` and the document's closing brace. */
 function encodeLines(lines: readonly Bytes[], fields: Readonly<Record<string, unknown>>): Bytes {
   const array = lines.length === 0 ? '[\n]' : `[\n${lines.join(SEPARATOR)}\n]`;
   const closing = JSON.stringify(fields).slice(1);

@@ -1,14 +1,15 @@
 /**
- * A list or a stream, as commands see it: lines in order, found by their places.
+ * A list or stream: a sequence of elements that are accessed by index. Each element is one line of JSON.
  *
- *     front        middle               back
- *     in the head  in a tree of pages   in the head
+ *     front          middle                back
+ *     in the root    in a tree of pages    in the root
  *
- * Most pushes and pops change only the head. An end that outgrows a leaf *spills* into the middle, and an end that has
- * run out takes the next leaf. So the work at an end does not depend on the length.
+ * The root is the value under the collection's own key, and most pushes and pops change nothing else. When an
+ * end grows too large, it *spills* into the middle. When an end runs empty, it is refilled from the next
+ * leaf. So the cost of a push or pop does not depend on the length.
  *
- * The lines of a stream's consumer groups stand in front of its entries, and have negative places. The ledger counts
- * them, so it has to follow each change there.
+ * A stream's consumers and pending entries are stored before its entries, at negative indexes. Callers that
+ * add or remove them must update their counts in the stream's metadata.
  */
 import { KIB } from '../../base/limits.ts';
 import type { SequenceType } from '../../protocol/collection-mark.ts';
@@ -29,19 +30,28 @@ import {
 } from './sequence-format.ts';
 import { type Line, TreeWriter, type WrittenCollection, entriesMaxFor } from './tree-writer.ts';
 
-/** Each write logs the whole head, so its ends and its index are this much smaller than the pages of other types. */
+/**
+ * The size of the ends and the index in a list's or stream's root value, relative to a normal page. They are
+ * kept small because every write logs the whole root.
+ */
 const HEAD_SHARE = 1 / 4;
 const HEAD_ENTRIES_MIN = 2;
 const QUEUE_PAGE_BYTES_MIN = 5 * KIB;
-/** A line takes about this much memory on top of its bytes. */
+/** The estimated memory overhead per element, in addition to its bytes. */
 const LINE_BYTES = 32;
 
 export class Sequence {
   readonly type: SequenceType;
-  /** The highest id that a stream has ever had. A list has none, and neither has a stream that does not exist. */
+  /**
+   * The highest id that the stream has ever had. It is undefined for a list, and for a stream that does not
+   * exist.
+   */
   lastId: Bytes | undefined;
   ledger: Ledger | undefined;
-  /** About how much more memory the lines take than when they were read. Lines that leave the middle still count. */
+  /**
+   * The estimated growth in memory since the sequence was read. Elements removed from pages are not
+   * subtracted.
+   */
   addedBytes = 0;
   readonly #key: Bytes;
   readonly #middle: LineTree;
@@ -50,8 +60,8 @@ export class Sequence {
   #serial: number;
 
   /**
-   * @param stored the value of the key, or undefined for a new sequence.
-   * @throws ReplyError if the stored value is damaged. So do the methods, for a page.
+   * @param stored the value of the key, or undefined for a new list or stream.
+   * @throws ReplyError if the value is corrupt. The methods throw the same error for a corrupt page.
    */
   constructor(key: Bytes, type: SequenceType, stored: Bytes | undefined, source: PageSource) {
     this.type = type;
@@ -75,12 +85,17 @@ export class Sequence {
     return this.ledger === undefined ? 0 : countGroupLines(this.ledger.groups);
   }
 
-  /** Turns the SyntaxError of a damaged line into the ReplyError that names the key. */
+  /**
+   * Runs `decode`, and converts the SyntaxError for a corrupt element into an error reply that names the key.
+   */
   decoding<Result>(decode: () => Result): Result {
     return decodingOf(this.#key, this.type, decode);
   }
 
-  /** Returns the lines from one place to before another. It leaves out those of a missing page, which voids the evaluation. */
+  /**
+   * Returns the encoded elements in an index range, whose end is exclusive. If a page has not been fetched,
+   * elements are omitted, and the evaluation has to be repeated.
+   */
   slice(startPlace: number, endPlace: number): Bytes[] {
     const [start, end] = [this.groupLineCount + startPlace, this.groupLineCount + endPlace];
     const middleStart = this.#front.size;
@@ -93,14 +108,17 @@ export class Sequence {
       );
   }
 
-  /** Shortens a range of lines until the pages that hold them have at most `bytesMax`. */
+  /** Shortens a range of elements until the pages that contain them total at most `bytesMax`. */
   fit(startPlace: number, endPlace: number, bytesMax: number): FittedRange {
     const middleStart = this.#front.size - this.groupLineCount;
     const { end, bytes } = this.#middle.fit(startPlace - middleStart, endPlace - middleStart, bytesMax);
     return { end: middleStart + end, bytes };
   }
 
-  /** Returns the start of the end or leaf with this place, or undefined without pages. A removal up to there reads no leaf. */
+  /**
+   * Rounds an index down so that removing all elements before it reads no leaf page. Returns undefined if the
+   * sequence has no pages.
+   */
   boundaryBefore(place: number): number | undefined {
     const middleStart = this.#front.size - this.groupLineCount;
     if (this.#middle.size === 0) return undefined;
@@ -109,7 +127,7 @@ export class Sequence {
     return Math.max(0, middleStart + this.#middle.leafAround(place - middleStart).start);
   }
 
-  /** Puts lines before the one at this place, or at the end if the place is `size`. */
+  /** Inserts encoded elements at an index. The index `size` appends them. */
   insert(ownPlace: number, lines: readonly Bytes[]): void {
     const place = this.groupLineCount + ownPlace;
     const middleStart = this.#front.size;
@@ -120,7 +138,7 @@ export class Sequence {
     else this.#middle.insert(place - middleStart, lines);
   }
 
-  /** Removes the lines from one place to before another. */
+  /** Removes the elements in an index range, whose end is exclusive. */
   remove(startPlace: number, endPlace: number): void {
     if (startPlace >= endPlace) return;
     const [start, end] = [this.groupLineCount + startPlace, this.groupLineCount + endPlace];
@@ -133,7 +151,8 @@ export class Sequence {
     let from = Math.max(0, start - middleStart);
     let before = Math.min(middle.size, end - middleStart);
     if (from >= before) return;
-    // The rest of a leaf that is cut at an end of the sequence moves into the head, where the next pops find it.
+    // If a removal from either end stops inside a leaf page, move the remainder of that leaf into the root
+    // value. The next pops then need no page.
     if (reachesFront) {
       const leafEnd = middle.leafAround(before - 1).end;
       this.#front = new ChunkedList(this.#front.slice().concat(middle.slice(before, leafEnd)));
@@ -147,12 +166,13 @@ export class Sequence {
   }
 
   /**
-   * Returns the stored form. The sequence is of no further use afterwards.
-   * @param pageBytesMax the size of a leaf of the other types.
-   * @param mayBeginPaging false if a sequence without pages has to stay one value.
+   * Encodes the list or stream for storage. This object must not be used afterwards.
+   * @param pageBytesMax the leaf size of hashes and sets, from which this method derives its own sizes.
+   * @param mayBeginPaging false if a sequence that is a single value must not be split into pages.
    */
   write(pageBytesMax: number, mayBeginPaging: boolean, queue?: ChangedQueue): WrittenCollection {
-    // An approximate trim removes the same entries as in Redis only while a stream has no pages.
+    // Keep a stream in a single value as long as possible, because only then does `XTRIM ~` remove the same
+    // entries as Redis.
     const bytesMin = this.type === 'stream' && this.#middle.size === 0 ? pageBytesMax : QUEUE_PAGE_BYTES_MIN;
     const { bytes: pageBytes, fillMin } = pageSizeOf(this.#middle.tree.root, queue, [bytesMin, pageBytesMax]);
     const endBytes = Math.ceil(pageBytes * HEAD_SHARE);
@@ -160,7 +180,8 @@ export class Sequence {
     const isSmall = (): boolean => sizeOfLines(front) + sizeOfLines(back) <= 2 * endBytes;
     if (this.#middle.size > 0 || (mayBeginPaging && !isSmall())) this.#spill(front, back, endBytes);
     const writer = new TreeWriter(this.#middle.tree, {
-      // Smaller ends leave room for the line that has made one spill.
+      // A leaf may be up to twice as large as an end in the root, so that an end that has just overflowed
+      // fits in one leaf.
       leafBytes: Math.min(2 * endBytes, Math.ceil(pageBytesMax * HEAD_SHARE)),
       entriesMax: entriesMaxFor(pageBytes),
       headEntriesMax: Math.max(HEAD_ENTRIES_MIN, entriesMaxFor(pageBytesMax) * HEAD_SHARE),
@@ -180,7 +201,10 @@ export class Sequence {
     return writer.finish(encodeSequenceHead(this.type, head));
   }
 
-  /** Without pages, the lines of groups count to the front, so that they stay in the head when the entries spill. */
+  /**
+   * Returns the elements at both ends, which are stored in the root value. If there are no pages yet,
+   * consumer group data is assigned to the front, so that it stays in the root when entries move to pages.
+   */
   #ends(): [front: Bytes[], back: Bytes[]] {
     const [front, back] = [this.#front.slice(), this.#back.slice()];
     const movedCount = this.#middle.size === 0 ? this.groupLineCount - front.length : 0;
@@ -195,13 +219,14 @@ export class Sequence {
   }
 
   /**
-   * Moves the lines of an end that has outgrown a leaf into the middle. The first or last line of the sequence stays in
-   * the head unless it is large, so that the moved lines fill one leaf, and not a leaf and a bit.
+   * Moves the elements of an oversized end from the root value into pages. The outermost element stays in the
+   * root unless it is large, so that the moved elements fit in one leaf instead of slightly overflowing it.
    */
   #spill(front: Bytes[], back: Bytes[], leafBytes: number): void {
     const keptCount = (outermost: Bytes): number => (outermost.length < leafBytes / 2 ? 1 : 0);
     if (sizeOfLines(front) > leafBytes) {
-      // Each delivery changes the line of its consumer, and those lines come first.
+      // Keep the start of the consumer group data in the root value. It holds the consumers, which change
+      // with every delivery.
       let bytes = 0;
       const fittingCount = front.findIndex((line) => (bytes += line.length) > leafBytes / 2);
       const groupCount = Math.min(this.groupLineCount, fittingCount);

@@ -1,4 +1,7 @@
-/** Gives one transaction the unchanged leaves of a sorted set in rank order: from the cache, or else from their pages. */
+/**
+ * Provides the unchanged leaf pages of a sorted set, each sorted by rank. It decodes only the leaves that are
+ * not cached.
+ */
 import type { Branch, PageTree } from './page-tree.ts';
 import { type LeafScores, type ScoreCache, type SortedLeaf, sortedLeafOf } from './score-cache.ts';
 import { type SortedRun, compareScored } from './sorted-run.ts';
@@ -6,14 +9,17 @@ import type { Members } from './stored-value.ts';
 
 type Leaf = Branch<Members>;
 
-/** Leaves are read in batches, so that even an evaluation that runs into a limit on its reads adds to the cache. */
+/**
+ * Leaves are read and cached in batches of this size, so that a command which hits a read limit still warms
+ * the cache.
+ */
 const BATCH_LEAVES = 128;
 
 export class SortedLeaves {
   readonly #tree: PageTree<Members>;
   readonly #cache: ScoreCache | undefined;
   readonly #storedKey: string;
-  /** The transaction keeps what it has decoded, whatever the cache drops. */
+  /** The leaves decoded during this evaluation. They stay available even if the shared cache evicts them. */
   readonly #decoded = new Map<Leaf, SortedLeaf>();
 
   constructor(tree: PageTree<Members>, storedKey: string) {
@@ -22,12 +28,12 @@ export class SortedLeaves {
     this.#storedKey = storedKey;
   }
 
-  /** Returns undefined if a page is missing. */
+  /** Returns the sorted scores of each leaf, or undefined if a page has not been fetched. */
   scoresOf(leaves: readonly Leaf[]): LeafScores[] | undefined {
     return this.#lookUp(leaves, (leaf) => this.#decoded.get(leaf) ?? this.#cache?.scoresOf(leaf.ref!.id));
   }
 
-  /** Returns undefined if a page is missing. */
+  /** Returns the members of each leaf in rank order, or undefined if a page has not been fetched. */
   runsOf(leaves: readonly Leaf[]): SortedRun[] | undefined {
     return this.#lookUp(
       leaves,
@@ -35,7 +41,10 @@ export class SortedLeaves {
     );
   }
 
-  /** All hits are taken first. Otherwise, in a set that exceeds the cache, each miss would evict the next hit. */
+  /**
+   * Collects all cache hits before it decodes the misses. Otherwise, in a set larger than the cache, each
+   * miss would evict a leaf that is needed next.
+   */
   #lookUp<Found>(leaves: readonly Leaf[], find: (leaf: Leaf) => Found | undefined): Found[] | undefined {
     const hits = leaves.map(find);
     const missed = leaves.filter((_, index) => hits[index] === undefined);
@@ -43,7 +52,7 @@ export class SortedLeaves {
   }
 
   #decode(leaves: readonly Leaf[]): boolean {
-    // A command that looks at one leaf often changes it next.
+    // If only one leaf page is read, keep it decoded, because the command is likely to change it next.
     if (leaves.length === 1 && !this.#tree.open(leaves)) return false;
     for (let start = 0; start < leaves.length; start += BATCH_LEAVES) {
       const batch = leaves.slice(start, start + BATCH_LEAVES);

@@ -1,45 +1,55 @@
 /**
- * The members of one leaf of a sorted set, in rank order, and the functions that select among many such runs.
+ * A *sorted run* holds the members of one leaf page of a sorted set, in rank order. This module also has the
+ * functions that query many runs together.
  *
- * Members are spread over the leaves by checksum, so a range of 100 members may lie in 100 leaves. With each leaf
- * sorted once, a query needs only a binary search in each.
+ * Members are assigned to leaves by checksum, so a range of 100 members may lie in 100 leaves. Once each leaf
+ * is sorted, a query needs only a binary search in each.
  */
 import type { Bytes } from '../resp/reply.ts';
 import { countBefore, search } from './chunked-list.ts';
 
 export type Scored = readonly [name: Bytes, score: number];
 
-/** The members of a run from the index `start` to before `end`. */
+/** The members of a sorted run from index `start` to `end` (exclusive). */
 export interface Slice {
   readonly run: Pick<SortedRun, 'at'>;
   readonly start: number;
   readonly end: number;
 }
 
-/** Stands for `count` members behind the first `offset`. A reversed limit begins with the highest member. */
+/**
+ * Skips `offset` members and selects the next `count`, like LIMIT. With `isReversed`, it starts at the
+ * highest member.
+ */
 export interface Limit {
   readonly offset: number;
   readonly count: number;
   readonly isReversed: boolean;
 }
 
-/** Rising scores, of which only those from `start` to before `end` count. */
+/** The part from `start` to `end` (exclusive) of an ascending array of scores. */
 export interface ScoreSlice {
   readonly scores: Float64Array;
   readonly start: number;
   readonly end: number;
 }
 
-/** Both tests hold for the first names in byte order, and for no later one. */
+/** A lexicographic range of member names, as two predicates for binary search. */
 export interface NameSpan {
   readonly isBeforeStart: (name: Bytes) => boolean;
   readonly isBeforeEnd: (name: Bytes) => boolean;
 }
 
-/** `earliest` is an insertion sort, which does not pay for more runs than this. */
+/**
+ * `earliest` uses insertion sort, so it skips its filtering if it would have to keep more sorted runs than
+ * this.
+ */
 const EARLIEST_MAX = 1_024;
 
-/** A run keeps all names in one string. An object for each member would take three times the memory. */
+/**
+ * The members of one leaf page in rank order. All names share one string, because an object per member would
+ * take three times the memory.
+ */
 export class SortedRun {
   readonly scores: Float64Array;
   readonly #names: Bytes;
@@ -57,7 +67,7 @@ export class SortedRun {
     this.#names = names.join('');
   }
 
-  /** The memory for the names. */
+  /** The estimated memory that the member names and their offsets use. */
   get nameBytes(): number {
     return this.#names.length + 8 * this.#offsets.length;
   }
@@ -66,12 +76,15 @@ export class SortedRun {
     return [this.#nameAt(index), this.scores[index]!];
   }
 
-  /** Returns how many members come before this one, which need not be in the run. */
+  /** Returns how many members sort before `member`, which need not be present. */
   rankOf(member: Scored): number {
     return search(0, this.scores.length, (index) => compareScored(this.at(index), member) < 0);
   }
 
-  /** Returns the members with these names. Names are in order only among equal scores, so each score is searched by itself. */
+  /**
+   * Yields the members in a lexicographic range. Names are sorted only among equal scores, so each score is
+   * searched separately.
+   */
   *slicesOf({ isBeforeStart, isBeforeEnd }: NameSpan): Generator<Slice, void> {
     const { scores } = this;
     for (let tieStart = 0; tieStart < scores.length;) {
@@ -94,7 +107,7 @@ export function compareScored(one: Scored, other: Scored): number {
   return one[0] < other[0] ? -1 : Number(one[0] !== other[0]);
 }
 
-/** Returns the selected members of all slices together, in the order of the limit. */
+/** Merges sorted slices, and applies the offset, count and direction of `limit`. */
 export function merge(slices: readonly Slice[], limit: Limit): Scored[] {
   const { offset, count, isReversed } = limit;
   const firstOf = ({ run, start, end }: Slice): Scored => run.at(isReversed ? end - 1 : start);
@@ -109,7 +122,10 @@ export function merge(slices: readonly Slice[], limit: Limit): Scored[] {
   return (isReversed ? members.reverse() : members).slice(offset, offset + count);
 }
 
-/** Returns the runs that may hold a selected or skipped member. Once that many runs have begun, no later one is needed. */
+/**
+ * Filters sorted runs before a merge. The first N members overall (N = offset + count) can come only from the
+ * N runs whose first members sort earliest.
+ */
 export function earliest<Run>(
   runs: readonly Run[],
   firstOf: (run: Run) => Scored,
@@ -130,8 +146,8 @@ export function earliest<Run>(
 }
 
 /**
- * Returns the score that would be at this index if all slices were merged. This is a quickselect: each step splits all
- * slices at the median of the longest, and goes on with one side.
+ * Returns the score that would be at this index if all slices were merged. This is a quickselect: each step
+ * partitions all slices at the median of the longest slice, and continues with one side.
  */
 export function scoreAtRank(all: readonly ScoreSlice[], wantedRank: number): number {
   let slices = all;

@@ -9,7 +9,10 @@ import {
 } from '../../protocol/collection-mark.ts';
 import { type Bytes, ReplyError, bytesOfText } from '../resp/reply.ts';
 
-/** What each type keeps for a member: a field's value, nothing, or a score. */
+/**
+ * What each collection type stores per member: the field's value in a hash, nothing in a set, the score in a
+ * sorted set.
+ */
 export interface Contents {
   readonly hash: Bytes;
   readonly set: true;
@@ -63,12 +66,12 @@ export function encodeMember(member: Bytes, content: Contents[CollectionType]): 
   return `[${encodeBytes(member)},${encoded}]`;
 }
 
-/** Returns the value of format 1 that has these results of `encodeMember`. */
+/** Joins members encoded by `encodeMember` into the stored value of a small collection or a leaf page. */
 export function joinMembers(type: CollectionType, lines: readonly Bytes[]): Bytes {
   return `${headOf(type)}[\n${lines.join(',\n')}\n]}`;
 }
 
-/** Takes a value of format 1. @throws SyntaxError. */
+/** Decodes a small collection or a leaf page (format 1 in FORMAT.md). @throws SyntaxError. */
 export function decodeMembers(type: CollectionType, stored: Bytes): Members {
   const text = textOf(stored).trimEnd();
   const entries: unknown = JSON.parse(text.slice(headOf(type).length, -1));
@@ -91,7 +94,10 @@ export function damageMessage(key: Bytes, type: string): string {
   return `ERR the ${type} ${quotedKey(key)} is damaged: delete it, or undo to before the damage`;
 }
 
-/** JSON leaves the bytes above 127 as they are, so UTF-8 stays UTF-8. */
+/**
+ * Encodes bytes as a JSON string if they are valid UTF-8, and otherwise as base64. `JSON.stringify` does not
+ * escape bytes above 127, so UTF-8 passes through unchanged.
+ */
 export function encodeBytes(bytes: Bytes): Bytes {
   if (!NOT_ASCII.test(bytes)) return JSON.stringify(bytes);
   const buffer = Buffer.from(bytes, 'latin1');

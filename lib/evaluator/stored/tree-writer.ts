@@ -1,6 +1,7 @@
 /**
- * Works out the stored form of a changed collection. Pages never change, so a change writes a new leaf, and a new
- * page for each index above it. A page that has grown too large is split, and one that has shrunk joins a neighbour.
+ * Writes a changed collection as a copy-on-write tree. Pages are immutable, so a change writes a new leaf and
+ * a new copy of each index page above it. An oversized page is split, and an underfull page is merged with a
+ * neighbour.
  */
 import { isSequenceType } from '../../protocol/collection-mark.ts';
 import type { Bytes } from '../resp/reply.ts';
@@ -8,7 +9,9 @@ import { type Index, type PageRef, type Summary, encodeIndex, pageIdOf, summariz
 import { type Branch, type PageTree, branchesOf } from './page-tree.ts';
 
 export interface WrittenCollection {
-  /** The whole collection, or its head. */
+  /**
+   * The new value of the collection's key: the whole collection or, if it has pages, the root of their tree.
+   */
   readonly value: Bytes;
   /** The new pages, by their ids. */
   readonly pages: ReadonlyMap<string, Bytes>;
@@ -16,34 +19,40 @@ export interface WrittenCollection {
   readonly replacedIds: readonly string[];
 }
 
-/** A member on its way into a leaf. */
+/** An encoded member that is ready to be written to a leaf page. */
 export interface Line extends Summary {
   readonly text: Bytes;
 }
 
-/** Says how the pages of one type look. */
+/** The page sizes and the leaf encoding for one type of collection. */
 export interface TreeFormat<Leaf> {
   /** The size that a leaf may reach, unless it has only one member. */
   readonly leafBytes: number;
-  /** These bound the entries of an index page, and of the head. */
+  /** The maximum number of entries in an index page, and in the root's index. */
   readonly entriesMax: number;
   readonly headEntriesMax: number;
-  /** A changed page joins a neighbour if it is no fuller than this. */
+  /** The minimum fill factor. A changed page at or below it is merged with a neighbour. */
   readonly fillMin: number;
   /** Returns the members of a leaf in their stored order. */
   readonly linesOf: (leaf: Leaf) => readonly Line[];
   readonly encodeLeaf: (texts: readonly Bytes[]) => Bytes;
-  /** Is called for each new leaf. */
+  /** Called for each newly written leaf page. */
   readonly onLeaf?: (ref: PageRef, lines: readonly Line[]) => void;
 }
 
-/** Says how the items of one height fill pages. */
+/**
+ * Describes how to pack one level of the tree into pages. The items are members in leaves, and child
+ * references above.
+ */
 interface Level<Item extends Summary, Leaf = never> {
-  /** Returns the items of an opened branch, in their stored order. */
+  /** Returns the members or child references of a loaded page, in their stored order. */
   readonly itemsOf: (branch: Branch<Leaf>) => readonly Item[];
   readonly weightOf: (item: Item) => number;
   readonly weightMax: number;
-  /** True if a lookup goes by checksum. It goes to only one page, so items with one checksum have to share it. */
+  /**
+   * True if members are looked up by checksum. A lookup reads only one page, so items with equal checksums
+   * must share a page.
+   */
   readonly hasChecksums: boolean;
   readonly write: (items: readonly Item[]) => PageRef;
 }
@@ -86,13 +95,14 @@ export class TreeWriter<Leaf> {
     };
   }
 
-  /** Writes the changed pages, and returns the index for the head. */
+  /** Writes the changed pages, and returns the index to store in the collection's root. */
   writeIndex(): Index {
     const { root } = this.#tree;
     const { headEntriesMax } = this.#format;
     let height = Math.max(1, root.height);
     let refs = root.height === 0 ? pack(this.#leaves.itemsOf(root), this.#leaves) : this.#rewrite(root);
-    // A head that is smaller than a page may have a lone entry, and keeps it until the page below has changed.
+    // While the root has a single child, move that child's entries into the root, if they are known to fit.
+    // If the root's capacity is below a page's, that is known only for a newly written child.
     for (; refs.length === 1 && height > 1 && this.#fitsHead(refs[0]!); height -= 1) {
       refs = this.#dissolveIndex(refs[0]!, height - 1);
     }
@@ -109,23 +119,26 @@ export class TreeWriter<Leaf> {
     return this.#format.encodeLeaf(lines.map(({ text }) => text));
   }
 
-  /** @param value the new value of the collection's own key. */
+  /** Returns the pages to write and to delete. @param value the new value of the collection's own key. */
   finish(value: Bytes): WrittenCollection {
-    // A change may have left a page as it was.
+    // A rewritten page with unchanged content has the same id, so it needs neither a write nor a delete.
     for (const id of this.#replacedIds) {
       if (this.#pages.delete(id)) this.#replacedIds.delete(id);
     }
     return { value, pages: this.#pages, replacedIds: [...this.#replacedIds] };
   }
 
-  /** Returns the new entries of an opened index. */
+  /** Rewrites the changed children of a loaded index node, and returns the node's new entries. */
   #rewrite({ height, children }: Branch<Leaf>): readonly PageRef[] {
     return height === 1
       ? this.#rewriteSiblings(children!, this.#leaves)
       : this.#rewriteSiblings(children!, this.#indexLevel(height - 1));
   }
 
-  /** Packs each run of changed siblings anew. */
+  /**
+   * Repacks each series of adjacent changed pages into new pages. An underfull series absorbs a neighbouring
+   * page.
+   */
   #rewriteSiblings<Item extends Summary>(
     siblings: readonly Branch<Leaf>[],
     level: Level<Item, Leaf>,
@@ -194,7 +207,7 @@ export class TreeWriter<Leaf> {
   }
 }
 
-/** Writes the items into as few pages as hold them, each about as full as the others. */
+/** Distributes the items evenly over as few pages as possible, and writes those pages. */
 function pack<Item extends Summary>(items: readonly Item[], level: Level<Item>): PageRef[] {
   const totalWeight = weigh(items, level);
   const targetWeight = totalWeight / Math.ceil(totalWeight / level.weightMax);

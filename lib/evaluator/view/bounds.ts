@@ -1,4 +1,7 @@
-/** Ends an evaluation that grows beyond what its caller would take. These functions are pure. */
+/**
+ * Checks that abort an evaluation when it exceeds its limits on memory, keys or reply size. These functions
+ * are pure.
+ */
 import { LIMITS } from '../../base/limits.ts';
 import { COMMAND_LIMITS } from '../limits.ts';
 import { SplitAndRetry } from '../resp/split-and-retry.ts';
@@ -6,13 +9,15 @@ import type { Message } from '../stored/channel-layout.ts';
 
 export interface Bounds {
   readonly replyBytesMax: number;
-  /** This bounds `View.heldBytes`. */
+  /** The limit for the estimated memory that the commands use (`View.heldBytes`). */
   readonly heldBytesMax: number;
-  /** This bounds the keys that the commands read, and likewise those that they write. */
+  /**
+   * The maximum number of keys that the commands may read, and separately the maximum that they may write.
+   */
   readonly keysMax: number;
 }
 
-/** The figures of a view that its bounds concern. */
+/** The fields of a `View` that the limit checks read. */
 interface Bounded {
   readonly bounds: Bounds;
   readonly heldBytes: number;
@@ -28,7 +33,11 @@ export const WIDEST_BOUNDS: Bounds = {
   keysMax: COMMAND_LIMITS.keysMax,
 };
 
-/** @param comingBytes the size of a command or a reply that is about to be copied. @throws SplitAndRetry. */
+/**
+ * Checks the limits on memory and on the number of keys.
+ * @param comingBytes the size of a command or a reply that is about to be copied.
+ * @throws SplitAndRetry if a limit is exceeded.
+ */
 export function checkBounds(
   { bounds, heldBytes, valueCount, reads, writes }: Bounded,
   comingBytes = 0,
@@ -48,13 +57,17 @@ export function checkBounds(
   }
 }
 
-/** @throws SplitAndRetry. */
+/** @throws SplitAndRetry if the replies exceed their size limit. */
 export function checkReplyBytes({ bounds }: Bounded, replyBytes: number): void {
   if (replyBytes <= bounds.replyBytesMax) return;
   throw new SplitAndRetry(`ERR the replies have more than ${bounds.replyBytesMax} bytes`);
 }
 
-/** Refuses values and messages that no node would take, before they are copied on their way there. @throws SplitAndRetry. */
+/**
+ * Rejects values and messages that are too large for one write batch, before memory is spent on sending them
+ * to the store.
+ * @throws SplitAndRetry.
+ */
 export function checkFitsBatch({ writes, messages }: Bounded): void {
   let bytes = 0;
   for (const item of writes.values()) if (item?.keepsValue === false) bytes += item.value.length;

@@ -1,13 +1,16 @@
-/** Counts the members that one transaction adds to lists, sorted sets and streams, and takes from them. */
+/**
+ * Counts the members that one transaction adds to and removes from each list, sorted set and stream, for
+ * queue metrics.
+ */
 import type { MemberFlow, QueueType } from '../../protocol/queues-document.ts';
 import type { Bytes } from '../resp/reply.ts';
 
 export class MemberFlows {
   readonly byKey = new Map<Bytes, MemberFlow>();
-  /** True while a pop or a move runs. */
+  /** True while a command such as LPOP or LMOVE runs. Removed members then also count as popped. */
   isPopping = false;
 
-  /** @param gain is negative if members have left. */
+  /** @param gain the number of members added, or a negative number for members removed. */
   note(key: Bytes, type: QueueType, gain: number): void {
     if (gain === 0) return;
     const { entered = 0, left = 0, popped = 0 } = this.byKey.get(key) ?? {};

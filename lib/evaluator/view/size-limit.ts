@@ -1,4 +1,7 @@
-/** Bounds collections, because some commands read or write one whole. These functions are pure. */
+/**
+ * Limits the size of collections, because some commands read or write an entire collection. These functions
+ * are pure.
+ */
 import { LIMITS } from '../../base/limits.ts';
 import { isSequenceType } from '../../protocol/collection-mark.ts';
 import { COMMAND_LIMITS } from '../limits.ts';
@@ -10,7 +13,7 @@ import { quotedKey, typeOf } from '../stored/stored-value.ts';
 
 export class CollectionTooLarge extends SplitAndRetry {}
 
-/** Says how much of its tightest limit a written collection uses. */
+/** How close a written collection is to its limit on bytes or on members, whichever is closer. */
 interface Usage {
   readonly key: Bytes;
   readonly value: Bytes;
@@ -18,7 +21,11 @@ interface Usage {
   readonly limit: string;
 }
 
-/** A decoded collection takes several times the memory of its stored form. @throws SplitAndRetry. */
+/**
+ * Limits the total size of the collections to decode, because decoding takes several times their stored size
+ * in memory.
+ * @throws SplitAndRetry.
+ */
 export function checkDecodable({ items }: Rows): void {
   let bytes = 0;
   for (const item of items.values()) {
@@ -37,9 +44,10 @@ export function hasNotGrown(before: Bytes | undefined, after: Bytes): boolean {
 }
 
 /**
- * Checks the collections that commands have written. One that is already too large may still shrink.
- * @param givenBytesMax by default, the limit is higher for a collection that may have pages.
- * @returns a warning for each collection that has used half of a limit.
+ * Checks the sizes of written collections. A collection that already exceeds its limit may still shrink.
+ * @param givenBytesMax the configured limit. The default depends on whether the collection can be split into
+ *   pages.
+ * @returns a warning for each collection that has passed half of a limit.
  * @throws CollectionTooLarge.
  */
 export function checkSizes(rows: Rows, writes: View['writes'], givenBytesMax: number | undefined): string[] {

@@ -1,8 +1,10 @@
 /**
- * The keys as the commands of one transaction see them: the rows that were read, under the writes so far.
+ * The database as Redis commands see it during one evaluation: a snapshot of rows, overlaid with the
+ * uncommitted writes of the commands so far.
  *
- * A row that has not been fetched looks missing, and a value, a page or a listing looks empty. The view notes what the
- * commands have asked for, so that the caller can fetch it and start over.
+ * The snapshot may be incomplete. A row that has not been fetched appears not to exist, and an unfetched
+ * value, page or key listing appears empty. The view records each such miss, so that the caller can fetch the
+ * data and evaluate again.
  */
 import { hash } from 'node:crypto';
 import { LIMITS } from '../../base/limits.ts';
@@ -35,7 +37,7 @@ import { type Bounds, WIDEST_BOUNDS } from './bounds.ts';
 import { MemberFlows } from './member-flows.ts';
 
 export interface Item {
-  /** The value in its stored form, which tells its type. */
+  /** The value in its storage format, which also encodes its Redis type. */
   readonly value: Bytes;
   readonly deadlineMs?: number | undefined;
 }
@@ -47,16 +49,19 @@ export interface StoredItem extends Item {
 }
 
 export interface WrittenItem extends Item, Partial<Omit<WrittenCollection, 'value'>> {
-  /** True if only the deadline changes. */
+  /** True if the write changes only the key's TTL. */
   readonly keepsValue: boolean;
 }
 
-/** What has to stay as it was read until the commit: that the key exists or not, or its whole row. */
+/**
+ * What must stay unchanged between the read of a key and the commit: only whether the key exists, or its
+ * whole row.
+ */
 export type Dependency = 'existence' | 'row';
 
 export interface ListingRequest {
   readonly pattern: Bytes;
-  /** Without a cursor, the listing has all keys that match. */
+  /** The SCAN cursor. Without it, all matching keys are listed, as for KEYS. */
   readonly cursor?: Bytes;
   readonly type?: string | undefined;
 }
@@ -69,58 +74,87 @@ export interface Listing {
 export type ListingResult = Listing | { readonly error: Bytes };
 
 export interface Paging {
-  /** False until all readers of the cluster's data know pages. A collection that has pages keeps them. */
+  /**
+   * Whether collections may be split into pages. False until everything that reads the cluster's data
+   * supports pages. A collection that already has pages keeps them.
+   */
   readonly isAllowed: boolean;
-  /** False until all members know consumer groups. A stream that has one may get more. */
+  /** False until all nodes support consumer groups. A stream that already has a group may still get more. */
   readonly allowsGroups?: boolean;
   readonly leafBytes: number;
-  /** The prefix of the database, which takes a part of each stored key. */
+  /** The database's key prefix, which counts towards the length limit of stored keys. */
   readonly prefix: string;
 }
 
-/** The rows at one moment. A key that does not exist maps to undefined. */
+/**
+ * The snapshot on which commands run. In `items`, a key that does not exist maps to undefined, and a key that
+ * has not been fetched has no entry.
+ */
 export interface Rows extends Caches {
   readonly items: ReadonlyMap<Bytes, StoredItem | undefined>;
-  /** The cluster's time. It is before the deadline of each item. */
+  /** The cluster's time at the snapshot. None of `items` has expired at this time. */
   readonly nowMs: number;
-  /** True if the items were read without their values, which then look empty. */
+  /** True if `items` were fetched without their values, which then appear empty. */
   readonly lacksValues?: boolean;
-  /** A script's void run ends once it has missed this many rows. By default, they fill one request. */
+  /**
+   * A script is aborted, to be retried, once it has accessed this many unfetched rows. The default is the
+   * most that one read request can fetch.
+   */
   readonly unreadMax?: number;
-  /** The time that TIME tells the first command. By default, this is `nowMs`. */
+  /** The time that TIME returns for the first command, in microseconds. It defaults to `nowMs`. */
   readonly nowUs?: number;
-  /** The listings by their names in `View.missingListings`. They are no part of a transaction's conditions. */
+  /**
+   * The fetched results of SCAN and KEYS, keyed like `View.missingListings`. The commit does not check them
+   * for conflicts.
+   */
   readonly listings?: ReadonlyMap<string, ListingResult>;
-  /** The pages that are at hand, by their ids. They never change, so they need no conditions either. */
+  /**
+   * The fetched pages of large collections, by id. Pages are immutable, so the commit need not check them for
+   * conflicts.
+   */
   readonly pages?: { get(id: string): Bytes | undefined };
-  /** Adds these pages of a key to `pages` before it returns, if it can. Only a script's thread can wait like that. */
+  /**
+   * Tries to fetch pages of a collection into `pages`, synchronously. Only a worker thread can block like
+   * this.
+   */
   readonly awaitPages?: (key: Bytes, ids: readonly string[]) => void;
-  /** Likewise adds the rows of these keys to `items`. */
+  /** Tries to fetch the rows that a DEL is about to delete into `items`, synchronously. */
   readonly awaitDeletedRows?: (keys: Words) => void;
-  /** True in the thread that serves the connections. A whole read gets no pages there. */
+  /**
+   * True in the thread that serves client connections. Commands that need many pages are not given them
+   * there, and must be retried in a worker thread.
+   */
   readonly isMainThread?: boolean;
-  /** Commands that write collections need this. */
+  /**
+   * The settings for splitting collections into pages. They are required if a command writes a collection.
+   */
   readonly paging?: Paging;
 }
 
-/** A string in a form that commands can change without encoding it each time. */
+/**
+ * A decoded, mutable form of a string value, so that consecutive commands can change it without re-encoding
+ * it each time.
+ */
 export interface Draft {
-  /** About how long the string is. */
+  /** The approximate length of the encoded string. */
   readonly length: number;
   encode(): Bytes;
 }
 
-/** Counts the keys that reading commands have found and missed. */
+/** The keyspace hits and misses of read-only commands. */
 export interface Counts {
   hits: number;
   misses: number;
 }
 
-/** The subscribers of a transaction's gateway, which a script's PUBLISH counts. Each name comes with their number. */
+/**
+ * The number of subscribers per channel and per pattern on the client's gateway. PUBLISH computes its reply
+ * from them.
+ */
 export interface Audience {
   readonly channels: readonly (readonly [Bytes, number])[];
   readonly patterns: readonly (readonly [Bytes, number])[];
-  /** PUBLISH fails with this error if the gateway may not use the channels. */
+  /** The error that PUBLISH returns if the gateway is not permitted to use Pub/Sub channels. */
   readonly refusal?: Bytes | undefined;
 }
 
@@ -129,21 +163,30 @@ export interface ScriptCall {
   readonly keys: Words;
   readonly args: Words;
   readonly isReadOnly?: boolean;
-  /** Seeds `math.random` with 31 bits. It is the same in each attempt, so that a script asks for the same keys. */
+  /**
+   * A 31-bit seed for `math.random`. Retries use the same seed, so that the script accesses the same keys
+   * again.
+   */
   readonly seed: number;
 }
 
 export type Interpreter = (view: View, call: ScriptCall) => Reply;
 
 export const SEED_COUNT = 2 ** 31;
-/** This odd step keeps the seeds of a transaction's scripts far apart. */
+/**
+ * The increment between consecutive random seeds of a transaction. It is large and odd, so that seeds are far
+ * apart and don't repeat.
+ */
 const SEED_STEP = 0x4f1bbcdd;
 
-/** Commands that ask for more pages than this are a whole read. So many leaves have up to 1 MiB. */
+/** The most pages that one evaluation may read in the main thread. This many leaf pages hold up to 1 MiB. */
 const SMALL_READ_PAGES_MAX = 64;
-/** A key or a message takes about this much memory on top of its bytes. */
+/** The estimated memory overhead per key or message, in addition to its bytes. */
 const ENTRY_BYTES = 200;
-/** A view keeps this many drafts. That of a short string may take 16 KiB, which `heldBytes` does not count. */
+/**
+ * The most decoded strings (`Draft`s) that a view keeps. Even a short HyperLogLog takes 16 KiB when decoded,
+ * which `heldBytes` does not count.
+ */
 const DRAFTS_MAX = 256;
 
 export function mayHavePages(key: Bytes, paging: Paging | undefined): boolean {
@@ -151,21 +194,24 @@ export function mayHavePages(key: Bytes, paging: Paging | undefined): boolean {
 }
 
 export class View {
-  /** The keys on which the replies or the writes depend. */
+  /** The read set: the keys on which the replies or the writes depend. */
   readonly reads = new Map<Bytes, Dependency>();
-  /** A deleted key maps to undefined. */
+  /** The uncommitted writes. A deleted key maps to undefined. */
   readonly writes = new Map<Bytes, WrittenItem | undefined>();
   readonly missingListings = new Map<string, ListingRequest>();
-  /** The ids of the pages that were not at hand, by the keys of their heads. */
+  /** The ids of the pages that commands needed but that had not been fetched, by collection key. */
   readonly missingPages = new Map<Bytes, Set<string>>();
-  /** The keys and listings for which the view had no real answer. */
+  /** The keys, and the SCAN or KEYS requests, that commands needed but that had not been fetched. */
   readonly unread = new Set<string>();
   /** The keys that a command has deleted, or would have deleted if they existed. */
   readonly removals = new Set<Bytes>();
-  /** What the gateway should log, such as a script's call of a command that it lacks. */
+  /** Warnings for the gateway to log, for example that a script called an unsupported command. */
   readonly warnings = new Set<Bytes>();
   readonly messages: Message[] = [];
-  /** While commands wait in this view, it notes here the keys that have changed. */
+  /**
+   * The changed keys whose blocked commands have yet to be retried. It is undefined if the evaluation has no
+   * blocked commands.
+   */
   changedKeys: Set<Bytes> | undefined;
   audience: Audience | undefined;
   /** Each transaction has counts and flows of its own. */
@@ -185,33 +231,39 @@ export class View {
   removed: { readonly bytes: number; readonly last: Bytes } | undefined;
   /** True if the running transaction has run a pop or a move, even one that has found nothing. */
   hasPopped = false;
-  /** About how much memory the keys, the written values, the added members and the messages take. */
+  /** The estimated memory used by the accessed keys, written values, added members and published messages. */
   heldBytes = 0;
   readonly bounds: Bounds;
   readonly nowMs: number;
-  /** What TIME replies. It stands still within a script, and advances after each command of a client. */
+  /** The time that TIME returns. It is constant within a script, and advances after each client command. */
   nowUs: number;
-  /** True if a command has looked at a stored value. */
+  /** True if a command has read a stored value, and not only a key's existence or TTL. */
   needsValues = false;
-  /** True if a command has asked for the time. */
+  /** True if TIME has been called. */
   usesTime = false;
-  /** True if a whole read was refused its pages. */
+  /**
+   * True if the commands need too many pages for the main thread, so that they must be retried in a worker
+   * thread.
+   */
   hasWholeRead = false;
   pageMissCount = 0;
   seed = 0;
-  /** Each collection is decoded once, however many commands use it. */
+  /** The decoded collections. Each is decoded only once, however many commands use it. */
   readonly #collections = new Map<Bytes, MemberMap | Sequence>();
-  /** The keys whose changed collections have no value in `writes` yet. */
+  /** The keys of changed collections that have not been encoded into `writes` yet. */
   readonly #unencoded = new Set<Bytes>();
-  /** The oldest draft comes first. */
+  /** The decoded, mutable string values, oldest first. */
   readonly #drafts = new Map<Bytes, Draft>();
-  /** The keys whose changed drafts have no value in `writes` yet. */
+  /** The keys of changed strings in `#drafts` that have not been encoded into `writes` yet. */
   readonly #unencodedDrafts = new Set<Bytes>();
-  /** The size of each collection before the command that has last asked for it. */
+  /**
+   * Each collection's member count when a command last accessed it. `saveMembers` derives from it how many
+   * members were added or removed.
+   */
   readonly #sizesBefore = new Map<Bytes, number>();
-  /** The part of `heldBytes` that the content of each written key takes. */
+  /** How many bytes each written value contributes to the memory estimate `heldBytes`. */
   readonly #contentBytes = new Map<Bytes, number>();
-  /** The pages that the commands have asked for in the main thread. */
+  /** The ids of the pages requested so far, to enforce the main thread's limit on page reads. */
   readonly #pageIds = new Set<string>();
   readonly #rows: Rows;
   readonly #interpreter: Interpreter | undefined;
@@ -224,12 +276,18 @@ export class View {
     this.#interpreter = interpreter;
   }
 
-  /** True once something was missing, so that neither the replies nor the writes count. */
+  /**
+   * True once a command has needed a row, value, key listing or page that had not been fetched. The replies
+   * and writes must then be discarded.
+   */
   get isVoid(): boolean {
     return this.unread.size > 0 || this.pageMissCount > 0;
   }
 
-  /** True if a void run should end, so that the rows which it has missed so far are read. */
+  /**
+   * True once a script has accessed so many unfetched rows that it should be aborted, and retried after
+   * fetching them.
+   */
   get hasFoundEnough(): boolean {
     return this.unread.size >= (this.#rows.unreadMax ?? LIMITS.readKeysMax);
   }
@@ -256,7 +314,10 @@ export class View {
     return item === undefined ? 'none' : typeOf(item.value);
   }
 
-  /** Returns the size of a value with its pages. A collection that this view has changed counts as it was read. */
+  /**
+   * Returns the stored size of a value, including its pages. Uncommitted changes to a collection are not
+   * counted.
+   */
   storedBytesOf(key: Bytes): number | undefined {
     const item = this.#get(key);
     if (item === undefined) return undefined;
@@ -268,14 +329,20 @@ export class View {
     }
   }
 
-  /** @throws ReplyError if the key has another type. */
+  /**
+   * Returns a string's value, or undefined if the key does not exist.
+   * @throws ReplyError if the key has another type.
+   */
   getString(key: Bytes): Bytes | undefined {
     if (this.#collections.has(key)) throw wrongType();
     const item = this.#get(key);
     return item && decodeString(item.value);
   }
 
-  /** Works like `getString`, but returns a draft of this kind. After a change to it, call `saveDraft`. */
+  /**
+   * Returns a string value in a decoded, mutable form: an instance of `kind`. After changing it, call
+   * `saveDraft`.
+   */
   draft<Kind extends Draft>(key: Bytes, kind: new (value: Bytes | undefined) => Kind): Kind {
     const known = this.#drafts.get(key);
     if (known instanceof kind) return known;
@@ -284,7 +351,7 @@ export class View {
     return draft;
   }
 
-  /** Writes what `draft` has returned, and keeps the deadline. */
+  /** Writes back a mutable string that `draft` returned. The key keeps its TTL. */
   saveDraft(key: Bytes, draft: Draft): void {
     this.replaceString(key, '');
     this.#keepDraft(key, draft);
@@ -293,8 +360,9 @@ export class View {
   }
 
   /**
-   * Returns a collection's members, and none for a missing key. After a change to them, call `saveMembers`.
-   * @throws ReplyError if the key has another type, or is damaged.
+   * Returns the members of a hash, set or sorted set, which are empty if the key does not exist. After
+   * changing them, call `saveMembers`.
+   * @throws ReplyError if the key has another type, or its value is corrupt.
    */
   members<Type extends CollectionType>(key: Bytes, type: Type): MemberMap<Type> {
     const found = this.typeOf(key);
@@ -304,7 +372,10 @@ export class View {
     return this.#handOut(key) as MemberMap<Type>;
   }
 
-  /** Works like `members`, for a list or a stream. */
+  /**
+   * Returns a list or stream, which is empty if the key does not exist. After changing it, call
+   * `saveMembers`.
+   */
   sequence(key: Bytes, type: SequenceType): Sequence {
     const found = this.typeOf(key);
     if (found === 'none') return this.#openSequence(key, type, undefined);
@@ -315,7 +386,10 @@ export class View {
     return this.#handOut(key) as Sequence;
   }
 
-  /** Writes what `members` or `sequence` has returned, and keeps the deadline. Only a stream may stay empty. */
+  /**
+   * Writes back a changed collection. The key keeps its TTL. An empty collection is deleted, unless it is a
+   * stream.
+   */
   saveMembers(key: Bytes, members: MemberMap | Sequence): void {
     const { type, size } = members;
     const gain = size - (members === this.#collections.get(key) ? this.#sizesBefore.get(key)! : 0);
@@ -332,20 +406,21 @@ export class View {
     this.removed = { bytes: (this.removed?.bytes ?? 0) + element.length, last: element };
   }
 
-  /** Replaces whatever the key holds, and its deadline. */
+  /** Overwrites the key with a new collection, and clears its TTL. */
   replaceMembers<Type extends CollectionType>(key: Bytes, type: Type, members: Members<Type>): void {
     this.#setCollection(key, this.#newMembers(key, type, members), undefined);
   }
 
-  /** Gives the key `to` the value and the deadline of `from`, which has to exist. */
+  /** Copies the value and the expiry time of the key `from`, which must exist, to the key `to`. */
   copy(from: Bytes, to: Bytes): void {
     const item = this.#get(from)!;
     if (!this.#unencoded.has(from) && !isHead(item.value)) return this.set(to, item);
-    // Pages belong to the key of their head, so the copy needs pages of its own.
+    // Pages are stored under their collection's key and can't be shared, so copy the members into a new
+    // collection.
     this.#setCollection(to, this.#copyOfMembers(from, to), item.deadlineMs);
   }
 
-  /** Completes `writes`. Call this after the last command. */
+  /** Encodes all changed collections and strings into `writes`. Call this after the last command. */
   encodeCollections(): void {
     const { paging } = this.#rows;
     for (const key of this.#unencodedDrafts) this.#encodeDraft(key);
@@ -368,43 +443,46 @@ export class View {
     return this.#peek(key) !== undefined;
   }
 
-  /** Returns undefined if the key is missing, or has no deadline. */
+  /** Returns the key's expiry time, or undefined if the key does not exist or has no TTL. */
   deadlineMsOf(key: Bytes): number | undefined {
     if (!this.writes.has(key)) this.#noteRead(key, 'row');
     return this.#peek(key)?.deadlineMs;
   }
 
-  /** A deadline that has passed deletes the key. */
+  /** Sets a key's value and expiry time. An expiry time in the past deletes the key. */
   set(key: Bytes, { value, deadlineMs }: Item): void {
     this.#forgetDecoded(key);
     this.#write(key, { value, deadlineMs, keepsValue: false });
     if (this.writes.get(key) !== undefined) this.#noteContent(key, value.length);
   }
 
-  /** Sets the value, and keeps the deadline. */
+  /** Sets a string value, and keeps the key's TTL. */
   replaceString(key: Bytes, value: Bytes): void {
     this.set(key, { value: encodeString(value), deadlineMs: this.deadlineMsOf(key) });
   }
 
-  /** Sets the deadline, and keeps the value. Returns whether the key existed. */
+  /** Sets or clears the key's expiry time, and keeps its value. Returns whether the key existed. */
   replaceDeadline(key: Bytes, deadlineMs: number | undefined): boolean {
     if (!this.has(key)) return false;
     this.#write(key, { value: this.#peek(key)!.value, deadlineMs, keepsValue: this.#showsStoredValue(key) });
     return true;
   }
 
-  /** Fetches the rows of one DEL together, if the thread may wait for them. */
+  /**
+   * Prefetches the rows for all keys of a DEL in one request, if this thread is allowed to block for them.
+   */
   prepareDeletes(keys: Words): void {
     this.#rows.awaitDeletedRows?.(keys.filter((key) => !this.writes.has(key)));
   }
 
-  /** Returns whether the key existed. */
+  /** Deletes a key, and returns whether it existed. */
   delete(key: Bytes): boolean {
     this.removals.add(key);
     this.#checkDeclared(key);
     const isWritten = this.writes.has(key);
     if (!isWritten) this.#noteRead(key, 'existence');
-    // A script does not wait for this row, because one that deletes thousands of keys would wait for each.
+    // Record an unfetched row as missing instead of fetching it now. Otherwise a script that deletes
+    // thousands of keys would need a round trip for each.
     if (!isWritten && !this.#rows.items.has(key)) {
       this.unread.add(key);
       return false;
@@ -426,14 +504,17 @@ export class View {
     this.heldBytes += message.channel.length + message.payload.length + ENTRY_BYTES;
   }
 
-  /** Returns whether the key's last write has this position. Undefined stands for a missing key. */
+  /**
+   * The check for WATCH: returns whether the key's last write is still at this log position. An undefined
+   * position means that the key must not exist.
+   */
   isAt(key: Bytes, position: string | undefined): boolean {
     if (this.writes.has(key)) return false;
     this.#noteRead(key, 'row');
     return this.#rows.items.get(key)?.position === position;
   }
 
-  /** Returns the stored keys, without the writes of this view. */
+  /** Returns the fetched result of a SCAN or KEYS. It does not reflect uncommitted writes. */
   list(request: ListingRequest): Listing {
     const name = JSON.stringify(request);
     const listing = this.#rows.listings?.get(name);
@@ -446,12 +527,15 @@ export class View {
     return listing;
   }
 
-  /** Only a view in the thread for scripts has an interpreter. */
+  /** Runs a Lua script. The view must have an interpreter, which exists only in a script worker thread. */
   runScript(call: Omit<ScriptCall, 'seed'>): Reply {
     return this.#interpreter!(this, { ...call, seed: this.#nextSeed() });
   }
 
-  /** Draws a whole number. Each attempt of a transaction draws the same ones. */
+  /**
+   * Returns a pseudo-random integer below `count`. A retry of the transaction gets the same sequence of
+   * numbers.
+   */
   randomBelow(count: number): number {
     return hash('sha1', String(this.#nextSeed()), 'buffer').readUInt32LE() % count;
   }

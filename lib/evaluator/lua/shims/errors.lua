@@ -1,4 +1,4 @@
--- Raises and catches errors as Valkey does. A message names a line of the script, never one of a shim.
+-- Raises and catches errors as Valkey does. Messages cite lines of the user's script, not of these shims.
 
 local inputs = ...
 local callHost = inputs.callHost
@@ -6,7 +6,7 @@ local callHost = inputs.callHost
 local type = type
 local rawPcall, rawXpcall, rawTonumber = pcall, xpcall, tonumber
 local SHIM_FRAMES_MAX = 16
--- interpreter.ts ends a run with this status.
+-- interpreter.ts replies to a command with this status to abort the script.
 local END_OF_RUN = 'the run is void'
 
 local function currentLine()
@@ -31,7 +31,7 @@ local function checkNumber(value, index, name)
   return rawTonumber(value) or badArgument(index, name, 'number expected, got ' .. type(value))
 end
 
--- Valkey has none of these errors, so a script that caught such an error would compute another result.
+-- Re-raises aborts and resource limit errors. Valkey has neither, so a script must not catch them.
 local function raiseIfLimit(problem)
   if type(problem) ~= 'string' then return end
   if problem == END_OF_RUN or problem == 'not enough memory' or problem:find('Script killed by fuel limit', 1, true) then

@@ -1,20 +1,20 @@
--- Loads the other shims, and puts their functions in place of the library's.
+-- Loads the shims: Lua files that replace functions of lua-redis-wasm to match Valkey's behaviour.
 --
--- A shim takes one table of inputs and returns one table. It changes no global itself. Nothing is replaced
--- until all shims have loaded, so a function that a shim saves in a local at its top is the library's own.
+-- Each shim takes a table of inputs and returns a table, without changing any global. Functions are replaced
+-- only after all shims have loaded, so a shim can save the original function in a local.
 
--- The host passes the shims' file names in KEYS, and their sources in ARGV.
+-- engine.ts passes the names of the Lua files to load in KEYS, and their sources in ARGV.
 local sources = {}
 for index, name in ipairs(KEYS) do sources[name] = ARGV[index] end
 
 local function loadShim(name, inputs)
-  -- All shims have the same chunk name, by which errors.lua recognizes their positions in a message.
+  -- All files get the chunk name `shim`, so that errors.lua can recognize them in error messages.
   local chunk, syntaxError = loadstring(sources[name], '=shim')
   if not chunk then error(name .. ': ' .. syntaxError) end
   return chunk(inputs)
 end
 
--- engine.ts connects the library's two calls to the functions of its `Host`.
+-- engine.ts binds the original `redis.pcall` and `redis.call` to these two JavaScript callbacks.
 local runCommand, callHost = redis.pcall, redis.call
 
 local errors = loadShim('errors.lua', {callHost = callHost})
@@ -31,7 +31,7 @@ local runScript = loadShim('run-script.lua', {
   resetRespVersion = serverApi.resetRespVersion,
 })
 
--- Each target must be among the `SHIMMED_TABLES` of engine.ts, which unlocks them.
+-- Replaces functions in a global table. engine.ts must list it in `SHIMMED_TABLES` to make it writable.
 local function install(target, replacements)
   for name, value in pairs(replacements) do target[name] = value end
 end

@@ -1,5 +1,5 @@
--- Gives `string.format` and `tonumber` integers of 64 bits.
--- C leaves the cast of a number beyond that range to the processor. The casts here are those of x86-64.
+-- Adds support for 64-bit integers to `string.format` and `tonumber`.
+-- In C, casting an out-of-range double to an integer depends on the CPU. These casts match x86-64.
 
 local inputs = ...
 local callHost = inputs.callHost
@@ -13,7 +13,7 @@ local function toSigned(number)
   return number < 0 and ceil(number) or floor(number)
 end
 
--- A negative result stands for its two's complement, which a double can't hold.
+-- Casts to uint64. A negative result represents its two's complement, which a double can't hold exactly.
 local function toUnsigned(number)
   if number >= 2^64 then return 0 end
   return number >= 2^63 and number or toSigned(number)
@@ -47,12 +47,12 @@ local function wideFormat(...)
   return format(unpack(args, 1, select('#', ...)))
 end
 
--- An error names a function by the variable through which it was called.
+-- Lua's errors name a function after the variable used to call it, so this local must be `tonumber`.
 local tonumber = rawTonumber
 local function wideTonumber(...)
   local text, base = ...
   local number = tonumber(...)
-  -- The library takes a prefix without digits for zero.
+  -- lua-redis-wasm parses `0x` without digits as 0, but Valkey returns nil.
   if number == 0 and string.find(text, '[xX]%s*$') then return nil end
   if base == nil or number == nil then return number end
   base = floor(base)

@@ -1,23 +1,28 @@
 /**
- * Gives lua-redis-wasm a C stack that is large enough for Lua's limits on recursion. The library imports this module in place
- * of Emscripten's, through its option `modulePath`.
+ * Gives lua-redis-wasm a C stack that is large enough for Lua's recursion limits. The library imports this
+ * module instead of Emscripten's, through its option `modulePath`.
  *
- * The library is linked with a stack of 64 KiB, right above its static data, and nothing checks for an
- * overflow. About 500 levels of JSON fill it, or 45 nested calls of `gsub`. Deeper calls overwrite that data,
- * so the interpreter hangs, traps or goes on damaged. Lua's own limits assume the megabytes of a native stack.
+ * The library is linked with a 64 KiB stack, directly above its static data, and does not check for overflow.
+ * About 500 levels of nested JSON fill that stack, as do 45 nested calls of `gsub`. Deeper calls overwrite
+ * the static data, so the interpreter hangs, traps or continues with corrupt state. Lua's own limits assume a
+ * native stack of several megabytes.
  *
- * The memory can't grow either. This module replaces Emscripten's abort at its end by an error that names the limit.
+ * The library's memory can't grow either. When it runs out, this module throws an error that states the
+ * limit, instead of letting Emscripten abort.
  */
 import { LuaWasmModule } from 'lua-redis-wasm';
 import { KIB, MIB } from '../../../base/limits.ts';
 
 /**
- * Lua stops at 200 nested C calls, and at 8,000 values of one C function. Both at once take 1.3 MiB. Only error
- * handlers can go deeper, because they run on top of the failed call. The stack is part of Lua's memory.
+ * The size of the C stack, which is allocated from Lua's memory. Lua allows 200 nested C calls, and 8,000
+ * values per C function. Reaching both limits takes 1.3 MiB. Only error handlers can go deeper, because they
+ * run on top of the failed call.
  */
 const STACK_BYTES = 2 * MIB;
 const STACK_ALIGNMENT_BYTES = 16;
-/** The stack's lowest bytes. They are more than any C function's frame, so an overflow can't skip them. */
+/**
+ * A canary at the low end of the stack. It is larger than any C stack frame, so an overflow can't skip it.
+ */
 const GUARD = Buffer.alloc(4 * KIB, 0xa5);
 
 interface Instance {
@@ -43,7 +48,8 @@ export default async function createModule(options: EmscriptenOptions): Promise<
   const original = (await import(LuaWasmModule.defaultModulePath())) as {
     default: CreateModule;
   };
-  // Only the instance has the function that sets the stack pointer, and the module does not expose it.
+  // Capture the WebAssembly instance, because Emscripten's module does not expose the function that sets the
+  // stack pointer.
   let instance!: Instance;
   let isOutOfMemory = false;
   const refuseGrowth = (): never => {
@@ -60,16 +66,17 @@ export default async function createModule(options: EmscriptenOptions): Promise<
       });
     },
   });
-  // No C function is running, so the old stack holds nothing. A stack grows down from its end.
+  // Switching stacks is safe here, because no C function is running. The stack grows downwards from `end`.
   const start = module._alloc(STACK_BYTES);
   const end = start + STACK_BYTES;
   instance.exports._emscripten_stack_restore(end - (end % STACK_ALIGNMENT_BYTES));
-  // The memory never grows, so this view stays valid.
+  // The WebAssembly memory never grows, so this subarray is never detached.
   const guard = module.HEAPU8.subarray(start, start + GUARD.length);
   guard.set(GUARD);
   checkAfterScripts(module, () => {
     if (!GUARD.equals(guard)) throw new Error("it has overflowed Lua's C stack");
-    // The library turns the error into an error reply if it occurs while a script calls a command.
+    // Throw again, because lua-redis-wasm turns an out-of-memory error during `redis.call` into an error
+    // reply.
     if (isOutOfMemory) throw outOfMemory(module);
   });
   return module;
@@ -79,17 +86,20 @@ function outOfMemory({ HEAPU8 }: EmscriptenModule): Error {
   return new Error(`it has used up Lua's ${(HEAPU8.length - STACK_BYTES) / MIB} MiB of memory`);
 }
 
-/** Lets `check` throw after each script, so that no other runs in a damaged interpreter. */
+/**
+ * Calls `check` after each script. It throws if the interpreter is corrupt, so that no further script uses
+ * it.
+ */
 function checkAfterScripts(module: EmscriptenModule, check: () => void): void {
   const evaluate = module._eval_with_args;
   const guarded = (...args: number[]): unknown => {
     try {
       return evaluate(...args);
     } finally {
-      // This error also replaces a trap, whose cause it names.
+      // An error from `check` deliberately replaces a WebAssembly trap, because it explains the trap's cause.
       check();
     }
   };
-  // The library chooses the calling convention by the number of parameters.
+  // Preserve the function's `length`, from which lua-redis-wasm chooses the calling convention.
   module._eval_with_args = Object.defineProperty(guarded, 'length', { value: evaluate.length });
 }

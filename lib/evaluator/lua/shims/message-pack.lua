@@ -1,4 +1,4 @@
--- Refuses numbers beyond 64 bits in `cmsgpack`. The library would pack or unpack other ones than Valkey.
+-- Makes `cmsgpack` reject numbers outside int64, for which lua-redis-wasm and Valkey give different results.
 
 local type = type
 local NESTING_MAX = 16

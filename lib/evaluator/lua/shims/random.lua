@@ -1,4 +1,4 @@
--- Draws random numbers with POSIX's lrand48, so that a seed gives the same numbers as in Valkey.
+-- Implements `math.random` with POSIX's lrand48, so that a seed gives the same numbers as in Valkey.
 
 local inputs = ...
 local badArgument, checkNumber = inputs.errors.badArgument, inputs.errors.checkNumber
@@ -6,7 +6,7 @@ local toSigned = inputs.integers.toSigned
 
 local select, floor = select, math.floor
 
--- The state has 48 bits. Halves of 24 bits keep each product exact in a double.
+-- The generator's 48-bit state is split into 24-bit halves, so that each product is exact in a double.
 local HALF, MULTIPLIER_HIGH, MULTIPLIER_LOW, INCREMENT = 2^24, 0x5DE, 0xECE66D, 0xB
 local DRAW_MAX = 2^31 - 1
 local high, low

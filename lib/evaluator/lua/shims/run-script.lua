@@ -1,5 +1,5 @@
--- Runs one script, and converts its result or its error to the flat list that `fromLua` in values.ts reads.
--- The host calls `__run_script`, with the source, its number and the seed at the end of ARGV.
+-- Runs one script, and converts its result or error to the flat list that `fromLua` in values.ts reads.
+-- interpreter.ts calls `__run_script`, and appends the source, its cache number and a random seed to ARGV.
 
 local inputs = ...
 local currentLine, withScriptLine = inputs.errors.currentLine, inputs.errors.withScriptLine
@@ -10,7 +10,7 @@ local randomseed, resetRespVersion = inputs.randomseed, inputs.resetRespVersion
 local type, unpack, rawget, rawXpcall, format = type, unpack, rawget, xpcall, string.format
 local REPLY_DEPTH_MAX = 200
 
--- A transaction may be evaluated several times and on any gateway, so no setting may outlive its script.
+-- Functions that reset the settings a script changed, so that no result depends on which scripts ran before.
 local restorers = {}
 local globals, cjsonSettings = {}, {}
 
@@ -51,7 +51,7 @@ local function scalarReplyOf(value)
   return isVerbatim and {'verbatim', verbatim.string, verbatim.format}
 end
 
--- The reply is a flat list, because the library converts tables by other rules than Valkey.
+-- Serializes a script's result to a flat list, because lua-redis-wasm converts tables unlike Valkey.
 local function appendReply(list, value, depth)
   local kind = type(value)
   local scalar = kind == 'table' and scalarReplyOf(value)
@@ -85,7 +85,7 @@ end
 -- Each entry is a compiled script, or the message of its syntax error.
 local compiledScripts = {}
 
--- The host sends a script's source only with a new number, and begins again at 1 when the scripts take much memory.
+-- Compiles and caches a script, or looks it up if `source` is empty. A new script 1 clears the cache.
 local function compile(number, source)
   if source == '' then return compiledScripts[number] end
   if number == '1' then compiledScripts = {} end

@@ -14,7 +14,7 @@ local function raise(message)
   error({err = 'ERR ' .. message})
 end
 
--- The library would round a number to 14 digits.
+-- Converts a number to a command argument. lua-redis-wasm would round it to 14 digits.
 local function wordOf(number)
   if number ~= number then return tostring(number) end
   if number == 0 then return '0' end
@@ -22,7 +22,7 @@ local function wordOf(number)
   return callHost('formatDouble', format('%.17g', number))
 end
 
--- The library gives false for a null, also in RESP3. No command replies with a boolean.
+-- RESP3 nulls must be nil, but lua-redis-wasm gives false. No command returns a real boolean.
 local function withNilForNull(reply)
   if type(reply) ~= 'table' then return reply or nil end
   for key, item in pairs(reply) do reply[key] = withNilForNull(item) end

@@ -1,4 +1,4 @@
--- Gives `struct` the sizes and integers of a 64-bit machine. The library still handles floats and strings.
+-- Gives `struct` the integer sizes of a 64-bit machine. The original still handles floats and strings.
 
 local inputs = ...
 local badArgument, checkNumber = inputs.errors.badArgument, inputs.errors.checkNumber
@@ -12,7 +12,7 @@ local OTHER_SIZES = {f = 4, d = 8, x = 1, c = 1, s = 0}
 local function fieldsOf(layout)
   local fields, order, alignment = {}, '<', 1
   for option, digits in string.gmatch(layout, '(.)(%d*)') do
-    -- The library raises the error for a malformed option.
+    -- Call the original `struct.size` only so that it raises its error for a malformed option.
     if option ~= 'c' and option .. digits ~= 's' then rawSize(option .. digits) end
     if option == '<' or option == '>' then
       order = option

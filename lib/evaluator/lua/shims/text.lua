@@ -1,16 +1,16 @@
--- Makes values print as they do with Valkey's C library. Scripts put such text into the names of keys.
+-- Makes `cjson.null` and NaN print as they do in Valkey, because scripts may use that text in key names.
 
 local null, rawequal = cjson.null, rawequal
 local NAN = tonumber('nan')
 
--- An error names a function by the variable through which it was called.
+-- Lua's errors name a function after the variable used to call it, so this local must be `tostring`.
 local tostring = tostring
 local function toText(...)
   if rawequal((...), null) then return 'userdata: (nil)' end
   return (tostring(...))
 end
 
--- Outside their domains, these functions give a NaN that prints without a minus sign.
+-- For arguments outside their domains, these functions must return `nan`, as in Valkey, and not `-nan`.
 local log, log10, acos, asin = math.log, math.log10, math.acos, math.asin
 
 local function unsigned(result, argument)
