@@ -92,16 +92,16 @@ export function dataCommandOf(words: Words): DataCommand {
 export function runCommand(view: View, words: Words): Reply {
   const command = dataCommandOf(words);
   if (command.flags.includes('readonly') && !command.flags.includes('script_runner')) {
-    for (const key of keysOf(command, words)) view.counts[view.has(key) ? 'hits' : 'misses'] += 1;
+    for (const key of keysOf(command, words)) view.transaction.counts[view.has(key) ? 'hits' : 'misses'] += 1;
   }
-  view.flows.isPopping = isPop(words);
-  view.hasPopped ||= view.flows.isPopping;
+  view.transaction.flows.isPopping = isPop(words);
+  view.transaction.hasPopped ||= view.transaction.flows.isPopping;
   let reply: Reply;
   try {
     reply = command.run(view, argumentsOf(words), nameOf(words));
   } catch (error) {
     if (!(error instanceof ReplyError) || error instanceof SplitAndRetry) throw error;
-    if (error instanceof LimitError) view.metLimit = error.message;
+    if (error instanceof LimitError) view.transaction.metLimit = error.message;
     reply = { error: error.message };
   }
   checkBounds(view);

@@ -71,7 +71,7 @@ function read(view: View, args: Arguments): Reply {
       afterId === undefined
         ? deliverNew(view, group, query, budget)
         : deliverAgain(view, group, query, budget, afterId);
-    if (afterId === undefined) view.flows.note(key, 'stream', -entries.length);
+    if (afterId === undefined) view.transaction.flows.note(key, 'stream', -entries.length);
     if (entries.length > 0 || afterId !== undefined) found.push([key, entries]);
     save(view, key, group);
   }
@@ -105,7 +105,7 @@ function deliverNew(
     );
   }
   group.noteSeen(consumer!, nowMs, { isActive: needsAck });
-  view.hasTaken = true;
+  view.transaction.hasTaken = true;
   return entries;
 }
 
@@ -143,7 +143,7 @@ function deliverAgain(
     hasDelivered = true;
   }
   if (hasDelivered) group.noteSeen(consumer!, nowMs, { isActive: false });
-  view.hasTaken ||= hasDelivered;
+  view.transaction.hasTaken ||= hasDelivered;
   return replies;
 }
 
@@ -316,7 +316,7 @@ function claimOne(
   const count = deliveryCount ?? (pending?.deliveryCount ?? 1) + (isIdsOnly ? 0 : 1);
   group.setPending({ id: entry[0], consumer, deliveredMs, deliveryCount: count });
   group.noteSeen(consumer, nowMsOf(view), { isActive: true });
-  view.hasTaken = true;
+  view.transaction.hasTaken = true;
   return { reply: isIdsOnly ? entry[0] : entry };
 }
 

@@ -159,7 +159,7 @@ function remove(view: View, [key, countText, element]: Arguments): Reply {
   // Remove the highest index first, so that the indexes of the other matches stay valid.
   for (const place of count < 0 ? places : places.toReversed()) {
     list.remove(place, place + 1);
-    view.noteRemoved(element);
+    view.transaction.noteRemoved(element);
   }
   if (places.length > 0) view.saveMembers(key, list);
   return places.length;

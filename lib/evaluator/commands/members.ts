@@ -40,7 +40,7 @@ export function removeMembers(view: View, key: Bytes, type: CollectionType, name
   members.openLeavesOf(names);
   const removed = names.filter((name) => members.delete(name));
   if (removed.length > 0) view.saveMembers(key, members);
-  if (type === 'zset') for (const name of removed) view.noteRemoved(name);
+  if (type === 'zset') for (const name of removed) view.transaction.noteRemoved(name);
   return removed.length;
 }
 

@@ -3,7 +3,8 @@
  * connection.
  */
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
-import type { Audience, View } from '../view/view.ts';
+import type { Audience } from '../view/transaction-state.ts';
+import type { View } from '../view/view.ts';
 import { type Arguments, type DataCommands, NO_KEYS, WRITE } from './command.ts';
 import { Glob } from './glob.ts';
 
@@ -18,7 +19,7 @@ export const MESSAGE_COMMANDS: DataCommands = {
 };
 
 function publish(view: View, [channel, payload]: Arguments): Reply {
-  const { audience } = view;
+  const { audience } = view.transaction;
   if (audience?.refusal !== undefined) throw new ReplyError(audience.refusal);
   view.publish({ channel, payload });
   return audience === undefined ? 0 : countReceivers(audience, channel);

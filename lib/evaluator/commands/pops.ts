@@ -112,7 +112,7 @@ function pop(view: View, key: Bytes, end: ListEnd, countMax: number): Bytes[] {
   const elements = elementsOf(list, start, start + count);
   list.remove(start, start + count);
   view.saveMembers(key, list);
-  for (const element of elements) view.noteRemoved(element);
+  for (const element of elements) view.transaction.noteRemoved(element);
   return end === 'left' ? elements : elements.reverse();
 }
 

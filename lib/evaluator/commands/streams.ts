@@ -74,7 +74,7 @@ function add(view: View, [key, ...words]: Arguments): Reply {
   if (stream.ledger !== undefined) stream.ledger.entriesAdded += 1;
   if (trimming !== undefined) trim(stream, trimming);
   view.saveMembers(key, stream);
-  view.flows.note(key, 'stream', 1);
+  view.transaction.flows.note(key, 'stream', 1);
   return id;
 }
 

@@ -9,9 +9,10 @@ import { type Bytes, type Reply, type RespVersion, isNil, sizeOfReply } from '..
 import { keysOf } from '../commands/command.ts';
 import { dataCommandOf, runCommand } from '../commands/data-commands.ts';
 import { isEval } from '../lua/script-cache.ts';
-import { type Audience, type Counts, type Interpreter, type Rows, View } from '../view/view.ts';
+import { type Interpreter, type Rows, View } from '../view/view.ts';
 import { type Bounds, checkBounds, checkFitsBatch, checkReplyBytes } from '../view/bounds.ts';
-import { MemberFlows } from '../view/member-flows.ts';
+import type { MemberFlows } from '../view/member-flows.ts';
+import { type Audience, type Counts, TransactionState } from '../view/transaction-state.ts';
 import type { BulkKeys } from './key-parts.ts';
 import { limitWarning } from './limit-warning.ts';
 import { type Wait, Waiters } from './waiters.ts';
@@ -172,9 +173,9 @@ function runAll(
   const waiters = new Waiters(view, transactions, (index) => {
     // A blocked command may be served between two commands of a pipeline, so restore the pipeline's state
     // afterwards.
-    const interrupted = stateIn(view);
+    const interrupted = view.transaction;
     const outcome = runTransaction(view, transactions[index]!, noteReply);
-    Object.assign(view, interrupted);
+    view.transaction = interrupted;
     if (isNil(outcome.replies![0]!)) return false;
     outcomes[index] = outcome;
     return true;
@@ -191,31 +192,11 @@ function runAll(
   return outcomes;
 }
 
-/** Returns the fields of a view that belong to the running transaction, as they are at its start. */
-function firstStateOf({ commands, seed = 0, audience }: Transaction): Partial<View> {
-  return {
-    audience,
-    seed,
-    counts: { hits: 0, misses: 0 },
-    flows: new MemberFlows(),
-    hasTaken: false,
-    removed: undefined,
-    hasPopped: false,
-    metLimit: undefined,
-    hasWritten: false,
-    hasUndeclaredWrites: false,
-    declaredKeys: commands.some(isEval) ? new Set(namedKeysOf(commands)) : undefined,
-  };
-}
-
-function stateIn(view: View): Partial<View> {
-  const names = Object.keys(firstStateOf({ commands: [] })) as (keyof View)[];
-  return Object.fromEntries(names.map((name) => [name, view[name]]));
-}
-
 function runTransaction(view: View, transaction: Transaction, noteReply: (bytes: number) => void): Outcome {
-  const { commands, watched } = transaction;
-  Object.assign(view, firstStateOf(transaction));
+  const { commands, watched, audience, seed } = transaction;
+  const declaredKeys = commands.some(isEval) ? new Set(namedKeysOf(commands)) : undefined;
+  const state = new TransactionState({ audience, declaredKeys, seed });
+  view.transaction = state;
   let surplusBytes = 0;
   const run = (words: Words): Reply => {
     const reply = runCommand(view, words);
@@ -231,11 +212,11 @@ function runTransaction(view: View, transaction: Transaction, noteReply: (bytes:
     for (const [key, item] of view.writes) if (item?.keepsValue === true) view.reads.set(key, 'row');
   }
   warnOfLimit(view, commands);
-  const { counts, hasWritten, hasUndeclaredWrites, hasTaken } = view;
+  const { counts, hasWritten, hasUndeclaredWrites, hasTaken } = state;
   const returnsData = surplusBytes > 0 && !hasTaken;
-  const take = takeOf(view, commands, replies ?? []);
-  const removedBytes = view.removed?.bytes ?? 0;
-  const flows = view.flows.byKey;
+  const take = takeOf(state, commands, replies ?? []);
+  const removedBytes = state.removed?.bytes ?? 0;
+  const flows = state.flows.byKey;
   return {
     replies,
     report: { ...counts, hasWritten, hasUndeclaredWrites, returnsData, take, removedBytes, flows },
@@ -243,7 +224,7 @@ function runTransaction(view: View, transaction: Transaction, noteReply: (bytes:
 }
 
 function takeOf(
-  { hasPopped, removed }: View,
+  { hasPopped, removed }: TransactionState,
   commands: readonly Words[],
   replies: readonly Reply[],
 ): Take | undefined {
@@ -255,7 +236,7 @@ function takeOf(
   return hasPopped || commands.some(isScriptedPop) ? 'taken' : 'removed';
 }
 
-function warnOfLimit({ metLimit, warnings }: View, commands: readonly Words[]): void {
+function warnOfLimit({ transaction: { metLimit }, warnings }: View, commands: readonly Words[]): void {
   const warning = metLimit === undefined ? undefined : limitWarning(commands, metLimit);
   if (warning !== undefined) warnings.add(warning);
 }

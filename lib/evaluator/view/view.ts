@@ -34,7 +34,9 @@ import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
 import type { Message } from '../stored/channel-layout.ts';
 import { KeyLayout } from '../stored/key-layout.ts';
 import { type Bounds, WIDEST_BOUNDS } from './bounds.ts';
-import { MemberFlows } from './member-flows.ts';
+import { TransactionState } from './transaction-state.ts';
+
+export type { Audience } from './transaction-state.ts';
 
 export interface Item {
   /** The value in its storage format, which also encodes its Redis type. */
@@ -141,23 +143,6 @@ export interface Draft {
   encode(): Bytes;
 }
 
-/** The keyspace hits and misses of read-only commands. */
-export interface Counts {
-  hits: number;
-  misses: number;
-}
-
-/**
- * The number of subscribers per channel and per pattern on the client's gateway. PUBLISH computes its reply
- * from them.
- */
-export interface Audience {
-  readonly channels: readonly (readonly [Bytes, number])[];
-  readonly patterns: readonly (readonly [Bytes, number])[];
-  /** The error that PUBLISH returns if the gateway is not permitted to use Pub/Sub channels. */
-  readonly refusal?: Bytes | undefined;
-}
-
 export interface ScriptCall {
   readonly source: Bytes;
   readonly keys: Words;
@@ -213,24 +198,8 @@ export class View {
    * blocked commands.
    */
   changedKeys: Set<Bytes> | undefined;
-  audience: Audience | undefined;
-  /** Each transaction has counts and flows of its own. */
-  counts: Counts = { hits: 0, misses: 0 };
-  flows = new MemberFlows();
-  /** The keys that the running transaction names, if it has a script. */
-  declaredKeys: ReadonlySet<Bytes> | undefined;
-  /** True if the running transaction has changed a key, or has published. */
-  hasWritten = false;
-  /** True if it has a script and has published, or may have changed a key that it does not name. */
-  hasUndeclaredWrites = false;
-  /** The error of the last limit that a command of the running transaction has met. */
-  metLimit: Bytes | undefined;
-  /** True if the running transaction has taken members out of a collection. */
-  hasTaken = false;
-  /** The elements that the running transaction has removed from lists and sorted sets, except with LTRIM. */
-  removed: { readonly bytes: number; readonly last: Bytes } | undefined;
-  /** True if the running transaction has run a pop or a move, even one that has found nothing. */
-  hasPopped = false;
+  /** The state of the running transaction. `evaluate` replaces it for each transaction. */
+  transaction = new TransactionState();
   /** The estimated memory used by the accessed keys, written values, added members and published messages. */
   heldBytes = 0;
   readonly bounds: Bounds;
@@ -247,7 +216,6 @@ export class View {
    */
   hasWholeRead = false;
   pageMissCount = 0;
-  seed = 0;
   /** The decoded collections. Each is decoded only once, however many commands use it. */
   readonly #collections = new Map<Bytes, MemberMap | Sequence>();
   /** The keys of changed collections that have not been encoded into `writes` yet. */
@@ -394,16 +362,11 @@ export class View {
     const { type, size } = members;
     const gain = size - (members === this.#collections.get(key) ? this.#sizesBefore.get(key)! : 0);
     this.#sizesBefore.set(key, size);
-    this.hasTaken ||= gain < 0;
+    this.transaction.hasTaken ||= gain < 0;
     if (type === 'list' || type === 'zset') {
-      this.flows.note(key, type, gain);
+      this.transaction.flows.note(key, type, gain);
     }
     this.#setCollection(key, members, this.deadlineMsOf(key));
-  }
-
-  /** Records that the running transaction has removed an element from a list or a sorted set. */
-  noteRemoved(element: Bytes): void {
-    this.removed = { bytes: (this.removed?.bytes ?? 0) + element.length, last: element };
   }
 
   /** Overwrites the key with a new collection, and clears its TTL. */
@@ -478,7 +441,7 @@ export class View {
   /** Deletes a key, and returns whether it existed. */
   delete(key: Bytes): boolean {
     this.removals.add(key);
-    this.#checkDeclared(key);
+    this.transaction.noteWriteAttempt(key);
     const isWritten = this.writes.has(key);
     if (!isWritten) this.#noteRead(key, 'existence');
     // Record an unfetched row as missing instead of fetching it now. Otherwise a script that deletes
@@ -493,14 +456,13 @@ export class View {
     this.#contentBytes.delete(key);
     this.writes.set(key, undefined);
     this.changedKeys?.add(key);
-    this.hasWritten = true;
+    this.transaction.hasWritten = true;
     return true;
   }
 
   publish(message: Message): void {
     this.messages.push(message);
-    this.hasWritten = true;
-    this.hasUndeclaredWrites = this.declaredKeys !== undefined;
+    this.transaction.notePublished();
     this.heldBytes += message.channel.length + message.payload.length + ENTRY_BYTES;
   }
 
@@ -541,8 +503,8 @@ export class View {
   }
 
   #nextSeed(): number {
-    this.seed = (this.seed + SEED_STEP) % SEED_COUNT;
-    return this.seed;
+    this.transaction.seed = (this.transaction.seed + SEED_STEP) % SEED_COUNT;
+    return this.transaction.seed;
   }
 
   #get(key: Bytes): Item | undefined {
@@ -562,10 +524,6 @@ export class View {
     const before = this.reads.get(key);
     if (before === undefined) this.heldBytes += key.length + ENTRY_BYTES;
     if (before !== 'row') this.reads.set(key, dependency);
-  }
-
-  #checkDeclared(key: Bytes): void {
-    this.hasUndeclaredWrites ||= this.declaredKeys?.has(key) === false;
   }
 
   #noteContent(key: Bytes, bytes: number): void {
@@ -672,8 +630,8 @@ export class View {
   #write(key: Bytes, item: WrittenItem): void {
     if ((item.deadlineMs ?? Infinity) <= this.nowMs) return void this.delete(key);
     if (!this.reads.has(key) && !this.writes.has(key)) this.heldBytes += key.length + ENTRY_BYTES;
-    this.#checkDeclared(key);
-    this.hasWritten = true;
+    this.transaction.noteWriteAttempt(key);
+    this.transaction.hasWritten = true;
     this.changedKeys?.add(key);
     this.writes.set(key, item);
   }

@@ -1,0 +1,72 @@
+import type { Bytes } from '../resp/reply.ts';
+import { MemberFlows } from './member-flows.ts';
+
+/** The keyspace hits and misses of read-only commands. */
+export interface Counts {
+  hits: number;
+  misses: number;
+}
+
+/**
+ * The number of subscribers per channel and per pattern on the client's gateway. PUBLISH computes its reply
+ * from them.
+ */
+export interface Audience {
+  readonly channels: readonly (readonly [Bytes, number])[];
+  readonly patterns: readonly (readonly [Bytes, number])[];
+  /** The error that PUBLISH returns if the gateway is not permitted to use Pub/Sub channels. */
+  readonly refusal?: Bytes | undefined;
+}
+
+interface TransactionInputs {
+  readonly audience?: Audience | undefined;
+  readonly declaredKeys?: ReadonlySet<Bytes> | undefined;
+  readonly seed?: number | undefined;
+}
+
+/**
+ * The inputs of one transaction, and a record of what its commands have done. Transactions that are evaluated
+ * together share a `View` of the keys, but each has its own `TransactionState`.
+ */
+export class TransactionState {
+  readonly audience: Audience | undefined;
+  readonly counts: Counts = { hits: 0, misses: 0 };
+  readonly flows = new MemberFlows();
+  /** The current random seed. It advances with each script and each randomly picked member. */
+  seed: number;
+  /** True if the transaction has changed a key or published a message. */
+  hasWritten = false;
+  /** True if the transaction has a script, and has published or may have changed an undeclared key. */
+  hasUndeclaredWrites = false;
+  /** The error message of the last command that exceeded one of Shiplog's own limits. */
+  metLimit: Bytes | undefined;
+  /** True if the transaction has shrunk a collection, or has delivered stream entries to a consumer. */
+  hasTaken = false;
+  /** True if the transaction has run a command such as LPOP or LMOVE, even if it found no element. */
+  hasPopped = false;
+  /** The total size of the elements removed from lists and sorted sets, and the last one. LTRIM is ignored. */
+  removed: { readonly bytes: number; readonly last: Bytes } | undefined;
+  /** The keys in the commands' arguments. It is undefined unless the transaction has a script. */
+  readonly #declaredKeys: ReadonlySet<Bytes> | undefined;
+
+  constructor({ audience, declaredKeys, seed = 0 }: TransactionInputs = {}) {
+    this.audience = audience;
+    this.#declaredKeys = declaredKeys;
+    this.seed = seed;
+  }
+
+  /** Records that a command tries to write or delete a key, to detect scripts that write undeclared keys. */
+  noteWriteAttempt(key: Bytes): void {
+    this.hasUndeclaredWrites ||= this.#declaredKeys?.has(key) === false;
+  }
+
+  notePublished(): void {
+    this.hasWritten = true;
+    this.hasUndeclaredWrites = this.#declaredKeys !== undefined;
+  }
+
+  /** Records that the transaction has removed an element from a list or a sorted set. */
+  noteRemoved(element: Bytes): void {
+    this.removed = { bytes: (this.removed?.bytes ?? 0) + element.length, last: element };
+  }
+}
