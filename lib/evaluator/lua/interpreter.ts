@@ -62,11 +62,11 @@ export async function loadInterpreter(limits: LuaLimits): Promise<Interpreter> {
     }
     const argv = [...args, ...compiled.argumentsFor(run.body), String(seed)];
     const result = engine.evalWithArgs('return __run_script()', keys.map(bufferOf), argv.map(bufferOf));
-    if (run.failure !== undefined && !view.isVoid) throw run.failure.error;
+    if (run.failure !== undefined && !view.hasMissingData) throw run.failure.error;
     if (Array.isArray(result)) return fromLua(result.values());
     // The script ran on incomplete data, so ignore that it hit the step limit. It will run again with the
     // data.
-    if (view.isVoid) return null;
+    if (view.hasMissingData) return null;
     // A script that raises an error keeps its writes, as in Redis. A script that hits the step limit stops at
     // an arbitrary point, so throw to discard its writes.
     throw new Error(`it has used up its ${limits.stepsMax} steps`);
@@ -98,7 +98,7 @@ function replyOrEnd(run: Run, words: Words): Reply {
   const { unread, pageMissCount } = view;
   const unreadCount = unread.size;
   const reply = runFromScript(view, words, run.isReadOnly);
-  if (!view.isVoid) return reply;
+  if (!view.hasMissingData) return reply;
   run.idleCallCount = unread.size > unreadCount ? 0 : run.idleCallCount + 1;
   const findsKeys = run.idleCallCount <= IDLE_CALLS_MAX && !view.hasFoundEnough;
   return findsKeys && view.pageMissCount === pageMissCount ? reply : END_OF_RUN;

@@ -151,7 +151,7 @@ export function evaluate(
   };
   try {
     const outcomes = runAll(view, transactions, noteReply);
-    if (!view.isVoid) {
+    if (!view.hasMissingData) {
       view.encodeCollections();
       checkBounds(view);
       checkFitsBatch(view);
@@ -159,7 +159,7 @@ export function evaluate(
     return evaluationOf(view, outcomes);
   } catch (error) {
     // Ignore a limit that was exceeded on incomplete data. The caller will fetch the data and evaluate again.
-    if (error instanceof SplitAndRetry && view.isVoid) return evaluationOf(view, []);
+    if (error instanceof SplitAndRetry && view.hasMissingData) return evaluationOf(view, []);
     throw error;
   }
 }
@@ -247,10 +247,12 @@ function warnOfLimit({ transaction: { metLimit }, warnings }: View, commands: re
  */
 function evaluationOf(view: View, outcomes: readonly Outcome[]): Evaluation {
   const { reads, writes, removals, needsValues, missingListings, missingPages, warnings } = view;
-  const { unread, hasWholeRead, usesTime, isVoid } = view;
-  if (isVoid) writes.forEach((item, key) => item && writes.set(key, { value: '', keepsValue: false }));
+  const { unread, hasWholeRead, usesTime, hasMissingData } = view;
+  if (hasMissingData) {
+    writes.forEach((item, key) => item && writes.set(key, { value: '', keepsValue: false }));
+  }
   return {
-    results: isVoid ? [] : outcomes.map(({ replies }) => replies),
+    results: hasMissingData ? [] : outcomes.map(({ replies }) => replies),
     reports: outcomes.map(({ report }) => report),
     reads,
     writes,
@@ -259,7 +261,7 @@ function evaluationOf(view: View, outcomes: readonly Outcome[]): Evaluation {
     missingListings,
     missingPages,
     warnings,
-    messages: isVoid ? [] : view.messages,
+    messages: hasMissingData ? [] : view.messages,
     isVoid: unread.size > 0,
     unreadCount: unread.size,
     hasWholeRead,

@@ -248,7 +248,7 @@ export class View {
    * True once a command has needed a row, value, key listing or page that had not been fetched. The replies
    * and writes must then be discarded.
    */
-  get isVoid(): boolean {
+  get hasMissingData(): boolean {
     return this.unread.size > 0 || this.pageMissCount > 0;
   }
 
