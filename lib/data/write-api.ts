@@ -1,5 +1,5 @@
 /** The writes that a client can request, and their results. */
-import type { ForwardedJob } from '../cluster/forwarding/forwarded-job.ts';
+import type { ForwardedBulkRequest } from '../cluster/forwarding/forwarded-bulk-request.ts';
 import type { ForwardListener, ForwardedWrite, WriteRoute } from '../cluster/forwarding/forwarded-write.ts';
 import type { TransportResponse } from '../env/network/transport.ts';
 import type { AckLevel, ReachedAck } from '../protocol/ack-level.ts';
@@ -98,7 +98,7 @@ export interface WriteRouting {
    * Forwards an import, an undo or a range delete, and resolves when the primary's response begins.
    * @throws TransportError, as does the response's body, if the link breaks or the primary falls silent.
    */
-  forwardJob(primaryUrl: string, job: ForwardedJob): Promise<TransportResponse>;
+  forwardBulkRequest(primaryUrl: string, request: ForwardedBulkRequest): Promise<TransportResponse>;
 }
 
 export type WriteRequest = PlainSet | SingleWrite | Batch | StagingRequest | RedisCallWrite;

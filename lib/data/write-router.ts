@@ -5,7 +5,7 @@
 import type { Broadcast } from '../base/async/broadcast.ts';
 import { ShiplogError, expectedError, isShiplogError, unreachable } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
-import type { ForwardedJob } from '../cluster/forwarding/forwarded-job.ts';
+import type { ForwardedBulkRequest } from '../cluster/forwarding/forwarded-bulk-request.ts';
 import type {
   ExecuteWrite,
   ForwardListener,
@@ -212,8 +212,8 @@ export class WriteRouter implements WriteRouting {
     );
   }
 
-  forwardJob(primaryUrl: string, job: ForwardedJob): Promise<TransportResponse> {
-    return this.#forwarding.forwardJob(primaryUrl, job, this.#host.settings().forwardTimeoutMs);
+  forwardBulkRequest(primaryUrl: string, request: ForwardedBulkRequest): Promise<TransportResponse> {
+    return this.#forwarding.forwardBulkRequest(primaryUrl, request, this.#host.settings().forwardTimeoutMs);
   }
 
   #forwardsTo(url: string): boolean {

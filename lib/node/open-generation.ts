@@ -19,13 +19,13 @@ import { AckBoundKeeper } from '../write/ack-bound-keeper.ts';
 import type { Acknowledgements } from '../write/acknowledgements.ts';
 import { FillRules } from '../write/fills/fill-rules.ts';
 import { GroupCommit } from '../write/group-commit.ts';
-import type { BackgroundJob } from '../write/jobs/background-job.ts';
-import { Evictor } from '../write/jobs/evictor.ts';
-import { Expirer } from '../write/jobs/expirer.ts';
-import { MeteredPrefixes } from '../write/jobs/metered-prefixes.ts';
-import { PageSweeper } from '../write/jobs/page-sweeper.ts';
-import { QuotaKeeper } from '../write/jobs/quota-keeper.ts';
-import { upkeepQueue } from '../write/jobs/upkeep-queue.ts';
+import type { BackgroundTask } from '../write/background/background-task.ts';
+import { Evictor } from '../write/background/evictor.ts';
+import { Expirer } from '../write/background/expirer.ts';
+import { MeteredPrefixes } from '../write/background/metered-prefixes.ts';
+import { PageSweeper } from '../write/background/page-sweeper.ts';
+import { QuotaKeeper } from '../write/background/quota-keeper.ts';
+import { upkeepQueue } from '../write/background/upkeep-queue.ts';
 import { Lender, type LendingTerms } from '../write/loans/lender.ts';
 import type { RecallGate } from '../write/loans/recall-gate.ts';
 import { PageKeeper } from '../write/pages/page-keeper.ts';
@@ -105,7 +105,7 @@ export class OpenGeneration {
   readonly archiving: Archiving | undefined;
   readonly #options: OpenGenerationOptions;
   readonly #boundGuard = new BoundGuard();
-  readonly #jobs: readonly BackgroundJob[];
+  readonly #backgroundTasks: readonly BackgroundTask[];
   #downstream: Downstream | undefined;
 
   private constructor(options: OpenGenerationOptions, engine: Engine) {
@@ -183,7 +183,7 @@ export class OpenGeneration {
     this.quotas = new QuotaKeeper({ ...parts, meters });
     this.quotas.apply(live().quotas ?? []);
     this.evictor = new Evictor({ ...parts, meters });
-    this.#jobs = [expirer, sweeper, this.evictor, meters];
+    this.#backgroundTasks = [expirer, sweeper, this.evictor, meters];
     this.fillRules = new FillRules({
       table: engine.table,
       ackPolicy: options.acknowledgements,
@@ -213,7 +213,7 @@ export class OpenGeneration {
     });
     const opened = new OpenGeneration(options, engine);
     noteApplied = () => {
-      for (const job of opened.#jobs) job.wake();
+      for (const task of opened.#backgroundTasks) task.wake();
     };
     logNeeds = () => opened.#logNeeds;
     return opened;
@@ -437,7 +437,7 @@ export class OpenGeneration {
     if (this.archiving !== undefined) await this.archiving.close();
     this.dropFollowers(reason);
     this.#downstream = undefined;
-    for (const job of this.#jobs) job.stop();
+    for (const task of this.#backgroundTasks) task.stop();
     this.staging.endAll();
     if (this.lender.hasLoans) await this.lender.endLeases();
     this.engine.beginClose();

@@ -4,7 +4,7 @@ import { type NodeProcess, TestCluster } from '../support/cluster.ts';
 import { FakeClock } from '../support/fake-clock.ts';
 import { GatewayRig, WRITES } from './gateway-rig.ts';
 
-type Job = Parameters<ReturningCallers['noteArrival']>[0];
+type PendingTransaction = Parameters<ReturningCallers['noteArrival']>[0];
 
 describe('a group that has ended', () => {
   let clock: FakeClock;
@@ -15,14 +15,14 @@ describe('a group that has ended', () => {
     returning = new ReturningCallers(clock);
   });
 
-  function arrive(caller: object, key = 'k'): Job {
-    const job = { caller, queueKeys: [key] };
-    returning.noteArrival(job);
-    return job;
+  function arrive(caller: object, key = 'k'): PendingTransaction {
+    const pending = { caller, queueKeys: [key] };
+    returning.noteArrival(pending);
+    return pending;
   }
 
   /** Returns the second pending transaction of a new caller, which has come back after this time. */
-  function returnedAfter(gapMs: number, firstKey = 'k'): Job {
+  function returnedAfter(gapMs: number, firstKey = 'k'): PendingTransaction {
     const first = arrive({}, firstKey);
     end([first], 0);
     clock.advanceSync(gapMs);
@@ -30,9 +30,13 @@ describe('a group that has ended', () => {
   }
 
   /** Returns a function that tells whether the group has released its keys. */
-  function end(jobs: readonly Job[], waitingCount: number, durationMs = 12): () => boolean {
+  function end(
+    transactions: readonly PendingTransaction[],
+    waitingCount: number,
+    durationMs = 12,
+  ): () => boolean {
     let releaseCount = 0;
-    returning.hold(jobs, waitingCount, durationMs, () => (releaseCount += 1));
+    returning.hold(transactions, waitingCount, durationMs, () => (releaseCount += 1));
     return () => {
       expect(releaseCount).to.be.below(2);
       return releaseCount === 1;
@@ -55,13 +59,13 @@ describe('a group that has ended', () => {
       [12, 4],
       [5_000, 10],
     ] as const) {
-      const job = returnedAfter(1);
-      const isReleased = end([job], 1, durationMs);
+      const pending = returnedAfter(1);
+      const isReleased = end([pending], 1, durationMs);
       clock.advanceSync(waitMs - 1);
       expect(isReleased()).to.equal(false);
       clock.advanceSync(1);
       expect(isReleased()).to.equal(true);
-      arrive(job.caller);
+      arrive(pending.caller);
       expect(isReleased()).to.equal(true);
     }
   });
@@ -69,8 +73,8 @@ describe('a group that has ended', () => {
   it('waits for no caller that is new, slow, from another key, or back already', () => {
     const early = returnedAfter(1);
     arrive(early.caller);
-    for (const job of [arrive({}), returnedAfter(5), returnedAfter(1, 'other'), early]) {
-      expect(end([job], 1)()).to.equal(true);
+    for (const pending of [arrive({}), returnedAfter(5), returnedAfter(1, 'other'), early]) {
+      expect(end([pending], 1)()).to.equal(true);
     }
   });
 

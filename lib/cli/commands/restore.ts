@@ -38,7 +38,7 @@ interface RestoreFlags {
   readonly json?: boolean;
 }
 
-interface RestoreJob {
+interface RestoreRequest {
   readonly store: ObjectStore;
   readonly catalog: Catalog;
   readonly moment: Moment | undefined;
@@ -93,8 +93,8 @@ Examples:
           const catalog = await findCatalog(store, { cluster, moment, signal });
           const rivalry = rivalryOf(summarize(catalog));
           if (rivalry !== undefined) context.terminal.warn(rivalry);
-          const job = { store, catalog, moment, path, signal, asJson: json === true };
-          await (dryRun === true ? showPlan(context, job) : restore(context, job));
+          const request = { store, catalog, moment, path, signal, asJson: json === true };
+          await (dryRun === true ? showPlan(context, request) : restore(context, request));
         } catch (error) {
           if (!isShiplogError(error, 'not-archived')) throw error;
           const list = commandLine(['shiplog', 'archive', 'list', store.url], {});
@@ -106,17 +106,20 @@ Examples:
     });
 }
 
-async function showPlan({ terminal, environment: { disk } }: CommandContext, job: RestoreJob): Promise<void> {
-  const { plan, position, wallMs } = await resolveMoment(job);
-  const source = sourceOf(job, plan, { position: formatPosition(position), wallMs });
-  const entries = (await disk.exists(job.path)) ? await disk.list(job.path) : [];
+async function showPlan(
+  { terminal, environment: { disk } }: CommandContext,
+  request: RestoreRequest,
+): Promise<void> {
+  const { plan, position, wallMs } = await resolveMoment(request);
+  const source = sourceOf(request, plan, { position: formatPosition(position), wallMs });
+  const entries = (await disk.exists(request.path)) ? await disk.list(request.path) : [];
   if (entries.length > 0 && !entries.includes(RESTORE_MARK_FILE)) {
-    terminal.warn(`${job.path} is not empty: restore into an empty or missing directory`);
+    terminal.warn(`${request.path} is not empty: restore into an empty or missing directory`);
   }
-  for (const warning of [ambiguityOf(job.catalog, plan), await queueWarningOf(job, plan)]) {
+  for (const warning of [ambiguityOf(request.catalog, plan), await queueWarningOf(request, plan)]) {
     if (warning !== undefined) terminal.warn(warning);
   }
-  if (job.asJson) return terminal.json({ isDryRun: true, ...source });
+  if (request.asJson) return terminal.json({ isDryRun: true, ...source });
   terminal.note(
     `This restores cluster ${source.fromClusterId} as of ${localTime(wallMs)} (position ${source.position}).`,
   );
@@ -126,23 +129,23 @@ async function showPlan({ terminal, environment: { disk } }: CommandContext, job
   terminal.note('Nothing was written. To do it, leave out --dry-run.');
 }
 
-async function restore({ terminal, environment }: CommandContext, job: RestoreJob): Promise<void> {
-  const { catalog, path } = job;
-  const plan = planRestore(catalog, await translateMoment(job));
-  const ofQueues = await queueWarningOf(job, plan);
+async function restore({ terminal, environment }: CommandContext, request: RestoreRequest): Promise<void> {
+  const { catalog, path } = request;
+  const plan = planRestore(catalog, await translateMoment(request));
+  const ofQueues = await queueWarningOf(request, plan);
   if (ofQueues !== undefined) terminal.warn(ofQueues);
   const bar = terminal.progress('restore');
   const { clusterId, position, wallMs, rowCount, warnings } = await withDirectoryOwner(path, () =>
     restoreArchive({
-      ...job,
+      ...request,
       environment,
       logger: SILENT_LOGGER,
       onProgress: (done, total) => bar.show(done, total),
     }),
   ).finally(() => bar.stop());
   for (const warning of warnings) terminal.warn(warning);
-  const source = sourceOf(job, plan, { position: formatPosition(position), wallMs });
-  if (job.asJson) return terminal.json({ isDryRun: false, ...source, clusterId, keys: rowCount });
+  const source = sourceOf(request, plan, { position: formatPosition(position), wallMs });
+  if (request.asJson) return terminal.json({ isDryRun: false, ...source, clusterId, keys: rowCount });
   terminal.success(
     `${path}: ${counted(rowCount, 'key')} as of ${localTime(wallMs)} (position ${source.position})`,
   );
@@ -152,7 +155,7 @@ async function restore({ terminal, environment }: CommandContext, job: RestoreJo
 
 /** Returns the facts that a dry run and a restore both report. */
 function sourceOf(
-  { catalog, path }: RestoreJob,
+  { catalog, path }: RestoreRequest,
   { snapshot, sizeBytes }: RestorePlan,
   { position, wallMs }: { readonly position: string; readonly wallMs: number },
 ) {

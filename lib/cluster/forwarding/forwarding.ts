@@ -26,7 +26,7 @@ import {
 } from '../../env/network/transport.ts';
 import { SharedTimer } from '../../env/time/shared-timer.ts';
 import { FormerPrimaries } from './former-primaries.ts';
-import { type ForwardedJob, forwardJob } from './forwarded-job.ts';
+import { type ForwardedBulkRequest, forwardBulkRequest } from './forwarded-bulk-request.ts';
 import type { ForwardListener, ForwardedResponse, ForwardedWrite, WriteRoute } from './forwarded-write.ts';
 import { probePrimary } from './probe-primary.ts';
 import { type ChannelListener, WriteChannel } from './write-channel.ts';
@@ -144,9 +144,13 @@ export class Forwarding {
     else forwarded.send(channel, timeoutMs);
   }
 
-  forwardJob(primaryUrl: string, job: ForwardedJob, probeTimeoutMs: number): Promise<TransportResponse> {
-    const headers = { ...job.headers, ...senderHeadersOf(this.options) };
-    return forwardJob({ ...this.options, primaryUrl, probeTimeoutMs }, { ...job, headers });
+  forwardBulkRequest(
+    primaryUrl: string,
+    request: ForwardedBulkRequest,
+    probeTimeoutMs: number,
+  ): Promise<TransportResponse> {
+    const headers = { ...request.headers, ...senderHeadersOf(this.options) };
+    return forwardBulkRequest({ ...this.options, primaryUrl, probeTimeoutMs }, { ...request, headers });
   }
 
   #grantsProbe(write: ForwardedWrite, nowMs: number): boolean {

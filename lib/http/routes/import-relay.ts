@@ -2,13 +2,13 @@
 import { drainAfter } from '../connection/lingering-close.ts';
 import type { HttpContext, RouteOptions } from '../http-context.ts';
 import { RequestChunks } from '../request/request-chunks.ts';
-import type { JobRelay } from './job-relay.ts';
+import type { BulkRelay } from './bulk-relay.ts';
 
 const NEWLINE = 0x0a;
 
 export async function relayImport(
   ctx: HttpContext,
-  relay: JobRelay,
+  relay: BulkRelay,
   skip: number,
   options: RouteOptions,
 ): Promise<void> {

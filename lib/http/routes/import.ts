@@ -21,8 +21,8 @@ import { refuseUnsynced } from '../request/parameters.ts';
 import type { Query } from '../request/query.ts';
 import { bodyKindOf } from '../request/value.ts';
 import { relayImport } from './import-relay.ts';
-import { JobRelay } from './job-relay.ts';
-import { redirect, routeOfJob, stampedRequestOf } from './koa-request.ts';
+import { BulkRelay } from './bulk-relay.ts';
+import { redirect, routeOfBulkRequest, stampedRequestOf } from './koa-request.ts';
 
 export function addImportRoutes(router: Router<HttpState>, options: RouteOptions): void {
   const { node, clock, streams, logger, requestBodies, bodyIdleMs } = options;
@@ -47,14 +47,14 @@ export function addImportRoutes(router: Router<HttpState>, options: RouteOptions
         'the request has no body, expected lines of JSON (with curl: -T FILE -X POST)',
       );
     }
-    const route = await routeOfJob(request, node);
+    const route = await routeOfBulkRequest(request, node);
     if (route.kind === 'redirect' || (route.kind === 'forward' && isProbe)) {
       return redirect(ctx, route.primaryUrl, node);
     }
     if (id !== undefined) await node.imports.supersede(id);
     if (route.kind === 'forward') {
       if (id !== undefined) node.imports.noteForwarded(id, route.primaryUrl);
-      return await relayImport(ctx, new JobRelay(ctx, request, route.primaryUrl, options), skip, options);
+      return await relayImport(ctx, new BulkRelay(ctx, request, route.primaryUrl, options), skip, options);
     }
 
     const caller = callerOf(ctx);
@@ -110,7 +110,7 @@ export function addImportRoutes(router: Router<HttpState>, options: RouteOptions
     }
     const primaryUrl = node.imports.forwardedTo(id);
     if (primaryUrl !== undefined && !request.head.isForwarded) {
-      return await new JobRelay(ctx, request, primaryUrl, options).ask();
+      return await new BulkRelay(ctx, request, primaryUrl, options).ask();
     }
     const account = node.imports.account(id);
     if (account === undefined) {

@@ -13,8 +13,8 @@ import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { refuseUnsynced } from '../request/parameters.ts';
 import { RANGE_PARAMETERS } from '../request/query.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
-import { JobRelay } from './job-relay.ts';
-import { redirect, routeOfJob, stampedRequestOf } from './koa-request.ts';
+import { BulkRelay } from './bulk-relay.ts';
+import { redirect, routeOfBulkRequest, stampedRequestOf } from './koa-request.ts';
 
 export function addKeysRoute(router: Router<HttpState>, options: RouteOptions): void {
   const { node, clock, streams, logger, stallMs } = options;
@@ -28,9 +28,9 @@ export function addKeysRoute(router: Router<HttpState>, options: RouteOptions): 
     } = request.head;
     const range = asked.writtenRange('delete');
     refuseUnsynced(durability, 'a range delete');
-    const route = await routeOfJob(request, node);
+    const route = await routeOfBulkRequest(request, node);
     if (route.kind === 'redirect') return redirect(ctx, route.primaryUrl, node);
-    if (route.kind === 'forward') return await new JobRelay(ctx, request, route.primaryUrl, options).run();
+    if (route.kind === 'forward') return await new BulkRelay(ctx, request, route.primaryUrl, options).run();
 
     const progress = new ProgressLines(ctx, { node, request, clock, stallMs });
     const logFields = { ...callerOf(ctx), ...range };

@@ -75,7 +75,7 @@ export async function readJsonBody(
 }
 
 /** Waits for the request's `min`, and returns where an import, an undo or a range delete has to run. */
-export async function routeOfJob(request: WaitingRequest, node: DataNode): Promise<WriteRoute> {
+export async function routeOfBulkRequest(request: WaitingRequest, node: DataNode): Promise<WriteRoute> {
   await untilShown(request, node, request.head.writing);
   return await routeOfWrite(request, node);
 }

@@ -19,8 +19,8 @@ import { BYTES_PARAMETER, acceptsBase64, refuseUnsynced } from '../request/param
 import { type Query, RANGE_PARAMETERS } from '../request/query.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
 import type { RequestHead } from '../data/request-head.ts';
-import { JobRelay } from './job-relay.ts';
-import { redirect, routeOfJob, stampedRequestOf } from './koa-request.ts';
+import { BulkRelay } from './bulk-relay.ts';
+import { redirect, routeOfBulkRequest, stampedRequestOf } from './koa-request.ts';
 
 const PARAMETERS = [
   ...RANGE_PARAMETERS,
@@ -41,9 +41,9 @@ export function addUndoRoute(router: Router<HttpState>, options: RouteOptions): 
     const request = stampedRequestOf(ctx, node, PARAMETERS);
     const asked = undoRequestOf(request.head);
     const hasBase64 = acceptsBase64(request.head.query);
-    const route = await routeOfJob(request, node);
+    const route = await routeOfBulkRequest(request, node);
     if (route.kind === 'redirect') return redirect(ctx, route.primaryUrl, node);
-    if (route.kind === 'forward') return await new JobRelay(ctx, request, route.primaryUrl, options).run();
+    if (route.kind === 'forward') return await new BulkRelay(ctx, request, route.primaryUrl, options).run();
 
     const signal = streams.open(ctx.res, { hasWrites: true });
     const progress = new ProgressLines(ctx, { node, request, clock, stallMs });

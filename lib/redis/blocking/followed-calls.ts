@@ -51,12 +51,12 @@ export class FollowedCalls {
     caller.role = role;
     caller.noteProgress();
     this.#callers.add(caller);
-    const { result, job } = queue.start(transaction, caller, database);
+    const { result, pending } = queue.start(transaction, caller, database);
     const replies = result
       .then(
         (given) => given!,
         (error: unknown) => {
-          if (job.mayWrite && isUnknownOutcome(error)) this.#noteLoss(error);
+          if (pending.mayWrite && isUnknownOutcome(error)) this.#noteLoss(error);
           throw error;
         },
       )
@@ -65,7 +65,7 @@ export class FollowedCalls {
         this.#callers.delete(caller);
       });
     const withdraw = (): void => {
-      if (!job.mayHaveWritten) caller.hangUp();
+      if (!pending.mayHaveWritten) caller.hangUp();
     };
     return { replies, withdraw };
   }

@@ -57,10 +57,10 @@ export async function runPatiently(
     for (;;) {
       const settling = context.waitingRoom.untilSettled(session.database, commands);
       if (settling !== undefined) await caller.wait(() => settling);
-      const { result, job } = context.queue.start(transaction, caller, session.database);
+      const { result, pending } = context.queue.start(transaction, caller, session.database);
       try {
         const replies = await result;
-        queueUse.noteResult(job);
+        queueUse.noteResult(pending);
         return replies;
       } catch (error) {
         const lacksSpace = refusalOf(error) === 'space';
@@ -69,7 +69,7 @@ export async function runPatiently(
         if (
           lacksSpace &&
           caller.role === 'sender' &&
-          job.blindWrites === undefined &&
+          pending.blindWrites === undefined &&
           workers.redeemJob(queueUse)
         ) {
           caller.role = 'worker';

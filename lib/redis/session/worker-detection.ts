@@ -13,7 +13,7 @@ import { SORTED_SET_COMMANDS } from '../../evaluator/commands/sorted-sets.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
 import type { Words } from '../../evaluator/resp/words.ts';
 import type { QueueRole } from '../../protocol/redis-document.ts';
-import type { Job } from '../transactions/job.ts';
+import type { PendingTransaction } from '../transactions/pending-transaction.ts';
 
 const PUSHES = new Set(['lpush', 'rpush', 'xadd']);
 /** A connection is considered to poll a queue if it has sent two pops within this many recent commands. */
@@ -77,7 +77,7 @@ export class QueueUse {
    * the job. If the primary does not report the removed size, the credit is unlimited, so that no job is
    * lost.
    */
-  noteResult({ take, keys, transaction, removedBytes = Infinity }: Readonly<Job>): void {
+  noteResult({ take, keys, transaction, removedBytes = Infinity }: Readonly<PendingTransaction>): void {
     if (take === undefined) return;
     if (take !== 'removed') this.notePop(keys);
     if (take === 'asked') return;

@@ -19,12 +19,12 @@ import type { FetchedRows } from '../store/database.ts';
 import { RemoteTransaction } from '../store/remote-transaction.ts';
 import type { GroupParts } from './group-parts.ts';
 import type { GroupTurn } from './group-turn.ts';
-import { type Job, isAwaited, sendFor } from './job.ts';
+import { type PendingTransaction, isAwaited, sendFor } from './pending-transaction.ts';
 
 export type BulkEvaluation = Evaluation & { readonly bulk: BulkKeys };
 
 export interface BulkCommitOptions {
-  readonly job: Job;
+  readonly pending: PendingTransaction;
   readonly parts: GroupParts;
   readonly turn: GroupTurn;
   readonly call: CallOptions;
@@ -77,7 +77,7 @@ export class BulkCommit {
   }
 
   async #commitWithLocks(rows: FetchedRows, evaluation: BulkEvaluation): Promise<boolean> {
-    const { job, parts, call, onChanged } = this.#options;
+    const { pending, parts, call, onChanged } = this.#options;
     const { reads, writes, bulk } = evaluation;
     const transaction = (this.#transaction ??= await this.#begin());
     // The final batch carries its own writes, so its keys are staged only to be checked and locked.
@@ -90,10 +90,12 @@ export class BulkCommit {
     // because that value may be derived from an old value that has expired since.
     const conditions = new Map(reads.entries().filter(([key]) => writes.get(key) !== undefined));
     const lastBatch = await this.#prepareLastBatch(rows, { ...evaluation, reads: conditions });
-    const terms = { role: job.role, transaction: transaction.commitStep };
+    const terms = { role: pending.role, transaction: transaction.commitStep };
     call.signal?.throwIfAborted();
     try {
-      await sendFor(changesLog(evaluation) ? [job] : [], () => parts.cluster.write(lastBatch, call, terms));
+      await sendFor(changesLog(evaluation) ? [pending] : [], () =>
+        parts.cluster.write(lastBatch, call, terms),
+      );
     } catch (error) {
       const { cause } = error as Error;
       const reason = isShiplogError(cause) ? cause.extra['notAtomicBecause'] : undefined;
@@ -112,21 +114,21 @@ export class BulkCommit {
    * later could deadlock, because they might themselves be waiting for the transaction's locks.
    */
   async #begin(): Promise<RemoteTransaction> {
-    const { job, parts, call, noteProgress } = this.#options;
-    const { database } = job;
+    const { pending, parts, call, noteProgress } = this.#options;
+    const { database } = pending;
     await parts.cluster.settle({ prefix: database.layout.prefix }, call);
     return new RemoteTransaction({ clock: parts.clock, random: parts.random, database, call, noteProgress });
   }
 
   async #commitWithoutLocks(rows: FetchedRows, evaluation: BulkEvaluation): Promise<boolean> {
-    const { job, turn } = this.#options;
+    const { pending, turn } = this.#options;
     this.releaseLocks();
     this.#warn('a node runs release 0.34.0 or older');
     if (!changesLog(evaluation)) {
       if (!rows.isSnapshot) await turn.send(this.#lastBatchOf(rows, evaluation), rows);
       return true;
     }
-    if (!(await turn.hold(job.keys, rows, evaluation))) return false;
+    if (!(await turn.hold(pending.keys, rows, evaluation))) return false;
     const lastBatch = await this.#prepareLastBatch(rows, evaluation);
     await this.#writeInSteps(evaluation.bulk, () => turn.send(lastBatch, rows, STEP_OPTIONS));
     return true;
@@ -134,8 +136,8 @@ export class BulkCommit {
 
   /** Uploads the new collection pages that don't fit into the final batch, and returns the final batch. */
   async #prepareLastBatch(rows: FetchedRows, evaluation: Evaluation): Promise<Operation[]> {
-    const { job, parts, call, noteProgress } = this.#options;
-    for (const makeBatch of planCommit(job.database.layout, rows, evaluation).pagesAhead) {
+    const { pending, parts, call, noteProgress } = this.#options;
+    for (const makeBatch of planCommit(pending.database.layout, rows, evaluation).pagesAhead) {
       await parts.cluster.write(makeBatch(), call, { transaction: this.#transaction?.writeStep });
       noteProgress();
     }
@@ -143,7 +145,7 @@ export class BulkCommit {
   }
 
   #lastBatchOf(rows: FetchedRows, evaluation: Evaluation): Operation[] {
-    const { layout, cluster } = this.#options.job.database;
+    const { layout, cluster } = this.#options.pending.database;
     const { guarded } = planCommit(layout, rows, evaluation);
     const operations = [...guarded, ...cluster.channels.operationsOf(evaluation.messages)];
     // A batch can't be empty. The gateway never stores this key, so the check passes.
@@ -156,25 +158,25 @@ export class BulkCommit {
    * data out of the deleted keys, so those are deleted last, and only if they are unchanged.
    */
   async #writeInSteps(bulk: BulkKeys, sendValues: () => Promise<unknown>): Promise<void> {
-    const { job, call } = this.#options;
+    const { pending, call } = this.#options;
     call.signal?.throwIfAborted();
     if (bulk.onlyRemoves) await this.#deleteInSteps(bulk);
-    await sendFor([job].filter(isAwaited), sendValues);
+    await sendFor([pending].filter(isAwaited), sendValues);
     if (!bulk.onlyRemoves) await this.#deleteInSteps(bulk);
   }
 
   async #deleteInSteps({ parts, onlyRemoves }: BulkKeys): Promise<void> {
-    const { job, noteProgress } = this.#options;
+    const { pending, noteProgress } = this.#options;
     for (const part of parts.filter(({ isDeleted }) => isDeleted)) {
       const keys = onlyRemoves ? keysIn(part).map(([key]) => [key] as const) : keysIn(part);
-      job.hasWrittenPart = true;
-      await removeKeys(job.database, keys, STEP_OPTIONS, this.#transaction?.writeStep);
+      pending.hasWrittenPart = true;
+      await removeKeys(pending.database, keys, STEP_OPTIONS, this.#transaction?.writeStep);
       noteProgress();
     }
   }
 
   #warn(reason: string): void {
-    const { job, parts } = this.#options;
-    parts.warn(`${describeTransaction(job.transaction.commands)} is not atomic, because ${reason}`);
+    const { pending, parts } = this.#options;
+    parts.warn(`${describeTransaction(pending.transaction.commands)} is not atomic, because ${reason}`);
   }
 }

@@ -21,7 +21,7 @@ export interface KeyClaim {
   readonly mayWriteAnyKey: boolean;
 }
 
-export interface QueuedJob extends KeyClaim {
+export interface QueuedTransaction extends KeyClaim {
   /** Identifies the client connection that sent the transaction. */
   readonly caller: object;
   /** `KeyQueues` sets this field and the next two. */
@@ -43,48 +43,48 @@ class Reservation {
   }
 }
 
-const GROUP_JOBS_MAX = 256;
+const GROUP_TRANSACTIONS_MAX = 256;
 
-export class KeyQueues<Job extends QueuedJob> {
-  readonly #queues = new Map<string, (Job | Reservation)[]>();
+export class KeyQueues<Pending extends QueuedTransaction> {
+  readonly #queues = new Map<string, (Pending | Reservation)[]>();
   readonly #reservations = new Map<object, Reservation>();
   /** The placeholders for commands that may write any key, such as FLUSHDB, by connection. */
   readonly #wildcards = new Map<object, Reservation>();
   /** The running transactions that may have written, and whose clients have timed out or disconnected. */
-  readonly #abandoned = new Set<Job>();
+  readonly #abandoned = new Set<Pending>();
   /**
    * The transactions that are blocked by a placeholder or an abandoned transaction outside their own key
    * queues.
    */
-  readonly #heldBack = new Set<Job>();
+  readonly #heldBack = new Set<Pending>();
   #ticketCount = 0;
 
-  add(job: Job): void {
-    const reservation = this.#reservations.get(job.caller);
-    job.ticket = reservation === undefined ? (this.#ticketCount += 1) : reservation.ticket - 0.5;
-    this.#insert(job);
+  add(pending: Pending): void {
+    const reservation = this.#reservations.get(pending.caller);
+    pending.ticket = reservation === undefined ? (this.#ticketCount += 1) : reservation.ticket - 0.5;
+    this.#insert(pending);
   }
 
   /** Removes a transaction from its queues. Returns the transactions that this may unblock. */
-  remove(job: Job): Job[] {
-    this.#heldBack.delete(job);
-    const advanced = this.#withdraw(job);
-    return this.#abandoned.delete(job) ? [...advanced, ...this.#heldBack] : advanced;
+  remove(pending: Pending): Pending[] {
+    this.#heldBack.delete(pending);
+    const advanced = this.#withdraw(pending);
+    return this.#abandoned.delete(pending) ? [...advanced, ...this.#heldBack] : advanced;
   }
 
   /**
    * Notes that a running transaction has lost its client. It now blocks later transactions that might
    * conflict.
    */
-  noteAbandoned(job: Job): void {
-    this.#abandoned.add(job);
+  noteAbandoned(pending: Pending): void {
+    this.#abandoned.add(pending);
   }
 
   /**
    * Creates or updates the placeholder that keeps a connection's position in the queues of these keys.
    * Returns the transactions that this may unblock.
    */
-  reserve(caller: object, { queueKeys, mayWriteAnyKey }: KeyClaim): Job[] {
+  reserve(caller: object, { queueKeys, mayWriteAnyKey }: KeyClaim): Pending[] {
     const reservation = this.#reservations.get(caller) ?? new Reservation((this.#ticketCount += 1));
     const advanced = this.#withdraw(reservation);
     reservation.queueKeys = queueKeys;
@@ -95,7 +95,7 @@ export class KeyQueues<Job extends QueuedJob> {
   }
 
   /** Removes a connection's placeholder, if it has one. Returns the transactions that this may unblock. */
-  release(caller: object): Job[] {
+  release(caller: object): Pending[] {
     const reservation = this.#reservations.get(caller);
     if (reservation === undefined) return [];
     this.#reservations.delete(caller);
@@ -106,7 +106,7 @@ export class KeyQueues<Job extends QueuedJob> {
 
   /** Returns true if one of these keys has a pending write from a client that may have disconnected. */
   hasAbandoned(keys: readonly string[]): boolean {
-    const isAbandoned = (place: Job | Reservation): boolean =>
+    const isAbandoned = (place: Pending | Reservation): boolean =>
       place instanceof Reservation || this.#abandoned.has(place);
     return keys.some((key) => this.#queues.get(key)?.some(isAbandoned));
   }
@@ -122,30 +122,32 @@ export class KeyQueues<Job extends QueuedJob> {
    * Forms a group from `first` and the transactions that wait only for it or for each other. Marks them as
    * running, and returns them in order. The group is empty if `first` can't start yet.
    */
-  startGroup(first: Job): Job[] {
+  startGroup(first: Pending): Pending[] {
     assert(!first.isRunning, 'a job starts once');
     return this.#grow([], [first]);
   }
 
   /** Marks the transactions that wait only for this running group as running too, and returns them. */
-  extendGroup(running: readonly Job[]): Job[] {
+  extendGroup(running: readonly Pending[]): Pending[] {
     return this.#grow(running, []);
   }
 
   /** Returns the transactions that are queued on the keys of a running group. */
-  waitingBehind(running: readonly Job[]): Job[] {
+  waitingBehind(running: readonly Pending[]): Pending[] {
     const keys = new Set(running.flatMap(({ queueKeys }) => queueKeys));
     const places = new Set(keys.values().flatMap((key) => this.#queues.get(key) ?? []));
-    return [...places].filter((place): place is Job => !place.isRunning && !(place instanceof Reservation));
+    return [...places].filter(
+      (place): place is Pending => !place.isRunning && !(place instanceof Reservation),
+    );
   }
 
-  #grow(running: readonly Job[], candidates: Job[]): Job[] {
-    const added: Job[] = [];
+  #grow(running: readonly Pending[], candidates: Pending[]): Pending[] {
+    const added: Pending[] = [];
     const takenCounts = new Map<string, number>();
-    const nextFor = (key: string): Job | Reservation | undefined =>
+    const nextFor = (key: string): Pending | Reservation | undefined =>
       this.#queues.get(key)![takenCounts.get(key) ?? 0];
-    const take = (job: Job): void => {
-      for (const key of job.queueKeys) {
+    const take = (pending: Pending): void => {
+      for (const key of pending.queueKeys) {
         // Fast path: most keys have no other transaction queued.
         if (this.#queues.get(key)!.length === 1) continue;
         takenCounts.set(key, (takenCounts.get(key) ?? 0) + 1);
@@ -154,46 +156,50 @@ export class KeyQueues<Job extends QueuedJob> {
       }
     };
     running.forEach(take);
-    for (const job of candidates) {
-      if (running.length + added.length >= GROUP_JOBS_MAX) break;
-      if (job.isRunning || !job.queueKeys.every((key) => nextFor(key) === job) || this.#holdBack(job)) {
+    for (const pending of candidates) {
+      if (running.length + added.length >= GROUP_TRANSACTIONS_MAX) break;
+      if (
+        pending.isRunning ||
+        !pending.queueKeys.every((key) => nextFor(key) === pending) ||
+        this.#holdBack(pending)
+      ) {
         continue;
       }
-      job.isRunning = true;
-      job.isBesideAbandoned = this.#abandoned.size > 0;
-      added.push(job);
-      take(job);
+      pending.isRunning = true;
+      pending.isBesideAbandoned = this.#abandoned.size > 0;
+      added.push(pending);
+      take(pending);
     }
     return added;
   }
 
   /** Returns true if an entry outside the transaction's own key queues blocks it, and updates `#heldBack`. */
-  #holdBack(job: Job): boolean {
+  #holdBack(pending: Pending): boolean {
     if (this.#reservations.size + this.#abandoned.size + this.#heldBack.size === 0) return false;
-    const isHeldBack = this.#meetsReservation(job) || this.#meetsAbandoned(job);
-    if (isHeldBack) this.#heldBack.add(job);
-    else this.#heldBack.delete(job);
+    const isHeldBack = this.#meetsReservation(pending) || this.#meetsAbandoned(pending);
+    if (isHeldBack) this.#heldBack.add(pending);
+    else this.#heldBack.delete(pending);
     return isHeldBack;
   }
 
   /**
    * Returns true if an earlier placeholder blocks the transaction because one of the two may write any key.
    */
-  #meetsReservation(job: Job): boolean {
+  #meetsReservation(pending: Pending): boolean {
     // Half-closed connections that may write any key don't wait for each other. A steady stream of them would
     // otherwise run serially and pile up.
-    const ignoresWildcards = this.#wildcards.has(job.caller);
-    for (const [caller, { ticket }] of job.mayWriteAnyKey ? this.#reservations : this.#wildcards) {
-      if (ticket <= job.ticket && !(ignoresWildcards && this.#wildcards.has(caller))) return true;
+    const ignoresWildcards = this.#wildcards.has(pending.caller);
+    for (const [caller, { ticket }] of pending.mayWriteAnyKey ? this.#reservations : this.#wildcards) {
+      if (ticket <= pending.ticket && !(ignoresWildcards && this.#wildcards.has(caller))) return true;
     }
     return false;
   }
 
-  #meetsAbandoned(job: Job): boolean {
-    return this.#abandoned.values().some((other) => other.ticket <= job.ticket && other.mayMeet(job));
+  #meetsAbandoned(pending: Pending): boolean {
+    return this.#abandoned.values().some((other) => other.ticket <= pending.ticket && other.mayMeet(pending));
   }
 
-  #insert(place: Job | Reservation): void {
+  #insert(place: Pending | Reservation): void {
     for (const key of place.queueKeys) {
       const queue = this.#queues.get(key);
       if (queue === undefined) this.#queues.set(key, [place]);
@@ -208,8 +214,8 @@ export class KeyQueues<Job extends QueuedJob> {
   }
 
   /** Removes an entry from its queues. Returns the waiting transactions that are now first in a queue. */
-  #withdraw(place: Job | Reservation): Job[] {
-    const advanced: Job[] = [];
+  #withdraw(place: Pending | Reservation): Pending[] {
+    const advanced: Pending[] = [];
     for (const key of place.queueKeys) {
       const queue = this.#queues.get(key)!;
       const index = queue.indexOf(place);

@@ -2,7 +2,7 @@
 import { type Clock, sleep } from '../../env/time/clock.ts';
 import { COMMAND_LIMITS } from '../../evaluator/limits.ts';
 import type { Evaluation } from '../../evaluator/run/evaluate.ts';
-import type { Job } from './job.ts';
+import type { PendingTransaction } from './pending-transaction.ts';
 
 export interface Work {
   /** The monotonic time at which the work has begun. */
@@ -28,11 +28,11 @@ export function pauseIn(clock: Clock, { startMs, itemCount }: Work): Promise<voi
 /**
  * Estimates the size of these transactions. @param knownCount how many rows or pages they are known to use.
  */
-export function workOf(jobs: readonly Job[], knownCount = 0): Work {
+export function workOf(transactions: readonly PendingTransaction[], knownCount = 0): Work {
   let [startMs, itemCount] = [Infinity, knownCount];
-  for (const job of jobs) {
-    startMs = Math.min(startMs, job.startMs);
-    itemCount = Math.max(itemCount, job.keys.length, job.transaction.commands.length);
+  for (const pending of transactions) {
+    startMs = Math.min(startMs, pending.startMs);
+    itemCount = Math.max(itemCount, pending.keys.length, pending.transaction.commands.length);
   }
   return { startMs, itemCount };
 }

@@ -17,7 +17,7 @@ import type { Database, FetchedRows } from '../store/database.ts';
 import { BulkCommit } from './bulk-commit.ts';
 import type { GroupParts } from './group-parts.ts';
 import { GroupTurn } from './group-turn.ts';
-import { type Job, isAwaited, mayFill, roleOf, sendFor } from './job.ts';
+import { type PendingTransaction, isAwaited, mayFill, roleOf, sendFor } from './pending-transaction.ts';
 import { countItems, pauseIn, workOf } from './large-work.ts';
 import { PageReplaced } from './read-pages.ts';
 import { ReadSet } from './read-set.ts';
@@ -53,7 +53,7 @@ const MAIN_THREAD_WORDS_MAX = 10_000;
 class TooHeavy extends Error {}
 
 export class OptimisticRun {
-  readonly #jobs: readonly Job[];
+  readonly #transactions: readonly PendingTransaction[];
   readonly #parts: GroupParts;
   readonly #options: CallOptions;
   readonly #database: Database;
@@ -69,26 +69,31 @@ export class OptimisticRun {
    * progress.
    */
   readonly #noteProgress = (): void => {
-    for (const { caller } of this.#jobs.filter(isAwaited)) caller.noteProgress();
+    for (const { caller } of this.#transactions.filter(isAwaited)) caller.noteProgress();
     this.#contention.noteProgress?.();
   };
 
   /** All transactions must use the same database. */
-  constructor(jobs: readonly Job[], parts: GroupParts, options: CallOptions, contention: Contention) {
-    const { database, mayWrite } = jobs[0]!;
-    this.#jobs = jobs;
+  constructor(
+    transactions: readonly PendingTransaction[],
+    parts: GroupParts,
+    options: CallOptions,
+    contention: Contention,
+  ) {
+    const { database, mayWrite } = transactions[0]!;
+    this.#transactions = transactions;
     this.#parts = parts;
     this.#options = options;
     this.#contention = contention;
     this.#database = database;
-    this.#readSet = new ReadSet(jobs, parts, options, this.#noteProgress);
+    this.#readSet = new ReadSet(transactions, parts, options, this.#noteProgress);
     const isWanted = mayWrite && contention.admitFollowers !== undefined;
     this.#turn = new GroupTurn({
       clock: parts.clock,
       database,
       call: options,
       isWanted,
-      terms: () => ({ mayFill: mayFill(jobs), role: roleOf(jobs) }),
+      terms: () => ({ mayFill: mayFill(transactions), role: roleOf(transactions) }),
     });
   }
 
@@ -105,7 +110,7 @@ export class OptimisticRun {
     });
     if (outcome !== 'whole-read') return outcome === 'done';
     this.#isWholeRead = true;
-    return this.#parts.wholeReads.run(this.#jobs, this.#options.signal!, () => this.run());
+    return this.#parts.wholeReads.run(this.#transactions, this.#options.signal!, () => this.run());
   }
 
   #endLargeScript(startMs: number): void {
@@ -113,13 +118,13 @@ export class OptimisticRun {
     longScriptThread.release();
     const durationMs = clock.monotonicMs() - startMs;
     if (durationMs < SLOW_SCRIPT_MS) return;
-    const name = describeTransaction(this.#jobs[0]!.transaction.commands);
+    const name = describeTransaction(this.#transactions[0]!.transaction.commands);
     const seconds = Math.round(durationMs / 1_000);
     warn(`${name} has taken ${seconds} s, in which a lock of its caller may have expired`, `${name} is slow`);
   }
 
   get #usesLongThread(): boolean {
-    return this.#readSet.isForLongScript && this.#jobs.some((job) => job.hasScript);
+    return this.#readSet.isForLongScript && this.#transactions.some((pending) => pending.hasScript);
   }
 
   get #holdsLocks(): boolean {
@@ -129,10 +134,10 @@ export class OptimisticRun {
   async #runAttempts(): Promise<Outcome> {
     const { clock, random } = this.#parts;
     const { admitFollowers } = this.#contention;
-    for (let conflictCount = 0; this.#jobs.some(isAwaited);) {
+    for (let conflictCount = 0; this.#transactions.some(isAwaited);) {
       this.#turn.noteAttempt();
       const rows = await this.#read();
-      await pauseIn(clock, workOf(this.#jobs, rows.items.size));
+      await pauseIn(clock, workOf(this.#transactions, rows.items.size));
       const outcome = await this.#attempt(rows).catch((error: unknown) => this.#conflictOf(error, rows));
       if (outcome === 'void') continue;
       if (outcome !== 'conflict') return outcome;
@@ -172,12 +177,15 @@ export class OptimisticRun {
     const readSet = this.#readSet;
     if (!this.#usesLongThread) checkDecodable(rows);
     else if (this.#contention.onlyReads === true) return 'given-up';
-    const commandCount = this.#jobs.reduce((count, job) => count + job.transaction.commands.length, 0);
+    const commandCount = this.#transactions.reduce(
+      (count, pending) => count + pending.transaction.commands.length,
+      0,
+    );
     let nowUs = this.#parts.commandClock.reserve(rows.nowMs, commandCount);
     const firstUs = (this.#firstUs ??= nowUs);
     for (;;) {
-      const jobs = this.#jobs.filter(isAwaited);
-      const evaluation = await this.#evaluate(jobs, { ...rows, nowUs });
+      const transactions = this.#transactions.filter(isAwaited);
+      const evaluation = await this.#evaluate(transactions, { ...rows, nowUs });
       if (evaluation === undefined) return 'whole-read';
       // Normally TIME returns a time after the latest read, so that no row is newer. But a script that builds
       // keys from TIME would then ask for a new key in each attempt, so reuse the first attempt's time.
@@ -192,31 +200,35 @@ export class OptimisticRun {
       else if (evaluation.missingPages.size > 0) await readSet.fetchPages(rows, evaluation);
       else if (changesLog(evaluation) && this.#contention.onlyReads === true) return 'given-up';
       else {
-        for (const job of jobs) if (job.hasScript) job.caller.onScriptReads?.(evaluation.reads.keys());
-        const outcome = await this.#commit(jobs, rows, evaluation);
+        for (const pending of transactions)
+          if (pending.hasScript) pending.caller.onScriptReads?.(evaluation.reads.keys());
+        const outcome = await this.#commit(transactions, rows, evaluation);
         if (outcome !== undefined) return outcome;
       }
     }
   }
 
   /** Returns undefined if the commands are too heavy for the main thread. */
-  #evaluate(jobs: readonly Job[], rows: Omit<Rows, 'pages'>): Evaluation | Promise<Evaluation> | undefined {
+  #evaluate(
+    transactions: readonly PendingTransaction[],
+    rows: Omit<Rows, 'pages'>,
+  ): Evaluation | Promise<Evaluation> | undefined {
     const { scriptThread, longScriptThread, wholeReads } = this.#parts;
     const readSet = this.#readSet;
-    const transactions = jobs.map((job) => job.transaction);
+    const inputs = transactions.map((pending) => pending.transaction);
     const { signal } = this.#options;
     if (this.#isWholeRead) {
-      return wholeReads.thread.evaluate(transactions, rows, { signal, ...readSet.optionsForWholeRead() });
+      return wholeReads.thread.evaluate(inputs, rows, { signal, ...readSet.optionsForWholeRead() });
     }
-    if (!jobs.some((job) => job.hasScript)) return this.#evaluateHere(transactions, rows);
+    if (!transactions.some((pending) => pending.hasScript)) return this.#evaluateHere(inputs, rows);
     if (readSet.isForLongScript) {
-      const running = longScriptThread.evaluate(transactions, rows, {
+      const running = longScriptThread.evaluate(inputs, rows, {
         signal,
         ...readSet.optionsForLongScript(),
       });
       return readSet.isLarge ? this.#countAsProgress(running) : running;
     }
-    return scriptThread.evaluate(transactions, { ...rows, pages: readSet.pages.byId }, { signal });
+    return scriptThread.evaluate(inputs, { ...rows, pages: readSet.pages.byId }, { signal });
   }
 
   /**
@@ -259,7 +271,7 @@ export class OptimisticRun {
 
   /** Reserves the keys that the transactions declare or write. Returns false if one has already changed. */
   #holdKeys(rows: Rows, evaluation: Evaluation): Promise<boolean> {
-    const declaredKeys = this.#jobs.flatMap((job) => job.keys);
+    const declaredKeys = this.#transactions.flatMap((pending) => pending.keys);
     return this.#turn.hold(declaredKeys, rows, evaluation);
   }
 
@@ -268,7 +280,7 @@ export class OptimisticRun {
    * remaining transactions must then be evaluated again without that client's.
    */
   async #commit(
-    jobs: readonly Job[],
+    transactions: readonly PendingTransaction[],
     rows: FetchedRows,
     evaluation: Evaluation,
   ): Promise<Outcome | undefined> {
@@ -276,16 +288,17 @@ export class OptimisticRun {
     const { layout } = this.#database;
     const { reads, writes, messages, bulk } = evaluation;
     assert(!evaluation.isVoid, 'a void evaluation is never committed');
-    const work = workOf(jobs, countItems(evaluation));
+    const work = workOf(transactions, countItems(evaluation));
     const pause = (): Promise<void> | undefined => pauseIn(this.#parts.clock, work);
     await pause();
-    if (!jobs.every(isAwaited)) return undefined;
+    if (!transactions.every(isAwaited)) return undefined;
     const sizeWarnings = checkSizes(rows, writes, sizeWatch.bytesMax);
     // Rows from several requests are not a snapshot, so even a read-only transaction checks that they are
     // unchanged.
     const needsChecks = reads.size > 0 && !rows.isSnapshot && !this.#readSet.isBulkRead;
     if (bulk !== undefined) {
-      if (!(await this.#bulkCommitOf(jobs[0]!).commit(rows, { ...evaluation, bulk }))) return 'conflict';
+      if (!(await this.#bulkCommitOf(transactions[0]!).commit(rows, { ...evaluation, bulk })))
+        return 'conflict';
     } else if (changesLog(evaluation) || needsChecks) {
       // Release any locks from an earlier, larger attempt of this script, or they would block its own batch.
       this.#bulkCommit?.releaseLocks();
@@ -304,24 +317,24 @@ export class OptimisticRun {
         this.#noteProgress();
       }
       await pause();
-      if (!jobs.every(isAwaited)) return undefined;
+      if (!transactions.every(isAwaited)) return undefined;
       const operations = [...guarded, ...cluster.channels.operationsOf(messages)];
       if (operations.length > 0) {
-        await sendFor(changesLog(evaluation) ? jobs : [], () => this.#turn.send(operations, rows));
+        await sendFor(changesLog(evaluation) ? transactions : [], () => this.#turn.send(operations, rows));
       }
     }
     sizeWatch.noteWritten(sizeWarnings);
     await pause();
     this.#noteWrites(evaluation);
     await pause();
-    this.#finish(jobs, evaluation);
+    this.#finish(transactions, evaluation);
     return 'done';
   }
 
   /** Returns the committer for a script that is too large for one batch. Such a script always runs alone. */
-  #bulkCommitOf(job: Job): BulkCommit {
+  #bulkCommitOf(pending: PendingTransaction): BulkCommit {
     return (this.#bulkCommit ??= new BulkCommit({
-      job,
+      pending,
       parts: this.#parts,
       turn: this.#turn,
       call: this.#options,
@@ -340,15 +353,15 @@ export class OptimisticRun {
     }
   }
 
-  #finish(jobs: readonly Job[], { results, warnings, reports }: Evaluation): void {
+  #finish(transactions: readonly PendingTransaction[], { results, warnings, reports }: Evaluation): void {
     const { stats, warn, dataReturns } = this.#parts;
     for (const warning of warnings) warn(warning);
-    for (const [index, job] of jobs.entries()) {
+    for (const [index, pending] of transactions.entries()) {
       stats.noteReads(reports[index]!);
-      if (job.mayWrite) dataReturns.note(job.transaction, reports[index]!);
-      job.take = reports[index]!.take;
-      job.removedBytes = reports[index]!.removedBytes;
-      job.result.resolve(results[index]);
+      if (pending.mayWrite) dataReturns.note(pending.transaction, reports[index]!);
+      pending.take = reports[index]!.take;
+      pending.removedBytes = reports[index]!.removedBytes;
+      pending.result.resolve(results[index]);
     }
   }
 }

@@ -13,7 +13,7 @@ import {
 } from '../../protocol/redis-document.ts';
 import type { Database } from '../store/database.ts';
 import type { GroupParts } from './group-parts.ts';
-import { type Job, isAwaited, mayFill, roleOf, sendFor } from './job.ts';
+import { type PendingTransaction, isAwaited, mayFill, roleOf, sendFor } from './pending-transaction.ts';
 
 /**
  * Runs transactions of one database on the primary, and resolves their results. Returns false if nothing was
@@ -21,7 +21,7 @@ import { type Job, isAwaited, mayFill, roleOf, sendFor } from './job.ts';
  * @throws the errors of the client library.
  */
 export async function runOnPrimary(
-  given: readonly Job[],
+  given: readonly PendingTransaction[],
   parts: GroupParts,
   options: CallOptions,
 ): Promise<boolean> {
@@ -30,17 +30,17 @@ export async function runOnPrimary(
   const allowsPages = await cluster.allowsPages();
   let sendsScripts = false;
   for (;;) {
-    const jobs = given.filter(isAwaited);
-    if (jobs.length === 0) return true;
-    const { layout } = jobs[0]!.database;
-    const keys = jobs.flatMap((job) => job.keys.map((key) => layout.storedKey(key)));
+    const transactions = given.filter(isAwaited);
+    if (transactions.length === 0) return true;
+    const { layout } = transactions[0]!.database;
+    const keys = transactions.flatMap((pending) => pending.keys.map((key) => layout.storedKey(key)));
     const terms = {
       keys,
-      anyKeyUnder: undeclaredPrefixOf(jobs),
-      mayFill: mayFill(jobs),
+      anyKeyUnder: undeclaredPrefixOf(transactions),
+      mayFill: mayFill(transactions),
     };
-    const request = requestOf(jobs, parts, { allowsPages, sendsScripts });
-    const { answer, isRecorded, position } = await sendFor(jobs, () =>
+    const request = requestOf(transactions, parts, { allowsPages, sendsScripts });
+    const { answer, isRecorded, position } = await sendFor(transactions, () =>
       cluster.primaryRoute.send(request, terms, options),
     );
     if ('results' in answer) {
@@ -49,17 +49,17 @@ export async function runOnPrimary(
         else cluster.nearCache?.noteReadOnPrimary(key);
       }
       if (answer.hasMessages === true) cluster.channels.notePublished(position);
-      finish(jobs, answer, parts);
+      finish(transactions, answer, parts);
       return true;
     }
-    for (const job of jobs) job.mayHaveWritten = false;
+    for (const pending of transactions) pending.mayHaveWritten = false;
     if (answer.declined === 'unknown-script' && !sendsScripts) sendsScripts = true;
-    else if (answer.declined !== 'undeclared-key' || !jobs.some(declaresWrites)) return false;
+    else if (answer.declined !== 'undeclared-key' || !transactions.some(declaresWrites)) return false;
     else {
-      noteUndeclaredWrites(jobs, parts.scripts);
+      noteUndeclaredWrites(transactions, parts.scripts);
       // The script's undeclared writes could overtake a disconnected client's write that is still in flight.
       // Run it in the gateway, which learns the keys first and can wait for earlier writes to them.
-      if (jobs.some((job) => job.isBesideAbandoned)) return false;
+      if (transactions.some((pending) => pending.isBesideAbandoned)) return false;
     }
   }
 }
@@ -67,9 +67,9 @@ export async function runOnPrimary(
 /**
  * Estimates whether the request would be too large. Encoding it just to find out would delay other clients.
  */
-function isTooLarge(jobs: readonly Job[]): boolean {
+function isTooLarge(transactions: readonly PendingTransaction[]): boolean {
   let bytes = 0;
-  for (const words of jobs.flatMap(({ transaction }) => transaction.commands)) {
+  for (const words of transactions.flatMap(({ transaction }) => transaction.commands)) {
     // JSON adds two quotes and a comma to each argument. A script's source is skipped: it is sent as a SHA-1.
     for (const word of isEval(words) ? words.slice(2) : words) bytes += word.length + 3;
     if (bytes > REDIS_BODY_BYTES_MAX) return true;
@@ -77,16 +77,17 @@ function isTooLarge(jobs: readonly Job[]): boolean {
   return false;
 }
 
-function noteUndeclaredWrites(jobs: readonly Job[], scripts: ScriptCache): void {
-  for (const job of jobs) job.hasUndeclaredWrites = job.hasScript;
-  for (const source of sourcesOf(jobs)) scripts.noteUndeclaredWrite(source);
+function noteUndeclaredWrites(transactions: readonly PendingTransaction[], scripts: ScriptCache): void {
+  for (const pending of transactions) pending.hasUndeclaredWrites = pending.hasScript;
+  for (const source of sourcesOf(transactions)) scripts.noteUndeclaredWrite(source);
 }
 
 /** Returns the prefix under which the transactions may write keys that they don't declare. */
-function undeclaredPrefixOf(jobs: readonly Job[]): string | undefined {
-  const { layout, cluster } = jobs[0]!.database;
-  if (jobs.some((job) => job.hasUndeclaredWrites || job.keys.length === 0)) return layout.prefix;
-  return jobs.some((job) => job.publishes) ? cluster.channels.layout.prefix : undefined;
+function undeclaredPrefixOf(transactions: readonly PendingTransaction[]): string | undefined {
+  const { layout, cluster } = transactions[0]!.database;
+  if (transactions.some((pending) => pending.hasUndeclaredWrites || pending.keys.length === 0))
+    return layout.prefix;
+  return transactions.some((pending) => pending.publishes) ? cluster.channels.layout.prefix : undefined;
 }
 
 /** Returns the fields that all requests for one database have in common. */
@@ -106,20 +107,20 @@ export function requestHeadOf(
 }
 
 function requestOf(
-  jobs: readonly Job[],
+  transactions: readonly PendingTransaction[],
   parts: GroupParts,
   { allowsPages, sendsScripts }: { readonly allowsPages: boolean; readonly sendsScripts: boolean },
 ): RedisRequest {
   return {
-    ...requestHeadOf(jobs[0]!.database, parts, allowsPages),
-    ...encodeRole(roleOf(jobs)),
-    transactions: jobs.map((job) => transactionOf(job, parts.scripts)),
-    scripts: sendsScripts ? sourcesOf(jobs) : undefined,
+    ...requestHeadOf(transactions[0]!.database, parts, allowsPages),
+    ...encodeRole(roleOf(transactions)),
+    transactions: transactions.map((pending) => transactionOf(pending, parts.scripts)),
+    scripts: sendsScripts ? sourcesOf(transactions) : undefined,
   };
 }
 
-function transactionOf(job: Job, scripts: ScriptCache): RedisTransaction {
-  const { commands, watched = [], seed = 0, version = 2, audience, isDivisible } = job.transaction;
+function transactionOf(pending: PendingTransaction, scripts: ScriptCache): RedisTransaction {
+  const { commands, watched = [], seed = 0, version = 2, audience, isDivisible } = pending.transaction;
   const withSha = (words: Words): Words => (isEval(words) ? words.with(1, scripts.shaOf(words[1]!)) : words);
   return {
     commands: commands.map(withSha),
@@ -128,27 +129,31 @@ function transactionOf(job: Job, scripts: ScriptCache): RedisTransaction {
     respVersion: version,
     audience,
     isDivisible: isDivisible || undefined,
-    declaresWrites: declaresWrites(job) || undefined,
+    declaresWrites: declaresWrites(pending) || undefined,
   };
 }
 
-function declaresWrites(job: Job): boolean {
-  return job.hasScript && !job.hasUndeclaredWrites;
+function declaresWrites(pending: PendingTransaction): boolean {
+  return pending.hasScript && !pending.hasUndeclaredWrites;
 }
 
-function sourcesOf(jobs: readonly Job[]): Bytes[] {
-  const evals = jobs.flatMap(({ transaction }) => transaction.commands.filter(isEval));
+function sourcesOf(transactions: readonly PendingTransaction[]): Bytes[] {
+  const evals = transactions.flatMap(({ transaction }) => transaction.commands.filter(isEval));
   return [...new Set(evals.map(([, source]) => source!))];
 }
 
-function finish(jobs: readonly Job[], answer: RedisResults, { stats, sizeWatch, warn }: GroupParts): void {
+function finish(
+  transactions: readonly PendingTransaction[],
+  answer: RedisResults,
+  { stats, sizeWatch, warn }: GroupParts,
+): void {
   const { results, takes, removedBytes, warnings = [], sizeWarnings = [] } = answer;
   stats.noteReads(answer);
   sizeWatch.noteWritten(sizeWarnings);
   for (const warning of warnings) warn(warning);
-  for (const [index, job] of jobs.entries()) {
-    job.take = takes?.[index] ?? undefined;
-    job.removedBytes = removedBytes?.[index];
-    job.result.resolve((results[index] as Reply[] | null) ?? undefined);
+  for (const [index, pending] of transactions.entries()) {
+    pending.take = takes?.[index] ?? undefined;
+    pending.removedBytes = removedBytes?.[index];
+    pending.result.resolve((results[index] as Reply[] | null) ?? undefined);
   }
 }

@@ -19,7 +19,7 @@ import type { KeyScans } from '../store/key-scans.ts';
 import type { PageCache } from '../store/page-cache.ts';
 import { checkKeyCount, checkReadBytes } from '../store/request-limits.ts';
 import type { Evaluation } from '../../evaluator/run/evaluate.ts';
-import type { Job } from './job.ts';
+import type { PendingTransaction } from './pending-transaction.ts';
 import { PageReplaced, ReadPages } from './read-pages.ts';
 import type { ListingRequest, ListingResult, Rows, StoredItem } from '../../evaluator/view/view.ts';
 
@@ -68,7 +68,7 @@ export class ReadSet {
    * keys.
    */
   isCutShort = false;
-  readonly #jobs: readonly Job[];
+  readonly #transactions: readonly PendingTransaction[];
   readonly #database: Database;
   readonly #scans: KeyScans;
   readonly #options: CallOptions;
@@ -110,14 +110,14 @@ export class ReadSet {
 
   /** All transactions must use the same database. */
   constructor(
-    jobs: readonly Job[],
+    transactions: readonly PendingTransaction[],
     { scans, pageCache, random, scriptBatchKeys }: ReadSources,
     options: CallOptions,
     noteProgress: () => void,
   ) {
-    this.#jobs = jobs;
+    this.#transactions = transactions;
     this.#noteProgress = noteProgress;
-    this.#database = jobs[0]!.database;
+    this.#database = transactions[0]!.database;
     this.#scans = scans;
     this.#random = random;
     this.#scriptBatchKeys = scriptBatchKeys;
@@ -125,14 +125,14 @@ export class ReadSet {
     this.pages = new ReadPages(this.#database, pageCache, options);
     // Read keys up front only for scripts and WATCH. Other commands are cheap to evaluate once without any
     // rows, which shows which keys they really read.
-    const foreseen = jobs.filter((job) => job.hasScript || job.transaction.watched?.size);
-    this.#keys = new Set(foreseen.flatMap((job) => job.keys));
+    const foreseen = transactions.filter((pending) => pending.hasScript || pending.transaction.watched?.size);
+    this.#keys = new Set(foreseen.flatMap((pending) => pending.keys));
     this.#hasManyScripts = foreseen.some(
       ({ transaction }) => transaction.commands.filter(isEval).length > GATEWAY_LIMITS.scriptsMax,
     );
     this.#needsValues =
       this.#hasManyScripts ||
-      jobs.some(({ hasScript, keys }) => hasScript && keys.length > 0 && keys.length <= FEW_KEYS);
+      transactions.some(({ hasScript, keys }) => hasScript && keys.length > 0 && keys.length <= FEW_KEYS);
   }
 
   /**
@@ -155,7 +155,7 @@ export class ReadSet {
    * split.
    */
   get #allowsParts(): boolean {
-    return this.#jobs.length === 1 && this.#jobs[0]!.transaction.isDivisible !== true;
+    return this.#transactions.length === 1 && this.#transactions[0]!.transaction.isDivisible !== true;
   }
 
   /**
@@ -163,8 +163,8 @@ export class ReadSet {
    * changes. It then does not see a consistent snapshot.
    */
   get isBulkRead(): boolean {
-    if (this.#keys.size <= LIMITS.batchOperationsMax || this.#jobs.length > 1) return false;
-    const { mayWrite, hasScript, transaction } = this.#jobs[0]!;
+    if (this.#keys.size <= LIMITS.batchOperationsMax || this.#transactions.length > 1) return false;
+    const { mayWrite, hasScript, transaction } = this.#transactions[0]!;
     const isLone = transaction.commands.length === 1 && transaction.watched === undefined;
     return isLone && !mayWrite && !hasScript && transaction.isDivisible !== true;
   }
@@ -214,7 +214,7 @@ export class ReadSet {
     // Rows fetched on demand normally force another run. A script too large for one batch is the exception:
     // its thread keeps the rows, and the primary checks them at commit.
     const hasMissed = hasGrown || missingListings.size > 0 || (bulk ? evaluation.isVoid : this.#hasFetched);
-    const hasScript = this.#jobs.some((job) => job.hasScript);
+    const hasScript = this.#transactions.some((pending) => pending.hasScript);
     const hasManyKeys = bulk !== undefined || this.#keys.size > LIMITS.batchOperationsMax;
     if (hasScript && hasManyKeys) this.#forgetUnused(evaluation);
     if (hasScript) this.#adaptTo(evaluation);
@@ -319,7 +319,9 @@ export class ReadSet {
   }
 
   #forgetUnused({ reads }: Evaluation): void {
-    this.#keys = this.#keys.intersection(reads).union(new Set(this.#jobs.flatMap((job) => job.keys)));
+    this.#keys = this.#keys
+      .intersection(reads)
+      .union(new Set(this.#transactions.flatMap((pending) => pending.keys)));
     this.#removedKeys = this.#removedKeys.intersection(reads).difference(this.#keys);
   }
 
@@ -330,7 +332,7 @@ export class ReadSet {
   async #readKeys(keys: readonly Bytes[], request: Omit<ReadRequest, 'keys'>): Promise<FetchedRows> {
     // Resolve in-doubt writes to these keys first. A DEL that finds no key sends no write, so an earlier SET
     // that timed out could otherwise be applied after the DEL.
-    if (this.#jobs[0]!.mayWrite && this.#awaitsWrites && keys.length > 0) {
+    if (this.#transactions[0]!.mayWrite && this.#awaitsWrites && keys.length > 0) {
       await this.#database.settle(keys, this.#options);
     }
     return this.#database.read({ ...request, keys }, this.#options);
@@ -338,7 +340,7 @@ export class ReadSet {
 
   async #list(name: string, request: ListingRequest): Promise<ListingResult> {
     const { cluster, layout } = this.#database;
-    if (this.#jobs[0]!.mayWrite && this.#awaitsWrites) {
+    if (this.#transactions[0]!.mayWrite && this.#awaitsWrites) {
       await cluster.settle({ prefix: layout.prefix }, this.#options);
     }
     let result: ListingResult;
@@ -361,7 +363,7 @@ export class ReadSet {
   readonly #hold = (rowBytes: number): void => {
     this.#rowBytes = rowBytes;
     const bytes = rowBytes + this.pages.bytes + this.#kept.bytes;
-    const awaited = this.#jobs.filter((job) => !job.isAbandoned);
+    const awaited = this.#transactions.filter((pending) => !pending.isAbandoned);
     const shareBytes = Math.ceil((bytes + this.#listedBytes) / awaited.length);
     for (const { caller } of awaited) caller.hold(shareBytes);
   };

@@ -7,9 +7,9 @@
  * unchanged: their transactions queue behind those that are already waiting.
  */
 import type { Clock } from '../../env/time/clock.ts';
-import type { QueuedJob } from './key-queues.ts';
+import type { QueuedTransaction } from './key-queues.ts';
 
-type Job = Pick<QueuedJob, 'caller' | 'queueKeys'>;
+type PendingTransaction = Pick<QueuedTransaction, 'caller' | 'queueKeys'>;
 
 /** The keys and timing of one transaction of a client. */
 interface Visit {
@@ -28,7 +28,7 @@ const WAIT_MS_MAX = 10;
  * With more transactions than this, the next group is not delayed. Batching is then good enough, and some
  * clients can work while the request of the others is in flight.
  */
-const JOBS_MAX = 16;
+const TRANSACTIONS_MAX = 16;
 /** Only this many keys of a transaction are compared with those of the client's previous transaction. */
 const KEYS_MAX = 32;
 
@@ -41,34 +41,42 @@ export class ReturningCallers {
     this.#clock = clock;
   }
 
-  noteArrival(job: Job): void {
-    const queueKeys = job.queueKeys.slice(0, KEYS_MAX);
-    const last = this.#visits.get(job.caller);
+  noteArrival(pending: PendingTransaction): void {
+    const queueKeys = pending.queueKeys.slice(0, KEYS_MAX);
+    const last = this.#visits.get(pending.caller);
     const nowMs = this.#clock.monotonicMs();
     const isBack = last?.queueKeys.some((key) => queueKeys.includes(key)) === true;
     const visit = { queueKeys, gapMs: isBack ? nowMs - (last.endMs ?? nowMs) : Infinity };
-    this.#visits.set(job.caller, visit).set(job, visit);
+    this.#visits.set(pending.caller, visit).set(pending, visit);
     last?.onReturn?.();
   }
 
   /**
    * Calls `release` when the next group should start.
-   * @param jobs the transactions of the group that has just finished, after running for `durationMs`.
+   * @param transactions the transactions of the group that has just finished, after running for `durationMs`.
    * @param waitingCount the number of transactions that are queued behind the group.
    */
-  hold(jobs: readonly Job[], waitingCount: number, durationMs: number, release: () => void): void {
+  hold(
+    transactions: readonly PendingTransaction[],
+    waitingCount: number,
+    durationMs: number,
+    release: () => void,
+  ): void {
     // A client that joins in time saves one request's duration, but the delay costs every other client. So
     // the more transactions are queued, the shorter the delay.
-    const waitMs = Math.min(WAIT_MS_MAX, (durationMs * jobs.length) / (2 * jobs.length + waitingCount));
+    const waitMs = Math.min(
+      WAIT_MS_MAX,
+      (durationMs * transactions.length) / (2 * transactions.length + waitingCount),
+    );
     const expected = new Set<Visit>();
-    for (const job of jobs) {
-      const visit = this.#visits.get(job);
-      if (visit === undefined || visit !== this.#visits.get(job.caller)) continue;
+    for (const pending of transactions) {
+      const visit = this.#visits.get(pending);
+      if (visit === undefined || visit !== this.#visits.get(pending.caller)) continue;
       visit.endMs = this.#clock.monotonicMs();
       if (visit.gapMs < waitMs) expected.add(visit);
     }
     const count = expected.size + waitingCount;
-    if (expected.size === 0 || count === 1 || count > JOBS_MAX) return release();
+    if (expected.size === 0 || count === 1 || count > TRANSACTIONS_MAX) return release();
     const timer = this.#clock.setTimer(waitMs, () => expected.forEach((visit) => visit.onReturn!()));
     for (const visit of expected) {
       visit.onReturn = () => {

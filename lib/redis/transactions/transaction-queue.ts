@@ -11,8 +11,8 @@ import type { Caller } from '../caller.ts';
 import { type Words, sizeOfWords } from '../../evaluator/resp/words.ts';
 import type { Database } from '../store/database.ts';
 import type { Transaction, TransactionResult } from '../../evaluator/run/evaluate.ts';
-import { JobGroup } from './job-group.ts';
-import { Job } from './job.ts';
+import { TransactionGroup } from './transaction-group.ts';
+import { PendingTransaction } from './pending-transaction.ts';
 import { type KeyClaim, KeyQueues } from './key-queues.ts';
 import { ReturningCallers } from './returning-callers.ts';
 import type { GroupParts } from './group-parts.ts';
@@ -28,11 +28,11 @@ const SHARED_COLLECTIONS_MAX = 32;
 
 export class TransactionQueue {
   readonly #parts: GroupParts;
-  readonly #keyQueues = new KeyQueues<Job>();
+  readonly #keyQueues = new KeyQueues<PendingTransaction>();
   readonly #returning: ReturningCallers;
-  readonly #running = new Map<Job, JobGroup>();
+  readonly #running = new Map<PendingTransaction, TransactionGroup>();
   /** The transactions that may be able to start at the end of this turn of the event loop. */
-  readonly #candidates = new Set<Job>();
+  readonly #candidates = new Set<PendingTransaction>();
 
   constructor(parts: GroupParts) {
     this.#parts = parts;
@@ -54,9 +54,9 @@ export class TransactionQueue {
     { commands, watched, isDivisible, version, audience }: Transaction,
     caller: Caller,
     database: Database,
-  ): { readonly result: Promise<TransactionResult>; readonly job: Readonly<Job> } {
+  ): { readonly result: Promise<TransactionResult>; readonly pending: Readonly<PendingTransaction> } {
     const seed = Math.floor(this.#parts.random.uniform() * SEED_COUNT);
-    const job = new Job(
+    const pending = new PendingTransaction(
       {
         commands,
         watched,
@@ -70,13 +70,13 @@ export class TransactionQueue {
       database,
       this.#parts.clock.monotonicMs(),
     );
-    job.hasUndeclaredWrites =
-      job.hasScript && commands.some((words) => this.#parts.scripts.expectsUndeclaredWrites(words));
+    pending.hasUndeclaredWrites =
+      pending.hasScript && commands.some((words) => this.#parts.scripts.expectsUndeclaredWrites(words));
     const result = caller.wait(
-      () => this.#add(job),
-      () => this.#abandon(job),
+      () => this.#add(pending),
+      () => this.#abandon(pending),
     );
-    return { result, job };
+    return { result, pending };
   }
 
   /**
@@ -107,38 +107,38 @@ export class TransactionQueue {
     if (ends.length > 0) await caller.wait(() => Promise.all(ends));
   }
 
-  #add(job: Job): Promise<TransactionResult> {
-    if (job.mayWrite) this.#keyQueues.add(job);
-    if (isEvaluatedWrite(job)) this.#returning.noteArrival(job);
-    this.#consider(job);
-    return job.result.promise;
+  #add(pending: PendingTransaction): Promise<TransactionResult> {
+    if (pending.mayWrite) this.#keyQueues.add(pending);
+    if (isEvaluatedWrite(pending)) this.#returning.noteArrival(pending);
+    this.#consider(pending);
+    return pending.result.promise;
   }
 
-  #considerAll(jobs: readonly Job[]): void {
-    for (const job of jobs) this.#consider(job);
+  #considerAll(transactions: readonly PendingTransaction[]): void {
+    for (const pending of transactions) this.#consider(pending);
   }
 
-  #consider(job: Job): void {
+  #consider(pending: PendingTransaction): void {
     if (this.#candidates.size === 0) this.#parts.clock.defer(() => this.#startCandidates());
-    this.#candidates.add(job);
+    this.#candidates.add(pending);
   }
 
   #startCandidates(): void {
-    const unrelated: Job[] = [];
-    let blind: Job[] = [];
+    const unrelated: PendingTransaction[] = [];
+    let blind: PendingTransaction[] = [];
     let blindBytes = 0;
     for (const candidate of this.#candidates) {
       this.#candidates.delete(candidate);
-      const jobs = candidate.mayWrite ? this.#keyQueues.startGroup(candidate) : [candidate];
-      for (const job of jobs) this.#candidates.delete(job);
-      if (jobs.some((job) => job.blindWrites === undefined)) {
-        const mayShareBatch = jobs.length === 1 && candidate.recorder === undefined;
+      const transactions = candidate.mayWrite ? this.#keyQueues.startGroup(candidate) : [candidate];
+      for (const pending of transactions) this.#candidates.delete(pending);
+      if (transactions.some((pending) => pending.blindWrites === undefined)) {
+        const mayShareBatch = transactions.length === 1 && candidate.recorder === undefined;
         if (mayShareBatch && candidate.writesOneCollection) unrelated.push(candidate);
-        else void this.#run(jobs);
+        else void this.#run(transactions);
         continue;
       }
-      blind.push(...jobs);
-      for (const { transaction } of jobs) {
+      blind.push(...transactions);
+      for (const { transaction } of transactions) {
         for (const words of transaction.commands) blindBytes += sizeOfWords(words);
       }
       if (blindBytes < SHARED_BATCH_BYTES) continue;
@@ -148,8 +148,8 @@ export class TransactionQueue {
     }
     if (blind.length > 0) void this.#run(blind);
     if (unrelated.length === 0) return;
-    for (const jobs of Map.groupBy(unrelated, (job) => job.database).values()) {
-      while (jobs.length > 0) void this.#runUnrelated(jobs.splice(0, SHARED_COLLECTIONS_MAX));
+    for (const transactions of Map.groupBy(unrelated, (pending) => pending.database).values()) {
+      while (transactions.length > 0) void this.#runUnrelated(transactions.splice(0, SHARED_COLLECTIONS_MAX));
     }
   }
 
@@ -157,39 +157,39 @@ export class TransactionQueue {
    * Tries transactions on unrelated keys as one batch. After a conflict or a rejection, each runs separately,
    * so that one busy key does not delay the others.
    */
-  async #runUnrelated(jobs: Job[]): Promise<void> {
-    const isDone = jobs.length > 1 && (await this.#groupOf(jobs).tryTogether());
-    for (const job of jobs) {
-      if (isDone) this.#remove(job);
-      else void this.#run([job]);
+  async #runUnrelated(transactions: PendingTransaction[]): Promise<void> {
+    const isDone = transactions.length > 1 && (await this.#groupOf(transactions).tryTogether());
+    for (const pending of transactions) {
+      if (isDone) this.#remove(pending);
+      else void this.#run([pending]);
     }
   }
 
-  async #run(jobs: Job[]): Promise<void> {
+  async #run(transactions: PendingTransaction[]): Promise<void> {
     const { clock } = this.#parts;
     const startMs = clock.monotonicMs();
-    await this.#groupOf(jobs).run();
-    const release = (): void => jobs.forEach((job) => this.#remove(job));
-    if (!jobs.some(isEvaluatedWrite)) return release();
-    const waitingCount = this.#keyQueues.waitingBehind(jobs).length;
-    this.#returning.hold(jobs, waitingCount, clock.monotonicMs() - startMs, release);
+    await this.#groupOf(transactions).run();
+    const release = (): void => transactions.forEach((pending) => this.#remove(pending));
+    if (!transactions.some(isEvaluatedWrite)) return release();
+    const waitingCount = this.#keyQueues.waitingBehind(transactions).length;
+    this.#returning.hold(transactions, waitingCount, clock.monotonicMs() - startMs, release);
   }
 
-  #groupOf(jobs: Job[]): JobGroup {
-    const admit = (): Job[] => {
-      const followers = this.#keyQueues.extendGroup(jobs);
-      for (const job of followers) {
-        this.#candidates.delete(job);
-        this.#running.set(job, group);
+  #groupOf(transactions: PendingTransaction[]): TransactionGroup {
+    const admit = (): PendingTransaction[] => {
+      const followers = this.#keyQueues.extendGroup(transactions);
+      for (const pending of followers) {
+        this.#candidates.delete(pending);
+        this.#running.set(pending, group);
       }
-      jobs.push(...followers);
+      transactions.push(...followers);
       return followers;
     };
     const noteProgress = (): void => {
-      for (const { caller } of this.#keyQueues.waitingBehind(jobs)) caller.noteProgress();
+      for (const { caller } of this.#keyQueues.waitingBehind(transactions)) caller.noteProgress();
     };
-    const group = new JobGroup(jobs, this.#parts, { admit, noteProgress });
-    for (const job of jobs) this.#running.set(job, group);
+    const group = new TransactionGroup(transactions, this.#parts, { admit, noteProgress });
+    for (const pending of transactions) this.#running.set(pending, group);
     return group;
   }
 
@@ -198,29 +198,30 @@ export class TransactionQueue {
    * written. A queued transaction is removed immediately, so that unwanted work never piles up. A running
    * transaction stays in the key queues until its group finishes.
    */
-  #abandon(job: Job): boolean {
-    job.isAbandoned = true;
-    const group = this.#running.get(job);
+  #abandon(pending: PendingTransaction): boolean {
+    pending.isAbandoned = true;
+    const group = this.#running.get(pending);
     if (group !== undefined) group.stopIfAbandoned();
-    else if (!job.isRunning) this.#remove(job);
-    if (group !== undefined && job.mayWrite && job.mayHaveWritten) this.#keyQueues.noteAbandoned(job);
+    else if (!pending.isRunning) this.#remove(pending);
+    if (group !== undefined && pending.mayWrite && pending.mayHaveWritten)
+      this.#keyQueues.noteAbandoned(pending);
     assert(
-      job.isRunning || !job.mayHaveWritten || !job.mayWrite,
+      pending.isRunning || !pending.mayHaveWritten || !pending.mayWrite,
       'only a job that has started can have written',
     );
-    return job.mayHaveWritten || job.hasWrittenPart;
+    return pending.mayHaveWritten || pending.hasWrittenPart;
   }
 
-  #remove(job: Job): void {
-    this.#running.delete(job);
-    this.#candidates.delete(job);
-    if (job.mayWrite) this.#considerAll(this.#keyQueues.remove(job));
+  #remove(pending: PendingTransaction): void {
+    this.#running.delete(pending);
+    this.#candidates.delete(pending);
+    if (pending.mayWrite) this.#considerAll(this.#keyQueues.remove(pending));
   }
 }
 
 /**
  * Returns true for a write that needs a read. Only those are worth delaying: blind writes are batched anyway.
  */
-function isEvaluatedWrite(job: Job): boolean {
-  return job.mayWrite && job.blindWrites === undefined;
+function isEvaluatedWrite(pending: PendingTransaction): boolean {
+  return pending.mayWrite && pending.blindWrites === undefined;
 }

@@ -6,7 +6,7 @@
 import { unlessAborted } from '../../base/async/unless-aborted.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
 import type { ScriptThread } from '../../evaluator/run/script-thread.ts';
-import { type Job, isAwaited } from './job.ts';
+import { type PendingTransaction, isAwaited } from './pending-transaction.ts';
 
 /**
  * A large read waits up to this long for clients to consume their replies and so free memory. It then starts
@@ -19,7 +19,7 @@ export class WholeReads {
   readonly thread: ScriptThread;
   readonly #clock: Clock;
   readonly #hasRoom: () => boolean;
-  readonly #queued = new Set<readonly Job[]>();
+  readonly #queued = new Set<readonly PendingTransaction[]>();
   #last: Promise<unknown> = Promise.resolve();
 
   constructor(clock: Clock, thread: ScriptThread, hasRoom: () => boolean) {
@@ -29,11 +29,15 @@ export class WholeReads {
   }
 
   /** Runs `work` once the earlier large reads have finished, or as soon as the signal aborts. */
-  async run<Result>(jobs: readonly Job[], signal: AbortSignal, work: () => Promise<Result>): Promise<Result> {
+  async run<Result>(
+    transactions: readonly PendingTransaction[],
+    signal: AbortSignal,
+    work: () => Promise<Result>,
+  ): Promise<Result> {
     const earlier = this.#last;
     const ended = Promise.withResolvers<void>();
     this.#last = earlier.then(() => ended.promise);
-    this.#queued.add(jobs);
+    this.#queued.add(transactions);
     try {
       await unlessAborted(earlier, signal);
       for (
@@ -46,11 +50,11 @@ export class WholeReads {
       const result = await work();
       // The queue is making progress, so restart the timeouts of the waiting clients.
       if (!signal.aborted) {
-        for (const job of [...this.#queued].flat().filter(isAwaited)) job.caller.noteProgress();
+        for (const pending of [...this.#queued].flat().filter(isAwaited)) pending.caller.noteProgress();
       }
       return result;
     } finally {
-      this.#queued.delete(jobs);
+      this.#queued.delete(transactions);
       ended.resolve();
     }
   }

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { MIB } from '../../../lib/base/limits.ts';
-import { Expirer } from '../../../lib/write/jobs/expirer.ts';
+import { Expirer } from '../../../lib/write/background/expirer.ts';
 import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
 import { operationsOf } from '../../../lib/protocol/operation-codec.ts';
 import { CommitUnderTest, Gate } from '../commit-under-test.ts';

@@ -6,7 +6,7 @@ import { messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import type { PrefixSize, Store } from '../../storage/table/store.ts';
-import { BackgroundJob, type PlannedPass } from './background-job.ts';
+import { BackgroundTask, type PlannedPass } from './background-task.ts';
 
 export interface MeteredPrefixesOptions {
   readonly store: Pick<Store, 'prefixSizes' | 'meterPrefixes'>;
@@ -17,7 +17,7 @@ export interface MeteredPrefixesOptions {
 const RECOUNT_DELAY_MS = 10_000;
 const UNCOUNTED: PrefixSize = { bytes: 0, isCounting: true };
 
-export class MeteredPrefixes extends BackgroundJob {
+export class MeteredPrefixes extends BackgroundTask {
   readonly #options: MeteredPrefixesOptions;
   #chosen: Readonly<Record<'quotas' | 'bounds', readonly string[]>> = { quotas: [], bounds: [] };
   #hasCountFailed = false;

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { stub } from 'sinon';
 import { ShiplogError } from '../../../lib/base/errors.ts';
 import type { WriteService } from '../../../lib/data/write-service.ts';
-import { forwardJob } from '../../../lib/cluster/forwarding/forwarded-job.ts';
+import { forwardBulkRequest } from '../../../lib/cluster/forwarding/forwarded-bulk-request.ts';
 import { RealTransport } from '../../../lib/env/network/real-transport.ts';
 import { type Transport, bodyOf } from '../../../lib/env/network/transport.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
@@ -39,10 +39,10 @@ describe('an import, an undo or a range delete at a replica', () => {
     targets = [];
     replica.stubs.route({ kind: 'forward', primaryUrl: link.url });
     replica.stubs.whenMissing(async () => {});
-    replica.node.routing.forwardJob = (primaryUrl, job) => {
+    replica.node.routing.forwardBulkRequest = (primaryUrl, job) => {
       targets.push(job.target);
       const headers = { ...job.headers, 'shiplog-forwarded': 'replica' };
-      return forwardJob(
+      return forwardBulkRequest(
         { clock, transport, peerTransport, primaryUrl, probeTimeoutMs: 5_000 },
         { ...job, headers },
       );
@@ -147,7 +147,7 @@ describe('an import, an undo or a range delete at a replica', () => {
       [307, '', 504, 'outcome-unknown'],
       [421, '', 503, 'no-primary'],
     ] as const) {
-      replica.node.routing.forwardJob = async () => ({
+      replica.node.routing.forwardBulkRequest = async () => ({
         status,
         headers: {},
         body: bodyOf(Buffer.from(text)),

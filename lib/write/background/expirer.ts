@@ -15,7 +15,7 @@ import type { DueKey } from '../../storage/table/store.ts';
 import type { VisibleTable } from '../../storage/table/visible-table.ts';
 import type { GroupCommit } from '../group-commit.ts';
 import { commitGuarded } from '../guarded-commit.ts';
-import { BackgroundJob, type PlannedPass } from './background-job.ts';
+import { BackgroundTask, type PlannedPass } from './background-task.ts';
 
 export interface ExpirerOptions {
   readonly table: Pick<VisibleTable, 'writeLevel' | 'visible' | 'applied' | 'expiredKeys' | 'hasChanged'>;
@@ -40,7 +40,7 @@ const KEYS_PER_BATCH = 512;
  */
 const BATCHES_PER_ROUND_MAX = 16;
 
-export class Expirer extends BackgroundJob {
+export class Expirer extends BackgroundTask {
   readonly #options: ExpirerOptions;
   readonly #warning: LogOnce;
 

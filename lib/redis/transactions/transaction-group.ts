@@ -15,7 +15,7 @@ import type { Message } from '../../evaluator/stored/channel-layout.ts';
 import type { Operation } from '../store/cluster.ts';
 import { RECORDER } from '../store/write-recorder.ts';
 import { SplitAndRetry } from '../../evaluator/resp/split-and-retry.ts';
-import { type Job, isAwaited, mayFill, roleOf, sendFor } from './job.ts';
+import { type PendingTransaction, isAwaited, mayFill, roleOf, sendFor } from './pending-transaction.ts';
 import type { GroupParts } from './group-parts.ts';
 import { pauseIn, workOf } from './large-work.ts';
 import { OptimisticRun } from './optimistic-run.ts';
@@ -27,28 +27,28 @@ const DIVISIBLE_ATTEMPTS_MAX = 5;
 /** The transactions that are queued behind a running group. */
 export interface Followers {
   /** Moves the transactions that wait only for this group into the group, and returns them. */
-  readonly admit: () => readonly Job[];
+  readonly admit: () => readonly PendingTransaction[];
   readonly noteProgress: () => void;
 }
 
-export class JobGroup {
-  readonly #jobs: readonly Job[];
+export class TransactionGroup {
+  readonly #transactions: readonly PendingTransaction[];
   readonly #parts: GroupParts;
   readonly #followers: Followers;
   readonly #stopping = new AbortController();
   readonly #options: CallOptions;
 
-  constructor(jobs: readonly Job[], parts: GroupParts, followers: Followers) {
+  constructor(transactions: readonly PendingTransaction[], parts: GroupParts, followers: Followers) {
     this.#followers = followers;
-    this.#jobs = jobs;
+    this.#transactions = transactions;
     this.#parts = parts;
-    const deadlineMs = (): number => Math.max(...jobs.map(({ caller }) => caller.deadlineMs));
+    const deadlineMs = (): number => Math.max(...transactions.map(({ caller }) => caller.deadlineMs));
     this.#options = optionsUntil(parts.clock, deadlineMs, this.#stopping.signal);
   }
 
   /** Runs the group, and resolves or rejects the result of each transaction. Never rejects. */
   run(): Promise<void> {
-    return this.#runInHalves(this.#jobs);
+    return this.#runInHalves(this.#transactions);
   }
 
   /**
@@ -57,11 +57,11 @@ export class JobGroup {
    */
   async tryTogether(): Promise<boolean> {
     try {
-      if (await this.#tryPrimary(this.#jobs)) return true;
-      await new OptimisticRun(this.#jobs, this.#parts, this.#options, { attemptsMax: 1 }).run();
+      if (await this.#tryPrimary(this.#transactions)) return true;
+      await new OptimisticRun(this.#transactions, this.#parts, this.#options, { attemptsMax: 1 }).run();
     } catch (error) {
-      if (mayBeOneJobsFault(error)) return false;
-      for (const job of this.#jobs) job.result.reject(error);
+      if (mayBeCausedByOneTransaction(error)) return false;
+      for (const pending of this.#transactions) pending.result.reject(error);
     }
     return true;
   }
@@ -70,50 +70,53 @@ export class JobGroup {
    * Stops the group if all its clients have stopped waiting. A request in flight gets a short time to finish.
    */
   stopIfAbandoned(): void {
-    if (this.#jobs.every((job) => job.isAbandoned)) this.#stopping.abort();
+    if (this.#transactions.every((pending) => pending.isAbandoned)) this.#stopping.abort();
   }
 
   /**
    * Runs the transactions. If they are rejected together, it bisects them so that only the offending one
    * fails.
    */
-  async #runInHalves(given: readonly Job[]): Promise<void> {
+  async #runInHalves(given: readonly PendingTransaction[]): Promise<void> {
     const pausing = pauseIn(this.#parts.clock, workOf(given));
     if (pausing !== undefined) await pausing;
-    const jobs = given.filter(isAwaited);
-    if (jobs.length === 0) return;
-    const isRecorded = jobs.some((job) => job.recorder !== undefined);
+    const transactions = given.filter(isAwaited);
+    if (transactions.length === 0) return;
+    const isRecorded = transactions.some((pending) => pending.recorder !== undefined);
     // NOLOOP tracking needs to know which client wrote each key, so these transactions can't share a batch.
-    if (isRecorded && jobs.length > 1) return this.#runEachHalf(jobs);
+    if (isRecorded && transactions.length > 1) return this.#runEachHalf(transactions);
     try {
-      if (isRecorded) return await this.#runRecorded(jobs[0]!);
-      const isBlind = jobs.every((job) => job.blindWrites !== undefined);
-      await (isBlind ? this.#runBlindly(jobs) : this.#runOnView(jobs, given === this.#jobs));
+      if (isRecorded) return await this.#runRecorded(transactions[0]!);
+      const isBlind = transactions.every((pending) => pending.blindWrites !== undefined);
+      await (isBlind
+        ? this.#runBlindly(transactions)
+        : this.#runOnView(transactions, given === this.#transactions));
     } catch (error) {
-      if (jobs.length > 1 && mayBeOneJobsFault(error)) {
-        await this.#runEachHalf(jobs);
+      if (transactions.length > 1 && mayBeCausedByOneTransaction(error)) {
+        await this.#runEachHalf(transactions);
       } else {
-        if (error instanceof SplitAndRetry) this.#warnOfLimit(jobs[0]!, error);
-        for (const job of jobs) job.result.reject(job.hasWrittenPart ? brokenOff(error) : error);
+        if (error instanceof SplitAndRetry) this.#warnOfLimit(transactions[0]!, error);
+        for (const pending of transactions)
+          pending.result.reject(pending.hasWrittenPart ? brokenOff(error) : error);
       }
     }
   }
 
-  async #runEachHalf(jobs: readonly Job[]): Promise<void> {
-    await this.#runInHalves(jobs.slice(0, jobs.length >> 1));
-    await this.#runInHalves(jobs.slice(jobs.length >> 1));
+  async #runEachHalf(transactions: readonly PendingTransaction[]): Promise<void> {
+    await this.#runInHalves(transactions.slice(0, transactions.length >> 1));
+    await this.#runInHalves(transactions.slice(transactions.length >> 1));
   }
 
   /**
    * Runs the transaction of a NOLOOP tracking client in the gateway. Tracking needs the versions that the
    * writes replace, which the primary does not report when it evaluates commands.
    */
-  async #runRecorded(job: Job): Promise<void> {
-    const { caller, recorder } = job;
+  async #runRecorded(pending: PendingTransaction): Promise<void> {
+    const { caller, recorder } = pending;
     const options = optionsUntil(this.#parts.clock, () => caller.deadlineMs, this.#stopping.signal);
     recorder!.isAttached = true;
-    await new OptimisticRun([job], this.#parts, Object.assign(options, { [RECORDER]: recorder }), {
-      attemptsMax: attemptsMaxOf([job]),
+    await new OptimisticRun([pending], this.#parts, Object.assign(options, { [RECORDER]: recorder }), {
+      attemptsMax: attemptsMaxOf([pending]),
       // An empty callback enables key reservations without letting other transactions join.
       admitFollowers: () => {},
       noteProgress: this.#followers.noteProgress,
@@ -124,17 +127,20 @@ export class JobGroup {
    * Logs that a transaction exceeded a limit, unless it is a pipeline, which is split and retried
    * automatically.
    */
-  #warnOfLimit({ transaction: { commands, isDivisible } }: Job, { message }: SplitAndRetry): void {
+  #warnOfLimit(
+    { transaction: { commands, isDivisible } }: PendingTransaction,
+    { message }: SplitAndRetry,
+  ): void {
     const warning = isDivisible ? undefined : limitWarning(commands, message);
     // Deduplicate warnings without their numbers, which differ from call to call.
     if (warning !== undefined) this.#parts.warn(warning, warning.replaceAll(/ \d+ /g, ' '));
   }
 
-  async #runBlindly(jobs: Job[]): Promise<void> {
+  async #runBlindly(transactions: PendingTransaction[]): Promise<void> {
     // These loops cost a fraction of `flat`, and every SET comes through here.
     const operations: Operation[] = [];
     const messages: Message[] = [];
-    for (const { blindWrites, database } of jobs) {
+    for (const { blindWrites, database } of transactions) {
       for (const own of blindWrites!) {
         for (const write of own) {
           if (write.kind === 'publish') messages.push({ channel: write.key, payload: write.value });
@@ -147,30 +153,30 @@ export class JobGroup {
     const first = operations[0]!;
     // Blind writes never enqueue a job, so the role matters only if the client has logged in as a worker. A
     // single-set request can't carry a role, so that client's writes always go in a batch.
-    const role = roleOf(jobs) === 'declared' ? 'declared' : undefined;
+    const role = roleOf(transactions) === 'declared' ? 'declared' : undefined;
     const maySendAlone = operations.length === 1 && role === undefined;
     try {
       // A node refuses an oversized set in the middle of its upload, which could look like a lost connection.
       if (maySendAlone && 'set' in first && first.value.length <= LIMITS.valueBytesMax) {
-        await sendFor(jobs, () => cluster.set(first.set, first.value, first.ttl, this.#options));
-        return jobs[0]!.result.resolve([OK]);
+        await sendFor(transactions, () => cluster.set(first.set, first.value, first.ttl, this.#options));
+        return transactions[0]!.result.resolve([OK]);
       }
-      const { results } = await sendFor(jobs, () =>
-        cluster.write(operations, this.#options, { mayFill: mayFill(jobs), role }),
+      const { results } = await sendFor(transactions, () =>
+        cluster.write(operations, this.#options, { mayFill: mayFill(transactions), role }),
       );
       let end = 0;
-      for (const job of jobs) {
-        const replies = job.blindWrites!.map((own) => {
+      for (const pending of transactions) {
+        const replies = pending.blindWrites!.map((own) => {
           if (own[0]!.kind === 'publish') return 0;
           end += own.length;
           return blindReply(own, results.slice(end - own.length, end));
         });
-        job.result.resolve(replies);
+        pending.result.resolve(replies);
       }
     } catch (error) {
-      if (jobs.length > 1 || !maySucceedOnView(jobs[0]!, error)) throw error;
-      await pauseIn(this.#parts.clock, workOf(jobs));
-      await this.#runOnView(jobs, false);
+      if (transactions.length > 1 || !maySucceedOnView(transactions[0]!, error)) throw error;
+      await pauseIn(this.#parts.clock, workOf(transactions));
+      await this.#runOnView(transactions, false);
     }
   }
 
@@ -179,20 +185,22 @@ export class JobGroup {
    * they probably write nothing (like SET NX on an existing key), so the near cache is tried first.
    * @returns false if the gateway has to commit the transactions itself.
    */
-  async #tryPrimary(jobs: readonly Job[]): Promise<boolean> {
+  async #tryPrimary(transactions: readonly PendingTransaction[]): Promise<boolean> {
     const { nearCache, primaryRoute } = this.#parts.cluster;
-    if (jobs.every(({ transaction }) => this.#parts.dataReturns.expects(transaction))) return false;
+    if (transactions.every(({ transaction }) => this.#parts.dataReturns.expects(transaction))) return false;
     // Client tracking needs the keys that a script has read, and the primary does not report them.
-    if (jobs.some((job) => job.hasScript && job.caller.onScriptReads !== undefined)) return false;
-    if (this.#parts.scriptBatchKeys !== undefined && jobs.some((job) => job.hasScript)) return false;
+    if (transactions.some((pending) => pending.hasScript && pending.caller.onScriptReads !== undefined))
+      return false;
+    if (this.#parts.scriptBatchKeys !== undefined && transactions.some((pending) => pending.hasScript))
+      return false;
     if (!(await primaryRoute.isOpen())) return false;
-    const isQuiet = ({ keys, database }: Job): boolean =>
+    const isQuiet = ({ keys, database }: PendingTransaction): boolean =>
       keys.length > 0 && keys.every((key) => nearCache?.wants(database.layout.storedKey(key)) === true);
-    if (jobs.every(isQuiet)) {
+    if (transactions.every(isQuiet)) {
       const contention = { attemptsMax: GATEWAY_LIMITS.attemptsMax, onlyReads: true };
-      if (await new OptimisticRun(jobs, this.#parts, this.#options, contention).run()) return true;
+      if (await new OptimisticRun(transactions, this.#parts, this.#options, contention).run()) return true;
     }
-    return runOnPrimary(jobs, this.#parts, this.#options);
+    return runOnPrimary(transactions, this.#parts, this.#options);
   }
 
   /**
@@ -200,25 +208,25 @@ export class JobGroup {
    * join a retry, with two exceptions: in a bisected group they would overtake the second half, and a stopped
    * group sends no more requests.
    */
-  async #runOnView(jobs: Job[], isWholeGroup: boolean): Promise<void> {
-    if (jobs[0]!.mayWrite && (await this.#tryPrimary(jobs))) return;
+  async #runOnView(transactions: PendingTransaction[], isWholeGroup: boolean): Promise<void> {
+    if (transactions[0]!.mayWrite && (await this.#tryPrimary(transactions))) return;
     const admitFollowers = (): void => {
-      if (isWholeGroup && !this.#stopping.signal.aborted) jobs.push(...this.#followers.admit());
+      if (isWholeGroup && !this.#stopping.signal.aborted) transactions.push(...this.#followers.admit());
     };
-    await new OptimisticRun(jobs, this.#parts, this.#options, {
-      attemptsMax: attemptsMaxOf(jobs),
+    await new OptimisticRun(transactions, this.#parts, this.#options, {
+      attemptsMax: attemptsMaxOf(transactions),
       admitFollowers,
       noteProgress: this.#followers.noteProgress,
     }).run();
   }
 }
 
-function attemptsMaxOf(jobs: readonly Job[]): number {
-  const isDivisible = jobs.every((job) => job.transaction.isDivisible === true);
+function attemptsMaxOf(transactions: readonly PendingTransaction[]): number {
+  const isDivisible = transactions.every((pending) => pending.transaction.isDivisible === true);
   return isDivisible ? DIVISIBLE_ATTEMPTS_MAX : GATEWAY_LIMITS.attemptsMax;
 }
 
-function mayBeOneJobsFault(error: unknown): boolean {
+function mayBeCausedByOneTransaction(error: unknown): boolean {
   return error instanceof SplitAndRetry || refusalOf(error) !== undefined;
 }
 
@@ -227,7 +235,7 @@ function mayBeOneJobsFault(error: unknown): boolean {
  * Redis's error messages for counters, and supports the lowest 64-bit integer, which a node's counters don't.
  * It also merges writes to the same key, which may make them fit into a batch.
  */
-function maySucceedOnView({ transaction }: Job, error: unknown): boolean {
+function maySucceedOnView({ transaction }: PendingTransaction, error: unknown): boolean {
   if (error instanceof SplitAndRetry) return transaction.isDivisible !== true;
   return isShiplogError(error, 'not-a-number') || isShiplogError(error, 'out-of-range');
 }

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { KIB, MIB } from '../../../lib/base/limits.ts';
 import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
 import type { WorkerWrite } from '../../../lib/write/commit-request.ts';
-import { QuotaKeeper } from '../../../lib/write/jobs/quota-keeper.ts';
+import { QuotaKeeper } from '../../../lib/write/background/quota-keeper.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
 describe('a quota that is used up', () => {

@@ -1,10 +1,10 @@
 import { expect } from 'chai';
 import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
-import type { BackgroundJob } from '../../../lib/write/jobs/background-job.ts';
-import { Evictor } from '../../../lib/write/jobs/evictor.ts';
-import { Expirer } from '../../../lib/write/jobs/expirer.ts';
-import { MeteredPrefixes } from '../../../lib/write/jobs/metered-prefixes.ts';
-import { PageSweeper } from '../../../lib/write/jobs/page-sweeper.ts';
+import type { BackgroundTask } from '../../../lib/write/background/background-task.ts';
+import { Evictor } from '../../../lib/write/background/evictor.ts';
+import { Expirer } from '../../../lib/write/background/expirer.ts';
+import { MeteredPrefixes } from '../../../lib/write/background/metered-prefixes.ts';
+import { PageSweeper } from '../../../lib/write/background/page-sweeper.ts';
 import { effort } from '../../support/effort.ts';
 import { commitSingle } from '../../support/execute.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
@@ -22,7 +22,7 @@ const UNREAD = { increment: () => {} };
 const BROKEN_METERS = { prefixSizes: new Map(), meterPrefixes: () => Promise.reject(new Error('I/O error')) };
 
 /** Each function returns a job, and the call that configures it if it has one. */
-const JOBS: Record<string, (parts: ReturnType<typeof partsOf>) => [BackgroundJob, (() => void)?]> = {
+const TASKS: Record<string, (parts: ReturnType<typeof partsOf>) => [BackgroundTask, (() => void)?]> = {
   'the expirer': (parts) => [new Expirer({ ...parts, expired: UNREAD, onSecond: () => {} })],
   'the sweeper': (parts) => [new PageSweeper({ ...parts, tidyHeadsAt: () => undefined, swept: UNREAD })],
   'the evictor': (parts) => {
@@ -46,7 +46,7 @@ async function writeWork(test: CommitUnderTest): Promise<void> {
   await test.clock.advance(10);
 }
 
-for (const [name, create] of Object.entries(JOBS)) {
+for (const [name, create] of Object.entries(TASKS)) {
   describe(`the loop of ${name}`, () => {
     it('has no timer without work, one with work, and none after a stop at any moment', async () => {
       for (let seed = 1; seed <= effort({ quick: 3, full: 20 }); seed += 1) {
@@ -54,9 +54,9 @@ for (const [name, create] of Object.entries(JOBS)) {
         const test = await CommitUnderTest.create();
         const parts = partsOf(test);
         const { clock } = parts;
-        const [job, configure = () => {}] = create(parts);
+        const [task, configure = () => {}] = create(parts);
         const steps: readonly (() => Promise<void> | void)[] = [
-          () => job.wake(),
+          () => task.wake(),
           configure,
           () => writeWork(test),
           () => test.clock.advance(10),
@@ -70,17 +70,17 @@ for (const [name, create] of Object.entries(JOBS)) {
         };
 
         await test.clock.until(test.put('plain', 'value'));
-        job.wake();
+        task.wake();
         expect(clock.timerCount, 'timers without work').to.equal(0);
 
         await writeWork(test);
         configure();
-        job.wake();
+        task.wake();
         await clock.settle();
         expect(clock.timerCount, 'timers with work').to.equal(1);
         await stress(1);
 
-        job.stop();
+        task.stop();
         const warnings = [...test.warnings];
         await stress(0);
         expect(test.warnings, `warnings with seed ${seed}`).to.deep.equal(warnings);

@@ -15,7 +15,7 @@ import {
   SPARED_TTL_MS,
   doubtAbout,
 } from '../../protocol/eviction-bound.ts';
-import { BackgroundJob, type PlannedPass } from './background-job.ts';
+import { BackgroundTask, type PlannedPass } from './background-task.ts';
 import {
   type EvictionParts,
   EvictionRound,
@@ -67,7 +67,7 @@ const PAUSE_MS_MIN = 5_000;
  */
 const PAUSE_FACTOR = 20;
 
-export class Evictor extends BackgroundJob {
+export class Evictor extends BackgroundTask {
   readonly #options: EvictorOptions;
   #states: readonly BoundState[] = [];
   /**

@@ -21,7 +21,7 @@ import type { KeyPage, Store } from '../../storage/table/store.ts';
 import type { VisibleTable } from '../../storage/table/visible-table.ts';
 import type { GroupCommit } from '../group-commit.ts';
 import { commitGuarded } from '../guarded-commit.ts';
-import { BackgroundJob, type PlannedPass } from './background-job.ts';
+import { BackgroundTask, type PlannedPass } from './background-task.ts';
 import { PagedHeads } from './paged-heads.ts';
 
 export interface PageSweeperOptions {
@@ -65,7 +65,7 @@ const KEYS_PER_LISTING = 1_024;
 const PAGES_PER_BATCH = 128;
 const WORK_MS_MAX = 10;
 
-export class PageSweeper extends BackgroundJob {
+export class PageSweeper extends BackgroundTask {
   readonly #options: PageSweeperOptions;
   readonly #warning: LogOnce;
   /**

@@ -10,10 +10,10 @@ import type { Database } from '../store/database.ts';
 import type { KeyLayout } from '../../evaluator/stored/key-layout.ts';
 import type { Transaction, TransactionResult } from '../../evaluator/run/evaluate.ts';
 import { type QueueRole, type Take, sharedRoleOf } from '../../protocol/redis-document.ts';
-import type { QueuedJob } from './key-queues.ts';
+import type { QueuedTransaction } from './key-queues.ts';
 
 /** A pending transaction: its commands, its client, and its progress from being queued to having a result. */
-export class Job implements QueuedJob {
+export class PendingTransaction implements QueuedTransaction {
   readonly transaction: Transaction;
   readonly database: Database;
   readonly caller: Caller;
@@ -80,7 +80,7 @@ export class Job implements QueuedJob {
     return this.transaction.commands.some((words) => nameOf(words) === 'publish');
   }
 
-  mayMeet(other: Job): boolean {
+  mayMeet(other: PendingTransaction): boolean {
     if (this.publishes && other.publishes) return true;
     return this.database === other.database && (this.hasUndeclaredWrites || other.hasUndeclaredWrites);
   }
@@ -94,40 +94,43 @@ export class Job implements QueuedJob {
   }
 }
 
-export function isAwaited(job: Job): boolean {
-  return !job.isAbandoned;
+export function isAwaited(pending: PendingTransaction): boolean {
+  return !pending.isAbandoned;
 }
 
 /**
  * Returns true if these transactions only store cache entries. They may then be acknowledged before they are
  * durable, because losing them in a failover is harmless.
  */
-export function mayFill(jobs: readonly Job[]): boolean {
-  return jobs.every(
+export function mayFill(transactions: readonly PendingTransaction[]): boolean {
+  return transactions.every(
     ({ transaction }) => !transaction.watched?.size && transaction.commands.every(mayBePartOfFill),
   );
 }
 
-export function roleOf(jobs: readonly Job[]): QueueRole | undefined {
-  return sharedRoleOf(jobs.map(({ role }) => role));
+export function roleOf(transactions: readonly PendingTransaction[]): QueueRole | undefined {
+  return sharedRoleOf(transactions.map(({ role }) => role));
 }
 
 /**
  * Calls `send`, and tracks whether these transactions may have written. If a client times out while the
  * request is in flight, its outcome is unknown.
  */
-export async function sendFor<Result>(jobs: readonly Job[], send: () => Promise<Result>): Promise<Result> {
-  assert(jobs.every(isAwaited), 'no batch holds the writes of an abandoned job');
-  for (const job of jobs) job.mayHaveWritten = true;
+export async function sendFor<Result>(
+  transactions: readonly PendingTransaction[],
+  send: () => Promise<Result>,
+): Promise<Result> {
+  assert(transactions.every(isAwaited), 'no batch holds the writes of an abandoned job');
+  for (const pending of transactions) pending.mayHaveWritten = true;
   try {
     return await send();
   } catch (error) {
-    for (const job of jobs) job.mayHaveWritten = error instanceof OutcomeUnknown;
+    for (const pending of transactions) pending.mayHaveWritten = error instanceof OutcomeUnknown;
     throw error;
   }
 }
 
-function blindWritesOf(commands: readonly Words[], layout: KeyLayout): Job['blindWrites'] {
+function blindWritesOf(commands: readonly Words[], layout: KeyLayout): PendingTransaction['blindWrites'] {
   const all = [];
   for (const words of commands) {
     const writes = dataCommandOf(words).blind?.(argumentsOf(words));

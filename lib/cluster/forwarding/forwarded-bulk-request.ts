@@ -19,7 +19,7 @@ import { probePrimary } from './probe-primary.ts';
  * The caller aborts `signal` when it has finished with the bulk request, whatever the outcome. That ends the
  * probes.
  */
-export type ForwardedJob = TransportRequest & { readonly signal: AbortSignal };
+export type ForwardedBulkRequest = TransportRequest & { readonly signal: AbortSignal };
 
 export interface PrimaryLink {
   readonly clock: Clock;
@@ -36,17 +36,20 @@ const PROBE_INTERVAL_MS = 1_000;
 const MISSED_PROBES_MAX = 3;
 
 /** @throws TransportError, as does the response's body, if the link breaks or the primary falls silent. */
-export async function forwardJob(link: PrimaryLink, job: ForwardedJob): Promise<TransportResponse> {
+export async function forwardBulkRequest(
+  link: PrimaryLink,
+  request: ForwardedBulkRequest,
+): Promise<TransportResponse> {
   // The socket of a frozen primary would take the bulk request, and leave its outcome unknown.
-  await probe(link, job.signal).catch((cause: unknown) => {
+  await probe(link, request.signal).catch((cause: unknown) => {
     throw new TransportError(messageOf(cause), { cause, mayHaveArrived: false });
   });
   const connection = new AbortController();
-  untilSilent(link, job.signal).then(
+  untilSilent(link, request.signal).then(
     () => connection.abort(new Error('the primary has stopped answering')),
     (reason: unknown) => connection.abort(reason),
   );
-  return link.transport.request(link.primaryUrl, { ...job, signal: connection.signal });
+  return link.transport.request(link.primaryUrl, { ...request, signal: connection.signal });
 }
 
 /** Resolves when the primary has missed several probes in a row, and rejects when `signal` aborts. */

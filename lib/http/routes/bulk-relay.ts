@@ -18,7 +18,7 @@ import type { HttpContext, RouteOptions } from '../http-context.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
 import { show } from './koa-request.ts';
 
-export interface JobUpload {
+export interface BulkUpload {
   readonly chunks: AsyncIterable<Uint8Array>;
   /** Returns the fields that tell the client which part of the upload may have been written. */
   readonly uncertainty: (reported: Progress | undefined) => Readonly<Record<string, unknown>>;
@@ -27,7 +27,7 @@ export interface JobUpload {
 /** These fields of a line `progress` or `done` have no place in the report of a failure. */
 const NOT_IN_FAILURE = new Set(['type', 'phase', 'operationsRead', 'keysFound', 'samples', 'lastChanges']);
 
-export class JobRelay {
+export class BulkRelay {
   readonly #ctx: HttpContext;
   readonly #request: WaitingRequest;
   readonly #primaryUrl: string;
@@ -47,7 +47,7 @@ export class JobRelay {
   }
 
   /** Runs the bulk request on the primary, and answers the client. */
-  async run(upload?: JobUpload): Promise<void> {
+  async run(upload?: BulkUpload): Promise<void> {
     this.#signal.throwIfAborted();
     // The primary's log has only this replica's address.
     this.#options.logger.info('a write of many keys goes to the primary', {
@@ -79,7 +79,7 @@ export class JobRelay {
   }
 
   /** @throws ShiplogError `no-primary` if the bulk request certainly has not begun. */
-  async #send(body: JobUpload['chunks'] | undefined): Promise<TransportResponse> {
+  async #send(body: BulkUpload['chunks'] | undefined): Promise<TransportResponse> {
     const response = await this.#forward(body).catch((error: unknown) => {
       throw error instanceof TransportError && !error.mayHaveArrived ? this.#unreachable(error) : error;
     });
@@ -87,10 +87,10 @@ export class JobRelay {
     throw this.#unreachable(new Error('a node of another cluster answers there'));
   }
 
-  #forward(body?: JobUpload['chunks']): Promise<TransportResponse> {
+  #forward(body?: BulkUpload['chunks']): Promise<TransportResponse> {
     const { method, route, query, forwardedHeaders } = this.#request.head;
     const parameters = new URLSearchParams([...query].filter(([name]) => name !== PROGRESS_PARAMETER));
-    return this.#options.node.routing.forwardJob(this.#primaryUrl, {
+    return this.#options.node.routing.forwardBulkRequest(this.#primaryUrl, {
       method,
       target: `${route}?${parameters.toString()}`,
       headers: forwardedHeaders,
@@ -126,7 +126,7 @@ export class JobRelay {
     throw new Error('the answer ended too early');
   }
 
-  async #reportUnknown(cause: unknown, upload: JobUpload | undefined): Promise<void> {
+  async #reportUnknown(cause: unknown, upload: BulkUpload | undefined): Promise<void> {
     const message =
       `the request was sent to ${this.#primaryUrl}, but its outcome did not come: ${messageOf(cause)}; ` +
       'more may have been written than is reported here';

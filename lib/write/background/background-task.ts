@@ -16,7 +16,7 @@ export interface PlannedPass {
   readonly run: () => Promise<void> | void;
 }
 
-export abstract class BackgroundJob {
+export abstract class BackgroundTask {
   readonly #clock: Clock;
   readonly #stopping = new AbortController();
   /** The timer of the pass that is pending or running. */
