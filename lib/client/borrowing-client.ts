@@ -5,7 +5,7 @@
  */
 import { isShiplogError } from '../base/coded-error.ts';
 import { GATEWAYS_ROUTE, type GatewayReport } from '../protocol/gateway-document.ts';
-import type { LineAnswer } from '../protocol/line-document.ts';
+import type { WaitQueueAnswer } from '../protocol/wait-queue-document.ts';
 import type { LoanAnswer, LoanPoll } from '../protocol/loan-document.ts';
 import { type QueueRole, roleHeadersOf } from '../protocol/redis-document.ts';
 import type { StagingAnswer, StagingStep, WritingStep } from '../protocol/staging-document.ts';
@@ -24,9 +24,9 @@ import {
 import {
   type RedisResult,
   type RedisTerms,
-  linePoll,
   placeSettlement,
   redisCall,
+  waitQueuePoll,
 } from './calls/redis-call.ts';
 import { stagingCall, transactionBatch } from './calls/staging.ts';
 import { askingForTurn } from './calls/turn.ts';
@@ -138,8 +138,8 @@ export class BorrowingClient extends Client {
     return this.session.nodes.newIdempotencyKey();
   }
 
-  pollLine(body: string, options: CallOptions): Promise<LineAnswer | undefined> {
-    return this.session.run(linePoll(body), options);
+  pollWaitQueues(body: string, options: CallOptions): Promise<WaitQueueAnswer | undefined> {
+    return this.session.run(waitQueuePoll(body), options);
   }
 
   settlePlace(id: string, body: string, options: CallOptions): Promise<RedisResult> {

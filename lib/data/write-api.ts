@@ -5,7 +5,7 @@ import type { TransportResponse } from '../env/network/transport.ts';
 import type { AckLevel, ReachedAck } from '../protocol/ack-level.ts';
 import type { IdempotentRequest } from '../protocol/idempotency-record.ts';
 import type { KeyRange } from '../protocol/key-range.ts';
-import type { LinePoll, PlaceDocument } from '../protocol/line-document.ts';
+import type { PlaceDocument, WaitQueuePoll } from '../protocol/wait-queue-document.ts';
 import type { EncodedPuts } from '../protocol/operation-codec.ts';
 import type { Position } from '../protocol/position.ts';
 import type { DeclineReason, QueueRole, RedisRequest } from '../protocol/redis-document.ts';
@@ -171,7 +171,7 @@ export interface RedisCallWrite extends RedisWrite, ResultCallbacks<RedisResult>
   readonly poll?: PollWrite | undefined;
 }
 
-export interface PollWrite extends Omit<LinePoll, 'places'> {
+export interface PollWrite extends Omit<WaitQueuePoll, 'places'> {
   readonly places: readonly PlaceWrite[];
   readonly caller: { readonly isGone: boolean; onGone(listener: () => void): () => void };
 }

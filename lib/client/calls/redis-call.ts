@@ -1,5 +1,5 @@
 /** Describes the request with which a gateway lets the primary evaluate its transactions. */
-import type { LineAnswer } from '../../protocol/line-document.ts';
+import type { WaitQueueAnswer } from '../../protocol/wait-queue-document.ts';
 import { RECORD_HEADER, REDIS_ROUTE, type RedisResponse } from '../../protocol/redis-document.ts';
 import { unexpected } from '../errors.ts';
 import { type Call, askingForFill, document } from './calls.ts';
@@ -29,8 +29,8 @@ export const REDIS_PROBE: Call<unknown> = {
 };
 
 /** The result is undefined if the primary is of a release that keeps no lines. */
-export function linePoll(body: string): Call<LineAnswer | undefined> {
-  const plain = document<{ readonly answer?: LineAnswer | RedisResponse['answer'] } | null>(REDIS_ROUTE);
+export function waitQueuePoll(body: string): Call<WaitQueueAnswer | undefined> {
+  const plain = document<{ readonly answer?: WaitQueueAnswer | RedisResponse['answer'] } | null>(REDIS_ROUTE);
   return {
     ...REDIS_PROBE,
     body,

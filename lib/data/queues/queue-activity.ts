@@ -27,7 +27,7 @@ interface GroupProgress {
   readonly entriesRead: number | null;
 }
 
-interface Line {
+interface WaitQueue {
   readonly type: QueueType;
   readonly places: readonly { readonly waiterCount: number }[];
 }
@@ -70,7 +70,7 @@ const AWAITED_LISTS_MAX = 10_000;
 export class QueueActivity {
   readonly #clock: Clock;
   #tallies = new Map<string, Tally>();
-  readonly #lines = new Map<string, Line>();
+  readonly #waitQueues = new Map<string, WaitQueue>();
   /** The lists on which a client has blocked, for example with BLPOP. The most recent comes last. */
   readonly #awaitedLists = new Set<string>();
 
@@ -108,9 +108,9 @@ export class QueueActivity {
    * Notes which clients are blocked on a key. The array is kept by reference and read when statistics are
    * requested, so later changes of its waiter counts are included.
    */
-  noteLine(key: string, type: QueueType, places: Line['places']): void {
-    if (places.length === 0) this.#lines.delete(key);
-    else this.#lines.set(key, { type, places });
+  noteWaitQueue(key: string, type: QueueType, places: WaitQueue['places']): void {
+    if (places.length === 0) this.#waitQueues.delete(key);
+    else this.#waitQueues.set(key, { type, places });
     if (type !== 'list') return;
     const awaited = this.#awaitedLists;
     awaited.delete(key);
@@ -136,7 +136,7 @@ export class QueueActivity {
    * first.
    */
   busiestUnder(prefix: string): { readonly key: string; readonly type: QueueType }[] {
-    return [...new Map<string, { readonly type: QueueType }>([...this.#lines, ...this.#tallies])]
+    return [...new Map<string, { readonly type: QueueType }>([...this.#waitQueues, ...this.#tallies])]
       .filter(([key]) => key.startsWith(prefix))
       .map(([key, { type }]) => ({ key, type, weight: this.#weightOf(key) }))
       .filter(({ weight }) => weight > 0)
@@ -154,7 +154,8 @@ export class QueueActivity {
         left: slots.reduce((sum, { left }) => sum + left, 0),
       },
       unservedMs: Math.round(nowMs - (tally?.unservedSinceMs ?? nowMs)),
-      waitingCount: this.#lines.get(key)?.places.reduce((sum, { waiterCount }) => sum + waiterCount, 0) ?? 0,
+      waitingCount:
+        this.#waitQueues.get(key)?.places.reduce((sum, { waiterCount }) => sum + waiterCount, 0) ?? 0,
       isFilledByWorkers: tally !== undefined && tally.total.entered > 0 && !tally.hasSender,
     };
   }

@@ -14,9 +14,9 @@ import { EVALUATOR_VERSION } from '../../protocol/redis-document.ts';
 import type { Turns } from '../../write/turns/turns.ts';
 import type { PlaceWrite, RedisCallWrite, RedisWrite } from '../write-api.ts';
 import { REDIS_LIMITS } from './limits.ts';
-import { LinePolls } from './line/line-polls.ts';
-import { Lines } from './line/lines.ts';
-import { Place, type PlaceSession } from './line/place.ts';
+import { WaitQueuePolls } from './wait-queue/wait-queue-polls.ts';
+import { WaitQueues } from './wait-queue/wait-queues.ts';
+import { Place, type PlaceSession } from './wait-queue/place.ts';
 import { PrimaryScripts } from './primary-scripts.ts';
 import { Declined, RedisCall, type RedisOutcome } from './redis-call.ts';
 import { type CommitHost, RoundCommits } from './round-commits.ts';
@@ -41,7 +41,7 @@ export class RedisCalls {
   readonly #host: RedisHost;
   readonly #parts: RoundParts;
   readonly #rounds: Rounds<RedisCall>;
-  readonly #polls: LinePolls;
+  readonly #polls: WaitQueuePolls;
 
   constructor(host: RedisHost) {
     const { clock, random, logger, metrics, turns, isOpenFor } = host;
@@ -57,12 +57,25 @@ export class RedisCalls {
       commits: new RoundCommits(host),
     };
     this.#rounds = new Rounds(clock, {
-      keysOf: (call) => lines.keysOf(call),
-      run: (members, keys) => lines.runRound(members, keys, (calls) => new Round(calls, this.#parts).run()),
+      keysOf: (call) => waitQueues.keysOf(call),
+      run: (members, keys) =>
+        waitQueues.runRound(members, keys, (calls) => new Round(calls, this.#parts).run()),
     });
-    const lines: Lines = new Lines(clock, this.#rounds, metrics.redisPlaces, host.queueActivity);
+    const waitQueues: WaitQueues = new WaitQueues(
+      clock,
+      this.#rounds,
+      metrics.redisPlaces,
+      host.queueActivity,
+    );
     const placeOf = (write: PlaceWrite, session: PlaceSession): Place => this.#placeOf(write, session);
-    this.#polls = new LinePolls({ clock, random, lines, commits: this.#parts.commits, isOpenFor, placeOf });
+    this.#polls = new WaitQueuePolls({
+      clock,
+      random,
+      waitQueues,
+      commits: this.#parts.commits,
+      isOpenFor,
+      placeOf,
+    });
   }
 
   /** @throws ShiplogError with the codes of `Writes.execute`, or `prefix-required`. */

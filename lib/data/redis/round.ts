@@ -15,7 +15,7 @@ import type { Reservation } from '../../write/loans/recall-gate.ts';
 import type { Turns } from '../../write/turns/turns.ts';
 import type { RedisWrite } from '../write-api.ts';
 import { REDIS_LIMITS } from './limits.ts';
-import { Place } from './line/place.ts';
+import { Place } from './wait-queue/place.ts';
 import type { PrimaryScripts } from './primary-scripts.ts';
 import { Declined, type RedisCall } from './redis-call.ts';
 import type { RoundCommits } from './round-commits.ts';

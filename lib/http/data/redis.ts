@@ -1,7 +1,7 @@
 /** `POST /redis` lets the primary evaluate a gateway's transactions. protocol/redis-document.ts has its messages. */
 import { ShiplogError } from '../../base/errors.ts';
 import type { PollWrite } from '../../data/write-api.ts';
-import { type LinePoll, emptyPoll } from '../../protocol/line-document.ts';
+import { type WaitQueuePoll, emptyPoll } from '../../protocol/wait-queue-document.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
 import { RECORD_HEADER, REDIS_BODY_BYTES_MAX } from '../../protocol/redis-document.ts';
 import { UsualAnswer, writtenKind } from '../answer/data-answer.ts';
@@ -40,7 +40,7 @@ function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
     durability: head.writing.durability,
     noteKey: (key: string) => call.noteKey(key),
   };
-  const pollOf = ({ places, ...poll }: LinePoll): PollWrite => ({
+  const pollOf = ({ places, ...poll }: WaitQueuePoll): PollWrite => ({
     ...poll,
     places: places.map(({ request: text, ...place }) => {
       const placeBody = rangeOf(text);

@@ -2,7 +2,7 @@
 import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { type DocumentShape, type JsonObject, parseJsonObject } from '../../protocol/json-document.ts';
-import { type LinePoll, POLL_PLACES_MAX } from '../../protocol/line-document.ts';
+import { POLL_PLACES_MAX, type WaitQueuePoll } from '../../protocol/wait-queue-document.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
 import { PAGE_MARK } from '../../protocol/pages.ts';
 import {
@@ -23,7 +23,7 @@ export function redisRequestIn({
   bytes,
   start,
   end,
-}: ByteRange): RedisRequest & { readonly line?: LinePoll } {
+}: ByteRange): RedisRequest & { readonly line?: WaitQueuePoll } {
   const body = parseJsonObject(bytes.subarray(start, end), 'the body', SHAPE);
   if (!isRequest(body)) throw new ShiplogError('bad-request', "the body is not a gateway's request");
   return body as unknown as RedisRequest;

@@ -37,7 +37,7 @@ export class BlockedCommand {
   }
 
   /** Identifies the command's wait queue. Identical commands have the same name. */
-  get lineName(): string {
+  get waitQueueName(): string {
     return JSON.stringify([this.database.layout.prefix, this.version, this.words]);
   }
 

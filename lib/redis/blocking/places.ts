@@ -1,6 +1,6 @@
 /**
  * Registers this gateway's blocked commands on the primary, through one *session* of long polls
- * (protocol/line-document.ts).
+ * (protocol/wait-queue-document.ts).
  *
  * If any poll fails, the gateway opens a new session and sends its registrations again. A registration that
  * was sent may have popped an element, so the gateway keeps it until a primary reports its outcome.
@@ -12,13 +12,13 @@ import { sleep } from '../../env/time/clock.ts';
 import { type Reply, isNil } from '../../evaluator/resp/reply.ts';
 import { sizeOfWords } from '../../evaluator/resp/words.ts';
 import {
-  type LineAnswer,
-  type LinePoll,
   POLL_PLACES_MAX,
   type PlaceDocument,
   type PlaceOutcome,
+  type WaitQueueAnswer,
+  type WaitQueuePoll,
   emptyPoll,
-} from '../../protocol/line-document.ts';
+} from '../../protocol/wait-queue-document.ts';
 import type { RedisRequest } from '../../protocol/redis-document.ts';
 import type { GroupParts } from '../transactions/group-parts.ts';
 import { requestHeadOf } from '../transactions/primary-run.ts';
@@ -26,7 +26,7 @@ import type { TransactionQueue } from '../transactions/transaction-queue.ts';
 import type { BlockedCommand } from './blocked-command.ts';
 
 export interface PlaceParts extends GroupParts {
-  readonly client: Pick<BorrowingClient, 'newPlaceId' | 'pollLine' | 'settlePlace'>;
+  readonly client: Pick<BorrowingClient, 'newPlaceId' | 'pollWaitQueues' | 'settlePlace'>;
   readonly queue: Pick<TransactionQueue, 'hasAbandoned'>;
   /** Aborts when the gateway closes. */
   readonly closed: AbortSignal;
@@ -209,7 +209,7 @@ export class Places {
     this.#pollSoon();
   }
 
-  #nextPoll(session: string): LinePoll {
+  #nextPoll(session: string): WaitQueuePoll {
     const nowMs = this.#parts.clock.monotonicMs();
     const places: PlaceDocument[] = [];
     let bytes = 0;
@@ -233,9 +233,11 @@ export class Places {
     return { session, number, places, withdrawals: this.#withdrawals.splice(0), crowds };
   }
 
-  #send(line: LinePoll, request: RedisRequest): Promise<LineAnswer | undefined> {
+  #send(poll: WaitQueuePoll, request: RedisRequest): Promise<WaitQueueAnswer | undefined> {
     const { client, closed } = this.#parts;
-    return client.pollLine(JSON.stringify({ ...request, transactions: [], line }), { signal: closed });
+    return client.pollWaitQueues(JSON.stringify({ ...request, transactions: [], line: poll }), {
+      signal: closed,
+    });
   }
 
   #beginSession(id: string | undefined): void {

@@ -3,7 +3,7 @@ import type { Reply } from '../../evaluator/resp/reply.ts';
 import type { Alarms, Sleeper } from './alarms.ts';
 
 /** What a waiter needs from its wait queue. */
-export interface WaiterLine {
+export interface QueueOfWaiter {
   /**
    * Handles the waiter's timeout. The queue replies nil as soon as no popped element can be in flight for it.
    */
@@ -36,7 +36,7 @@ export class Waiter implements Sleeper {
    */
   readonly waitsLong: boolean;
   /** The wait queue sets this field and `ticket`, the waiter's sequence number in the queue. */
-  line!: WaiterLine;
+  waitQueue!: QueueOfWaiter;
   ticket = 0;
   isExpired = false;
   readonly #alarms: Alarms;
@@ -75,7 +75,7 @@ export class Waiter implements Sleeper {
 
   /** The listener for the `abort` event of the `interrupted` signal. */
   handleEvent(): void {
-    if (this.#interrupted.reason === 'drain') this.line.drain(this);
+    if (this.#interrupted.reason === 'drain') this.waitQueue.drain(this);
     else this.resolve(undefined);
   }
 
@@ -92,12 +92,12 @@ export class Waiter implements Sleeper {
     this.isExpired = true;
     this.#alarmMs = Math.max(this.#alarmMs + this.#graceMs, this.startMs + FIRST_LOOK_MS);
     this.#alarms.add(this.#alarmMs, this);
-    this.line.expire(this);
+    this.waitQueue.expire(this);
   }
 
   #leave(): void {
     this.#alarms.delete(this.#alarmMs, this);
     this.#interrupted.removeEventListener('abort', this);
-    this.line.remove(this);
+    this.waitQueue.remove(this);
   }
 }

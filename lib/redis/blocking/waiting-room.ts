@@ -11,7 +11,7 @@ import { GATEWAY_LIMITS } from '../limits.ts';
 import type { Database } from '../store/database.ts';
 import { Alarms } from './alarms.ts';
 import type { BlockedCommand } from './blocked-command.ts';
-import { Line, type LineHost, type LineParts } from './line.ts';
+import { WaitQueue, type WaitQueueHost, type WaitQueueParts } from './wait-queue.ts';
 import { Waiter } from './waiter.ts';
 
 /**
@@ -23,25 +23,25 @@ const LOOKS_PER_MS_MAX = 4;
 /** After its timeout, a command waits this much longer for the result of a pop that is in flight. */
 const GRACE_MS = 250;
 
-export class WaitingRoom implements LineHost {
-  readonly #parts: LineParts;
+export class WaitingRoom implements WaitQueueHost {
+  readonly #parts: WaitQueueParts;
   readonly #alarms: Alarms;
   /** All wait queues with their names. A queue that is private to one client has no name. */
-  readonly #names = new Map<Line, string | undefined>();
-  readonly #lines = new Map<string, Line>();
+  readonly #names = new Map<WaitQueue, string | undefined>();
+  readonly #waitQueues = new Map<string, WaitQueue>();
   /** The number of wait queues on each key. Keys include their database prefix. */
-  readonly #lineCounts = new Map<string, number>();
-  readonly #unsettled = new Set<Line>();
-  readonly #heldUp = new Set<Line>();
+  readonly #waitQueueCounts = new Map<string, number>();
+  readonly #unsettled = new Set<WaitQueue>();
+  readonly #heldUp = new Set<WaitQueue>();
   readonly #settled = new Broadcast();
 
-  constructor(parts: LineParts) {
+  constructor(parts: WaitQueueParts) {
     this.#parts = parts;
     this.#alarms = new Alarms(parts.clock);
   }
 
   get waiterCount(): number {
-    return this.#names.keys().reduce((count, line) => count + line.waiterCount, 0);
+    return this.#names.keys().reduce((count, waitQueue) => count + waitQueue.waiterCount, 0);
   }
 
   get pauseMs(): number {
@@ -56,7 +56,7 @@ export class WaitingRoom implements LineHost {
    */
   wait(command: BlockedCommand, interrupted: AbortSignal): Promise<Reply | undefined> {
     if (interrupted.aborted) return Promise.resolve(undefined);
-    const line = this.#lineOf(command);
+    const waitQueue = this.#waitQueueOf(command);
     const { timeoutMs, delivers } = command.blocking;
     // If XREADGROUP replied nil while an entry was in flight, the entry would stay pending. So its grace
     // period is long enough for a failover.
@@ -66,7 +66,7 @@ export class WaitingRoom implements LineHost {
       { startMs: this.#parts.clock.monotonicMs(), timeoutMs, graceMs },
       interrupted,
     );
-    line.add(waiter);
+    waitQueue.add(waiter);
     return waiter.reply;
   }
 
@@ -94,17 +94,17 @@ export class WaitingRoom implements LineHost {
     timer.cancel();
   }
 
-  isHeldUp(line: Line): boolean {
-    const { database, blocking, takes } = line.command;
-    const isHeldUp = takes && this.#mayComeBack(database, blocking.keys, line);
-    if (isHeldUp) this.#heldUp.add(line);
+  isHeldUp(waitQueue: WaitQueue): boolean {
+    const { database, blocking, takes } = waitQueue.command;
+    const isHeldUp = takes && this.#mayComeBack(database, blocking.keys, waitQueue);
+    if (isHeldUp) this.#heldUp.add(waitQueue);
     return isHeldUp;
   }
 
-  noteBalanced(line: Line): void {
-    if (line.isDone && this.#names.has(line)) this.#drop(line);
-    if (line.isUnsettled) this.#unsettled.add(line);
-    else if (this.#unsettled.delete(line)) {
+  noteBalanced(waitQueue: WaitQueue): void {
+    if (waitQueue.isDone && this.#names.has(waitQueue)) this.#drop(waitQueue);
+    if (waitQueue.isUnsettled) this.#unsettled.add(waitQueue);
+    else if (this.#unsettled.delete(waitQueue)) {
       for (const each of this.#heldUp) each.balanceSoon();
       this.#heldUp.clear();
       this.#settled.fire();
@@ -112,46 +112,49 @@ export class WaitingRoom implements LineHost {
   }
 
   readmit(waiter: Waiter, command: BlockedCommand, replies: readonly Reply[]): void {
-    this.#lineOf(command.afterFirstLook(replies)).add(waiter);
+    this.#waitQueueOf(command.afterFirstLook(replies)).add(waiter);
   }
 
-  #mayComeBack(database: Database, keys: Words, asking?: Line): boolean {
-    for (const line of this.#unsettled) {
-      const { command } = line;
-      if (line === asking || command.database !== database) continue;
+  #mayComeBack(database: Database, keys: Words, asking?: WaitQueue): boolean {
+    for (const waitQueue of this.#unsettled) {
+      const { command } = waitQueue;
+      if (waitQueue === asking || command.database !== database) continue;
       if (command.blocking.keys.some((key) => keys.includes(key))) return true;
     }
     return false;
   }
 
   /** @throws ReplyError if the commands of this gateway would wait for too many keys. */
-  #lineOf(command: BlockedCommand): Line {
-    const name = command.isShared ? command.lineName : undefined;
-    const known = name === undefined ? undefined : this.#lines.get(name);
+  #waitQueueOf(command: BlockedCommand): WaitQueue {
+    const name = command.isShared ? command.waitQueueName : undefined;
+    const known = name === undefined ? undefined : this.#waitQueues.get(name);
     if (known !== undefined) return known;
     const { blockedKeysMax } = GATEWAY_LIMITS;
     const keys = countedKeysOf(command);
-    if (this.#lineCounts.size + keys.filter((key) => !this.#lineCounts.has(key)).length > blockedKeysMax) {
+    if (
+      this.#waitQueueCounts.size + keys.filter((key) => !this.#waitQueueCounts.has(key)).length >
+      blockedKeysMax
+    ) {
       throw new ReplyError(
         `ERR the blocked commands of a gateway may wait for at most ${blockedKeysMax} keys`,
       );
     }
-    const line = new Line(command, this.#parts, this);
-    for (const key of keys) this.#lineCounts.set(key, (this.#lineCounts.get(key) ?? 0) + 1);
-    this.#names.set(line, name);
-    if (name !== undefined) this.#lines.set(name, line);
-    return line;
+    const waitQueue = new WaitQueue(command, this.#parts, this);
+    for (const key of keys) this.#waitQueueCounts.set(key, (this.#waitQueueCounts.get(key) ?? 0) + 1);
+    this.#names.set(waitQueue, name);
+    if (name !== undefined) this.#waitQueues.set(name, waitQueue);
+    return waitQueue;
   }
 
-  #drop(line: Line): void {
-    for (const key of countedKeysOf(line.command)) {
-      const count = this.#lineCounts.get(key)! - 1;
-      if (count > 0) this.#lineCounts.set(key, count);
-      else this.#lineCounts.delete(key);
+  #drop(waitQueue: WaitQueue): void {
+    for (const key of countedKeysOf(waitQueue.command)) {
+      const count = this.#waitQueueCounts.get(key)! - 1;
+      if (count > 0) this.#waitQueueCounts.set(key, count);
+      else this.#waitQueueCounts.delete(key);
     }
-    this.#lines.delete(this.#names.get(line) ?? '');
-    this.#names.delete(line);
-    this.#heldUp.delete(line);
+    this.#waitQueues.delete(this.#names.get(waitQueue) ?? '');
+    this.#names.delete(waitQueue);
+    this.#heldUp.delete(waitQueue);
   }
 }
 

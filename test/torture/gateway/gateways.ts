@@ -16,7 +16,7 @@ import { LAUNCHER } from '../../support/program.ts';
 /** A collection of more than twice this size gets pages. */
 const PAGE_FLAGS = ['--page-size', '64'];
 const LAST_VERSION_WITHOUT_PAGES = '0.30.0';
-const LAST_RELEASE_WITHOUT_LINE: Release = { version: '0.33.0', commit: '13bfbd07' };
+const LAST_RELEASE_WITHOUT_WAIT_QUEUES: Release = { version: '0.33.0', commit: '13bfbd07' };
 
 type ConnectOptions = Pick<RedisOptions, 'db' | 'lazyConnect' | 'retryStrategy' | 'enableReadyCheck'>;
 
@@ -50,7 +50,7 @@ export interface SiteGateways {
    * Runs the release whose blocked commands register no waiter on the primary. Only `TORTURE_OLD_QUEUES`
    * starts it.
    */
-  readonly withoutLine: LocalGateway | undefined;
+  readonly withoutWaitQueues: LocalGateway | undefined;
   /** Starts a further gateway, which treats every script as a large one. Its user may kill it. */
   readonly startForLargeScripts: () => Promise<LocalGateway>;
 }
@@ -89,18 +89,20 @@ export async function startGateways(
     const server = await start(name, [...launcher, LAUNCHER], ['--socket', path, ...PAGE_FLAGS]);
     return { name, server, address, connect: (options) => new Redis({ ...options, path }) };
   };
-  const [one, two, remote, tenant, previous, oldest, withoutLine] = await Promise.all([
+  const [one, two, remote, tenant, previous, oldest, withoutWaitQueues] = await Promise.all([
     local('one'),
     local('two'),
     distant('three'),
     local('tenant', LAUNCHER, ['--prefix', TENANT_PREFIX, ...PAGE_FLAGS]),
     released(releases()[0]!),
     released(releases().find(({ version }) => version === LAST_VERSION_WITHOUT_PAGES)!),
-    process.env['TORTURE_OLD_QUEUES'] ? released(LAST_RELEASE_WITHOUT_LINE, 'without-line') : undefined,
+    process.env['TORTURE_OLD_QUEUES']
+      ? released(LAST_RELEASE_WITHOUT_WAIT_QUEUES, 'without-line')
+      : undefined,
   ]);
   const startForLargeScripts = (): Promise<LocalGateway> =>
     local('scripts', LAUNCHER, ['--script-batch-keys', '0']);
-  return { current: [one, two], remote, tenant, previous, oldest, withoutLine, startForLargeScripts };
+  return { current: [one, two], remote, tenant, previous, oldest, withoutWaitQueues, startForLargeScripts };
 }
 
 /** Returns the gateways that share the site's keys, and know queues and messages. */

@@ -90,7 +90,10 @@ export async function useQueues(lane: Lane): Promise<void> {
 }
 
 function gatewaysOf({ gateways }: Lane): Gateway[] {
-  return [...queueingGatewaysOf(gateways), ...(gateways.withoutLine ? [gateways.withoutLine] : [])];
+  return [
+    ...queueingGatewaysOf(gateways),
+    ...(gateways.withoutWaitQueues ? [gateways.withoutWaitQueues] : []),
+  ];
 }
 
 /** Keeps writing through each gateway, and returns the times in which all of them could. */
@@ -112,7 +115,7 @@ async function useQueue(lane: Lane, { producers, witnesses }: Clients, queue: Qu
     const gateway = random.pick(gatewaysOf(lane));
     const witness = witnesses.find(({ gatewayName }) => gatewayName === gateway.name)!;
     const isImpatient = temper === 'impatient';
-    const keepsOrder = gateway !== lane.gateways.withoutLine;
+    const keepsOrder = gateway !== lane.gateways.withoutWaitQueues;
     return new Consumer({ ...queue, gateway, witness, keepsOrder, isImpatient, random: random.fork() });
   });
   const pushes: Push[] = [];

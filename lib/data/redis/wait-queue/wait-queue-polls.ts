@@ -11,27 +11,27 @@ import type { KeyGrant, PlaceWrite, PollWrite, RedisWrite } from '../../write-ap
 import { REDIS_LIMITS } from '../limits.ts';
 import { Declined, RedisCall, type RedisOutcome } from '../redis-call.ts';
 import type { RoundCommits } from '../round-commits.ts';
-import { LineSession, type NamedOutcome } from './line-session.ts';
-import type { Lines } from './lines.ts';
+import { type NamedOutcome, WaitQueueSession } from './wait-queue-session.ts';
+import type { WaitQueues } from './wait-queues.ts';
 import type { Place } from './place.ts';
 
 export interface PollParts {
   readonly clock: Clock;
   readonly random: Random;
-  readonly lines: Lines;
+  readonly waitQueues: WaitQueues;
   readonly commits: Pick<RoundCommits, 'target' | 'decline'>;
   readonly isOpenFor: (write: RedisWrite) => boolean;
   /** Creates the waiter for a blocked command. @throws Declined if the primary will not run the command. */
-  readonly placeOf: (write: PlaceWrite, session: LineSession) => Place;
+  readonly placeOf: (write: PlaceWrite, session: WaitQueueSession) => Place;
 }
 
 /** The estimated memory overhead of a session or a registered waiter, excluding its request. */
 const ENTRY_BYTES = 2 * KIB;
 const FAILED: RedisOutcome = { text: '{"declined":"failed"}', isRecorded: false, lsn: undefined };
 
-export class LinePolls {
+export class WaitQueuePolls {
   readonly #parts: PollParts;
-  readonly #sessions = new Map<string, LineSession>();
+  readonly #sessions = new Map<string, WaitQueueSession>();
   /** The memory used by sessions and registered waiters, for each access token. */
   readonly #usedBytes = new WeakMap<KeyGrant, number>();
   #followed: { readonly engine: Engine; readonly stop: () => void } | undefined;
@@ -56,7 +56,7 @@ export class LinePolls {
     for (const place of session.places.values()) {
       if (!isOpen) place.cancel('closed');
       else if (place.write.grant !== write.grant) place.cancel('withdrawn');
-      this.#parts.lines.resume(place);
+      this.#parts.waitQueues.resume(place);
     }
     for (const each of poll.places) this.#present(each, session, isOpen, engine);
     for (const id of poll.withdrawals) {
@@ -100,21 +100,21 @@ export class LinePolls {
       this.#followed = undefined;
     };
     this.#count(grant, ENTRY_BYTES);
-    this.#sessions.set(id, new LineSession(this.#parts.clock, onEnd));
+    this.#sessions.set(id, new WaitQueueSession(this.#parts.clock, onEnd));
     this.#followed ??= {
       engine,
       stop: engine.committer.onCommitted((batches) => {
         // A demoted primary drops its waiters. If it is promoted again, it must not serve waiters that
         // another primary has finished in the meantime.
-        if (this.#isPrimary()) this.#parts.lines.noteCommit(batches);
+        if (this.#isPrimary()) this.#parts.waitQueues.noteCommit(batches);
         else this.endAll();
       }),
     };
     return id;
   }
 
-  #present(placeWrite: PlaceWrite, session: LineSession, isOpen: boolean, engine: Engine): void {
-    const { lines, commits, placeOf } = this.#parts;
+  #present(placeWrite: PlaceWrite, session: WaitQueueSession, isOpen: boolean, engine: Engine): void {
+    const { waitQueues, commits, placeOf } = this.#parts;
     const { id, write } = placeWrite;
     if (session.places.has(id)) return;
     let call: RedisCall;
@@ -125,7 +125,7 @@ export class LinePolls {
       this.#count(write.grant, bytes);
       void Promise.allSettled([place.outcome]).then(() => this.#count(write.grant, -bytes));
       session.places.set(id, place);
-      lines.enter(place, engine);
+      waitQueues.enter(place, engine);
       if (refusal !== undefined) place.cancel(refusal);
     } catch (error) {
       if (!(error instanceof Declined)) throw error;

@@ -17,13 +17,13 @@ import { Place } from './place.ts';
 /** If a waiter's evaluation batch fails, the waiter is evaluated again after this delay. */
 const RETRY_MS = 250;
 
-export class Lines {
+export class WaitQueues {
   readonly #clock: Clock;
   readonly #rounds: Pick<Rounds<RedisCall>, 'add' | 'addFirst'>;
   readonly #placeCount: Gauge;
   readonly #activity: QueueActivity;
   /** The wait queue of each stored key, oldest waiter first. */
-  readonly #lines = new Map<string, Place[]>();
+  readonly #waitQueues = new Map<string, Place[]>();
 
   constructor(
     clock: Clock,
@@ -43,15 +43,15 @@ export class Lines {
    */
   enter(place: Place, engine: Engine): void {
     this.#placeCount.add(1);
-    for (const key of place.lineKeys) {
-      const line = this.#lines.get(key) ?? [];
-      line.splice(line.findLastIndex(({ sinceMs }) => sinceMs <= place.sinceMs) + 1, 0, place);
-      this.#lines.set(key, line);
-      this.#activity.noteLine(key, place.blocking.type, line);
+    for (const key of place.waitQueueKeys) {
+      const waitQueue = this.#waitQueues.get(key) ?? [];
+      waitQueue.splice(waitQueue.findLastIndex(({ sinceMs }) => sinceMs <= place.sinceMs) + 1, 0, place);
+      this.#waitQueues.set(key, waitQueue);
+      this.#activity.noteWaitQueue(key, place.blocking.type, waitQueue);
     }
     place.onAnswered = () => this.#leave(place);
     const mayHaveReply = place.mayHaveRecord || place.blocking.delivers === true;
-    if (!mayHaveReply && areMissing(place.lineKeys, engine)) return place.noteWaiting();
+    if (!mayHaveReply && areMissing(place.waitQueueKeys, engine)) return place.noteWaiting();
     if (place.wake()) this.#rounds.add(place);
   }
 
@@ -67,13 +67,13 @@ export class Lines {
    * HTTP.
    */
   noteCommit(batches: readonly Batch[]): void {
-    if (this.#lines.size === 0) return;
+    if (this.#waitQueues.size === 0) return;
     for (const { payload } of batches) {
       for (const operation = new OperationCursor(payload); operation.next();) {
         if (!operation.isData) continue;
         const isDelete = !operation.isPut && !operation.isRenewal;
         const key = payload.toString('utf8', operation.keyStart, operation.valueStart);
-        for (const place of this.#lines.get(key) ?? []) {
+        for (const place of this.#waitQueues.get(key) ?? []) {
           if (!isDelete || place.blocking.delivers) this.#makeDue(place);
         }
       }
@@ -84,11 +84,11 @@ export class Lines {
    * Returns the keys that a batch must lock for this call: the call's keys, and those of waiters it may wake.
    */
   keysOf({ queueKeys }: RedisCall): readonly string[] {
-    if (!queueKeys.some((key) => this.#lines.has(key))) return queueKeys;
+    if (!queueKeys.some((key) => this.#waitQueues.has(key))) return queueKeys;
     const keys = new Set(queueKeys);
     const places = new Set<Place>();
     for (const key of keys) {
-      for (const place of this.#lines.get(key) ?? []) {
+      for (const place of this.#waitQueues.get(key) ?? []) {
         if (places.add(place).size > REDIS_LIMITS.companionsMax) return [...keys];
         for (const each of place.queueKeys) keys.add(each);
       }
@@ -126,7 +126,7 @@ export class Lines {
       place.mayShareWith(members[0]!) &&
       place.queueKeys.every((key) => keys.has(key));
     for (const key of keys) {
-      for (const place of this.#lines.get(key) ?? []) {
+      for (const place of this.#waitQueues.get(key) ?? []) {
         if (place.isSuspended || due.includes(place)) continue;
         if (!companions.has(place) && !mayJoin(place)) break;
         companions.set(place, (companions.get(place) ?? new Set()).add(key));
@@ -151,11 +151,11 @@ export class Lines {
 
   #leave(place: Place): void {
     this.#placeCount.add(-1);
-    for (const key of place.lineKeys) {
-      const line = this.#lines.get(key)!;
-      line.splice(line.indexOf(place), 1);
-      if (line.length === 0) this.#lines.delete(key);
-      this.#activity.noteLine(key, place.blocking.type, line);
+    for (const key of place.waitQueueKeys) {
+      const waitQueue = this.#waitQueues.get(key)!;
+      waitQueue.splice(waitQueue.indexOf(place), 1);
+      if (waitQueue.length === 0) this.#waitQueues.delete(key);
+      this.#activity.noteWaitQueue(key, place.blocking.type, waitQueue);
     }
   }
 }

@@ -17,7 +17,7 @@ export const SESSION_LIFE_MS = 2_000;
 /** One poll registers at most this many new waiters. */
 export const POLL_PLACES_MAX = 256;
 
-export interface LinePoll {
+export interface WaitQueuePoll {
   /** The session id. A primary that does not know it ignores the poll, and responds with a new id. */
   readonly session: string;
   /** The poll's sequence number in its session, from 1. A repeated number or 0 ends the session. */
@@ -49,7 +49,7 @@ export interface PlaceDocument {
   readonly isRepeated: boolean;
 }
 
-export interface LineAnswer {
+export interface WaitQueueAnswer {
   /**
    * The session id, which may be empty. If it differs from the poll's, the gateway must register all its
    * waiters again.
@@ -63,6 +63,6 @@ export interface LineAnswer {
 export type PlaceOutcome = RedisResults | { readonly declined: DeclineReason } | null;
 
 /** Returns a poll that ends the given session, and asks for a new session. */
-export function emptyPoll(session: string): LinePoll {
+export function emptyPoll(session: string): WaitQueuePoll {
   return { session, number: 0, places: [], withdrawals: [] };
 }

@@ -2,7 +2,7 @@
 import { expect } from 'chai';
 import type { PlaceWrite } from '../../../lib/data/write-api.ts';
 import { Grant } from '../../../lib/http/access/grant.ts';
-import { type LineAnswer, SESSION_LIFE_MS } from '../../../lib/protocol/line-document.ts';
+import { SESSION_LIFE_MS, type WaitQueueAnswer } from '../../../lib/protocol/wait-queue-document.ts';
 import { type Machine, MemoryCluster } from '../../support/memory-cluster.ts';
 import { promote } from '../../cluster/failover/three-nodes.ts';
 import { documentOf, executeRedis, newRequest } from './redis-request.ts';
@@ -38,11 +38,11 @@ class PollingGateway {
     }
   }
 
-  async #poll(places: PlaceWrite[], withdrawals: string[]): Promise<LineAnswer> {
+  async #poll(places: PlaceWrite[], withdrawals: string[]): Promise<WaitQueueAnswer> {
     const caller = { isGone: false, onGone: () => () => {} };
     const poll = { session: this.#session, number: this.pollCount, places, withdrawals, caller };
     const { text } = await executeRedis(this.#primary.node.writes, [], { grant: this.grant, poll });
-    return JSON.parse(text) as LineAnswer;
+    return JSON.parse(text) as WaitQueueAnswer;
   }
 }
 

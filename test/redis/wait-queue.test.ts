@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import { expect } from 'chai';
 import { createRealEnvironment } from '../../lib/env/real-environment.ts';
-import type { LineAnswer, LinePoll } from '../../lib/protocol/line-document.ts';
+import type { WaitQueueAnswer, WaitQueuePoll } from '../../lib/protocol/wait-queue-document.ts';
 import { documentOf } from '../data/redis/redis-request.ts';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 import { problem } from './faulty-link.ts';
@@ -318,12 +318,15 @@ describe('the wait queue of blocked commands', () => {
       const pair = await TestCluster.create();
       try {
         const [primary, replica] = await pair.startPair();
-        const poll = async (line: Partial<LinePoll>, signal: AbortSignal | null = null): Promise<string> => {
+        const poll = async (
+          line: Partial<WaitQueuePoll>,
+          signal: AbortSignal | null = null,
+        ): Promise<string> => {
           const whole = { session: '', number: 0, places: [], withdrawals: [], ...line };
           const body = JSON.stringify({ ...documentOf([]), transactions: [], line: whole });
           const headers = { 'content-type': 'application/json', 'idempotency-key': randomUUID() };
           const response = await fetch(`${replica.url}/redis`, { method: 'POST', headers, body, signal });
-          return ((await response.json()) as { answer: LineAnswer }).answer.session;
+          return ((await response.json()) as { answer: WaitQueueAnswer }).answer.session;
         };
         const request = JSON.stringify(documentOf(['blpop jobs 0']));
         // On a busy machine, the primary may answer a poll before its connection closes.

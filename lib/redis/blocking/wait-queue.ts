@@ -17,9 +17,9 @@ import { type Reply, isErrorReply, isNil, stringsOf } from '../../evaluator/resp
 import type { BlockedCommand } from './blocked-command.ts';
 import { type FollowedCalls, isRefusal, lacksSpace } from './followed-calls.ts';
 import type { PlaceEnd, Places } from './places.ts';
-import type { Waiter, WaiterLine } from './waiter.ts';
+import type { QueueOfWaiter, Waiter } from './waiter.ts';
 
-export interface LineParts {
+export interface WaitQueueParts {
   readonly clock: Clock;
   /** The gateway's timeout for ordinary, non-blocking commands. */
   readonly timeoutMs: number;
@@ -29,15 +29,15 @@ export interface LineParts {
 }
 
 /** What a wait queue needs from the `WaitingRoom` that owns it. */
-export interface LineHost {
+export interface WaitQueueHost {
   /** The polling interval: the pause after a non-blocking attempt has found nothing. */
   readonly pauseMs: number;
   /**
    * Returns true if this queue must not pop yet, because another queue may push an element back to its keys.
    */
-  isHeldUp(line: Line): boolean;
+  isHeldUp(waitQueue: WaitQueue): boolean;
   /** Called after the queue has processed all pending events. */
-  noteBalanced(line: Line): void;
+  noteBalanced(waitQueue: WaitQueue): void;
   /** Moves an XREAD client to the shared queue for its command, after its first attempt has found nothing. */
   readmit(waiter: Waiter, command: BlockedCommand, replies: readonly Reply[]): void;
 }
@@ -58,10 +58,10 @@ interface Attempt {
 const PLACES_MIN = 16;
 const ATTEMPTS_MAX = 256;
 
-export class Line implements WaiterLine {
+export class WaitQueue implements QueueOfWaiter {
   readonly command: BlockedCommand;
-  readonly #parts: LineParts;
-  readonly #host: LineHost;
+  readonly #parts: WaitQueueParts;
+  readonly #host: WaitQueueHost;
   /** The oldest waiter comes first. */
   readonly #waiters = new Set<Waiter>();
   readonly #expired = new Set<Waiter>();
@@ -88,7 +88,7 @@ export class Line implements WaiterLine {
   #servedCount = 0;
   #isBalanceDue = false;
 
-  constructor(command: BlockedCommand, parts: LineParts, host: LineHost) {
+  constructor(command: BlockedCommand, parts: WaitQueueParts, host: WaitQueueHost) {
     this.command = command;
     this.#parts = parts;
     this.#host = host;
@@ -110,7 +110,7 @@ export class Line implements WaiterLine {
   }
 
   add(waiter: Waiter): void {
-    waiter.line = this;
+    waiter.waitQueue = this;
     waiter.ticket = this.#ticketCount += 1;
     this.#waiters.add(waiter);
     if (this.#strays.length > 0) waiter.resolve(this.#strays.shift());

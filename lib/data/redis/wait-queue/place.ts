@@ -6,7 +6,7 @@ import type { DeclineReason } from '../../../protocol/redis-document.ts';
 import type { PlaceWrite } from '../../write-api.ts';
 import { RedisCall } from '../redis-call.ts';
 
-/** What a registered waiter needs from the `LineSession` of its gateway. */
+/** What a registered waiter needs from the `WaitQueueSession` of its gateway. */
 export interface PlaceSession {
   readonly isUnresponsive: boolean;
   sinceMsOf(waitedMs: number): number;
@@ -37,7 +37,7 @@ const TRANSITIONS: Readonly<Record<State, Partial<Record<StateEvent, State>>>> =
 export class Place extends RedisCall {
   readonly blocking: Blocking;
   /** The stored keys that the command waits for. */
-  readonly lineKeys: readonly string[];
+  readonly waitQueueKeys: readonly string[];
   /** The monotonic time at which the command began to wait. */
   readonly sinceMs: number;
   readonly #session: PlaceSession;
@@ -59,7 +59,7 @@ export class Place extends RedisCall {
   ) {
     super(write, [command]);
     this.blocking = blocking;
-    this.lineKeys = [...new Set(blocking.keys)].map((key) => this.layout.storedKey(key));
+    this.waitQueueKeys = [...new Set(blocking.keys)].map((key) => this.layout.storedKey(key));
     this.sinceMs = session.sinceMsOf(waitedMs);
     this.#session = session;
     this.mayHaveRecord = isRepeated;

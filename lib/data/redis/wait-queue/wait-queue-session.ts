@@ -1,11 +1,11 @@
 /**
  * The primary's state for one gateway: its registered waiters (blocked commands), and the long poll that
- * waits for their outcomes. protocol/line-document.ts defines the messages.
+ * waits for their outcomes. protocol/wait-queue-document.ts defines the messages.
  */
 import { Broadcast } from '../../../base/async/broadcast.ts';
 import { KIB } from '../../../base/limits.ts';
 import type { Clock, Timer } from '../../../env/time/clock.ts';
-import { POLL_HOLD_MS, SESSION_LIFE_MS } from '../../../protocol/line-document.ts';
+import { POLL_HOLD_MS, SESSION_LIFE_MS } from '../../../protocol/wait-queue-document.ts';
 import type { PollWrite } from '../../write-api.ts';
 import type { RedisOutcome } from '../redis-call.ts';
 import type { Place, PlaceSession } from './place.ts';
@@ -25,7 +25,7 @@ const ALIVE_MS = 100;
  */
 const NEXT_POLL_TIMEOUT_MS = 500;
 
-export class LineSession implements PlaceSession {
+export class WaitQueueSession implements PlaceSession {
   /** The registered waiters that have not finished, by id. */
   readonly places = new Map<string, Place>();
   isEnded = false;
