@@ -24,8 +24,8 @@ import {
 import {
   type RedisResult,
   type RedisTerms,
-  placeSettlement,
   redisCall,
+  registrationSettlement,
   waitQueuePoll,
 } from './calls/redis-call.ts';
 import { stagingCall, transactionBatch } from './calls/staging.ts';
@@ -134,7 +134,7 @@ export class BorrowingClient extends Client {
     return this.session.run(stagingCall(step, operations), options).catch(rethrowCause);
   }
 
-  newPlaceId(): string {
+  newRegistrationId(): string {
     return this.session.nodes.newIdempotencyKey();
   }
 
@@ -142,8 +142,8 @@ export class BorrowingClient extends Client {
     return this.session.run(waitQueuePoll(body), options);
   }
 
-  settlePlace(id: string, body: string, options: CallOptions): Promise<RedisResult> {
-    return this.session.run(placeSettlement(id, body), options);
+  settleRegistration(id: string, body: string, options: CallOptions): Promise<RedisResult> {
+    return this.session.run(registrationSettlement(id, body), options);
   }
 
   /** Returns true if a write of these keys was given up, and may still happen. */

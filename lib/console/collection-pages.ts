@@ -28,10 +28,10 @@ export async function copyPages(
   while (unread.length > 0) {
     if (copies.length + unread.length > COPIED_PAGES_MAX) return undefined;
     const pageKeys = unread.splice(0, PAGES_PER_READ);
-    for (const [place, entry] of (await db.entriesBytes(pageKeys)).entries()) {
+    for (const [index, entry] of (await db.entriesBytes(pageKeys)).entries()) {
       const page = entry && textOf(entry.value);
       if (page === undefined) return undefined;
-      copies.push({ set: pageKeys[place]!, value: page });
+      copies.push({ set: pageKeys[index]!, value: page });
       unread.push(...pageKeysIn(key, page));
     }
   }

@@ -141,7 +141,7 @@ export class CollectionView {
       this.#page = page;
       const isFirst = cursor === starts.at(-1)!.cursor;
       rows.push(
-        ...page.members.map((member, place) => ({ member, index: page.indexes?.[place], page, request })),
+        ...page.members.map((member, offset) => ({ member, index: page.indexes?.[offset], page, request })),
       );
       if (isFirst || page.members.length > 0) this.#fill(rows);
       cursor = page.next;

@@ -69,7 +69,7 @@ export function nameOf({ member, index, page: { type } }: MemberRow): string {
 
 /** Pairs each name of a stream's entry with its value. */
 export function pairsOf(fields: readonly MemberText[]): readonly (readonly [MemberText, MemberText])[] {
-  return fields.flatMap((name, place) => (place % 2 === 0 ? [[name, fields[place + 1]!] as const] : []));
+  return fields.flatMap((name, index) => (index % 2 === 0 ? [[name, fields[index + 1]!] as const] : []));
 }
 
 function textOf(text: MemberText): HTMLElement {

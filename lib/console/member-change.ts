@@ -122,10 +122,10 @@ function additionOf(
 function findAgain(row: MemberRow, page: CollectionPage): number | undefined {
   if (page === row.page) return row.index;
   const wanted = JSON.stringify(row.member);
-  const placesIn = ({ members }: CollectionPage): number[] =>
-    members.flatMap((member, place) => (JSON.stringify(member) === wanted ? place : []));
-  const places = placesIn(page);
-  if (places.length === 1 && placesIn(row.page).length === 1) return page.indexes?.[places[0]!];
+  const offsetsIn = ({ members }: CollectionPage): number[] =>
+    members.flatMap((member, offset) => (JSON.stringify(member) === wanted ? offset : []));
+  const offsets = offsetsIn(page);
+  if (offsets.length === 1 && offsetsIn(row.page).length === 1) return page.indexes?.[offsets[0]!];
   throw notWritten('another client has changed or moved this member. Copy your text, then reload');
 }
 

@@ -82,10 +82,10 @@ export class QueuesView {
     const sharedLength = databases.size === 1 ? [...databases][0]!.length : 0;
     const shown = queues.map((queue) => this.#withSample(queue, queue.key.slice(sharedLength)));
     const earlierKeys = [...this.#shown.keys()];
-    const placeOf = ({ queue }: ShownQueue): number =>
+    const rankOf = ({ queue }: ShownQueue): number =>
       this.#shown.has(queue.key) ? earlierKeys.indexOf(queue.key) : earlierKeys.length;
     // Rows stay in their places while the pointer moves over them, so that a click finds its row.
-    if (Date.now() < this.#pointedMs + POINTING_MS) shown.sort((one, other) => placeOf(one) - placeOf(other));
+    if (Date.now() < this.#pointedMs + POINTING_MS) shown.sort((one, other) => rankOf(one) - rankOf(other));
     else {
       shown.sort(
         (one, other) =>

@@ -5,7 +5,7 @@ import type { TransportResponse } from '../env/network/transport.ts';
 import type { AckLevel, ReachedAck } from '../protocol/ack-level.ts';
 import type { IdempotentRequest } from '../protocol/idempotency-record.ts';
 import type { KeyRange } from '../protocol/key-range.ts';
-import type { PlaceDocument, WaitQueuePoll } from '../protocol/wait-queue-document.ts';
+import type { RegistrationDocument, WaitQueuePoll } from '../protocol/wait-queue-document.ts';
 import type { EncodedPuts } from '../protocol/operation-codec.ts';
 import type { Position } from '../protocol/position.ts';
 import type { DeclineReason, QueueRole, RedisRequest } from '../protocol/redis-document.ts';
@@ -172,11 +172,11 @@ export interface RedisCallWrite extends RedisWrite, ResultCallbacks<RedisResult>
 }
 
 export interface PollWrite extends Omit<WaitQueuePoll, 'places'> {
-  readonly places: readonly PlaceWrite[];
+  readonly places: readonly RegistrationWrite[];
   readonly caller: { readonly isGone: boolean; onGone(listener: () => void): () => void };
 }
 
-export interface PlaceWrite extends Omit<PlaceDocument, 'request'> {
+export interface RegistrationWrite extends Omit<RegistrationDocument, 'request'> {
   readonly write: RedisWrite;
 }
 

@@ -15,7 +15,7 @@ export const POLL_HOLD_MS = 500;
  */
 export const SESSION_LIFE_MS = 2_000;
 /** One poll registers at most this many new waiters. */
-export const POLL_PLACES_MAX = 256;
+export const POLL_REGISTRATIONS_MAX = 256;
 
 export interface WaitQueuePoll {
   /** The session id. A primary that does not know it ignores the poll, and responds with a new id. */
@@ -23,7 +23,7 @@ export interface WaitQueuePoll {
   /** The poll's sequence number in its session, from 1. A repeated number or 0 ends the session. */
   readonly number: number;
   /** The waiters to register, one for each blocked command. */
-  readonly places: readonly PlaceDocument[];
+  readonly places: readonly RegistrationDocument[];
   /** The ids of the registered waiters to cancel. */
   readonly withdrawals: readonly string[];
   /**
@@ -33,7 +33,7 @@ export interface WaitQueuePoll {
   readonly crowds?: readonly { readonly id: string; readonly count: number }[];
 }
 
-export interface PlaceDocument {
+export interface RegistrationDocument {
   /** The id of the registered waiter, which is also its idempotency key. */
   readonly id: string;
   /**
@@ -56,11 +56,11 @@ export interface WaitQueueAnswer {
    */
   readonly session: string;
   /** The results of registered waiters. The primary sends each result only once. */
-  readonly outcomes: readonly (readonly [id: string, outcome: PlaceOutcome])[];
+  readonly outcomes: readonly (readonly [id: string, outcome: RegistrationOutcome])[];
 }
 
 /** The result for a registered waiter. Null means that the registration has ended without a reply. */
-export type PlaceOutcome = RedisResults | { readonly declined: DeclineReason } | null;
+export type RegistrationOutcome = RedisResults | { readonly declined: DeclineReason } | null;
 
 /** Returns a poll that ends the given session, and asks for a new session. */
 export function emptyPoll(session: string): WaitQueuePoll {

@@ -12,7 +12,7 @@ import { nextTurn } from '../env/time/clock.ts';
 import { DecodeCache } from '../evaluator/stored/decode-cache.ts';
 import { ScoreCache } from '../evaluator/stored/score-cache.ts';
 import { FollowedCalls } from './blocking/followed-calls.ts';
-import { Places } from './blocking/places.ts';
+import { Registrations } from './blocking/registrations.ts';
 import { WaitingRoom } from './blocking/waiting-room.ts';
 import { DataReturns } from './transactions/data-returns.ts';
 import { SizeWatch } from './transactions/size-watch.ts';
@@ -187,7 +187,7 @@ export class Gateway {
    */
   reconfigure({ urls, access = {}, password }: GatewaySettings): void {
     const isMove = urls.join() !== this.#urls.join();
-    if (isMove) this.#parts.places.leaveCluster();
+    if (isMove) this.#parts.registrations.leaveCluster();
     this.#client.reconfigure(urls, access);
     this.#watchClient.reconfigure(urls, access);
     this.#reports.useNodes(urls, access);
@@ -311,7 +311,7 @@ export class Gateway {
     const subscriptions = new Subscriptions({ clock, stats, bytesMax: MESSAGE_SHARE * budget.bytesMax });
     const watchParts = { clock, watchClient: this.#watchClient, cluster, warn, closed };
     const queue = new TransactionQueue(groupParts);
-    const places = new Places({ ...groupParts, client: this.#client, queue, closed });
+    const registrations = new Registrations({ ...groupParts, client: this.#client, queue, closed });
     const followedCalls = new FollowedCalls({ clock, queue, stats, warn });
     let turnEnd: Promise<void> | undefined;
     return {
@@ -322,9 +322,9 @@ export class Gateway {
       databases,
       cursors,
       queue,
-      places,
+      registrations,
       followedCalls,
-      waitingRoom: new WaitingRoom({ clock, timeoutMs, places, followedCalls, warn }),
+      waitingRoom: new WaitingRoom({ clock, timeoutMs, registrations, followedCalls, warn }),
       commands: COMMANDS,
       trackedKeys,
       subscriptions,

@@ -21,15 +21,15 @@ export interface CachedRows {
    */
   prefetch(keys: Uint8Array, ends: Uint32Array, count: number): void;
   /** Returns true if the cache entry records that the key does not exist. */
-  isAbsentAt(place: number): boolean;
+  isAbsentAt(offset: number): boolean;
   /** Returns true if the row's value is not UTF-8. */
-  isBinaryAt(place: number): boolean;
+  isBinaryAt(offset: number): boolean;
   /** Returns the LSN of the row's last write. */
-  lsnAt(place: number): number;
+  lsnAt(offset: number): number;
   /** Returns the time at which the cached row expires, or null if it never expires. */
-  expiresAtMsAt(place: number): number | null;
-  valueStartAt(place: number): number;
-  valueEndAt(place: number): number;
+  expiresAtMsAt(offset: number): number | null;
+  valueStartAt(offset: number): number;
+  valueEndAt(offset: number): number;
 }
 
 /** The parts of the storage engine that a GET handler needs in order to respond from the row cache. */

@@ -36,7 +36,7 @@ describe('the wait queue of blocked commands', () => {
   });
   afterEach(async () => {
     await Promise.all(rigs.map((each) => each[Symbol.asyncDispose]()));
-    await untilPlaces(0);
+    await untilRegistrations(0);
   });
 
   /** The ages of registered waiters come from several gateways, so by default these run on the real clock. */
@@ -53,22 +53,22 @@ describe('the wait queue of blocked commands', () => {
     return rigs.at(-1)!;
   }
 
-  async function countPlaces(at = node): Promise<number> {
+  async function countRegistrations(at = node): Promise<number> {
     const text = await (await fetch(`${at.url}/metrics`)).text();
     return Number(/^shiplog_redis_places (\d+)/m.exec(text)![1]);
   }
 
-  function untilPlaces(count: number, at = node): Promise<void> {
-    return eventually(async () => (await countPlaces(at)) === count);
+  function untilRegistrations(count: number, at = node): Promise<void> {
+    return eventually(async () => (await countRegistrations(at)) === count);
   }
 
   /** Sends a command on a new connection, and returns once it is registered on the primary. */
   async function block(command: string, at = rig): Promise<{ wire: Wire; reply: Promise<string> }> {
-    const countBefore = await countPlaces();
+    const countBefore = await countRegistrations();
     const wire = at.connect();
     const reply = wire.call(...command.split(' '));
     reply.catch(() => {});
-    await untilPlaces(countBefore + 1);
+    await untilRegistrations(countBefore + 1);
     return { wire, reply };
   }
 
@@ -180,8 +180,8 @@ describe('the wait queue of blocked commands', () => {
         const moved = await other.start('moved');
         const { reply } = await block('blpop jobs 0');
         rig.local.gateway.reconfigure({ urls: [moved.url] });
-        await untilPlaces(1, moved);
-        expect(await countPlaces()).to.equal(0);
+        await untilRegistrations(1, moved);
+        expect(await countRegistrations()).to.equal(0);
         await rig.wire.call('rpush', 'jobs', 'a');
         expect(await reply).to.equal('*2 $4 jobs $1 a');
       } finally {
@@ -202,7 +202,7 @@ describe('the wait queue of blocked commands', () => {
     it('withdraws its registration before it answers nil, and writes nothing', async () => {
       const lsnBefore = await node.visibleLsn();
       expect(await rig.wire.call('blpop', 'jobs', '0.05')).to.equal('*-1');
-      expect([await countPlaces(), await node.visibleLsn()]).to.deep.equal([0, lsnBefore]);
+      expect([await countRegistrations(), await node.visibleLsn()]).to.deep.equal([0, lsnBefore]);
     });
 
     it('gets an element that arrives while its withdrawal is on the way', async () => {
@@ -245,9 +245,9 @@ describe('the wait queue of blocked commands', () => {
         await using local = await startLocalGateway([replica]);
         const [worker, client] = [new Wire(local.port), new Wire(local.port)];
         const reply = worker.call('blpop', 'jobs', '0');
-        await untilPlaces(1, primary);
+        await untilRegistrations(1, primary);
         await replica.promote();
-        await Promise.all([untilPlaces(1, replica), untilPlaces(0, primary)]);
+        await Promise.all([untilRegistrations(1, replica), untilRegistrations(0, primary)]);
         await client.call('rpush', 'jobs', 'a');
         expect(await reply).to.equal('*2 $4 jobs $1 a');
         for (const { socket } of [worker, client]) socket.destroy();
@@ -331,12 +331,12 @@ describe('the wait queue of blocked commands', () => {
         const request = JSON.stringify(documentOf(['blpop jobs 0']));
         // On a busy machine, the primary may answer a poll before its connection closes.
         await eventually(async () => {
-          await untilPlaces(0, primary);
+          await untilRegistrations(0, primary);
           const session = await poll({});
           const connection = new AbortController();
           const places = [{ id: randomUUID(), request, waitedMs: 0, isRepeated: false }];
           poll({ session, number: 1, places }, connection.signal).catch(() => {});
-          await untilPlaces(1, primary);
+          await untilRegistrations(1, primary);
           connection.abort();
           return (await poll({ session, number: 2 })) !== session;
         });
@@ -348,7 +348,7 @@ describe('the wait queue of blocked commands', () => {
     it('ends after a silence of two seconds, and begins again with a non-blocking attempt (slow)', async () => {
       const { reply } = await block('blpop jobs 0');
       rig.link.holds = POLLS;
-      await untilPlaces(0);
+      await untilRegistrations(0);
       expect(await pipeline('rpush jobs a', 'llen jobs')).to.deep.equal([':1', ':1']);
       await rig.link.deliver();
       expect(await reply).to.equal('*2 $4 jobs $1 a');
@@ -357,7 +357,7 @@ describe('the wait queue of blocked commands', () => {
     it('makes non-blocking attempts once a proxy has stopped passing its polls (slow)', async () => {
       const { reply } = await block('blpop jobs 0');
       rig.link.answers = (request) => (POLLS.test(request) ? problem(403, 'scope-required') : undefined);
-      await untilPlaces(0);
+      await untilRegistrations(0);
       await sender.call('rpush', 'jobs', 'a');
       expect(await reply).to.equal('*2 $4 jobs $1 a');
       expect(rig.local.log.join()).to.include('have lost their places');
@@ -373,7 +373,7 @@ describe('the wait queue of blocked commands', () => {
 
     it('keeps 16 registrations for any number of equal commands, and serves them all in their order', async () => {
       const wires = await blockMany(rig, 50, 'blpop jobs 0');
-      await untilPlaces(16);
+      await untilRegistrations(16);
       const elements = wires.map((_, index) => `job${index}`);
       await sender.call('rpush', 'jobs', ...elements);
       const replies = await Promise.all(wires.map(nextReply));
@@ -385,7 +385,7 @@ describe('the wait queue of blocked commands', () => {
       await blockMany(timed, 16, 'blpop jobs 0');
       const wires = await blockMany(timed, 30, 'blpop jobs 0.5');
       const patient = await blockMany(timed, 30, 'blpop jobs 2');
-      await untilPlaces(16);
+      await untilRegistrations(16);
       timed.clock.advanceSync(600);
       for (const wire of wires) expect(await nextReply(wire)).to.equal('*-1');
       timed.clock.advanceSync(1_500);
@@ -398,7 +398,7 @@ describe('the wait queue of blocked commands', () => {
       const wires = [];
       for (let index = 0; index < 300; index += 1) wires.push(rig.connect());
       const replies = wires.map((wire, index) => wire.call('blpop', `jobs:${index}`, '0').catch(() => ''));
-      await untilPlaces(300);
+      await untilRegistrations(300);
       rig.link.breakConnections();
       await sender.call('rpush', 'jobs:299', 'a');
       expect(await replies[299]).to.equal('*2 $8 jobs:299 $1 a');

@@ -11,7 +11,7 @@ export function noMetrics(): Metrics & { gauges: () => NodeGauges } {
     ),
     callSeconds: () => ignored,
     redisDeclined: () => ignored,
-    redisPlaces: { add: () => {} },
+    redisRegistrations: { add: () => {} },
     gauges: (): NodeGauges => {
       throw new Error('no node has named its gauges');
     },

@@ -88,7 +88,7 @@ async function* wholeLines(text: AsyncIterable<string>): AsyncGenerator<string, 
   if (rest !== '') yield rest;
 }
 
-interface SamplePlace {
+interface SampleLocation {
   /** The line of the file at which the sampled text begins. */
   readonly line: number;
   /** True if the sampled text reaches to the end of the file. */
@@ -99,7 +99,7 @@ interface SamplePlace {
  * Decides whether a table's quotation marks are CSV quoting or literal text. It reads the sample as CSV, and
  * looks for cells that make sense in only one of the two ways.
  */
-function detectDialect(sample: string, delimiter: string, { line, isWhole }: SamplePlace): Dialect {
+function detectDialect(sample: string, delimiter: string, { line, isWhole }: SampleLocation): Dialect {
   const cell = new RegExp(`(?: *"([^"]*(?:""[^"]*)*)" *|[^"${delimiter}\r\n]*)([${delimiter}\r\n]|$)`, 'y');
   let isCsv = false;
   let isAfterQuotedCell = false;

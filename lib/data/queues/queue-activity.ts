@@ -29,7 +29,7 @@ interface GroupProgress {
 
 interface WaitQueue {
   readonly type: QueueType;
-  readonly places: readonly { readonly waiterCount: number }[];
+  readonly waiters: readonly { readonly waiterCount: number }[];
 }
 
 interface Slot {
@@ -108,9 +108,9 @@ export class QueueActivity {
    * Notes which clients are blocked on a key. The array is kept by reference and read when statistics are
    * requested, so later changes of its waiter counts are included.
    */
-  noteWaitQueue(key: string, type: QueueType, places: WaitQueue['places']): void {
-    if (places.length === 0) this.#waitQueues.delete(key);
-    else this.#waitQueues.set(key, { type, places });
+  noteWaitQueue(key: string, type: QueueType, waiters: WaitQueue['waiters']): void {
+    if (waiters.length === 0) this.#waitQueues.delete(key);
+    else this.#waitQueues.set(key, { type, waiters });
     if (type !== 'list') return;
     const awaited = this.#awaitedLists;
     awaited.delete(key);
@@ -155,7 +155,7 @@ export class QueueActivity {
       },
       unservedMs: Math.round(nowMs - (tally?.unservedSinceMs ?? nowMs)),
       waitingCount:
-        this.#waitQueues.get(key)?.places.reduce((sum, { waiterCount }) => sum + waiterCount, 0) ?? 0,
+        this.#waitQueues.get(key)?.waiters.reduce((sum, { waiterCount }) => sum + waiterCount, 0) ?? 0,
       isFilledByWorkers: tally !== undefined && tally.total.entered > 0 && !tally.hasSender,
     };
   }

@@ -9,7 +9,7 @@ export const REDIS_LIMITS = {
   /** At most this many blocked commands join a batch because they wait for its keys. */
   companionsMax: 128,
   /** Limits the memory of all blocked commands that are registered with one access token. */
-  placeBytesPerTokenMax: 128 * MIB,
+  registrationBytesPerTokenMax: 128 * MIB,
   scriptsMax: 256,
   /** How often the primary evaluates a batch if concurrent writes keep changing its keys. */
   attemptsMax: 5,

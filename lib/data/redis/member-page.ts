@@ -5,7 +5,7 @@ import { unexpectedText } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
 import { ConsumerGroup } from '../../evaluator/commands/consumer-group.ts';
 import { membersAtEnd } from '../../evaluator/commands/ranges.ts';
-import { parseId, placeOf } from '../../evaluator/commands/stream-ids.ts';
+import { indexOfId, parseId } from '../../evaluator/commands/stream-ids.ts';
 import { type Bytes, bytesOfText } from '../../evaluator/resp/reply.ts';
 import { ledgerFields } from '../../evaluator/stored/group-format.ts';
 import { MemberMap, type MemberTree, memberTreeOf } from '../../evaluator/stored/member-map.ts';
@@ -147,7 +147,7 @@ function entriesBefore(stream: Sequence, cursor: string | undefined, isFalling: 
     /^\d{1,20}-\d{1,20}$/.test(cursor) && cursor.split('-').every((part) => BigInt(part) < 2n ** 64n);
   if (!isId) throw wrongCursor(cursor);
   const id = parseId(cursor);
-  return isFalling ? stream.size - placeOf(stream, id + 1n, 'newest') : placeOf(stream, id, 'oldest');
+  return isFalling ? stream.size - indexOfId(stream, id + 1n, 'newest') : indexOfId(stream, id, 'oldest');
 }
 
 /** Returns a page of a sorted set in score order. The cursor is a rank. @throws TooLargeToSort. */
@@ -182,8 +182,8 @@ function* membersAsStored(tree: MemberTree, from: number, branch = tree.root): G
   tree.open([branch]);
   const { children, members } = branch;
   if (children === undefined) {
-    const found = Array.from(members!, ([name, content], place) => ({
-      cursor: branch === tree.root ? place : checksumOf(name),
+    const found = Array.from(members!, ([name, content], index) => ({
+      cursor: branch === tree.root ? index : checksumOf(name),
       parts: content === true ? [name] : [name, content],
     }));
     yield* found.filter(({ cursor }) => cursor >= from).sort((one, other) => one.cursor - other.cursor);

@@ -12,11 +12,11 @@ import type { Words } from '../../evaluator/resp/words.ts';
 import type { Transaction } from '../../evaluator/run/evaluate.ts';
 import { EVALUATOR_VERSION } from '../../protocol/redis-document.ts';
 import type { Turns } from '../../write/turns/turns.ts';
-import type { PlaceWrite, RedisCallWrite, RedisWrite } from '../write-api.ts';
+import type { RedisCallWrite, RedisWrite, RegistrationWrite } from '../write-api.ts';
 import { REDIS_LIMITS } from './limits.ts';
 import { WaitQueuePolls } from './wait-queue/wait-queue-polls.ts';
 import { WaitQueues } from './wait-queue/wait-queues.ts';
-import { Place, type PlaceSession } from './wait-queue/place.ts';
+import { RegisteredWaiter, type WaiterSession } from './wait-queue/registered-waiter.ts';
 import { PrimaryScripts } from './primary-scripts.ts';
 import { Declined, RedisCall, type RedisOutcome } from './redis-call.ts';
 import { type CommitHost, RoundCommits } from './round-commits.ts';
@@ -29,7 +29,7 @@ export interface RedisHost extends CommitHost {
   readonly logger: Logger;
   readonly metrics: Pick<
     Metrics,
-    'redisTransactions' | 'redisDeclined' | 'redisEvaluationSeconds' | 'redisPlaces'
+    'redisTransactions' | 'redisDeclined' | 'redisEvaluationSeconds' | 'redisRegistrations'
   >;
   readonly turns: Turns;
   readonly allowsGroups: () => boolean;
@@ -64,17 +64,18 @@ export class RedisCalls {
     const waitQueues: WaitQueues = new WaitQueues(
       clock,
       this.#rounds,
-      metrics.redisPlaces,
+      metrics.redisRegistrations,
       host.queueActivity,
     );
-    const placeOf = (write: PlaceWrite, session: PlaceSession): Place => this.#placeOf(write, session);
+    const waiterOf = (write: RegistrationWrite, session: WaiterSession): RegisteredWaiter =>
+      this.#waiterOf(write, session);
     this.#polls = new WaitQueuePolls({
       clock,
       random,
       waitQueues,
       commits: this.#parts.commits,
       isOpenFor,
-      placeOf,
+      waiterOf,
     });
   }
 
@@ -110,13 +111,13 @@ export class RedisCalls {
    * Creates the waiter for a blocked command. @throws Declined unless the request is one valid blocking
    * command.
    */
-  #placeOf(placeWrite: PlaceWrite, session: PlaceSession): Place {
-    const [transaction, ...others] = this.#transactionsOf(placeWrite.write);
+  #waiterOf(registration: RegistrationWrite, session: WaiterSession): RegisteredWaiter {
+    const [transaction, ...others] = this.#transactionsOf(registration.write);
     const blocking = others.length === 0 ? blockingOf(transaction) : undefined;
     if (blocking === undefined) throw new Declined('failed');
-    const place = new Place(placeWrite, transaction!, blocking, session);
-    checkAdmission(place);
-    return place;
+    const waiter = new RegisteredWaiter(registration, transaction!, blocking, session);
+    checkAdmission(waiter);
+    return waiter;
   }
 
   /**

@@ -15,7 +15,7 @@ import type { Reservation } from '../../write/loans/recall-gate.ts';
 import type { Turns } from '../../write/turns/turns.ts';
 import type { RedisWrite } from '../write-api.ts';
 import { REDIS_LIMITS } from './limits.ts';
-import { Place } from './wait-queue/place.ts';
+import { RegisteredWaiter } from './wait-queue/registered-waiter.ts';
 import type { PrimaryScripts } from './primary-scripts.ts';
 import { Declined, type RedisCall } from './redis-call.ts';
 import type { RoundCommits } from './round-commits.ts';
@@ -58,12 +58,12 @@ export class Round {
         const isReplayed = (call: RedisCall): boolean =>
           (call.mayHaveRecord || attemptCount > 0) && this.#parts.commits.replay(call);
         const isSuspended = (call: RedisCall): boolean =>
-          call instanceof Place && call.suspendIfUnresponsive();
+          call instanceof RegisteredWaiter && call.suspendIfUnresponsive();
         this.#calls = this.#calls.filter(
           (call) => !call.isAnswered && !isReplayed(call) && !isSuspended(call),
         );
         if (this.#calls.length > 0 && !(await this.#attempt())) continue;
-        for (const place of this.#places) place.noteWaiting();
+        for (const waiter of this.#waiters) waiter.noteWaiting();
         return;
       }
       throw new Declined('contended');
@@ -72,8 +72,8 @@ export class Round {
     }
   }
 
-  get #places(): Place[] {
-    return this.#calls.filter((call) => call instanceof Place);
+  get #waiters(): RegisteredWaiter[] {
+    return this.#calls.filter((call) => call instanceof RegisteredWaiter);
   }
 
   get #scriptedWrites(): RedisWrite[] {
@@ -99,8 +99,8 @@ export class Round {
       // An element that is popped for a dead gateway is lost. So check that each gateway is alive, and
       // otherwise retry without its waiters.
       const checks = plan.calls
-        .filter((call) => call instanceof Place)
-        .map((place) => place.mayBeServedAt(startMs));
+        .filter((call) => call instanceof RegisteredWaiter)
+        .map((waiter) => waiter.mayBeServedAt(startMs));
       if (checks.length > 0 && (await Promise.all(checks)).includes(false)) return false;
       // A gateway's session may have ended in the meantime and cancelled its waiters. Retry without them.
       if (plan.calls.some(({ isAnswered }) => isAnswered)) return false;
@@ -141,19 +141,19 @@ export class Round {
    * Handles a failed batch. If one call may be the cause, the batch is bisected so that only that call fails.
    */
   async #recover(error: unknown): Promise<void> {
-    const places = this.#places;
-    const calls = this.#calls.filter((call) => !(call instanceof Place));
+    const waiters = this.#waiters;
+    const calls = this.#calls.filter((call) => !(call instanceof RegisteredWaiter));
     const run = (part: readonly RedisCall[]): Promise<void> => new Round(part, this.#parts).run();
     if (isShiplogError(error) && refusalOf(error) === undefined) {
       for (const call of calls) call.reject(error);
-      for (const place of places) place.noteInDoubt();
-    } else if (calls.length === 0) await this.#recoverPlaces(places, error);
+      for (const waiter of waiters) waiter.noteInDoubt();
+    } else if (calls.length === 0) await this.#recoverWaiters(waiters, error);
     else if (error instanceof ScriptEnded) await this.#decline(calls, error);
     else if (calls.length > 1) {
-      await run([...calls.slice(0, calls.length >> 1), ...places]);
-      await run([...calls.slice(calls.length >> 1), ...places]);
-    } else if (places.length > 0) {
-      await run(places);
+      await run([...calls.slice(0, calls.length >> 1), ...waiters]);
+      await run([...calls.slice(calls.length >> 1), ...waiters]);
+    } else if (waiters.length > 0) {
+      await run(waiters);
       await run(calls);
     } else if (isShiplogError(error)) calls[0]!.reject(error);
     else await this.#decline(calls, error);
@@ -163,12 +163,12 @@ export class Round {
    * Bisects a failed batch of waiters. The waiter that fails is declined, and its gateway pops the element
    * itself. Newer waiters stay blocked, because they would fail on the same element.
    */
-  async #recoverPlaces(places: readonly Place[], error: unknown): Promise<void> {
-    if (places.length <= 1) return this.#decline(places, error);
-    const older = places.slice(0, places.length >> 1);
+  async #recoverWaiters(waiters: readonly RegisteredWaiter[], error: unknown): Promise<void> {
+    if (waiters.length <= 1) return this.#decline(waiters, error);
+    const older = waiters.slice(0, waiters.length >> 1);
     await new Round(older, this.#parts).run();
     if (older.some(({ isDeclined }) => isDeclined)) return;
-    await new Round(places.slice(older.length), this.#parts).run();
+    await new Round(waiters.slice(older.length), this.#parts).run();
   }
 
   async #decline(calls: readonly RedisCall[], error: unknown): Promise<void> {

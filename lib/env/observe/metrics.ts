@@ -42,7 +42,7 @@ export interface Metrics extends Instruments {
   callSeconds(call: string): BulkHistogram;
   /** Returns the counter of the gateways' requests that this node has declined for one reason. */
   redisDeclined(reason: string): Counter;
-  readonly redisPlaces: Gauge;
+  readonly redisRegistrations: Gauge;
   /** Sets the function that supplies the gauges on each scrape. */
   readGaugesFrom(read: () => NodeGauges): void;
   /** Returns all metrics in Prometheus' text format, with further readings that depend on the caller. */

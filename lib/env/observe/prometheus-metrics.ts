@@ -73,14 +73,14 @@ export function createMetrics({ clock, defaultMetrics }: PrometheusMetricsOption
     ],
   ]);
 
-  let placeCount = 0;
+  let registrationCount = 0;
   addSource('places', () => [
-    ['shiplog_redis_places', 'Places that gateways keep here for their blocked commands.', placeCount],
+    ['shiplog_redis_places', 'Places that gateways keep here for their blocked commands.', registrationCount],
   ]);
 
   return {
     ...instruments,
-    redisPlaces: { add: (count) => void (placeCount += count) },
+    redisRegistrations: { add: (count) => void (registrationCount += count) },
     redisDeclined: (reason) => ({
       increment: (count = 1) => void declinedCounts.set(reason, (declinedCounts.get(reason) ?? 0) + count),
     }),

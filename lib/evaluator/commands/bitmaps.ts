@@ -90,9 +90,9 @@ function findBit(view: View, [key, bitText, ...words]: Arguments): Reply {
 
 function parseRange([first = '0', last = '-1', unit = 'BYTE', ...surplus]: Words): BitRange {
   if (surplus.length > 0) throw syntaxError();
-  const firstPlace = Number(parseInteger(first));
+  const firstIndex = Number(parseInteger(first));
   if (!/^(bit|byte)$/i.test(unit)) throw syntaxError();
-  return { first: firstPlace, last: Number(parseInteger(last)), unitBits: /^bit$/i.test(unit) ? 1 : 8 };
+  return { first: firstIndex, last: Number(parseInteger(last)), unitBits: /^bit$/i.test(unit) ? 1 : 8 };
 }
 
 /**
@@ -101,7 +101,7 @@ function parseRange([first = '0', last = '-1', unit = 'BYTE', ...surplus]: Words
  */
 function bitsOf({ first, last, unitBits }: BitRange, value: Bytes): [number, number] {
   const size = (8 * value.length) / unitBits;
-  const fitted = (place: number): number => Math.max(0, place < 0 ? size + place : place);
+  const fitted = (index: number): number => Math.max(0, index < 0 ? size + index : index);
   return [unitBits * Math.min(fitted(first), size), unitBits * Math.min(fitted(last) + 1, size) - 1];
 }
 

@@ -199,7 +199,7 @@ export function parseCount(text: Bytes, message = 'ERR value is out of range, mu
  * @returns a function that clamps the range to a collection's size. Its `end` is exclusive. An empty range
  *   starts and ends at 0.
  */
-export function parsePlaces(
+export function parseIndexRange(
   firstText: Bytes,
   lastText: Bytes,
 ): (size: number) => { readonly start: number; readonly end: number } {

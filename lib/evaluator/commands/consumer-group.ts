@@ -19,7 +19,7 @@ import {
   encodePending,
 } from '../stored/group-format.ts';
 import type { Sequence } from '../stored/sequence.ts';
-import { type StreamId, idAt, parseId, placeAmong, placeOf } from './stream-ids.ts';
+import { type StreamId, idAt, indexAmong, indexOfId, parseId } from './stream-ids.ts';
 
 /**
  * The maximum number of pending entries to read in one step. It is large because each step that needs an
@@ -76,7 +76,7 @@ export class ConsumerGroup {
    * nil after some deletions. Shiplog counts the entries, so the lag is always known.
    */
   get lag(): number {
-    return this.stream.size - placeOf(this.stream, parseId(this.head.lastId) + 1n, 'newest');
+    return this.stream.size - indexOfId(this.stream, parseId(this.head.lastId) + 1n, 'newest');
   }
 
   consumers(countMax = Infinity): Consumer[] {
@@ -99,16 +99,16 @@ export class ConsumerGroup {
   }
 
   setConsumer(consumer: Consumer): void {
-    const { place, found } = this.#findConsumer(consumer.name);
-    this.#splice('consumerCount', place, found === undefined ? 0 : 1, [encodeConsumer(consumer)]);
+    const { index, found } = this.#findConsumer(consumer.name);
+    this.#splice('consumerCount', index, found === undefined ? 0 : 1, [encodeConsumer(consumer)]);
   }
 
   /** Deletes a consumer and its pending entries. Returns the number of deleted entries. */
   deleteConsumer(name: Bytes): number {
     const owned = [...this.pendingOf(name, 0n)];
-    for (const { id } of owned) this.#splice('pendingCount', this.#placeOf(parseId(id)), 1, []);
-    const { place, found } = this.#findConsumer(name);
-    if (found !== undefined) this.#splice('consumerCount', place, 1, []);
+    for (const { id } of owned) this.#splice('pendingCount', this.#indexOfPending(parseId(id)), 1, []);
+    const { index, found } = this.#findConsumer(name);
+    if (found !== undefined) this.#splice('consumerCount', index, 1, []);
     return owned.length;
   }
 
@@ -127,14 +127,14 @@ export class ConsumerGroup {
     const end = this.#pendingStart + this.head.pendingCount;
     // Start with one entry and double the count with each read, because most callers need only a few entries.
     for (
-      let [place, count] = [this.#placeOf(id), 1];
-      place < end;
+      let [index, count] = [this.#indexOfPending(id), 1];
+      index < end;
       count = Math.min(2 * count, SLICE_LINES_MAX)
     ) {
-      const entries = this.#decoded(place, Math.min(end, place + count), decodePending);
+      const entries = this.#decoded(index, Math.min(end, index + count), decodePending);
       if (entries.length === 0) return;
       yield* entries;
-      place += count;
+      index += count;
     }
   }
 
@@ -160,8 +160,8 @@ export class ConsumerGroup {
    */
   setPending(entry: PendingEntry): void {
     const id = parseId(entry.id);
-    const { place, found } = this.#findPending(id);
-    this.#splice('pendingCount', place, found === undefined ? 0 : 1, [encodePending(entry)]);
+    const { index, found } = this.#findPending(id);
+    this.#splice('pendingCount', index, found === undefined ? 0 : 1, [encodePending(entry)]);
     if (found?.consumer === entry.consumer) return;
     if (found !== undefined) this.#release(found);
     this.#assign(entry, 1);
@@ -175,19 +175,19 @@ export class ConsumerGroup {
   setAllPending(entries: readonly PendingEntry[]): void {
     const [first] = entries;
     if (first === undefined) return;
-    const place = this.#placeOf(parseId(first.id));
-    if (place < this.#pendingStart + this.head.pendingCount) {
+    const index = this.#indexOfPending(parseId(first.id));
+    if (index < this.#pendingStart + this.head.pendingCount) {
       return entries.forEach((entry) => this.setPending(entry));
     }
-    this.#splice('pendingCount', place, 0, entries.map(encodePending));
+    this.#splice('pendingCount', index, 0, entries.map(encodePending));
     this.#assign(first, entries.length);
   }
 
   /** Removes an entry from the pending entries list. Returns false if it was not pending. */
   deletePending(id: StreamId): boolean {
-    const { place, found } = this.#findPending(id);
+    const { index, found } = this.#findPending(id);
     if (found === undefined) return false;
-    this.#splice('pendingCount', place, 1, []);
+    this.#splice('pendingCount', index, 1, []);
     this.#release(found);
     return true;
   }
@@ -205,36 +205,36 @@ export class ConsumerGroup {
     return this.#start + this.head.consumerCount;
   }
 
-  #findConsumer(name: Bytes): { readonly place: number; readonly found: Consumer | undefined } {
+  #findConsumer(name: Bytes): { readonly index: number; readonly found: Consumer | undefined } {
     let [low, high] = [this.#start, this.#pendingStart];
     while (low < high) {
-      const place = (low + high) >> 1;
-      const [found] = this.#decoded(place, place + 1, decodeConsumer);
-      if (found === undefined || found.name === name) return { place, found };
-      if (found.name < name) low = place + 1;
-      else high = place;
+      const index = (low + high) >> 1;
+      const [found] = this.#decoded(index, index + 1, decodeConsumer);
+      if (found === undefined || found.name === name) return { index, found };
+      if (found.name < name) low = index + 1;
+      else high = index;
     }
-    return { place: low, found: undefined };
+    return { index: low, found: undefined };
   }
 
-  #findPending(id: StreamId): { readonly place: number; readonly found: PendingEntry | undefined } {
-    const place = this.#placeOf(id);
-    const isThere = place < this.#pendingStart + this.head.pendingCount && idAt(this.stream, place) === id;
-    return { place, found: isThere ? this.#decoded(place, place + 1, decodePending)[0] : undefined };
+  #findPending(id: StreamId): { readonly index: number; readonly found: PendingEntry | undefined } {
+    const index = this.#indexOfPending(id);
+    const isThere = index < this.#pendingStart + this.head.pendingCount && idAt(this.stream, index) === id;
+    return { index, found: isThere ? this.#decoded(index, index + 1, decodePending)[0] : undefined };
   }
 
-  #placeOf(id: StreamId): number {
+  #indexOfPending(id: StreamId): number {
     const start = this.#pendingStart;
     const end = start + this.head.pendingCount;
     const last = this.#lastSearch;
-    let place = start;
+    let index = start;
     if (last !== undefined && id >= last.id) {
-      place = placeAmong(this.stream, id, [start + last.index, end], 'oldest');
+      index = indexAmong(this.stream, id, [start + last.index, end], 'oldest');
     } else if (id > 0n) {
-      place = placeAmong(this.stream, id, [start, end], 'newest');
+      index = indexAmong(this.stream, id, [start, end], 'newest');
     }
-    this.#lastSearch = { id, index: place - start };
-    return place;
+    this.#lastSearch = { id, index: index - start };
+    return index;
   }
 
   /** Adds `count` new pending entries to a consumer's counters. Pass the new entry with the lowest id. */
@@ -250,9 +250,9 @@ export class ConsumerGroup {
   }
 
   #changeConsumer(name: Bytes, change: (consumer: Consumer) => Partial<Consumer>): void {
-    const { place, found } = this.#findConsumer(name);
+    const { index, found } = this.#findConsumer(name);
     if (found !== undefined) {
-      this.#splice('consumerCount', place, 1, [encodeConsumer({ ...found, ...change(found) })]);
+      this.#splice('consumerCount', index, 1, [encodeConsumer({ ...found, ...change(found) })]);
     }
   }
 
@@ -262,13 +262,13 @@ export class ConsumerGroup {
    */
   #splice(
     part: 'consumerCount' | 'pendingCount',
-    place: number,
+    index: number,
     removedCount: number,
     lines: readonly Bytes[],
   ): void {
-    this.stream.remove(place, place + removedCount);
+    this.stream.remove(index, index + removedCount);
     this.head[part] -= removedCount;
-    this.stream.insert(place + removedCount, lines);
+    this.stream.insert(index + removedCount, lines);
     this.head[part] += lines.length;
     this.isChanged = true;
   }

@@ -18,13 +18,13 @@ export function drawNames(view: View, members: MemberMap, count: number): Bytes[
   if (count < 0) return members.keysAt(Array.from({ length: -count }, () => view.randomBelow(members.size)));
   // Run the first `count` steps of a Fisher-Yates shuffle. To save memory, store only the swapped indexes.
   const moved = new Map<number, number>();
-  const places = Array.from({ length: count }, (_, index) => {
+  const indexes = Array.from({ length: count }, (_, index) => {
     const drawn = index + view.randomBelow(members.size - index);
-    const place = moved.get(drawn) ?? drawn;
+    const chosen = moved.get(drawn) ?? drawn;
     moved.set(drawn, moved.get(index) ?? index);
-    return place;
+    return chosen;
   });
-  return members.keysAt(places);
+  return members.keysAt(indexes);
 }
 
 /** HRANDFIELD and ZRANDMEMBER: key [count [WITHVALUES | WITHSCORES]] */

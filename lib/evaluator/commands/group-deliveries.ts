@@ -18,7 +18,7 @@ import {
   syntaxError,
 } from './command.ts';
 import { ConsumerGroup } from './consumer-group.ts';
-import { type StreamId, formatId, idAt, parseBound, parseId, placeOf } from './stream-ids.ts';
+import { type StreamId, formatId, idAt, indexOfId, parseBound, parseId } from './stream-ids.ts';
 import { StreamReadBudget } from './stream-read-budget.ts';
 import { type ReadQuery, keysOfRead, parseRead } from './stream-reads.ts';
 import { entriesOf, entriesWithin } from './streams.ts';
@@ -93,7 +93,7 @@ function deliverNew(
   budget: StreamReadBudget,
 ): Reply[] {
   const { stream, head } = group;
-  const start = placeOf(stream, parseId(head.lastId) + 1n, 'newest');
+  const start = indexOfId(stream, parseId(head.lastId) + 1n, 'newest');
   const entries = entriesWithin(budget, stream, start, count);
   if (entries.length === 0) return [];
   const nowMs = nowMsOf(view);
@@ -128,7 +128,7 @@ function deliverAgain(
   // each.
   const { stream } = group;
   const { pageMissCount } = view;
-  const start = placeOf(stream, parseId(owned[0]!.id), 'newest');
+  const start = indexOfId(stream, parseId(owned[0]!.id), 'newest');
   const adjacent = entriesOf(stream, start, budget.takeRange(stream, start, owned.length));
   // Stop early if a page has not been fetched. The command runs again once the page is available.
   if (view.pageMissCount > pageMissCount) return [];
@@ -321,8 +321,8 @@ function claimOne(
 }
 
 function entryOf({ stream }: ConsumerGroup, id: StreamId): [Bytes, Reply] | undefined {
-  const place = placeOf(stream, id, 'newest');
-  return idAt(stream, place) === id ? entriesOf(stream, place, place + 1)[0] : undefined;
+  const index = indexOfId(stream, id, 'newest');
+  return idAt(stream, index) === id ? entriesOf(stream, index, index + 1)[0] : undefined;
 }
 
 function groupOf(view: View, key: Bytes, name: Bytes, context = ''): ConsumerGroup {

@@ -11,8 +11,8 @@ import {
   READ,
   WRITE,
   parseCount,
+  parseIndexRange,
   parseInteger,
-  parsePlaces,
   syntaxError,
 } from './command.ts';
 
@@ -62,25 +62,25 @@ function pushing(end: ListEnd, { createsList }: { readonly createsList: boolean 
   };
 }
 
-function elementAt(view: View, [key, index]: Arguments): Reply {
+function elementAt(view: View, [key, indexText]: Arguments): Reply {
   const list = view.sequence(key, 'list');
-  const place = list.size === 0 ? undefined : placeIn(list, index);
-  return place === undefined ? null : (elementsOf(list, place, place + 1)[0] ?? null);
+  const index = list.size === 0 ? undefined : indexIn(list, indexText);
+  return index === undefined ? null : (elementsOf(list, index, index + 1)[0] ?? null);
 }
 
 /**
  * Parses a list index, which counts from the end if it is negative. Returns undefined if it is out of range.
  */
-function placeIn({ size }: Sequence, text: Bytes): number | undefined {
+function indexIn({ size }: Sequence, text: Bytes): number | undefined {
   const index = Number(parseInteger(text));
   if (index >= size || index < -size) return undefined;
   return index < 0 ? size + index : index;
 }
 
 function range(view: View, [key, first, last]: Arguments): Reply {
-  const places = parsePlaces(first, last);
+  const rangeIn = parseIndexRange(first, last);
   const list = view.sequence(key, 'list');
-  const { start, end } = places(list.size);
+  const { start, end } = rangeIn(list.size);
   return elementsOf(list, start, end);
 }
 
@@ -98,12 +98,12 @@ function positions(view: View, [key, element, ...options]: Arguments): Reply {
     else throw syntaxError();
   }
   const skippedCount = Math.abs(rank) - 1;
-  const places = search(view, view.sequence(key, 'list'), element, {
+  const indexes = search(view, view.sequence(key, 'list'), element, {
     from: rank > 0 ? 'left' : 'right',
     matchesMax: count === 0 ? Infinity : skippedCount + (count ?? 1),
     lengthMax: length === 0 ? Infinity : length,
   }).slice(skippedCount);
-  return count === undefined ? (places[0] ?? null) : places;
+  return count === undefined ? (indexes[0] ?? null) : indexes;
 }
 
 function parseRank(text: Bytes): number {
@@ -123,13 +123,13 @@ function parseSymmetric(text: Bytes): number {
   throw new ReplyError(`ERR value is out of range, value must between ${-highest} and ${highest}`);
 }
 
-function replace(view: View, [key, index, element]: Arguments): Reply {
+function replace(view: View, [key, indexText, element]: Arguments): Reply {
   const list = view.sequence(key, 'list');
   if (list.size === 0) throw new ReplyError('ERR no such key');
-  const place = placeIn(list, index);
-  if (place === undefined) throw new ReplyError('ERR index out of range');
-  list.remove(place, place + 1);
-  list.insert(place, [encodeElement(element)]);
+  const index = indexIn(list, indexText);
+  if (index === undefined) throw new ReplyError('ERR index out of range');
+  list.remove(index, index + 1);
+  list.insert(index, [encodeElement(element)]);
   view.saveMembers(key, list);
   return OK;
 }
@@ -140,9 +140,9 @@ function insert(view: View, [key, side, pivot, element]: Arguments): Reply {
   if (offset < 0) throw syntaxError();
   const list = view.sequence(key, 'list');
   if (list.size === 0) return 0;
-  const [place] = search(view, list, pivot, { from: 'left', matchesMax: 1, lengthMax: Infinity });
-  if (place === undefined) return -1;
-  list.insert(place + offset, [encodeElement(element!)]);
+  const [index] = search(view, list, pivot, { from: 'left', matchesMax: 1, lengthMax: Infinity });
+  if (index === undefined) return -1;
+  list.insert(index + offset, [encodeElement(element!)]);
   view.saveMembers(key, list);
   return list.size;
 }
@@ -151,24 +151,24 @@ function insert(view: View, [key, side, pivot, element]: Arguments): Reply {
 function remove(view: View, [key, countText, element]: Arguments): Reply {
   const count = parseSymmetric(countText);
   const list = view.sequence(key, 'list');
-  const places = search(view, list, element, {
+  const indexes = search(view, list, element, {
     from: count < 0 ? 'right' : 'left',
     matchesMax: count === 0 ? Infinity : Math.abs(count),
     lengthMax: Infinity,
   });
   // Remove the highest index first, so that the indexes of the other matches stay valid.
-  for (const place of count < 0 ? places : places.toReversed()) {
-    list.remove(place, place + 1);
+  for (const index of count < 0 ? indexes : indexes.toReversed()) {
+    list.remove(index, index + 1);
     view.transaction.noteRemoved(element);
   }
-  if (places.length > 0) view.saveMembers(key, list);
-  return places.length;
+  if (indexes.length > 0) view.saveMembers(key, list);
+  return indexes.length;
 }
 
 function trim(view: View, [key, first, last]: Arguments): Reply {
-  const places = parsePlaces(first, last);
+  const rangeIn = parseIndexRange(first, last);
   const list = view.sequence(key, 'list');
-  const { start, end } = places(list.size);
+  const { start, end } = rangeIn(list.size);
   if (end - start === list.size) return OK;
   list.remove(end, list.size);
   list.remove(0, start);
@@ -195,8 +195,8 @@ function search(
 ): number[] {
   const wanted = encodeElement(element);
   const length = Math.min(list.size, lengthMax);
-  const places: number[] = [];
-  for (let seenCount = 0; seenCount < length && places.length < matchesMax && view.pageMissCount === 0;) {
+  const indexes: number[] = [];
+  for (let seenCount = 0; seenCount < length && indexes.length < matchesMax && view.pageMissCount === 0;) {
     const count = Math.min(length - seenCount, FIRST_SEARCH_COUNT + 3 * seenCount);
     const start = from === 'left' ? seenCount : list.size - seenCount - count;
     const lines = list.slice(start, start + count);
@@ -204,8 +204,8 @@ function search(
     for (let index = lines.indexOf(wanted); index >= 0; index = lines.indexOf(wanted, index + 1)) {
       found.push(start + index);
     }
-    for (const place of from === 'left' ? found : found.reverse()) places.push(place);
+    for (const index of from === 'left' ? found : found.reverse()) indexes.push(index);
     seenCount += count;
   }
-  return places.slice(0, matchesMax);
+  return indexes.slice(0, matchesMax);
 }

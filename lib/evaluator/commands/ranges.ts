@@ -1,5 +1,5 @@
 /** Parses and runs range queries on sorted sets: by rank, by score, and by member name (lexicographic). */
-import { parseInteger, parsePlaces, syntaxError } from './command.ts';
+import { parseIndexRange, parseInteger, syntaxError } from './command.ts';
 import type { Words } from '../resp/words.ts';
 import { type Bytes, ReplyError } from '../resp/reply.ts';
 import type { MemberMap } from '../stored/member-map.ts';
@@ -34,10 +34,10 @@ export function parseScore(text: Bytes, message = 'ERR value is not a valid floa
  * whichever end is closer to the range.
  */
 export function rankRange(startText: Bytes, stopText: Bytes, isReversed = false): Range {
-  const places = parsePlaces(startText, stopText);
+  const rangeIn = parseIndexRange(startText, stopText);
   return (members) => {
     const { size } = members;
-    const { start, end } = places(size);
+    const { start, end } = rangeIn(size);
     const selection = { span: ALL_SCORES, count: end - start };
     if (end <= size - start) return members.order.select({ ...selection, offset: start, isReversed });
     return members.order.select({ ...selection, offset: size - end, isReversed: !isReversed }).reverse();

@@ -62,8 +62,8 @@ export function lastIdOf({ lastId }: Sequence): StreamId {
  * Returns the id of the entry at an index. Returns undefined past the last entry, or if the entry's page has
  * not been fetched.
  */
-export function idAt(stream: Sequence, place: number): StreamId | undefined {
-  const [line] = stream.slice(place, place + 1);
+export function idAt(stream: Sequence, index: number): StreamId | undefined {
+  const [line] = stream.slice(index, index + 1);
   return line === undefined ? undefined : parseId(stream.decoding(() => idIn(line)));
 }
 
@@ -71,9 +71,9 @@ export function idAt(stream: Sequence, place: number): StreamId | undefined {
  * Returns the index of the first entry whose id is at least `id`. The search starts at the end given by
  * `near`.
  */
-export function placeOf(stream: Sequence, id: StreamId, near: 'oldest' | 'newest'): number {
+export function indexOfId(stream: Sequence, id: StreamId, near: 'oldest' | 'newest'): number {
   if (id <= 1n) return 0;
-  return id > lastIdOf(stream) ? stream.size : placeAmong(stream, id, [0, stream.size], near);
+  return id > lastIdOf(stream) ? stream.size : indexAmong(stream, id, [0, stream.size], near);
 }
 
 /**
@@ -82,7 +82,7 @@ export function placeOf(stream: Sequence, id: StreamId, near: 'oldest' | 'newest
  * The search first probes the end given by `near`, so that an id close to that end needs no other pages. It
  * then uses interpolation search, which reads few pages because ids are timestamps.
  */
-export function placeAmong(
+export function indexAmong(
   stream: Sequence,
   id: StreamId,
   [start, end]: readonly [number, number],
@@ -103,18 +103,18 @@ export function placeAmong(
     } else if (below === undefined) offset = 0;
     else if (above === undefined) offset = high - low - 1;
     else if (probeCount < GUESSES_MAX) offset = ((high - low) * below) / (below + above);
-    const place = Math.min(low + Math.floor(offset), high - 1);
-    const found = idAt(stream, place);
+    const index = Math.min(low + Math.floor(offset), high - 1);
+    const found = idAt(stream, index);
     // A page has not been fetched, so the command will run again. More probes would only request useless
     // pages.
     if (found === undefined) return near === 'oldest' ? start : end;
-    if (found === id) return place;
+    if (found === id) return index;
     const isBelow = found < id;
     // If two probes in a row fall on the same side of `id`, halve the distance on the other side. The next
     // probe then probably overshoots, which narrows the range from both sides.
     const weight = isBelow === wasBelow && step === undefined ? 0.5 : 1;
-    if (isBelow) [low, below, above] = [place + 1, Number(id - found), above && weight * above];
-    else [high, above, below] = [place, Number(found - id), below && weight * below];
+    if (isBelow) [low, below, above] = [index + 1, Number(id - found), above && weight * above];
+    else [high, above, below] = [index, Number(found - id), below && weight * below];
     wasBelow = isBelow;
   }
   return low;

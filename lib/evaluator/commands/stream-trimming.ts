@@ -3,7 +3,7 @@ import { ReplyError } from '../resp/reply.ts';
 import type { Words } from '../resp/words.ts';
 import type { Sequence } from '../stored/sequence.ts';
 import { parseInteger, syntaxError } from './command.ts';
-import { parseId, placeOf } from './stream-ids.ts';
+import { indexOfId, parseId } from './stream-ids.ts';
 
 export interface Trimming {
   /** Returns how many of the oldest entries must be removed to satisfy MAXLEN or MINID. */
@@ -88,7 +88,7 @@ function beyondLength(text: string): Trimming['excessOf'] {
 
 function beforeId(text: string): Trimming['excessOf'] {
   const id = parseId(text);
-  return (stream) => placeOf(stream, id, 'oldest');
+  return (stream) => indexOfId(stream, id, 'oldest');
 }
 
 function parseSize(text: string, option: string): number {

@@ -21,11 +21,11 @@ import {
   formatId,
   idAt,
   idOf,
+  indexOfId,
   lastIdOf,
   msOf,
   parseBound,
   parseId,
-  placeOf,
 } from './stream-ids.ts';
 import { StreamReadBudget } from './stream-read-budget.ts';
 import { keysOfRead, parseRead } from './stream-reads.ts';
@@ -105,9 +105,9 @@ function remove(view: View, [key, ...idTexts]: Arguments): Reply {
   if (stream.lastId === undefined) return 0;
   const sizeBefore = stream.size;
   for (const id of idTexts.map((text) => parseId(text))) {
-    const place = placeOf(stream, id, 'oldest');
-    if (idAt(stream, place) !== id) continue;
-    stream.remove(place, place + 1);
+    const index = indexOfId(stream, id, 'oldest');
+    if (idAt(stream, index) !== id) continue;
+    stream.remove(index, index + 1);
     if (stream.ledger !== undefined && id > parseId(stream.ledger.maxDeletedId)) {
       stream.ledger.maxDeletedId = formatId(id);
     }
@@ -177,8 +177,8 @@ function readingRange({ isReversed }: { readonly isReversed: boolean }): DataCom
       }
       const stream = view.sequence(key, 'stream');
       if (count === 0 && stream.lastId !== undefined) return { isNullArray: true };
-      const start = placeOf(stream, firstId, 'newest');
-      const end = placeOf(stream, lastId + 1n, 'newest');
+      const start = indexOfId(stream, firstId, 'newest');
+      const end = indexOfId(stream, lastId + 1n, 'newest');
       if (isReversed) return entriesOf(stream, Math.max(start, end - count), end).reverse();
       return entriesOf(stream, start, Math.min(end, start + count));
     },
@@ -215,7 +215,7 @@ function read(view: View, args: Arguments): Reply {
         'ERR The > ID can be specified only when calling XREADGROUP using the GROUP <group> <consumer> option.',
       );
     }
-    const start = id === '+' ? Math.max(0, stream.size - 1) : placeOf(stream, parseId(id) + 1n, 'newest');
+    const start = id === '+' ? Math.max(0, stream.size - 1) : indexOfId(stream, parseId(id) + 1n, 'newest');
     const entries = entriesWithin(budget, stream, start, count);
     if (entries.length > 0) found.push([key, entries]);
   }

@@ -175,8 +175,8 @@ function getRange(view: View, [key, startText, endText]: Arguments): Reply {
   const end = Number(parseInteger(endText));
   const value = view.draft(key, StringDraft);
   if (start < 0 && start > end) return '';
-  const placeOf = (offset: number): number => (offset < 0 ? Math.max(0, value.length + offset) : offset);
-  return value.slice(placeOf(start), placeOf(end) + 1);
+  const indexOf = (offset: number): number => (offset < 0 ? Math.max(0, value.length + offset) : offset);
+  return value.slice(indexOf(start), indexOf(end) + 1);
 }
 
 function setRange(view: View, [key, offsetText, part]: Arguments): Reply {

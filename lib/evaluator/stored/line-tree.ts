@@ -8,7 +8,7 @@ import type { Branch, PageTree } from './page-tree.ts';
 type Lines = readonly Bytes[];
 
 /** A subtree, and the index of its first element. */
-interface Placed {
+interface LocatedBranch {
   readonly branch: Branch<Lines>;
   readonly start: number;
 }
@@ -56,7 +56,7 @@ export class LineTree {
     start: number,
     end: number,
     bytesMax: number,
-    parent: Placed = { branch: this.tree.root, start: 0 },
+    parent: LocatedBranch = { branch: this.tree.root, start: 0 },
   ): FittedRange {
     let bytes = 0;
     if (parent.branch.height === 0 || !this.tree.open([parent.branch])) {
@@ -77,11 +77,11 @@ export class LineTree {
   }
 
   /** Returns the index range of the leaf page that contains the given element, without reading that page. */
-  leafAround(place: number): { readonly start: number; readonly end: number } {
-    const [leaf] = this.#leavesWithin(place, place + 1);
+  leafAround(index: number): { readonly start: number; readonly end: number } {
+    const [leaf] = this.#leavesWithin(index, index + 1);
     return {
-      start: leaf?.start ?? place,
-      end: leaf === undefined ? place + 1 : leaf.start + leaf.branch.count,
+      start: leaf?.start ?? index,
+      end: leaf === undefined ? index + 1 : leaf.start + leaf.branch.count,
     };
   }
 
@@ -112,19 +112,19 @@ export class LineTree {
    * Inserts encoded elements at an index. At either end of the tree they go into a new leaf, so no leaf has
    * to be read.
    */
-  insert(place: number, lines: Lines, branch = this.tree.root): void {
+  insert(index: number, lines: Lines, branch = this.tree.root): void {
     if (lines.length === 0 || !this.tree.open([branch])) return;
     const { height, members, children = [] } = branch;
     const [holder] =
-      place === 0
+      index === 0
         ? children.map((child) => ({ branch: child, start: 0 }))
-        : childrenWithin({ branch, start: 0 }, place - 1, place);
+        : childrenWithin({ branch, start: 0 }, index - 1, index);
     if (members !== undefined) {
-      branch.members = members.slice(0, place).concat(lines, members.slice(place));
-    } else if (holder === undefined || (height === 1 && (place === 0 || place === branch.count))) {
+      branch.members = members.slice(0, index).concat(lines, members.slice(index));
+    } else if (holder === undefined || (height === 1 && (index === 0 || index === branch.count))) {
       const added = newBranch(height - 1, lines);
-      branch.children = place === 0 ? [added, ...children] : [...children, added];
-    } else this.insert(place - holder.start, lines, holder.branch);
+      branch.children = index === 0 ? [added, ...children] : [...children, added];
+    } else this.insert(index - holder.start, lines, holder.branch);
     branch.count += lines.length;
     branch.isChanged = true;
   }
@@ -132,8 +132,8 @@ export class LineTree {
   /**
    * Returns the leaves that overlap an index range. It loads the index pages with one request per tree level.
    */
-  #leavesWithin(start: number, end: number): readonly Placed[] {
-    let level: readonly Placed[] = [{ branch: this.tree.root, start: 0 }];
+  #leavesWithin(start: number, end: number): readonly LocatedBranch[] {
+    let level: readonly LocatedBranch[] = [{ branch: this.tree.root, start: 0 }];
     for (let height = this.tree.root.height; height > 0; height -= 1) {
       if (!this.tree.open(level.map(({ branch }) => branch))) return [];
       level = level.flatMap((parent) => childrenWithin(parent, start, end));
@@ -143,8 +143,8 @@ export class LineTree {
 }
 
 /** Returns the children that overlap the index range from `start` to `end` (exclusive). */
-function childrenWithin(parent: Placed, start: number, end: number): Placed[] {
-  const within: Placed[] = [];
+function childrenWithin(parent: LocatedBranch, start: number, end: number): LocatedBranch[] {
+  const within: LocatedBranch[] = [];
   let childStart = parent.start;
   for (const branch of parent.branch.children ?? []) {
     if (childStart >= end) break;

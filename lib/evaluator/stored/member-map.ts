@@ -151,11 +151,11 @@ export class MemberMap<Type extends CollectionType = CollectionType> {
    * Returns the member names at these indexes, for random sampling. The order is arbitrary, and any write may
    * change it.
    */
-  keysAt(places: readonly number[]): Bytes[] {
+  keysAt(indexes: readonly number[]): Bytes[] {
     const drawnLeaves = (this.#drawnLeaves ??= new Map<Branch, NameArray>());
-    return places.flatMap((place) => {
+    return indexes.flatMap((index) => {
       let branch = this.tree.root;
-      let rest = place;
+      let rest = index;
       while (branch.height > 0) {
         const children = branch.children!.values();
         for (branch = children.next().value!; rest >= branch.count; branch = children.next().value!) {

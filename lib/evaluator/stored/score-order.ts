@@ -122,7 +122,7 @@ export class ScoreOrder {
       this.#missedCount = 1;
       return 0;
     }
-    const [start, end] = this.#placesOf(span);
+    const [start, end] = this.#indexRangeOf(span);
     let count = end - start;
     for (const branch of this.#unread) if (isWithin(branch)) count += branch.count;
     return count + lengthOf(leaves.map(({ known }) => scoresWithin(known.scores, span)));
@@ -136,7 +136,7 @@ export class ScoreOrder {
     if (this.#missedCount > 0) return 0;
     const leaves = this.#descend(() => this.#unreadAround(tied)) ?? [];
     const runs = this.#leaves.runsOf(leaves.filter((leaf) => hasScoreWithin(leaf, tied)).map(branchOf)) ?? [];
-    const [, end] = this.#placesOf(tied);
+    const [, end] = this.#indexRangeOf(tied);
     let notBeforeCount = end - this.#sorted.countBefore(isBelow(member));
     for (const run of runs) notBeforeCount += indexAbove(run.scores, score) - run.rankOf(member);
     return throughCount - notBeforeCount;
@@ -299,12 +299,12 @@ export class ScoreOrder {
 
   /** Runs a range query on the in-memory sorted list only. */
   #sliceOf({ span, offset, count, isReversed }: Selection): Scored[] {
-    const [start, end] = this.#placesOf(span);
+    const [start, end] = this.#indexRangeOf(span);
     if (!isReversed) return this.#sorted.slice(start + offset, Math.min(end, start + offset + count));
     return this.#sorted.slice(Math.max(start, end - offset - count), end - offset).reverse();
   }
 
-  #placesOf({ minScore, maxScore }: Span): [start: number, end: number] {
+  #indexRangeOf({ minScore, maxScore }: Span): [start: number, end: number] {
     const start = this.#sorted.countBefore(([, score]) => score < minScore);
     return [
       start,

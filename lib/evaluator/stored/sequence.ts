@@ -96,8 +96,8 @@ export class Sequence {
    * Returns the encoded elements in an index range, whose end is exclusive. If a page has not been fetched,
    * elements are omitted, and the evaluation has to be repeated.
    */
-  slice(startPlace: number, endPlace: number): Bytes[] {
-    const [start, end] = [this.groupLineCount + startPlace, this.groupLineCount + endPlace];
+  slice(startIndex: number, endIndex: number): Bytes[] {
+    const [start, end] = [this.groupLineCount + startIndex, this.groupLineCount + endIndex];
     const middleStart = this.#front.size;
     const backStart = middleStart + this.#middle.size;
     return this.#front
@@ -109,9 +109,9 @@ export class Sequence {
   }
 
   /** Shortens a range of elements until the pages that contain them total at most `bytesMax`. */
-  fit(startPlace: number, endPlace: number, bytesMax: number): FittedRange {
+  fit(startIndex: number, endIndex: number, bytesMax: number): FittedRange {
     const middleStart = this.#front.size - this.groupLineCount;
-    const { end, bytes } = this.#middle.fit(startPlace - middleStart, endPlace - middleStart, bytesMax);
+    const { end, bytes } = this.#middle.fit(startIndex - middleStart, endIndex - middleStart, bytesMax);
     return { end: middleStart + end, bytes };
   }
 
@@ -119,33 +119,33 @@ export class Sequence {
    * Rounds an index down so that removing all elements before it reads no leaf page. Returns undefined if the
    * sequence has no pages.
    */
-  boundaryBefore(place: number): number | undefined {
+  boundaryBefore(index: number): number | undefined {
     const middleStart = this.#front.size - this.groupLineCount;
     if (this.#middle.size === 0) return undefined;
-    if (place < middleStart) return 0;
-    if (place >= middleStart + this.#middle.size) return place;
-    return Math.max(0, middleStart + this.#middle.leafAround(place - middleStart).start);
+    if (index < middleStart) return 0;
+    if (index >= middleStart + this.#middle.size) return index;
+    return Math.max(0, middleStart + this.#middle.leafAround(index - middleStart).start);
   }
 
   /** Inserts encoded elements at an index. The index `size` appends them. */
-  insert(ownPlace: number, lines: readonly Bytes[]): void {
-    const place = this.groupLineCount + ownPlace;
+  insert(ownIndex: number, lines: readonly Bytes[]): void {
+    const index = this.groupLineCount + ownIndex;
     const middleStart = this.#front.size;
     const backStart = middleStart + this.#middle.size;
     this.addedBytes += memoryOf(lines);
-    if (place >= backStart && place > 0) this.#back.insert(place - backStart, lines);
-    else if (place <= middleStart) this.#front.insert(place, lines);
-    else this.#middle.insert(place - middleStart, lines);
+    if (index >= backStart && index > 0) this.#back.insert(index - backStart, lines);
+    else if (index <= middleStart) this.#front.insert(index, lines);
+    else this.#middle.insert(index - middleStart, lines);
   }
 
   /** Removes the elements in an index range, whose end is exclusive. */
-  remove(startPlace: number, endPlace: number): void {
-    if (startPlace >= endPlace) return;
-    const [start, end] = [this.groupLineCount + startPlace, this.groupLineCount + endPlace];
+  remove(startIndex: number, endIndex: number): void {
+    if (startIndex >= endIndex) return;
+    const [start, end] = [this.groupLineCount + startIndex, this.groupLineCount + endIndex];
     const middle = this.#middle;
     const middleStart = this.#front.size;
     const backStart = middleStart + middle.size;
-    const [reachesFront, reachesBack] = [startPlace <= 0 && start <= middleStart, endPlace >= this.size];
+    const [reachesFront, reachesBack] = [startIndex <= 0 && start <= middleStart, endIndex >= this.size];
     this.#removeFromEnd(this.#front, start, end);
     this.#removeFromEnd(this.#back, start - backStart, end - backStart);
     let from = Math.max(0, start - middleStart);

@@ -152,17 +152,17 @@ function rowOf(found: ReadResult | undefined): Row | undefined {
  */
 function cachedRow(reads: Reads, key: ByteRange): Row | null | undefined {
   const hot = reads.hotReads();
-  const place = hot?.rows.find(key.bytes, key.start, key.end);
-  if (hot === undefined || place === undefined) return undefined;
+  const offset = hot?.rows.find(key.bytes, key.start, key.end);
+  if (hot === undefined || offset === undefined) return undefined;
   const { rows, history } = hot;
   hot.noteRead();
-  if (rows.isAbsentAt(place)) return null;
-  const expiresAtMs = rows.expiresAtMsAt(place);
-  const range = { bytes: rows.bytes, start: rows.valueStartAt(place), end: rows.valueEndAt(place) };
+  if (rows.isAbsentAt(offset)) return null;
+  const expiresAtMs = rows.expiresAtMsAt(offset);
+  const range = { bytes: rows.bytes, start: rows.valueStartAt(offset), end: rows.valueEndAt(offset) };
   return {
     // A range of text keeps the shape of all other ranges, so the code that copies it stays optimized.
-    value: rows.isBinaryAt(place) ? { ...range, isBinary: true } : range,
-    position: history.positionOf(rows.lsnAt(place)),
+    value: rows.isBinaryAt(offset) ? { ...range, isBinary: true } : range,
+    position: history.positionOf(rows.lsnAt(offset)),
     expiresAtMs: expiresAtMs === null ? null : hot.timeOfDay.shownDeadline(expiresAtMs),
   };
 }

@@ -42,12 +42,12 @@ function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
   };
   const pollOf = ({ places, ...poll }: WaitQueuePoll): PollWrite => ({
     ...poll,
-    places: places.map(({ request: text, ...place }) => {
-      const placeBody = rangeOf(text);
-      const ids = call.idempotentRequestOf([placeBody], place.id)!;
+    places: places.map(({ request: text, ...registration }) => {
+      const registrationBody = rangeOf(text);
+      const ids = call.idempotentRequestOf([registrationBody], registration.id)!;
       return {
-        ...place,
-        write: { ...terms, document: redisRequestIn(placeBody), request: ids, needsRecord: false },
+        ...registration,
+        write: { ...terms, document: redisRequestIn(registrationBody), request: ids, needsRecord: false },
       };
     }),
     caller: request.requester,

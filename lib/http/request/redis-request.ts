@@ -2,7 +2,7 @@
 import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { type DocumentShape, type JsonObject, parseJsonObject } from '../../protocol/json-document.ts';
-import { POLL_PLACES_MAX, type WaitQueuePoll } from '../../protocol/wait-queue-document.ts';
+import { POLL_REGISTRATIONS_MAX, type WaitQueuePoll } from '../../protocol/wait-queue-document.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
 import { PAGE_MARK } from '../../protocol/pages.ts';
 import {
@@ -13,7 +13,7 @@ import {
 } from '../../protocol/redis-document.ts';
 
 const SHAPE: DocumentShape = { depthMax: 6, entriesMax: REDIS_BODY_BYTES_MAX / 2 };
-const PLACE_ID = /^[\w.-]{1,255}$/;
+const REGISTRATION_ID = /^[\w.-]{1,255}$/;
 const NOT_BYTES = /[\u0100-\uffff]/;
 /** The stored form of a long key needs room behind the prefix. */
 const PREFIX_BYTES_MAX = LIMITS.keyBytesMax - 128;
@@ -61,8 +61,8 @@ function isPoll(value: unknown): boolean {
   return (
     isBytes(session) &&
     isIntegerIn(number, 0, Number.MAX_SAFE_INTEGER) &&
-    isListOf(places, isPlace) &&
-    places.length <= POLL_PLACES_MAX &&
+    isListOf(places, isRegistration) &&
+    places.length <= POLL_REGISTRATIONS_MAX &&
     isListOf(withdrawals, isBytes) &&
     isListOf(crowds, isCrowd)
   );
@@ -73,11 +73,11 @@ function isCrowd(value: unknown): boolean {
   return isBytes(id) && isIntegerIn(count, 1, 2 ** 32);
 }
 
-function isPlace(value: unknown): boolean {
+function isRegistration(value: unknown): boolean {
   const { id, request, waitedMs, isRepeated } = (value ?? {}) as JsonObject;
   return (
     typeof id === 'string' &&
-    PLACE_ID.test(id) &&
+    REGISTRATION_ID.test(id) &&
     isBytes(request) &&
     isIntegerIn(waitedMs, 0, Number.MAX_SAFE_INTEGER) &&
     typeof isRepeated === 'boolean'

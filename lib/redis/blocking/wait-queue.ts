@@ -16,14 +16,14 @@ import type { Clock, Timer } from '../../env/time/clock.ts';
 import { type Reply, isErrorReply, isNil, stringsOf } from '../../evaluator/resp/reply.ts';
 import type { BlockedCommand } from './blocked-command.ts';
 import { type FollowedCalls, isRefusal, lacksSpace } from './followed-calls.ts';
-import type { PlaceEnd, Places } from './places.ts';
+import type { RegistrationEnd, Registrations } from './registrations.ts';
 import type { QueueOfWaiter, Waiter } from './waiter.ts';
 
 export interface WaitQueueParts {
   readonly clock: Clock;
   /** The gateway's timeout for ordinary, non-blocking commands. */
   readonly timeoutMs: number;
-  readonly places: Places;
+  readonly registrations: Registrations;
   readonly followedCalls: FollowedCalls;
   readonly warn: (message: string) => void;
 }
@@ -55,7 +55,7 @@ interface Attempt {
 }
 
 /** The usual limit on a queue's registrations. It grows while the primary serves many of them at once. */
-const PLACES_MIN = 16;
+const REGISTRATIONS_MIN = 16;
 const ATTEMPTS_MAX = 256;
 
 export class WaitQueue implements QueueOfWaiter {
@@ -78,12 +78,12 @@ export class WaitQueue implements QueueOfWaiter {
    * True if the gateway is shutting down, and the queue's only client just awaits the result of its attempt.
    */
   #isDraining = false;
-  #phase: 'placing' | 'looking' | 'pausing';
+  #phase: 'registering' | 'looking' | 'pausing';
   #pauseTimer: Timer | undefined;
   #ticketCount = 0;
   /** The sequence number of the newest waiter that had arrived when the keys were last found empty. */
   #emptyTicket = 0;
-  #placesMax = PLACES_MIN;
+  #registrationsMax = REGISTRATIONS_MIN;
   #looksMax = 1;
   #servedCount = 0;
   #isBalanceDue = false;
@@ -92,7 +92,7 @@ export class WaitQueue implements QueueOfWaiter {
     this.command = command;
     this.#parts = parts;
     this.#host = host;
-    this.#phase = command.isFirstLook ? 'looking' : 'placing';
+    this.#phase = command.isFirstLook ? 'looking' : 'registering';
   }
 
   get waiterCount(): number {
@@ -179,7 +179,7 @@ export class WaitQueue implements QueueOfWaiter {
 
   #startAttempts(): void {
     if (this.#servedCount > 0) {
-      this.#placesMax = Math.min(Math.max(PLACES_MIN, 2 * this.#servedCount), ATTEMPTS_MAX);
+      this.#registrationsMax = Math.min(Math.max(REGISTRATIONS_MIN, 2 * this.#servedCount), ATTEMPTS_MAX);
     }
     this.#servedCount = 0;
     const wantedCount = this.command.takes ? this.#waiters.size : Math.min(1, this.#waiters.size);
@@ -189,10 +189,10 @@ export class WaitQueue implements QueueOfWaiter {
       while (this.#attemptCount < wantedCount && this.#ending.size < this.#looksMax) this.#look();
       return;
     }
-    const newCount = Math.min(wantedCount, this.#placesMax) - this.#attemptCount;
+    const newCount = Math.min(wantedCount, this.#registrationsMax) - this.#attemptCount;
     if (newCount <= 0) return;
-    const unplaced = this.#waiters.values().drop(this.#attemptCount);
-    for (const waiter of unplaced.take(newCount)) this.#takePlace(waiter);
+    const unregistered = this.#waiters.values().drop(this.#attemptCount);
+    for (const waiter of unregistered.take(newCount)) this.#register(waiter);
   }
 
   /**
@@ -205,10 +205,10 @@ export class WaitQueue implements QueueOfWaiter {
     for (let count = Math.max(surplus, Number(needsLook)); count > 0; count -= 1) {
       // Prefer a registration whose client has timed out or is gone. Otherwise index -1 selects the newest.
       const index = this.#standing.findIndex(({ owner }) => owner.isExpired || !this.#waiters.has(owner));
-      const place = this.#standing.splice(index, 1)[0]!;
-      place.ticket = this.#ticketCount;
-      this.#ending.add(place);
-      place.withdraw();
+      const registration = this.#standing.splice(index, 1)[0]!;
+      registration.ticket = this.#ticketCount;
+      this.#ending.add(registration);
+      registration.withdraw();
     }
     if (this.#waiters.size > 0 && !this.#isDraining) return;
     for (const attempt of this.#ending) if (attempt.isLook) attempt.withdraw();
@@ -229,21 +229,23 @@ export class WaitQueue implements QueueOfWaiter {
     });
   }
 
-  #takePlace(owner: Waiter): void {
-    const withdraw = this.#parts.places.take(this.command, {
+  #register(owner: Waiter): void {
+    const withdraw = this.#parts.registrations.register(this.command, {
       startMs: owner.startMs,
-      onEnd: (end) => this.#endPlace(place, end),
-      countCrowd: () => (place === this.#standing.at(-1) ? this.#waiters.size - this.#attemptCount : 0),
+      onEnd: (end) => this.#endRegistration(registration, end),
+      countCrowd: () =>
+        registration === this.#standing.at(-1) ? this.#waiters.size - this.#attemptCount : 0,
     });
-    const place: Attempt = { owner, isLook: false, ticket: 0, withdraw };
-    this.#standing.push(place);
+    const registration: Attempt = { owner, isLook: false, ticket: 0, withdraw };
+    this.#standing.push(registration);
   }
 
-  #endPlace(place: Attempt, end: PlaceEnd): void {
-    if (!this.#ending.delete(place)) this.#standing = this.#standing.filter((each) => each !== place);
-    if (end === 'empty') this.#emptyTicket = Math.max(this.#emptyTicket, place.ticket);
-    else if (end === 'declined' && this.#phase === 'placing') this.#phase = 'looking';
-    else if (typeof end === 'object') this.#handOut(end.reply, place);
+  #endRegistration(registration: Attempt, end: RegistrationEnd): void {
+    if (!this.#ending.delete(registration))
+      this.#standing = this.#standing.filter((each) => each !== registration);
+    if (end === 'empty') this.#emptyTicket = Math.max(this.#emptyTicket, registration.ticket);
+    else if (end === 'declined' && this.#phase === 'registering') this.#phase = 'looking';
+    else if (typeof end === 'object') this.#handOut(end.reply, registration);
     this.balanceSoon();
   }
 
@@ -312,7 +314,7 @@ export class WaitQueue implements QueueOfWaiter {
     this.#phase = 'pausing';
     this.#looksMax = 1;
     this.#pauseTimer = this.#parts.clock.setTimer(this.#host.pauseMs, () => {
-      this.#phase = this.command.isFirstLook ? 'looking' : 'placing';
+      this.#phase = this.command.isFirstLook ? 'looking' : 'registering';
       this.balanceSoon();
     });
   }

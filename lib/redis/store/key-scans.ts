@@ -7,7 +7,7 @@ import { sizeOfWords } from '../../evaluator/resp/words.ts';
 import { type Bytes, ReplyError, bytesOfText } from '../../evaluator/resp/reply.ts';
 import type { Listing, ListingRequest } from '../../evaluator/view/view.ts';
 import type { Database } from './database.ts';
-import { type Place, START, type ScanCursors } from './scan-cursors.ts';
+import { START, type ScanCursors, type ScanPoint } from './scan-cursors.ts';
 
 /**
  * Lets the caller of a key listing wrap each page request, and account for the memory of the collected keys.
@@ -25,7 +25,7 @@ interface Filter {
 
 interface Page {
   readonly keys: Bytes[];
-  readonly next: Place | undefined;
+  readonly next: ScanPoint | undefined;
 }
 
 /** SCAN always reads this many keys. Its COUNT is only a hint, and a smaller page would be no cheaper. */
@@ -46,7 +46,7 @@ export class KeyScans {
     const glob = new Glob(pattern);
     if (cursor === undefined) return { cursor: '0', keys: await this.#allKeys({ database, glob }, reader) };
     const { keys, next } = await reader.read(async (options) =>
-      this.#pageAt(await this.#cursors.placeOf(cursor, options), { database, glob, type }, options),
+      this.#pageAt(await this.#cursors.pointOf(cursor, options), { database, glob, type }, options),
     );
     return { cursor: next === undefined ? '0' : await this.#cursors.cursorOf(next), keys };
   }
@@ -54,18 +54,18 @@ export class KeyScans {
   async #allKeys(filter: Filter, reader: ListingReader): Promise<Bytes[]> {
     const keys: Bytes[] = [];
     let bytes = 0;
-    for (let place: Place | undefined = START; place !== undefined;) {
-      const page: Page = await reader.read((options) => this.#pageAt(place!, filter, options));
+    for (let point: ScanPoint | undefined = START; point !== undefined;) {
+      const page: Page = await reader.read((options) => this.#pageAt(point!, filter, options));
       bytes += sizeOfWords(page.keys);
       if (bytes > GATEWAY_LIMITS.outputBytesMax) throw new ReplyError('ERR too many keys match: use SCAN');
       reader.hold(bytes);
       keys.push(...page.keys);
-      place = page.next;
+      point = page.next;
     }
     return keys;
   }
 
-  async #pageAt({ isHashed, after }: Place, filter: Filter, options: CallOptions): Promise<Page> {
+  async #pageAt({ isHashed, after }: ScanPoint, filter: Filter, options: CallOptions): Promise<Page> {
     const { database, glob, type } = filter;
     const { layout } = database;
     const prefix = isHashed ? layout.hashedPrefix : layout.prefix + glob.prefix;

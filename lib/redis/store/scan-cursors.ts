@@ -13,13 +13,13 @@ import { GATEWAY_LIMITS } from '../limits.ts';
 import { ReplyError } from '../../evaluator/resp/reply.ts';
 import type { Cluster } from './cluster.ts';
 
-export interface Place {
+export interface ScanPoint {
   readonly isHashed: boolean;
   /** The last stored key of the previous page. */
   readonly after?: string;
 }
 
-export const START: Place = { isHashed: false };
+export const START: ScanPoint = { isHashed: false };
 
 /** Lua prints a number with up to 14 digits exactly. */
 const CURSOR_MAX = 10 ** 14 - 1;
@@ -27,7 +27,7 @@ const CURSOR_MAX = 10 ** 14 - 1;
  * SCAN waits up to this long for its cursor to be stored, because the next SCAN may reach another gateway.
  */
 const STORE_WAIT_MS = 250;
-const STORED_PLACE = /^(hashed|ordinary) (.*)$/s;
+const STORED_POINT = /^(hashed|ordinary) (.*)$/s;
 
 export interface ScanCursorsParts {
   readonly cluster: Cluster;
@@ -39,7 +39,7 @@ export class ScanCursors {
   readonly prefix: string;
   readonly #parts: ScanCursorsParts;
   /** The cursors that this gateway has issued most recently. Each counts as size 1. */
-  readonly #recent = new LruCache<string, Place>(() => GATEWAY_LIMITS.cursorsMax);
+  readonly #recent = new LruCache<string, ScanPoint>(() => GATEWAY_LIMITS.cursorsMax);
   /** False after storing a cursor has failed or was too slow, until a cursor is stored successfully. */
   #canStore = true;
 
@@ -48,10 +48,10 @@ export class ScanCursors {
     this.#parts = parts;
   }
 
-  async cursorOf(place: Place): Promise<string> {
-    const value = `${place.isHashed ? 'hashed' : 'ordinary'} ${place.after}`;
+  async cursorOf(point: ScanPoint): Promise<string> {
+    const value = `${point.isHashed ? 'hashed' : 'ordinary'} ${point.after}`;
     const cursor = String(1 + (hash('sha256', value, 'buffer').readUIntBE(0, 6) % CURSOR_MAX));
-    this.#recent.set(cursor, place, 1);
+    this.#recent.set(cursor, point, 1);
     const storing = this.#store(cursor, value);
     if (this.#canStore) {
       const late = sleep(this.#parts.clock, STORE_WAIT_MS).then(() => false);
@@ -60,11 +60,11 @@ export class ScanCursors {
     return cursor;
   }
 
-  async placeOf(cursor: string, options: CallOptions): Promise<Place> {
+  async pointOf(cursor: string, options: CallOptions): Promise<ScanPoint> {
     if (cursor === '0') return START;
     if (!/^\d{1,20}$/.test(cursor)) throw invalidCursor();
-    const place = this.#recent.peek(cursor) ?? (await this.#readPlace(cursor, options));
-    if (place !== undefined) return place;
+    const point = this.#recent.peek(cursor) ?? (await this.#readPoint(cursor, options));
+    if (point !== undefined) return point;
     // A flush may have deleted the stored cursor. SCAN may return duplicates, so restarting is allowed. But
     // if cursors can't be stored, a client that alternates between gateways would restart forever.
     if (this.#canStore) return START;
@@ -83,10 +83,10 @@ export class ScanCursors {
     return this.#canStore;
   }
 
-  async #readPlace(cursor: string, options: CallOptions): Promise<Place | undefined> {
+  async #readPoint(cursor: string, options: CallOptions): Promise<ScanPoint | undefined> {
     try {
       const stored = await this.#parts.cluster.read((client) => client.get(this.prefix + cursor, options));
-      const [, kind, after] = STORED_PLACE.exec(stored ?? '') ?? [];
+      const [, kind, after] = STORED_POINT.exec(stored ?? '') ?? [];
       return after === undefined ? undefined : { isHashed: kind === 'hashed', after };
     } catch (error) {
       if (isShiplogError(error) && error.status === 403) return undefined;

@@ -106,8 +106,8 @@ export class KeyQueues<Pending extends QueuedTransaction> {
 
   /** Returns true if one of these keys has a pending write from a client that may have disconnected. */
   hasAbandoned(keys: readonly string[]): boolean {
-    const isAbandoned = (place: Pending | Reservation): boolean =>
-      place instanceof Reservation || this.#abandoned.has(place);
+    const isAbandoned = (entry: Pending | Reservation): boolean =>
+      entry instanceof Reservation || this.#abandoned.has(entry);
     return keys.some((key) => this.#queues.get(key)?.some(isAbandoned));
   }
 
@@ -135,9 +135,9 @@ export class KeyQueues<Pending extends QueuedTransaction> {
   /** Returns the transactions that are queued on the keys of a running group. */
   waitingBehind(running: readonly Pending[]): Pending[] {
     const keys = new Set(running.flatMap(({ queueKeys }) => queueKeys));
-    const places = new Set(keys.values().flatMap((key) => this.#queues.get(key) ?? []));
-    return [...places].filter(
-      (place): place is Pending => !place.isRunning && !(place instanceof Reservation),
+    const entries = new Set(keys.values().flatMap((key) => this.#queues.get(key) ?? []));
+    return [...entries].filter(
+      (entry): entry is Pending => !entry.isRunning && !(entry instanceof Reservation),
     );
   }
 
@@ -199,26 +199,26 @@ export class KeyQueues<Pending extends QueuedTransaction> {
     return this.#abandoned.values().some((other) => other.ticket <= pending.ticket && other.mayMeet(pending));
   }
 
-  #insert(place: Pending | Reservation): void {
-    for (const key of place.queueKeys) {
+  #insert(entry: Pending | Reservation): void {
+    for (const key of entry.queueKeys) {
       const queue = this.#queues.get(key);
-      if (queue === undefined) this.#queues.set(key, [place]);
+      if (queue === undefined) this.#queues.set(key, [entry]);
       else {
         queue.splice(
-          queue.findLastIndex((other) => other.isRunning || other.ticket <= place.ticket) + 1,
+          queue.findLastIndex((other) => other.isRunning || other.ticket <= entry.ticket) + 1,
           0,
-          place,
+          entry,
         );
       }
     }
   }
 
   /** Removes an entry from its queues. Returns the waiting transactions that are now first in a queue. */
-  #withdraw(place: Pending | Reservation): Pending[] {
+  #withdraw(entry: Pending | Reservation): Pending[] {
     const advanced: Pending[] = [];
-    for (const key of place.queueKeys) {
+    for (const key of entry.queueKeys) {
       const queue = this.#queues.get(key)!;
-      const index = queue.indexOf(place);
+      const index = queue.indexOf(entry);
       assert(index !== -1, 'a place is in the queue of each of its keys');
       queue.splice(index, 1);
       const head = queue[0];

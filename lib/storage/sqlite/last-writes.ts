@@ -52,9 +52,9 @@ export class LastWrites {
       slots[slot] = hash;
       slots[slot + 1] = this.count;
     }
-    const place = slots[slot + 1]! - 1;
-    this.offsets[place] = start;
-    this.indexes[place] = index;
+    const entry = slots[slot + 1]! - 1;
+    this.offsets[entry] = start;
+    this.indexes[entry] = index;
   }
 
   /**
@@ -63,23 +63,23 @@ export class LastWrites {
   sortByKey(): void {
     const starts = new Uint32Array(this.count);
     const ends = new Uint32Array(this.count);
-    for (let place = 0; place < this.count; place += 1) {
-      this.#other.goTo(this.offsets[place]!);
-      starts[place] = this.#other.keyStart;
-      ends[place] = this.#other.valueStart;
+    for (let entry = 0; entry < this.count; entry += 1) {
+      this.#other.goTo(this.offsets[entry]!);
+      starts[entry] = this.#other.keyStart;
+      ends[entry] = this.#other.valueStart;
     }
     const order = sortRanges(this.#bytes, starts, ends);
-    for (const column of [this.offsets, this.indexes]) column.set(order.map((place) => column[place]!));
+    for (const column of [this.offsets, this.indexes]) column.set(order.map((entry) => column[entry]!));
   }
 
-  keyAt(place: number): string {
-    this.#other.goTo(this.offsets[place]!);
+  keyAt(entry: number): string {
+    this.#other.goTo(this.offsets[entry]!);
     return this.#bytes.toString('utf8', this.#other.keyStart, this.#other.valueStart);
   }
 
-  #hasKey(place: number, start: number, end: number): boolean {
+  #hasKey(entry: number, start: number, end: number): boolean {
     const other = this.#other;
-    other.goTo(this.offsets[place]!);
+    other.goTo(this.offsets[entry]!);
     return (
       other.valueStart - other.keyStart === end - start &&
       isSameKey(this.#bytes, other.keyStart, this.#bytes, start, end)

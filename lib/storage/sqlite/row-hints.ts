@@ -11,15 +11,15 @@
  */
 import { mixText, scatter } from '../../base/text-hash.ts';
 
-const PLACES = 4;
+const SLOTS_PER_BUCKET = 4;
 const ROW_ID_BITS = 24;
 const ROW_ID_MAX = 2 ** ROW_ID_BITS - 1;
 const BUCKETS_MIN = 1024;
-const BUCKETS_MAX = 2 ** ROW_ID_BITS / PLACES;
+const BUCKETS_MAX = 2 ** ROW_ID_BITS / SLOTS_PER_BUCKET;
 /**
  * The minimum number of hint slots per row. With fewer slots, buckets would often overflow and lose hints.
  */
-const PLACES_PER_ROW = 1.5;
+const SLOTS_PER_ROW = 1.5;
 
 export class RowHints {
   /**
@@ -27,13 +27,15 @@ export class RowHints {
    * thread to share the map. It reserves 64 MiB, but only the part in use takes up RAM.
    */
   readonly shared: SharedArrayBuffer;
-  readonly #places: Int32Array;
+  readonly #slots: Int32Array;
   readonly #bucketCount: Int32Array;
 
-  constructor(shared = new SharedArrayBuffer((BUCKETS_MAX * PLACES + 1) * Int32Array.BYTES_PER_ELEMENT)) {
+  constructor(
+    shared = new SharedArrayBuffer((BUCKETS_MAX * SLOTS_PER_BUCKET + 1) * Int32Array.BYTES_PER_ELEMENT),
+  ) {
     this.shared = shared;
-    this.#places = new Int32Array(shared, 0, BUCKETS_MAX * PLACES);
-    this.#bucketCount = new Int32Array(shared, this.#places.byteLength);
+    this.#slots = new Int32Array(shared, 0, BUCKETS_MAX * SLOTS_PER_BUCKET);
+    this.#bucketCount = new Int32Array(shared, this.#slots.byteLength);
     this.#bucketCount[0] ||= BUCKETS_MIN;
   }
 
@@ -41,42 +43,42 @@ export class RowHints {
   growTo(rowCount: number): void {
     const before = this.#bucketCount[0]!;
     let buckets = BUCKETS_MIN;
-    while (buckets < BUCKETS_MAX && buckets * PLACES < rowCount * PLACES_PER_ROW) buckets *= 2;
+    while (buckets < BUCKETS_MAX && buckets * SLOTS_PER_BUCKET < rowCount * SLOTS_PER_ROW) buckets *= 2;
     if (buckets <= before) return;
-    this.#places.fill(0, 0, before * PLACES);
+    this.#slots.fill(0, 0, before * SLOTS_PER_BUCKET);
     this.#bucketCount[0] = buckets;
   }
 
   set(key: string, rowId: number): void {
     if (rowId > ROW_ID_MAX || rowId < 1) return;
     const hash = scatter(mixText(0, key));
-    const first = this.#firstPlace(hash);
+    const first = this.#firstSlot(hash);
     const tag = hash >>> ROW_ID_BITS;
-    let at = first + (rowId % PLACES);
-    for (let place = first; place < first + PLACES; place += 1) {
-      const hint = this.#places[place]!;
+    let at = first + (rowId % SLOTS_PER_BUCKET);
+    for (let slot = first; slot < first + SLOTS_PER_BUCKET; slot += 1) {
+      const hint = this.#slots[slot]!;
       if (hint >>> ROW_ID_BITS === tag && hint !== 0) {
-        at = place;
+        at = slot;
         break;
       }
-      if (hint === 0) at = place;
+      if (hint === 0) at = slot;
     }
-    this.#places[at] = (tag << ROW_ID_BITS) | rowId;
+    this.#slots[at] = (tag << ROW_ID_BITS) | rowId;
   }
 
   /** Returns the probable row id of the key, or 0 if there is no hint. */
   find(key: string): number {
     const hash = scatter(mixText(0, key));
-    const first = this.#firstPlace(hash);
-    for (let place = first; place < first + PLACES; place += 1) {
-      const hint = this.#places[place]!;
+    const first = this.#firstSlot(hash);
+    for (let slot = first; slot < first + SLOTS_PER_BUCKET; slot += 1) {
+      const hint = this.#slots[slot]!;
       if (hint >>> ROW_ID_BITS === hash >>> ROW_ID_BITS && hint !== 0) return hint & ROW_ID_MAX;
     }
     return 0;
   }
 
   /** Returns the index of the first slot in the hash's bucket. */
-  #firstPlace(hash: number): number {
-    return (hash & (this.#bucketCount[0]! - 1)) * PLACES;
+  #firstSlot(hash: number): number {
+    return (hash & (this.#bucketCount[0]! - 1)) * SLOTS_PER_BUCKET;
   }
 }

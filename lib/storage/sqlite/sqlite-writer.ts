@@ -294,7 +294,7 @@ export class SqliteWriter {
     // For a large table, sort the keys first. Each page of the key index is then read and written only once,
     // however small the page cache is.
     if (lastRowId + last.count > UNSORTED_ROWS_MAX) last.sortByKey();
-    const keys = Array.from({ length: last.count }, (_, place) => last.keyAt(place));
+    const keys = Array.from({ length: last.count }, (_, entry) => last.keyAt(entry));
     // This placeholder row id marks keys that are not in the table yet. It sorts after all existing rows.
     const noRow = lastRowId + 1;
     const rowIds = this.#rowIdsOf(keys, noRow);
@@ -304,20 +304,20 @@ export class SqliteWriter {
     let newRowId = Math.max(lastRowId, this.#digest.scannedRowId);
     let hasDeadline = false;
     let hasBinaryValue = false;
-    for (const place of inOrderOf(rowIds, noRow)) {
+    for (const entry of inOrderOf(rowIds, noRow)) {
       this.#sleeps.count(1);
-      const key = keys[place]!;
-      const index = last.indexes[place]!;
-      const isNew = rowIds[place] === noRow;
-      operation.goTo(last.offsets[place]!);
-      if (!this.#meters.isEmpty) this.#meter(key, operation, isNew ? undefined : rowIds[place]);
+      const key = keys[entry]!;
+      const index = last.indexes[entry]!;
+      const isNew = rowIds[entry] === noRow;
+      operation.goTo(last.offsets[entry]!);
+      if (!this.#meters.isEmpty) this.#meter(key, operation, isNew ? undefined : rowIds[entry]);
       if (!operation.isPut) {
         assert(!operation.isRenewal, 'a renewal reached the table without its value');
-        if (!isNew) this.#deleteRow(rowIds[place]!);
+        if (!isNew) this.#deleteRow(rowIds[entry]!);
         continue;
       }
       if (isNew) newRowId += 1;
-      const rowId = isNew ? newRowId : rowIds[place]!;
+      const rowId = isNew ? newRowId : rowIds[entry]!;
       const row = {
         key,
         value: writtenValueOf(bytes, operation),
@@ -380,7 +380,7 @@ function inOrderOf(rowIds: Float64Array, idMax: number): Float64Array {
   if ((idMax + 1) * count > Number.MAX_SAFE_INTEGER) {
     return Float64Array.from(rowIds.keys()).sort((one, other) => rowIds[one]! - rowIds[other]!);
   }
-  const order = rowIds.map((rowId, place) => rowId * count + place).sort();
+  const order = rowIds.map((rowId, entry) => rowId * count + entry).sort();
   // Unpack each array index: it is the packed number modulo `count`. For a negative row id, `%` can give a
   // negative result, so correct that. Shiplog never creates such ids, but another program may have.
   return order.map((both) => (both < 0 ? (both % count) + count : both) % count);

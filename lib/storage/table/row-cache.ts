@@ -120,14 +120,19 @@ export class RowCache {
   /** Returns the cached row, null if the key is cached as missing, or undefined on a cache miss. */
   get(source: Uint8Array, start: number, end: number, hash: number): StoredRow | null | undefined {
     this.#readCount += 1;
-    const found = this.#placeOf(source, start, end, hash);
+    const found = this.#offsetOf(source, start, end, hash);
     if (found === undefined) return undefined;
-    const place = this.#used(found);
-    if (this.isAbsentAt(place)) return null;
+    const offset = this.#used(found);
+    if (this.isAbsentAt(offset)) return null;
     return {
-      value: copyValue(this.bytes, this.valueStartAt(place), this.valueEndAt(place), this.isBinaryAt(place)),
-      lsn: this.lsnAt(place),
-      expiresAtMs: this.expiresAtMsAt(place),
+      value: copyValue(
+        this.bytes,
+        this.valueStartAt(offset),
+        this.valueEndAt(offset),
+        this.isBinaryAt(offset),
+      ),
+      lsn: this.lsnAt(offset),
+      expiresAtMs: this.expiresAtMsAt(offset),
     };
   }
 
@@ -137,9 +142,9 @@ export class RowCache {
    */
   find(source: Uint8Array, start: number, end: number): number | undefined {
     this.#readCount += 1;
-    const place = this.#placeOf(source, start, end, hashOfKey(source, start, end));
-    if (place === undefined || this.#hasExpired(place)) return undefined;
-    return this.#used(place);
+    const offset = this.#offsetOf(source, start, end, hashOfKey(source, start, end));
+    if (offset === undefined || this.#hasExpired(offset)) return undefined;
+    return this.#used(offset);
   }
 
   /**
@@ -160,7 +165,7 @@ export class RowCache {
       fetched[index] = hashOfKey(keys, ends[index]!, ends[index + 1]!);
     }
     for (let index = 0; index < count; index += 1) seen ^= slots[this.#bucketOf(fetched[index]!)]!;
-    for (let index = 0; index < count; index += 1) fetched[index] = this.#firstPlaceOf(fetched[index]!);
+    for (let index = 0; index < count; index += 1) fetched[index] = this.#firstOffsetOf(fetched[index]!);
     for (let index = 0; index < count; index += 1) {
       seen ^=
         words[fetched[index]!]! ^ words[Math.min(fetched[index]! + CACHE_LINE_WORDS, words.length - 1)]!;
@@ -171,10 +176,10 @@ export class RowCache {
   }
 
   /** Returns the ring buffer offset of the first entry with this hash, or 0 if there is none. */
-  #firstPlaceOf(hash: number): number {
+  #firstOffsetOf(hash: number): number {
     for (let slot = this.#bucketOf(hash), left = BUCKET_SLOTS; left > 0; slot += SLOT_WORDS, left -= 1) {
-      const place = this.#placeIn(slot, hash);
-      if (place !== undefined) return place;
+      const offset = this.#offsetIn(slot, hash);
+      if (offset !== undefined) return offset;
     }
     return 0;
   }
@@ -182,56 +187,56 @@ export class RowCache {
   /**
    * Returns whether the cached row has expired. It reads the clock only for the few rows with an expiry time.
    */
-  #hasExpired(place: number): boolean {
-    const word = place + DEADLINE;
+  #hasExpired(offset: number): boolean {
+    const word = offset + DEADLINE;
     return (this.#words[word]! | this.#words[word + 1]!) !== 0 && this.#numberAt(word) - 1 <= this.#nowMs();
   }
 
   /** Returns whether this entry records that its key does not exist. */
-  isAbsentAt(place: number): boolean {
-    return this.lsnAt(place) === 0;
+  isAbsentAt(offset: number): boolean {
+    return this.lsnAt(offset) === 0;
   }
 
-  isBinaryAt(place: number): boolean {
-    return (this.#words[place + SIZES]! & BINARY_BIT) !== 0;
+  isBinaryAt(offset: number): boolean {
+    return (this.#words[offset + SIZES]! & BINARY_BIT) !== 0;
   }
 
-  lsnAt(place: number): number {
-    return this.#numberAt(place + LSN);
+  lsnAt(offset: number): number {
+    return this.#numberAt(offset + LSN);
   }
 
   /** Returns the time at which the cached row expires, or null if it never expires. */
-  expiresAtMsAt(place: number): number | null {
-    const deadline = this.#numberAt(place + DEADLINE);
+  expiresAtMsAt(offset: number): number | null {
+    const deadline = this.#numberAt(offset + DEADLINE);
     return deadline === 0 ? null : deadline - 1;
   }
 
-  valueStartAt(place: number): number {
-    return 4 * place + ENTRY_HEADER_BYTES + this.#keyBytesAt(place);
+  valueStartAt(offset: number): number {
+    return 4 * offset + ENTRY_HEADER_BYTES + this.#keyBytesAt(offset);
   }
 
-  valueEndAt(place: number): number {
-    return this.valueStartAt(place) + this.#valueBytesAt(place);
+  valueEndAt(offset: number): number {
+    return this.valueStartAt(offset) + this.#valueBytesAt(offset);
   }
 
-  #keyBytesAt(place: number): number {
-    return this.#words[place + SIZES]! & KEY_SIZE_MASK;
+  #keyBytesAt(offset: number): number {
+    return this.#words[offset + SIZES]! & KEY_SIZE_MASK;
   }
 
-  #valueBytesAt(place: number): number {
-    return (this.#words[place + SIZES]! >>> KEY_SIZE_BITS) & VALUE_SIZE_MASK;
+  #valueBytesAt(offset: number): number {
+    return (this.#words[offset + SIZES]! >>> KEY_SIZE_BITS) & VALUE_SIZE_MASK;
   }
 
-  #entrySizeAt(place: number): number {
-    return entrySize(this.#keyBytesAt(place), this.#valueBytesAt(place));
+  #entrySizeAt(offset: number): number {
+    return entrySize(this.#keyBytesAt(offset), this.#valueBytesAt(offset));
   }
 
   /** Adds a key that is not cached yet. Without `row`, the key is cached as missing. */
   keep(source: Buffer, start: number, end: number, hash: number, row: StoredRow = ABSENT): void {
-    const place = this.#add(source, start, end, hash, Buffer.byteLength(row.value), row);
-    if (place === undefined) return;
-    writeValue(row.value, this.bytes, this.valueStartAt(place));
-    this.#setBinary(place, typeof row.value !== 'string');
+    const offset = this.#add(source, start, end, hash, Buffer.byteLength(row.value), row);
+    if (offset === undefined) return;
+    writeValue(row.value, this.bytes, this.valueStartAt(offset));
+    this.#setBinary(offset, typeof row.value !== 'string');
   }
 
   /** Applies a put or delete to the cached entry of its key. An uncached key stays uncached. */
@@ -241,19 +246,19 @@ export class RowCache {
     hash: number,
     lsn: number,
   ): void {
-    let place = this.#placeOf(source, keyStart, valueStart, hash);
-    if (place === undefined) return;
-    if (isPut && end - valueStart === this.#valueBytesAt(place)) {
-      this.#setNumbers(place, { lsn, expiresAtMs });
+    let offset = this.#offsetOf(source, keyStart, valueStart, hash);
+    if (offset === undefined) return;
+    if (isPut && end - valueStart === this.#valueBytesAt(offset)) {
+      this.#setNumbers(offset, { lsn, expiresAtMs });
     } else {
-      this.#clearSlot(place);
-      place = isPut
+      this.#clearSlot(offset);
+      offset = isPut
         ? this.#add(source, keyStart, valueStart, hash, end - valueStart, { lsn, expiresAtMs })
         : undefined;
     }
-    if (place === undefined) return;
-    source.copy(this.bytes, this.valueStartAt(place), valueStart, end);
-    this.#setBinary(place, isBinary);
+    if (offset === undefined) return;
+    source.copy(this.bytes, this.valueStartAt(offset), valueStart, end);
+    this.#setBinary(offset, isBinary);
   }
 
   /** Drops all rows. */
@@ -277,23 +282,23 @@ export class RowCache {
     const keyBytes = end - start;
     const size = entrySize(keyBytes, valueBytes);
     if (size > this.#entryWordsMax) return undefined;
-    const place = this.#allocate(size);
-    this.#words[place + HASH] = hash;
-    this.#words[place + SIZES] = valueBytes * KEY_SIZE_FACTOR + keyBytes;
-    this.#setNumbers(place, numbers);
-    source.copy(this.bytes, 4 * place + ENTRY_HEADER_BYTES, start, end);
-    this.#setSlot(hash, place);
-    return place;
+    const offset = this.#allocate(size);
+    this.#words[offset + HASH] = hash;
+    this.#words[offset + SIZES] = valueBytes * KEY_SIZE_FACTOR + keyBytes;
+    this.#setNumbers(offset, numbers);
+    source.copy(this.bytes, 4 * offset + ENTRY_HEADER_BYTES, start, end);
+    this.#setSlot(hash, offset);
+    return offset;
   }
 
-  #setBinary(place: number, isBinary: boolean): void {
-    const sizes = this.#words[place + SIZES]!;
-    this.#words[place + SIZES] = isBinary ? sizes | BINARY_BIT : sizes & ~BINARY_BIT;
+  #setBinary(offset: number, isBinary: boolean): void {
+    const sizes = this.#words[offset + SIZES]!;
+    this.#words[offset + SIZES] = isBinary ? sizes | BINARY_BIT : sizes & ~BINARY_BIT;
   }
 
-  #setNumbers(place: number, { lsn, expiresAtMs }: RowNumbers): void {
-    this.#setNumber(place + LSN, lsn);
-    this.#setNumber(place + DEADLINE, expiresAtMs === null ? 0 : expiresAtMs + 1);
+  #setNumbers(offset: number, { lsn, expiresAtMs }: RowNumbers): void {
+    this.#setNumber(offset + LSN, lsn);
+    this.#setNumber(offset + DEADLINE, expiresAtMs === null ? 0 : expiresAtMs + 1);
   }
 
   #setNumber(word: number, value: number): void {
@@ -305,12 +310,12 @@ export class RowCache {
     return this.#words[word + 1]! * 2 ** 32 + this.#words[word]!;
   }
 
-  #placeOf(source: Uint8Array, start: number, end: number, hash: number): number | undefined {
+  #offsetOf(source: Uint8Array, start: number, end: number, hash: number): number | undefined {
     if (this.#usedSlots === 0) return undefined;
     for (let slot = this.#bucketOf(hash), left = BUCKET_SLOTS; left > 0; slot += SLOT_WORDS, left -= 1) {
-      const place = this.#placeIn(slot, hash);
-      if (place === undefined || this.#keyBytesAt(place) !== end - start) continue;
-      if (isSameKey(this.bytes, 4 * place + ENTRY_HEADER_BYTES, source, start, end)) return place;
+      const offset = this.#offsetIn(slot, hash);
+      if (offset === undefined || this.#keyBytesAt(offset) !== end - start) continue;
+      if (isSameKey(this.bytes, 4 * offset + ENTRY_HEADER_BYTES, source, start, end)) return offset;
     }
     return undefined;
   }
@@ -323,13 +328,13 @@ export class RowCache {
    * Returns the ring buffer offset stored in an index slot. Returns undefined if the slot is free or has a
    * different hash.
    */
-  #placeIn(slot: number, hash: number): number | undefined {
+  #offsetIn(slot: number, hash: number): number | undefined {
     if (this.#slots[slot] !== hash) return undefined;
     const reference = this.#slots[slot + 1]!;
     return reference === 0 ? undefined : reference - 1;
   }
 
-  #setSlot(hash: number, place: number): void {
+  #setSlot(hash: number, offset: number): void {
     if (this.#usedSlots > USED_SLOTS_MAX * BUCKET_SLOTS * (this.#bucketMask + 1)) this.#growIndex();
     const bucket = this.#bucketOf(hash);
     // Pick an arbitrary slot to evict in case the bucket is full. The loop below prefers a free slot.
@@ -341,7 +346,7 @@ export class RowCache {
       break;
     }
     this.#slots[slot] = hash;
-    this.#slots[slot + 1] = place + 1;
+    this.#slots[slot + 1] = offset + 1;
   }
 
   #growIndex(): void {
@@ -358,11 +363,11 @@ export class RowCache {
   /**
    * Removes an entry from the hash index. Its bytes stay in the ring buffer until new entries overwrite them.
    */
-  #clearSlot(place: number): void {
-    const bucket = this.#bucketOf(this.#words[place + HASH]!);
+  #clearSlot(offset: number): void {
+    const bucket = this.#bucketOf(this.#words[offset + HASH]!);
     for (let index = 0; index < BUCKET_SLOTS; index += 1) {
       const slot = bucket + index * SLOT_WORDS;
-      if (this.#slots[slot + 1] !== place + 1) continue;
+      if (this.#slots[slot + 1] !== offset + 1) continue;
       this.#slots[slot + 1] = 0;
       this.#usedSlots -= 1;
     }
@@ -373,18 +378,18 @@ export class RowCache {
    * buffer, so that it stays cached.
    * @returns the row's offset in the ring buffer afterwards.
    */
-  #used(place: number): number {
-    const ahead = place >= this.#head ? place - this.#head : place - this.#head + this.#words.length;
-    if (4 * ahead >= this.#words.length) return place;
-    const hash = this.#words[place + HASH]!;
-    const size = this.#entrySizeAt(place);
-    this.#clearSlot(place);
+  #used(offset: number): number {
+    const ahead = offset >= this.#head ? offset - this.#head : offset - this.#head + this.#words.length;
+    if (4 * ahead >= this.#words.length) return offset;
+    const hash = this.#words[offset + HASH]!;
+    const size = this.#entrySizeAt(offset);
+    this.#clearSlot(offset);
     // The new entry may overlap the old one. That is safe, because `#allocate` does not change any bytes. The
     // entry is still intact when it is copied below.
-    const newPlace = this.#allocate(size);
-    this.#words.copyWithin(newPlace, place, place + size);
-    this.#setSlot(hash, newPlace);
-    return newPlace;
+    const newOffset = this.#allocate(size);
+    this.#words.copyWithin(newOffset, offset, offset + size);
+    this.#setSlot(hash, newOffset);
+    return newOffset;
   }
 
   /**
@@ -400,10 +405,10 @@ export class RowCache {
       this.#head = 0;
       this.#tail = 0;
     }
-    const place = this.#head;
+    const offset = this.#head;
     this.#head += size;
     this.#forgetBefore(Math.min(this.#head, this.#lapEnd));
-    return place;
+    return offset;
   }
 
   /** Evicts the oldest entries, from the ring buffer's tail up to the offset `end`. */

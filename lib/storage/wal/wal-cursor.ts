@@ -53,15 +53,15 @@ export class WalCursor {
   private constructor(
     wal: Wal,
     disk: Disk,
-    place: { segment: Segment | undefined; offset: number; point: LogPoint },
+    start: { segment: Segment | undefined; offset: number; point: LogPoint },
     chunkBytes: number,
   ) {
     assert(chunkBytes >= 2 * FRAME_HEADER_BYTES, `chunks of ${chunkBytes} bytes are too small`);
     this.#wal = wal;
     this.#disk = disk;
-    this.#segment = place.segment;
-    this.#offset = place.offset;
-    this.#point = place.point;
+    this.#segment = start.segment;
+    this.#offset = start.offset;
+    this.#point = start.point;
     this.#chunkBytes = chunkBytes;
   }
 

@@ -127,7 +127,7 @@ export class RecallGate {
     const { promise: ready, resolve } = Promise.withResolvers<void>();
     const onFree = (): void => groupCommit.whenFlushed(resolve);
     const sinceMs = clock.monotonicMs();
-    const place: HeldWrite = {
+    const entry: HeldWrite = {
       write: undefined,
       onFree,
       ownLocks,
@@ -136,12 +136,12 @@ export class RecallGate {
       sinceMs,
       borrowerName: NO_BORROWER,
     };
-    this.#held.push(place);
+    this.#held.push(entry);
     this.review();
     const end = (write?: CommitRequest): void => {
-      if (place.write !== undefined || !this.#held.includes(place)) return;
-      if (write === undefined) this.#held = this.#held.filter((held) => held !== place);
-      else Object.assign(place, { write, keys: [...keys, ...keysOf(write)], bytes: bytesOf(write) });
+      if (entry.write !== undefined || !this.#held.includes(entry)) return;
+      if (write === undefined) this.#held = this.#held.filter((held) => held !== entry);
+      else Object.assign(entry, { write, keys: [...keys, ...keysOf(write)], bytes: bytesOf(write) });
       this.#reviewAll();
     };
     return { ready, end };

@@ -1,6 +1,6 @@
 /** The primary's side of blocked commands, on a fake clock. lib/redis/blocking/README.md has the rules. */
 import { expect } from 'chai';
-import type { PlaceWrite } from '../../../lib/data/write-api.ts';
+import type { RegistrationWrite } from '../../../lib/data/write-api.ts';
 import { Grant } from '../../../lib/http/access/grant.ts';
 import { SESSION_LIFE_MS, type WaitQueueAnswer } from '../../../lib/protocol/wait-queue-document.ts';
 import { type Machine, MemoryCluster } from '../../support/memory-cluster.ts';
@@ -29,7 +29,7 @@ class PollingGateway {
     void this.keepPolling([{ id: 'place', write, waitedMs: 0, isRepeated: false }]);
   }
 
-  async keepPolling(places: PlaceWrite[] = [], withdrawals: string[] = []): Promise<void> {
+  async keepPolling(places: RegistrationWrite[] = [], withdrawals: string[] = []): Promise<void> {
     this.isFrozen = false;
     while (!this.isFrozen && this.outcome === undefined) {
       this.pollCount += 1;
@@ -38,7 +38,7 @@ class PollingGateway {
     }
   }
 
-  async #poll(places: PlaceWrite[], withdrawals: string[]): Promise<WaitQueueAnswer> {
+  async #poll(places: RegistrationWrite[], withdrawals: string[]): Promise<WaitQueueAnswer> {
     const caller = { isGone: false, onGone: () => () => {} };
     const poll = { session: this.#session, number: this.pollCount, places, withdrawals, caller };
     const { text } = await executeRedis(this.#primary.node.writes, [], { grant: this.grant, poll });

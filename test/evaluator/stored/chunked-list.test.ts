@@ -11,12 +11,12 @@ describe('a chunked list', () => {
       const list = new ChunkedList<string>();
       const array: string[] = [];
       for (const [step, [percent, removedCount, addedCount]] of steps.entries()) {
-        const place = Math.floor((array.length * percent) / 100);
+        const start = Math.floor((array.length * percent) / 100);
         const added = Array.from({ length: addedCount }, (_, index) => `${step}:${index}`);
-        list.remove(place, array.splice(place, removedCount, ...added).length);
-        list.insert(place, added);
-        expect(list.slice(place - 300, place + 300).join()).to.equal(
-          array.slice(Math.max(0, place - 300), place + 300).join(),
+        list.remove(start, array.splice(start, removedCount, ...added).length);
+        list.insert(start, added);
+        expect(list.slice(start - 300, start + 300).join()).to.equal(
+          array.slice(Math.max(0, start - 300), start + 300).join(),
         );
       }
       expect([list.size, list.slice().join()]).to.deep.equal([array.length, array.join()]);

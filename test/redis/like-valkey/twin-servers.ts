@@ -81,7 +81,7 @@ export class TwinServers implements AsyncDisposable {
   }
 
   /** Returns the number of registered waiters in the primary's wait queues. */
-  async placeCount(): Promise<number> {
+  async registrationCount(): Promise<number> {
     return Number(/^shiplog_redis_places\S* (\d+)/m.exec(await this.#metrics())?.[1] ?? 0);
   }
 

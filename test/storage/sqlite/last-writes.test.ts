@@ -44,5 +44,5 @@ function lastIndexesOf(keys: readonly string[]): readonly (readonly [string, num
   for (let operation = new OperationCursor(bytes), index = 0; operation.next(); index += 1) {
     last.note(operation, index);
   }
-  return Array.from({ length: last.count }, (_, place) => [last.keyAt(place), last.indexes[place]!]);
+  return Array.from({ length: last.count }, (_, entry) => [last.keyAt(entry), last.indexes[entry]!]);
 }

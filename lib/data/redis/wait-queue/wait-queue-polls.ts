@@ -7,13 +7,13 @@ import { KIB } from '../../../base/limits.ts';
 import { type Random, randomId } from '../../../env/random.ts';
 import type { Clock } from '../../../env/time/clock.ts';
 import type { Engine } from '../../../storage/engine.ts';
-import type { KeyGrant, PlaceWrite, PollWrite, RedisWrite } from '../../write-api.ts';
+import type { KeyGrant, PollWrite, RedisWrite, RegistrationWrite } from '../../write-api.ts';
 import { REDIS_LIMITS } from '../limits.ts';
 import { Declined, RedisCall, type RedisOutcome } from '../redis-call.ts';
 import type { RoundCommits } from '../round-commits.ts';
 import { type NamedOutcome, WaitQueueSession } from './wait-queue-session.ts';
 import type { WaitQueues } from './wait-queues.ts';
-import type { Place } from './place.ts';
+import type { RegisteredWaiter } from './registered-waiter.ts';
 
 export interface PollParts {
   readonly clock: Clock;
@@ -22,7 +22,7 @@ export interface PollParts {
   readonly commits: Pick<RoundCommits, 'target' | 'decline'>;
   readonly isOpenFor: (write: RedisWrite) => boolean;
   /** Creates the waiter for a blocked command. @throws Declined if the primary will not run the command. */
-  readonly placeOf: (write: PlaceWrite, session: WaitQueueSession) => Place;
+  readonly waiterOf: (write: RegistrationWrite, session: WaitQueueSession) => RegisteredWaiter;
 }
 
 /** The estimated memory overhead of a session or a registered waiter, excluding its request. */
@@ -53,15 +53,15 @@ export class WaitQueuePolls {
     // If the gateway's token has changed, its waiters are withdrawn and it has to register them again. So no
     // waiter keeps the permissions of the old token.
     const isOpen = this.#parts.isOpenFor(write);
-    for (const place of session.places.values()) {
-      if (!isOpen) place.cancel('closed');
-      else if (place.write.grant !== write.grant) place.cancel('withdrawn');
-      this.#parts.waitQueues.resume(place);
+    for (const waiter of session.waiters.values()) {
+      if (!isOpen) waiter.cancel('closed');
+      else if (waiter.write.grant !== write.grant) waiter.cancel('withdrawn');
+      this.#parts.waitQueues.resume(waiter);
     }
     for (const each of poll.places) this.#present(each, session, isOpen, engine);
     for (const id of poll.withdrawals) {
-      const place = session.places.get(id);
-      if (place !== undefined) place.cancel('withdrawn');
+      const waiter = session.waiters.get(id);
+      if (waiter !== undefined) waiter.cancel('withdrawn');
     }
     session.noteCrowds(poll.crowds);
     const { clock } = this.#parts;
@@ -113,20 +113,25 @@ export class WaitQueuePolls {
     return id;
   }
 
-  #present(placeWrite: PlaceWrite, session: WaitQueueSession, isOpen: boolean, engine: Engine): void {
-    const { waitQueues, commits, placeOf } = this.#parts;
-    const { id, write } = placeWrite;
-    if (session.places.has(id)) return;
+  #present(
+    registration: RegistrationWrite,
+    session: WaitQueueSession,
+    isOpen: boolean,
+    engine: Engine,
+  ): void {
+    const { waitQueues, commits, waiterOf } = this.#parts;
+    const { id, write } = registration;
+    if (session.waiters.has(id)) return;
     let call: RedisCall;
     try {
-      const place = (call = placeOf(placeWrite, session));
-      const bytes = ENTRY_BYTES + 2 * place.bytes;
+      const waiter = (call = waiterOf(registration, session));
+      const bytes = ENTRY_BYTES + 2 * waiter.bytes;
       const refusal = isOpen ? (this.#hasRoom(write.grant) ? undefined : 'too-large') : 'closed';
       this.#count(write.grant, bytes);
-      void Promise.allSettled([place.outcome]).then(() => this.#count(write.grant, -bytes));
-      session.places.set(id, place);
-      waitQueues.enter(place, engine);
-      if (refusal !== undefined) place.cancel(refusal);
+      void Promise.allSettled([waiter.outcome]).then(() => this.#count(write.grant, -bytes));
+      session.waiters.set(id, waiter);
+      waitQueues.enter(waiter, engine);
+      if (refusal !== undefined) waiter.cancel(refusal);
     } catch (error) {
       if (!(error instanceof Declined)) throw error;
       call = new RedisCall(write, []);
@@ -150,7 +155,7 @@ export class WaitQueuePolls {
   }
 
   #hasRoom(grant: KeyGrant): boolean {
-    return (this.#usedBytes.get(grant) ?? 0) < REDIS_LIMITS.placeBytesPerTokenMax;
+    return (this.#usedBytes.get(grant) ?? 0) < REDIS_LIMITS.registrationBytesPerTokenMax;
   }
 
   #count(grant: KeyGrant, bytes: number): void {

@@ -8,7 +8,7 @@ import type { Clock, Timer } from '../../../env/time/clock.ts';
 import { POLL_HOLD_MS, SESSION_LIFE_MS } from '../../../protocol/wait-queue-document.ts';
 import type { PollWrite } from '../../write-api.ts';
 import type { RedisOutcome } from '../redis-call.ts';
-import type { Place, PlaceSession } from './place.ts';
+import type { RegisteredWaiter, WaiterSession } from './registered-waiter.ts';
 
 export type NamedOutcome = readonly [id: string, outcome: RedisOutcome];
 
@@ -25,9 +25,9 @@ const ALIVE_MS = 100;
  */
 const NEXT_POLL_TIMEOUT_MS = 500;
 
-export class WaitQueueSession implements PlaceSession {
+export class WaitQueueSession implements WaiterSession {
   /** The registered waiters that have not finished, by id. */
-  readonly places = new Map<string, Place>();
+  readonly waiters = new Map<string, RegisteredWaiter>();
   isEnded = false;
   /** True while the gateway's next poll is overdue. */
   isUnresponsive = false;
@@ -92,11 +92,11 @@ export class WaitQueueSession implements PlaceSession {
 
   noteCrowds(crowds: PollWrite['crowds'] = []): void {
     const counts = new Map(crowds.map(({ id, count }) => [id, count]));
-    for (const [id, place] of this.places) place.noteWaiterCount(1 + (counts.get(id) ?? 0));
+    for (const [id, waiter] of this.waiters) waiter.noteWaiterCount(1 + (counts.get(id) ?? 0));
   }
 
   noteOutcome(id: string, outcome: RedisOutcome): void {
-    this.places.delete(id);
+    this.waiters.delete(id);
     this.#outcomes.push([id, outcome]);
     this.#answerHeldPoll?.();
   }
@@ -108,7 +108,7 @@ export class WaitQueueSession implements PlaceSession {
   async nextOutcomes({ caller, number }: PollWrite): Promise<NamedOutcome[]> {
     this.#answerHeldPoll?.();
     if (caller.isGone) this.end();
-    if (this.#outcomes.length === 0 && this.places.size > 0 && !this.isEnded) {
+    if (this.#outcomes.length === 0 && this.waiters.size > 0 && !this.isEnded) {
       const { promise, resolve } = Promise.withResolvers<void>();
       const timer = this.#clock.setTimer(POLL_HOLD_MS, resolve);
       const stopListening = caller.onGone(() => this.end());
@@ -132,8 +132,8 @@ export class WaitQueueSession implements PlaceSession {
     this.isEnded = true;
     this.#nextPollTimer?.cancel();
     this.#lifeTimer.cancel();
-    for (const place of this.places.values()) {
-      place.resolve({ text: 'null', isRecorded: false, lsn: undefined });
+    for (const waiter of this.waiters.values()) {
+      waiter.resolve({ text: 'null', isRecorded: false, lsn: undefined });
     }
     this.#onEnd();
     this.#changed.fire();

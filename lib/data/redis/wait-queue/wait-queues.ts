@@ -12,7 +12,7 @@ import type { QueueActivity } from '../../queues/queue-activity.ts';
 import { REDIS_LIMITS } from '../limits.ts';
 import type { RedisCall } from '../redis-call.ts';
 import type { Rounds } from '../rounds.ts';
-import { Place } from './place.ts';
+import { RegisteredWaiter } from './registered-waiter.ts';
 
 /** If a waiter's evaluation batch fails, the waiter is evaluated again after this delay. */
 const RETRY_MS = 250;
@@ -20,46 +20,46 @@ const RETRY_MS = 250;
 export class WaitQueues {
   readonly #clock: Clock;
   readonly #rounds: Pick<Rounds<RedisCall>, 'add' | 'addFirst'>;
-  readonly #placeCount: Gauge;
+  readonly #registrationCount: Gauge;
   readonly #activity: QueueActivity;
   /** The wait queue of each stored key, oldest waiter first. */
-  readonly #waitQueues = new Map<string, Place[]>();
+  readonly #waitQueues = new Map<string, RegisteredWaiter[]>();
 
   constructor(
     clock: Clock,
     rounds: Pick<Rounds<RedisCall>, 'add' | 'addFirst'>,
-    placeCount: Gauge,
+    registrationCount: Gauge,
     activity: QueueActivity,
   ) {
     this.#activity = activity;
     this.#clock = clock;
     this.#rounds = rounds;
-    this.#placeCount = placeCount;
+    this.#registrationCount = registrationCount;
   }
 
   /**
    * Adds a waiter to the queues of its keys, where it stays until it has an outcome. Its command is tried
    * once right away, unless all its keys are known to be missing.
    */
-  enter(place: Place, engine: Engine): void {
-    this.#placeCount.add(1);
-    for (const key of place.waitQueueKeys) {
+  enter(waiter: RegisteredWaiter, engine: Engine): void {
+    this.#registrationCount.add(1);
+    for (const key of waiter.waitQueueKeys) {
       const waitQueue = this.#waitQueues.get(key) ?? [];
-      waitQueue.splice(waitQueue.findLastIndex(({ sinceMs }) => sinceMs <= place.sinceMs) + 1, 0, place);
+      waitQueue.splice(waitQueue.findLastIndex(({ sinceMs }) => sinceMs <= waiter.sinceMs) + 1, 0, waiter);
       this.#waitQueues.set(key, waitQueue);
-      this.#activity.noteWaitQueue(key, place.blocking.type, waitQueue);
+      this.#activity.noteWaitQueue(key, waiter.blocking.type, waitQueue);
     }
-    place.onAnswered = () => this.#leave(place);
-    const mayHaveReply = place.mayHaveRecord || place.blocking.delivers === true;
-    if (!mayHaveReply && areMissing(place.waitQueueKeys, engine)) return place.noteWaiting();
-    if (place.wake()) this.#rounds.add(place);
+    waiter.onAnswered = () => this.#leave(waiter);
+    const mayHaveReply = waiter.mayHaveRecord || waiter.blocking.delivers === true;
+    if (!mayHaveReply && areMissing(waiter.waitQueueKeys, engine)) return waiter.noteWaiting();
+    if (waiter.wake()) this.#rounds.add(waiter);
   }
 
   /** Reactivates a suspended waiter, and retries its command in case elements have arrived meanwhile. */
-  resume(place: Place): void {
-    if (!place.isSuspended) return;
-    place.resume();
-    this.#makeDue(place);
+  resume(waiter: RegisteredWaiter): void {
+    if (!waiter.isSuspended) return;
+    waiter.resume();
+    this.#makeDue(waiter);
   }
 
   /**
@@ -73,8 +73,8 @@ export class WaitQueues {
         if (!operation.isData) continue;
         const isDelete = !operation.isPut && !operation.isRenewal;
         const key = payload.toString('utf8', operation.keyStart, operation.valueStart);
-        for (const place of this.#waitQueues.get(key) ?? []) {
-          if (!isDelete || place.blocking.delivers) this.#makeDue(place);
+        for (const waiter of this.#waitQueues.get(key) ?? []) {
+          if (!isDelete || waiter.blocking.delivers) this.#makeDue(waiter);
         }
       }
     }
@@ -86,11 +86,11 @@ export class WaitQueues {
   keysOf({ queueKeys }: RedisCall): readonly string[] {
     if (!queueKeys.some((key) => this.#waitQueues.has(key))) return queueKeys;
     const keys = new Set(queueKeys);
-    const places = new Set<Place>();
+    const waiters = new Set<RegisteredWaiter>();
     for (const key of keys) {
-      for (const place of this.#waitQueues.get(key) ?? []) {
-        if (places.add(place).size > REDIS_LIMITS.companionsMax) return [...keys];
-        for (const each of place.queueKeys) keys.add(each);
+      for (const waiter of this.#waitQueues.get(key) ?? []) {
+        if (waiters.add(waiter).size > REDIS_LIMITS.companionsMax) return [...keys];
+        for (const each of waiter.queueKeys) keys.add(each);
       }
     }
     return [...keys];
@@ -105,57 +105,62 @@ export class WaitQueues {
     keys: ReadonlySet<string>,
     run: (calls: readonly RedisCall[]) => Promise<void>,
   ): Promise<void> {
-    const servedKeys = this.#placesFor(members, keys);
+    const servedKeys = this.#waitersFor(members, keys);
     if (servedKeys.size === 0) return run(members);
-    const places = [...servedKeys.keys()].sort((one, other) => one.sinceMs - other.sinceMs);
-    for (const place of places) place.enterRound(servedKeys.get(place)!);
-    await run([...members.filter((call) => !(call instanceof Place)), ...places]);
-    for (const place of places) this.#leaveRound(place);
+    const waiters = [...servedKeys.keys()].sort((one, other) => one.sinceMs - other.sinceMs);
+    for (const waiter of waiters) waiter.enterRound(servedKeys.get(waiter)!);
+    await run([...members.filter((call) => !(call instanceof RegisteredWaiter)), ...waiters]);
+    for (const waiter of waiters) this.#leaveRound(waiter);
   }
 
   /**
    * Selects the waiters that join a batch, each with the keys from which it may pop. No waiter overtakes an
    * older waiter on the same key.
    */
-  #placesFor(members: readonly RedisCall[], keys: ReadonlySet<string>): Map<Place, readonly Bytes[]> {
-    const due = members.filter((call) => call instanceof Place);
-    const companions = new Map<Place, Set<string>>();
-    const mayJoin = (place: Place): boolean =>
-      !place.isScheduled &&
+  #waitersFor(
+    members: readonly RedisCall[],
+    keys: ReadonlySet<string>,
+  ): Map<RegisteredWaiter, readonly Bytes[]> {
+    const due = members.filter((call) => call instanceof RegisteredWaiter);
+    const companions = new Map<RegisteredWaiter, Set<string>>();
+    const mayJoin = (waiter: RegisteredWaiter): boolean =>
+      !waiter.isScheduled &&
       companions.size < REDIS_LIMITS.companionsMax &&
-      place.mayShareWith(members[0]!) &&
-      place.queueKeys.every((key) => keys.has(key));
+      waiter.mayShareWith(members[0]!) &&
+      waiter.queueKeys.every((key) => keys.has(key));
     for (const key of keys) {
-      for (const place of this.#waitQueues.get(key) ?? []) {
-        if (place.isSuspended || due.includes(place)) continue;
-        if (!companions.has(place) && !mayJoin(place)) break;
-        companions.set(place, (companions.get(place) ?? new Set()).add(key));
+      for (const waiter of this.#waitQueues.get(key) ?? []) {
+        if (waiter.isSuspended || due.includes(waiter)) continue;
+        if (!companions.has(waiter) && !mayJoin(waiter)) break;
+        companions.set(waiter, (companions.get(waiter) ?? new Set()).add(key));
       }
     }
-    const servedKeys = new Map<Place, readonly Bytes[]>(due.map((place) => [place, place.blocking.keys]));
-    for (const [place, storedKeys] of companions) {
-      const isAtFront = (key: Bytes): boolean => storedKeys.has(place.layout.storedKey(key));
-      servedKeys.set(place, place.blocking.keys.filter(isAtFront));
+    const servedKeys = new Map<RegisteredWaiter, readonly Bytes[]>(
+      due.map((waiter) => [waiter, waiter.blocking.keys]),
+    );
+    for (const [waiter, storedKeys] of companions) {
+      const isAtFront = (key: Bytes): boolean => storedKeys.has(waiter.layout.storedKey(key));
+      servedKeys.set(waiter, waiter.blocking.keys.filter(isAtFront));
     }
     return servedKeys;
   }
 
-  #leaveRound(place: Place): void {
-    place.leaveRound();
-    if (place.needsRetry) this.#clock.setTimer(RETRY_MS, () => this.#makeDue(place));
+  #leaveRound(waiter: RegisteredWaiter): void {
+    waiter.leaveRound();
+    if (waiter.needsRetry) this.#clock.setTimer(RETRY_MS, () => this.#makeDue(waiter));
   }
 
-  #makeDue(place: Place): void {
-    if (place.wake()) this.#rounds.addFirst(place);
+  #makeDue(waiter: RegisteredWaiter): void {
+    if (waiter.wake()) this.#rounds.addFirst(waiter);
   }
 
-  #leave(place: Place): void {
-    this.#placeCount.add(-1);
-    for (const key of place.waitQueueKeys) {
+  #leave(waiter: RegisteredWaiter): void {
+    this.#registrationCount.add(-1);
+    for (const key of waiter.waitQueueKeys) {
       const waitQueue = this.#waitQueues.get(key)!;
-      waitQueue.splice(waitQueue.indexOf(place), 1);
+      waitQueue.splice(waitQueue.indexOf(waiter), 1);
       if (waitQueue.length === 0) this.#waitQueues.delete(key);
-      this.#activity.noteWaitQueue(key, place.blocking.type, waitQueue);
+      this.#activity.noteWaitQueue(key, waiter.blocking.type, waitQueue);
     }
   }
 }

@@ -132,19 +132,19 @@ export class BlockedPlay {
   /** The XREADs of one gateway share a registration if they have the same arguments. */
   #expectedCounts(): string {
     const waiters = this.#waiters;
-    const places = waiters.map(({ name, gateway, words }) =>
+    const registrations = waiters.map(({ name, gateway, words }) =>
       words[0] === 'xread' ? `${gateway} ${words.join()}` : name,
     );
-    return describeCounts(new Set(places).size, waiters.length, waiters.length);
+    return describeCounts(new Set(registrations).size, waiters.length, waiters.length);
   }
 
   async #counts(): Promise<string> {
-    const [placeCount, ownCount, valkeyIds] = await Promise.all([
-      this.#servers.placeCount(),
+    const [registrationCount, ownCount, valkeyIds] = await Promise.all([
+      this.#servers.registrationCount(),
       this.#servers.blockedClientCount(),
       this.#blockedAtValkey(),
     ]);
-    return describeCounts(placeCount, ownCount, valkeyIds.size);
+    return describeCounts(registrationCount, ownCount, valkeyIds.size);
   }
 
   async #blockedAtValkey(): Promise<ReadonlySet<string>> {
@@ -172,8 +172,8 @@ async function until(complaint: () => string, isDone: () => boolean | Promise<bo
   }
 }
 
-function describeCounts(placeCount: number, ownCount: number, valkeyCount: number): string {
-  return `${placeCount} places for ${ownCount} clients, and ${valkeyCount} clients at Valkey`;
+function describeCounts(registrationCount: number, ownCount: number, valkeyCount: number): string {
+  return `${registrationCount} places for ${ownCount} clients, and ${valkeyCount} clients at Valkey`;
 }
 
 function shown(reply: string): string {

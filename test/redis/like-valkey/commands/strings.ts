@@ -54,9 +54,9 @@ const visitors: Part = ({ random }) =>
 
 const bit = mostly(oneOf('0', '1'), '2', 'x');
 const bitOffset = mostly(oneOf('0', '6', '7', '8', '21', '300'), '-1', '#1', '4294967296');
-const bitPlace = mostly(oneOf('0', '1', '2', '9', '-1', '-2', '-11', '-99'), 'x');
+const rangeIndex = mostly(oneOf('0', '1', '2', '9', '-1', '-2', '-11', '-99'), 'x');
 const bitRange = maybe(
-  all(bitPlace, maybe(all(bitPlace, maybe(mostly(oneOf('BIT', 'byte'), 'what', all('BIT', 'BIT')))))),
+  all(rangeIndex, maybe(all(rangeIndex, maybe(mostly(oneOf('BIT', 'byte'), 'what', all('BIT', 'BIT')))))),
 );
 
 const WHOLE_VALUES: Generators = {

@@ -12,9 +12,9 @@ import { sleep } from '../../env/time/clock.ts';
 import { type Reply, isNil } from '../../evaluator/resp/reply.ts';
 import { sizeOfWords } from '../../evaluator/resp/words.ts';
 import {
-  POLL_PLACES_MAX,
-  type PlaceDocument,
-  type PlaceOutcome,
+  POLL_REGISTRATIONS_MAX,
+  type RegistrationDocument,
+  type RegistrationOutcome,
   type WaitQueueAnswer,
   type WaitQueuePoll,
   emptyPoll,
@@ -25,8 +25,8 @@ import { requestHeadOf } from '../transactions/primary-run.ts';
 import type { TransactionQueue } from '../transactions/transaction-queue.ts';
 import type { BlockedCommand } from './blocked-command.ts';
 
-export interface PlaceParts extends GroupParts {
-  readonly client: Pick<BorrowingClient, 'newPlaceId' | 'pollWaitQueues' | 'settlePlace'>;
+export interface RegistrationParts extends GroupParts {
+  readonly client: Pick<BorrowingClient, 'newRegistrationId' | 'pollWaitQueues' | 'settleRegistration'>;
   readonly queue: Pick<TransactionQueue, 'hasAbandoned'>;
   /** Aborts when the gateway closes. */
   readonly closed: AbortSignal;
@@ -38,13 +38,13 @@ export interface PlaceParts extends GroupParts {
  * - `lapsed`: it ended without showing whether the keys are empty.
  * - `declined`: the gateway has to poll with non-blocking attempts instead.
  */
-export type PlaceEnd = { readonly reply: Reply } | 'empty' | 'lapsed' | 'declined';
+export type RegistrationEnd = { readonly reply: Reply } | 'empty' | 'lapsed' | 'declined';
 
 /** What a registration needs from the wait queue that created it. */
-export interface PlaceHolder {
+export interface RegistrationOwner {
   readonly startMs: number;
   /** Called exactly once, and always asynchronously, when the registration ends. */
-  readonly onEnd: (end: PlaceEnd) => void;
+  readonly onEnd: (end: RegistrationEnd) => void;
   /**
    * Returns how many additional blocked clients, without their own registration, this registration
    * represents.
@@ -52,7 +52,7 @@ export interface PlaceHolder {
   readonly countCrowd: () => number;
 }
 
-interface Place extends PlaceHolder {
+interface Registration extends RegistrationOwner {
   readonly id: string;
   readonly takes: boolean;
   request?: RedisRequest;
@@ -88,11 +88,11 @@ const REST_MS = 10_000;
  */
 const LONE_FAILURES_MAX = 5;
 
-export class Places {
-  readonly #parts: PlaceParts;
-  readonly #places = new Map<string, Place>();
+export class Registrations {
+  readonly #parts: RegistrationParts;
+  readonly #registrations = new Map<string, Registration>();
   /** The registrations that have not been sent in the current session. */
-  #unsent = new Set<Place>();
+  #unsent = new Set<Registration>();
   #withdrawals: string[] = [];
   #session: Session = { id: undefined, pollCount: 0, unansweredCount: 0 };
   /**
@@ -105,14 +105,14 @@ export class Places {
   #isRecovering = false;
   #isPollDue = false;
 
-  constructor(parts: PlaceParts) {
+  constructor(parts: RegistrationParts) {
     this.#parts = parts;
   }
 
   /** Registers a blocked command on the primary, and returns a function that withdraws it. */
-  take(command: BlockedCommand, { startMs, onEnd, countCrowd }: PlaceHolder): () => void {
-    const id = this.#parts.client.newPlaceId();
-    const place: Place = {
+  register(command: BlockedCommand, { startMs, onEnd, countCrowd }: RegistrationOwner): () => void {
+    const id = this.#parts.client.newRegistrationId();
+    const registration: Registration = {
       id,
       takes: command.takes,
       startMs,
@@ -125,14 +125,14 @@ export class Places {
       .catch(() => undefined)
       .then((request) => {
         if (request === undefined) return onEnd('declined');
-        place.request = request;
-        this.#places.set(id, place);
-        this.#unsent.add(place);
+        registration.request = request;
+        this.#registrations.set(id, registration);
+        this.#unsent.add(registration);
         this.#pollSoon();
       });
     return () => {
-      place.isWithdrawn = true;
-      if (!this.#places.has(id) || this.#unsent.has(place)) return;
+      registration.isWithdrawn = true;
+      if (!this.#registrations.has(id) || this.#unsent.has(registration)) return;
       this.#withdrawals.push(id);
       this.#pollSoon();
     };
@@ -144,7 +144,7 @@ export class Places {
    */
   leaveCluster(): void {
     const { id } = this.#session;
-    if (id !== undefined && this.#places.size > 0) {
+    if (id !== undefined && this.#registrations.size > 0) {
       this.#send(emptyPoll(id), this.#anyRequest).catch(() => {});
     }
     this.#restEndsMs = -Infinity;
@@ -175,7 +175,7 @@ export class Places {
 
   /** A template for polls. A poll has all fields of an ordinary request, so that older nodes can parse it. */
   get #anyRequest(): RedisRequest {
-    return this.#places.values().next().value!.request!;
+    return this.#registrations.values().next().value!.request!;
   }
 
   #pollSoon(): void {
@@ -185,7 +185,7 @@ export class Places {
       this.#isPollDue = false;
       const { id, unansweredCount } = this.#session;
       const hasNews = id !== undefined && this.#unsent.size + this.#withdrawals.length > 0;
-      if (this.#places.size === 0 || this.#isRecovering || this.#parts.closed.aborted) return;
+      if (this.#registrations.size === 0 || this.#isRecovering || this.#parts.closed.aborted) return;
       if (unansweredCount === 0 || (hasNews && unansweredCount < UNANSWERED_MAX)) {
         void this.#poll(this.#session);
       }
@@ -211,26 +211,26 @@ export class Places {
 
   #nextPoll(session: string): WaitQueuePoll {
     const nowMs = this.#parts.clock.monotonicMs();
-    const places: PlaceDocument[] = [];
+    const registrations: RegistrationDocument[] = [];
     let bytes = 0;
-    for (const place of this.#unsent) {
-      if (places.length === POLL_PLACES_MAX || bytes > POLL_BYTES) break;
-      const { id, startMs, sentCount, isWithdrawn } = place;
-      const request = JSON.stringify(place.request);
-      places.push({ id, request, waitedMs: Math.round(nowMs - startMs), isRepeated: sentCount > 0 });
+    for (const registration of this.#unsent) {
+      if (registrations.length === POLL_REGISTRATIONS_MAX || bytes > POLL_BYTES) break;
+      const { id, startMs, sentCount, isWithdrawn } = registration;
+      const request = JSON.stringify(registration.request);
+      registrations.push({ id, request, waitedMs: Math.round(nowMs - startMs), isRepeated: sentCount > 0 });
       if (isWithdrawn) this.#withdrawals.push(id);
       bytes += request.length;
-      place.sentCount += 1;
-      this.#unsent.delete(place);
+      registration.sentCount += 1;
+      this.#unsent.delete(registration);
     }
     if (this.#unsent.size > 0) this.#pollSoon();
     const number = (this.#session.pollCount += 1);
     const crowds = [];
-    for (const { id, countCrowd } of this.#places.values()) {
+    for (const { id, countCrowd } of this.#registrations.values()) {
       const count = countCrowd();
       if (count > 0) crowds.push({ id, count });
     }
-    return { session, number, places, withdrawals: this.#withdrawals.splice(0), crowds };
+    return { session, number, places: registrations, withdrawals: this.#withdrawals.splice(0), crowds };
   }
 
   #send(poll: WaitQueuePoll, request: RedisRequest): Promise<WaitQueueAnswer | undefined> {
@@ -243,29 +243,29 @@ export class Places {
   #beginSession(id: string | undefined): void {
     this.#formerId = this.#session.id ?? this.#formerId;
     this.#session = { id, pollCount: 0, unansweredCount: 0 };
-    this.#unsent = new Set(this.#places.values());
+    this.#unsent = new Set(this.#registrations.values());
     this.#withdrawals = [];
     this.#pollSoon();
   }
 
-  #noteOutcome(id: string, outcome: PlaceOutcome): void {
-    const place = this.#places.get(id);
-    if (place === undefined) return;
+  #noteOutcome(id: string, outcome: RegistrationOutcome): void {
+    const registration = this.#registrations.get(id);
+    if (registration === undefined) return;
     // If a registration was resent only to be withdrawn, the primary has not checked whether its keys are
     // empty.
-    if (outcome === null) return this.#end(place, place.sentCount > 1 ? 'lapsed' : 'empty');
+    if (outcome === null) return this.#end(registration, registration.sentCount > 1 ? 'lapsed' : 'empty');
     if ('results' in outcome) {
       const reply = outcome.results[0]![0]!;
-      return this.#end(place, isNil(reply) ? 'lapsed' : { reply });
+      return this.#end(registration, isNil(reply) ? 'lapsed' : { reply });
     }
     if (outcome.declined === 'closed') this.#rest(REST_MS);
-    this.#end(place, 'declined');
+    this.#end(registration, 'declined');
   }
 
-  #end(place: Place, end: PlaceEnd): void {
-    this.#places.delete(place.id);
-    this.#unsent.delete(place);
-    place.onEnd(end);
+  #end(registration: Registration, end: RegistrationEnd): void {
+    this.#registrations.delete(registration.id);
+    this.#unsent.delete(registration);
+    registration.onEnd(end);
   }
 
   #rest(durationMs: number): void {
@@ -279,11 +279,11 @@ export class Places {
   async #recover(work: () => Promise<void>): Promise<void> {
     this.#isRecovering = true;
     this.#beginSession(undefined);
-    for (const place of this.#places.values()) {
-      if (place.sentCount === 0 || !place.takes) this.#end(place, 'declined');
+    for (const registration of this.#registrations.values()) {
+      if (registration.sentCount === 0 || !registration.takes) this.#end(registration, 'declined');
     }
     await work();
-    if (this.#places.size > 0) await sleep(this.#parts.clock, RETRY_MS);
+    if (this.#registrations.size > 0) await sleep(this.#parts.clock, RETRY_MS);
     this.#isRecovering = false;
   }
 
@@ -294,10 +294,10 @@ export class Places {
   async #settleEach(): Promise<void> {
     const { client, closed } = this.#parts;
     this.#rest(REST_MS);
-    for (const { id, request, sentCount } of [...this.#places.values()]) {
+    for (const { id, request, sentCount } of [...this.#registrations.values()]) {
       if (sentCount === 0) continue;
       const result = await client
-        .settlePlace(id, JSON.stringify(request), { signal: closed })
+        .settleRegistration(id, JSON.stringify(request), { signal: closed })
         .catch(() => {});
       if (result !== undefined) this.#noteOutcome(id, result.answer);
     }
@@ -305,12 +305,12 @@ export class Places {
 
   async #noteFailure(error: unknown): Promise<void> {
     this.#rest(refusalOf(error) === 'request' ? REST_MS : AFTER_FAILURE_MS);
-    if (this.#places.size === 0) return;
+    if (this.#registrations.size === 0) return;
     this.#loneFailureCount = (await this.#parts.cluster.takesWrites()) ? this.#loneFailureCount + 1 : 0;
     if (this.#loneFailureCount < LONE_FAILURES_MAX) return;
     this.#parts.warn(
       `blocked commands have lost their places, and maybe an element each: ${messageOf(error)}`,
     );
-    for (const place of this.#places.values()) this.#end(place, 'declined');
+    for (const registration of this.#registrations.values()) this.#end(registration, 'declined');
   }
 }

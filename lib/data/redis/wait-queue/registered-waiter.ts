@@ -3,11 +3,11 @@ import type { Blocking } from '../../../evaluator/commands/command.ts';
 import type { Words } from '../../../evaluator/resp/words.ts';
 import type { Transaction } from '../../../evaluator/run/evaluate.ts';
 import type { DeclineReason } from '../../../protocol/redis-document.ts';
-import type { PlaceWrite } from '../../write-api.ts';
+import type { RegistrationWrite } from '../../write-api.ts';
 import { RedisCall } from '../redis-call.ts';
 
 /** What a registered waiter needs from the `WaitQueueSession` of its gateway. */
-export interface PlaceSession {
+export interface WaiterSession {
   readonly isUnresponsive: boolean;
   sinceMsOf(waitedMs: number): number;
   wasAliveAt(monotonicMs: number): Promise<boolean>;
@@ -34,13 +34,13 @@ const TRANSITIONS: Readonly<Record<State, Partial<Record<StateEvent, State>>>> =
  * A blocked command, such as BRPOP, that a gateway has registered on the primary. Unlike an ordinary call, it
  * may be evaluated in many batches before it gets a reply.
  */
-export class Place extends RedisCall {
+export class RegisteredWaiter extends RedisCall {
   readonly blocking: Blocking;
   /** The stored keys that the command waits for. */
   readonly waitQueueKeys: readonly string[];
   /** The monotonic time at which the command began to wait. */
   readonly sinceMs: number;
-  readonly #session: PlaceSession;
+  readonly #session: WaiterSession;
   #state: State = 'idle';
   /** Suspension is independent of the state: it begins during a batch, and the gateway's next poll ends it. */
   #isSuspended = false;
@@ -52,10 +52,10 @@ export class Place extends RedisCall {
   #waiterCount = 1;
 
   constructor(
-    { write, isRepeated, waitedMs }: PlaceWrite,
+    { write, isRepeated, waitedMs }: RegistrationWrite,
     command: Transaction,
     blocking: Blocking,
-    session: PlaceSession,
+    session: WaiterSession,
   ) {
     super(write, [command]);
     this.blocking = blocking;
