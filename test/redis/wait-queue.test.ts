@@ -407,14 +407,14 @@ describe('the wait queue of blocked commands', () => {
 
   it('makes one non-blocking attempt for all equal commands where the primary keeps no wait queue', async () => {
     const timed = await addGateway({ hasFakeClock: true, path: 'optimistic' });
-    const countLooks = (): number => timed.countRequests(/jobs/);
+    const countAttempts = (): number => timed.countRequests(/jobs/);
     const wires = [await timed.send('blpop jobs 0\r\n'), await timed.send('blpop jobs 9\r\n')];
-    await eventually(async () => countLooks() === 1);
+    await eventually(async () => countAttempts() === 1);
     await timed.wire.call('get', 'unrelated');
     timed.clock.advanceSync(200);
-    await eventually(async () => countLooks() > 1);
+    await eventually(async () => countAttempts() > 1);
     await timed.wire.call('get', 'unrelated');
-    expect(countLooks()).to.equal(2);
+    expect(countAttempts()).to.equal(2);
     await sender.call('rpush', 'jobs', 'a', 'b');
     timed.clock.advanceSync(200);
     const replies = await Promise.all(wires.map(nextReply));

@@ -35,7 +35,7 @@ interface ClaimOptions {
 
 const AUTOCLAIM_COUNT = 100;
 /** XAUTOCLAIM scans at most COUNT times this many pending entries. */
-const LOOKS_PER_CLAIM = 10;
+const ATTEMPTS_PER_CLAIM = 10;
 const AUTOCLAIM_COUNT_MAX = 2n ** 59n - 1n;
 
 export const GROUP_DELIVERY_COMMANDS: DataCommands = {
@@ -271,7 +271,7 @@ function claimIdle(view: View, [key, groupName, consumer, minIdle, start, ...wor
   const claimed: Reply[] = [];
   const deleted: Reply[] = [];
   let [next] = group.pendingFrom(startId);
-  for (let looks = LOOKS_PER_CLAIM * count; next !== undefined && looks > 0; looks -= 1) {
+  for (let attempts = ATTEMPTS_PER_CLAIM * count; next !== undefined && attempts > 0; attempts -= 1) {
     if (claimed.length + deleted.length === count) break;
     const id = parseId(next.id);
     const outcome = claimOne(view, group, id, consumer, options);

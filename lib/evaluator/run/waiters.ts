@@ -23,7 +23,7 @@ export interface Wait {
    * - `again`: only if one of the keys has the awaited type.
    * - `none`: not until a key changes.
    */
-  readonly look: 'first' | 'again' | 'none';
+  readonly attempt: 'first' | 'again' | 'none';
 }
 
 export class Waiters {
@@ -52,8 +52,8 @@ export class Waiters {
    */
   serveDue(): void {
     for (const [index, wait] of this.#waits) {
-      const mayFind = wait.look === 'again' && wait.keys.some((key) => this.#fits(key, wait));
-      if (wait.look === 'first' || mayFind) this.#serve(index);
+      const mayFind = wait.attempt === 'again' && wait.keys.some((key) => this.#fits(key, wait));
+      if (wait.attempt === 'first' || mayFind) this.#serve(index);
     }
     this.serveChanged();
   }

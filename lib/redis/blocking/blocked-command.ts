@@ -14,14 +14,20 @@ export class BlockedCommand {
    * True for the first attempt of a read-only command (XREAD). That attempt runs separately for each client,
    * on any node, because an argument such as `$` refers to the moment at which the command arrived.
    */
-  readonly isFirstLook: boolean;
+  readonly isFirstAttempt: boolean;
 
-  constructor(name: string, blocking: Blocking, database: Database, version: RespVersion, hasLooked = false) {
+  constructor(
+    name: string,
+    blocking: Blocking,
+    database: Database,
+    version: RespVersion,
+    hasAttempted = false,
+  ) {
     this.words = [name, ...blocking.args];
     this.blocking = blocking;
     this.database = database;
     this.version = version;
-    this.isFirstLook = !this.takes && !hasLooked;
+    this.isFirstAttempt = !this.takes && !hasAttempted;
   }
 
   get takes(): boolean {
@@ -33,7 +39,7 @@ export class BlockedCommand {
    * entries go to the client that asked, and stay pending if that client disconnects.
    */
   get isShared(): boolean {
-    return !this.isFirstLook && this.blocking.delivers !== true;
+    return !this.isFirstAttempt && this.blocking.delivers !== true;
   }
 
   /** Identifies the command's wait queue. Identical commands have the same name. */
@@ -55,7 +61,7 @@ export class BlockedCommand {
    * Returns the command to use after the first attempt has found nothing, with `$` replaced by a fixed id.
    * @param replies the replies to the extra reads in `commands`.
    */
-  afterFirstLook(replies: readonly Reply[]): BlockedCommand {
+  afterFirstAttempt(replies: readonly Reply[]): BlockedCommand {
     const { pinning, ...blocking } = this.blocking;
     const args = pinning?.pin(replies) ?? argumentsOf(this.words);
     return new BlockedCommand(this.words[0]!, { ...blocking, args }, this.database, this.version, true);

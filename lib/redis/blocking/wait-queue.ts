@@ -48,7 +48,7 @@ interface Attempt {
    * error.
    */
   readonly owner: Waiter;
-  readonly isLook: boolean;
+  readonly isNonBlocking: boolean;
   /** If the attempt finds nothing, all waiters up to this sequence number have seen the keys empty. */
   ticket: number;
   withdraw(): void;
@@ -78,13 +78,13 @@ export class WaitQueue implements QueueOfWaiter {
    * True if the gateway is shutting down, and the queue's only client just awaits the result of its attempt.
    */
   #isDraining = false;
-  #phase: 'registering' | 'looking' | 'pausing';
+  #phase: 'registering' | 'polling' | 'pausing';
   #pauseTimer: Timer | undefined;
   #ticketCount = 0;
   /** The sequence number of the newest waiter that had arrived when the keys were last found empty. */
   #emptyTicket = 0;
   #registrationsMax = REGISTRATIONS_MIN;
-  #looksMax = 1;
+  #nonBlockingMax = 1;
   #servedCount = 0;
   #isBalanceDue = false;
 
@@ -92,7 +92,7 @@ export class WaitQueue implements QueueOfWaiter {
     this.command = command;
     this.#parts = parts;
     this.#host = host;
-    this.#phase = command.isFirstLook ? 'looking' : 'registering';
+    this.#phase = command.isFirstAttempt ? 'polling' : 'registering';
   }
 
   get waiterCount(): number {
@@ -166,13 +166,13 @@ export class WaitQueue implements QueueOfWaiter {
    * enough waiters must remain to receive whatever the outstanding attempts pop.
    */
   #answerExpired(): void {
-    const { takes, isFirstLook } = this.command;
-    const hasLookedItself = !takes && !isFirstLook;
+    const { takes, isFirstAttempt } = this.command;
+    const hasMadeOwnAttempt = !takes && !isFirstAttempt;
     for (const waiter of this.#expired) {
       const hasSeenEmpty =
         waiter.ticket <= this.#emptyTicket || (waiter.waitsLong && this.#standing.length > 0);
       const mayLeave = (hasSeenEmpty || this.#isDraining) && this.#attemptCount < this.#waiters.size;
-      if (!mayLeave && !hasLookedItself) return;
+      if (!mayLeave && !hasMadeOwnAttempt) return;
       waiter.resolve(undefined);
     }
   }
@@ -185,8 +185,9 @@ export class WaitQueue implements QueueOfWaiter {
     const wantedCount = this.command.takes ? this.#waiters.size : Math.min(1, this.#waiters.size);
     if (this.#attemptCount >= wantedCount || this.#phase === 'pausing') return;
     if (this.#isReturning || this.#host.isHeldUp(this)) return;
-    if (this.#phase === 'looking') {
-      while (this.#attemptCount < wantedCount && this.#ending.size < this.#looksMax) this.#look();
+    if (this.#phase === 'polling') {
+      while (this.#attemptCount < wantedCount && this.#ending.size < this.#nonBlockingMax)
+        this.#startNonBlocking();
       return;
     }
     const newCount = Math.min(wantedCount, this.#registrationsMax) - this.#attemptCount;
@@ -201,8 +202,8 @@ export class WaitQueue implements QueueOfWaiter {
    */
   #withdrawAttempts(): void {
     const surplus = this.#standing.length - (this.#waiters.size - this.#expired.size);
-    const needsLook = this.#expired.size > 0 && this.#ending.size === 0 && this.#standing.length > 0;
-    for (let count = Math.max(surplus, Number(needsLook)); count > 0; count -= 1) {
+    const needsEmptyCheck = this.#expired.size > 0 && this.#ending.size === 0 && this.#standing.length > 0;
+    for (let count = Math.max(surplus, Number(needsEmptyCheck)); count > 0; count -= 1) {
       // Prefer a registration whose client has timed out or is gone. Otherwise index -1 selects the newest.
       const index = this.#standing.findIndex(({ owner }) => owner.isExpired || !this.#waiters.has(owner));
       const registration = this.#standing.splice(index, 1)[0]!;
@@ -211,7 +212,7 @@ export class WaitQueue implements QueueOfWaiter {
       registration.withdraw();
     }
     if (this.#waiters.size > 0 && !this.#isDraining) return;
-    for (const attempt of this.#ending) if (attempt.isLook) attempt.withdraw();
+    for (const attempt of this.#ending) if (attempt.isNonBlocking) attempt.withdraw();
   }
 
   /**
@@ -236,7 +237,7 @@ export class WaitQueue implements QueueOfWaiter {
       countCrowd: () =>
         registration === this.#standing.at(-1) ? this.#waiters.size - this.#attemptCount : 0,
     });
-    const registration: Attempt = { owner, isLook: false, ticket: 0, withdraw };
+    const registration: Attempt = { owner, isNonBlocking: false, ticket: 0, withdraw };
     this.#standing.push(registration);
   }
 
@@ -244,45 +245,45 @@ export class WaitQueue implements QueueOfWaiter {
     if (!this.#ending.delete(registration))
       this.#standing = this.#standing.filter((each) => each !== registration);
     if (end === 'empty') this.#emptyTicket = Math.max(this.#emptyTicket, registration.ticket);
-    else if (end === 'declined' && this.#phase === 'registering') this.#phase = 'looking';
+    else if (end === 'declined' && this.#phase === 'registering') this.#phase = 'polling';
     else if (typeof end === 'object') this.#handOut(end.reply, registration);
     this.balanceSoon();
   }
 
-  #look(): void {
+  #startNonBlocking(): void {
     const { database, version, commands } = this.command;
     const { replies, withdraw } = this.#parts.followedCalls.start({ commands, version }, database);
     const [oldest] = this.#waiters;
     const owner = this.#waiters.values().find(({ ticket }) => ticket > this.#emptyTicket) ?? oldest!;
-    const look: Attempt = { owner, isLook: true, ticket: this.#ticketCount, withdraw };
-    this.#ending.add(look);
+    const attempt: Attempt = { owner, isNonBlocking: true, ticket: this.#ticketCount, withdraw };
+    this.#ending.add(attempt);
     const end = (handle: () => void): void => {
-      this.#ending.delete(look);
+      this.#ending.delete(attempt);
       handle();
       this.balanceSoon();
     };
     replies.then(
-      (given) => end(() => this.#endLook(look, given)),
-      (error: unknown) => end(() => this.#failLook(look, error)),
+      (given) => end(() => this.#endNonBlocking(attempt, given)),
+      (error: unknown) => end(() => this.#failNonBlocking(attempt, error)),
     );
   }
 
-  #endLook(look: Attempt, [reply, ...furtherReplies]: readonly Reply[]): void {
+  #endNonBlocking(attempt: Attempt, [reply, ...furtherReplies]: readonly Reply[]): void {
     if (!isNil(reply!)) {
-      this.#looksMax = Math.min(this.#looksMax + 1, ATTEMPTS_MAX);
-      return this.#handOut(reply!, look);
+      this.#nonBlockingMax = Math.min(this.#nonBlockingMax + 1, ATTEMPTS_MAX);
+      return this.#handOut(reply!, attempt);
     }
-    this.#emptyTicket = Math.max(this.#emptyTicket, look.ticket);
-    if (!this.command.isFirstLook) return this.#pause();
-    if (look.owner.isExpired || !this.#waiters.delete(look.owner)) return;
-    this.#host.readmit(look.owner, this.command, furtherReplies);
+    this.#emptyTicket = Math.max(this.#emptyTicket, attempt.ticket);
+    if (!this.command.isFirstAttempt) return this.#pause();
+    if (attempt.owner.isExpired || !this.#waiters.delete(attempt.owner)) return;
+    this.#host.readmit(attempt.owner, this.command, furtherReplies);
   }
 
   /**
    * Handles a failed non-blocking attempt. After a failover, an outage or a full disk, the client stays
    * blocked.
    */
-  #failLook({ owner }: Attempt, error: unknown): void {
+  #failNonBlocking({ owner }: Attempt, error: unknown): void {
     if (isRefusal(error) && this.#waiters.has(owner)) return owner.reject(error);
     if (lacksSpace(error)) {
       this.#parts.warn(`a blocked command waits, because its pop has failed with the error ${error.code}`);
@@ -294,7 +295,7 @@ export class WaitQueue implements QueueOfWaiter {
     if (isErrorReply(reply)) {
       // As in Redis, a command that is already blocked stays blocked if its only key changes type.
       const hasWaited =
-        owner.ticket <= this.#emptyTicket || (!this.command.takes && !this.command.isFirstLook);
+        owner.ticket <= this.#emptyTicket || (!this.command.takes && !this.command.isFirstAttempt);
       const isIgnored =
         hasWaited &&
         this.command.isShared &&
@@ -312,9 +313,9 @@ export class WaitQueue implements QueueOfWaiter {
   #pause(): void {
     if (this.#phase === 'pausing') return;
     this.#phase = 'pausing';
-    this.#looksMax = 1;
+    this.#nonBlockingMax = 1;
     this.#pauseTimer = this.#parts.clock.setTimer(this.#host.pauseMs, () => {
-      this.#phase = this.command.isFirstLook ? 'looking' : 'registering';
+      this.#phase = this.command.isFirstAttempt ? 'polling' : 'registering';
       this.balanceSoon();
     });
   }

@@ -21,7 +21,7 @@ export interface WaitTimes {
 }
 
 /** However short a command's timeout is, the cluster gets this long to report whether there is an element. */
-const FIRST_LOOK_MS = 1_000;
+const FIRST_ATTEMPT_MS = 1_000;
 /**
  * Longer timeouts are rounded up to a multiple of this, as in Redis, so that one timer serves many clients.
  */
@@ -49,7 +49,7 @@ export class Waiter implements Sleeper {
   constructor(alarms: Alarms, { startMs, timeoutMs, graceMs }: WaitTimes, interrupted: AbortSignal) {
     const endMs = startMs + timeoutMs;
     this.startMs = startMs;
-    this.waitsLong = timeoutMs >= FIRST_LOOK_MS;
+    this.waitsLong = timeoutMs >= FIRST_ATTEMPT_MS;
     this.#alarms = alarms;
     this.#graceMs = graceMs;
     this.#interrupted = interrupted;
@@ -90,7 +90,7 @@ export class Waiter implements Sleeper {
   onAlarm(): void {
     if (this.isExpired) return this.resolve(undefined);
     this.isExpired = true;
-    this.#alarmMs = Math.max(this.#alarmMs + this.#graceMs, this.startMs + FIRST_LOOK_MS);
+    this.#alarmMs = Math.max(this.#alarmMs + this.#graceMs, this.startMs + FIRST_ATTEMPT_MS);
     this.#alarms.add(this.#alarmMs, this);
     this.waitQueue.expire(this);
   }

@@ -19,7 +19,7 @@ import { Waiter } from './waiter.ts';
  * grows, which limits the total polling rate.
  */
 const PAUSE_MS = 200;
-const LOOKS_PER_MS_MAX = 4;
+const ATTEMPTS_PER_MS_MAX = 4;
 /** After its timeout, a command waits this much longer for the result of a pop that is in flight. */
 const GRACE_MS = 250;
 
@@ -45,7 +45,7 @@ export class WaitingRoom implements WaitQueueHost {
   }
 
   get pauseMs(): number {
-    return Math.max(PAUSE_MS, this.#names.size / LOOKS_PER_MS_MAX);
+    return Math.max(PAUSE_MS, this.#names.size / ATTEMPTS_PER_MS_MAX);
   }
 
   /**
@@ -112,7 +112,7 @@ export class WaitingRoom implements WaitQueueHost {
   }
 
   readmit(waiter: Waiter, command: BlockedCommand, replies: readonly Reply[]): void {
-    this.#waitQueueOf(command.afterFirstLook(replies)).add(waiter);
+    this.#waitQueueOf(command.afterFirstAttempt(replies)).add(waiter);
   }
 
   #mayComeBack(database: Database, keys: Words, asking?: WaitQueue): boolean {

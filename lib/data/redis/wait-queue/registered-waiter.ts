@@ -103,10 +103,10 @@ export class RegisteredWaiter extends RedisCall {
     // could return nil although its list has elements.
     const reason = this.#cancelReason;
     const takesNothing = reason !== undefined && (reason !== 'withdrawn' || this.mayHaveRecord);
-    const dueLook = this.#hasWaited ? 'again' : 'first';
-    const look = this.isScheduled && !takesNothing ? dueLook : 'none';
+    const dueAttempt = this.#hasWaited ? 'again' : 'first';
+    const attempt = this.isScheduled && !takesNothing ? dueAttempt : 'none';
     const type = this.blocking.delivers ? undefined : this.blocking.type;
-    const wait = { type, keys: takesNothing ? [] : keys, look } as const;
+    const wait = { type, keys: takesNothing ? [] : keys, attempt } as const;
     this.transactions = [{ ...this.transactions[0]!, wait }];
     this.#isCheckPending = this.isScheduled;
     this.#transition('start');
