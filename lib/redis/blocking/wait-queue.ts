@@ -72,7 +72,7 @@ export class WaitQueue implements QueueOfWaiter {
    */
   readonly #ending = new Set<Attempt>();
   /** Popped elements that no client was left to receive, in the order in which they were popped. */
-  readonly #strays: Reply[] = [];
+  readonly #undelivered: Reply[] = [];
   #isReturning = false;
   /**
    * True if the gateway is shutting down, and the queue's only client just awaits the result of its attempt.
@@ -101,8 +101,9 @@ export class WaitQueue implements QueueOfWaiter {
 
   /** True while an element may have been popped with no client to receive it, and is not pushed back yet. */
   get isUnsettled(): boolean {
-    const mayStray = this.command.blocking.undo !== undefined && this.#attemptCount > this.#waiters.size;
-    return mayStray || this.#strays.length > 0 || this.#isReturning;
+    const mayGoUndelivered =
+      this.command.blocking.undo !== undefined && this.#attemptCount > this.#waiters.size;
+    return mayGoUndelivered || this.#undelivered.length > 0 || this.#isReturning;
   }
 
   get isDone(): boolean {
@@ -113,7 +114,7 @@ export class WaitQueue implements QueueOfWaiter {
     waiter.waitQueue = this;
     waiter.ticket = this.#ticketCount += 1;
     this.#waiters.add(waiter);
-    if (this.#strays.length > 0) waiter.resolve(this.#strays.shift());
+    if (this.#undelivered.length > 0) waiter.resolve(this.#undelivered.shift());
     this.balanceSoon();
   }
 
@@ -151,7 +152,7 @@ export class WaitQueue implements QueueOfWaiter {
       this.#isBalanceDue = false;
       this.#startAttempts();
       this.#withdrawAttempts();
-      this.#returnStrays();
+      this.#returnUndelivered();
       if (this.isDone) this.#pauseTimer?.cancel();
       this.#host.noteBalanced(this);
     });
@@ -219,10 +220,10 @@ export class WaitQueue implements QueueOfWaiter {
    * Pushes undelivered elements back. It waits until no attempt is outstanding, so that they keep their
    * order.
    */
-  #returnStrays(): void {
-    if (this.#strays.length === 0 || this.#attemptCount > 0) return;
+  #returnUndelivered(): void {
+    if (this.#undelivered.length === 0 || this.#attemptCount > 0) return;
     const { database, blocking } = this.command;
-    const undos = this.#strays.splice(0).map((reply) => blocking.undo!(stringsOf(reply)));
+    const undos = this.#undelivered.splice(0).map((reply) => blocking.undo!(stringsOf(reply)));
     this.#isReturning = true;
     void this.#parts.followedCalls.putBack(undos.reverse(), database).then(() => {
       this.#isReturning = false;
@@ -307,7 +308,7 @@ export class WaitQueue implements QueueOfWaiter {
     const [oldest] = this.#waiters;
     this.#servedCount += 1;
     if (oldest !== undefined) oldest.resolve(reply);
-    else if (this.command.isShared) this.#strays.push(reply);
+    else if (this.command.isShared) this.#undelivered.push(reply);
   }
 
   #pause(): void {
