@@ -64,11 +64,11 @@ function isPoll(value: unknown): boolean {
     isListOf(places, isRegistration) &&
     places.length <= POLL_REGISTRATIONS_MAX &&
     isListOf(withdrawals, isBytes) &&
-    isListOf(crowds, isCrowd)
+    isListOf(crowds, isWaiterCount)
   );
 }
 
-function isCrowd(value: unknown): boolean {
+function isWaiterCount(value: unknown): boolean {
   const { id, count } = (value ?? {}) as JsonObject;
   return isBytes(id) && isIntegerIn(count, 1, 2 ** 32);
 }

@@ -49,7 +49,7 @@ export interface RegistrationOwner {
    * Returns how many additional blocked clients, without their own registration, this registration
    * represents.
    */
-  readonly countCrowd: () => number;
+  readonly countExtraWaiters: () => number;
 }
 
 interface Registration extends RegistrationOwner {
@@ -110,14 +110,14 @@ export class Registrations {
   }
 
   /** Registers a blocked command on the primary, and returns a function that withdraws it. */
-  register(command: BlockedCommand, { startMs, onEnd, countCrowd }: RegistrationOwner): () => void {
+  register(command: BlockedCommand, { startMs, onEnd, countExtraWaiters }: RegistrationOwner): () => void {
     const id = this.#parts.client.newRegistrationId();
     const registration: Registration = {
       id,
       takes: command.takes,
       startMs,
       onEnd,
-      countCrowd,
+      countExtraWaiters,
       sentCount: 0,
       isWithdrawn: false,
     };
@@ -225,12 +225,18 @@ export class Registrations {
     }
     if (this.#unsent.size > 0) this.#pollSoon();
     const number = (this.#session.pollCount += 1);
-    const crowds = [];
-    for (const { id, countCrowd } of this.#registrations.values()) {
-      const count = countCrowd();
-      if (count > 0) crowds.push({ id, count });
+    const waiterCounts = [];
+    for (const { id, countExtraWaiters } of this.#registrations.values()) {
+      const count = countExtraWaiters();
+      if (count > 0) waiterCounts.push({ id, count });
     }
-    return { session, number, places: registrations, withdrawals: this.#withdrawals.splice(0), crowds };
+    return {
+      session,
+      number,
+      places: registrations,
+      withdrawals: this.#withdrawals.splice(0),
+      crowds: waiterCounts,
+    };
   }
 
   #send(poll: WaitQueuePoll, request: RedisRequest): Promise<WaitQueueAnswer | undefined> {

@@ -235,7 +235,7 @@ export class WaitQueue implements QueueOfWaiter {
     const withdraw = this.#parts.registrations.register(this.command, {
       startMs: owner.startMs,
       onEnd: (end) => this.#endRegistration(registration, end),
-      countCrowd: () =>
+      countExtraWaiters: () =>
         registration === this.#standing.at(-1) ? this.#waiters.size - this.#attemptCount : 0,
     });
     const registration: Attempt = { owner, isNonBlocking: false, ticket: 0, withdraw };

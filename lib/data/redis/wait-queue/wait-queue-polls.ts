@@ -63,7 +63,7 @@ export class WaitQueuePolls {
       const waiter = session.waiters.get(id);
       if (waiter !== undefined) waiter.cancel('withdrawn');
     }
-    session.noteCrowds(poll.crowds);
+    session.noteWaiterCounts(poll.crowds);
     const { clock } = this.#parts;
     const startMs = clock.monotonicMs();
     const outcomes = await session.nextOutcomes(poll);

@@ -90,8 +90,8 @@ export class WaitQueueSession implements WaiterSession {
     return this.#youngestSinceMs - sinceMs < JITTER_MS ? this.#youngestSinceMs : sinceMs;
   }
 
-  noteCrowds(crowds: PollWrite['crowds'] = []): void {
-    const counts = new Map(crowds.map(({ id, count }) => [id, count]));
+  noteWaiterCounts(waiterCounts: PollWrite['crowds'] = []): void {
+    const counts = new Map(waiterCounts.map(({ id, count }) => [id, count]));
     for (const [id, waiter] of this.waiters) waiter.noteWaiterCount(1 + (counts.get(id) ?? 0));
   }
 
