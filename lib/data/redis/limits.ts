@@ -7,7 +7,7 @@ import { KIB, MIB } from '../../base/limits.ts';
 export const REDIS_LIMITS = {
   callsMax: 64,
   /** At most this many blocked commands join a batch because they wait for its keys. */
-  companionsMax: 128,
+  batchedWaitersMax: 128,
   /** Limits the memory of all blocked commands that are registered with one access token. */
   registrationBytesPerTokenMax: 128 * MIB,
   scriptsMax: 256,

@@ -89,7 +89,7 @@ export class WaitQueues {
     const waiters = new Set<RegisteredWaiter>();
     for (const key of keys) {
       for (const waiter of this.#waitQueues.get(key) ?? []) {
-        if (waiters.add(waiter).size > REDIS_LIMITS.companionsMax) return [...keys];
+        if (waiters.add(waiter).size > REDIS_LIMITS.batchedWaitersMax) return [...keys];
         for (const each of waiter.queueKeys) keys.add(each);
       }
     }
@@ -122,23 +122,23 @@ export class WaitQueues {
     keys: ReadonlySet<string>,
   ): Map<RegisteredWaiter, readonly Bytes[]> {
     const due = members.filter((call) => call instanceof RegisteredWaiter);
-    const companions = new Map<RegisteredWaiter, Set<string>>();
+    const batchedWaiters = new Map<RegisteredWaiter, Set<string>>();
     const mayJoin = (waiter: RegisteredWaiter): boolean =>
       !waiter.isScheduled &&
-      companions.size < REDIS_LIMITS.companionsMax &&
+      batchedWaiters.size < REDIS_LIMITS.batchedWaitersMax &&
       waiter.mayShareWith(members[0]!) &&
       waiter.queueKeys.every((key) => keys.has(key));
     for (const key of keys) {
       for (const waiter of this.#waitQueues.get(key) ?? []) {
         if (waiter.isSuspended || due.includes(waiter)) continue;
-        if (!companions.has(waiter) && !mayJoin(waiter)) break;
-        companions.set(waiter, (companions.get(waiter) ?? new Set()).add(key));
+        if (!batchedWaiters.has(waiter) && !mayJoin(waiter)) break;
+        batchedWaiters.set(waiter, (batchedWaiters.get(waiter) ?? new Set()).add(key));
       }
     }
     const servedKeys = new Map<RegisteredWaiter, readonly Bytes[]>(
       due.map((waiter) => [waiter, waiter.blocking.keys]),
     );
-    for (const [waiter, storedKeys] of companions) {
+    for (const [waiter, storedKeys] of batchedWaiters) {
       const isAtFront = (key: Bytes): boolean => storedKeys.has(waiter.layout.storedKey(key));
       servedKeys.set(waiter, waiter.blocking.keys.filter(isAtFront));
     }
