@@ -6,7 +6,7 @@ import { expect } from 'chai';
 import * as fc from 'fast-check';
 
 import { ShiplogError } from '../../lib/base/errors.ts';
-import { HEAVY_COMMANDS } from '../../lib/data/redis/round-evaluator.ts';
+import { HEAVY_COMMANDS } from '../../lib/data/redis/batch-evaluator.ts';
 import { DATA_COMMANDS } from '../../lib/evaluator/commands/data-commands.ts';
 import { Grant } from '../../lib/http/access/grant.ts';
 import { collectionRequestOf } from '../../lib/http/data/collection.ts';

@@ -7,7 +7,7 @@ import type { Transaction } from '../../evaluator/run/evaluate.ts';
 import { KeyLayout } from '../../evaluator/stored/key-layout.ts';
 import type { DeclineReason } from '../../protocol/redis-document.ts';
 import type { RedisWrite } from '../write-api.ts';
-import type { RoundMember } from './rounds.ts';
+import type { BatchMember } from './batch-scheduler.ts';
 
 /** Thrown if the primary will not run a request, so the gateway must run it itself. Nothing was written. */
 export class Declined extends Error {
@@ -34,7 +34,7 @@ export interface RedisOutcome {
 }
 
 /** One request from a gateway, with the Redis transactions that the primary should run for it. */
-export class RedisCall implements RoundMember {
+export class RedisCall implements BatchMember {
   readonly write: RedisWrite;
   readonly layout: KeyLayout;
   transactions: readonly Transaction[];

@@ -19,10 +19,10 @@ import { WaitQueues } from './wait-queue/wait-queues.ts';
 import { RegisteredWaiter, type WaiterSession } from './wait-queue/registered-waiter.ts';
 import { PrimaryScripts } from './primary-scripts.ts';
 import { Declined, RedisCall, type RedisOutcome } from './redis-call.ts';
-import { type CommitHost, RoundCommits } from './round-commits.ts';
-import { RoundEvaluator } from './round-evaluator.ts';
-import { Round, type RoundParts } from './round.ts';
-import { Rounds } from './rounds.ts';
+import { BatchCommits, type CommitHost } from './batch-commits.ts';
+import { BatchEvaluator } from './batch-evaluator.ts';
+import { EvaluationBatch, type EvaluationBatchParts } from './evaluation-batch.ts';
+import { BatchScheduler } from './batch-scheduler.ts';
 
 export interface RedisHost extends CommitHost {
   readonly random: Random;
@@ -39,8 +39,8 @@ export interface RedisHost extends CommitHost {
 
 export class RedisCalls {
   readonly #host: RedisHost;
-  readonly #parts: RoundParts;
-  readonly #rounds: Rounds<RedisCall>;
+  readonly #parts: EvaluationBatchParts;
+  readonly #scheduler: BatchScheduler<RedisCall>;
   readonly #polls: WaitQueuePolls;
 
   constructor(host: RedisHost) {
@@ -53,17 +53,17 @@ export class RedisCalls {
       metrics,
       turns,
       scripts,
-      evaluator: new RoundEvaluator(clock, host.allowsGroups),
-      commits: new RoundCommits(host),
+      evaluator: new BatchEvaluator(clock, host.allowsGroups),
+      commits: new BatchCommits(host),
     };
-    this.#rounds = new Rounds(clock, {
+    this.#scheduler = new BatchScheduler(clock, {
       keysOf: (call) => waitQueues.keysOf(call),
       run: (members, keys) =>
-        waitQueues.runRound(members, keys, (calls) => new Round(calls, this.#parts).run()),
+        waitQueues.runBatch(members, keys, (calls) => new EvaluationBatch(calls, this.#parts).run()),
     });
     const waitQueues: WaitQueues = new WaitQueues(
       clock,
-      this.#rounds,
+      this.#scheduler,
       metrics.redisRegistrations,
       host.queueActivity,
     );
@@ -89,7 +89,7 @@ export class RedisCalls {
       if (!this.#host.isOpenFor(write)) throw new Declined('closed');
       call = new RedisCall(write, this.#transactionsOf(write));
       checkAdmission(call);
-      this.#rounds.add(call);
+      this.#scheduler.add(call);
     } catch (error) {
       if (!(error instanceof Declined)) throw error;
       call = new RedisCall(write, []);

@@ -98,7 +98,7 @@ export class RegisteredWaiter extends RedisCall {
   /**
    * Prepares the command for evaluation in a batch. @param keys the keys from which it may pop in that batch.
    */
-  enterRound(keys: Words): void {
+  enterBatch(keys: Words): void {
     // A new waiter is tried once even if it is already withdrawn. Otherwise a command with a short timeout
     // could return nil although its list has elements.
     const reason = this.#cancelReason;

@@ -10,7 +10,7 @@ import type { Engine } from '../../../storage/engine.ts';
 import type { KeyGrant, PollWrite, RedisWrite, RegistrationWrite } from '../../write-api.ts';
 import { REDIS_LIMITS } from '../limits.ts';
 import { Declined, RedisCall, type RedisOutcome } from '../redis-call.ts';
-import type { RoundCommits } from '../round-commits.ts';
+import type { BatchCommits } from '../batch-commits.ts';
 import { type NamedOutcome, WaitQueueSession } from './wait-queue-session.ts';
 import type { WaitQueues } from './wait-queues.ts';
 import type { RegisteredWaiter } from './registered-waiter.ts';
@@ -19,7 +19,7 @@ export interface PollParts {
   readonly clock: Clock;
   readonly random: Random;
   readonly waitQueues: WaitQueues;
-  readonly commits: Pick<RoundCommits, 'target' | 'decline'>;
+  readonly commits: Pick<BatchCommits, 'target' | 'decline'>;
   readonly isOpenFor: (write: RedisWrite) => boolean;
   /** Creates the waiter for a blocked command. @throws Declined if the primary will not run the command. */
   readonly waiterOf: (write: RegistrationWrite, session: WaitQueueSession) => RegisteredWaiter;

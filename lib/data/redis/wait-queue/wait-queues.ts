@@ -11,7 +11,7 @@ import type { Engine } from '../../../storage/engine.ts';
 import type { QueueActivity } from '../../queues/queue-activity.ts';
 import { REDIS_LIMITS } from '../limits.ts';
 import type { RedisCall } from '../redis-call.ts';
-import type { Rounds } from '../rounds.ts';
+import type { BatchScheduler } from '../batch-scheduler.ts';
 import { RegisteredWaiter } from './registered-waiter.ts';
 
 /** If a waiter's evaluation batch fails, the waiter is evaluated again after this delay. */
@@ -19,7 +19,7 @@ const RETRY_MS = 250;
 
 export class WaitQueues {
   readonly #clock: Clock;
-  readonly #rounds: Pick<Rounds<RedisCall>, 'add' | 'addFirst'>;
+  readonly #scheduler: Pick<BatchScheduler<RedisCall>, 'add' | 'addFirst'>;
   readonly #registrationCount: Gauge;
   readonly #activity: QueueActivity;
   /** The wait queue of each stored key, oldest waiter first. */
@@ -27,13 +27,13 @@ export class WaitQueues {
 
   constructor(
     clock: Clock,
-    rounds: Pick<Rounds<RedisCall>, 'add' | 'addFirst'>,
+    scheduler: Pick<BatchScheduler<RedisCall>, 'add' | 'addFirst'>,
     registrationCount: Gauge,
     activity: QueueActivity,
   ) {
     this.#activity = activity;
     this.#clock = clock;
-    this.#rounds = rounds;
+    this.#scheduler = scheduler;
     this.#registrationCount = registrationCount;
   }
 
@@ -52,7 +52,7 @@ export class WaitQueues {
     waiter.onAnswered = () => this.#leave(waiter);
     const mayHaveReply = waiter.mayHaveRecord || waiter.blocking.delivers === true;
     if (!mayHaveReply && areMissing(waiter.waitQueueKeys, engine)) return waiter.noteWaiting();
-    if (waiter.wake()) this.#rounds.add(waiter);
+    if (waiter.wake()) this.#scheduler.add(waiter);
   }
 
   /** Reactivates a suspended waiter, and retries its command in case elements have arrived meanwhile. */
@@ -100,7 +100,7 @@ export class WaitQueues {
    * Runs an evaluation batch with these calls and the oldest waiters on their keys.
    * @param run receives the ordinary calls first, and then the waiters, oldest first.
    */
-  async runRound(
+  async runBatch(
     members: readonly RedisCall[],
     keys: ReadonlySet<string>,
     run: (calls: readonly RedisCall[]) => Promise<void>,
@@ -108,9 +108,9 @@ export class WaitQueues {
     const servedKeys = this.#waitersFor(members, keys);
     if (servedKeys.size === 0) return run(members);
     const waiters = [...servedKeys.keys()].sort((one, other) => one.sinceMs - other.sinceMs);
-    for (const waiter of waiters) waiter.enterRound(servedKeys.get(waiter)!);
+    for (const waiter of waiters) waiter.enterBatch(servedKeys.get(waiter)!);
     await run([...members.filter((call) => !(call instanceof RegisteredWaiter)), ...waiters]);
-    for (const waiter of waiters) this.#leaveRound(waiter);
+    for (const waiter of waiters) this.#leaveBatch(waiter);
   }
 
   /**
@@ -145,13 +145,13 @@ export class WaitQueues {
     return servedKeys;
   }
 
-  #leaveRound(waiter: RegisteredWaiter): void {
+  #leaveBatch(waiter: RegisteredWaiter): void {
     waiter.leaveRound();
     if (waiter.needsRetry) this.#clock.setTimer(RETRY_MS, () => this.#makeDue(waiter));
   }
 
   #makeDue(waiter: RegisteredWaiter): void {
-    if (waiter.wake()) this.#rounds.addFirst(waiter);
+    if (waiter.wake()) this.#scheduler.addFirst(waiter);
   }
 
   #leave(waiter: RegisteredWaiter): void {

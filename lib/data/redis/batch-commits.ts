@@ -16,7 +16,7 @@ import type { WriteDurability } from '../write-api.ts';
 import type { WriteTarget } from '../write-target.ts';
 import { Declined, type RedisCall } from './redis-call.ts';
 import { ReplyBudget } from './reply-budget.ts';
-import { type RoundPlan, noChange } from './round-plan.ts';
+import { type BatchPlan, noChange } from './batch-plan.ts';
 
 export interface CommitHost {
   readonly clock: Clock;
@@ -31,7 +31,7 @@ export interface CommitHost {
   readonly admit: (durability: WriteDurability) => void;
 }
 
-export class RoundCommits {
+export class BatchCommits {
   readonly #host: CommitHost;
   readonly #replyBudget: ReplyBudget;
 
@@ -73,7 +73,7 @@ export class RoundCommits {
    * @throws Declined; the errors of `Writes.execute`.
    */
   async commit(
-    { write: { grant, durability }, calls, operations, answers, writtenKeys, messageKeys, flows }: RoundPlan,
+    { write: { grant, durability }, calls, operations, answers, writtenKeys, messageKeys, flows }: BatchPlan,
     engine: Engine,
     reservation?: Reservation,
     declined?: DeclineReason,

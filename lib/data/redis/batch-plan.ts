@@ -17,9 +17,9 @@ import type { KeyFlow } from '../queues/queue-activity.ts';
 import type { RedisWrite } from '../write-api.ts';
 import { REDIS_LIMITS } from './limits.ts';
 import { Declined, type RedisCall } from './redis-call.ts';
-import type { EvaluatedRound } from './round-evaluator.ts';
+import type { EvaluatedBatch } from './batch-evaluator.ts';
 
-export interface RoundPlan {
+export interface BatchPlan {
   /** The batch's first request. All calls in the batch have the same token and ack level. */
   readonly write: RedisWrite;
   /** The calls that get a response. Waiters that stay blocked are not included. */
@@ -49,14 +49,14 @@ export interface PlannedAnswer {
 }
 
 /** @throws Declined; CollectionTooLarge. */
-export function planRound(calls: readonly RedisCall[], round: EvaluatedRound): RoundPlan {
+export function planBatch(calls: readonly RedisCall[], batch: EvaluatedBatch): BatchPlan {
   const { layout, write } = calls[0]!;
-  checkDeclarations(calls, round);
-  const answered = answersOf(calls, round);
+  checkDeclarations(calls, batch);
+  const answered = answersOf(calls, batch);
   const answers = [...answered.values()];
-  const operations = operationsOf(layout, round);
+  const operations = operationsOf(layout, batch);
   const channels = new ChannelLayout(write.document.channelPrefix);
-  const messages = round.evaluation.messages.map((message) => channels.stored(message));
+  const messages = batch.evaluation.messages.map((message) => channels.stored(message));
   for (const { key, value } of messages) {
     operations.push(
       { operation: { kind: 'put', key, value: storable(value) } },
@@ -67,7 +67,7 @@ export function planRound(calls: readonly RedisCall[], round: EvaluatedRound): R
   if (textBytes > REDIS_LIMITS.replyBytesMax || operations.length > 2 * REDIS_LIMITS.keysMax) {
     throw new Declined('too-large');
   }
-  const writtenKeys = Array.from(round.evaluation.writes.keys(), (key) => layout.storedKey(key));
+  const writtenKeys = Array.from(batch.evaluation.writes.keys(), (key) => layout.storedKey(key));
   const messageKeys = messages.map(({ key }) => key);
   return {
     write,
@@ -76,7 +76,7 @@ export function planRound(calls: readonly RedisCall[], round: EvaluatedRound): R
     answers,
     writtenKeys,
     messageKeys,
-    flows: flowsOf(calls, round),
+    flows: flowsOf(calls, batch),
   };
 }
 
@@ -89,7 +89,7 @@ export function noChange({ prefix }: KeyLayout): readonly ConditionalOperation[]
  * the request against its other writes by those keys alone.
  * @throws Declined if a script wrote another key.
  */
-function checkDeclarations(calls: readonly RedisCall[], { evaluation }: EvaluatedRound): void {
+function checkDeclarations(calls: readonly RedisCall[], { evaluation }: EvaluatedBatch): void {
   const promises = calls.flatMap(({ write }) =>
     write.document.transactions.map((each) => each.declaresWrites),
   );
@@ -101,7 +101,7 @@ function checkDeclarations(calls: readonly RedisCall[], { evaluation }: Evaluate
 /** Builds the response for each call. Warnings apply to the whole batch, so only the first call gets them. */
 function answersOf(
   calls: readonly RedisCall[],
-  { evaluation, rows }: EvaluatedRound,
+  { evaluation, rows }: EvaluatedBatch,
 ): Map<RedisCall, PlannedAnswer> {
   const { results, reports, warnings, writes, messages } = evaluation;
   const sizeWarnings = checkSizes(rows, writes, calls[0]!.write.document.collectionBytesMax);
@@ -149,7 +149,7 @@ function replyOf(reply: Reply, version: RespVersion): RedisReply {
  * Collects the pushes and pops of each key for the job queue statistics. Keys with a TTL don't count as
  * queues.
  */
-function flowsOf(calls: readonly RedisCall[], { evaluation, rows }: EvaluatedRound): KeyFlow[] {
+function flowsOf(calls: readonly RedisCall[], { evaluation, rows }: EvaluatedBatch): KeyFlow[] {
   const callOfEach = calls.flatMap((call) => call.transactions.map(() => call));
   const keyFlows: KeyFlow[] = [];
   const seenKeys = new Set<string>();
@@ -186,7 +186,7 @@ function stateOf(
  * Returns the operations in commit order: new collection pages, the keys' own rows, deletes of replaced
  * pages.
  */
-function operationsOf(layout: KeyLayout, { evaluation, rows, lsns }: EvaluatedRound): ConditionalOperation[] {
+function operationsOf(layout: KeyLayout, { evaluation, rows, lsns }: EvaluatedBatch): ConditionalOperation[] {
   const { reads, writes } = evaluation;
   const pagePuts: ConditionalOperation[] = [];
   const heads: ConditionalOperation[] = [];

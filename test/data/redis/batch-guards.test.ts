@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { QueueActivity } from '../../../lib/data/queues/queue-activity.ts';
 import { RedisCall } from '../../../lib/data/redis/redis-call.ts';
-import { RoundCommits } from '../../../lib/data/redis/round-commits.ts';
-import { noChange } from '../../../lib/data/redis/round-plan.ts';
+import { BatchCommits } from '../../../lib/data/redis/batch-commits.ts';
+import { noChange } from '../../../lib/data/redis/batch-plan.ts';
 import { type RedisWrite, executeBatch } from '../../../lib/data/write-api.ts';
 import type { WriteTarget } from '../../../lib/data/write-target.ts';
 import { ScriptCache } from '../../../lib/evaluator/lua/script-cache.ts';
@@ -17,7 +17,7 @@ import { documentOf, executeRedis, newRequest } from './redis-request.ts';
 describe('an evaluation batch of Redis commands', () => {
   it('commits nothing into other data than it has read', async () => {
     const current = { engine: {}, gate: { execute: () => expect.fail('the round was committed') } };
-    const commits = new RoundCommits({
+    const commits = new BatchCommits({
       queueActivity: new QueueActivity(new FakeClock()),
       clock: new FakeClock(),
       metrics: { redisDeclined: () => expect.fail('nothing is declined') },

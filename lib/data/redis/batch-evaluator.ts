@@ -19,7 +19,7 @@ import { Declined, type RedisCall } from './redis-call.ts';
 import { ScriptThreads } from './script-threads.ts';
 import { TableRows } from './table-rows.ts';
 
-export interface EvaluatedRound {
+export interface EvaluatedBatch {
   readonly evaluation: Evaluation;
   readonly rows: Rows;
   readonly lsns: TableRows['lsns'];
@@ -66,7 +66,7 @@ const WAITS_BY_RUN = [8, 8, Infinity, Infinity, Infinity];
  */
 const WAITS_PER_SCRIPT = 7;
 
-export class RoundEvaluator {
+export class BatchEvaluator {
   readonly #clock: Clock;
   readonly #allowsGroups: () => boolean;
   readonly #commandClock: CommandClock;
@@ -88,11 +88,11 @@ export class RoundEvaluator {
    * @param isOnTrial true if one of the scripts is on probation: it has yet to complete within the limits.
    * @throws the errors of `TableRows` and of `ScriptThread.evaluate`.
    */
-  async evaluate(calls: readonly RedisCall[], engine: Engine, isOnTrial: boolean): Promise<EvaluatedRound> {
+  async evaluate(calls: readonly RedisCall[], engine: Engine, isOnTrial: boolean): Promise<EvaluatedBatch> {
     const prefetching = engine.prefetchFromDisk(calls.flatMap(({ storedKeys }) => storedKeys));
     if (prefetching !== undefined) await prefetching;
     // The rows are read only once a thread is free, so that they have the least time to change.
-    const inThread = (thread: ScriptThread): Promise<EvaluatedRound> =>
+    const inThread = (thread: ScriptThread): Promise<EvaluatedBatch> =>
       evaluateIn(thread, this.#workOf(calls, engine), this.#derivedKeys);
     if (calls.some(({ scriptCount }) => scriptCount > 0)) return this.#scriptThreads.use(isOnTrial, inThread);
     const evaluated = isHeavy(calls) ? undefined : this.#evaluateHere(this.#workOf(calls, engine));
@@ -122,7 +122,7 @@ export class RoundEvaluator {
   }
 
   /** Returns undefined if the work turns out to be too heavy for the main thread. */
-  #evaluateHere({ transactions, commandCount, table, rows }: Work): EvaluatedRound | undefined {
+  #evaluateHere({ transactions, commandCount, table, rows }: Work): EvaluatedBatch | undefined {
     const { readBytesMax, pagesMax, msMax } = REDIS_LIMITS.mainThread;
     const endMs = this.#clock.monotonicMs() + msMax;
     const checkSize = (): void => {
@@ -188,7 +188,7 @@ async function evaluateIn(
   thread: ScriptThread,
   { calls, transactions, table, rows }: Work,
   derivedKeys: DerivedKeys,
-): Promise<EvaluatedRound> {
+): Promise<EvaluatedBatch> {
   // Read the keys in the commands' arguments up front, because each later row costs the thread a round trip.
   for (const { keys } of calls) keys.forEach((key) => table.read(key));
   const declared = new Set(table.items.keys());

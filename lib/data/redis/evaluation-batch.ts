@@ -18,23 +18,23 @@ import { REDIS_LIMITS } from './limits.ts';
 import { RegisteredWaiter } from './wait-queue/registered-waiter.ts';
 import type { PrimaryScripts } from './primary-scripts.ts';
 import { Declined, type RedisCall } from './redis-call.ts';
-import type { RoundCommits } from './round-commits.ts';
-import type { RoundEvaluator } from './round-evaluator.ts';
-import { type RoundPlan, planRound } from './round-plan.ts';
+import type { BatchCommits } from './batch-commits.ts';
+import type { BatchEvaluator } from './batch-evaluator.ts';
+import { type BatchPlan, planBatch } from './batch-plan.ts';
 import { RowChanged } from './table-rows.ts';
 
-export interface RoundParts {
+export interface EvaluationBatchParts {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Pick<Metrics, 'redisEvaluationSeconds'>;
   readonly turns: Turns;
   readonly scripts: PrimaryScripts;
-  readonly evaluator: RoundEvaluator;
-  readonly commits: RoundCommits;
+  readonly evaluator: BatchEvaluator;
+  readonly commits: BatchCommits;
 }
 
-export class Round {
-  readonly #parts: RoundParts;
+export class EvaluationBatch {
+  readonly #parts: EvaluationBatchParts;
   /** The calls that have no answer yet. */
   #calls: readonly RedisCall[];
   /** The stored keys that the batch reserves before each attempt. */
@@ -45,7 +45,7 @@ export class Round {
    */
   readonly #reservedKeys = new Set<string>();
 
-  constructor(calls: readonly RedisCall[], parts: RoundParts) {
+  constructor(calls: readonly RedisCall[], parts: EvaluationBatchParts) {
     this.#parts = parts;
     this.#calls = calls;
     this.#turnKeys = new Set(calls.flatMap(({ storedKeys }) => storedKeys));
@@ -120,7 +120,7 @@ export class Round {
     return false;
   }
 
-  async #plan(engine: Engine): Promise<RoundPlan> {
+  async #plan(engine: Engine): Promise<BatchPlan> {
     const { clock, metrics, scripts, evaluator } = this.#parts;
     const scripted = this.#scriptedWrites;
     scripts.checkBans(scripted);
@@ -129,7 +129,7 @@ export class Round {
     try {
       const evaluated = await evaluator.evaluate(this.#calls, engine, isOnTrial);
       if (isOnTrial) scripts.noteSuccess(scripted);
-      return planRound(this.#calls, evaluated);
+      return planBatch(this.#calls, evaluated);
     } finally {
       const durationMs = clock.monotonicMs() - startMs;
       metrics.redisEvaluationSeconds.observe(durationMs / 1_000);
@@ -143,7 +143,7 @@ export class Round {
   async #recover(error: unknown): Promise<void> {
     const waiters = this.#waiters;
     const calls = this.#calls.filter((call) => !(call instanceof RegisteredWaiter));
-    const run = (part: readonly RedisCall[]): Promise<void> => new Round(part, this.#parts).run();
+    const run = (part: readonly RedisCall[]): Promise<void> => new EvaluationBatch(part, this.#parts).run();
     if (isShiplogError(error) && refusalOf(error) === undefined) {
       for (const call of calls) call.reject(error);
       for (const waiter of waiters) waiter.noteInDoubt();
@@ -166,9 +166,9 @@ export class Round {
   async #recoverWaiters(waiters: readonly RegisteredWaiter[], error: unknown): Promise<void> {
     if (waiters.length <= 1) return this.#decline(waiters, error);
     const older = waiters.slice(0, waiters.length >> 1);
-    await new Round(older, this.#parts).run();
+    await new EvaluationBatch(older, this.#parts).run();
     if (older.some(({ isDeclined }) => isDeclined)) return;
-    await new Round(waiters.slice(older.length), this.#parts).run();
+    await new EvaluationBatch(waiters.slice(older.length), this.#parts).run();
   }
 
   async #decline(calls: readonly RedisCall[], error: unknown): Promise<void> {

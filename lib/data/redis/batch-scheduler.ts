@@ -6,7 +6,7 @@
 import type { Clock } from '../../env/time/clock.ts';
 import { REDIS_LIMITS } from './limits.ts';
 
-export interface RoundMember {
+export interface BatchMember {
   readonly queueKeys: readonly string[];
   readonly scriptCount: number;
   /** True if the call was answered while it was queued. The scheduler then drops it. */
@@ -14,23 +14,23 @@ export interface RoundMember {
   mayShareWith(other: this): boolean;
 }
 
-export interface RoundHost<Call> {
+export interface BatchHost<Call> {
   /** Returns the keys to which a batch with this call needs exclusive access. */
   keysOf(call: Call): readonly string[];
   /** Runs a batch, and resolves when its writes are visible to reads. Never rejects. */
   run(calls: readonly Call[], keys: ReadonlySet<string>): Promise<void>;
 }
 
-export class Rounds<Call extends RoundMember> {
+export class BatchScheduler<Call extends BatchMember> {
   readonly #clock: Pick<Clock, 'defer'>;
-  readonly #host: RoundHost<Call>;
+  readonly #host: BatchHost<Call>;
   /** The keys in use by running batches. */
   readonly #busyKeys = new Set<string>();
   #urgent: Call[] = [];
   #waiting: Call[] = [];
   #isDue = false;
 
-  constructor(clock: Pick<Clock, 'defer'>, host: RoundHost<Call>) {
+  constructor(clock: Pick<Clock, 'defer'>, host: BatchHost<Call>) {
     this.#clock = clock;
     this.#host = host;
   }
@@ -56,11 +56,11 @@ export class Rounds<Call extends RoundMember> {
       this.#isDue = false;
       const calls = [...this.#urgent, ...this.#waiting].filter(({ isAnswered }) => !isAnswered);
       const keys = new Map(calls.map((call) => [call, this.#host.keysOf(call)]));
-      const { rounds, waiting } = planRounds(calls, this.#busyKeys, (call) => keys.get(call)!);
+      const { batches, waiting } = planBatches(calls, this.#busyKeys, (call) => keys.get(call)!);
       const urgent = new Set(this.#urgent);
       this.#urgent = waiting.filter((call) => urgent.has(call));
       this.#waiting = waiting.slice(this.#urgent.length);
-      for (const round of rounds) void this.#start(round, new Set(round.flatMap((call) => keys.get(call)!)));
+      for (const batch of batches) void this.#start(batch, new Set(batch.flatMap((call) => keys.get(call)!)));
     });
   }
 
@@ -75,12 +75,12 @@ export class Rounds<Call extends RoundMember> {
 /**
  * Divides the calls into batches that can start now, and calls that must keep waiting. This function is pure.
  */
-export function planRounds<Call extends RoundMember>(
+export function planBatches<Call extends BatchMember>(
   calls: readonly Call[],
   busyKeys: ReadonlySet<string>,
   keysOf = (call: Call): readonly string[] => call.queueKeys,
-): { readonly rounds: Call[][]; readonly waiting: Call[] } {
-  const rounds: Call[][] = [];
+): { readonly batches: Call[][]; readonly waiting: Call[] } {
+  const batches: Call[][] = [];
   const waiting: Call[] = [];
   /** For each key, the list that holds the latest call on that key: a new batch, or `waiting`. */
   const lists = new Map<string, Call[]>();
@@ -91,7 +91,7 @@ export function planRounds<Call extends RoundMember>(
         .map((key) => lists.get(key))
         .filter((list) => list !== undefined),
     );
-    if (earlier === undefined) return rounds[rounds.push([]) - 1]!;
+    if (earlier === undefined) return batches[batches.push([]) - 1]!;
     return others.length === 0 && earlier !== waiting && mayJoin(call, earlier) ? earlier : waiting;
   };
   for (const call of calls) {
@@ -99,11 +99,11 @@ export function planRounds<Call extends RoundMember>(
     list.push(call);
     for (const key of keysOf(call)) lists.set(key, list);
   }
-  return { rounds, waiting };
+  return { batches, waiting };
 }
 
-function mayJoin<Call extends RoundMember>(call: Call, round: readonly Call[]): boolean {
-  const scriptCount = round.reduce((count, each) => count + each.scriptCount, call.scriptCount);
-  const hasRoom = round.length < REDIS_LIMITS.callsMax && scriptCount <= REDIS_LIMITS.scriptsMax;
-  return hasRoom && round.every((each) => each.mayShareWith(call));
+function mayJoin<Call extends BatchMember>(call: Call, batch: readonly Call[]): boolean {
+  const scriptCount = batch.reduce((count, each) => count + each.scriptCount, call.scriptCount);
+  const hasRoom = batch.length < REDIS_LIMITS.callsMax && scriptCount <= REDIS_LIMITS.scriptsMax;
+  return hasRoom && batch.every((each) => each.mayShareWith(call));
 }
