@@ -210,7 +210,7 @@ async function evaluateIn(
   for (const waitCount of WAITS_BY_RUN) {
     const waitsMax = waitCount + WAITS_PER_SCRIPT * scriptCount;
     const evaluation = await thread.evaluate(transactions, rows, { fetch, waitsMax, bounds: BOUNDS });
-    if (!evaluation.isVoid && evaluation.missingPages.size === 0) {
+    if (!evaluation.isIncomplete && evaluation.missingPages.size === 0) {
       derivedKeys.learn(evals, [...evaluation.reads.keys().filter((key) => !declared.has(key))]);
       return { evaluation, rows, lsns: table.lsns };
     }

@@ -42,11 +42,11 @@ export function fitsBatch(evaluation: Evaluation, batchKeysMax: number): boolean
  * other keys move to `bulk`.
  */
 export function divideBulk(evaluation: Evaluation, sources: KeySources, batchKeysMax: number): Evaluation {
-  const { reads, writes, removals, isVoid } = evaluation;
+  const { reads, writes, removals, isIncomplete } = evaluation;
   const { items } = sources;
   const guarded = guardedKeys(evaluation, sources, roomForKeys(evaluation, batchKeysMax));
   const isGuarded = ([key]: readonly [Bytes, unknown]): boolean => guarded.has(key);
-  const usedKeys = isVoid ? [] : [...reads.keys(), ...writes.keys().filter((key) => !reads.has(key))];
+  const usedKeys = isIncomplete ? [] : [...reads.keys(), ...writes.keys().filter((key) => !reads.has(key))];
   const otherKeys = usedKeys.filter((key) => !guarded.has(key));
   const onlyRemoves = writes
     .entries()
@@ -83,7 +83,7 @@ function guardedKeys(
   { items, given, declared }: KeySources,
   room: number,
 ): Set<Bytes> {
-  const { reads, writes, isVoid } = evaluation;
+  const { reads, writes, isIncomplete } = evaluation;
   const used = [...new Set(declared)].filter((key) => reads.has(key) || writes.has(key));
   const guarded = new Set(used.slice(0, Math.max(0, room)));
   for (const [key, item] of writes) if (item !== undefined) guarded.add(key);
@@ -100,5 +100,5 @@ function guardedKeys(
   // If the script had all its data, choose only keys that the main thread has already read. Any other key
   // would force another run, and on a busy queue each run starts with different keys.
   const first = fits(FIRST_KEYS) ? looked.slice(0, FIRST_KEYS) : [];
-  return new Set([...guarded, ...first.filter((key) => isVoid || given.has(key))]);
+  return new Set([...guarded, ...first.filter((key) => isIncomplete || given.has(key))]);
 }

@@ -88,7 +88,7 @@ export interface Evaluation extends Pick<
    * True if the commands needed a row, a value or a SCAN or KEYS result that had not been fetched. The caller
    * must fetch it and evaluate again. Unfetched pages are reported separately, in `missingPages`.
    */
-  readonly isVoid: boolean;
+  readonly isIncomplete: boolean;
   /** The number of rows and SCAN or KEYS results that the commands needed, but that had not been fetched. */
   readonly unreadCount: number;
   /**
@@ -262,7 +262,7 @@ function evaluationOf(view: View, outcomes: readonly Outcome[]): Evaluation {
     missingPages,
     warnings,
     messages: hasMissingData ? [] : view.messages,
-    isVoid: unread.size > 0,
+    isIncomplete: unread.size > 0,
     unreadCount: unread.size,
     hasWholeRead,
     usesTime,

@@ -81,8 +81,8 @@ export class FetchedRows {
   }
 
   /** Fetches all rows that an incomplete evaluation needed but did not have, in preparation for the retry. */
-  fetchMissed({ reads, isVoid }: Evaluation): void {
-    if (!isVoid) return;
+  fetchMissed({ reads, isIncomplete }: Evaluation): void {
+    if (!isIncomplete) return;
     const withValues: Bytes[] = [];
     const withoutValues: Bytes[] = [];
     for (const [key, dependency] of reads) {

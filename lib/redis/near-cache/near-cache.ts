@@ -63,7 +63,7 @@ export class NearCache {
   #phase: 'idle' | 'polling' | 'paused' | 'closed' = 'idle';
   #pollCount = 0;
   /** The number of the last poll sent before the cluster's URLs changed. Its response is ignored. */
-  #lastVoidPoll = 0;
+  #lastObsoletePoll = 0;
   #reportedHits = 0;
   /**
    * An id from the primary's last response. Cache leases are valid only while it stays the same: it changes
@@ -191,7 +191,7 @@ export class NearCache {
    * Clears the cache after the node URLs have changed. The new primary may not know about the cache leases.
    */
   noteMove(): void {
-    this.#lastVoidPoll = this.#pollCount;
+    this.#lastObsoletePoll = this.#pollCount;
     this.#startOver();
   }
 
@@ -262,7 +262,7 @@ export class NearCache {
     if (!wantsLease) this.#leaseEndsMs = -Infinity;
     const [sentMs, sentWallMs] = [clock.monotonicMs(), clock.wallMs()];
     const answer = await this.#send(wantsLease);
-    if (this.#phase === 'closed' || this.#pollCount === this.#lastVoidPoll) return false;
+    if (this.#phase === 'closed' || this.#pollCount === this.#lastObsoletePoll) return false;
     if ('refusal' in answer) {
       this.#refusal = answer.refusal;
       this.#startOver();

@@ -287,7 +287,7 @@ export class OptimisticRun {
     const { cluster, sizeWatch } = this.#parts;
     const { layout } = this.#database;
     const { reads, writes, messages, bulk } = evaluation;
-    assert(!evaluation.isVoid, 'a void evaluation is never committed');
+    assert(!evaluation.isIncomplete, 'a void evaluation is never committed');
     const work = workOf(transactions, countItems(evaluation));
     const pause = (): Promise<void> | undefined => pauseIn(this.#parts.clock, work);
     await pause();

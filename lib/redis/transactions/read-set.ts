@@ -195,8 +195,8 @@ export class ReadSet {
   }
 
   /** Returns true if the latest evaluation needed data that `read` had not loaded. */
-  fallsShortOf({ isVoid }: Evaluation): boolean {
-    return isVoid || this.#hasFetched;
+  fallsShortOf({ isIncomplete }: Evaluation): boolean {
+    return isIncomplete || this.#hasFetched;
   }
 
   /**
@@ -213,7 +213,8 @@ export class ReadSet {
     const hasGrown = this.#keys.size + this.#removedKeys.size > keyCount;
     // Rows fetched on demand normally force another run. A script too large for one batch is the exception:
     // its thread keeps the rows, and the primary checks them at commit.
-    const hasMissed = hasGrown || missingListings.size > 0 || (bulk ? evaluation.isVoid : this.#hasFetched);
+    const hasMissed =
+      hasGrown || missingListings.size > 0 || (bulk ? evaluation.isIncomplete : this.#hasFetched);
     const hasScript = this.#transactions.some((pending) => pending.hasScript);
     const hasManyKeys = bulk !== undefined || this.#keys.size > LIMITS.batchOperationsMax;
     if (hasScript && hasManyKeys) this.#forgetUnused(evaluation);

@@ -39,7 +39,7 @@ describe("the runs of an evaluation batch in the primary's threads", () => {
     const sending = executeRedis(machine.node.writes, [], { document });
     // The fake clock stands still while the real thread works.
     while (evaluate.callCount === 0) await cluster.clock.advance(0).then(() => pause(5));
-    expect(await evaluate.firstCall.returnValue).to.include({ isVoid: false });
+    expect(await evaluate.firstCall.returnValue).to.include({ isIncomplete: false });
     await cluster.clock.until(sending);
     expect(evaluate.callCount).to.equal(1);
   }
