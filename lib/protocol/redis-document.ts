@@ -66,7 +66,7 @@ export function sharedRoleOf(roles: readonly (QueueRole | undefined)[]): QueueRo
  * How a transaction has dequeued from lists and sorted sets: `taken` if it popped elements, `removed` if it
  * removed them in another way, and `asked` if its pops found nothing. LTRIM counts as none of these.
  */
-export type Take = 'taken' | 'removed' | 'asked';
+export type Dequeue = 'taken' | 'removed' | 'asked';
 
 export interface RedisRequest extends RoleFields {
   readonly version: number;
@@ -128,7 +128,7 @@ export interface RedisResults {
   /** Each transaction has a reply for each command, or null if a watched key has changed. */
   readonly results: readonly (readonly RedisReply[] | null)[];
   /** How each transaction has dequeued elements. Omitted if all entries would be null. */
-  readonly takes?: readonly (Take | null)[];
+  readonly takes?: readonly (Dequeue | null)[];
   /** The size of the elements that each transaction has removed. Release 0.34 and replayed answers omit it. */
   readonly removedBytes?: readonly number[];
   /** These count the keys that reading commands have found and missed. */

@@ -119,7 +119,9 @@ function answersOf(
       results: transactions.map(
         ({ version }, index) => results[start + index]?.map((reply) => replyOf(reply, version!)) ?? null,
       ),
-      ...(own.some(({ take }) => take !== undefined) && { takes: own.map(({ take }) => take ?? null) }),
+      ...(own.some(({ dequeue }) => dequeue !== undefined) && {
+        takes: own.map(({ dequeue }) => dequeue ?? null),
+      }),
       ...(messages.length > 0 && { hasMessages: true }),
     };
     const answer: RedisResults = {
@@ -153,9 +155,9 @@ function flowsOf(calls: readonly RedisCall[], { evaluation, rows }: EvaluatedBat
   const callOfEach = calls.flatMap((call) => call.transactions.map(() => call));
   const keyFlows: KeyFlow[] = [];
   const seenKeys = new Set<string>();
-  for (const [index, { flows, take }] of evaluation.reports.entries()) {
+  for (const [index, { flows, dequeue }] of evaluation.reports.entries()) {
     const { layout, write } = callOfEach[index]!;
-    const isByWorker = take === 'taken' || take === 'removed' || write.document.role === 'worker';
+    const isByWorker = dequeue === 'taken' || dequeue === 'removed' || write.document.role === 'worker';
     for (const [key, flow] of flows) {
       const found = rows.items.get(key);
       const written = evaluation.writes.get(key) ?? found;

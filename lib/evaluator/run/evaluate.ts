@@ -2,7 +2,7 @@
  * Computes the replies and writes of Redis transactions from a snapshot of rows. This module does no I/O, so
  * it can run in any thread, and a caller can safely repeat an evaluation.
  */
-import type { Take } from '../../protocol/redis-document.ts';
+import type { Dequeue } from '../../protocol/redis-document.ts';
 import { SplitAndRetry } from '../resp/split-and-retry.ts';
 import type { Words } from '../resp/words.ts';
 import { type Bytes, type Reply, type RespVersion, isNil, sizeOfReply } from '../resp/reply.ts';
@@ -65,7 +65,7 @@ export interface TransactionReport extends Readonly<Counts> {
    * writes, and it did not remove or dequeue any member.
    */
   readonly returnsData: boolean;
-  readonly take: Take | undefined;
+  readonly dequeue: Dequeue | undefined;
   /** The total size of the elements removed from lists and sorted sets, except by LTRIM. */
   readonly removedBytes: number;
   readonly flows: MemberFlows['byKey'];
@@ -127,7 +127,7 @@ const STILL_WAITING: Outcome = {
     hasWritten: false,
     hasUndeclaredWrites: false,
     returnsData: false,
-    take: undefined,
+    dequeue: undefined,
     removedBytes: 0,
     flows: new Map(),
   },
@@ -214,20 +214,20 @@ function runTransaction(view: View, transaction: Transaction, noteReply: (bytes:
   warnOfLimit(view, commands);
   const { counts, hasWritten, hasUndeclaredWrites, hasTaken } = state;
   const returnsData = surplusBytes > 0 && !hasTaken;
-  const take = takeOf(state, commands, replies ?? []);
+  const dequeue = dequeueOf(state, commands, replies ?? []);
   const removedBytes = state.removed?.bytes ?? 0;
   const flows = state.flows.byKey;
   return {
     replies,
-    report: { ...counts, hasWritten, hasUndeclaredWrites, returnsData, take, removedBytes, flows },
+    report: { ...counts, hasWritten, hasUndeclaredWrites, returnsData, dequeue, removedBytes, flows },
   };
 }
 
-function takeOf(
+function dequeueOf(
   { hasPopped, removed }: TransactionState,
   commands: readonly Words[],
   replies: readonly Reply[],
-): Take | undefined {
+): Dequeue | undefined {
   if (removed === undefined) return hasPopped ? 'asked' : undefined;
   // Redis has no command to pop by score, so job schedulers use a script that removes members and returns
   // them. Count such a script as a pop.

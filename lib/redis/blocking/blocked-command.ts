@@ -27,10 +27,10 @@ export class BlockedCommand {
     this.blocking = blocking;
     this.database = database;
     this.version = version;
-    this.isFirstAttempt = !this.takes && !hasAttempted;
+    this.isFirstAttempt = !this.dequeues && !hasAttempted;
   }
 
-  get takes(): boolean {
+  get dequeues(): boolean {
     return this.blocking.undo !== undefined || this.blocking.delivers === true;
   }
 

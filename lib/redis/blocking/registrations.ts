@@ -54,7 +54,7 @@ export interface RegistrationOwner {
 
 interface Registration extends RegistrationOwner {
   readonly id: string;
-  readonly takes: boolean;
+  readonly dequeues: boolean;
   request?: RedisRequest;
   /** The number of sessions in which this registration was sent. */
   sentCount: number;
@@ -114,7 +114,7 @@ export class Registrations {
     const id = this.#parts.client.newRegistrationId();
     const registration: Registration = {
       id,
-      takes: command.takes,
+      dequeues: command.dequeues,
       startMs,
       onEnd,
       countExtraWaiters,
@@ -158,7 +158,7 @@ export class Registrations {
   async #requestOf({
     words,
     keys,
-    takes,
+    dequeues,
     database,
     version,
   }: BlockedCommand): Promise<RedisRequest | undefined> {
@@ -166,7 +166,7 @@ export class Registrations {
     if (clock.monotonicMs() < this.#restEndsMs || sizeOfWords(words) > COMMAND_BYTES_MAX) return undefined;
     // A disconnected client's write to these keys may still be in flight, and must not be applied after a pop
     // that the client sends on a new connection. Only a non-blocking attempt waits for that write.
-    if (takes && queue.hasAbandoned(database, keys)) return undefined;
+    if (dequeues && queue.hasAbandoned(database, keys)) return undefined;
     if (!(await cluster.primaryRoute.isOpen())) return undefined;
     const head = requestHeadOf(database, this.#parts, await cluster.allowsPages());
     const transaction = { commands: [words], watched: [], seed: 0, respVersion: version };
@@ -286,7 +286,7 @@ export class Registrations {
     this.#isRecovering = true;
     this.#beginSession(undefined);
     for (const registration of this.#registrations.values()) {
-      if (registration.sentCount === 0 || !registration.takes) this.#end(registration, 'declined');
+      if (registration.sentCount === 0 || !registration.dequeues) this.#end(registration, 'declined');
     }
     await work();
     if (this.#registrations.size > 0) await sleep(this.#parts.clock, RETRY_MS);

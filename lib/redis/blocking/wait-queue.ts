@@ -167,8 +167,8 @@ export class WaitQueue implements QueueOfWaiter {
    * enough waiters must remain to receive whatever the outstanding attempts pop.
    */
   #answerExpired(): void {
-    const { takes, isFirstAttempt } = this.command;
-    const hasMadeOwnAttempt = !takes && !isFirstAttempt;
+    const { dequeues, isFirstAttempt } = this.command;
+    const hasMadeOwnAttempt = !dequeues && !isFirstAttempt;
     for (const waiter of this.#expired) {
       const hasSeenEmpty =
         waiter.ticket <= this.#emptyTicket || (waiter.waitsLong && this.#standing.length > 0);
@@ -183,7 +183,7 @@ export class WaitQueue implements QueueOfWaiter {
       this.#registrationsMax = Math.min(Math.max(REGISTRATIONS_MIN, 2 * this.#servedCount), ATTEMPTS_MAX);
     }
     this.#servedCount = 0;
-    const wantedCount = this.command.takes ? this.#waiters.size : Math.min(1, this.#waiters.size);
+    const wantedCount = this.command.dequeues ? this.#waiters.size : Math.min(1, this.#waiters.size);
     if (this.#attemptCount >= wantedCount || this.#phase === 'pausing') return;
     if (this.#isReturning || this.#host.isHeldUp(this)) return;
     if (this.#phase === 'polling') {
@@ -296,7 +296,7 @@ export class WaitQueue implements QueueOfWaiter {
     if (isErrorReply(reply)) {
       // As in Redis, a command that is already blocked stays blocked if its only key changes type.
       const hasWaited =
-        owner.ticket <= this.#emptyTicket || (!this.command.takes && !this.command.isFirstAttempt);
+        owner.ticket <= this.#emptyTicket || (!this.command.dequeues && !this.command.isFirstAttempt);
       const isIgnored =
         hasWaited &&
         this.command.isShared &&
@@ -304,7 +304,7 @@ export class WaitQueue implements QueueOfWaiter {
         reply.error.startsWith('WRONGTYPE');
       return isIgnored || !this.#waiters.has(owner) ? this.#pause() : owner.resolve(reply);
     }
-    if (!this.command.takes) return this.#waiters.forEach((waiter) => waiter.resolve(reply));
+    if (!this.command.dequeues) return this.#waiters.forEach((waiter) => waiter.resolve(reply));
     const [oldest] = this.#waiters;
     this.#servedCount += 1;
     if (oldest !== undefined) oldest.resolve(reply);

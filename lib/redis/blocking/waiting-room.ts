@@ -95,8 +95,8 @@ export class WaitingRoom implements WaitQueueHost {
   }
 
   isHeldUp(waitQueue: WaitQueue): boolean {
-    const { database, blocking, takes } = waitQueue.command;
-    const isHeldUp = takes && this.#mayComeBack(database, blocking.keys, waitQueue);
+    const { database, blocking, dequeues } = waitQueue.command;
+    const isHeldUp = dequeues && this.#mayComeBack(database, blocking.keys, waitQueue);
     if (isHeldUp) this.#heldUp.add(waitQueue);
     return isHeldUp;
   }

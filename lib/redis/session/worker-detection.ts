@@ -77,10 +77,10 @@ export class QueueUse {
    * the job. If the primary does not report the removed size, the credit is unlimited, so that no job is
    * lost.
    */
-  noteResult({ take, keys, transaction, removedBytes = Infinity }: Readonly<PendingTransaction>): void {
-    if (take === undefined) return;
-    if (take !== 'removed') this.notePop(keys);
-    if (take === 'asked') return;
+  noteResult({ dequeue, keys, transaction, removedBytes = Infinity }: Readonly<PendingTransaction>): void {
+    if (dequeue === undefined) return;
+    if (dequeue !== 'removed') this.notePop(keys);
+    if (dequeue === 'asked') return;
     // Credit accumulates only over consecutive removals. Otherwise a rate limiter, which alternately removes
     // and adds entries, could save up enough credit to enqueue a new job beyond the quota.
     if (this.#hasStoredSinceRemoval || !this.#hasJustRemoved) this.#creditBytes = 0;

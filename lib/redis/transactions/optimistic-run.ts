@@ -359,7 +359,7 @@ export class OptimisticRun {
     for (const [index, pending] of transactions.entries()) {
       stats.noteReads(reports[index]!);
       if (pending.mayWrite) dataReturns.note(pending.transaction, reports[index]!);
-      pending.take = reports[index]!.take;
+      pending.dequeue = reports[index]!.dequeue;
       pending.removedBytes = reports[index]!.removedBytes;
       pending.result.resolve(results[index]);
     }

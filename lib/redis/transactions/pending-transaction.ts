@@ -9,7 +9,7 @@ import type { Words } from '../../evaluator/resp/words.ts';
 import type { Database } from '../store/database.ts';
 import type { KeyLayout } from '../../evaluator/stored/key-layout.ts';
 import type { Transaction, TransactionResult } from '../../evaluator/run/evaluate.ts';
-import { type QueueRole, type Take, sharedRoleOf } from '../../protocol/redis-document.ts';
+import { type Dequeue, type QueueRole, sharedRoleOf } from '../../protocol/redis-document.ts';
 import type { QueuedTransaction } from './key-queues.ts';
 
 /** A pending transaction: its commands, its client, and its progress from being queued to having a result. */
@@ -46,7 +46,7 @@ export class PendingTransaction implements QueuedTransaction {
    */
   isBesideAbandoned = false;
   /** Whether the transaction has dequeued elements, or tried to. It is set together with the result. */
-  take: Take | undefined;
+  dequeue: Dequeue | undefined;
   /** The total size of the dequeued elements, if it is known. */
   removedBytes: number | undefined;
   ticket = 0;

@@ -147,12 +147,12 @@ function finish(
   answer: RedisResults,
   { stats, sizeWatch, warn }: GroupParts,
 ): void {
-  const { results, takes, removedBytes, warnings = [], sizeWarnings = [] } = answer;
+  const { results, takes: dequeues, removedBytes, warnings = [], sizeWarnings = [] } = answer;
   stats.noteReads(answer);
   sizeWatch.noteWritten(sizeWarnings);
   for (const warning of warnings) warn(warning);
   for (const [index, pending] of transactions.entries()) {
-    pending.take = takes?.[index] ?? undefined;
+    pending.dequeue = dequeues?.[index] ?? undefined;
     pending.removedBytes = removedBytes?.[index];
     pending.result.resolve((results[index] as Reply[] | null) ?? undefined);
   }

@@ -14,7 +14,7 @@ import type { Clock } from '../../env/time/clock.ts';
 import type { Quota, QuotaStatus } from '../../protocol/quota.ts';
 import type { Origin, ReachedQuota, TightQuota, WorkerWrite } from '../commit-request.ts';
 import type { Growth, PagedChange } from '../pages/paged-change.ts';
-import { UPKEEP_BYTES_MAX, flowOf, isTake, isUpkeep } from '../queues/queue-flow.ts';
+import { UPKEEP_BYTES_MAX, flowOf, isDequeue, isUpkeep } from '../queues/queue-flow.ts';
 import { TakenJobs } from '../queues/taken-jobs.ts';
 import type { MeteredPrefixes } from './metered-prefixes.ts';
 
@@ -58,12 +58,12 @@ const PERIOD_MS = 20_000;
  */
 const TIGHT_SHARE = 0.8;
 const PUSH_SHARE = 0.9;
-const TAKE_EXCESS_SHARE = 0.1;
+const DEQUEUE_EXCESS_SHARE = 0.1;
 /**
  * The minimum margin by which workers may exceed a quota. Size measurements lag, so producers alone could
  * overrun a margin that is only a percentage of a small quota.
  */
-const TAKE_EXCESS_BYTES_MIN = 64 * MIB;
+const DEQUEUE_EXCESS_BYTES_MIN = 64 * MIB;
 /**
  * Workers may exceed a quota by a margin. Until this share of the margin is used, they may enqueue any number
  * of jobs. After that, they may only store as many as were dequeued.
@@ -172,7 +172,7 @@ export class QuotaKeeper {
     if (role === 'declared' && excessShareOf(state, usedBytes) < DECLARED_EXCESS_SHARE) return 'declared';
     if (flow.listKeys.length === 0) {
       if (usedBytes < state.quotaBytes || isMerged) return undefined;
-      if (isTake(flow) || storesTakenJob()) return 'take';
+      if (isDequeue(flow) || storesTakenJob()) return 'dequeue';
       return isUpkeep(change) ? 'upkeep' : undefined;
     }
     // A request that combines several transactions passes only if it shortens the lists overall. Otherwise
@@ -180,9 +180,9 @@ export class QuotaKeeper {
     if (isMerged) {
       if (flow.listGain < 0) return undefined;
     } else {
-      if (isTake(flow)) return 'take';
+      if (isDequeue(flow)) return 'dequeue';
       if (flow.listGain <= 0) return undefined;
-      if (storesTakenJob()) return 'take';
+      if (storesTakenJob()) return 'dequeue';
     }
     throw this.#refuse(state, usedBytes, FULL_FOR_PUSHES);
   }
@@ -204,7 +204,7 @@ export class QuotaKeeper {
     state.overdraftBytes = overdraftBytes;
     // Each dequeue resets the allowance for bookkeeping writes, because each job may store a status and a
     // result.
-    state.period = { ...period, aheadBytes, upkeepBytes: workerWrite === 'take' ? 0 : upkeepBytes };
+    state.period = { ...period, aheadBytes, upkeepBytes: workerWrite === 'dequeue' ? 0 : upkeepBytes };
   }
 
   #refuse(state: QuotaState, usedBytes: number, { warning, advice }: typeof FULL): ShiplogError {
@@ -227,7 +227,7 @@ export class QuotaKeeper {
  * Workers may exceed a quota by a margin. Returns the used share of that margin, negative below the quota.
  */
 function excessShareOf({ quotaBytes }: Quota, usedBytes: number): number {
-  return (usedBytes - quotaBytes) / Math.max(TAKE_EXCESS_SHARE * quotaBytes, TAKE_EXCESS_BYTES_MIN);
+  return (usedBytes - quotaBytes) / Math.max(DEQUEUE_EXCESS_SHARE * quotaBytes, DEQUEUE_EXCESS_BYTES_MIN);
 }
 
 function hasSpareRoom(quota: Quota, usedBytes: number): boolean {

@@ -6,7 +6,7 @@ import { ShiplogError } from '../../base/errors.ts';
 import type { EvictionBound } from '../../protocol/eviction-bound.ts';
 import { isSequence } from '../../protocol/queue-warning.ts';
 import type { PagedChange } from '../pages/paged-change.ts';
-import { flowOf, isTake } from './queue-flow.ts';
+import { flowOf, isDequeue } from './queue-flow.ts';
 
 export class BoundGuard {
   #prefixes: readonly string[] = [];
@@ -31,7 +31,7 @@ export class BoundGuard {
       if (prefix === undefined || isSequence(change.rowBefore(key)?.value)) continue;
       // Allow dequeues. Workers must be able to drain a queue that existed before eviction was configured,
       // and they may move its jobs to a new list.
-      if (isTake(flowOf(change))) return;
+      if (isDequeue(flowOf(change))) return;
       throw new ShiplogError(
         'evictable-queue',
         `${JSON.stringify(key)} can't become a list or stream, because the bound of ${prefix} has ",all", and ` +

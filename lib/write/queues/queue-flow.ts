@@ -88,7 +88,7 @@ export function flowOf(change: PagedChange): QueueFlow {
  * Returns true if the request is a dequeue: it consumes jobs from lists or streams, or moves jobs between
  * lists and sorted sets, and enqueues no new jobs.
  */
-export function isTake(flow: QueueFlow): boolean {
+export function isDequeue(flow: QueueFlow): boolean {
   const { listKeys, listGain, shortensList, sortedLoss, sortedGain, worksOffStream } = flow;
   if (listKeys.length === 0) return (sortedGain > 0 || worksOffStream) && sortedGain <= sortedLoss;
   const hasSource = shortensList || sortedLoss > 0;

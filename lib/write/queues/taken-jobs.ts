@@ -11,7 +11,7 @@ const COUNTED_JOBS_MAX = 256;
  * For this long after a dequeue, a request that does not say whether it comes from a worker or a producer is
  * treated as a worker's.
  */
-const TAKE_MEMORY_MS = 600_000;
+const DEQUEUE_MEMORY_MS = 600_000;
 
 export class TakenJobs {
   /**
@@ -19,7 +19,7 @@ export class TakenJobs {
    * pushes to lists can't use up the allowance for retries, which go to sorted sets.
    */
   readonly #counts = { list: 0, sorted: 0 };
-  #lastTakeMs = -Infinity;
+  #lastDequeueMs = -Infinity;
 
   /** Counts the jobs that a request removes. */
   note({ listGain, sortedGain, sortedLoss }: QueueFlow, nowMs: number): void {
@@ -27,7 +27,7 @@ export class TakenJobs {
     // separately, so that the push does not cancel out the removal.
     const count = Math.max(0, -listGain) + Math.max(0, sortedLoss - sortedGain);
     if (count === 0) return;
-    this.#lastTakeMs = nowMs;
+    this.#lastDequeueMs = nowMs;
     this.#counts.list = Math.min(this.#counts.list + count, COUNTED_JOBS_MAX);
     this.#counts.sorted = Math.min(this.#counts.sorted + count, COUNTED_JOBS_MAX);
   }
@@ -42,7 +42,7 @@ export class TakenJobs {
     const [kind, count] =
       pushCount > 0 ? (['list', pushCount] as const) : (['sorted', flow.sortedGain] as const);
     if (role === 'sender' || count === 0) return false;
-    if (hasSpareRoom && (role !== undefined || nowMs - this.#lastTakeMs < TAKE_MEMORY_MS)) return true;
+    if (hasSpareRoom && (role !== undefined || nowMs - this.#lastDequeueMs < DEQUEUE_MEMORY_MS)) return true;
     if (count > this.#counts[kind]) return false;
     this.#counts[kind] -= count;
     return true;

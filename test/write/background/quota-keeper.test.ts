@@ -28,8 +28,8 @@ describe('a quota that is used up', () => {
   });
 
   for (const [write, quotaMib, ceilingMib] of [
-    ['take', 1_000, 1_100],
-    ['take', 10, 74],
+    ['dequeue', 1_000, 1_100],
+    ['dequeue', 10, 74],
     ['upkeep', 10, 74],
   ] as const) {
     it(`of ${quotaMib} MiB lets a worker's ${write} add data up to ${ceilingMib} MiB`, () => {
@@ -62,7 +62,7 @@ describe('a quota that is used up', () => {
     function storeResults(totalBytes: number): void {
       for (let storedBytes = 0; storedBytes < totalBytes; storedBytes += 16 * KIB) {
         add('upkeep', 16 * KIB);
-        add('take', 1);
+        add('dequeue', 1);
       }
     }
 
@@ -80,7 +80,7 @@ describe('a quota that is used up', () => {
       storeResults(4 * MIB);
       reload();
       expect(beat).to.throw().with.property('code', 'quota-exceeded');
-      expect(() => add('take', MIB)).not.to.throw();
+      expect(() => add('dequeue', MIB)).not.to.throw();
     });
 
     it('does not count the bookkeeping writes that came earlier', () => {
@@ -94,7 +94,7 @@ describe('a quota that is used up', () => {
       it(`admits bookkeeping writes again if the keys took only ${lowMib} MiB in between`, () => {
         storeResults(4 * MIB);
         bytes = lowMib * MIB;
-        add('take', 1);
+        add('dequeue', 1);
         bytes = HALF_USED_BYTES;
         expect(beat).not.to.throw();
       });

@@ -102,11 +102,11 @@ export class RegisteredWaiter extends RedisCall {
     // A new waiter is tried once even if it is already withdrawn. Otherwise a command with a short timeout
     // could return nil although its list has elements.
     const reason = this.#cancelReason;
-    const takesNothing = reason !== undefined && (reason !== 'withdrawn' || this.mayHaveRecord);
+    const dequeuesNothing = reason !== undefined && (reason !== 'withdrawn' || this.mayHaveRecord);
     const dueAttempt = this.#hasWaited ? 'again' : 'first';
-    const attempt = this.isScheduled && !takesNothing ? dueAttempt : 'none';
+    const attempt = this.isScheduled && !dequeuesNothing ? dueAttempt : 'none';
     const type = this.blocking.delivers ? undefined : this.blocking.type;
-    const wait = { type, keys: takesNothing ? [] : keys, attempt } as const;
+    const wait = { type, keys: dequeuesNothing ? [] : keys, attempt } as const;
     this.transactions = [{ ...this.transactions[0]!, wait }];
     this.#isCheckPending = this.isScheduled;
     this.#transition('start');
@@ -132,7 +132,7 @@ export class RegisteredWaiter extends RedisCall {
    * suspended.
    */
   suspendIfUnresponsive(): boolean {
-    return (this.#isSuspended ||= this.#takes && this.#session.isUnresponsive);
+    return (this.#isSuspended ||= this.#dequeues && this.#session.isUnresponsive);
   }
 
   /**
@@ -140,7 +140,7 @@ export class RegisteredWaiter extends RedisCall {
    * time.
    */
   async mayBeServedAt(monotonicMs: number): Promise<boolean> {
-    return !this.#takes || this.#session.wasAliveAt(monotonicMs);
+    return !this.#dequeues || this.#session.wasAliveAt(monotonicMs);
   }
 
   /**
@@ -170,7 +170,7 @@ export class RegisteredWaiter extends RedisCall {
     this.resolve({ text, isRecorded: false, lsn: undefined });
   }
 
-  get #takes(): boolean {
+  get #dequeues(): boolean {
     return this.blocking.undo !== undefined || this.blocking.delivers === true;
   }
 }

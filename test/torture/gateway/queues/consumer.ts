@@ -7,7 +7,7 @@ import { type Redis, ReplyError } from 'ioredis';
 import type { SeededRandom } from '../../../support/seeded-random.ts';
 import { type Gateway, connectOnce } from '../gateways.ts';
 import type { LedgerClient } from '../pages/ledger-client.ts';
-import type { Miss, Take } from './queue-check.ts';
+import type { Dequeue, Miss } from './queue-check.ts';
 import type { QueueKind } from './queue-kinds.ts';
 import type { Wait } from './sleep-check.ts';
 
@@ -43,7 +43,7 @@ interface Call {
 }
 
 export class Consumer {
-  readonly takes: Take[] = [];
+  readonly dequeues: Dequeue[] = [];
   readonly misses: Miss[] = [];
   readonly waits: Wait[] = [];
   readonly #options: ConsumerOptions;
@@ -82,7 +82,7 @@ export class Consumer {
     while (!this.#isStopping) {
       const redis = await connectOnce(this.#options.gateway, QUEUE_DATABASE);
       try {
-        while (!this.#isStopping && (await this.#take(redis))) {
+        while (!this.#isStopping && (await this.#dequeue(redis))) {
           await sleep(this.#options.random.below(WORK_MS_MAX));
         }
       } finally {
@@ -92,12 +92,12 @@ export class Consumer {
   }
 
   /** Returns false if the consumer has left its connection. */
-  async #take(redis: Redis): Promise<boolean> {
+  async #dequeue(redis: Redis): Promise<boolean> {
     const { gateway, keepsOrder, kind, key, isImpatient, random } = this.#options;
     const patienceMs = PATIENCE_MS_MIN + random.below(PATIENCE_MS_MAX - PATIENCE_MS_MIN);
     const halfCloses = isImpatient && random.chance(HALF_CLOSE_SHARE);
     const hasTimeout = isImpatient && !halfCloses;
-    const [name, ...args] = kind.take(key, hasTimeout ? `${patienceMs / 1_000}` : '0');
+    const [name, ...args] = kind.dequeue(key, hasTimeout ? `${patienceMs / 1_000}` : '0');
     const call: Call = { socket: redis.stream };
     const timer = halfCloses ? setTimeout(() => this.leave('half-close'), patienceMs) : undefined;
     const sentMs = performance.now();
@@ -115,7 +115,7 @@ export class Consumer {
     const seenMs = (await call.seenMs) ?? Infinity;
     if (!isMiss) {
       this.#endWait(answeredMs);
-      this.takes.push({
+      this.dequeues.push({
         job: kind.jobIn(reply),
         gateway: gateway.name,
         sentMs,

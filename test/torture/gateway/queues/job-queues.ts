@@ -122,7 +122,7 @@ async function useQueue(lane: Lane, { producers, witnesses }: Clients, queue: Qu
   const history = (): UsedQueue => ({
     ...queue,
     pushes,
-    takes: consumers.flatMap(({ takes }) => takes),
+    dequeues: consumers.flatMap(({ dequeues }) => dequeues),
     misses: consumers.flatMap(({ misses }) => misses),
     waits: consumers.flatMap(({ waits }) => waits),
   });
@@ -135,7 +135,7 @@ async function useQueue(lane: Lane, { producers, witnesses }: Clients, queue: Qu
   } finally {
     await Promise.all(consumers.map((consumer) => consumer.stop()));
   }
-  if (history().takes.length > 0) tally.count(`${temper}Queues`);
+  if (history().dequeues.length > 0) tally.count(`${temper}Queues`);
   return history();
 }
 

@@ -11,7 +11,7 @@ export interface Push {
 }
 
 /** A blocking call that has received a job. */
-export interface Take {
+export interface Dequeue {
   readonly job: string;
   readonly gateway: string;
   readonly sentMs: number;
@@ -33,7 +33,7 @@ export interface QueueHistory {
   readonly key: string;
   /** The pushes of each producer are in their order. */
   readonly pushes: readonly Push[];
-  readonly takes: readonly Take[];
+  readonly dequeues: readonly Dequeue[];
   readonly misses: readonly Miss[];
 }
 
@@ -44,9 +44,9 @@ export interface QueueContent {
 }
 
 export function checkQueue(history: QueueHistory, content: QueueContent): Finding[] {
-  const { key, pushes, takes } = history;
+  const { key, pushes, dequeues } = history;
   const { waiting, moved } = content;
-  const taken = takes.map(({ job }) => job);
+  const taken = dequeues.map(({ job }) => job);
   const found = [...waiting, ...(moved ?? taken)];
   const possible = new Set(pushes.filter(({ outcome }) => outcome !== 'refused').map(({ job }) => job));
   const findings = (kind: Finding['kind'], jobs: readonly string[], what: string): Finding[] =>
@@ -61,7 +61,7 @@ export function checkQueue(history: QueueHistory, content: QueueContent): Findin
     ),
     ...findings(
       'lost',
-      takes.filter(({ isAfterLeaving }) => isAfterLeaving && moved === undefined).map(({ job }) => job),
+      dequeues.filter(({ isAfterLeaving }) => isAfterLeaving && moved === undefined).map(({ job }) => job),
       'sent to a consumer that had left',
     ),
     ...findings('phantom', [...repeated(taken), ...repeated(found)], 'there twice'),
@@ -81,8 +81,8 @@ export function isDelivered(history: QueueHistory, { moved }: QueueContent): boo
 }
 
 /** Returns the acknowledged pushes whose jobs are nowhere, whether a hang-up explains that or not. */
-export function vanishedPushes({ pushes, takes }: QueueHistory, { waiting, moved }: QueueContent): Push[] {
-  const found = new Set([...waiting, ...(moved ?? takes.map(({ job }) => job))]);
+export function vanishedPushes({ pushes, dequeues }: QueueHistory, { waiting, moved }: QueueContent): Push[] {
+  const found = new Set([...waiting, ...(moved ?? dequeues.map(({ job }) => job))]);
   return pushes.filter(({ job, outcome }) => outcome === 'acknowledged' && !found.has(job));
 }
 
@@ -94,19 +94,19 @@ function lostJobs(history: QueueHistory, content: QueueContent): string[] {
 }
 
 /** A move may take effect although its call has ended without a job. */
-function unreportedMoves({ takes, misses }: QueueHistory, { moved = [] }: QueueContent): string[] {
-  return moved.filter((job) => !takes.some((take) => take.job === job)).slice(misses.length);
+function unreportedMoves({ dequeues, misses }: QueueHistory, { moved = [] }: QueueContent): string[] {
+  return moved.filter((job) => !dequeues.some((dequeue) => dequeue.job === job)).slice(misses.length);
 }
 
 /**
  * A returned job may come late. So each call that has ended without a job explains one job that it could have held,
  * unless a later pop of its own gateway has overtaken that job.
  */
-function overtakenJobs({ pushes, takes, misses }: QueueHistory): string[] {
+function overtakenJobs({ pushes, dequeues, misses }: QueueHistory): string[] {
   const overtaken = [...Map.groupBy(pushes, ({ producer }) => producer).values()].flatMap((ownPushes) => {
-    const ownTakes = ownPushes.flatMap(({ job }) => takes.find((take) => take.job === job) ?? []);
-    return ownTakes.flatMap(({ job, sentMs }, index) => {
-      const overtakers = ownTakes.slice(index + 1).filter(({ answeredMs }) => answeredMs < sentMs);
+    const ownDequeues = ownPushes.flatMap(({ job }) => dequeues.find((dequeue) => dequeue.job === job) ?? []);
+    return ownDequeues.flatMap(({ job, sentMs }, index) => {
+      const overtakers = ownDequeues.slice(index + 1).filter(({ answeredMs }) => answeredMs < sentMs);
       const overtakenMs = Math.min(...overtakers.map(({ answeredMs }) => answeredMs));
       return overtakers.length > 0 ? [{ job, overtakers, overtakenMs }] : [];
     });
@@ -115,11 +115,11 @@ function overtakenJobs({ pushes, takes, misses }: QueueHistory): string[] {
     overtaken,
     misses,
     ({ overtakers, overtakenMs }, miss) =>
-      miss.sentMs <= overtakenMs && !overtakers.every((take) => isBehind(take, miss)),
+      miss.sentMs <= overtakenMs && !overtakers.every((dequeue) => isBehind(dequeue, miss)),
   );
 }
 
-function isBehind({ gateway, sentMs }: Take, { barrier }: Miss): boolean {
+function isBehind({ gateway, sentMs }: Dequeue, { barrier }: Miss): boolean {
   return gateway === barrier?.gateway && sentMs > barrier.sinceMs;
 }
 

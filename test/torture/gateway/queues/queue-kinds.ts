@@ -7,7 +7,7 @@ export type Words = readonly [name: string, ...args: string[]];
 export interface QueueKind {
   /** The job has this number among those of its producer. */
   readonly push: (key: string, job: string, number: number) => Words;
-  readonly take: (key: string, timeoutSeconds: string) => Words;
+  readonly dequeue: (key: string, timeoutSeconds: string) => Words;
   readonly jobIn: (reply: unknown) => string;
   /** Resolves with undefined if a fault spoils the read. */
   readonly read: (client: LedgerClient, key: string) => Promise<QueueContent | undefined>;
@@ -25,7 +25,7 @@ export const QUEUE_GROUPS: readonly (readonly QueueKind[])[] = [
 function popped(push: string, pop: string, range: string): QueueKind {
   return {
     push: (key, job) => [push, key, job],
-    take: (key, timeoutSeconds) => [pop, key, timeoutSeconds],
+    dequeue: (key, timeoutSeconds) => [pop, key, timeoutSeconds],
     jobIn: (reply) => (reply as string[])[1]!,
     async read(client, key) {
       const waiting = (await client.call(range, key, '0', '-1')) as string[] | undefined;
@@ -37,7 +37,7 @@ function popped(push: string, pop: string, range: string): QueueKind {
 function moved(push: string, end: string): QueueKind {
   return {
     push: (key, job) => [push, key, job],
-    take: (key, timeoutSeconds) => ['BLMOVE', key, `${key}:moved`, end, 'LEFT', timeoutSeconds],
+    dequeue: (key, timeoutSeconds) => ['BLMOVE', key, `${key}:moved`, end, 'LEFT', timeoutSeconds],
     jobIn: (reply) => reply as string,
     async read(client, key) {
       const reply = await client.call('EVAL', READ_BOTH, '2', key, `${key}:moved`);

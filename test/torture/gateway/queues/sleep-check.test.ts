@@ -17,11 +17,11 @@ interface Story {
  */
 function verdictOf(story: Story): string[] {
   const { outcome = 'acknowledged', fate = 100, wait = span(0, 100), calm = [span(0, 200)] } = story;
-  const take = { job: 'a1', gateway: 'two', sentMs: 0, isAfterLeaving: false };
+  const dequeue = { job: 'a1', gateway: 'two', sentMs: 0, isAfterLeaving: false };
   const history = {
     key: 'queue',
     pushes: [{ job: 'a1', producer: 'a', sentMs: 0, answeredMs: 10, outcome }],
-    takes: typeof fate === 'number' ? [{ ...take, answeredMs: fate }] : [],
+    dequeues: typeof fate === 'number' ? [{ ...dequeue, answeredMs: fate }] : [],
     misses: [],
     waits: [{ ...wait, gateway: 'one' }],
   };

@@ -29,13 +29,15 @@ export function calmSpansOf(probes: readonly (readonly number[])[], gapMsMax: nu
 
 /** A job counts from its acknowledgement until a consumer has it. One that has vanished is left to the other judge. */
 export function checkSleep(
-  { key, pushes, takes, waits }: QueueHistory & { readonly waits: readonly Wait[] },
+  { key, pushes, dequeues, waits }: QueueHistory & { readonly waits: readonly Wait[] },
   { waiting }: QueueContent,
   calmSpans: readonly Span[],
   sleepMsMax: number,
 ): Finding[] {
   return pushes.flatMap(({ job, outcome, answeredMs }): Finding[] => {
-    const untilMs = waiting.includes(job) ? Infinity : takes.find((take) => take.job === job)?.answeredMs;
+    const untilMs = waiting.includes(job)
+      ? Infinity
+      : dequeues.find((dequeue) => dequeue.job === job)?.answeredMs;
     if (outcome !== 'acknowledged' || untilMs === undefined) return [];
     for (const wait of waits) {
       const sleep = overlapOf(wait, { fromMs: answeredMs, untilMs });
