@@ -41,7 +41,7 @@ export class Caller {
   readonly #clock: Clock;
   readonly #usualTimeoutMs: number;
   /** A longer timeout for commands that are retried through a cluster outage. 0 means the usual timeout. */
-  patienceMs = 0;
+  retryTimeoutMs = 0;
   /**
    * The job-queue role that is sent with the client's next transactions. When a quota or a disk is full, the
    * primary lets workers use reserved space, but not senders of new jobs.
@@ -133,7 +133,7 @@ export class Caller {
   }
 
   get #timeoutMs(): number {
-    return Math.max(this.#usualTimeoutMs, this.patienceMs);
+    return Math.max(this.#usualTimeoutMs, this.retryTimeoutMs);
   }
 
   #watchDeadline(): void {

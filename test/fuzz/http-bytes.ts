@@ -55,7 +55,7 @@ const bytes = fc.oneof(
   fc.uint8Array({ minLength: 1, maxLength: 300 }).map((random) => Buffer.from(random)),
 );
 
-const PATIENCE_MS = 500;
+const WAIT_TIMEOUT_MS = 500;
 
 export const http: FuzzTarget = {
   name: 'http',
@@ -76,7 +76,7 @@ export const http: FuzzTarget = {
           await client.send('GET /get/last HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n\r\n');
         }
         // What came before may have swallowed that request, and an idle connection is kept.
-        const leaving = setTimeout(() => client.socket.end(), isHalfClosed ? 0 : PATIENCE_MS);
+        const leaving = setTimeout(() => client.socket.end(), isHalfClosed ? 0 : WAIT_TIMEOUT_MS);
         const answers = await client.ended();
         clearTimeout(leaving);
         // Gone without a last word: addresses would run out where every one has to be remembered for a

@@ -16,7 +16,7 @@ import type { World } from './world.ts';
 import { executeSingle } from '../support/execute.ts';
 
 const COUNTERS = 3;
-const PATIENCES_MS = [300, 1_000, 4_000] as const;
+const TIMEOUTS_MS = [300, 1_000, 4_000] as const;
 
 interface Counted {
   readonly position: Position;
@@ -70,7 +70,7 @@ export class CountingClient {
     const outcome = await this.#connection.call(
       machine,
       (node) => increment(node, key, id, ack),
-      this.#random.pick(PATIENCES_MS),
+      this.#random.pick(TIMEOUTS_MS),
     );
     this.#world.trace.event(
       'counter',

@@ -11,7 +11,7 @@ import { type ActionName, pickWeighted } from './plan.ts';
 import type { SimulatedMachine } from './simulated-machine.ts';
 import type { World } from './world.ts';
 
-const PATIENCE_MS = 40_000;
+const WAIT_TIMEOUT_MS = 40_000;
 
 export type PromotionEnd = Extract<PromoteEvent, { type: 'promoted' } | { type: 'refused' }>;
 
@@ -128,7 +128,7 @@ export class Operators {
     );
     this.#world.hasForced ||= options.force;
     // The command may die at any moment.
-    const timeoutMs = this.#random.chance(0.1) ? this.#random.below(2_000) : PATIENCE_MS;
+    const timeoutMs = this.#random.chance(0.1) ? this.#random.below(2_000) : WAIT_TIMEOUT_MS;
     const outcome = await this.#connection.call(
       machine,
       async (node) => {
@@ -179,7 +179,7 @@ export class Operators {
         const isMember = node.report.status().members.some((member) => member.nodeId === nodeId);
         if (!isMember) this.#world.forgottenSince.set(nodeId, askedAt);
       },
-      PATIENCE_MS,
+      WAIT_TIMEOUT_MS,
     );
     this.#world.trace.event('operator', `forget: ${outcome.kind}`);
     return outcome.kind === 'answered';
@@ -187,7 +187,7 @@ export class Operators {
 
   async rejoin(machine: SimulatedMachine): Promise<boolean> {
     this.#world.trace.event('operator', `rejoin ${machine.name}`);
-    const outcome = await this.#connection.call(machine, (node) => node.admin.rejoin(), PATIENCE_MS);
+    const outcome = await this.#connection.call(machine, (node) => node.admin.rejoin(), WAIT_TIMEOUT_MS);
     this.#world.trace.event('operator', `rejoin: ${outcome.kind}`);
     return outcome.kind === 'answered';
   }

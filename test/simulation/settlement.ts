@@ -10,7 +10,7 @@ import type { SimulatedMachine } from './simulated-machine.ts';
 import type { World } from './world.ts';
 
 /** Far beyond any time-out of the product: most clusters take a quarter of it at most. */
-const PATIENCE_MS = 120_000;
+const WAIT_TIMEOUT_MS = 120_000;
 const LOOK_MS = 500;
 /** Gateways keep writing during the settlement, so the moments in which all is applied can be this short. */
 const CLOSE_LOOK_MS = 10;
@@ -40,7 +40,7 @@ export class Settlement {
     world.trace.event('settlement', 'everything heals');
     world.healAll();
     const startMs = world.clock.monotonicMs();
-    const endMs = startMs + PATIENCE_MS;
+    const endMs = startMs + WAIT_TIMEOUT_MS;
     for (;;) {
       world.judgeClusters();
       void this.#operators.arbiterOperator?.resume();
@@ -52,7 +52,7 @@ export class Settlement {
       if (world.clock.monotonicMs() > endMs) {
         world.violate(
           'no-rest',
-          `the cluster did not come to rest within ${PATIENCE_MS / 1000} s after everything had ` +
+          `the cluster did not come to rest within ${WAIT_TIMEOUT_MS / 1000} s after everything had ` +
             `healed:\n${this.#world.describe()}`,
         );
         return undefined;

@@ -23,7 +23,7 @@ import { labelOf } from './value-label.ts';
 import { executeSingle } from '../support/execute.ts';
 
 /** Some clients give up before the node does, some wait for its own time-outs. */
-const PATIENCES_MS = [1_000, 2_500, 7_000] as const;
+const TIMEOUTS_MS = [1_000, 2_500, 7_000] as const;
 
 /** A write or delete, on its own or one of a batch. */
 interface SentWrite {
@@ -73,7 +73,7 @@ export class SimulatedClient {
     this.#name = name;
     this.#random = world.random.fork();
     this.#batchRandom = world.batchRandom.fork();
-    this.#timeoutMs = this.#random.pick(PATIENCES_MS);
+    this.#timeoutMs = this.#random.pick(TIMEOUTS_MS);
     this.#connection = new Connection(world, `http://${name}`);
   }
 

@@ -12,7 +12,7 @@ import { Connection } from './connection.ts';
 import type { World } from './world.ts';
 import { executeBatch } from '../../lib/data/write-api.ts';
 
-const PATIENCE_MS = 1_000;
+const WAIT_TIMEOUT_MS = 1_000;
 /** Writes during which it sometimes does not watch: the log moves on meanwhile. */
 const NAP_WRITES = 30;
 
@@ -52,7 +52,7 @@ export class WatchingClient {
         await this.#connection.call(
           this.#random.pick(primaries),
           (node) => executeBatch(node.writes, writes),
-          PATIENCE_MS,
+          WAIT_TIMEOUT_MS,
         );
       }
     }
@@ -62,7 +62,11 @@ export class WatchingClient {
     const { machines, counters, trace } = this.#world;
     const machine = this.#random.pick(machines);
     const start = this.#place?.position ?? 'initial';
-    const outcome = await this.#connection.call(machine, (node) => this.#watchAt(node, start), PATIENCE_MS);
+    const outcome = await this.#connection.call(
+      machine,
+      (node) => this.#watchAt(node, start),
+      WAIT_TIMEOUT_MS,
+    );
     trace.event(this.#prefix, `watches at ${machine.name}: ${outcome.kind}`);
     // A connection may break after any line.
     if (outcome.kind === 'answered') {

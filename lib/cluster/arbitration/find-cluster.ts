@@ -72,7 +72,7 @@ export async function readRecord(
   node: ClusterOptions,
   arbiter: Arbiter,
 ): Promise<{ readonly record: FailoverRecord; readonly version: string } | undefined> {
-  const stored = await readPatiently(node, arbiter);
+  const stored = await readWithRetries(node, arbiter);
   if (stored === null) return undefined;
   const record = parseRecord(stored.text);
   if (typeof record === 'string') {
@@ -86,7 +86,10 @@ export async function readRecord(
   return { record, version: stored.version };
 }
 
-async function readPatiently({ environment }: ClusterOptions, arbiter: Arbiter): Promise<StoredText | null> {
+async function readWithRetries(
+  { environment }: ClusterOptions,
+  arbiter: Arbiter,
+): Promise<StoredText | null> {
   const { clock } = environment;
   for (const endMs = clock.monotonicMs() + WAIT_MS; ; await sleep(clock, RETRY_MS)) {
     try {

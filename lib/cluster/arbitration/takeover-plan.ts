@@ -37,7 +37,7 @@ export type TakeoverPlan =
   | { readonly kind: 'barred'; readonly reason: string };
 
 /** A node yields to a better successor for this long after its timeout. That node may be unable to act. */
-const PATIENCE_MS = 4_000;
+const SUCCESSOR_GRACE_MS = 4_000;
 
 export function planTakeover(facts: TakeoverFacts): TakeoverPlan {
   const { own, peers, reading } = facts;
@@ -51,7 +51,7 @@ export function planTakeover(facts: TakeoverFacts): TakeoverPlan {
   const reason = reasonAgainst(facts, record);
   if (reason !== undefined) return { kind: 'barred', reason };
   if (!facts.isProven) return { kind: peers.some(isProvingItself) ? 'wait' : 'prove' };
-  if (facts.silentMs < facts.timeoutMs + PATIENCE_MS && hasBetterSuccessor(facts, record)) {
+  if (facts.silentMs < facts.timeoutMs + SUCCESSOR_GRACE_MS && hasBetterSuccessor(facts, record)) {
     return { kind: 'wait' };
   }
   return { kind: 'take-over', judged: claim.judged, replicas: claim.replicas };

@@ -12,7 +12,7 @@ export interface MemoryHolder {
   evict(reason: string): void;
 }
 
-const PATIENCE_MS = 1_000;
+const EVICTION_DELAY_MS = 1_000;
 const OVERDRAFT_FACTOR = 1.5;
 
 export class MemoryBudget {
@@ -56,7 +56,7 @@ export class MemoryBudget {
   #enforce(toleratedBytes: number): void {
     while (this.#totalBytes > toleratedBytes) this.#evictLargest();
     if (this.isFull) {
-      this.#eviction ??= this.#clock.setTimer(PATIENCE_MS, () => this.#enforce(this.bytesMax));
+      this.#eviction ??= this.#clock.setTimer(EVICTION_DELAY_MS, () => this.#enforce(this.bytesMax));
     } else if (this.#eviction !== undefined) {
       this.#eviction.cancel();
       this.#eviction = undefined;

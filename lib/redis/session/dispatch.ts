@@ -16,7 +16,7 @@ import { evaluate } from '../../evaluator/run/evaluate.ts';
 import type { Rows, StoredItem } from '../../evaluator/view/view.ts';
 import { executeInParts } from './bulk-commands.ts';
 import { errorReply } from './error-reply.ts';
-import { retryInOutage } from './patient-run.ts';
+import { retryInOutage } from './outage-retries.ts';
 import type { Command, Session } from './session.ts';
 import { checkListening } from './subscriber-commands.ts';
 import { addToMulti } from './transaction-commands.ts';

@@ -32,7 +32,7 @@ import type { ScanCursors } from '../store/scan-cursors.ts';
 import type { Transaction, TransactionResult } from '../../evaluator/run/evaluate.ts';
 import type { TransactionQueue } from '../transactions/transaction-queue.ts';
 import type { Listing, ListingRequest } from '../../evaluator/view/view.ts';
-import { WORKER_PATIENCE_MS, runPatiently } from './patient-run.ts';
+import { WORKER_RETRY_TIMEOUT_MS, runWithRetries } from './outage-retries.ts';
 import { Tracker } from './tracker.ts';
 import { BlockingWorkers, QueueUse } from './worker-detection.ts';
 
@@ -216,12 +216,12 @@ export class Session {
     this.lastCommandMs = nowMs;
     this.lastCommand = name;
     this.queueUse.noteCommand();
-    this.caller.patienceMs = this.waitsInOutage ? WORKER_PATIENCE_MS : 0;
+    this.caller.retryTimeoutMs = this.waitsInOutage ? WORKER_RETRY_TIMEOUT_MS : 0;
   }
 
   execute(transaction: Transaction): Promise<TransactionResult> {
     const run = (each: Transaction): Promise<TransactionResult> =>
-      runPatiently(this, { ...each, version: this.version });
+      runWithRetries(this, { ...each, version: this.version });
     if (!transaction.commands.some(mayPublish)) return run(transaction);
     this.connection.holdMessages();
     return executePublishing(this, transaction, run);

@@ -12,7 +12,7 @@ import { type PendingTransaction, isAwaited } from './pending-transaction.ts';
  * A large read waits up to this long for clients to consume their replies and so free memory. It then starts
  * anyway, and the gateway may have to disconnect a client to stay within its memory limit.
  */
-const PATIENCE_MS = 5_000;
+const MEMORY_WAIT_MS_MAX = 5_000;
 const POLL_MS = 10;
 
 export class WholeReads {
@@ -42,7 +42,7 @@ export class WholeReads {
       await unlessAborted(earlier, signal);
       for (
         let waitedMs = 0;
-        waitedMs < PATIENCE_MS && !this.#hasRoom() && !signal.aborted;
+        waitedMs < MEMORY_WAIT_MS_MAX && !this.#hasRoom() && !signal.aborted;
         waitedMs += POLL_MS
       ) {
         await sleep(this.#clock, POLL_MS);

@@ -76,7 +76,7 @@ const LOOK_MS = 50;
  */
 const CALM_PAUSE_MS = 700;
 /** Longer than any wait of a promotion. */
-const PATIENCE_MS = 60_000;
+const WAIT_TIMEOUT_MS = 60_000;
 
 /** To start on a copy of a member's disk takes a third of the processor time that joining takes. */
 let formed: Promise<Formed> | undefined;
@@ -186,7 +186,11 @@ export class DisturbedCluster {
   }
 
   async untilRequest(index: number): Promise<void> {
-    await this.#within(PATIENCE_MS, () => this.#requests.length > index, `request ${index} does not come`);
+    await this.#within(
+      WAIT_TIMEOUT_MS,
+      () => this.#requests.length > index,
+      `request ${index} does not come`,
+    );
   }
 
   // ——— what people do ———
@@ -224,21 +228,21 @@ export class DisturbedCluster {
 
   /** Lets time pass until this command has ended. */
   async endOf(command: Promise<CommandEnd>): Promise<CommandEnd> {
-    return await this.#cluster.clock.until(command, PATIENCE_MS);
+    return await this.#cluster.clock.until(command, WAIT_TIMEOUT_MS);
   }
 
   /** The client that runs the command goes away after so many events. */
   async promoteAndLeave(name: Name, eventCount: number): Promise<void> {
     const events = this.#hosts[name].machine.node.admin.promote(PLAIN)[Symbol.asyncIterator]();
     for (let count = 0; count < eventCount; count += 1) {
-      await this.#cluster.clock.until(events.next(), PATIENCE_MS);
+      await this.#cluster.clock.until(events.next(), WAIT_TIMEOUT_MS);
     }
     await events.return?.(undefined);
   }
 
   async untilPrimary(name: Name): Promise<void> {
     await this.#within(
-      PATIENCE_MS,
+      WAIT_TIMEOUT_MS,
       () => this.#hosts[name].node?.report.status().state === 'primary',
       `${name} does not become the primary`,
     );
@@ -282,12 +286,12 @@ export class DisturbedCluster {
   async untilCrashed(name: Name): Promise<void> {
     const host = this.#hosts[name];
     await this.#within(
-      PATIENCE_MS,
+      WAIT_TIMEOUT_MS,
       () => host.hasCrashed,
       `${name} does not get to the change at which it should crash`,
     );
     await this.#within(
-      PATIENCE_MS,
+      WAIT_TIMEOUT_MS,
       () => host.isStayingAway || host.node !== undefined,
       `${name} does not start again`,
     );
@@ -311,13 +315,13 @@ export class DisturbedCluster {
     const states = (): readonly (NodeStatus | undefined)[] =>
       this.#all.map(({ node }) => node?.report.status());
     await this.#within(
-      PATIENCE_MS,
+      WAIT_TIMEOUT_MS,
       () => states().every((status) => status === undefined || status.promise === null),
       'somebody is still promised',
     );
     if (operation === 'switchover') {
       await this.#within(
-        PATIENCE_MS,
+        WAIT_TIMEOUT_MS,
         () => states().some((status) => status?.state === 'primary'),
         'nobody is the primary',
       );
@@ -338,7 +342,7 @@ export class DisturbedCluster {
             status.upstream.url === `http://${name}`;
     };
     await this.#within(
-      PATIENCE_MS,
+      WAIT_TIMEOUT_MS,
       () => this.#all.every((host) => isInPlace(host)),
       `not all follow ${name}`,
     );
@@ -353,13 +357,13 @@ export class DisturbedCluster {
     await this.untilInPlace(name);
     const counts = this.#all.map((host) => this.#writers.countOf(host));
     await this.#within(
-      PATIENCE_MS,
+      WAIT_TIMEOUT_MS,
       () => this.#all.every((host, index) => this.#writers.countOf(host) > counts[index]!),
       'writes do not go on through every node',
     );
     this.#writers.end();
     const machines = this.#all.map(({ machine }) => machine);
-    await this.#within(PATIENCE_MS, () => areAllEqual(machines), 'the nodes do not become equal');
+    await this.#within(WAIT_TIMEOUT_MS, () => areAllEqual(machines), 'the nodes do not become equal');
     const digests = await this.#cluster.clock.until(
       Promise.all(machines.map((machine) => digestOf(machine))),
     );

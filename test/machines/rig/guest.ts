@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { BRIDGE, type Lan, macOf } from '../../integration/init/lan.ts';
 import { TestProcess } from '../../support/test-process.ts';
-import { PATIENCE_MS, patiently } from './patiently.ts';
+import { WAIT_TIMEOUT_MS, patiently } from './patiently.ts';
 
 export interface GuestOptions {
   readonly systemd?: 247 | 252;
@@ -63,7 +63,10 @@ export class Guest {
   async powerOn(): Promise<void> {
     if (this.#qemu?.isRunning) return;
     this.#qemu = this.#spawn(this.#qemuCommand());
-    await this.#qemu.untilReady(() => this.succeeds('true'), { withinMs: PATIENCE_MS, intervalMs: 1_000 });
+    await this.#qemu.untilReady(() => this.succeeds('true'), {
+      withinMs: WAIT_TIMEOUT_MS,
+      intervalMs: 1_000,
+    });
   }
 
   /** The machine loses all that it has not written to its disks, and closes no connection. */

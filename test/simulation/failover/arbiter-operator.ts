@@ -4,7 +4,7 @@ import { Connection } from '../connection.ts';
 import type { World } from '../world.ts';
 import type { SimulatedArbiter } from './simulated-arbiter.ts';
 
-const PATIENCE_MS = 10_000;
+const WAIT_TIMEOUT_MS = 10_000;
 const PAUSE_MS_MAX = 4_000;
 
 export class ArbiterOperator {
@@ -69,7 +69,7 @@ export class ArbiterOperator {
     const outcome = await this.#connection.call(
       machine,
       (node) => node.admin.setFailoverPaused(isPaused),
-      PATIENCE_MS,
+      WAIT_TIMEOUT_MS,
     );
     this.#world.trace.event(
       'operator',

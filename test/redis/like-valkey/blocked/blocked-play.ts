@@ -7,7 +7,7 @@ import { encodeCommand } from '../../wire.ts';
 import type { TwinServers, TwinWires } from '../twin-servers.ts';
 import { ALL_KEYS, type BlockStep, type BlockedStep, type Words } from './blocked-round.ts';
 
-const PATIENCE_MS = 10_000;
+const WAIT_TIMEOUT_MS = 10_000;
 const POLL_INTERVAL_MS = 2;
 const READS: Readonly<Record<string, (key: string) => Words>> = {
   '+list': (key) => ['lrange', key, '0', '-1'],
@@ -165,7 +165,7 @@ export class BlockedPlay {
 }
 
 async function until(complaint: () => string, isDone: () => boolean | Promise<boolean>): Promise<void> {
-  const endMs = performance.now() + PATIENCE_MS;
+  const endMs = performance.now() + WAIT_TIMEOUT_MS;
   while (!(await isDone())) {
     if (performance.now() > endMs) throw new Difference(complaint());
     await pause(POLL_INTERVAL_MS);

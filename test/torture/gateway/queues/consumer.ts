@@ -13,8 +13,8 @@ import type { Wait } from './sleep-check.ts';
 
 export const QUEUE_DATABASE = 8;
 const WORK_MS_MAX = 300;
-const PATIENCE_MS_MIN = 20;
-const PATIENCE_MS_MAX = 800;
+const TIMEOUT_MS_MIN = 20;
+const TIMEOUT_MS_MAX = 800;
 const HALF_CLOSE_SHARE = 0.5;
 /** A process needs a few turns of its event loop to read a command, and then the end of the connection. */
 const PING_COUNT = 4;
@@ -94,12 +94,12 @@ export class Consumer {
   /** Returns false if the consumer has left its connection. */
   async #dequeue(redis: Redis): Promise<boolean> {
     const { gateway, keepsOrder, kind, key, isImpatient, random } = this.#options;
-    const patienceMs = PATIENCE_MS_MIN + random.below(PATIENCE_MS_MAX - PATIENCE_MS_MIN);
+    const timeoutMs = TIMEOUT_MS_MIN + random.below(TIMEOUT_MS_MAX - TIMEOUT_MS_MIN);
     const halfCloses = isImpatient && random.chance(HALF_CLOSE_SHARE);
     const hasTimeout = isImpatient && !halfCloses;
-    const [name, ...args] = kind.dequeue(key, hasTimeout ? `${patienceMs / 1_000}` : '0');
+    const [name, ...args] = kind.dequeue(key, hasTimeout ? `${timeoutMs / 1_000}` : '0');
     const call: Call = { socket: redis.stream };
-    const timer = halfCloses ? setTimeout(() => this.leave('half-close'), patienceMs) : undefined;
+    const timer = halfCloses ? setTimeout(() => this.leave('half-close'), timeoutMs) : undefined;
     const sentMs = performance.now();
     this.#call = call;
     this.#waitingSinceMs ??= sentMs;

@@ -18,15 +18,15 @@ import type { TransactionQueue } from '../transactions/transaction-queue.ts';
 import { isPublish } from './publishing.ts';
 import type { BlockingWorkers, QueueUse } from './worker-detection.ts';
 
-export const WORKER_PATIENCE_MS = 600_000;
+export const WORKER_RETRY_TIMEOUT_MS = 600_000;
 /**
  * How long a PUBLISH is retried during an outage. Nodes keep idempotency records for twice as long, so a
  * retry can't publish the message twice.
  */
-const PUBLISH_PATIENCE_MS = 12 * 3_600_000;
+const PUBLISH_RETRY_TIMEOUT_MS = 12 * 3_600_000;
 const RETRY_MS = 250;
 
-export interface PatientSession {
+export interface RetryingSession {
   readonly context: {
     readonly clock: Clock;
     readonly queue: TransactionQueue;
@@ -44,14 +44,14 @@ export interface PatientSession {
  * Runs a transaction, with retries if it comes from a job-queue worker or only publishes messages.
  * @throws the errors of `TransactionQueue.execute`.
  */
-export async function runPatiently(
-  session: PatientSession,
+export async function runWithRetries(
+  session: RetryingSession,
   transaction: Transaction,
 ): Promise<TransactionResult> {
   const { context, caller, connection, queueUse, workers } = session;
   const { commands } = transaction;
-  const { patienceMs } = caller;
-  caller.patienceMs = Math.max(patienceMs, patienceFor(session, commands));
+  const { retryTimeoutMs } = caller;
+  caller.retryTimeoutMs = Math.max(retryTimeoutMs, retryTimeoutFor(session, commands));
   caller.role = session.isDeclaredWorker ? 'declared' : queueUse.claimRole(commands);
   try {
     for (;;) {
@@ -76,18 +76,18 @@ export async function runPatiently(
           continue;
         }
         const mayPass = isOutage(error) || (lacksSpace && commands.every(removesMember));
-        if (caller.patienceMs === 0 || !mayPass) throw error;
+        if (caller.retryTimeoutMs === 0 || !mayPass) throw error;
         await pauseBeforeRetry(session, error);
       }
     }
   } finally {
-    caller.patienceMs = patienceMs;
+    caller.retryTimeoutMs = retryTimeoutMs;
   }
 }
 
 /** Retries a command that does not run as a transaction, such as WATCH or SCAN, while the cluster is down. */
 export async function retryInOutage<Result>(
-  session: PatientSession,
+  session: RetryingSession,
   run: () => Result | Promise<Result>,
 ): Promise<Result> {
   for (;;) {
@@ -102,18 +102,18 @@ export async function retryInOutage<Result>(
 
 /** Sleeps before a retry. Throws `error` if the connection is closing or the command has timed out. */
 async function pauseBeforeRetry(
-  { context, caller, connection }: PatientSession,
+  { context, caller, connection }: RetryingSession,
   error: unknown,
 ): Promise<void> {
   await sleep(context.clock, RETRY_MS, connection.interrupted).catch(() => {});
   if (connection.interrupted.aborted || context.clock.monotonicMs() >= caller.deadlineMs) throw error;
 }
 
-function patienceFor({ queueUse, workers }: PatientSession, commands: readonly Words[]): number {
+function retryTimeoutFor({ queueUse, workers }: RetryingSession, commands: readonly Words[]): number {
   const writes = commands.filter((words) => dataCommandOf(words).flags.includes('write'));
   if (writes.length === 0) return 0;
-  if (writes.every(isPublish)) return PUBLISH_PATIENCE_MS;
-  return queueUse.waitsWith(writes, workers) ? WORKER_PATIENCE_MS : 0;
+  if (writes.every(isPublish)) return PUBLISH_RETRY_TIMEOUT_MS;
+  return queueUse.waitsWith(writes, workers) ? WORKER_RETRY_TIMEOUT_MS : 0;
 }
 
 function removesMember(words: Words): boolean {
