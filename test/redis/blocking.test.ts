@@ -50,9 +50,9 @@ describeOnBothPaths('a blocked command', (path) => {
       ['eval', "redis.call('lpush', 'jobs', 'scripted')", '0'],
     ];
     const replies = [];
-    for (const words of writes) {
+    for (const argv of writes) {
       const { reply } = await block('brpop other jobs 0');
-      await producer.call(...words);
+      await producer.call(...argv);
       replies.push((await served(reply)).split(' ').at(-1));
     }
     expect(replies).to.deep.equal(['pushed', 'moved', 'scripted']);

@@ -41,7 +41,7 @@ describeOnBothPaths('collections in the gateway', (path) => {
     await Promise.all([gateway.server.kill(), cluster.dispose()]);
   });
 
-  const listOf = async (...words: string[]): Promise<string[]> => itemsOf((await wire.pipeline([words]))[0]!);
+  const listOf = async (...argv: string[]): Promise<string[]> => itemsOf((await wire.pipeline([argv]))[0]!);
 
   for (const [type, { write, read, items }] of Object.entries(FORMAT_CASES)) {
     it(`write and read a ${type} of format 1`, async () => {
@@ -112,9 +112,9 @@ describeOnBothPaths('collections in the gateway', (path) => {
 
   it('count each increment once beside conflicts and refusals on other keys', async () => {
     await using first = await startLocalGateway([node], { collectionBytesMax: 1_024 });
-    const repeat = async (port: number, ...words: string[]): Promise<void> => {
+    const repeat = async (port: number, ...argv: string[]): Promise<void> => {
       using own = new Wire(port);
-      for (let count = 0; count < 10; count += 1) await own.call(...words);
+      for (let count = 0; count < 10; count += 1) await own.call(...argv);
     };
     const keys = numbers(6);
     await Promise.all([

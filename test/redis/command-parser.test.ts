@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import * as fc from 'fast-check';
 import { CommandParser } from '../../lib/redis/connection/command-parser.ts';
-import type { Words } from '../../lib/evaluator/resp/words.ts';
+import type { Argv } from '../../lib/evaluator/resp/argv.ts';
 import { ReplyError } from '../../lib/evaluator/resp/reply.ts';
 import { encodeCommand } from './wire.ts';
 import { effort } from '../support/effort.ts';
@@ -11,13 +11,13 @@ const COMMAND = fc.array(BYTES, { minLength: 1 });
 const CHUNK_LENGTH = fc.integer({ min: 1, max: 40 });
 
 /** Returns the commands, followed by the message of an error if there is one. */
-function parse(input: string, chunkLength = input.length): (Words | string)[] {
+function parse(input: string, chunkLength = input.length): (Argv | string)[] {
   const parser = new CommandParser();
   const results = [];
   try {
     for (let start = 0; start < input.length; start += chunkLength) {
       parser.push(input.slice(start, start + chunkLength));
-      for (let words = parser.next(1_000); words; words = parser.next(1_000)) results.push(words);
+      for (let argv = parser.next(1_000); argv; argv = parser.next(1_000)) results.push(argv);
     }
   } catch (error) {
     if (!(error instanceof ReplyError)) throw error;

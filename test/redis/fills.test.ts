@@ -39,7 +39,7 @@ describeOnBothPaths('a cache under an async bound', (path) => {
   };
   for (const [name, commands] of Object.entries(COLD_WRITES)) {
     it(`takes ${name} for a fill, which its gateway reads at once`, async () => {
-      const key = commands.find((words) => words.length > 1)![1]!;
+      const key = commands.find((argv) => argv.length > 1)![1]!;
       const countBefore = await fillCount();
       await rig.wire.pipeline(commands);
       expect(await rig.wire.call('exists', key)).to.equal(':1');
@@ -80,13 +80,13 @@ describeOnBothPaths('a cache under an async bound', (path) => {
     for (const [name, readOf] of Object.entries(READS)) {
       it(`shows a fill to ${name} through another gateway at the ${place}`, async () => {
         const key = `${place}:${name}`;
-        const [words, reply] = readOf(key);
+        const [argv, reply] = readOf(key);
         const { wire } = place === 'primary' ? other : distant;
         // The first call starts threads and connections, which would outlast the time that a fill stays
         // queued.
-        await wire.call(...words);
+        await wire.call(...argv);
         await rig.wire.call('set', key, '7');
-        expect(await wire.call(...words)).to.include(reply);
+        expect(await wire.call(...argv)).to.include(reply);
       });
     }
   }
@@ -128,11 +128,11 @@ describeOnBothPaths('a cache under an async bound', (path) => {
     expect(await replica.get('fills/0/awaited')).to.equal('v');
   });
 
-  for (const words of [['del', 'gone'], ['hdel', 'gone', 'field'], ['flushdb'], ['flushall']]) {
-    it(`lets ${words[0]} at another gateway remove a fill`, async () => {
+  for (const argv of [['del', 'gone'], ['hdel', 'gone', 'field'], ['flushdb'], ['flushall']]) {
+    it(`lets ${argv[0]} at another gateway remove a fill`, async () => {
       await other.wire.call('ttl', 'gone');
       await rig.wire.call('hset', 'gone', 'field', 'v');
-      await other.wire.call(...words);
+      await other.wire.call(...argv);
       expect(await rig.wire.call('exists', 'gone')).to.equal(':0');
     });
   }

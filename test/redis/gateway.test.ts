@@ -140,7 +140,7 @@ describeOnBothPaths('the gateway', (path) => {
     });
 
     async function execute(): Promise<string> {
-      for (const words of COMMANDS) await rig.wire.call(...words);
+      for (const argv of COMMANDS) await rig.wire.call(...argv);
       return rig.wire.call('exec');
     }
 

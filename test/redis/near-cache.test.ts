@@ -54,11 +54,11 @@ describeOnBothPaths('the near cache', (path) => {
   const figures = (): NearCacheFigures => local.gateway.figures().nearCache;
 
   /** Repeats a command until it needs no request, and returns that reply. */
-  async function untilHit(...words: readonly string[]): Promise<string> {
+  async function untilHit(...argv: readonly string[]): Promise<string> {
     let reply = '';
     await eventually(async () => {
       const { hits, misses } = figures();
-      reply = await wire.call(...words);
+      reply = await wire.call(...argv);
       return figures().hits > hits && figures().misses === misses;
     });
     return reply;
@@ -82,13 +82,13 @@ describeOnBothPaths('the near cache', (path) => {
       ['set', 'added', 'second', 'nx'],
     ];
     await eventually(async () => {
-      for (const words of page) await wire.call(...words);
+      for (const argv of page) await wire.call(...argv);
       return figures().keyCount === 5;
     });
-    for (const words of page) await untilHit(...words);
+    for (const argv of page) await untilHit(...argv);
     link.requests.length = 0;
     const replies = [];
-    for (const words of page) replies.push(await wire.call(...words));
+    for (const argv of page) replies.push(await wire.call(...argv));
     expect(replies).to.deep.equal(['$1 1', '$-1', '*3 $1 1 $-1 $1 2', '$5 text1', '$-1']);
     expect(link.requests.filter((request) => !POLLS.test(request))).to.deep.equal([]);
     expect(await wire.call('info', 'shiplog')).to.match(/near_cache_lease:1 .*near_cache_hits:[1-9]/);
@@ -146,7 +146,7 @@ describeOnBothPaths('the near cache', (path) => {
       ['hlen', 'h'],
     ];
     const expected = [];
-    for (const words of reads) expected.push(await untilHit(...words));
+    for (const argv of reads) expected.push(await untilHit(...argv));
     const replies = await wire.pipeline(reads);
     expect(replies.map((reply) => reply.replaceAll('\r\n', ' ').trimEnd())).to.deep.equal(expected);
     expect(

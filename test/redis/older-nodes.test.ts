@@ -18,13 +18,13 @@ describe('a gateway that stores lists or streams', () => {
   const warningsOf = ({ local }: GatewayRig): readonly string[] =>
     local.log.filter((line) => line.includes(WARNING));
 
-  for (const words of ['rpush jobs a', 'xadd events * a b']) {
-    it(`warns after ${words} on an older node, but not after other writes`, async () => {
+  for (const command of ['rpush jobs a', 'xadd events * a b']) {
+    it(`warns after ${command} on an older node, but not after other writes`, async () => {
       await using rig = await GatewayRig.start(node, { path: 'optimistic' });
       await rig.wire.call('hset', 'h', 'a', '1');
       await rig.wire.call('hgetall', 'h');
       expect(warningsOf(rig)).to.deep.equal([]);
-      await rig.wire.call(...words.split(' '));
+      await rig.wire.call(...command.split(' '));
       await eventually(async () => warningsOf(rig).length === 1);
     });
   }

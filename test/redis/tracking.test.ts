@@ -309,12 +309,12 @@ describe('client tracking', () => {
       });
     }
 
-    for (const words of [['append', 'key', 'own'], ['expire', 'key', '600'], EXTEND]) {
-      it(`NOLOOP reports a write that lands just before the client's own ${words[0]} (slow)`, async () => {
+    for (const argv of [['append', 'key', 'own'], ['expire', 'key', '600'], EXTEND]) {
+      it(`NOLOOP reports a write that lands just before the client's own ${argv[0]} (slow)`, async () => {
         await start(['noloop']);
         await hold();
         link.holds = /^POST \/batch/;
-        reader.socket.write(encodeCommand(words));
+        reader.socket.write(encodeCommand(argv));
         await link.untilHolding();
         await change();
         await link.deliver();

@@ -26,17 +26,17 @@ describe('a shared key', () => {
   afterEach(() => Promise.all([rig[Symbol.asyncDispose](), other[Symbol.asyncDispose]()]));
 
   /** Returns the reply, and the numbers of reads and writes that it took. */
-  async function costOf(...words: readonly string[]): Promise<readonly [string, number, number]> {
+  async function costOf(...argv: readonly string[]): Promise<readonly [string, number, number]> {
     rig.link.requests.length = 0;
-    const reply = await rig.wire.call(...words);
+    const reply = await rig.wire.call(...argv);
     const reads = rig.link.requests.filter((request) => READS.test(request) && !request.includes('facts'));
     return [reply, reads.length, rig.countRequests(WRITES)];
   }
 
   /** Runs a command whose first batch loses against the other gateway's `rival`. Returns what `costOf` does. */
-  async function costOfLosing(words: readonly string[], rival: readonly string[]): ReturnType<typeof costOf> {
+  async function costOfLosing(argv: readonly string[], rival: readonly string[]): ReturnType<typeof costOf> {
     rig.link.holds = WRITES;
-    const cost = costOf(...words);
+    const cost = costOf(...argv);
     await rig.link.untilHolding();
     await other.wire.call(...rival);
     await rig.link.deliver();

@@ -2,8 +2,8 @@
 import { once } from 'node:events';
 import { type Socket, connect } from 'node:net';
 
-export function encodeCommand(words: readonly string[]): string {
-  return `*${words.length}\r\n${words.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`;
+export function encodeCommand(argv: readonly string[]): string {
+  return `*${argv.length}\r\n${argv.map((word) => `$${word.length}\r\n${word}\r\n`).join('')}`;
 }
 
 export class Wire implements Disposable {
@@ -19,8 +19,8 @@ export class Wire implements Disposable {
   }
 
   /** Returns the reply, with spaces in place of its line ends. */
-  async call(...words: readonly string[]): Promise<string> {
-    const [reply] = await this.pipeline([words]);
+  async call(...argv: readonly string[]): Promise<string> {
+    const [reply] = await this.pipeline([argv]);
     return reply!.replaceAll('\r\n', ' ').trimEnd();
   }
 

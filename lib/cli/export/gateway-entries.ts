@@ -21,7 +21,7 @@ import type { Ledger } from '../../evaluator/stored/group-format.ts';
 import { type WholeGroup, wholeGroupsOf } from '../collections/stream-groups.ts';
 
 /** The arguments with which Redis' command for adding takes one member, such as a field and its value. */
-export type MemberWords = readonly Bytes[];
+export type MemberArguments = readonly Bytes[];
 
 export type GatewayEntry = { readonly key: Bytes; readonly expiresAtMs: number | undefined } & (
   | { readonly type: 'string'; readonly value: Bytes }
@@ -31,7 +31,7 @@ export type GatewayEntry = { readonly key: Bytes; readonly expiresAtMs: number |
 export interface CollectionContent {
   readonly type: MarkedType;
   /** This decodes the members as it goes, and throws a ShiplogError if the collection is damaged. */
-  readonly members: Iterable<MemberWords>;
+  readonly members: Iterable<MemberArguments>;
   /** Only a stream has a last id. */
   readonly lastId?: Bytes | undefined;
   readonly groups?: GroupsContent | undefined;
@@ -125,7 +125,7 @@ function entryOf(stored: StoredEntry): GatewayEntry {
   }
 }
 
-function* membersOf(type: CollectionType, stored: StoredEntry): Generator<MemberWords, void> {
+function* membersOf(type: CollectionType, stored: StoredEntry): Generator<MemberArguments, void> {
   const tree = memberTreeOf(stored.key, type, stored.value, pageSourceOf(stored));
   for (const members of tree.read(tree.leaves((level) => level))) {
     for (const [name, content] of members) {
@@ -135,15 +135,15 @@ function* membersOf(type: CollectionType, stored: StoredEntry): Generator<Member
   }
 }
 
-function* membersInOrder(sequence: Sequence): Generator<MemberWords, void> {
-  const wordsOf = (line: Bytes): MemberWords => {
+function* membersInOrder(sequence: Sequence): Generator<MemberArguments, void> {
+  const argumentsOf = (line: Bytes): MemberArguments => {
     if (sequence.type === 'list') return [decodeElement(line)];
     const { id, fields } = decodeEntry(line);
     return [id, ...fields];
   };
   for (let start = 0; start < sequence.size; start += SLICE_MEMBERS) {
     for (const line of sequence.slice(start, start + SLICE_MEMBERS)) {
-      yield sequence.decoding(() => wordsOf(line));
+      yield sequence.decoding(() => argumentsOf(line));
     }
   }
 }
@@ -157,7 +157,7 @@ function pageSourceOf({ storedKey, pages }: StoredEntry): PageSource {
   return (ids) => ids.map(pageOf);
 }
 
-function* checked(stored: StoredEntry, members: Iterable<MemberWords>): Generator<MemberWords, void> {
+function* checked(stored: StoredEntry, members: Iterable<MemberArguments>): Generator<MemberArguments, void> {
   try {
     yield* members;
   } catch (error) {

@@ -6,7 +6,7 @@
  */
 import { formatId, parseId } from '../../evaluator/commands/stream-ids.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
-import type { GroupsContent, MemberWords } from './gateway-entries.ts';
+import type { GroupsContent, MemberArguments } from './gateway-entries.ts';
 
 export type GroupCommand = readonly ['XGROUP' | 'XREADGROUP' | 'XCLAIM' | 'XDEL' | 'XSETID', ...Bytes[]];
 
@@ -19,7 +19,7 @@ export class GroupCopy {
   }
 
   /** Yields the entries and the placeholders in the order of their ids. */
-  *withPlaceholders(entries: Iterable<MemberWords>): Generator<MemberWords, void> {
+  *withPlaceholders(entries: Iterable<MemberArguments>): Generator<MemberArguments, void> {
     const ids = new Set(this.#content.groups.flatMap(({ pending }) => pending.map(({ id }) => parseId(id))));
     const falling = [...ids].sort((one, other) => (one < other ? 1 : -1));
     for (const entry of entries) {
@@ -58,7 +58,7 @@ export class GroupCopy {
     }
   }
 
-  #placeholder(id: bigint): MemberWords {
+  #placeholder(id: bigint): MemberArguments {
     this.#placeholderIds.push(formatId(id));
     return [formatId(id), '', ''];
   }

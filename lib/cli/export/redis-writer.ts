@@ -14,7 +14,7 @@ import {
   type RedisRefusal,
   type RedisWrite,
 } from '../import/redis/redis-connection.ts';
-import type { CollectionContent, GatewayEntry, MemberWords } from './gateway-entries.ts';
+import type { CollectionContent, GatewayEntry, MemberArguments } from './gateway-entries.ts';
 import { GroupCopy } from './group-copy.ts';
 
 const ADD_COMMANDS = { hash: 'HSET', set: 'SADD', zset: 'ZADD', list: 'RPUSH' } as const;
@@ -56,7 +56,7 @@ export class RedisWriter {
     if (expiresAtMs !== undefined) commands.push(command('PEXPIREAT', [key, String(expiresAtMs)]));
     this.#pending.commands.push(...commands);
     this.#pending.keyCount += 1;
-    for (const words of commands) this.#pending.bytes += sizeOf(words);
+    for (const args of commands) this.#pending.bytes += sizeOf(args);
     // A temporary key is renamed at once, so that a later failure does not leave it behind.
     if (this.#pending.bytes >= STEP_BYTES || commands[0]![0] === 'RENAME') await this.flush();
   }
@@ -75,20 +75,20 @@ export class RedisWriter {
     const groupCopy = groups && new GroupCopy(groups);
     const temporary = key + this.#temporarySuffix;
     const ending = lastId === undefined ? [] : [command('XSETID', [key, lastId])];
-    let step: MemberWords[] = [];
+    let step: MemberArguments[] = [];
     let bytes = 0;
     let memberCount = 0;
     let usesTemporary = groupCopy !== undefined;
     try {
-      for (const words of groupCopy?.withPlaceholders(members) ?? members) {
+      for (const args of groupCopy?.withPlaceholders(members) ?? members) {
         if (bytes >= STEP_BYTES) {
           usesTemporary = true;
           await this.#add(temporary, type, step);
           step = [];
           bytes = 0;
         }
-        step.push(words);
-        bytes += sizeOf(words);
+        step.push(args);
+        bytes += sizeOf(args);
         memberCount += 1;
       }
       if (!usesTemporary) return [command('UNLINK', [key]), ...addCommands(key, type, step), ...ending];
@@ -109,9 +109,9 @@ export class RedisWriter {
   async #addGroups(temporary: Bytes, lastId: Bytes, groupCopy: GroupCopy): Promise<void> {
     let step: RedisWrite[] = [];
     let bytes = 0;
-    for (const [name, ...words] of groupCopy.commands(temporary, lastId, await this.#hasCounts())) {
-      step.push(command(name, words));
-      bytes += sizeOf(words);
+    for (const [name, ...args] of groupCopy.commands(temporary, lastId, await this.#hasCounts())) {
+      step.push(command(name, args));
+      bytes += sizeOf(args);
       if (bytes < STEP_BYTES) continue;
       await this.#connection.transact(step);
       [step, bytes] = [[], 0];
@@ -127,7 +127,7 @@ export class RedisWriter {
   }
 
   /** Returns the number of members that the temporary key has now. */
-  async #add(temporary: Bytes, type: MarkedType, members: readonly MemberWords[]): Promise<unknown> {
+  async #add(temporary: Bytes, type: MarkedType, members: readonly MemberArguments[]): Promise<unknown> {
     const replies = await this.#connection.transact([
       ...addCommands(temporary, type, members),
       command('EXPIRE', [temporary, TEMPORARY_SECONDS]),
@@ -137,15 +137,15 @@ export class RedisWriter {
   }
 }
 
-function addCommands(key: Bytes, type: MarkedType, members: readonly MemberWords[]): RedisWrite[] {
+function addCommands(key: Bytes, type: MarkedType, members: readonly MemberArguments[]): RedisWrite[] {
   if (type !== 'stream') return [command(ADD_COMMANDS[type], [key, ...members.flat()])];
-  return (members.length > 0 ? members : [VANISHING_ENTRY]).map((words) => command('XADD', [key, ...words]));
+  return (members.length > 0 ? members : [VANISHING_ENTRY]).map((args) => command('XADD', [key, ...args]));
 }
 
-function command(name: RedisWrite[0], words: readonly Bytes[]): RedisWrite {
-  return [name, ...words.map((word) => Buffer.from(word, 'latin1'))];
+function command(name: RedisWrite[0], args: readonly Bytes[]): RedisWrite {
+  return [name, ...args.map((arg) => Buffer.from(arg, 'latin1'))];
 }
 
-function sizeOf(words: readonly (Bytes | Buffer)[]): number {
-  return words.reduce((bytes, word) => bytes + ARGUMENT_BYTES + word.length, 0);
+function sizeOf(args: readonly (Bytes | Buffer)[]): number {
+  return args.reduce((bytes, arg) => bytes + ARGUMENT_BYTES + arg.length, 0);
 }

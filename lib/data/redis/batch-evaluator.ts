@@ -177,7 +177,7 @@ class ReadingMap extends Map<Bytes, StoredItem | undefined> {
 function isHeavy(calls: readonly RedisCall[]): boolean {
   const bytes = calls.reduce((sum, call) => sum + call.bytes, 0);
   const hasHeavyCommand = ({ commands }: Transaction): boolean =>
-    commands.some((words) => HEAVY_COMMANDS.has(nameOf(words)));
+    commands.some((argv) => HEAVY_COMMANDS.has(nameOf(argv)));
   return (
     bytes > REDIS_LIMITS.mainThread.commandBytesMax ||
     calls.some((call) => call.transactions.some(hasHeavyCommand))

@@ -9,7 +9,7 @@
 import { LruCache } from '../../base/lru-cache.ts';
 import { COMMAND_LIMITS } from '../../evaluator/limits.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
-import type { Words } from '../../evaluator/resp/words.ts';
+import type { Argv } from '../../evaluator/resp/argv.ts';
 import { namedKeysOf } from '../../evaluator/run/evaluate.ts';
 
 interface Derivation {
@@ -31,10 +31,10 @@ export class DerivedKeys {
    * Returns the undeclared keys that these EVAL commands will probably read. The predictions are dropped
    * until `learn` renews them, so a predicted row that is too large can't fail the next evaluation too.
    */
-  predict(evals: readonly Words[]): Bytes[] {
-    const predicted = evals.flatMap((words) => {
-      const derivations = this.#bySource.get(words[1]!) ?? [];
-      const declared = derivations.length > 0 ? namedKeysOf([words]) : [];
+  predict(evals: readonly Argv[]): Bytes[] {
+    const predicted = evals.flatMap((argv) => {
+      const derivations = this.#bySource.get(argv[1]!) ?? [];
+      const declared = derivations.length > 0 ? namedKeysOf([argv]) : [];
       return derivations.flatMap(({ keyIndex, suffix }) => declared[keyIndex]?.concat(suffix) ?? []);
     });
     for (const [, source] of evals) this.#bySource.delete(source!);
@@ -42,13 +42,13 @@ export class DerivedKeys {
   }
 
   /** @param undeclared the keys that these EVAL commands have read without declaring them. */
-  learn(evals: readonly Words[], undeclared: readonly Bytes[]): void {
+  learn(evals: readonly Argv[], undeclared: readonly Bytes[]): void {
     if (undeclared.length === 0) return;
     const byStem = Map.groupBy(undeclared, (key) => key.slice(0, key.lastIndexOf(':')));
-    for (const [source, words] of new Map(evals.map((each) => [each[1]!, each]))) {
+    for (const [source, argv] of new Map(evals.map((each) => [each[1]!, each]))) {
       const derivations: Derivation[] = [];
       let bytes = source.length + ENTRY_BYTES;
-      for (const [keyIndex, stem] of namedKeysOf([words]).entries()) {
+      for (const [keyIndex, stem] of namedKeysOf([argv]).entries()) {
         for (const key of byStem.get(stem) ?? []) {
           derivations.push({ keyIndex, suffix: key.slice(stem.length) });
           bytes += key.length + ENTRY_BYTES;

@@ -6,7 +6,7 @@
 import { LruCache } from '../../base/lru-cache.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import { ScriptCache, isEval } from '../../evaluator/lua/script-cache.ts';
-import type { Words } from '../../evaluator/resp/words.ts';
+import type { Argv } from '../../evaluator/resp/argv.ts';
 import type { RedisWrite } from '../write-api.ts';
 import { Declined } from './redis-call.ts';
 
@@ -43,11 +43,11 @@ export class PrimaryScripts {
    * Replaces the SHA-1 in an EVAL command with the script's source. @throws Declined if the script is
    * unknown.
    */
-  resolve(words: Words, { grant: { namespace } }: RedisWrite): Words {
-    if (!isEval(words)) return words;
-    const source = this.#cache.get(words[1]!, namespace);
+  resolve(argv: Argv, { grant: { namespace } }: RedisWrite): Argv {
+    if (!isEval(argv)) return argv;
+    const source = this.#cache.get(argv[1]!, namespace);
     if (source === undefined) throw new Declined('unknown-script');
-    return words.with(1, source);
+    return argv.with(1, source);
   }
 
   /** @throws Declined if one of the scripts is banned because it recently exceeded a limit. */
@@ -84,8 +84,8 @@ export class PrimaryScripts {
 function namesOf(writes: readonly RedisWrite[]): string[] {
   const names = new Set<string>();
   for (const { grant, document } of writes) {
-    for (const words of document.transactions.flatMap(({ commands }) => commands.filter(isEval))) {
-      names.add(grant.namespace + words[1]!.toLowerCase());
+    for (const argv of document.transactions.flatMap(({ commands }) => commands.filter(isEval))) {
+      names.add(grant.namespace + argv[1]!.toLowerCase());
     }
   }
   return [...names];

@@ -2,7 +2,7 @@ import { isEval } from '../../evaluator/lua/script-cache.ts';
 import { keysOf } from '../../evaluator/commands/command.ts';
 import { dataCommandOf } from '../../evaluator/commands/data-commands.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
-import { sizeOfWords } from '../../evaluator/resp/words.ts';
+import { sizeOfArgv } from '../../evaluator/resp/argv.ts';
 import type { Transaction } from '../../evaluator/run/evaluate.ts';
 import { KeyLayout } from '../../evaluator/stored/key-layout.ts';
 import type { DeclineReason } from '../../protocol/redis-document.ts';
@@ -60,10 +60,10 @@ export class RedisCall implements BatchMember {
     const keys = new Set<Bytes>();
     for (const { commands, watched } of transactions) {
       watched?.forEach((_position, key) => keys.add(key));
-      for (const words of commands) {
-        for (const key of keysOf(dataCommandOf(words), words)) keys.add(key);
-        if (isEval(words)) this.scriptCount += 1;
-        else this.bytes += sizeOfWords(words);
+      for (const argv of commands) {
+        for (const key of keysOf(dataCommandOf(argv), argv)) keys.add(key);
+        if (isEval(argv)) this.scriptCount += 1;
+        else this.bytes += sizeOfArgv(argv);
       }
     }
     this.write = write;

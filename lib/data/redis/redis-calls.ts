@@ -8,7 +8,7 @@ import type { Random } from '../../env/random.ts';
 import { type Blocking, argumentsOf, fitsArity, nameOf } from '../../evaluator/commands/command.ts';
 import { DATA_COMMANDS, dataCommandOf } from '../../evaluator/commands/data-commands.ts';
 import { ReplyError } from '../../evaluator/resp/reply.ts';
-import type { Words } from '../../evaluator/resp/words.ts';
+import type { Argv } from '../../evaluator/resp/argv.ts';
 import type { Transaction } from '../../evaluator/run/evaluate.ts';
 import { EVALUATOR_VERSION } from '../../protocol/redis-document.ts';
 import type { Turns } from '../../write/turns/turns.ts';
@@ -133,7 +133,7 @@ export class RedisCalls {
     scripts.checkBans([write]);
     scripts.learn(write);
     return transactions.map(({ commands, watched, seed, respVersion, audience, isDivisible }) => ({
-      commands: commands.map((words) => scripts.resolve(words, write)),
+      commands: commands.map((argv) => scripts.resolve(argv, write)),
       watched: new Map(watched.map(([key, position]) => [key, position ?? undefined])),
       seed,
       version: respVersion,
@@ -159,16 +159,16 @@ function checkAdmission({ write, scriptCount, queueKeys, storedKeys }: RedisCall
  */
 function blockingOf(transaction: Transaction | undefined): Blocking | undefined {
   if (transaction?.commands.length !== 1 || transaction.watched!.size > 0) return undefined;
-  const words = transaction.commands[0]!;
+  const argv = transaction.commands[0]!;
   try {
-    return dataCommandOf(words).blocks?.(argumentsOf(words));
+    return dataCommandOf(argv).blocks?.(argumentsOf(argv));
   } catch (error) {
     if (error instanceof ReplyError) return undefined;
     throw error;
   }
 }
 
-function isCommand(words: Words): boolean {
-  const command = DATA_COMMANDS.get(nameOf(words));
-  return command !== undefined && fitsArity(command, words);
+function isCommand(argv: Argv): boolean {
+  const command = DATA_COMMANDS.get(nameOf(argv));
+  return command !== undefined && fitsArity(command, argv);
 }

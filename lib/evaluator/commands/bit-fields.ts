@@ -1,6 +1,6 @@
 /** Reads and writes integers of any width inside a string. Bit 0 is the highest bit of the first byte. */
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
-import type { Words } from '../resp/words.ts';
+import type { Argv } from '../resp/argv.ts';
 import type { View } from '../view/view.ts';
 import { type Arguments, type DataCommands, READ, WRITE, parseInteger, syntaxError } from './command.ts';
 import { StringDraft } from './string-draft.ts';
@@ -38,8 +38,8 @@ export const BIT_FIELD_COMMANDS: DataCommands = {
  * Runs BITFIELD. SET and INCRBY pad the string with zeros to the end of their field, even if they then
  * overflow.
  */
-function runOperations(view: View, [key, ...words]: Arguments, commandName: string): Reply {
-  const operations = parseOperations(words);
+function runOperations(view: View, [key, ...args]: Arguments, commandName: string): Reply {
+  const operations = parseOperations(args);
   const changes = operations.filter(({ name }) => name !== 'GET');
   if (changes.length > 0 && commandName === 'bitfield_ro') {
     throw new ReplyError('ERR BITFIELD_RO only supports the GET subcommand');
@@ -64,12 +64,12 @@ function runOperations(view: View, [key, ...words]: Arguments, commandName: stri
 }
 
 /** [GET type offset | SET type offset value | INCRBY type offset amount | OVERFLOW WRAP|SAT|FAIL] ... */
-function parseOperations(words: Words): Operation[] {
+function parseOperations(args: Argv): Operation[] {
   const operations: Operation[] = [];
   let overflow: Overflow = 'WRAP';
-  for (let index = 0; index < words.length;) {
-    const name = words[index]!.toUpperCase();
-    const [first, second, third] = words.slice(index + 1, index + 4);
+  for (let index = 0; index < args.length;) {
+    const name = args[index]!.toUpperCase();
+    const [first, second, third] = args.slice(index + 1, index + 4);
     if (name === 'OVERFLOW' && first !== undefined) {
       overflow = parseOverflow(first);
       index += 2;

@@ -1,6 +1,6 @@
 /** The commands that treat a string as an array of bits. Bit 0 is the highest bit of the first byte. */
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
-import type { Words } from '../resp/words.ts';
+import type { Argv } from '../resp/argv.ts';
 import { encodeString } from '../stored/stored-value.ts';
 import type { View } from '../view/view.ts';
 import { parseBitOffset } from './bit-fields.ts';
@@ -59,8 +59,8 @@ function getBit(view: View, [key, offsetText]: Arguments): Reply {
 }
 
 /** BITCOUNT key [start [end [BYTE | BIT]]] */
-function countBits(view: View, [key, ...words]: Arguments): Reply {
-  const range = parseRange(words);
+function countBits(view: View, [key, ...args]: Arguments): Reply {
+  const range = parseRange(args);
   const value = view.getString(key) ?? '';
   if (range.last < range.first && range.first < 0) return 0;
   const [firstBit, lastBit] = bitsOf(range, value);
@@ -72,10 +72,10 @@ function countBits(view: View, [key, ...words]: Arguments): Reply {
 }
 
 /** BITPOS key bit [start [end [BYTE | BIT]]]. Without an end, the string counts as padded with zeros. */
-function findBit(view: View, [key, bitText, ...words]: Arguments): Reply {
+function findBit(view: View, [key, bitText, ...args]: Arguments): Reply {
   const bit = Number(parseInteger(bitText));
   if (bit !== 0 && bit !== 1) throw new ReplyError('ERR The bit argument must be 1 or 0.');
-  const range = parseRange(words);
+  const range = parseRange(args);
   const value = view.getString(key);
   if (value === undefined) return bit === 1 ? -1 : 0;
   const [firstBit, lastBit] = bitsOf(range, value);
@@ -85,10 +85,10 @@ function findBit(view: View, [key, bitText, ...words]: Arguments): Reply {
     const matches = byte & maskWithin(index, firstBit, lastBit);
     if (matches !== 0) return 8 * index + Math.clz32(matches) - 24;
   }
-  return bit === 0 && words.length < 2 ? lastBit + 1 : -1;
+  return bit === 0 && args.length < 2 ? lastBit + 1 : -1;
 }
 
-function parseRange([first = '0', last = '-1', unit = 'BYTE', ...surplus]: Words): BitRange {
+function parseRange([first = '0', last = '-1', unit = 'BYTE', ...surplus]: Argv): BitRange {
   if (surplus.length > 0) throw syntaxError();
   const firstIndex = Number(parseInteger(first));
   if (!/^(bit|byte)$/i.test(unit)) throw syntaxError();

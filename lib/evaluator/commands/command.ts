@@ -1,6 +1,6 @@
 /** The types that define a Redis command, and the parsers for common arguments. */
 import type { QueueType } from '../../protocol/queues-document.ts';
-import type { Words } from '../resp/words.ts';
+import type { Argv } from '../resp/argv.ts';
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
 import type { View } from '../view/view.ts';
 import type { BlindWrite } from './blind-writes.ts';
@@ -38,7 +38,7 @@ export interface CommandSpec {
   readonly arity: number;
   readonly flags: readonly CommandFlag[];
   /** Says which arguments are keys. By default, the first argument is the only key. */
-  readonly keys?: KeyRange | ((args: Words) => Words);
+  readonly keys?: KeyRange | ((args: Argv) => Argv);
   /** If `keys` is a function, `COMMAND` reports these keys, whose positions don't depend on the arguments. */
   readonly fixedKeys?: KeyRange;
 }
@@ -73,19 +73,19 @@ export interface DataCommand extends CommandSpec {
 export interface Blocking {
   /** The command waits until one of `keys` has this type and contains an element. */
   readonly type: QueueType;
-  readonly keys: Words;
+  readonly keys: Argv;
   /**
    * The arguments with which to retry the command. Pops set their timeout to 0 here, so that commands which
    * differ only in their timeouts have equal arguments.
    */
-  readonly args: Words;
+  readonly args: Argv;
   /** How long the command may block. Infinity means that it has no timeout. */
   readonly timeoutMs: number;
   /**
    * Returns a command that puts popped elements back, for use when the client has disconnected. `taken` holds
    * the strings of the pop's reply.
    */
-  readonly undo?: (taken: Words) => Words;
+  readonly undo?: (taken: Argv) => Argv;
   /**
    * True for XREADGROUP, which marks entries as delivered. That can't be undone. The blocked command fails if
    * its key is deleted.
@@ -99,12 +99,12 @@ export interface Blocking {
 }
 
 export interface Pinning {
-  readonly reads: readonly Words[];
+  readonly reads: readonly Argv[];
   /**
    * Takes the replies to the commands in `reads`, and returns the arguments for all retries of the blocked
    * command.
    */
-  readonly pin: (replies: readonly Reply[]) => Words;
+  readonly pin: (replies: readonly Reply[]) => Argv;
 }
 
 export type DataCommands = Readonly<Record<string, DataCommand>>;
@@ -129,35 +129,35 @@ export function keyRangeOf({ keys = ONE_KEY }: CommandSpec): KeyRange | undefine
   return typeof keys === 'function' ? undefined : keys;
 }
 
-export function keysOf({ keys = ONE_KEY }: CommandSpec, words: Words): Words {
-  if (typeof keys === 'function') return keys(argumentsOf(words));
+export function keysOf({ keys = ONE_KEY }: CommandSpec, argv: Argv): Argv {
+  if (typeof keys === 'function') return keys(argumentsOf(argv));
   const { first, last, step } = keys;
   if (step === 0) return [];
-  const range = words.slice(first, last < 0 ? words.length + last + 1 : last + 1);
+  const range = argv.slice(first, last < 0 ? argv.length + last + 1 : last + 1);
   return step === 1 ? range : range.filter((_, index) => index % step === 0);
 }
 
 /** Returns the keys from arguments of the form `numkeys key [key ...]`. */
-export function countedKeys([count, ...rest]: Words): Words {
+export function countedKeys([count, ...rest]: Argv): Argv {
   return Number(count) >= 0 && Number(count) <= rest.length ? rest.slice(0, Number(count)) : [];
 }
 
 /** Returns true for a write command that does not list its keys, such as FLUSHDB or a script with no KEYS. */
-export function mayWriteAnyKey(command: CommandSpec, words: Words): boolean {
+export function mayWriteAnyKey(command: CommandSpec, argv: Argv): boolean {
   const namesKeys = command.keys !== NO_KEYS && !command.flags.includes('script_runner');
-  return !namesKeys && command.flags.includes('write') && keysOf(command, words).length === 0;
+  return !namesKeys && command.flags.includes('write') && keysOf(command, argv).length === 0;
 }
 
-export function nameOf(words: Words): string {
-  return words[0]!.toLowerCase();
+export function nameOf(argv: Argv): string {
+  return argv[0]!.toLowerCase();
 }
 
-export function argumentsOf(words: Words): Arguments {
-  return words.slice(1) as unknown as Arguments;
+export function argumentsOf(argv: Argv): Arguments {
+  return argv.slice(1) as unknown as Arguments;
 }
 
-export function fitsArity({ arity }: CommandSpec, words: Words): boolean {
-  return arity < 0 ? words.length >= -arity : words.length === arity;
+export function fitsArity({ arity }: CommandSpec, argv: Argv): boolean {
+  return arity < 0 ? argv.length >= -arity : argv.length === arity;
 }
 
 export function wrongArity(name: string): ReplyError {
@@ -165,8 +165,8 @@ export function wrongArity(name: string): ReplyError {
 }
 
 /** Quotes an argument for an error message. As in Redis, the text is cut at the first zero byte. */
-export function quoted(word: Bytes): string {
-  return `'${word.split('\0', 1)[0]}'`;
+export function quoted(arg: Bytes): string {
+  return `'${arg.split('\0', 1)[0]}'`;
 }
 
 export function syntaxError(): ReplyError {

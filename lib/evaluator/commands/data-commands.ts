@@ -9,7 +9,7 @@ import { SET_COMMANDS } from './sets.ts';
 import { SORTED_COMBINATION_COMMANDS } from './sorted-combinations.ts';
 import { SORTED_SET_COMMANDS } from './sorted-sets.ts';
 import { STREAM_COMMANDS } from './streams.ts';
-import type { Words } from '../resp/words.ts';
+import type { Argv } from '../resp/argv.ts';
 import { type Bytes, LimitError, OK, type Reply, ReplyError } from '../resp/reply.ts';
 import {
   type Arguments,
@@ -81,24 +81,24 @@ export const DATA_COMMANDS: ReadonlyMap<string, DataCommand> = new Map(
 );
 
 /** Returns the definition of a command, which must exist in `DATA_COMMANDS`. */
-export function dataCommandOf(words: Words): DataCommand {
-  return DATA_COMMANDS.get(nameOf(words))!;
+export function dataCommandOf(argv: Argv): DataCommand {
+  return DATA_COMMANDS.get(nameOf(argv))!;
 }
 
 /**
  * Runs a command whose name and arity the caller has validated.
  * @throws SplitAndRetry if the commands so far exceed the limits on memory or on the number of keys.
  */
-export function runCommand(view: View, words: Words): Reply {
-  const command = dataCommandOf(words);
+export function runCommand(view: View, argv: Argv): Reply {
+  const command = dataCommandOf(argv);
   if (command.flags.includes('readonly') && !command.flags.includes('script_runner')) {
-    for (const key of keysOf(command, words)) view.transaction.counts[view.has(key) ? 'hits' : 'misses'] += 1;
+    for (const key of keysOf(command, argv)) view.transaction.counts[view.has(key) ? 'hits' : 'misses'] += 1;
   }
-  view.transaction.flows.isPopping = isPop(words);
+  view.transaction.flows.isPopping = isPop(argv);
   view.transaction.hasPopped ||= view.transaction.flows.isPopping;
   let reply: Reply;
   try {
-    reply = command.run(view, argumentsOf(words), nameOf(words));
+    reply = command.run(view, argumentsOf(argv), nameOf(argv));
   } catch (error) {
     if (!(error instanceof ReplyError) || error instanceof SplitAndRetry) throw error;
     if (error instanceof LimitError) view.transaction.metLimit = error.message;
@@ -108,7 +108,7 @@ export function runCommand(view: View, words: Words): Reply {
   return reply;
 }
 
-export function ping(args: Words): Reply {
+export function ping(args: Argv): Reply {
   if (args.length > 1) throw wrongArity('ping');
   return args[0] ?? { status: 'PONG' };
 }
@@ -129,7 +129,7 @@ function refuseUnknownScript(_view: View, [sha, count, ...rest]: Arguments): Rep
   return NO_SCRIPT;
 }
 
-function parseKeyCount(count: Bytes, rest: Words): number {
+function parseKeyCount(count: Bytes, rest: Argv): number {
   const keyCount = Number(parseInteger(count));
   if (keyCount > rest.length) throw new ReplyError("ERR Number of keys can't be greater than number of args");
   if (keyCount < 0) throw new ReplyError("ERR Number of keys can't be negative");

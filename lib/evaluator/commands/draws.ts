@@ -1,6 +1,6 @@
 /** Picks random members of a hash, set or sorted set. */
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
-import type { Words } from '../resp/words.ts';
+import type { Argv } from '../resp/argv.ts';
 import type { MemberMap } from '../stored/member-map.ts';
 import type { View } from '../view/view.ts';
 import { type DataCommand, READ, parseInteger, syntaxError } from './command.ts';
@@ -32,8 +32,8 @@ export function drawingWithContents(type: 'hash' | 'zset', option: string): Data
   return {
     arity: -2,
     flags: READ,
-    run(view, [key, ...words]): Reply {
-      const [countText, ...options]: Words = words;
+    run(view, [key, ...args]): Reply {
+      const [countText, ...options]: Argv = args;
       const count = countText === undefined ? undefined : Number(parseInteger(countText));
       if (options.length > 1 || options.some((each) => each.toUpperCase() !== option)) throw syntaxError();
       const members = view.members(key, type);

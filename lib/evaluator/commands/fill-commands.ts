@@ -2,7 +2,7 @@
  * Decides which commands may be part of a cache fill: an asynchronous cache write, which is acknowledged
  * before it is synced to disk. See lib/write/fills/README.md.
  */
-import type { Words } from '../resp/words.ts';
+import type { Argv } from '../resp/argv.ts';
 import { nameOf } from './command.ts';
 import { dataCommandOf } from './data-commands.ts';
 
@@ -15,6 +15,6 @@ const STORING_COMMANDS: ReadonlySet<string> = new Set([
   ...['del', 'unlink', 'expire', 'pexpire', 'expireat', 'pexpireat'],
 ]);
 
-export function mayBePartOfFill(words: Words): boolean {
-  return STORING_COMMANDS.has(nameOf(words)) || !dataCommandOf(words).flags.includes('write');
+export function mayBePartOfFill(argv: Argv): boolean {
+  return STORING_COMMANDS.has(nameOf(argv)) || !dataCommandOf(argv).flags.includes('write');
 }

@@ -1,6 +1,6 @@
 /** XGROUP and XINFO, which set up and describe the consumer groups of a stream. */
 import { type Bytes, OK, type Reply, ReplyError } from '../resp/reply.ts';
-import type { Words } from '../resp/words.ts';
+import type { Argv } from '../resp/argv.ts';
 import type { PendingEntry } from '../stored/group-format.ts';
 import type { Sequence } from '../stored/sequence.ts';
 import type { View } from '../view/view.ts';
@@ -78,7 +78,7 @@ function withSubcommands(
       if (args.length < countMin || args.length > countMax) throw wrongArity(`${commandName}|${name}`);
       const misuse = (): ReplyError =>
         new ReplyError(`ERR unknown subcommand or wrong number of arguments for '${given}'. ${hint}`);
-      return run(view, args as Words as Arguments, misuse);
+      return run(view, args as Argv as Arguments, misuse);
     },
   };
 }
@@ -115,18 +115,18 @@ function setId(view: View, [key, name, idText, ...options]: Arguments, misuse: (
 }
 
 function parseOptions(
-  words: Words,
+  args: Argv,
   misuse: () => ReplyError,
   { mayMakeStream }: { readonly mayMakeStream: boolean },
 ): { readonly entriesRead: number | null; readonly makesStream: boolean } {
   let entriesRead = -1;
   let makesStream = false;
-  for (let index = 0; index < words.length; index += 1) {
-    const name = words[index]!.toUpperCase();
+  for (let index = 0; index < args.length; index += 1) {
+    const name = args[index]!.toUpperCase();
     if (name === 'MKSTREAM' && mayMakeStream) makesStream = true;
-    else if (name === 'ENTRIESREAD' && index + 1 < words.length) {
+    else if (name === 'ENTRIESREAD' && index + 1 < args.length) {
       index += 1;
-      entriesRead = Number(parseInteger(words[index]!));
+      entriesRead = Number(parseInteger(args[index]!));
       if (entriesRead < -1) throw new ReplyError('ERR value for ENTRIESREAD must be positive or -1');
     } else throw misuse();
   }
@@ -186,7 +186,7 @@ function describeStream(view: View, [key, ...options]: Arguments, misuse: () => 
 }
 
 /** [FULL [COUNT count]]. Returns undefined without FULL. */
-function parseFullCount(options: Words, misuse: () => ReplyError): number | undefined {
+function parseFullCount(options: Argv, misuse: () => ReplyError): number | undefined {
   const names = options.slice(0, 2).join(' ').toUpperCase();
   if (options.length === 0) return undefined;
   if (options.length === 1 && names === 'FULL') return FULL_COUNT;

@@ -4,7 +4,7 @@
  * writes.
  */
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
-import type { Words } from '../resp/words.ts';
+import type { Argv } from '../resp/argv.ts';
 import type { PendingEntry } from '../stored/group-format.ts';
 import type { View } from '../view/view.ts';
 import {
@@ -166,12 +166,12 @@ function acknowledge(view: View, [key, groupName, ...idTexts]: Arguments): Reply
 }
 
 /** XPENDING key group [[IDLE ms] start end count [consumer]] */
-function listPending(view: View, [key, groupName, ...words]: Arguments): Reply {
-  if ((words as Words).length === 0) return summaryOf(groupOf(view, key, groupName));
-  if (words.length < 3 || words.length > 6) throw syntaxError();
-  const hasIdle = words[0].toUpperCase() === 'IDLE';
-  const minIdleMs = hasIdle ? Number(parseInteger(words[1]!)) : 0;
-  const [start, end, countText, consumer] = words.slice(hasIdle ? 2 : 0);
+function listPending(view: View, [key, groupName, ...args]: Arguments): Reply {
+  if ((args as Argv).length === 0) return summaryOf(groupOf(view, key, groupName));
+  if (args.length < 3 || args.length > 6) throw syntaxError();
+  const hasIdle = args[0].toUpperCase() === 'IDLE';
+  const minIdleMs = hasIdle ? Number(parseInteger(args[1]!)) : 0;
+  const [start, end, countText, consumer] = args.slice(hasIdle ? 2 : 0);
   if (countText === undefined) throw syntaxError();
   const count = Number(parseInteger(countText));
   const [firstId, lastId] = [parseBound(start!, 'start'), parseBound(end!, 'end')];
@@ -208,11 +208,11 @@ function summaryOf(group: ConsumerGroup): Reply {
  * XCLAIM key group consumer min-idle id [id ...] [IDLE ms] [TIME ms] [RETRYCOUNT n] [FORCE] [JUSTID] [LASTID
  * id]
  */
-function claim(view: View, [key, groupName, consumer, minIdle, ...words]: Arguments): Reply {
+function claim(view: View, [key, groupName, consumer, minIdle, ...args]: Arguments): Reply {
   const group = groupOf(view, key, groupName);
   const minIdleMs = Number(parseInteger(minIdle!, 'ERR Invalid min-idle-time argument for XCLAIM'));
-  const ids = leadingIds(words);
-  const { lastId, ...options } = parseClaimOptions(words.slice(ids.length), nowMsOf(view));
+  const ids = leadingIds(args);
+  const { lastId, ...options } = parseClaimOptions(args.slice(ids.length), nowMsOf(view));
   if (lastId > parseId(group.head.lastId)) {
     group.head.lastId = formatId(lastId);
     group.isChanged = true;
@@ -223,10 +223,10 @@ function claim(view: View, [key, groupName, consumer, minIdle, ...words]: Argume
   return outcomes.flatMap((outcome) => (typeof outcome === 'object' ? [outcome.reply] : []));
 }
 
-function leadingIds(words: Words): StreamId[] {
+function leadingIds(args: Argv): StreamId[] {
   const ids: StreamId[] = [];
   try {
-    for (const word of words) ids.push(parseId(word));
+    for (const arg of args) ids.push(parseId(arg));
   } catch (error) {
     if (!(error instanceof ReplyError)) throw error;
   }
@@ -234,24 +234,24 @@ function leadingIds(words: Words): StreamId[] {
 }
 
 function parseClaimOptions(
-  words: Words,
+  args: Argv,
   nowMs: number,
 ): Omit<ClaimOptions, 'minIdleMs'> & { readonly lastId: StreamId } {
   const options = { isIdsOnly: false, isForced: false, lastId: 0n };
   let deliveredMs = nowMs;
   let deliveryCount = -1;
-  for (let index = 0; index < words.length; index += 1) {
-    const name = words[index]!.toUpperCase();
-    const hasValue = index + 1 < words.length;
+  for (let index = 0; index < args.length; index += 1) {
+    const name = args[index]!.toUpperCase();
+    const hasValue = index + 1 < args.length;
     const nextNumber = (): number =>
-      Number(parseInteger(words[(index += 1)]!, `ERR Invalid ${name} option argument for XCLAIM`));
+      Number(parseInteger(args[(index += 1)]!, `ERR Invalid ${name} option argument for XCLAIM`));
     if (name === 'FORCE') options.isForced = true;
     else if (name === 'JUSTID') options.isIdsOnly = true;
     else if (name === 'IDLE' && hasValue) deliveredMs = nowMs - nextNumber();
     else if (name === 'TIME' && hasValue) deliveredMs = nextNumber();
     else if (name === 'RETRYCOUNT' && hasValue) deliveryCount = nextNumber();
-    else if (name === 'LASTID' && hasValue) options.lastId = parseId(words[(index += 1)]!);
-    else throw new ReplyError(`ERR Unrecognized XCLAIM option ${quoted(words[index]!)}`);
+    else if (name === 'LASTID' && hasValue) options.lastId = parseId(args[(index += 1)]!);
+    else throw new ReplyError(`ERR Unrecognized XCLAIM option ${quoted(args[index]!)}`);
   }
   return {
     ...options,
@@ -261,10 +261,10 @@ function parseClaimOptions(
 }
 
 /** XAUTOCLAIM key group consumer min-idle start [COUNT count] [JUSTID] */
-function claimIdle(view: View, [key, groupName, consumer, minIdle, start, ...words]: Arguments): Reply {
+function claimIdle(view: View, [key, groupName, consumer, minIdle, start, ...args]: Arguments): Reply {
   const minIdleMs = Number(parseInteger(minIdle!, 'ERR Invalid min-idle-time argument for XAUTOCLAIM'));
   const startId = parseBound(start!, 'start');
-  const { count, isIdsOnly } = parseAutoclaimOptions(words);
+  const { count, isIdsOnly } = parseAutoclaimOptions(args);
   const group = groupOf(view, key, groupName);
   const options = { minIdleMs, isIdsOnly, deliveredMs: nowMsOf(view) };
   group.join(consumer, nowMsOf(view));
@@ -283,14 +283,14 @@ function claimIdle(view: View, [key, groupName, consumer, minIdle, start, ...wor
   return [next?.id ?? '0-0', claimed, deleted];
 }
 
-function parseAutoclaimOptions(words: Words): { readonly count: number; readonly isIdsOnly: boolean } {
+function parseAutoclaimOptions(args: Argv): { readonly count: number; readonly isIdsOnly: boolean } {
   const options = { count: AUTOCLAIM_COUNT, isIdsOnly: false };
-  for (let index = 0; index < words.length; index += 1) {
-    const name = words[index]!.toUpperCase();
+  for (let index = 0; index < args.length; index += 1) {
+    const name = args[index]!.toUpperCase();
     if (name === 'JUSTID') options.isIdsOnly = true;
-    else if (name === 'COUNT' && index + 1 < words.length) {
+    else if (name === 'COUNT' && index + 1 < args.length) {
       const message = 'ERR COUNT must be > 0';
-      const count = parseInteger(words[(index += 1)]!, message);
+      const count = parseInteger(args[(index += 1)]!, message);
       if (count < 1 || count > AUTOCLAIM_COUNT_MAX) throw new ReplyError(message);
       options.count = Number(count);
     } else throw syntaxError();

@@ -1,5 +1,5 @@
 import type { Bytes } from '../resp/reply.ts';
-import type { Words } from '../resp/words.ts';
+import type { Argv } from '../resp/argv.ts';
 import type { Draft } from '../view/view.ts';
 import {
   EMPTY_HYPERLOGLOG,
@@ -58,7 +58,7 @@ export class HyperLogLogDraft implements Draft {
   }
 
   /** Adds elements. Returns true if the key must be written, because a register changed or the key is new. */
-  add(elements: Words, isNew: boolean): boolean {
+  add(elements: Argv, isNew: boolean): boolean {
     const { registers } = this;
     const raisedCount = elements.filter((element) => addElement(registers, element)).length;
     if (raisedCount === 0 && !isNew) return false;

@@ -1,5 +1,5 @@
 import { OK, type Reply } from '../resp/reply.ts';
-import type { Words } from '../resp/words.ts';
+import type { Argv } from '../resp/argv.ts';
 import type { View } from '../view/view.ts';
 import { ALL_KEYS, type Arguments, type DataCommands, READ, WRITE } from './command.ts';
 import { HyperLogLogDraft } from './hyperloglog-draft.ts';
@@ -23,7 +23,7 @@ function add(view: View, [key, ...elements]: Arguments): Reply {
  * PFCOUNT. Unlike Redis, it does not cache the result in the value, which would turn a read into a replicated
  * write.
  */
-function count(view: View, keys: Words): Reply {
+function count(view: View, keys: Argv): Reply {
   if (keys.length === 1) return view.draft(keys[0]!, HyperLogLogDraft).count();
   return estimateCount(unionOf(view, keys).registers);
 }
@@ -43,7 +43,7 @@ function merge(view: View, keys: Arguments): Reply {
  */
 function unionOf(
   view: View,
-  keys: Words,
+  keys: Argv,
 ): { readonly registers: Uint8Array; readonly hasDenseSource: boolean } {
   const registers = new Uint8Array(REGISTER_COUNT);
   let hasDenseSource = false;

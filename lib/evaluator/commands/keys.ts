@@ -1,4 +1,4 @@
-import type { Words } from '../resp/words.ts';
+import type { Argv } from '../resp/argv.ts';
 import { type Bytes, OK, type Reply, ReplyError } from '../resp/reply.ts';
 import { blindTouch } from './blind-writes.ts';
 import {
@@ -68,7 +68,7 @@ export const KEY_COMMANDS: DataCommands = {
   pexpiretime: { arity: 2, flags: READ, run: (view, [key]) => timeToDeadline(view, key, 0, 1) },
 };
 
-function keysOfMemory([subcommand, ...args]: Words): Words {
+function keysOfMemory([subcommand, ...args]: Argv): Argv {
   return /^usage$/i.test(subcommand!) ? args.slice(0, 1) : [];
 }
 
@@ -81,7 +81,7 @@ function memoryUsage(view: View, [subcommand, ...args]: Arguments): Reply {
       `ERR unknown subcommand '${subcommand.slice(0, 64)}': Shiplog's gateway lacks it for MEMORY`,
     );
   }
-  const [key, ...options] = args as Words;
+  const [key, ...options] = args as Argv;
   if (key === undefined) throw wrongArity('memory|usage');
   for (let index = 0; index < options.length; index += 2) {
     const count = options[index + 1];
@@ -109,8 +109,8 @@ function renameIfNew(view: View, args: Arguments): Reply {
 }
 
 /** COPY source destination [REPLACE] */
-function copy(view: View, [from, to, ...words]: Arguments): Reply {
-  const options = words.map((word) => word.toUpperCase());
+function copy(view: View, [from, to, ...args]: Arguments): Reply {
+  const options = args.map((arg) => arg.toUpperCase());
   if (options.includes('DB')) {
     throw new ReplyError("ERR Shiplog's gateway copies only within a database: leave out DB");
   }
@@ -140,7 +140,7 @@ function expireIn(unit: TimeUnit): DataCommand {
   };
 }
 
-function parseConditions(options: Words): readonly string[] {
+function parseConditions(options: Argv): readonly string[] {
   const unknown = options.find((option) => !(option.toUpperCase() in EXPIRE_CONDITIONS));
   if (unknown !== undefined) throw new ReplyError(`ERR Unsupported option ${unknown}`);
   const names = new Set(options.map((option) => option.toUpperCase()));

@@ -1,5 +1,5 @@
 /** SCAN and KEYS inside a transaction or a script, where they must reflect uncommitted writes. */
-import type { Words } from '../resp/words.ts';
+import type { Argv } from '../resp/argv.ts';
 import type { Reply } from '../resp/reply.ts';
 import type { Listing, ListingRequest, View } from '../view/view.ts';
 import { type DataCommands, NO_KEYS, READ, parseInteger, syntaxError } from './command.ts';
@@ -16,7 +16,7 @@ export const LISTING_COMMANDS = {
 } satisfies DataCommands;
 
 /** SCAN cursor [MATCH pattern] [COUNT count] [TYPE type] */
-export function parseScan([cursor, ...options]: Words): ListingRequest {
+export function parseScan([cursor, ...options]: Argv): ListingRequest {
   let pattern = '*';
   let type: string | undefined;
   for (let index = 0; index < options.length; index += 2) {

@@ -1,6 +1,6 @@
 /** The list commands, except for pops and moves, which are in pops.ts. */
 import { type Bytes, OK, type Reply, ReplyError } from '../resp/reply.ts';
-import type { Words } from '../resp/words.ts';
+import type { Argv } from '../resp/argv.ts';
 import { decodeElement, encodeElement } from '../stored/sequence-format.ts';
 import type { Sequence } from '../stored/sequence.ts';
 import type { View } from '../view/view.ts';
@@ -39,7 +39,7 @@ export const LIST_COMMANDS: DataCommands = {
 };
 
 /** Adds the elements one after another, and returns the list's new length. */
-export function push(view: View, key: Bytes, end: ListEnd, elements: Words): number {
+export function push(view: View, key: Bytes, end: ListEnd, elements: Argv): number {
   const list = view.sequence(key, 'list');
   const lines = elements.map(encodeElement);
   if (end === 'left') list.insert(0, lines.reverse());

@@ -2,7 +2,7 @@
 import type { CollectionType } from '../../protocol/collection-mark.ts';
 import { type Arguments, type DataCommand, READ, WRITE, parseInteger, syntaxError } from './command.ts';
 import { Glob } from './glob.ts';
-import type { Words } from '../resp/words.ts';
+import type { Argv } from '../resp/argv.ts';
 import { formatDouble } from '../resp/format-double.ts';
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
 import type { View } from '../view/view.ts';
@@ -26,7 +26,7 @@ export function reading<Type extends CollectionType>(
     arity,
     flags: READ,
     readsOneValue: true,
-    run: (view, [key, ...args]) => read(view.members(key, type), args as Words as Arguments),
+    run: (view, [key, ...args]) => read(view.members(key, type), args as Argv as Arguments),
   };
 }
 
@@ -35,7 +35,7 @@ export function removing(type: CollectionType): DataCommand {
 }
 
 /** Removes members from a collection, and returns how many of them existed. */
-export function removeMembers(view: View, key: Bytes, type: CollectionType, names: Words): number {
+export function removeMembers(view: View, key: Bytes, type: CollectionType, names: Argv): number {
   const members = view.members(key, type);
   members.openLeavesOf(names);
   const removed = names.filter((name) => members.delete(name));
@@ -66,12 +66,12 @@ export function scanning(type: CollectionType): DataCommand {
 
 function parseScanOptions(
   type: CollectionType,
-  words: Words,
+  args: Argv,
 ): { glob: Glob; count: number; isNamesOnly: boolean } {
   const options = { glob: new Glob('*'), count: 1, isNamesOnly: false };
-  const rest = words.values();
-  for (const word of rest) {
-    const name = word.toUpperCase();
+  const rest = args.values();
+  for (const arg of rest) {
+    const name = arg.toUpperCase();
     if (name === NAMES_ONLY_OPTIONS[type]) {
       options.isNamesOnly = true;
       continue;
@@ -89,7 +89,7 @@ function parseScanOptions(
  * Selects the members for one reply of HSCAN, SSCAN or ZSCAN. Members are scanned in the order of their
  * checksums. The cursor is the next checksum, so it stays valid when members are added or removed.
  */
-function pageOf(names: Words, cursor: number, count: number): { names: Words; nextCursor: number } {
+function pageOf(names: Argv, cursor: number, count: number): { names: Argv; nextCursor: number } {
   const left = names
     .map((name) => ({ name, checksum: checksumOf(name) }))
     .filter(({ checksum }) => checksum >= cursor);

@@ -6,7 +6,7 @@
  * disconnects before it receives the element.
  */
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
-import type { Words } from '../resp/words.ts';
+import type { Argv } from '../resp/argv.ts';
 import type { Scored } from '../stored/sorted-run.ts';
 import type { View } from '../view/view.ts';
 import {
@@ -38,9 +38,9 @@ interface Move {
 /** The differences between LMPOP and ZMPOP: how each pops elements, and how to put the elements back. */
 interface ManyPop {
   readonly type: 'list' | 'zset';
-  readonly ends: Words;
+  readonly ends: Argv;
   readonly take: (view: View, key: Bytes, end: string, count: number) => Reply[];
-  readonly undo: (key: Bytes, end: string, taken: Words) => Words;
+  readonly undo: (key: Bytes, end: string, taken: Argv) => Argv;
 }
 
 const NULL_ARRAY: Reply = { isNullArray: true };
@@ -86,8 +86,8 @@ export const POP_COMMANDS: DataCommands = {
   bzmpop: blockingPopMany(FROM_SORTED_SETS),
 };
 
-export function isPop(words: Words): boolean {
-  return Object.hasOwn(POP_COMMANDS, nameOf(words));
+export function isPop(argv: Argv): boolean {
+  return Object.hasOwn(POP_COMMANDS, nameOf(argv));
 }
 
 /** LPOP key [count] */
@@ -134,7 +134,7 @@ function blockingPop(end: ListEnd): DataCommand {
 }
 
 /** Tries to pop from each key in order. Replies with the first non-empty key, followed by what was popped. */
-function fromFirstKey(args: Words, take: (key: Bytes) => readonly Reply[]): Reply {
+function fromFirstKey(args: Argv, take: (key: Bytes) => readonly Reply[]): Reply {
   parseTimeoutMs(args);
   for (const key of args.slice(0, -1)) {
     const taken = take(key);
@@ -143,12 +143,12 @@ function fromFirstKey(args: Words, take: (key: Bytes) => readonly Reply[]): Repl
   return NULL_ARRAY;
 }
 
-function withoutTimeout(args: Words): Words {
+function withoutTimeout(args: Argv): Argv {
   return [...args.slice(0, -1), '0'];
 }
 
 /** Parses the last argument as a timeout in seconds. Returns milliseconds, or Infinity for 0. */
-function parseTimeoutMs(args: Words): number {
+function parseTimeoutMs(args: Argv): number {
   const timeoutMs = Math.ceil(1_000 * parseScore(args.at(-1)!, 'ERR timeout is not a float or out of range'));
   if (timeoutMs < 0) throw new ReplyError('ERR timeout is negative');
   if (timeoutMs >= 2 ** 63) throw new ReplyError('ERR timeout is out of range');
@@ -277,7 +277,7 @@ function blockingPopMany(kind: ManyPop): DataCommand {
   };
 }
 
-function popMany(view: View, kind: ManyPop, args: Words): Reply {
+function popMany(view: View, kind: ManyPop, args: Argv): Reply {
   const { keys, end, count } = parseMany(kind, args);
   for (const key of keys) {
     const taken = kind.take(view, key, end, count);
@@ -288,14 +288,14 @@ function popMany(view: View, kind: ManyPop, args: Words): Reply {
 
 function parseMany(
   { ends }: ManyPop,
-  [keyCountText, ...words]: Words,
-): { keys: Words; end: string; count: number } {
+  [keyCountText, ...args]: Argv,
+): { keys: Argv; end: string; count: number } {
   const keyCount = parsePositive(keyCountText!, 'ERR numkeys should be greater than 0');
-  const [endText = '', option, countText, ...surplus] = words.slice(keyCount);
+  const [endText = '', option, countText, ...surplus] = args.slice(keyCount);
   const end = endText.toLowerCase();
   const hasCount = option?.toUpperCase() === 'COUNT' && countText !== undefined;
   if (!ends.includes(end) || (option !== undefined && !hasCount)) throw syntaxError();
   const count = hasCount ? parsePositive(countText, 'ERR count should be greater than 0') : 1;
   if (surplus.length > 0) throw syntaxError();
-  return { keys: words.slice(0, keyCount), end, count };
+  return { keys: args.slice(0, keyCount), end, count };
 }

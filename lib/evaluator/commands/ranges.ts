@@ -1,6 +1,6 @@
 /** Parses and runs range queries on sorted sets: by rank, by score, and by member name (lexicographic). */
 import { parseIndexRange, parseInteger, syntaxError } from './command.ts';
-import type { Words } from '../resp/words.ts';
+import type { Argv } from '../resp/argv.ts';
 import { type Bytes, ReplyError } from '../resp/reply.ts';
 import type { MemberMap } from '../stored/member-map.ts';
 import { ALL_SCORES, type Span } from '../stored/score-order.ts';
@@ -84,7 +84,7 @@ export function parseNameSpan(minText: Bytes, maxText: Bytes): NameSpan {
  *   REV are then rejected.
  */
 export function parseRangeQuery(
-  [start, stop, ...options]: Words,
+  [start, stop, ...options]: Argv,
   fixed: RangeKind | undefined,
   { allowsScores = true } = {},
 ): { readonly range: Range; readonly hasScores: boolean } {

@@ -12,7 +12,7 @@ import {
   parsePositive,
   syntaxError,
 } from './command.ts';
-import type { Words } from '../resp/words.ts';
+import type { Argv } from '../resp/argv.ts';
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
 import type { View } from '../view/view.ts';
 import { drawNames } from './draws.ts';
@@ -54,7 +54,7 @@ export const SET_COMMANDS: DataCommands = {
   sdiffstore: storing(difference),
 };
 
-function add(view: View, key: Bytes, names: Words): number {
+function add(view: View, key: Bytes, names: Argv): number {
   const members = view.members(key, 'set');
   const countBefore = members.size;
   for (const name of names) {
@@ -80,7 +80,7 @@ function draw(view: View, [key, ...options]: Arguments): Reply {
   return count === undefined ? (names[0] ?? null) : names;
 }
 
-function parseDrawCount([count, ...rest]: Words, message?: string): number | undefined {
+function parseDrawCount([count, ...rest]: Argv, message?: string): number | undefined {
   if (rest.length > 0) throw syntaxError();
   return count === undefined ? undefined : Number(parseInteger(count, message));
 }
@@ -105,15 +105,15 @@ function combining(combine: Combine): DataCommand {
 }
 
 /** SINTERCARD count key [key ...] [LIMIT limit] */
-function countCommon(view: View, [countText, ...words]: Arguments): Reply {
+function countCommon(view: View, [countText, ...args]: Arguments): Reply {
   const count = parsePositive(countText, 'ERR numkeys should be greater than 0');
-  if (count > words.length) throw new ReplyError("ERR Number of keys can't be greater than number of args");
+  if (count > args.length) throw new ReplyError("ERR Number of keys can't be greater than number of args");
   let limit = Infinity;
-  for (let index = count; index < words.length; index += 2) {
-    if (words[index]!.toUpperCase() !== 'LIMIT' || index + 1 === words.length) throw syntaxError();
-    limit = parseCount(words[index + 1]!, "ERR LIMIT can't be negative") || Infinity;
+  for (let index = count; index < args.length; index += 2) {
+    if (args[index]!.toUpperCase() !== 'LIMIT' || index + 1 === args.length) throw syntaxError();
+    limit = parseCount(args[index + 1]!, "ERR LIMIT can't be negative") || Infinity;
   }
-  return Math.min(combined(view, words.slice(0, count), intersection).length, limit);
+  return Math.min(combined(view, args.slice(0, count), intersection).length, limit);
 }
 
 /** SUNIONSTORE, SINTERSTORE and SDIFFSTORE: destination key [key ...] */
@@ -130,6 +130,6 @@ function storing(combine: Combine): DataCommand {
   };
 }
 
-function combined(view: View, [firstKey, ...otherKeys]: Words, combine: Combine): Bytes[] {
+function combined(view: View, [firstKey, ...otherKeys]: Argv, combine: Combine): Bytes[] {
   return combine([firstKey!, ...new Set(otherKeys)].map((key) => view.members(key, 'set')));
 }

@@ -2,7 +2,7 @@
  * The union, intersection and difference of sorted sets. The members of a plain set count as having score 1.
  */
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
-import type { Words } from '../resp/words.ts';
+import type { Argv } from '../resp/argv.ts';
 import type { MemberMap } from '../stored/member-map.ts';
 import { compareScored } from '../stored/sorted-run.ts';
 import type { View } from '../view/view.ts';
@@ -87,22 +87,22 @@ function storing(combine: Combine, options: readonly Option[]): DataCommand {
 /** count key [key ...] [WEIGHTS weight ...] [AGGREGATE SUM | MIN | MAX] [WITHSCORES] [LIMIT limit] */
 function parseQuery(
   view: View,
-  [countText, ...words]: Words,
+  [countText, ...args]: Argv,
   command: string,
   allowed: readonly string[],
 ): Query {
   const count = Number(parseInteger(countText!));
   if (count < 1) throw new ReplyError(`ERR at least 1 input key is needed for '${command}' command`);
-  if (count > words.length) throw syntaxError();
-  const sources = words.slice(0, count).map((key): Source => ({
+  if (count > args.length) throw syntaxError();
+  const sources = args.slice(0, count).map((key): Source => ({
     members: view.members(key, view.typeOf(key) === 'set' ? 'set' : 'zset'),
     weight: 1,
   }));
   const query: Query = { sources, aggregate: AGGREGATES['SUM']!, hasScores: false, limit: Infinity };
-  for (let index = count; index < words.length; index += 1) {
-    const name = words[index]!.toUpperCase();
-    const leftCount = words.length - index - 1;
-    const next = (): Bytes => words[(index += 1)]!;
+  for (let index = count; index < args.length; index += 1) {
+    const name = args[index]!.toUpperCase();
+    const leftCount = args.length - index - 1;
+    const next = (): Bytes => args[(index += 1)]!;
     if (!allowed.includes(name)) throw syntaxError();
     if (name === 'WITHSCORES') query.hasScores = true;
     else if (name === 'WEIGHTS' && leftCount >= count) {

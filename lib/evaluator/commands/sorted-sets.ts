@@ -8,7 +8,7 @@ import {
   syntaxError,
   wrongArity,
 } from './command.ts';
-import type { Words } from '../resp/words.ts';
+import type { Argv } from '../resp/argv.ts';
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
 import { type Scored, lengthOf } from '../stored/sorted-run.ts';
 import type { View } from '../view/view.ts';
@@ -29,8 +29,8 @@ import {
 const ADD_OPTIONS = new Set(['NX', 'XX', 'GT', 'LT', 'CH', 'INCR']);
 
 export const SORTED_SET_COMMANDS: DataCommands = {
-  zadd: { arity: -4, flags: WRITE, run: (view, [key, ...words]) => add(view, key, words) },
-  zincrby: { arity: 4, flags: WRITE, run: (view, [key, ...words]) => add(view, key, ['INCR', ...words]) },
+  zadd: { arity: -4, flags: WRITE, run: (view, [key, ...args]) => add(view, key, args) },
+  zincrby: { arity: 4, flags: WRITE, run: (view, [key, ...args]) => add(view, key, ['INCR', ...args]) },
   zrem: removing('zset'),
   zremrangebyscore: removingRange(scoreRange),
   zremrangebyrank: removingRange(rankRange),
@@ -53,8 +53,8 @@ export const SORTED_SET_COMMANDS: DataCommands = {
   zscan: scanning('zset'),
 };
 
-function add(view: View, key: Bytes, words: Words): Reply {
-  const { options, entries } = parseAdd(words);
+function add(view: View, key: Bytes, args: Argv): Reply {
+  const { options, entries } = parseAdd(args);
   const members = view.members(key, 'zset');
   members.openLeavesOf(entries.map(([name]) => name));
   const countBefore = members.size;
@@ -74,14 +74,14 @@ function add(view: View, key: Bytes, words: Words): Reply {
 }
 
 /** [NX | XX] [GT | LT] [CH] [INCR] score member [score member ...] */
-function parseAdd(words: Words): {
+function parseAdd(args: Argv): {
   readonly options: ReadonlySet<string>;
   readonly entries: readonly Scored[];
 } {
-  const optionCount = words.findIndex((word) => !ADD_OPTIONS.has(word.toUpperCase()));
-  const pairs = words.slice(optionCount);
+  const optionCount = args.findIndex((arg) => !ADD_OPTIONS.has(arg.toUpperCase()));
+  const pairs = args.slice(optionCount);
   if (optionCount < 0 || pairs.length % 2 !== 0) throw syntaxError();
-  const options = new Set(words.slice(0, optionCount).map((word) => word.toUpperCase()));
+  const options = new Set(args.slice(0, optionCount).map((arg) => arg.toUpperCase()));
   if (options.has('NX') && options.has('XX')) {
     throw new ReplyError('ERR XX and NX options at the same time are not compatible');
   }
@@ -156,8 +156,8 @@ function readingRange(kind: RangeKind | undefined): DataCommand {
     arity: -4,
     flags: READ,
     readsOneValue: true,
-    run(view, [key, ...words]) {
-      const { range, hasScores } = parseRangeQuery(words, kind);
+    run(view, [key, ...args]) {
+      const { range, hasScores } = parseRangeQuery(args, kind);
       return scoredReply(range(view.members(key, 'zset')), hasScores);
     },
   };
@@ -169,8 +169,8 @@ export function scoredReply(members: readonly Scored[], hasScores: boolean): Rep
 }
 
 /** ZRANGESTORE destination source start stop [BYSCORE | BYLEX] [REV] [LIMIT offset count] */
-function storeRange(view: View, [destination, source, ...words]: Arguments): Reply {
-  const { range } = parseRangeQuery(words, undefined, { allowsScores: false });
+function storeRange(view: View, [destination, source, ...args]: Arguments): Reply {
+  const { range } = parseRangeQuery(args, undefined, { allowsScores: false });
   return storeScored(view, destination, range(view.members(source, 'zset')));
 }
 

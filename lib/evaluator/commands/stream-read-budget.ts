@@ -1,6 +1,6 @@
 import { COMMAND_LIMITS } from '../limits.ts';
 import { type Reply, sizeOfReply } from '../resp/reply.ts';
-import type { Words } from '../resp/words.ts';
+import type { Argv } from '../resp/argv.ts';
 import type { Sequence } from '../stored/sequence.ts';
 
 /**
@@ -12,7 +12,7 @@ export class StreamReadBudget {
   #replyBytes: number;
   #pageBytes: number = COMMAND_LIMITS.streamReadPageBytesMax;
 
-  constructor(keys: Words) {
+  constructor(keys: Argv) {
     this.#replyBytes = COMMAND_LIMITS.replyBytesMax - sizeOfReply([...keys]);
   }
 

@@ -1,14 +1,14 @@
 /** The arguments that XREAD and XREADGROUP have in common. */
 import { COMMAND_LIMITS } from '../limits.ts';
 import { type Bytes, ReplyError } from '../resp/reply.ts';
-import type { Words } from '../resp/words.ts';
+import type { Argv } from '../resp/argv.ts';
 import { parseInteger, syntaxError } from './command.ts';
 
 type ReadCommand = 'xread' | 'xreadgroup';
 
 export interface ReadQuery {
-  readonly keys: Words;
-  readonly ids: Words;
+  readonly keys: Argv;
+  readonly ids: Argv;
   readonly count: number;
   readonly timeoutMs: number | undefined;
   /** Only XREADGROUP has a group and a consumer. */
@@ -18,7 +18,7 @@ export interface ReadQuery {
 }
 
 /** [GROUP group consumer] [COUNT count] [BLOCK ms] [NOACK] STREAMS key [key ...] id [id ...] */
-export function parseRead(args: Words, command: ReadCommand): ReadQuery {
+export function parseRead(args: Argv, command: ReadCommand): ReadQuery {
   const defaultCount = command === 'xread' ? Infinity : COMMAND_LIMITS.groupReadCount;
   let count = defaultCount;
   let timeoutMs: number | undefined;
@@ -51,7 +51,7 @@ export function parseRead(args: Words, command: ReadCommand): ReadQuery {
   throw syntaxError();
 }
 
-export function keysOfRead(args: Words, command: ReadCommand): Words {
+export function keysOfRead(args: Argv, command: ReadCommand): Argv {
   try {
     return parseRead(args, command).keys;
   } catch (error) {
@@ -60,9 +60,9 @@ export function keysOfRead(args: Words, command: ReadCommand): Words {
   }
 }
 
-function keysAndIds(words: Words, command: ReadCommand): Pick<ReadQuery, 'keys' | 'ids'> {
-  if (words.length % 2 === 0) {
-    return { keys: words.slice(0, words.length / 2), ids: words.slice(words.length / 2) };
+function keysAndIds(args: Argv, command: ReadCommand): Pick<ReadQuery, 'keys' | 'ids'> {
+  if (args.length % 2 === 0) {
+    return { keys: args.slice(0, args.length / 2), ids: args.slice(args.length / 2) };
   }
   const symbol = command === 'xread' ? '$' : '>';
   throw new ReplyError(

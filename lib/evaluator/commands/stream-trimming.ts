@@ -1,6 +1,6 @@
 /** The options with which XADD and XTRIM remove the oldest entries of a stream. */
 import { ReplyError } from '../resp/reply.ts';
-import type { Words } from '../resp/words.ts';
+import type { Argv } from '../resp/argv.ts';
 import type { Sequence } from '../stored/sequence.ts';
 import { parseInteger, syntaxError } from './command.ts';
 import { indexOfId, parseId } from './stream-ids.ts';
@@ -20,30 +20,30 @@ const DEFAULT_LIMIT = 10_000;
 
 /** [NOMKSTREAM] [MAXLEN | MINID [= | ~] threshold] [LIMIT count]. For XADD, `rest` begins with the id. */
 export function parseTrimming(
-  words: Words,
+  args: Argv,
   command: 'xadd' | 'xtrim',
-): { readonly trimming: Trimming | undefined; readonly createsStream: boolean; readonly rest: Words } {
+): { readonly trimming: Trimming | undefined; readonly createsStream: boolean; readonly rest: Argv } {
   let excessOf: Trimming['excessOf'] | undefined;
   let isApproximate = false;
   let limit: number | undefined;
   let createsStream = true;
   let index = 0;
-  for (; index < words.length; index += 1) {
-    const name = words[index]!.toUpperCase();
-    const hasValue = index + 1 < words.length;
+  for (; index < args.length; index += 1) {
+    const name = args[index]!.toUpperCase();
+    const hasValue = index + 1 < args.length;
     if ((name === 'MAXLEN' || name === 'MINID') && hasValue) {
       if (excessOf !== undefined) {
         throw new ReplyError(
           'ERR syntax error, MAXLEN and MINID options at the same time are not compatible',
         );
       }
-      const hasSign = index + 2 < words.length && ['~', '='].includes(words[index + 1]!);
-      isApproximate = hasSign && words[index + 1] === '~';
+      const hasSign = index + 2 < args.length && ['~', '='].includes(args[index + 1]!);
+      isApproximate = hasSign && args[index + 1] === '~';
       index += hasSign ? 2 : 1;
-      excessOf = name === 'MAXLEN' ? beyondLength(words[index]!) : beforeId(words[index]!);
+      excessOf = name === 'MAXLEN' ? beyondLength(args[index]!) : beforeId(args[index]!);
     } else if (name === 'LIMIT' && hasValue) {
       index += 1;
-      limit = parseSize(words[index]!, name);
+      limit = parseSize(args[index]!, name);
     } else if (command === 'xtrim') throw syntaxError();
     else if (name === 'NOMKSTREAM') createsStream = false;
     else {
@@ -64,7 +64,7 @@ export function parseTrimming(
   return {
     trimming: excessOf && { excessOf, isApproximate, countMax },
     createsStream,
-    rest: words.slice(index),
+    rest: args.slice(index),
   };
 }
 

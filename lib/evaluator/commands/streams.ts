@@ -1,6 +1,6 @@
 /** The commands that add, read and remove the entries of streams. */
 import { type Bytes, OK, type Reply, ReplyError } from '../resp/reply.ts';
-import type { Words } from '../resp/words.ts';
+import type { Argv } from '../resp/argv.ts';
 import { decodeEntry, encodeEntry } from '../stored/sequence-format.ts';
 import type { Sequence } from '../stored/sequence.ts';
 import type { View } from '../view/view.ts';
@@ -59,8 +59,8 @@ export const STREAM_COMMANDS: DataCommands = {
 };
 
 /** XADD key [NOMKSTREAM] [MAXLEN | MINID [= | ~] threshold [LIMIT count]] id field value [field value ...] */
-function add(view: View, [key, ...words]: Arguments): Reply {
-  const { trimming, createsStream, rest } = parseTrimming(words, 'xadd');
+function add(view: View, [key, ...args]: Arguments): Reply {
+  const { trimming, createsStream, rest } = parseTrimming(args, 'xadd');
   const [idText, ...fields] = rest;
   if (idText === undefined || fields.length === 0 || fields.length % 2 !== 0) throw wrongArity('xadd');
   if (!idText.endsWith('*') && parseId(idText) === 0n) {
@@ -92,8 +92,8 @@ function nextId({ nowMs }: View, lastId: StreamId, text: Bytes): StreamId {
 }
 
 /** XTRIM key MAXLEN | MINID [= | ~] threshold [LIMIT count] */
-function trimAlone(view: View, [key, ...words]: Arguments): Reply {
-  const { trimming } = parseTrimming(words, 'xtrim');
+function trimAlone(view: View, [key, ...args]: Arguments): Reply {
+  const { trimming } = parseTrimming(args, 'xtrim');
   const stream = view.sequence(key, 'stream');
   const removedCount = trim(stream, trimming!);
   if (removedCount > 0) view.saveMembers(key, stream);
@@ -139,7 +139,7 @@ function setLastId(view: View, [key, idText, ...options]: Arguments): Reply {
 }
 
 function parseCounters(
-  options: Words,
+  options: Argv,
   lastId: StreamId,
 ): { entriesAdded: number | undefined; maxDeletedId: StreamId } {
   let entriesAdded: number | undefined;

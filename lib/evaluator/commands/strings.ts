@@ -106,11 +106,11 @@ function holds(view: View, key: Bytes, { name, value }: Option): boolean {
   return name === 'NX' ? !view.has(key) : view.has(key);
 }
 
-function parseOptions(words: Bytes[], groups: OptionGroups): SetOptions {
+function parseOptions(args: Bytes[], groups: OptionGroups): SetOptions {
   const options: SetOptions = {};
-  const rest = words.values();
-  for (const word of rest) {
-    const name = word.toUpperCase();
+  const rest = args.values();
+  for (const arg of rest) {
+    const name = arg.toUpperCase();
     const group = groups[name];
     const value = name in TIME_UNITS || name === 'IFEQ' ? rest.next().value : '';
     if (group === undefined || value === undefined || (options[group]?.name ?? name) !== name) {

@@ -1,4 +1,4 @@
-import type { Words } from '../resp/words.ts';
+import type { Argv } from '../resp/argv.ts';
 import type { Bytes } from '../resp/reply.ts';
 
 const NAME_LENGTH_MAX = 64;
@@ -25,7 +25,7 @@ const FEATURE_PROBES = [
  * Returns true for a command that client libraries and monitoring tools send automatically, and whose failure
  * they tolerate.
  */
-export function isFeatureProbe([name, first = '']: Words): boolean {
+export function isFeatureProbe([name, first = '']: Argv): boolean {
   return FEATURE_PROBES.some((probe) => probe.test(`${name} ${first}`));
 }
 

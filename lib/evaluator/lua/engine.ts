@@ -14,7 +14,7 @@ import { bytesOf } from './values.ts';
 
 /** The callbacks through which Lua code calls into JavaScript. */
 export interface Host {
-  readonly runCommand: (words: Bytes[]) => ReplyValue;
+  readonly runCommand: (argv: Bytes[]) => ReplyValue;
   readonly callHost: (name: string, args: Bytes[]) => ReplyValue;
   readonly onSetResp: (version: RespVersion) => void;
 }
@@ -48,7 +48,7 @@ export async function loadEngine(host: Host, { stepsMax, memoryMib }: LuaLimits)
     limits: { maxFuel: stepsMax },
   });
   const engine = library.create({
-    redisPcall: (words) => host.runCommand(words.map(bytesOf)),
+    redisPcall: (argv) => host.runCommand(argv.map(bytesOf)),
     redisCall: ([name, ...args]) => host.callHost(bytesOf(name!), args.map(bytesOf)),
     onSetResp: host.onSetResp,
     log: () => {},

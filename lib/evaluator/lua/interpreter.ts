@@ -1,6 +1,6 @@
 /** Runs Lua 5.1 scripts against a `View` of the keys, with the same results as Valkey. */
 import type { ReplyValue } from 'lua-redis-wasm';
-import type { Words } from '../resp/words.ts';
+import type { Argv } from '../resp/argv.ts';
 import { type Bytes, type Reply, ReplyError, type RespVersion } from '../resp/reply.ts';
 import type { Interpreter, View } from '../view/view.ts';
 import { CompiledScripts } from './compiled-scripts.ts';
@@ -38,7 +38,7 @@ export async function loadInterpreter(limits: LuaLimits): Promise<Interpreter> {
   };
   const engine = await loadEngine(
     {
-      runCommand: (words) => answerCall(run, words),
+      runCommand: (argv) => answerCall(run, argv),
       callHost: (name, args) => bufferOf(hostFunctions[name]!(...args)),
       onSetResp: (version) => {
         run.respVersion = version;
@@ -77,9 +77,9 @@ export async function loadInterpreter(limits: LuaLimits): Promise<Interpreter> {
  * Handles a `redis.call`, and aborts the script if the command throws. Otherwise lua-redis-wasm would turn
  * the exception into an error reply, and the script would commit only some of its writes.
  */
-function answerCall(run: Run, words: Words): ReplyValue {
+function answerCall(run: Run, argv: Argv): ReplyValue {
   try {
-    if (run.failure === undefined) return toLua(replyOrEnd(run, words), run.respVersion);
+    if (run.failure === undefined) return toLua(replyOrEnd(run, argv), run.respVersion);
   } catch (error) {
     run.failure = { error };
   }
@@ -93,11 +93,11 @@ function answerCall(run: Run, words: Words): ReplyValue {
  * reveals more keys to fetch, up to a limit. The keys are then fetched together, instead of with one round
  * trip each.
  */
-function replyOrEnd(run: Run, words: Words): Reply {
+function replyOrEnd(run: Run, argv: Argv): Reply {
   const { view } = run;
   const { unread, pageMissCount } = view;
   const unreadCount = unread.size;
-  const reply = runFromScript(view, words, run.isReadOnly);
+  const reply = runFromScript(view, argv, run.isReadOnly);
   if (!view.hasMissingData) return reply;
   run.idleCallCount = unread.size > unreadCount ? 0 : run.idleCallCount + 1;
   const findsKeys = run.idleCallCount <= IDLE_CALLS_MAX && !view.hasFoundEnough;

@@ -1,7 +1,7 @@
 import { hash } from 'node:crypto';
 import { LruCache } from '../../base/lru-cache.ts';
 import { COMMAND_LIMITS } from '../limits.ts';
-import type { Words } from '../resp/words.ts';
+import type { Argv } from '../resp/argv.ts';
 import { type Bytes, ReplyError } from '../resp/reply.ts';
 import { nameOf } from '../commands/command.ts';
 
@@ -14,8 +14,8 @@ export function onlyCompiled(source: Bytes): Bytes {
 }
 
 /** Returns true for an EVAL or EVAL_RO, whose first argument is a script. */
-export function isEval(words: Words): boolean {
-  const name = nameOf(words);
+export function isEval(argv: Argv): boolean {
+  const name = nameOf(argv);
   return name === 'eval' || name === 'eval_ro';
 }
 
@@ -70,8 +70,8 @@ export class ScriptCache {
    * Returns true for an EVAL that has no KEYS, or whose script has previously written to a key outside its
    * KEYS.
    */
-  expectsUndeclaredWrites(words: Words): boolean {
-    return isEval(words) && (words[2] === '0' || this.#undeclaring.has(this.shaOf(words[1]!)));
+  expectsUndeclaredWrites(argv: Argv): boolean {
+    return isEval(argv) && (argv[2] === '0' || this.#undeclaring.has(this.shaOf(argv[1]!)));
   }
 
   clear(): void {
@@ -79,10 +79,10 @@ export class ScriptCache {
   }
 
   /** Remembers the script of an EVAL, and turns the EVALSHA of a known script into an EVAL. */
-  resolve(words: Words): Words {
-    if (isEval(words)) this.add(words[1]!);
-    const name = nameOf(words);
-    const source = name === 'evalsha' || name === 'evalsha_ro' ? this.get(words[1]!) : undefined;
-    return source === undefined ? words : [name.replace('sha', ''), source, ...words.slice(2)];
+  resolve(argv: Argv): Argv {
+    if (isEval(argv)) this.add(argv[1]!);
+    const name = nameOf(argv);
+    const source = name === 'evalsha' || name === 'evalsha_ro' ? this.get(argv[1]!) : undefined;
+    return source === undefined ? argv : [name.replace('sha', ''), source, ...argv.slice(2)];
   }
 }

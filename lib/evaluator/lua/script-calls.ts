@@ -1,7 +1,7 @@
 import { fitsArity, nameOf } from '../commands/command.ts';
 import { DATA_COMMANDS, runCommand } from '../commands/data-commands.ts';
 import { SESSION_COMMAND_NAMES, unknownCommand } from '../commands/unsupported.ts';
-import { type Words, sizeOfWords } from '../resp/words.ts';
+import { type Argv, sizeOfArgv } from '../resp/argv.ts';
 import { type Reply, sizeOfReply } from '../resp/reply.ts';
 import { checkBounds } from '../view/bounds.ts';
 import type { View } from '../view/view.ts';
@@ -10,12 +10,12 @@ import type { View } from '../view/view.ts';
 const WARNINGS_MAX = 100;
 
 /** Runs the command of a `redis.call`. @throws SplitAndRetry. */
-export function runFromScript(view: View, words: Words, isReadOnly: boolean): Reply {
-  if (words.length === 0) return { error: 'ERR Please specify at least one argument for this call' };
+export function runFromScript(view: View, argv: Argv, isReadOnly: boolean): Reply {
+  if (argv.length === 0) return { error: 'ERR Please specify at least one argument for this call' };
   // Check the memory limit first. A command may copy its arguments several times, and a single allocation far
   // beyond the thread's heap limit crashes the whole process.
-  checkBounds(view, sizeOfWords(words));
-  const name = nameOf(words);
+  checkBounds(view, sizeOfArgv(argv));
+  const name = nameOf(argv);
   const command = DATA_COMMANDS.get(name);
   if (command === undefined || command.flags.includes('noscript')) {
     const isKnown = command !== undefined || SESSION_COMMAND_NAMES.has(name);
@@ -23,11 +23,11 @@ export function runFromScript(view: View, words: Words, isReadOnly: boolean): Re
     if (view.warnings.size < WARNINGS_MAX) view.warnings.add(error);
     return { error };
   }
-  if (!fitsArity(command, words)) return { error: 'ERR Wrong number of args calling command from script' };
+  if (!fitsArity(command, argv)) return { error: 'ERR Wrong number of args calling command from script' };
   if (isReadOnly && command.flags.includes('write')) {
     return { error: 'ERR Write commands are not allowed from read-only scripts.' };
   }
-  const reply = runCommand(view, words);
+  const reply = runCommand(view, argv);
   // Passing the reply to Lua copies it, so check that the copy fits within the memory limit.
   checkBounds(view, sizeOfReply(reply));
   return reply;

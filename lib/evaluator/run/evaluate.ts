@@ -4,7 +4,7 @@
  */
 import type { Dequeue } from '../../protocol/redis-document.ts';
 import { SplitAndRetry } from '../resp/split-and-retry.ts';
-import type { Words } from '../resp/words.ts';
+import type { Argv } from '../resp/argv.ts';
 import { type Bytes, type Reply, type RespVersion, isNil, sizeOfReply } from '../resp/reply.ts';
 import { keysOf } from '../commands/command.ts';
 import { dataCommandOf, runCommand } from '../commands/data-commands.ts';
@@ -18,7 +18,7 @@ import { limitWarning } from './limit-warning.ts';
 import { type Wait, Waiters } from './waiters.ts';
 
 export interface Transaction {
-  readonly commands: readonly Words[];
+  readonly commands: readonly Argv[];
   /**
    * The version (log position) of each watched key at the time of its WATCH. Undefined means that it did not
    * exist.
@@ -198,11 +198,11 @@ function runTransaction(view: View, transaction: Transaction, noteReply: (bytes:
   const state = new TransactionState({ audience, declaredKeys, seed });
   view.transaction = state;
   let surplusBytes = 0;
-  const run = (words: Words): Reply => {
-    const reply = runCommand(view, words);
+  const run = (argv: Argv): Reply => {
+    const reply = runCommand(view, argv);
     const bytes = sizeOfReply(reply);
     view.nowUs += 1;
-    surplusBytes += bytes - (dataCommandOf(words).flags.includes('write') ? SHORT_REPLY_BYTES : 0);
+    surplusBytes += bytes - (dataCommandOf(argv).flags.includes('write') ? SHORT_REPLY_BYTES : 0);
     noteReply(bytes);
     return reply;
   };
@@ -225,18 +225,18 @@ function runTransaction(view: View, transaction: Transaction, noteReply: (bytes:
 
 function dequeueOf(
   { hasPopped, removed }: TransactionState,
-  commands: readonly Words[],
+  commands: readonly Argv[],
   replies: readonly Reply[],
 ): Dequeue | undefined {
   if (removed === undefined) return hasPopped ? 'asked' : undefined;
   // Redis has no command to pop by score, so job schedulers use a script that removes members and returns
   // them. Count such a script as a pop.
-  const isScriptedPop = (words: Words, index: number): boolean =>
-    isEval(words) && [replies[index]].flat().includes(removed.last);
+  const isScriptedPop = (argv: Argv, index: number): boolean =>
+    isEval(argv) && [replies[index]].flat().includes(removed.last);
   return hasPopped || commands.some(isScriptedPop) ? 'taken' : 'removed';
 }
 
-function warnOfLimit({ transaction: { metLimit }, warnings }: View, commands: readonly Words[]): void {
+function warnOfLimit({ transaction: { metLimit }, warnings }: View, commands: readonly Argv[]): void {
   const warning = metLimit === undefined ? undefined : limitWarning(commands, metLimit);
   if (warning !== undefined) warnings.add(warning);
 }
@@ -274,6 +274,6 @@ export function changesLog({ writes, messages, bulk }: Evaluation): boolean {
   return writes.size + messages.length > 0 || bulk?.parts.some(({ isDeleted }) => isDeleted) === true;
 }
 
-export function namedKeysOf(commands: readonly Words[]): Bytes[] {
-  return commands.flatMap((words) => keysOf(dataCommandOf(words), words));
+export function namedKeysOf(commands: readonly Argv[]): Bytes[] {
+  return commands.flatMap((argv) => keysOf(dataCommandOf(argv), argv));
 }

@@ -1,7 +1,7 @@
 import { hash } from 'node:crypto';
 import { nameOf } from '../commands/command.ts';
 import { isEval } from '../lua/script-cache.ts';
-import type { Words } from '../resp/words.ts';
+import type { Argv } from '../resp/argv.ts';
 
 const NAMES_MAX = 5;
 
@@ -10,7 +10,7 @@ const NAMES_MAX = 5;
  * hide such errors.
  * @returns undefined for a single ordinary command, whose client sees the error directly.
  */
-export function limitWarning(commands: readonly Words[], error: string): string | undefined {
+export function limitWarning(commands: readonly Argv[], error: string): string | undefined {
   if (commands.length === 1 && !isEval(commands[0]!)) return undefined;
   return `${describeTransaction(commands)} has met a limit: ${error}`;
 }
@@ -18,7 +18,7 @@ export function limitWarning(commands: readonly Words[], error: string): string 
 /**
  * Describes a transaction for the log: by the SHA-1s of its scripts or, if it has none, by its command names.
  */
-export function describeTransaction(commands: readonly Words[]): string {
+export function describeTransaction(commands: readonly Argv[]): string {
   const sources = [...new Set(commands.filter(isEval).map(([, source]) => source!))].slice(0, NAMES_MAX);
   const scripts = sources.map((source) => `script ${hash('sha1', Buffer.from(source, 'latin1'))}`);
   const names = scripts.length > 0 ? scripts : [...new Set(commands.map(nameOf))].slice(0, NAMES_MAX);

@@ -56,8 +56,6 @@ export class ReceivedScripts {
 function withScripts(transactions: readonly Transaction[], replace: (script: Bytes) => Bytes): Transaction[] {
   return transactions.map((transaction) => ({
     ...transaction,
-    commands: transaction.commands.map((words) =>
-      isEval(words) ? words.with(1, replace(words[1]!)) : words,
-    ),
+    commands: transaction.commands.map((argv) => (isEval(argv) ? argv.with(1, replace(argv[1]!)) : argv)),
   }));
 }

@@ -4,7 +4,7 @@
  */
 import type { MarkedType } from '../../protocol/collection-mark.ts';
 import type { Bytes } from '../resp/reply.ts';
-import type { Words } from '../resp/words.ts';
+import type { Argv } from '../resp/argv.ts';
 import type { View } from '../view/view.ts';
 
 /**
@@ -16,7 +16,7 @@ export interface Wait {
    * retry.
    */
   readonly type: MarkedType | undefined;
-  readonly keys: Words;
+  readonly keys: Argv;
   /**
    * Whether to attempt the command at the start of the evaluation, before any transaction has run:
    * - `first`: always. Only this initial attempt can fail because an awaited key has the wrong type.

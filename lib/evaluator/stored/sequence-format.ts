@@ -97,9 +97,9 @@ export function encodeEntry({ id, fields }: StreamEntry): Bytes {
 
 /** @throws SyntaxError. */
 export function decodeEntry(line: Bytes): StreamEntry {
-  const words: unknown = JSON.parse(textOf(line));
-  expectForm(Array.isArray(words) && words.length >= 3 && words.length % 2 === 1);
-  const [id, ...fields] = words.map(decodeBytes);
+  const items: unknown = JSON.parse(textOf(line));
+  expectForm(Array.isArray(items) && items.length >= 3 && items.length % 2 === 1);
+  const [id, ...fields] = items.map(decodeBytes);
   expectForm(STREAM_ID.test(id!));
   return { id: id!, fields };
 }

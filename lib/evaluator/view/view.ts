@@ -29,7 +29,7 @@ import {
   wrongType,
 } from '../stored/stored-value.ts';
 import type { WrittenCollection } from '../stored/tree-writer.ts';
-import type { Words } from '../resp/words.ts';
+import type { Argv } from '../resp/argv.ts';
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
 import type { Message } from '../stored/channel-layout.ts';
 import { KeyLayout } from '../stored/key-layout.ts';
@@ -121,7 +121,7 @@ export interface Rows extends Caches {
    */
   readonly awaitPages?: (key: Bytes, ids: readonly string[]) => void;
   /** Tries to fetch the rows that a DEL is about to delete into `items`, synchronously. */
-  readonly awaitDeletedRows?: (keys: Words) => void;
+  readonly awaitDeletedRows?: (keys: Argv) => void;
   /**
    * True in the thread that serves client connections. Commands that need many pages are not given them
    * there, and must be retried in a worker thread.
@@ -145,8 +145,8 @@ export interface Draft {
 
 export interface ScriptCall {
   readonly source: Bytes;
-  readonly keys: Words;
-  readonly args: Words;
+  readonly keys: Argv;
+  readonly args: Argv;
   readonly isReadOnly?: boolean;
   /**
    * A 31-bit seed for `math.random`. Retries use the same seed, so that the script accesses the same keys
@@ -434,7 +434,7 @@ export class View {
   /**
    * Prefetches the rows for all keys of a DEL in one request, if this thread is allowed to block for them.
    */
-  prepareDeletes(keys: Words): void {
+  prepareDeletes(keys: Argv): void {
     this.#rows.awaitDeletedRows?.(keys.filter((key) => !this.writes.has(key)));
   }
 

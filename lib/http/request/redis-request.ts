@@ -95,7 +95,7 @@ function isTransaction(value: unknown): boolean {
     declaresWrites = true,
   } = (value ?? {}) as JsonObject;
   return (
-    isListOf(commands, (words) => isListOf(words, isBytes) && words.length > 0) &&
+    isListOf(commands, (argv) => isListOf(argv, isBytes) && argv.length > 0) &&
     isListOf(watched, isWatch) &&
     isIntegerIn(seed, 0, 2 ** 31) &&
     (respVersion === 2 || respVersion === 3) &&

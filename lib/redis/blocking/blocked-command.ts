@@ -1,12 +1,12 @@
 import { type Blocking, argumentsOf, keysOf } from '../../evaluator/commands/command.ts';
 import { dataCommandOf } from '../../evaluator/commands/data-commands.ts';
 import type { Reply, RespVersion } from '../../evaluator/resp/reply.ts';
-import type { Words } from '../../evaluator/resp/words.ts';
+import type { Argv } from '../../evaluator/resp/argv.ts';
 import type { Database } from '../store/database.ts';
 
 /** A blocking command without its client. Clients whose commands differ only in the timeout can share it. */
 export class BlockedCommand {
-  readonly words: Words;
+  readonly argv: Argv;
   readonly blocking: Blocking;
   readonly database: Database;
   readonly version: RespVersion;
@@ -23,7 +23,7 @@ export class BlockedCommand {
     version: RespVersion,
     hasAttempted = false,
   ) {
-    this.words = [name, ...blocking.args];
+    this.argv = [name, ...blocking.args];
     this.blocking = blocking;
     this.database = database;
     this.version = version;
@@ -44,17 +44,17 @@ export class BlockedCommand {
 
   /** Identifies the command's wait queue. Identical commands have the same name. */
   get waitQueueName(): string {
-    return JSON.stringify([this.database.layout.prefix, this.version, this.words]);
+    return JSON.stringify([this.database.layout.prefix, this.version, this.argv]);
   }
 
   /** All keys of the command, including the destination of a move such as BLMOVE. */
-  get keys(): Words {
-    return keysOf(dataCommandOf(this.words), this.words);
+  get keys(): Argv {
+    return keysOf(dataCommandOf(this.argv), this.argv);
   }
 
   /** The commands that one non-blocking attempt runs: this command, and any reads needed to resolve `$`. */
-  get commands(): readonly Words[] {
-    return [this.words, ...(this.blocking.pinning?.reads ?? [])];
+  get commands(): readonly Argv[] {
+    return [this.argv, ...(this.blocking.pinning?.reads ?? [])];
   }
 
   /**
@@ -63,7 +63,7 @@ export class BlockedCommand {
    */
   afterFirstAttempt(replies: readonly Reply[]): BlockedCommand {
     const { pinning, ...blocking } = this.blocking;
-    const args = pinning?.pin(replies) ?? argumentsOf(this.words);
-    return new BlockedCommand(this.words[0]!, { ...blocking, args }, this.database, this.version, true);
+    const args = pinning?.pin(replies) ?? argumentsOf(this.argv);
+    return new BlockedCommand(this.argv[0]!, { ...blocking, args }, this.database, this.version, true);
   }
 }

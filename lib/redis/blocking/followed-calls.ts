@@ -8,7 +8,7 @@ import { type ShiplogError, isShiplogError } from '../../client/index.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
 import { type Reply, ReplyError, isErrorReply } from '../../evaluator/resp/reply.ts';
 import { SplitAndRetry } from '../../evaluator/resp/split-and-retry.ts';
-import type { Words } from '../../evaluator/resp/words.ts';
+import type { Argv } from '../../evaluator/resp/argv.ts';
 import type { Transaction } from '../../evaluator/run/evaluate.ts';
 import type { QueueRole } from '../../protocol/redis-document.ts';
 import { Caller, isUnknownOutcome } from '../caller.ts';
@@ -75,10 +75,10 @@ export class FollowedCalls {
    * @returns a promise that resolves after the first attempt. Pops must not wait for the retries, because if
    * a quota is full, only pops can free the space that the retries need.
    */
-  putBack(undos: readonly Words[], database: Database): Promise<unknown> {
-    const firstCalls = undos.map((words) => {
-      const call = this.start({ commands: [words] }, database);
-      this.#track(this.#return(call, words, database));
+  putBack(undos: readonly Argv[], database: Database): Promise<unknown> {
+    const firstCalls = undos.map((argv) => {
+      const call = this.start({ commands: [argv] }, database);
+      this.#track(this.#return(call, argv, database));
       return call.replies;
     });
     return Promise.allSettled(firstCalls);
@@ -131,9 +131,9 @@ export class FollowedCalls {
   /**
    * Retries the command that pushes an element back, for example until an outage ends or a quota has room.
    */
-  async #return(first: FollowedCall, words: Words, database: Database): Promise<void> {
+  async #return(first: FollowedCall, argv: Argv, database: Database): Promise<void> {
     const { clock, stats, warn } = this.#parts;
-    for (let call = first; ; call = this.start({ commands: [words] }, database)) {
+    for (let call = first; ; call = this.start({ commands: [argv] }, database)) {
       try {
         const [reply] = await call.replies;
         if (isErrorReply(reply!)) return this.#noteLoss(reply.error);

@@ -10,7 +10,7 @@ import { KIB } from '../../base/limits.ts';
 import type { BorrowingClient } from '../../client/borrowing-client.ts';
 import { sleep } from '../../env/time/clock.ts';
 import { type Reply, isNil } from '../../evaluator/resp/reply.ts';
-import { sizeOfWords } from '../../evaluator/resp/words.ts';
+import { sizeOfArgv } from '../../evaluator/resp/argv.ts';
 import {
   POLL_REGISTRATIONS_MAX,
   type RegistrationDocument,
@@ -156,20 +156,20 @@ export class Registrations {
    * now.
    */
   async #requestOf({
-    words,
+    argv,
     keys,
     dequeues,
     database,
     version,
   }: BlockedCommand): Promise<RedisRequest | undefined> {
     const { clock, cluster, queue } = this.#parts;
-    if (clock.monotonicMs() < this.#restEndsMs || sizeOfWords(words) > COMMAND_BYTES_MAX) return undefined;
+    if (clock.monotonicMs() < this.#restEndsMs || sizeOfArgv(argv) > COMMAND_BYTES_MAX) return undefined;
     // A disconnected client's write to these keys may still be in flight, and must not be applied after a pop
     // that the client sends on a new connection. Only a non-blocking attempt waits for that write.
     if (dequeues && queue.hasAbandoned(database, keys)) return undefined;
     if (!(await cluster.primaryRoute.isOpen())) return undefined;
     const head = requestHeadOf(database, this.#parts, await cluster.allowsPages());
-    const transaction = { commands: [words], watched: [], seed: 0, respVersion: version };
+    const transaction = { commands: [argv], watched: [], seed: 0, respVersion: version };
     return { ...head, role: 'worker', transactions: [transaction] };
   }
 

@@ -4,7 +4,7 @@
  * an outage or a lack of space, even if the client disconnects.
  */
 import type { Reply, RespVersion } from '../../evaluator/resp/reply.ts';
-import type { Words } from '../../evaluator/resp/words.ts';
+import type { Argv } from '../../evaluator/resp/argv.ts';
 import type { QueueRole } from '../../protocol/redis-document.ts';
 import type { Caller } from '../caller.ts';
 import type { Database } from '../store/database.ts';
@@ -23,7 +23,7 @@ interface BlockedClient {
  * @throws the errors of `FollowedCalls.insist` and of `Caller.wait`.
  */
 export async function writeTaskNote(
-  commands: readonly Words[],
+  commands: readonly Argv[],
   { database, version, role, interrupted, caller }: BlockedClient & { readonly caller: Caller },
   followedCalls: FollowedCalls,
 ): Promise<Reply[]> {

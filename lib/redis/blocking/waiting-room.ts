@@ -5,7 +5,7 @@
 import { Broadcast } from '../../base/async/broadcast.ts';
 import { isPop } from '../../evaluator/commands/pops.ts';
 import { type Reply, ReplyError } from '../../evaluator/resp/reply.ts';
-import type { Words } from '../../evaluator/resp/words.ts';
+import type { Argv } from '../../evaluator/resp/argv.ts';
 import { namedKeysOf } from '../../evaluator/run/evaluate.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import type { Database } from '../store/database.ts';
@@ -74,7 +74,7 @@ export class WaitingRoom implements WaitQueueHost {
    * Waits until undelivered elements have been pushed back to the keys that these commands pop. Returns
    * undefined if there is nothing to wait for.
    */
-  untilSettled(database: Database, commands: readonly Words[]): Promise<void> | undefined {
+  untilSettled(database: Database, commands: readonly Argv[]): Promise<void> | undefined {
     if (this.#unsettled.size === 0 || !this.#mayComeBack(database, namedKeysOf(commands.filter(isPop)))) {
       return undefined;
     }
@@ -115,7 +115,7 @@ export class WaitingRoom implements WaitQueueHost {
     this.#waitQueueOf(command.afterFirstAttempt(replies)).add(waiter);
   }
 
-  #mayComeBack(database: Database, keys: Words, asking?: WaitQueue): boolean {
+  #mayComeBack(database: Database, keys: Argv, asking?: WaitQueue): boolean {
     for (const waitQueue of this.#unsettled) {
       const { command } = waitQueue;
       if (waitQueue === asking || command.database !== database) continue;

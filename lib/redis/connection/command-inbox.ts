@@ -1,10 +1,10 @@
 /** Buffers a client's input until its commands run, and remembers when each command arrived. */
 import { CommandParser } from './command-parser.ts';
-import { type Words, sizeOfWords } from '../../evaluator/resp/words.ts';
+import { type Argv, sizeOfArgv } from '../../evaluator/resp/argv.ts';
 import { type Bytes, ReplyError } from '../../evaluator/resp/reply.ts';
 
 export interface ArrivedCommand {
-  readonly words: Words;
+  readonly argv: Argv;
   readonly arrivalMs: number;
 }
 
@@ -52,17 +52,17 @@ export class CommandInbox {
   }
 
   /** Removes and returns the command that `peek` has returned. */
-  take(): Words {
-    const { words } = this.#parsed.pop()!;
-    this.#queuedBytes -= sizeOfWords(words);
-    return words;
+  take(): Argv {
+    const { argv } = this.#parsed.pop()!;
+    this.#queuedBytes -= sizeOfArgv(argv);
+    return argv;
   }
 
   /** Returns all complete commands without removing them. */
-  peekAll(commandBytesMax: number): readonly Words[] {
+  peekAll(commandBytesMax: number): readonly Argv[] {
     this.#parsed.reverse();
     while (this.#parseNext(commandBytesMax));
-    const commands = this.#parsed.map(({ words }) => words);
+    const commands = this.#parsed.map(({ argv }) => argv);
     this.#parsed.reverse();
     return commands;
   }
@@ -74,16 +74,16 @@ export class CommandInbox {
   #parseNext(commandBytesMax: number): boolean {
     if (this.error !== undefined) return false;
     try {
-      let words = this.#parser.next(commandBytesMax);
-      while (words === undefined && this.#feedParser()) words = this.#parser.next(commandBytesMax);
-      if (words === undefined) return false;
+      let argv = this.#parser.next(commandBytesMax);
+      while (argv === undefined && this.#feedParser()) argv = this.#parser.next(commandBytesMax);
+      if (argv === undefined) return false;
       // Reject HTTP: a malicious web page can POST to a local port, and its body would run as inline
       // commands.
-      if (/^(post|host:)$/i.test(words[0]!)) {
+      if (/^(post|host:)$/i.test(argv[0]!)) {
         throw new ReplyError("ERR this port speaks Redis' protocol, not HTTP");
       }
-      this.#parsed.push({ words, arrivalMs: this.#arrivalMs });
-      this.#queuedBytes += sizeOfWords(words);
+      this.#parsed.push({ argv, arrivalMs: this.#arrivalMs });
+      this.#queuedBytes += sizeOfArgv(argv);
       return true;
     } catch (error) {
       if (!(error instanceof ReplyError)) throw error;

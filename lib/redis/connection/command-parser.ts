@@ -2,25 +2,25 @@
 import { LIMITS } from '../../base/limits.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import { type Bytes, ReplyError } from '../../evaluator/resp/reply.ts';
-import { WORD_BYTES, type Words } from '../../evaluator/resp/words.ts';
+import { ARGUMENT_BYTES, type Argv } from '../../evaluator/resp/argv.ts';
 
 const HEADER_DIGITS_MAX = 9;
 const ZERO = '0'.charCodeAt(0);
-const INLINE_WORD = /"((?:[^"\\]|\\.)*)"(?=[ \t]|$)|'([^']*)'(?=[ \t]|$)|[^ \t]+/g;
+const INLINE_ARGUMENT = /"((?:[^"\\]|\\.)*)"(?=[ \t]|$)|'([^']*)'(?=[ \t]|$)|[^ \t]+/g;
 const ESCAPES: Readonly<Record<string, string>> = { n: '\n', r: '\r', t: '\t', b: '\b', a: '\x07' };
 
 export class CommandParser {
   #input: Bytes = '';
-  #words: Bytes[] = [];
+  #argv: Bytes[] = [];
   #missingCount = 0;
   #commandBytes = 0;
   /** The length of the current argument, once its bulk string header has been parsed. */
-  #wordLength: number | undefined;
+  #argumentLength: number | undefined;
 
   /** The size of the unparsed input, plus the arguments parsed so far of an incomplete command. */
   get heldBytes(): number {
     if (this.#missingCount <= 0) return this.#input.length;
-    const announcedBytes = this.#missingCount * WORD_BYTES + (this.#wordLength ?? 0);
+    const announcedBytes = this.#missingCount * ARGUMENT_BYTES + (this.#argumentLength ?? 0);
     return this.#input.length + this.#commandBytes - announcedBytes;
   }
 
@@ -32,7 +32,7 @@ export class CommandParser {
    * Returns the next command, or undefined if it is not complete yet.
    * @throws ReplyError if the input is invalid. The parser is useless afterwards.
    */
-  next(commandBytesMax: number): Words | undefined {
+  next(commandBytesMax: number): Argv | undefined {
     while (this.#missingCount <= 0) {
       const count = this.#takePlainHeader('*');
       if (count !== undefined) {
@@ -44,33 +44,33 @@ export class CommandParser {
       if (line.startsWith('*')) {
         this.#beginArray(/^\*-?\d+$/.test(line) ? Number(line.slice(1)) : Infinity, commandBytesMax);
       } else {
-        const words = inlineWords(line);
-        if (words.length > 0) return words;
+        const argv = inlineArgv(line);
+        if (argv.length > 0) return argv;
       }
     }
     for (; this.#missingCount > 0; this.#missingCount -= 1) {
-      const word = this.#takeWord(commandBytesMax);
-      if (word === undefined) return undefined;
-      this.#words.push(word);
+      const arg = this.#takeArgument(commandBytesMax);
+      if (arg === undefined) return undefined;
+      this.#argv.push(arg);
     }
-    return this.#words.splice(0);
+    return this.#argv.splice(0);
   }
 
   #beginArray(count: number, commandBytesMax: number): void {
-    if (count * WORD_BYTES > commandBytesMax) throw protocolError('invalid multibulk length');
+    if (count * ARGUMENT_BYTES > commandBytesMax) throw protocolError('invalid multibulk length');
     this.#missingCount = count;
-    this.#commandBytes = count * WORD_BYTES;
+    this.#commandBytes = count * ARGUMENT_BYTES;
   }
 
-  #takeWord(commandBytesMax: number): Bytes | undefined {
-    this.#wordLength ??= this.#takeLength(commandBytesMax);
-    const length = this.#wordLength;
+  #takeArgument(commandBytesMax: number): Bytes | undefined {
+    this.#argumentLength ??= this.#takeLength(commandBytesMax);
+    const length = this.#argumentLength;
     if (length === undefined || this.#input.length < length + 2) return undefined;
     if (!this.#input.startsWith('\r\n', length)) throw protocolError('invalid CRLF in request');
-    const word = this.#input.slice(0, length);
+    const arg = this.#input.slice(0, length);
     this.#input = this.#input.slice(length + 2);
-    this.#wordLength = undefined;
-    return word;
+    this.#argumentLength = undefined;
+    return arg;
   }
 
   #takeLength(commandBytesMax: number): number | undefined {
@@ -125,11 +125,11 @@ export class CommandParser {
   }
 }
 
-function inlineWords(line: Bytes): Words {
-  return Array.from(line.matchAll(INLINE_WORD), ([word, escaped, quoted]) => {
+function inlineArgv(line: Bytes): Argv {
+  return Array.from(line.matchAll(INLINE_ARGUMENT), ([arg, escaped, quoted]) => {
     if (escaped !== undefined) return escaped.replaceAll(/\\(x[\da-fA-F]{2}|.)/g, unescaped);
-    if (quoted === undefined && /["']/.test(word)) throw protocolError('unbalanced quotes in request');
-    return quoted ?? word;
+    if (quoted === undefined && /["']/.test(arg)) throw protocolError('unbalanced quotes in request');
+    return quoted ?? arg;
   });
 }
 

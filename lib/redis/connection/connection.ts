@@ -8,7 +8,7 @@ import { Caller } from '../caller.ts';
 import { nameOf } from '../../evaluator/commands/command.ts';
 import { dataCommandOf } from '../../evaluator/commands/data-commands.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
-import { type Words, sizeOfWords } from '../../evaluator/resp/words.ts';
+import { type Argv, sizeOfArgv } from '../../evaluator/resp/argv.ts';
 import { type Bytes, type Reply, encodeReply, isErrorReply } from '../../evaluator/resp/reply.ts';
 import { executeCommand, executePipeline, joinsPipeline } from '../session/dispatch.ts';
 import { type ConnectionControl, Session, type GatewayContext } from '../session/session.ts';
@@ -58,9 +58,9 @@ export class Connection implements ConnectionControl, MemoryHolder {
   readonly #interruption = new AbortController();
   #phase: Phase = 'open';
   #isServing = false;
-  #running: readonly Words[] = [];
+  #running: readonly Argv[] = [];
   /** A pipeline that fails as one transaction is split in half. This stack holds the halves still to run. */
-  readonly #halves: (readonly Words[])[] = [];
+  readonly #halves: (readonly Argv[])[] = [];
   #runningBytes = 0;
   /** The size of the stored data that the running commands have read. */
   #rowBytes = 0;
@@ -285,11 +285,11 @@ export class Connection implements ConnectionControl, MemoryHolder {
    * Removes the next command from the inbox, along with the pipelined commands that can share its
    * transaction. Returns an empty array if there is nothing to run.
    */
-  #take(): readonly Words[] {
+  #take(): readonly Argv[] {
     const session = this.#session;
     const { commandBytesMax, commandBytesBeforeAuthMax } = GATEWAY_LIMITS;
     const bytesMax = session.isAuthenticated ? commandBytesMax : commandBytesBeforeAuthMax;
-    const commands: Words[] = [];
+    const commands: Argv[] = [];
     let scriptCount = 0;
     this.#runningBytes = 0;
     while (
@@ -300,17 +300,17 @@ export class Connection implements ConnectionControl, MemoryHolder {
     ) {
       const next = this.#inbox.peek(bytesMax);
       if (next === undefined) break;
-      const joins = joinsPipeline(session, next.words);
+      const joins = joinsPipeline(session, next.argv);
       if (!joins && commands.length > 0) break;
       if (commands.length === 0) session.caller.noteArrival(next.arrivalMs);
       commands.push(this.#inbox.take());
-      this.#runningBytes += sizeOfWords(next.words);
+      this.#runningBytes += sizeOfArgv(next.argv);
       if (!joins) break;
-      if (dataCommandOf(next.words).flags.includes('script_runner')) scriptCount += 1;
+      if (dataCommandOf(next.argv).flags.includes('script_runner')) scriptCount += 1;
     }
     this.#startedMs = this.#parts.clock.monotonicMs();
     this.#running = commands;
-    if (session.multi !== undefined && commands.some((words) => nameOf(words) === 'exec')) {
+    if (session.multi !== undefined && commands.some((argv) => nameOf(argv) === 'exec')) {
       this.#running = session.multi.commands;
       this.#runningBytes = session.multi.bytes;
     }
@@ -318,7 +318,7 @@ export class Connection implements ConnectionControl, MemoryHolder {
   }
 
   /** Runs commands and sends their replies. A pipeline that fails as a whole is split in half for a retry. */
-  async #execute(commands: readonly Words[]): Promise<void> {
+  async #execute(commands: readonly Argv[]): Promise<void> {
     const session = this.#session;
     const { budget, clock } = this.#parts;
     // Pause only if both the socket's send buffer and the memory budget are full. Many clients send a whole
@@ -365,10 +365,10 @@ export class Connection implements ConnectionControl, MemoryHolder {
     this.#account();
   }
 
-  #count(commands: readonly Words[], replies: readonly Reply[], durationMs: number): void {
+  #count(commands: readonly Argv[], replies: readonly Reply[], durationMs: number): void {
     const { stats, commands: known } = this.#parts;
-    for (const [index, words] of commands.entries()) {
-      const name = nameOf(words);
+    for (const [index, argv] of commands.entries()) {
+      const name = nameOf(argv);
       const hasFailed = isErrorReply(replies[index]!);
       if (hasFailed) stats.counts.errorReplies += 1;
       if (known.has(name)) stats.noteCall(name, durationMs / commands.length, hasFailed);

@@ -6,7 +6,7 @@
 import { COMMANDS } from '../session/command-table.ts';
 import { keysOf, mayWriteAnyKey, nameOf } from '../../evaluator/commands/command.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
-import type { Words } from '../../evaluator/resp/words.ts';
+import type { Argv } from '../../evaluator/resp/argv.ts';
 import type { Databases } from '../store/databases.ts';
 import type { KeyClaim } from '../transactions/key-queues.ts';
 
@@ -35,8 +35,8 @@ export function hasGivenUp({ lastInputMs, startedMs, closedMs }: CloseTimes): bo
 
 export interface UnansweredCommands {
   /** The commands that are executing. Their transaction is already in the per-key queues. */
-  readonly running: readonly Words[];
-  readonly waiting: readonly Words[];
+  readonly running: readonly Argv[];
+  readonly waiting: readonly Argv[];
   readonly databaseIndex: number;
 }
 
@@ -52,22 +52,22 @@ export function claimOf(
   if (writes.length === 0) return undefined;
   const queueKeys = new Set<string>();
   let index = databaseIndex;
-  for (const words of waiting) {
-    if (nameOf(words) === 'select') index = selectedIndex(words) ?? index;
-    if (!isWrite(words)) continue;
+  for (const argv of waiting) {
+    if (nameOf(argv) === 'select') index = selectedIndex(argv) ?? index;
+    if (!isWrite(argv)) continue;
     const { prefix } = databases.get(index).layout;
-    for (const key of keysOf(COMMANDS.get(nameOf(words))!, words)) queueKeys.add(prefix + key);
+    for (const key of keysOf(COMMANDS.get(nameOf(argv))!, argv)) queueKeys.add(prefix + key);
   }
   return {
     queueKeys: [...queueKeys],
-    mayWriteAnyKey: writes.some((words) => mayWriteAnyKey(COMMANDS.get(nameOf(words))!, words)),
+    mayWriteAnyKey: writes.some((argv) => mayWriteAnyKey(COMMANDS.get(nameOf(argv))!, argv)),
   };
 }
 
-function isWrite(words: Words): boolean {
-  return COMMANDS.get(nameOf(words))?.flags.includes('write') === true;
+function isWrite(argv: Argv): boolean {
+  return COMMANDS.get(nameOf(argv))?.flags.includes('write') === true;
 }
 
-function selectedIndex([, text = '']: Words): number | undefined {
+function selectedIndex([, text = '']: Argv): number | undefined {
   return /^\d+$/.test(text) && Number(text) < GATEWAY_LIMITS.databaseCount ? Number(text) : undefined;
 }

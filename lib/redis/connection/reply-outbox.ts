@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import { MIB } from '../../base/limits.ts';
-import { sizeOfWords } from '../../evaluator/resp/words.ts';
+import { sizeOfArgv } from '../../evaluator/resp/argv.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
 
 /**
@@ -42,7 +42,7 @@ export class ReplyOutbox {
 
   send(encoded: Bytes): void {
     this.#backlog.push(encoded);
-    this.#backlogBytes += sizeOfWords([encoded]);
+    this.#backlogBytes += sizeOfArgv([encoded]);
     this.#fillSocket();
   }
 

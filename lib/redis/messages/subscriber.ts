@@ -1,5 +1,5 @@
 import { type Bytes, type Reply, type RespVersion, encodeReply } from '../../evaluator/resp/reply.ts';
-import { WORD_BYTES } from '../../evaluator/resp/words.ts';
+import { ARGUMENT_BYTES } from '../../evaluator/resp/argv.ts';
 
 export type SubscriptionKind = 'channel' | 'pattern';
 
@@ -18,7 +18,7 @@ export interface Outlet {
 }
 
 /** The approximate memory overhead of a subscription, in addition to its channel name or pattern. */
-const SUBSCRIPTION_BYTES = 8 * WORD_BYTES;
+const SUBSCRIPTION_BYTES = 8 * ARGUMENT_BYTES;
 
 /** The subscriptions of one connection. Only `Subscriptions` changes them. */
 export class Subscriber {

@@ -1,7 +1,7 @@
 /** Keeps this gateway's channel and pattern subscriptions, and routes each message to its subscribers. */
 import { Glob } from '../../evaluator/commands/glob.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
-import type { Words } from '../../evaluator/resp/words.ts';
+import type { Argv } from '../../evaluator/resp/argv.ts';
 import type { Message } from '../../evaluator/stored/channel-layout.ts';
 import type { Audience } from '../../evaluator/view/view.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
@@ -60,12 +60,12 @@ export class Subscriptions {
    * Returns the subscriber counts that a script needs for the return value of PUBLISH. If there are many
    * subscribed channels, only the channels that appear in the script's arguments are included.
    */
-  audienceFor(words: Words): Audience {
+  audienceFor(args: Argv): Audience {
     const { channel, pattern } = this.#byName;
     const channels =
       channel.size <= GATEWAY_LIMITS.audienceChannelsMax
         ? [...channel.keys()]
-        : words.filter((word) => channel.has(word));
+        : args.filter((arg) => channel.has(arg));
     return {
       channels: channels.map((name) => [name, this.countOf('channel', name)]),
       patterns: Array.from(pattern, ([name, { size }]) => [name, size]),
@@ -76,7 +76,7 @@ export class Subscriptions {
    * Subscribes to channels or patterns, and sends each confirmation ahead of any message for it.
    * @throws ReplyError for an invalid pattern, in which case nothing is subscribed.
    */
-  subscribe(subscriber: Subscriber, kind: SubscriptionKind, names: Words): void {
+  subscribe(subscriber: Subscriber, kind: SubscriptionKind, names: Argv): void {
     const globs = kind === 'pattern' ? names.map((name) => [name, new Glob(name)] as const) : [];
     for (const [name, glob] of globs) this.#globs.set(name, glob);
     this.#subscribers.add(subscriber);
@@ -92,7 +92,7 @@ export class Subscriptions {
    * Unsubscribes from the given channels or patterns, or from all if none is given. The confirmations are
    * sent after any buffered messages.
    */
-  unsubscribe(subscriber: Subscriber, kind: SubscriptionKind, given: Words): void {
+  unsubscribe(subscriber: Subscriber, kind: SubscriptionKind, given: Argv): void {
     const names = given.length > 0 ? given : [...subscriber.names[kind]];
     const confirmations = (names.length > 0 ? names : [null]).map((name) => {
       if (name !== null) this.#remove(subscriber, kind, name);

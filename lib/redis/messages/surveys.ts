@@ -12,7 +12,7 @@ import { validated } from '../../base/schema.ts';
 import { type CallOptions, type Client, isShiplogError } from '../../client/index.ts';
 import { type Random, randomId } from '../../env/random.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
-import type { Words } from '../../evaluator/resp/words.ts';
+import type { Argv } from '../../evaluator/resp/argv.ts';
 import { passingOperations } from '../store/channels.ts';
 import type { Cluster } from '../store/cluster.ts';
 import { MessageWatch } from './message-watch.ts';
@@ -23,7 +23,7 @@ export interface SurveyParts {
   readonly watchClient: Client;
   readonly cluster: Cluster;
   /** Returns this gateway's answer to a broadcast question. The answer to an unknown question is empty. */
-  readonly answer: (question: Words) => Words;
+  readonly answer: (question: Argv) => Argv;
   readonly warn: (message: string) => void;
   /** Aborts when the gateway closes. */
   readonly closed: AbortSignal;
@@ -39,7 +39,7 @@ const NOTICE = v.object({
 type Notice = v.InferOutput<typeof NOTICE>;
 
 interface OwnSurvey {
-  readonly answers: Words[];
+  readonly answers: Argv[];
   isComplete: boolean;
 }
 
@@ -77,7 +77,7 @@ export class Surveys {
   }
 
   /** Broadcasts a question, and returns the answers of all live gateways. The local answer comes first. */
-  async ask(question: Words, options: CallOptions): Promise<Words[]> {
+  async ask(question: Argv, options: CallOptions): Promise<Argv[]> {
     const { cluster, answer, warn } = this.#parts;
     this.join();
     if (this.#phase !== 'refused') await cluster.writes.check();
@@ -166,7 +166,7 @@ export class Surveys {
     this.#parts.clock.setTimer(ANSWER_MS, () => this.#complete(surveyId));
   }
 
-  #answer(surveyId: string, question: Words): void {
+  #answer(surveyId: string, question: Argv): void {
     const { answer, warn, closed } = this.#parts;
     const sending = async (): Promise<void> =>
       this.#send({ kind: 'answer', surveyId, words: answer(question) }, { signal: closed });

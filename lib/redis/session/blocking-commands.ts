@@ -18,9 +18,9 @@ export const BLOCKING_COMMANDS: Commands = Object.fromEntries(
 
 async function serve(session: Session, command: DataCommand, name: string, args: Arguments): Promise<Reply> {
   const { context, connection, caller, database, version } = session;
-  const words = [name, ...args];
+  const argv = [name, ...args];
   const blocking = command.blocks!(args);
-  if (blocking === undefined) return (await session.execute({ commands: [words] }))![0]!;
+  if (blocking === undefined) return (await session.execute({ commands: [argv] }))![0]!;
   const blocked = new BlockedCommand(name, blocking, database, version);
   const waiting = context.waitingRoom.wait(blocked, connection.interrupted);
   session.isBlocked = true;

@@ -4,7 +4,7 @@ import { isShiplogError } from '../../client/index.ts';
 import { brokenOff } from '../caller.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import { COMMAND_LIMITS } from '../../evaluator/limits.ts';
-import type { Words } from '../../evaluator/resp/words.ts';
+import type { Argv } from '../../evaluator/resp/argv.ts';
 import { type Reply, ReplyError, sizeOfReply } from '../../evaluator/resp/reply.ts';
 import { SplitAndRetry } from '../../evaluator/resp/split-and-retry.ts';
 import type { Command, Session } from './session.ts';
@@ -26,7 +26,7 @@ const FLUSH_PAGE_KEYS = 4_000;
 export async function executeInParts(
   session: Session,
   command: Command,
-  [name, ...keys]: Words,
+  [name, ...keys]: Argv,
 ): Promise<Reply> {
   const isWrite = command.flags.includes('write');
   const replies: Reply[] = [];

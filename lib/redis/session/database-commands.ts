@@ -2,7 +2,7 @@
 import { type Arguments, syntaxError, wrongArity } from '../../evaluator/commands/command.ts';
 import { LISTING_COMMANDS, parseScan, scanReply } from '../../evaluator/commands/listings.ts';
 import { onlyCompiled } from '../../evaluator/lua/script-cache.ts';
-import type { Words } from '../../evaluator/resp/words.ts';
+import type { Argv } from '../../evaluator/resp/argv.ts';
 import { OK, type Reply } from '../../evaluator/resp/reply.ts';
 import { flushAll, flushDatabase } from './bulk-commands.ts';
 import { type Command, type Commands, type Session, keylessCommand, sessionCommand } from './session.ts';
@@ -25,7 +25,7 @@ function count({ caller, database }: Session): Promise<Reply> {
 
 /** FLUSHDB and FLUSHALL: [SYNC | ASYNC] */
 function flushing(flush: (session: Session) => Promise<void>): Command {
-  const serve = async (session: Session, args: Words): Promise<Reply> => {
+  const serve = async (session: Session, args: Argv): Promise<Reply> => {
     if (args.length > 1 || !/^a?sync$/i.test(args[0] ?? 'sync')) throw syntaxError();
     await flush(session);
     return OK;
@@ -39,7 +39,7 @@ function script(session: Session, [subcommand, ...args]: Arguments): Reply | Pro
     case 'LOAD':
       return load(session, args);
     case 'EXISTS':
-      if ((args as Words).length === 0) throw wrongArity('script|exists');
+      if ((args as Argv).length === 0) throw wrongArity('script|exists');
       return args.map((sha) => Number(scripts.get(sha) !== undefined));
     case 'FLUSH':
       scripts.clear();
@@ -49,7 +49,7 @@ function script(session: Session, [subcommand, ...args]: Arguments): Reply | Pro
   }
 }
 
-async function load({ context }: Session, [source, ...others]: Words): Promise<Reply> {
+async function load({ context }: Session, [source, ...others]: Argv): Promise<Reply> {
   if (source === undefined || others.length > 0) throw wrongArity('script|load');
   const commands = [['eval', onlyCompiled(source), '0']];
   const { results } = await context.scriptThread.evaluate([{ commands }], { items: new Map(), nowMs: 0 });

@@ -10,7 +10,7 @@ import { isPop } from '../../evaluator/commands/pops.ts';
 import { isFeatureProbe, unknownCommand } from '../../evaluator/commands/unsupported.ts';
 import { isUnknownOutcome } from '../caller.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
-import type { Words } from '../../evaluator/resp/words.ts';
+import type { Argv } from '../../evaluator/resp/argv.ts';
 import { type Bytes, type Reply, ReplyError, isErrorReply, isNil } from '../../evaluator/resp/reply.ts';
 import { evaluate } from '../../evaluator/run/evaluate.ts';
 import type { Rows, StoredItem } from '../../evaluator/view/view.ts';
@@ -25,9 +25,9 @@ import { addToMulti } from './transaction-commands.ts';
  * Executes one command. Every error except a programming error becomes an error reply. Closing the connection
  * instead would make many clients send the command again.
  */
-export async function executeCommand(session: Session, words: Words): Promise<Reply> {
+export async function executeCommand(session: Session, argv: Argv): Promise<Reply> {
   try {
-    return await dispatch(session, words);
+    return await dispatch(session, argv);
   } catch (error) {
     if (session.multi !== undefined) session.multi.isSpoiled = true;
     return errorReply(session, error);
@@ -35,12 +35,12 @@ export async function executeCommand(session: Session, words: Words): Promise<Re
 }
 
 /** Returns whether a command may run in one transaction with the adjacent commands of a pipeline. */
-export function joinsPipeline(session: Session, words: Words): boolean {
+export function joinsPipeline(session: Session, argv: Argv): boolean {
   if (!session.isAuthenticated || session.multi !== undefined || session.onlyListens) return false;
   // CLIENT CACHING applies only to the next command, so that command must run alone.
   if (session.tracker.hasCachingChoice) return false;
-  const command = session.context.commands.get(nameOf(words));
-  return command !== undefined && command.serve === undefined && fitsArity(command, words);
+  const command = session.context.commands.get(nameOf(argv));
+  return command !== undefined && command.serve === undefined && fitsArity(command, argv);
 }
 
 /**
@@ -49,7 +49,7 @@ export function joinsPipeline(session: Session, words: Words): boolean {
  */
 export async function executePipeline(
   session: Session,
-  pipeline: readonly Words[],
+  pipeline: readonly Argv[],
 ): Promise<Reply[] | undefined> {
   try {
     if (pipeline.every(readsOnlyValues)) {
@@ -62,7 +62,7 @@ export async function executePipeline(
         return replies;
       }
     }
-    const commands = pipeline.map((words) => session.context.scripts.resolve(words));
+    const commands = pipeline.map((argv) => session.context.scripts.resolve(argv));
     return await session.execute({ commands, isDivisible: true });
   } catch (error) {
     // The error may apply to only some of the commands (a size limit, a read-only token, a write outage). So
@@ -71,49 +71,47 @@ export async function executePipeline(
   }
 }
 
-function dispatch(session: Session, words: Words): Reply | Promise<Reply> {
+function dispatch(session: Session, argv: Argv): Reply | Promise<Reply> {
   const { multi, context } = session;
-  const name = nameOf(words);
+  const name = nameOf(argv);
   const command = context.commands.get(name);
   if (!session.isAuthenticated && command?.flags.includes('no_auth') !== true) {
     throw new ReplyError('NOAUTH Authentication required.');
   }
   if (command === undefined) {
-    throw isFeatureProbe(words)
-      ? new ReplyError(unknownCommand(name))
-      : session.refusal(unknownCommand(name));
+    throw isFeatureProbe(argv) ? new ReplyError(unknownCommand(name)) : session.refusal(unknownCommand(name));
   }
-  if (!fitsArity(command, words)) throw wrongArity(name);
-  checkListening(session, words);
+  if (!fitsArity(command, argv)) throw wrongArity(name);
+  checkListening(session, argv);
   if (multi !== undefined && !command.flags.includes('ends_multi')) {
     if (command.flags.includes('no_multi')) {
       throw session.refusal(`ERR Command '${name}' not allowed inside a transaction`);
     }
     // For an EVAL, this call caches the script, or rejects it if it is too large.
-    context.scripts.resolve(words);
-    return addToMulti(session, multi, words);
+    context.scripts.resolve(argv);
+    return addToMulti(session, multi, argv);
   }
-  if (command.flags.includes('blocking')) return serveBlocking(session, command, words);
+  if (command.flags.includes('blocking')) return serveBlocking(session, command, argv);
   if (command.serve !== undefined) {
-    const serve = (): Reply | Promise<Reply> => command.serve!(session, argumentsOf(words));
+    const serve = (): Reply | Promise<Reply> => command.serve!(session, argumentsOf(argv));
     // EXEC consumes the queued commands, so it can't be called twice. It retries its transaction internally.
     return session.isDeclaredWorker && name !== 'exec' ? retryInOutage(session, serve) : serve();
   }
-  if ('readsOneValue' in command && !session.waitsInOutage) return readOneValue(session, words);
+  if ('readsOneValue' in command && !session.waitsInOutage) return readOneValue(session, argv);
   if (name === 'mget') {
-    return repliesFromCopies(session, [words])?.[0] ?? executeInParts(session, command, words);
+    return repliesFromCopies(session, [argv])?.[0] ?? executeInParts(session, command, argv);
   }
-  if (command.flags.includes('divisible')) return executeInParts(session, command, words);
-  return session.execute({ commands: [context.scripts.resolve(words)] }).then((replies) => replies![0]!);
+  if (command.flags.includes('divisible')) return executeInParts(session, command, argv);
+  return session.execute({ commands: [context.scripts.resolve(argv)] }).then((replies) => replies![0]!);
 }
 
 /** Serves a blocking command, and records the pop and its result for the detection of job-queue workers. */
-async function serveBlocking(session: Session, command: Command, words: Words): Promise<Reply> {
+async function serveBlocking(session: Session, command: Command, argv: Argv): Promise<Reply> {
   const { queueUse, workers, connection } = session;
-  const args = argumentsOf(words);
-  queueUse.hasBlocked ||= dataCommandOf(words).blocks!(args) !== undefined;
-  if (!isPop(words)) return command.serve!(session, args);
-  queueUse.notePop(keysOf(dataCommandOf(words), words));
+  const args = argumentsOf(argv);
+  queueUse.hasBlocked ||= dataCommandOf(argv).blocks!(args) !== undefined;
+  if (!isPop(argv)) return command.serve!(session, args);
+  queueUse.notePop(keysOf(dataCommandOf(argv), argv));
   workers.add(connection.interrupted);
   const reply = await command.serve!(session, args);
   if (!isNil(reply) && !isErrorReply(reply)) workers.noteJob();
@@ -124,32 +122,32 @@ async function serveBlocking(session: Session, command: Command, words: Words): 
  * The fast path for a single-key read such as GET, the most common kind of command. It bypasses the
  * transaction queue, and replies synchronously if the key is in the near cache.
  */
-function readOneValue(session: Session, words: Words): Reply | Promise<Reply> {
+function readOneValue(session: Session, argv: Argv): Reply | Promise<Reply> {
   const { context, caller, database } = session;
-  const key = words[1]!;
+  const key = argv[1]!;
   const copy = database.peek([key])?.[0];
-  if (copy !== undefined) return replyFrom(copy.item, session, words, context.decodeCache);
+  if (copy !== undefined) return replyFrom(copy.item, session, argv, context.decodeCache);
   return context
     .untilTurnEnds()
     .then(() => caller.wait(() => database.get(key)))
-    .then((item) => replyFrom(item, session, words));
+    .then((item) => replyFrom(item, session, argv));
 }
 
 /** Builds the reply to a single-key read from the key's stored value. GET bypasses the command evaluator. */
 function replyFrom(
   item: StoredItem | undefined,
   session: Session,
-  words: Words,
+  argv: Argv,
   decoder?: Rows['decoder'],
 ): Reply | Promise<Reply> {
-  if (isGet(words)) return replyOfGet(item, session);
-  const replies = repliesFrom(new Map([[words[1]!, item]]), session, [words], decoder);
+  if (isGet(argv)) return replyOfGet(item, session);
+  const replies = repliesFrom(new Map([[argv[1]!, item]]), session, [argv], decoder);
   if (replies !== undefined) return replies[0]!;
-  return session.execute({ commands: [words] }).then((queued) => queued![0]!);
+  return session.execute({ commands: [argv] }).then((queued) => queued![0]!);
 }
 
-function isGet(words: Words): boolean {
-  return nameOf(words) === 'get';
+function isGet(argv: Argv): boolean {
+  return nameOf(argv) === 'get';
 }
 
 function replyOfGet(item: StoredItem | undefined, { context }: Session): Reply {
@@ -157,20 +155,20 @@ function replyOfGet(item: StoredItem | undefined, { context }: Session): Reply {
   return item === undefined ? null : decodeString(item.value);
 }
 
-function readsOnlyValues(words: Words): boolean {
-  return dataCommandOf(words).readsOneValue === true || nameOf(words) === 'mget';
+function readsOnlyValues(argv: Argv): boolean {
+  return dataCommandOf(argv).readsOneValue === true || nameOf(argv) === 'mget';
 }
 
 /**
  * The fast path for MGET and pipelined reads, which web applications send often. Answers them from the near
  * cache, bypassing the transaction queue. Returns undefined unless all the data is cached.
  */
-function repliesFromCopies(session: Session, commands: readonly Words[]): Reply[] | undefined {
+function repliesFromCopies(session: Session, commands: readonly Argv[]): Reply[] | undefined {
   const { context, database } = session;
   const hasOnlyGets = commands.every(isGet);
   const keys = hasOnlyGets
-    ? commands.map((words) => words[1]!)
-    : commands.flatMap((words) => keysOf(dataCommandOf(words), words));
+    ? commands.map((argv) => argv[1]!)
+    : commands.flatMap((argv) => keysOf(dataCommandOf(argv), argv));
   const copies = database.peek(keys);
   if (copies === undefined) return undefined;
   // Only GETs of small strings may bypass the evaluator, because the evaluator produces the per-command
@@ -194,7 +192,7 @@ function repliesFromCopies(session: Session, commands: readonly Words[]): Reply[
 function repliesFrom(
   items: Rows['items'],
   { context, database }: Session,
-  commands: readonly Words[],
+  commands: readonly Argv[],
   decoder: Rows['decoder'],
 ): Reply[] | undefined {
   const { pageCache, scoreCache } = context;

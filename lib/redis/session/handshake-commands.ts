@@ -1,7 +1,7 @@
 /** The commands with which clients set up a connection, test it and end it. */
 import { hash, timingSafeEqual } from 'node:crypto';
 import { GATEWAY_LIMITS } from '../limits.ts';
-import type { Words } from '../../evaluator/resp/words.ts';
+import type { Argv } from '../../evaluator/resp/argv.ts';
 import { type Bytes, OK, type Reply, ReplyError, plainText } from '../../evaluator/resp/reply.ts';
 import { type Arguments, parseInteger, syntaxError, wrongArity } from '../../evaluator/commands/command.ts';
 import { PING, ping } from '../../evaluator/commands/data-commands.ts';
@@ -26,7 +26,7 @@ export const HANDSHAKE_COMMANDS: Commands = {
 };
 
 /** HELLO [2 | 3 [AUTH user password] [SETNAME name]] */
-function hello(session: Session, [version = String(session.version), ...options]: Words): Reply {
+function hello(session: Session, [version = String(session.version), ...options]: Argv): Reply {
   if (version !== '2' && version !== '3') throw new ReplyError('NOPROTO unsupported protocol version');
   while (options.length > 0) {
     const option = options.shift()!;
@@ -43,7 +43,7 @@ function hello(session: Session, [version = String(session.version), ...options]
   return { map: Object.entries({ ...facts, mode: 'standalone', role: 'master', modules: [] }) };
 }
 
-function authenticate(session: Session, args: Words): Reply {
+function authenticate(session: Session, args: Argv): Reply {
   const password = session.context.password();
   if (args.length > 2) throw syntaxError();
   if (password === undefined && args.length === 1) {
@@ -87,7 +87,7 @@ function client(session: Session, [subcommand, ...args]: Arguments): Reply | Pro
     case 'GETNAME':
       return session.name === '' ? null : session.name;
     case 'SETNAME':
-      if ((args as Words).length !== 1) throw wrongArity('client|setname');
+      if ((args as Argv).length !== 1) throw wrongArity('client|setname');
       session.name = args[0];
       return OK;
     case 'INFO':
@@ -123,7 +123,7 @@ function client(session: Session, [subcommand, ...args]: Arguments): Reply | Pro
  * PING fails while the cluster can't serve reads, except for subscribers and job-queue workers, which would
  * give up after an error.
  */
-async function servePing(session: Session, args: Words): Promise<Reply> {
+async function servePing(session: Session, args: Argv): Promise<Reply> {
   const { subscriber, waitsInOutage } = session;
   if (subscriber.count === 0 && !waitsInOutage) await session.context.cluster.reads.check();
   const reply = ping(args);

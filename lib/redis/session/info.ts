@@ -4,7 +4,7 @@
 import { KIB, MIB } from '../../base/limits.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import type { GatewayFigures } from '../observe/gateway-stats.ts';
-import type { Words } from '../../evaluator/resp/words.ts';
+import type { Argv } from '../../evaluator/resp/argv.ts';
 import { type Reply, bytesOfText, plainText } from '../../evaluator/resp/reply.ts';
 import type { Session, GatewayContext } from './session.ts';
 
@@ -74,7 +74,7 @@ const SECTIONS: Readonly<Record<string, Section>> = {
 };
 
 /** INFO [section ...] */
-export async function info({ context }: Session, args: Words): Promise<Reply> {
+export async function info({ context }: Session, args: Argv): Promise<Reply> {
   const wanted = new Set(args.length === 0 ? ['default'] : args.map((name) => name.toLowerCase()));
   const figures = context.figures();
   const texts = [];

@@ -8,7 +8,7 @@ import { isShiplogError } from '../../client/index.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
 import { nameOf } from '../../evaluator/commands/command.ts';
 import { dataCommandOf } from '../../evaluator/commands/data-commands.ts';
-import type { Words } from '../../evaluator/resp/words.ts';
+import type { Argv } from '../../evaluator/resp/argv.ts';
 import type { Transaction, TransactionResult } from '../../evaluator/run/evaluate.ts';
 import type { WaitingRoom } from '../blocking/waiting-room.ts';
 import { type Caller, isUnknownOutcome } from '../caller.ts';
@@ -109,15 +109,15 @@ async function pauseBeforeRetry(
   if (connection.interrupted.aborted || context.clock.monotonicMs() >= caller.deadlineMs) throw error;
 }
 
-function retryTimeoutFor({ queueUse, workers }: RetryingSession, commands: readonly Words[]): number {
-  const writes = commands.filter((words) => dataCommandOf(words).flags.includes('write'));
+function retryTimeoutFor({ queueUse, workers }: RetryingSession, commands: readonly Argv[]): number {
+  const writes = commands.filter((argv) => dataCommandOf(argv).flags.includes('write'));
   if (writes.length === 0) return 0;
   if (writes.every(isPublish)) return PUBLISH_RETRY_TIMEOUT_MS;
   return queueUse.waitsWith(writes, workers) ? WORKER_RETRY_TIMEOUT_MS : 0;
 }
 
-function removesMember(words: Words): boolean {
-  return ['hdel', 'zrem'].includes(nameOf(words));
+function removesMember(argv: Argv): boolean {
+  return ['hdel', 'zrem'].includes(nameOf(argv));
 }
 
 function isOutage(error: unknown): boolean {

@@ -6,7 +6,7 @@ import { isShiplogError } from '../../client/index.ts';
 import { nameOf } from '../../evaluator/commands/command.ts';
 import { isEval } from '../../evaluator/lua/script-cache.ts';
 import { type Bytes, ReplyError, bytesOfText } from '../../evaluator/resp/reply.ts';
-import type { Words } from '../../evaluator/resp/words.ts';
+import type { Argv } from '../../evaluator/resp/argv.ts';
 import type { Transaction, TransactionResult } from '../../evaluator/run/evaluate.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import type { Caller } from '../caller.ts';
@@ -26,8 +26,8 @@ type Run = (transaction: Transaction) => Promise<TransactionResult>;
 
 const PUBLISH = /publish/i;
 
-export function mayPublish(words: Words): boolean {
-  return isPublish(words) || (isEval(words) && words.some((word) => PUBLISH.test(word)));
+export function mayPublish(argv: Argv): boolean {
+  return isPublish(argv) || (isEval(argv) && argv.some((arg) => PUBLISH.test(arg)));
 }
 
 export async function executePublishing(
@@ -37,11 +37,11 @@ export async function executePublishing(
 ): Promise<TransactionResult> {
   const { clock, feed, subscriptions } = context;
   const { commands } = transaction;
-  const scriptWords = commands.filter(isEval).flat();
-  const hasAudience = scriptWords.length > 0 && !subscriptions.isEmpty;
-  const audience = hasAudience ? subscriptions.audienceFor(scriptWords) : undefined;
+  const scriptArguments = commands.filter(isEval).flat();
+  const hasAudience = scriptArguments.length > 0 && !subscriptions.isEmpty;
+  const audience = hasAudience ? subscriptions.audienceFor(scriptArguments) : undefined;
   // Count the subscribers before publishing, because they may unsubscribe as soon as they get the message.
-  const counts = commands.map((words) => (isPublish(words) ? subscriptions.countReceivers(words[1]!) : 0));
+  const counts = commands.map((argv) => (isPublish(argv) ? subscriptions.countReceivers(argv[1]!) : 0));
   const replies = await run({ ...transaction, audience }).catch((error: unknown) => {
     const refusal = channelRefusalOf(context, error);
     if (refusal === undefined) throw error;
@@ -70,6 +70,6 @@ export function channelRefusalOf({ cluster }: PublishingParts, error: unknown): 
   return bytesOfText(`NOPERM pub/sub needs a gateway whose access token covers the prefix ${prefix}`);
 }
 
-export function isPublish(words: Words): boolean {
-  return nameOf(words) === 'publish';
+export function isPublish(argv: Argv): boolean {
+  return nameOf(argv) === 'publish';
 }

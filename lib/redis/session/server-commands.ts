@@ -10,7 +10,7 @@ import {
 } from '../../evaluator/commands/command.ts';
 import { Glob } from '../../evaluator/commands/glob.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
-import type { Words } from '../../evaluator/resp/words.ts';
+import type { Argv } from '../../evaluator/resp/argv.ts';
 import { type Reply, ReplyError } from '../../evaluator/resp/reply.ts';
 import { info } from './info.ts';
 import { type Command, type Commands, type Session, keylessCommand, sessionCommand } from './session.ts';
@@ -44,7 +44,7 @@ function config(session: Session, [subcommand, ...patterns]: Arguments): Reply {
 }
 
 /** COMMAND [COUNT | LIST | INFO [name ...] | GETKEYS command [argument ...]] */
-function describeCommands(session: Session, [subcommand = 'INFO', ...given]: Words): Reply {
+function describeCommands(session: Session, [subcommand = 'INFO', ...given]: Argv): Reply {
   const { commands } = session.context;
   const names = given.length === 0 ? [...commands.keys()] : given.map((name) => name.toLowerCase());
   switch (subcommand.toUpperCase()) {
@@ -65,15 +65,15 @@ function describeCommands(session: Session, [subcommand = 'INFO', ...given]: Wor
   }
 }
 
-function keysNamedBy(words: Words, commands: ReadonlyMap<string, Command>): Reply {
-  if (words.length === 0) throw wrongArity('command|getkeys');
-  const command = commands.get(nameOf(words));
+function keysNamedBy(argv: Argv, commands: ReadonlyMap<string, Command>): Reply {
+  if (argv.length === 0) throw wrongArity('command|getkeys');
+  const command = commands.get(nameOf(argv));
   if (command === undefined) throw new ReplyError('ERR Invalid command specified');
   if (command.keys === NO_KEYS) throw new ReplyError('ERR The command has no key arguments');
-  if (!fitsArity(command, words)) {
+  if (!fitsArity(command, argv)) {
     throw new ReplyError('ERR Invalid number of arguments specified for command');
   }
-  return [...keysOf(command, words)];
+  return [...keysOf(command, argv)];
 }
 
 function describe(name: string, command: Command | undefined): Reply {

@@ -21,7 +21,7 @@ import type { TrackedKeys } from '../near-cache/tracked-keys.ts';
 import { executePublishing, mayPublish } from './publishing.ts';
 import type { GatewayFigures, GatewayStats } from '../observe/gateway-stats.ts';
 import type { KeyspaceCensus } from '../store/keyspace-census.ts';
-import type { Words } from '../../evaluator/resp/words.ts';
+import type { Argv } from '../../evaluator/resp/argv.ts';
 import { type Bytes, type Reply, ReplyError, type RespVersion } from '../../evaluator/resp/reply.ts';
 import type { Cluster } from '../store/cluster.ts';
 import type { Database } from '../store/database.ts';
@@ -127,7 +127,7 @@ export interface ConnectionControl extends Outlet {
 
 /** An open MULTI block, with the commands queued so far. */
 export interface Multi {
-  readonly commands: Words[];
+  readonly commands: Argv[];
   /** True if the client did not wait for the reply to MULTI. */
   readonly isPipelined: boolean;
   bytes: number;

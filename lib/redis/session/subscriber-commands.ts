@@ -2,7 +2,7 @@
 import { nameOf } from '../../evaluator/commands/command.ts';
 import { isFeatureProbe } from '../../evaluator/commands/unsupported.ts';
 import { type Reply, ReplyError } from '../../evaluator/resp/reply.ts';
-import type { Words } from '../../evaluator/resp/words.ts';
+import type { Argv } from '../../evaluator/resp/argv.ts';
 import type { SubscriptionKind } from '../messages/subscriber.ts';
 import { channelRefusalOf } from './publishing.ts';
 import { type Commands, type Session, sessionCommand } from './session.ts';
@@ -32,14 +32,14 @@ const ALLOWED_WHILE_LISTENING = new Set([...Object.keys(SUBSCRIBER_COMMANDS), 'p
 /**
  * @throws ReplyError if the connection is in RESP2's subscriber mode, and the command is not allowed there.
  */
-export function checkListening(session: Session, words: Words): void {
-  if (!session.onlyListens || ALLOWED_WHILE_LISTENING.has(nameOf(words))) return;
+export function checkListening(session: Session, argv: Argv): void {
+  if (!session.onlyListens || ALLOWED_WHILE_LISTENING.has(nameOf(argv))) return;
   throw new ReplyError(
-    `ERR Can't execute '${nameOf(words)}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context`,
+    `ERR Can't execute '${nameOf(argv)}': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context`,
   );
 }
 
-async function subscribe(session: Session, kind: SubscriptionKind, names: Words): Promise<Reply> {
+async function subscribe(session: Session, kind: SubscriptionKind, names: Argv): Promise<Reply> {
   const { context, caller, subscriber } = session;
   const { feed, subscriptions } = context;
   try {
@@ -61,7 +61,7 @@ async function subscribe(session: Session, kind: SubscriptionKind, names: Words)
   return CONFIRMED;
 }
 
-function unsubscribe({ context, subscriber }: Session, kind: SubscriptionKind, names: Words): Reply {
+function unsubscribe({ context, subscriber }: Session, kind: SubscriptionKind, names: Argv): Reply {
   context.subscriptions.unsubscribe(subscriber, kind, names);
   return CONFIRMED;
 }

@@ -5,7 +5,7 @@
 import { type Arguments, syntaxError, wrongArity } from '../../evaluator/commands/command.ts';
 import { Glob } from '../../evaluator/commands/glob.ts';
 import { type Reply, ReplyError, plainText } from '../../evaluator/resp/reply.ts';
-import type { Words } from '../../evaluator/resp/words.ts';
+import type { Argv } from '../../evaluator/resp/argv.ts';
 import { describeClient } from './client-description.ts';
 import { type Commands, type GatewayContext, type Session, keylessCommand } from './session.ts';
 
@@ -17,7 +17,7 @@ const CLIENT_TYPES = ['normal', 'pubsub', 'master', 'primary', 'replica', 'slave
  * Returns this gateway's answer to a PUBSUB or CLIENT LIST query that was broadcast to all gateways. Never
  * change the meaning of a topic, because gateways of different releases query each other.
  */
-export function answerSurvey(context: GatewayContext, [topic, ...args]: Words): Words {
+export function answerSurvey(context: GatewayContext, [topic, ...args]: Argv): Argv {
   const { subscriptions } = context;
   switch (topic) {
     case 'channels': {
@@ -39,7 +39,7 @@ export function answerSurvey(context: GatewayContext, [topic, ...args]: Words): 
 }
 
 /** CLIENT LIST [TYPE type | ID id [id ...]] */
-export async function listClients(session: Session, [option, ...values]: Words): Promise<Reply> {
+export async function listClients(session: Session, [option, ...values]: Argv): Promise<Reply> {
   if (option === undefined) return plainText((await ask(session, ['clients'])).flat().join(''));
   if (/^type$/i.test(option) && values.length === 1) {
     const type = values[0]!.toLowerCase();
@@ -56,7 +56,7 @@ export async function listClients(session: Session, [option, ...values]: Words):
 
 /** PUBSUB CHANNELS [pattern] | NUMSUB [channel ...] | NUMPAT */
 async function pubsub(session: Session, [subcommand, ...args]: Arguments): Promise<Reply> {
-  const { length } = args as Words;
+  const { length } = args as Argv;
   switch (subcommand.toUpperCase()) {
     case 'CHANNELS':
       if (length > 1) throw wrongArity('pubsub|channels');
@@ -77,7 +77,7 @@ async function pubsub(session: Session, [subcommand, ...args]: Arguments): Promi
   }
 }
 
-function ask({ caller, context }: Session, question: Words): Promise<Words[]> {
+function ask({ caller, context }: Session, question: Argv): Promise<Argv[]> {
   return caller.call('read', (options) => context.surveys.ask(question, options));
 }
 

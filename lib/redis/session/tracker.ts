@@ -12,7 +12,7 @@ import {
   nameOf,
 } from '../../evaluator/commands/command.ts';
 import type { Bytes, Reply, RespVersion } from '../../evaluator/resp/reply.ts';
-import type { Words } from '../../evaluator/resp/words.ts';
+import type { Argv } from '../../evaluator/resp/argv.ts';
 import type { Caller } from '../caller.ts';
 import { type Subscriber, encodePush } from '../messages/subscriber.ts';
 import type { Version } from '../near-cache/copies.ts';
@@ -36,7 +36,7 @@ export interface TrackingSession {
   readonly database: Database;
   readonly subscriber: Subscriber;
   readonly version: RespVersion;
-  readonly multi: { readonly commands: readonly Words[] } | undefined;
+  readonly multi: { readonly commands: readonly Argv[] } | undefined;
 }
 
 export interface TrackingOptions {
@@ -51,7 +51,7 @@ export interface TrackedRun {
   /**
    * The commands that really execute: for EXEC the queued commands, and none while MULTI is only queueing.
    */
-  readonly commands: readonly Words[];
+  readonly commands: readonly Argv[];
   readonly isExec: boolean;
   /**
    * True for a CLIENT command. As in Redis, a preceding CLIENT CACHING then still applies to the next
@@ -132,7 +132,7 @@ export class Tracker implements KeyHolder {
   }
 
   /** Prepares to track the commands' reads. Call this before they run, and `end` before replying. */
-  begin(sent: readonly Words[]): TrackedRun {
+  begin(sent: readonly Argv[]): TrackedRun {
     const { multi } = this.#session;
     const isExec = multi !== undefined && nameOf(sent[0]!) === 'exec';
     const commands = isExec ? multi.commands : multi === undefined ? sent : [];
@@ -161,7 +161,7 @@ export class Tracker implements KeyHolder {
     if (this.options !== undefined && replies !== undefined) {
       // Send queued invalidations before the reply to a write. Otherwise the client could still read the old
       // value from its cache after its own write.
-      if (this.#due.size > 0 && commands.some((words) => this.#hasFlag(words, 'write'))) this.#sendDue();
+      if (this.#due.size > 0 && commands.some((argv) => this.#hasFlag(argv, 'write'))) this.#sendDue();
       // If CLIENT TRACKING ON ran inside this transaction, the reads were not tracked, so invalidate their
       // keys.
       const lateNames = reads === undefined && this.#tracksNext ? this.#keysOf(commands, 'readonly') : [];
@@ -197,7 +197,7 @@ export class Tracker implements KeyHolder {
     return this.#target !== undefined && this.#session.connection.unsentBytes > 0;
   }
 
-  #beginReads(commands: readonly Words[]): Reads {
+  #beginReads(commands: readonly Argv[]): Reads {
     const { context, caller, database } = this.#session;
     const reads: Reads = { keys: new Map(), names: new Set(this.#keysOf(commands, 'readonly')) };
     // Work out whether the reads go through the near cache. Writes and blocking commands don't, because they
@@ -205,7 +205,7 @@ export class Tracker implements KeyHolder {
     // are the exception: they run in the gateway, and read their declared keys through the cache.
     const isRecorded = this.#ownWrite !== undefined;
     const passesNearCache =
-      isRecorded || !commands.some((words) => this.#hasFlag(words, 'write', 'blocking', 'script_runner'));
+      isRecorded || !commands.some((argv) => this.#hasFlag(argv, 'write', 'blocking', 'script_runner'));
     const scriptKeys = isRecorded ? this.#keysOf(commands, 'script_runner') : [];
     for (const name of new Set([...reads.names, ...scriptKeys])) {
       reads.keys.set(
@@ -264,12 +264,12 @@ export class Tracker implements KeyHolder {
     this.#held.set(key.storedKey, { key, version: database.cluster.nearCache?.versionOf(key.storedKey) });
   }
 
-  #mayWriteTracked(commands: readonly Words[]): boolean {
+  #mayWriteTracked(commands: readonly Argv[]): boolean {
     const { database, multi } = this.#session;
     // Blocking commands run on the primary, so the gateway can't record their writes for NOLOOP.
-    if (multi === undefined && commands.some((words) => this.#hasFlag(words, 'blocking'))) return false;
-    const isWritingScript = (words: Words): boolean =>
-      this.#hasFlag(words, 'script_runner') && this.#hasFlag(words, 'write');
+    if (multi === undefined && commands.some((argv) => this.#hasFlag(argv, 'blocking'))) return false;
+    const isWritingScript = (argv: Argv): boolean =>
+      this.#hasFlag(argv, 'script_runner') && this.#hasFlag(argv, 'write');
     if (this.#tracksNext && commands.some(isWritingScript)) return true;
     const readNames = new Set(this.#tracksNext ? this.#keysOf(commands, 'readonly') : []);
     return this.#keysOf(commands, 'write').some((name) => {
@@ -346,25 +346,25 @@ export class Tracker implements KeyHolder {
   /**
    * Returns the keys in the arguments of the write commands, in their stored form (with the database prefix).
    */
-  #writtenKeysOf(commands: readonly Words[]): string[] {
+  #writtenKeysOf(commands: readonly Argv[]): string[] {
     return this.#keysOf(commands, 'write').map((name) => this.#session.database.layout.storedKey(name));
   }
 
-  #keysOf(commands: readonly Words[], flag: CommandFlag): Bytes[] {
-    return commands.flatMap((words) =>
-      this.#hasFlag(words, flag) ? keysOf(this.#commandOf(words)!, words) : [],
+  #keysOf(commands: readonly Argv[], flag: CommandFlag): Bytes[] {
+    return commands.flatMap((argv) =>
+      this.#hasFlag(argv, flag) ? keysOf(this.#commandOf(argv)!, argv) : [],
     );
   }
 
-  #hasFlag(words: Words, ...flags: readonly CommandFlag[]): boolean {
-    const command = this.#commandOf(words);
+  #hasFlag(argv: Argv, ...flags: readonly CommandFlag[]): boolean {
+    const command = this.#commandOf(argv);
     return (
-      command !== undefined && fitsArity(command, words) && flags.some((flag) => command.flags.includes(flag))
+      command !== undefined && fitsArity(command, argv) && flags.some((flag) => command.flags.includes(flag))
     );
   }
 
-  #commandOf(words: Words): CommandSpec | undefined {
-    return this.#session.context.commands.get(nameOf(words));
+  #commandOf(argv: Argv): CommandSpec | undefined {
+    return this.#session.context.commands.get(nameOf(argv));
   }
 }
 

@@ -1,13 +1,13 @@
 /** The subcommands of CLIENT for client-side caching. */
 import { parseInteger, syntaxError, wrongArity } from '../../evaluator/commands/command.ts';
 import { OK, type Reply, ReplyError } from '../../evaluator/resp/reply.ts';
-import type { Words } from '../../evaluator/resp/words.ts';
+import type { Argv } from '../../evaluator/resp/argv.ts';
 import type { Session } from './session.ts';
 
 const FLAGS = new Set(['optin', 'optout', 'noloop', 'bcast']);
 
 /** CLIENT TRACKING ON | OFF [REDIRECT id] [OPTIN | OPTOUT] [NOLOOP] */
-export function setTracking(session: Session, [state, ...options]: Words): Reply {
+export function setTracking(session: Session, [state, ...options]: Argv): Reply {
   if (state === undefined) throw wrongArity('client|tracking');
   const { tracker } = session;
   const flags = new Set<string>();
@@ -52,7 +52,7 @@ function sessionWithId({ context }: Session, id: number): Session {
 }
 
 /** CLIENT CACHING YES | NO */
-export function chooseCaching({ tracker }: Session, args: Words): Reply {
+export function chooseCaching({ tracker }: Session, args: Argv): Reply {
   if (args.length !== 1) throw wrongArity('client|caching');
   if (tracker.options === undefined) {
     throw new ReplyError(

@@ -4,7 +4,7 @@ import { ALL_KEYS, argumentsOf, nameOf } from '../../evaluator/commands/command.
 import { DATA_COMMANDS, UNWATCH } from '../../evaluator/commands/data-commands.ts';
 import { writeTaskNote } from '../blocking/task-note.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
-import { type Words, sizeOfWords } from '../../evaluator/resp/words.ts';
+import { type Argv, sizeOfArgv } from '../../evaluator/resp/argv.ts';
 import { OK, type Reply, ReplyError } from '../../evaluator/resp/reply.ts';
 import type { TransactionResult } from '../../evaluator/run/evaluate.ts';
 import { pauseIn } from '../transactions/large-work.ts';
@@ -28,15 +28,15 @@ function begin(session: Session): Reply {
   return OK;
 }
 
-export function addToMulti(session: Session, multi: Multi, words: Words): Reply | Promise<Reply> {
-  const bytes = multi.bytes + sizeOfWords(words);
+export function addToMulti(session: Session, multi: Multi, argv: Argv): Reply | Promise<Reply> {
+  const bytes = multi.bytes + sizeOfArgv(argv);
   if (bytes > GATEWAY_LIMITS.commandBytesMax) {
     throw session.refusal(`ERR the transaction has more than ${GATEWAY_LIMITS.commandBytesMax} bytes`);
   }
   multi.bytes = bytes;
   // Queueing needs no I/O, so yield to the event loop regularly. Otherwise a long MULTI block would starve
   // other connections.
-  const mayGoOn = multi.commands.push(words) % QUEUED_PER_TURN !== 0;
+  const mayGoOn = multi.commands.push(argv) % QUEUED_PER_TURN !== 0;
   return mayGoOn ? QUEUED : session.context.untilTurnEnds().then(() => QUEUED);
 }
 
@@ -64,7 +64,7 @@ async function execute(session: Session): Promise<Reply> {
  */
 async function runQueued(
   session: Session,
-  queued: readonly Words[],
+  queued: readonly Argv[],
   watched: Session['watched'],
 ): Promise<TransactionResult> {
   const { commands: table, scripts, followedCalls, clock } = session.context;
@@ -75,18 +75,18 @@ async function runQueued(
     const role = session.isDeclaredWorker ? 'declared' : 'worker';
     return writeTaskNote(queued, { database, version, role, interrupted, caller }, followedCalls);
   }
-  const serve = async (words: Words): Promise<Reply> => {
+  const serve = async (argv: Argv): Promise<Reply> => {
     try {
-      return await table.get(nameOf(words))!.serve!(session, argumentsOf(words));
+      return await table.get(nameOf(argv))!.serve!(session, argumentsOf(argv));
     } catch (error) {
       return errorReply(session, error);
     }
   };
-  const commands: Words[] = [];
+  const commands: Argv[] = [];
   const keylessReplies = new Map<number, Reply | undefined>();
-  for (const [index, words] of queued.entries()) {
-    if (DATA_COMMANDS.has(nameOf(words))) commands.push(scripts.resolve(words));
-    else keylessReplies.set(index, concernsClientName(words) ? undefined : await serve(words));
+  for (const [index, argv] of queued.entries()) {
+    if (DATA_COMMANDS.has(nameOf(argv))) commands.push(scripts.resolve(argv));
+    else keylessReplies.set(index, concernsClientName(argv) ? undefined : await serve(argv));
   }
   const pausing = pauseIn(clock, { startMs, itemCount: commands.length });
   if (pausing !== undefined) await pausing;
@@ -98,8 +98,8 @@ async function runQueued(
   return replies;
 }
 
-function concernsClientName(words: Words): boolean {
-  return nameOf(words) === 'client' && /^[gs]etname$/i.test(words[1]!);
+function concernsClientName(argv: Argv): boolean {
+  return nameOf(argv) === 'client' && /^[gs]etname$/i.test(argv[1]!);
 }
 
 function discard(session: Session): Reply {
@@ -107,16 +107,16 @@ function discard(session: Session): Reply {
   return endTransaction(session);
 }
 
-async function watch(session: Session, keys: Words): Promise<Reply> {
+async function watch(session: Session, keys: Argv): Promise<Reply> {
   const { caller, database, watched } = session;
   const added = keys.filter((key) => !watched.has(key));
   const all = [...watched.keys(), ...added];
-  if (all.length > LIMITS.batchOperationsMax || sizeOfWords(all) > GATEWAY_LIMITS.commandBytesMax) {
+  if (all.length > LIMITS.batchOperationsMax || sizeOfArgv(all) > GATEWAY_LIMITS.commandBytesMax) {
     throw new ReplyError('ERR the connection watches more keys than a transaction can have');
   }
   const request = { keys: added, needsValues: false, keysMax: LIMITS.batchOperationsMax };
   const { items } = await caller.call('read', (options) => database.read(request, options));
-  session.watchedBytes = sizeOfWords(all);
+  session.watchedBytes = sizeOfArgv(all);
   for (const [key, item] of items) watched.set(key, item?.position);
   return OK;
 }

@@ -11,7 +11,7 @@ import { HASH_COMMANDS } from '../../evaluator/commands/hashes.ts';
 import { isPop } from '../../evaluator/commands/pops.ts';
 import { SORTED_SET_COMMANDS } from '../../evaluator/commands/sorted-sets.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
-import type { Words } from '../../evaluator/resp/words.ts';
+import type { Argv } from '../../evaluator/resp/argv.ts';
 import type { QueueRole } from '../../protocol/redis-document.ts';
 import type { PendingTransaction } from '../transactions/pending-transaction.ts';
 
@@ -53,7 +53,7 @@ export class QueueUse {
   }
 
   /** Returns true if the writes look like a worker's, and so should wait out an outage instead of failing. */
-  waitsWith(writes: readonly Words[], workers: BlockingWorkers): boolean {
+  waitsWith(writes: readonly Argv[], workers: BlockingWorkers): boolean {
     return this.#hasPopped || writes.some(isPop) || (workers.arePresent && mayBeTaskNote(writes));
   }
 
@@ -61,10 +61,10 @@ export class QueueUse {
    * Decides whether a transaction runs as a `worker`, which may use reserved space, or as a `sender` of new
    * jobs. If it stores a job that was just removed, its size is deducted from `#creditBytes`.
    */
-  claimRole(commands: readonly Words[]): QueueRole {
+  claimRole(commands: readonly Argv[]): QueueRole {
     if (this.#hasJustRemoved && this.#spendCredit(storedBytesOf(commands))) return 'worker';
     // A push to a key that this connection has popped requeues a job. A push to any other key is a new job.
-    const sendsJob = (words: Words): boolean => PUSHES.has(nameOf(words)) && !this.#poppedKeys.has(words[1]!);
+    const sendsJob = (argv: Argv): boolean => PUSHES.has(nameOf(argv)) && !this.#poppedKeys.has(argv[1]!);
     return this.#hasPopped && !commands.some(sendsJob) ? 'worker' : 'sender';
   }
 
@@ -89,7 +89,7 @@ export class QueueUse {
     this.#lastRemoval = this.#commandCount;
   }
 
-  notePop(keys: Words): void {
+  notePop(keys: Argv): void {
     this.#hasPopped = true;
     for (const key of keys) {
       const fits = this.#poppedKeys.size < POPPED_KEYS_MAX && key.length <= POPPED_KEY_BYTES_MAX;
@@ -165,16 +165,16 @@ export class BlockingWorkers {
 }
 
 /** Celery records and acknowledges a task with a transaction that changes one hash and one sorted set. */
-export function mayBeTaskNote(commands: readonly Words[]): boolean {
+export function mayBeTaskNote(commands: readonly Argv[]): boolean {
   const hasWriteOf = (table: DataCommands): boolean =>
-    commands.some((words) => table[nameOf(words)]?.flags.includes('write') === true);
+    commands.some((argv) => table[nameOf(argv)]?.flags.includes('write') === true);
   return commands.length === 2 && hasWriteOf(HASH_COMMANDS) && hasWriteOf(SORTED_SET_COMMANDS);
 }
 
 /** Returns the size of what the commands add to lists, sorted sets and streams. */
-function storedBytesOf(commands: readonly Words[]): number {
+function storedBytesOf(commands: readonly Argv[]): number {
   return commands
-    .filter((words) => PUSHES.has(nameOf(words)) || nameOf(words) === 'zadd')
-    .flatMap((words) => words.slice(2))
-    .reduce((bytes, word) => bytes + word.length, 0);
+    .filter((argv) => PUSHES.has(nameOf(argv)) || nameOf(argv) === 'zadd')
+    .flatMap((argv) => argv.slice(2))
+    .reduce((bytes, arg) => bytes + arg.length, 0);
 }

@@ -4,7 +4,7 @@ import type { CallOptions, KeysDocument, KeysOptions, ReadValue } from '../../cl
 import { COMMAND_LIMITS } from '../../evaluator/limits.ts';
 import { pageIdOf } from '../../evaluator/stored/page-refs.ts';
 import type { Row } from '../near-cache/copies.ts';
-import type { Words } from '../../evaluator/resp/words.ts';
+import type { Argv } from '../../evaluator/resp/argv.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
 import type { Rows, StoredItem } from '../../evaluator/view/view.ts';
 import type { Cluster } from './cluster.ts';
@@ -12,7 +12,7 @@ import { KeyLayout, latin1Of } from '../../evaluator/stored/key-layout.ts';
 import { checkKeyCount, checkReadBytes, isTooLarge, rethrowForSplit } from './request-limits.ts';
 
 export interface ReadRequest {
-  readonly keys: Words;
+  readonly keys: Argv;
   readonly needsValues: boolean;
   /** The most keys allowed. Up to `LIMITS.readKeysMax`, the read must also fit into a single request. */
   readonly keysMax: number;
@@ -47,7 +47,7 @@ export class Database {
   }
 
   /** Returns the rows of these keys if the near cache has them all. */
-  peek(keys: Words): readonly Row[] | undefined {
+  peek(keys: Argv): readonly Row[] | undefined {
     return this.cluster.nearCache?.read(
       keys.map((key) => this.layout.storedKey(key)),
       true,
@@ -118,7 +118,7 @@ export class Database {
   }
 
   /** Resolves when every earlier write to these keys has either been applied, or can no longer be applied. */
-  settle(keys: Words, options: CallOptions): Promise<void> {
+  settle(keys: Argv, options: CallOptions): Promise<void> {
     const storedKeys = keys.map((key) => this.layout.storedKey(key));
     return this.cluster.settle(storedKeys, options);
   }

@@ -3,7 +3,7 @@ import type { CallOptions } from '../../client/index.ts';
 import { typeOf } from '../../evaluator/stored/stored-value.ts';
 import { Glob } from '../../evaluator/commands/glob.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
-import { sizeOfWords } from '../../evaluator/resp/words.ts';
+import { sizeOfArgv } from '../../evaluator/resp/argv.ts';
 import { type Bytes, ReplyError, bytesOfText } from '../../evaluator/resp/reply.ts';
 import type { Listing, ListingRequest } from '../../evaluator/view/view.ts';
 import type { Database } from './database.ts';
@@ -56,7 +56,7 @@ export class KeyScans {
     let bytes = 0;
     for (let point: ScanPoint | undefined = START; point !== undefined;) {
       const page: Page = await reader.read((options) => this.#pageAt(point!, filter, options));
-      bytes += sizeOfWords(page.keys);
+      bytes += sizeOfArgv(page.keys);
       if (bytes > GATEWAY_LIMITS.outputBytesMax) throw new ReplyError('ERR too many keys match: use SCAN');
       reader.hold(bytes);
       keys.push(...page.keys);

@@ -34,7 +34,7 @@ export class DataReturns {
    * Joins the distinct command names, so that pipelines that differ only in length count as the same kind.
    */
   #kindOf({ commands }: Transaction): string {
-    const names = commands.map((words) => (isEval(words) ? this.#scripts.shaOf(words[1]!) : nameOf(words)));
+    const names = commands.map((argv) => (isEval(argv) ? this.#scripts.shaOf(argv[1]!) : nameOf(argv)));
     return [...new Set(names)].slice(0, NAMES_MAX).join();
   }
 }

@@ -47,7 +47,7 @@ const PROGRESS_INTERVAL_MS = 500;
 /** Slower scripts cause a warning, because an application's lock commonly expires after 30 seconds. */
 const SLOW_SCRIPT_MS = 20_000;
 /** Commands with more arguments than this in total go straight to a worker thread. */
-const MAIN_THREAD_WORDS_MAX = 10_000;
+const MAIN_THREAD_ARGUMENTS_MAX = 10_000;
 
 /** Thrown to abort an evaluation in the main thread, so that it can restart in a worker thread. */
 class TooHeavy extends Error {}
@@ -249,8 +249,8 @@ export class OptimisticRun {
   #evaluateHere(transactions: readonly Transaction[], rows: Rows): Evaluation | undefined {
     const { clock } = this.#parts;
     const commands = transactions.flatMap((transaction) => transaction.commands);
-    const weight = commands.reduce((sum, words) => sum + words.length, 0);
-    if (weight > MAIN_THREAD_WORDS_MAX) return undefined;
+    const weight = commands.reduce((sum, argv) => sum + argv.length, 0);
+    if (weight > MAIN_THREAD_ARGUMENTS_MAX) return undefined;
     const endMs = clock.monotonicMs() + GATEWAY_LIMITS.mainThreadMsMax;
     let leftCount = commands.length;
     const afterCommand = (): void => {

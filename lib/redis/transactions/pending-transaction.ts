@@ -5,7 +5,7 @@ import type { BlindWrite } from '../../evaluator/commands/blind-writes.ts';
 import { argumentsOf, keysOf, mayWriteAnyKey, nameOf } from '../../evaluator/commands/command.ts';
 import { COLLECTION_COMMANDS, dataCommandOf } from '../../evaluator/commands/data-commands.ts';
 import { mayBePartOfFill } from '../../evaluator/commands/fill-commands.ts';
-import type { Words } from '../../evaluator/resp/words.ts';
+import type { Argv } from '../../evaluator/resp/argv.ts';
 import type { Database } from '../store/database.ts';
 import type { KeyLayout } from '../../evaluator/stored/key-layout.ts';
 import type { Transaction, TransactionResult } from '../../evaluator/run/evaluate.ts';
@@ -22,7 +22,7 @@ export class PendingTransaction implements QueuedTransaction {
   readonly startMs: number;
   readonly result = Promise.withResolvers<TransactionResult>();
   /** The keys that the commands name, and those that are watched. A script may use others too. */
-  readonly keys: Words;
+  readonly keys: Argv;
   /** The keys on which the transaction queues. Empty if it only reads, because reads never queue. */
   readonly queueKeys: readonly string[];
   readonly mayWrite: boolean;
@@ -57,8 +57,8 @@ export class PendingTransaction implements QueuedTransaction {
     const { commands, watched } = transaction;
     const definitions = commands.map(dataCommandOf);
     const keys = new Set(watched?.keys());
-    for (const [index, words] of commands.entries()) {
-      for (const key of keysOf(definitions[index]!, words)) keys.add(key);
+    for (const [index, argv] of commands.entries()) {
+      for (const key of keysOf(definitions[index]!, argv)) keys.add(key);
     }
     this.transaction = transaction;
     this.database = database;
@@ -69,7 +69,7 @@ export class PendingTransaction implements QueuedTransaction {
     this.keys = [...keys];
     this.mayWrite = definitions.some(({ flags }) => flags.includes('write'));
     this.queueKeys = this.mayWrite ? this.keys.map((key) => layout.prefix + key) : [];
-    this.mayWriteAnyKey = commands.some((words, index) => mayWriteAnyKey(definitions[index]!, words));
+    this.mayWriteAnyKey = commands.some((argv, index) => mayWriteAnyKey(definitions[index]!, argv));
     this.hasScript = definitions.some(({ flags }) => flags.includes('script_runner'));
     const mayBeBlind = this.mayWrite && !watched?.size && this.recorder === undefined;
     this.blindWrites = mayBeBlind ? blindWritesOf(commands, layout) : undefined;
@@ -77,7 +77,7 @@ export class PendingTransaction implements QueuedTransaction {
 
   /** True if the transaction has a PUBLISH command. Calls from within scripts don't count. */
   get publishes(): boolean {
-    return this.transaction.commands.some((words) => nameOf(words) === 'publish');
+    return this.transaction.commands.some((argv) => nameOf(argv) === 'publish');
   }
 
   mayMeet(other: PendingTransaction): boolean {
@@ -90,7 +90,7 @@ export class PendingTransaction implements QueuedTransaction {
    */
   get writesOneCollection(): boolean {
     if (!this.mayWrite || this.hasScript || this.keys.length !== 1) return false;
-    return this.transaction.commands.some((words) => nameOf(words) in COLLECTION_COMMANDS);
+    return this.transaction.commands.some((argv) => nameOf(argv) in COLLECTION_COMMANDS);
   }
 }
 
@@ -130,10 +130,10 @@ export async function sendFor<Result>(
   }
 }
 
-function blindWritesOf(commands: readonly Words[], layout: KeyLayout): PendingTransaction['blindWrites'] {
+function blindWritesOf(commands: readonly Argv[], layout: KeyLayout): PendingTransaction['blindWrites'] {
   const all = [];
-  for (const words of commands) {
-    const writes = dataCommandOf(words).blind?.(argumentsOf(words));
+  for (const argv of commands) {
+    const writes = dataCommandOf(argv).blind?.(argumentsOf(argv));
     if (writes === undefined) return undefined;
     // A node can't increment a key that is stored under a hash, because the stored value also holds the key's
     // name.

@@ -2,7 +2,7 @@
 import type { CallOptions } from '../../client/index.ts';
 import { type ScriptCache, isEval } from '../../evaluator/lua/script-cache.ts';
 import type { Bytes, Reply } from '../../evaluator/resp/reply.ts';
-import type { Words } from '../../evaluator/resp/words.ts';
+import type { Argv } from '../../evaluator/resp/argv.ts';
 import {
   EVALUATOR_VERSION,
   REDIS_BODY_BYTES_MAX,
@@ -69,9 +69,9 @@ export async function runOnPrimary(
  */
 function isTooLarge(transactions: readonly PendingTransaction[]): boolean {
   let bytes = 0;
-  for (const words of transactions.flatMap(({ transaction }) => transaction.commands)) {
+  for (const argv of transactions.flatMap(({ transaction }) => transaction.commands)) {
     // JSON adds two quotes and a comma to each argument. A script's source is skipped: it is sent as a SHA-1.
-    for (const word of isEval(words) ? words.slice(2) : words) bytes += word.length + 3;
+    for (const arg of isEval(argv) ? argv.slice(2) : argv) bytes += arg.length + 3;
     if (bytes > REDIS_BODY_BYTES_MAX) return true;
   }
   return false;
@@ -121,7 +121,7 @@ function requestOf(
 
 function transactionOf(pending: PendingTransaction, scripts: ScriptCache): RedisTransaction {
   const { commands, watched = [], seed = 0, version = 2, audience, isDivisible } = pending.transaction;
-  const withSha = (words: Words): Words => (isEval(words) ? words.with(1, scripts.shaOf(words[1]!)) : words);
+  const withSha = (argv: Argv): Argv => (isEval(argv) ? argv.with(1, scripts.shaOf(argv[1]!)) : argv);
   return {
     commands: commands.map(withSha),
     watched: Array.from(watched, ([key, position]) => [key, position ?? null]),

@@ -12,7 +12,7 @@ import { isOnlyRemoved } from '../../evaluator/run/bulk-script.ts';
 import type { Fetch } from '../../evaluator/run/script-messages.ts';
 import type { EvaluationOptions } from '../../evaluator/run/script-thread.ts';
 import { WIDEST_BOUNDS } from '../../evaluator/view/bounds.ts';
-import { sizeOfWords } from '../../evaluator/resp/words.ts';
+import { sizeOfArgv } from '../../evaluator/resp/argv.ts';
 import { type Bytes, ReplyError } from '../../evaluator/resp/reply.ts';
 import type { Database, FetchedRows, ReadRequest } from '../store/database.ts';
 import type { KeyScans } from '../store/key-scans.ts';
@@ -350,7 +350,7 @@ export class ReadSet {
         read: (start) => start(this.#options),
         hold: this.#hold,
       });
-      this.#listedBytes += sizeOfWords(result.keys);
+      this.#listedBytes += sizeOfArgv(result.keys);
       this.#hold(0);
     } catch (error) {
       // A wrong cursor is the error of one command. An outage fails the whole transaction.

@@ -8,7 +8,7 @@
 import { assert } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
 import type { Caller } from '../caller.ts';
-import { type Words, sizeOfWords } from '../../evaluator/resp/words.ts';
+import { type Argv, sizeOfArgv } from '../../evaluator/resp/argv.ts';
 import type { Database } from '../store/database.ts';
 import type { Transaction, TransactionResult } from '../../evaluator/run/evaluate.ts';
 import { TransactionGroup } from './transaction-group.ts';
@@ -71,7 +71,7 @@ export class TransactionQueue {
       this.#parts.clock.monotonicMs(),
     );
     pending.hasUndeclaredWrites =
-      pending.hasScript && commands.some((words) => this.#parts.scripts.expectsUndeclaredWrites(words));
+      pending.hasScript && commands.some((argv) => this.#parts.scripts.expectsUndeclaredWrites(argv));
     const result = caller.wait(
       () => this.#add(pending),
       () => this.#abandon(pending),
@@ -92,7 +92,7 @@ export class TransactionQueue {
   }
 
   /** Returns true if a write to these keys may still be applied although its client has stopped waiting. */
-  hasAbandoned({ layout, cluster }: Database, keys: Words): boolean {
+  hasAbandoned({ layout, cluster }: Database, keys: Argv): boolean {
     const isQueued = this.#keyQueues.hasAbandoned(keys.map((key) => layout.prefix + key));
     return isQueued || cluster.hasGivenUp(keys.map((key) => layout.storedKey(key)));
   }
@@ -139,7 +139,7 @@ export class TransactionQueue {
       }
       blind.push(...transactions);
       for (const { transaction } of transactions) {
-        for (const words of transaction.commands) blindBytes += sizeOfWords(words);
+        for (const argv of transaction.commands) blindBytes += sizeOfArgv(argv);
       }
       if (blindBytes < SHARED_BATCH_BYTES) continue;
       void this.#run(blind);

@@ -1,6 +1,6 @@
 /** The data and the commands of `npm run bench:commands`. */
 import { DATA_COMMANDS } from '../../../lib/evaluator/commands/data-commands.ts';
-import type { Words } from '../../../lib/evaluator/resp/words.ts';
+import type { Argv } from '../../../lib/evaluator/resp/argv.ts';
 
 /** Describes one call of a transaction. */
 export interface Call {
@@ -224,7 +224,7 @@ export const CASES: readonly Case[] = [
 ];
 
 /** Returns the commands that create all keys. The second word of each is its key. */
-export function fillingOf(size: number): Words[] {
+export function fillingOf(size: number): Argv[] {
   const places = Array.from({ length: size }, (_, place) => place);
   const members = places.map(memberAt);
   return [
@@ -244,7 +244,7 @@ export function fillingOf(size: number): Words[] {
   ];
 }
 
-export function transactionOf({ commands, rarity }: Case, count: number, size: number): Words[] {
+export function transactionOf({ commands, rarity }: Case, count: number, size: number): Argv[] {
   return Array.from({ length: count / rarity }, (_, index) => {
     // This prime shares no factor with a size.
     const place = (index * 7_919) % size;

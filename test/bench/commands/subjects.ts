@@ -2,12 +2,12 @@
 import type { Redis } from 'ioredis';
 import { COMMAND_LIMITS } from '../../../lib/evaluator/limits.ts';
 import { isErrorReply } from '../../../lib/evaluator/resp/reply.ts';
-import type { Words } from '../../../lib/evaluator/resp/words.ts';
+import type { Argv } from '../../../lib/evaluator/resp/argv.ts';
 import { evaluate } from '../../../lib/evaluator/run/evaluate.ts';
 import type { Interpreter, Listing, Rows, StoredItem } from '../../../lib/evaluator/view/view.ts';
 
 /** Runs a transaction, and returns its time in ms. */
-export type Subject = (commands: readonly Words[]) => number | Promise<number>;
+export type Subject = (commands: readonly Argv[]) => number | Promise<number>;
 
 class TooSlow extends Error {}
 
@@ -16,7 +16,7 @@ const MS_MAX = 5_000;
 const NO_KEYS: Listing = { cursor: '0', keys: [] };
 
 /** Measures the processor time of `evaluate`, with all pages at hand but none decoded. */
-export function evaluatorWith(filling: readonly Words[], interpreter: Interpreter): Subject {
+export function evaluatorWith(filling: readonly Argv[], interpreter: Interpreter): Subject {
   const keys = ['absent', 'other', ...filling.map(([, key]) => key!)];
   const items = new Map<string, StoredItem | undefined>(keys.map((key) => [key, undefined]));
   const pages = new Map<string, string>();
@@ -50,12 +50,12 @@ export function evaluatorWith(filling: readonly Words[], interpreter: Interprete
 
 /** Measures the time of EXEC, as Valkey reports it. Valkey keeps the filled keys in this database, and runs in database 0. */
 export async function valkeyWith(
-  filling: readonly Words[],
+  filling: readonly Argv[],
   valkey: Redis,
   database: number,
 ): Promise<Subject> {
   const keys = new Set(filling.map(([, key]) => key!));
-  const send = async (commands: readonly Words[]): Promise<void> => {
+  const send = async (commands: readonly Argv[]): Promise<void> => {
     const pipeline = valkey.pipeline();
     for (const [name, ...args] of commands) pipeline.call(name!.toUpperCase(), [...args]);
     await pipeline.exec();

@@ -34,7 +34,7 @@ describe('a page of members', () => {
     { name = 'k', isPaged = true, leafBytes = 256 } = {},
   ): string {
     const paging = { isAllowed: isPaged, leafBytes, prefix: LAYOUT.prefix };
-    const transaction = { commands: commands.map((words) => words.toSpliced(1, 0, name)) };
+    const transaction = { commands: commands.map((argv) => argv.toSpliced(1, 0, name)) };
     const { writes } = evaluate([transaction], { items: new Map([[name, undefined]]), nowMs: 0, paging });
     const { value, pages } = writes.get(name)!;
     table.set(LAYOUT.storedKey(name), valueOf(Buffer.from(LAYOUT.storedValue(name, value))));

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { createSandbox } from 'sinon';
-import type { Words } from '../../../lib/evaluator/resp/words.ts';
+import type { Argv } from '../../../lib/evaluator/resp/argv.ts';
 import type { Evaluation } from '../../../lib/evaluator/run/evaluate.ts';
 import type { Fetch, Miss } from '../../../lib/evaluator/run/script-messages.ts';
 import { ScriptThread } from '../../../lib/evaluator/run/script-thread.ts';
@@ -47,10 +47,10 @@ describe('the thread for scripts', () => {
       misses.push(miss);
       return {};
     };
-    const run = (prefix: string, value: string | undefined, words: Words): Promise<Evaluation> => {
-      const items = new Map([[words[1]!, value === undefined ? undefined : { value, position: '1' }]]);
+    const run = (prefix: string, value: string | undefined, argv: Argv): Promise<Evaluation> => {
+      const items = new Map([[argv[1]!, value === undefined ? undefined : { value, position: '1' }]]);
       const paging = { isAllowed: true, leafBytes: 16, prefix };
-      return thread.evaluate([{ commands: [words] }], { items, nowMs: 0, paging }, { fetch });
+      return thread.evaluate([{ commands: [argv] }], { items, nowMs: 0, paging }, { fetch });
     };
     const { writes } = await run('0/', undefined, ['rpush', 'k', ...'a b c d e f g h i j'.split(' ')]);
     const head = writes.get('k')!.value;

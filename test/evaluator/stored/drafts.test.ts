@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import * as fc from 'fast-check';
-import type { Words } from '../../../lib/evaluator/resp/words.ts';
+import type { Argv } from '../../../lib/evaluator/resp/argv.ts';
 import { type Draft, View } from '../../../lib/evaluator/view/view.ts';
 import { COLLECTION_MARK } from '../../../lib/protocol/collection-mark.ts';
 import { PagedStore } from './paged-store.ts';
@@ -8,9 +8,9 @@ import { PagedStore } from './paged-store.ts';
 const LEAF_BYTES = 16 * 1024;
 
 /** A transaction of one command encodes its draft at once. */
-function expectLikeOneByOne(commands: readonly Words[]): PagedStore {
+function expectLikeOneByOne(commands: readonly Argv[]): PagedStore {
   const [together, alone] = [new PagedStore(LEAF_BYTES), new PagedStore(LEAF_BYTES)];
-  expect(together.run(...commands)).to.deep.equal(commands.flatMap((words) => alone.run(words)));
+  expect(together.run(...commands)).to.deep.equal(commands.flatMap((argv) => alone.run(argv)));
   expect(together.value).to.equal(alone.value);
   return together;
 }
@@ -54,7 +54,7 @@ describe('a string that a transaction changes in place', () => {
     const offset = fc.nat(40).map(String);
     const index = fc.integer({ min: -50, max: 50 }).map(String);
     const whole = ['get', 'strlen', 'del', 'incr', 'pfcount', 'pfmerge', 'pfadd', 'persist', 'type'];
-    const command: fc.Arbitrary<Words> = fc.oneof(
+    const command: fc.Arbitrary<Argv> = fc.oneof(
       fc
         .tuple(fc.constantFrom('append', 'pfadd', 'set', 'sadd'), part)
         .map(([verb, one]) => [verb, 'k', one]),

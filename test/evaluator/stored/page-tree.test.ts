@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import * as fc from 'fast-check';
-import type { Words } from '../../../lib/evaluator/resp/words.ts';
+import type { Argv } from '../../../lib/evaluator/resp/argv.ts';
 import type { Reply } from '../../../lib/evaluator/resp/reply.ts';
 import { evaluate } from '../../../lib/evaluator/run/evaluate.ts';
 import { PagedStore } from './paged-store.ts';
@@ -15,7 +15,7 @@ describe('a collection in pages', () => {
   const name = fc.nat(300).map((index) => `m${index}`);
   const score = fc.oneof(fc.nat(100).map(String), fc.constantFrom('-inf', '+inf', '0.5'));
   const scored = fc.array(fc.tuple(score, name), { minLength: 1, maxLength: 150, size: 'max' });
-  const command: fc.Arbitrary<Words> = fc.oneof(
+  const command: fc.Arbitrary<Argv> = fc.oneof(
     scored.map((pairs) => ['zadd', 'k', ...pairs.flat()]),
     fc.tuple(score, name).map((pair) => ['zadd', 'k', ...pair]),
     fc.array(name, { minLength: 1, maxLength: 300, size: 'max' }).map((some) => ['zrem', 'k', ...some]),
@@ -45,9 +45,9 @@ describe('a collection in pages', () => {
   });
 
   it('stays one value up to 32 KiB, or with up to 16 members', () => {
-    const heightAfter = (...words: string[]): number => {
+    const heightAfter = (...argv: string[]): number => {
       const store = new PagedStore(LEAF_BYTES);
-      store.run(['sadd', 'k', ...words]);
+      store.run(['sadd', 'k', ...argv]);
       return store.height;
     };
     const long = (count: number): string[] => names(count).map((each) => each.padEnd(50_000, '.'));
@@ -63,15 +63,15 @@ describe('a collection in pages', () => {
       ...names(30_000).flatMap((each, index) => [String(index), each.padEnd(60, '.')]),
     ]);
     expect(store.height).to.equal(2);
-    for (const words of [
+    for (const argv of [
       'zscore k absent',
       'zadd k 1e6 new',
       'zrem k new',
       'zremrangebyscore k -inf 0',
       'zcard k',
     ]) {
-      store.run(words.split(' '));
-      expect(Math.max(store.cost.readBytes, store.cost.writtenBytes), words).to.be.below(25_000);
+      store.run(argv.split(' '));
+      expect(Math.max(store.cost.readBytes, store.cost.writtenBytes), argv).to.be.below(25_000);
     }
   });
 

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { pageIndexIn } from '../../../lib/protocol/pages.ts';
-import type { Words } from '../../../lib/evaluator/resp/words.ts';
+import type { Argv } from '../../../lib/evaluator/resp/argv.ts';
 import type { Reply } from '../../../lib/evaluator/resp/reply.ts';
 import { evaluate } from '../../../lib/evaluator/run/evaluate.ts';
 import type { ScoreCache } from '../../../lib/evaluator/stored/score-cache.ts';
@@ -31,7 +31,7 @@ export class PagedStore {
     return sizeOf(this.value, this.pages);
   }
 
-  run(...commands: readonly Words[]): Reply[] {
+  run(...commands: readonly Argv[]): Reply[] {
     const item =
       this.value === undefined
         ? undefined

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import * as fc from 'fast-check';
-import type { Words } from '../../../lib/evaluator/resp/words.ts';
+import type { Argv } from '../../../lib/evaluator/resp/argv.ts';
 import { PagedStore } from './paged-store.ts';
 
 const LEAF_BYTES = 16 * 1024;
@@ -9,24 +9,24 @@ function jobs(count: number, length: number, from = 0): string[] {
   return Array.from({ length: count }, (_, index) => `${from + index}:`.padEnd(length, '.'));
 }
 
-function zadd(members: readonly string[], key = 'k'): Words {
+function zadd(members: readonly string[], key = 'k'): Argv {
   return ['zadd', key, ...members.flatMap((member) => [String(parseInt(member)), member])];
 }
 
 /** Runs each command by itself, and returns the bytes that one writes on average. */
-function meanWrittenBytes(store: PagedStore, commands: readonly Words[]): number {
+function meanWrittenBytes(store: PagedStore, commands: readonly Argv[]): number {
   let bytes = 0;
-  for (const words of commands) {
-    store.run(words);
+  for (const argv of commands) {
+    store.run(argv);
     bytes += store.cost.writtenBytes;
   }
   return bytes / commands.length;
 }
 
 /** Returns a store whose collection has the large pages of an import, or of an earlier release. */
-function withLargePages(words: Words): PagedStore {
+function withLargePages(argv: Argv): PagedStore {
   const store = new PagedStore(LEAF_BYTES);
-  store.run(words, ['pexpire', 'k', '1000']);
+  store.run(argv, ['pexpire', 'k', '1000']);
   return store;
 }
 
@@ -90,14 +90,14 @@ describe('the pages of a queue', () => {
 
   it('are not for a hash, a set, a small sorted set, or a key with a deadline', () => {
     const members = jobs(70, 100);
-    const heightAfter = (words: Words): number => {
+    const heightAfter = (argv: Argv): number => {
       const store = new PagedStore(LEAF_BYTES);
-      store.run(words);
+      store.run(argv);
       return store.height;
     };
     const [push, sadd, hset] = ['rpush', 'sadd', 'hset'].map((verb) => [verb, 'k', ...members]);
     expect([push!, zadd(members), sadd!, hset!].map(heightAfter)).to.deep.equal([1, 0, 0, 0]);
-    expect([push!, zadd(members)].map((words) => withLargePages(words).height)).to.deep.equal([0, 0]);
+    expect([push!, zadd(members)].map((argv) => withLargePages(argv).height)).to.deep.equal([0, 0]);
   });
 
   it('are not split by a removal, which a full disk would then refuse', () => {
@@ -109,7 +109,7 @@ describe('the pages of a queue', () => {
     }
   });
 
-  const changes: Record<string, readonly [command: fc.Arbitrary<Words>, wholeRead: Words]> = {
+  const changes: Record<string, readonly [command: fc.Arbitrary<Argv>, wholeRead: Argv]> = {
     'sorted set': [
       fc.oneof(
         fc.tuple(fc.nat(200), fc.nat(900)).map(([count, from]) => zadd(jobs(count + 1, 150, from))),
@@ -139,9 +139,9 @@ describe('the pages of a queue', () => {
       const property = fc.property(steps, (some) => {
         const paged = new PagedStore(LEAF_BYTES);
         const whole = new PagedStore(LEAF_BYTES, false);
-        for (const [words, hasDeadline] of some) {
+        for (const [argv, hasDeadline] of some) {
           paged.deadlineMs = hasDeadline ? 1_000 : undefined;
-          expect(paged.run(words)).to.deep.equal(whole.run(words));
+          expect(paged.run(argv)).to.deep.equal(whole.run(argv));
           expect([...paged.pages.keys()]).to.include.members(paged.reachedIds());
         }
         expect(paged.run(wholeRead)).to.deep.equal(whole.run(wholeRead));

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import * as fc from 'fast-check';
 import type { Reply } from '../../../lib/evaluator/resp/reply.ts';
-import type { Words } from '../../../lib/evaluator/resp/words.ts';
+import type { Argv } from '../../../lib/evaluator/resp/argv.ts';
 import type { Fetch } from '../../../lib/evaluator/run/script-messages.ts';
 import { ScriptThread } from '../../../lib/evaluator/run/script-thread.ts';
 import { ScoreCache } from '../../../lib/evaluator/stored/score-cache.ts';
@@ -13,7 +13,7 @@ type Model = Map<string, number>;
 
 /** A command, with what it does to a plain map. */
 interface Step {
-  readonly words: Words;
+  readonly argv: Argv;
   readonly apply: (model: Model) => Reply;
 }
 
@@ -77,25 +77,25 @@ describe('the order of a sorted set', () => {
   );
   const adding = (minLength: number, maxLength: number): fc.Arbitrary<Step> =>
     fc.array(fc.tuple(score, name), { minLength, maxLength, size: 'max' }).map((pairs) => ({
-      words: ['zadd', 'k', ...pairs.flatMap(([each, member]) => [textOf(each), member])],
+      argv: ['zadd', 'k', ...pairs.flatMap(([each, member]) => [textOf(each), member])],
       apply: (model) =>
         -model.size + pairs.reduce((all, [each, member]) => all.set(member, each), model).size,
     }));
   const step: fc.Arbitrary<Step> = fc.oneof(
     adding(1, 4),
-    name.map((one): Step => ({ words: ['zrem', 'k', one], apply: (model) => removeAll(model, [one]) })),
+    name.map((one): Step => ({ argv: ['zrem', 'k', one], apply: (model) => removeAll(model, [one]) })),
     name.map((one): Step => ({
-      words: ['zrank', 'k', one],
+      argv: ['zrank', 'k', one],
       apply: (model) => (model.has(one) ? ranked(model).indexOf(one) : null),
     })),
     anySpan.map(({ bounds, within, counter }): Step => ({
-      words: [counter, 'k', ...bounds],
+      argv: [counter, 'k', ...bounds],
       apply: (model) => within(model).length,
     })),
     fc
       .tuple(anySpan, fc.nat(12), fc.integer({ min: -1, max: 6 }), fc.boolean())
       .map(([{ bounds, within, by }, offset, count, isReversed]): Step => ({
-        words: [
+        argv: [
           ...(isReversed ? [`zrevrange${by}`, 'k', ...bounds.toReversed()] : [`zrange${by}`, 'k', ...bounds]),
           ...`limit ${offset} ${count}`.split(' '),
         ],
@@ -106,11 +106,11 @@ describe('the order of a sorted set', () => {
           ),
       })),
     fc.tuple(fc.nat(100), fc.nat(5)).map(([start, more]): Step => ({
-      words: ['zrange', 'k', String(start), String(start + more)],
+      argv: ['zrange', 'k', String(start), String(start + more)],
       apply: (model) => ranked(model).slice(start, start + more + 1),
     })),
     fc.nat(3).map((last): Step => ({
-      words: ['zremrangebyrank', 'k', '0', String(last)],
+      argv: ['zremrangebyrank', 'k', '0', String(last)],
       apply: (model) => removeAll(model, ranked(model).slice(0, last + 1)),
     })),
   );
@@ -135,10 +135,10 @@ describe('the order of a sorted set', () => {
         const uncached = new PagedStore(leafBytes);
         const model: Model = new Map();
         for (const steps of [[first], ...later]) {
-          expect(store.run(...steps.map(({ words }) => words))).to.deep.equal(
+          expect(store.run(...steps.map(({ argv }) => argv))).to.deep.equal(
             steps.map(({ apply }) => apply(model)),
           );
-          uncached.run(...steps.map(({ words }) => words));
+          uncached.run(...steps.map(({ argv }) => argv));
           expect(store.value).to.equal(uncached.value);
         }
       },

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import * as fc from 'fast-check';
-import type { Words } from '../../../lib/evaluator/resp/words.ts';
+import type { Argv } from '../../../lib/evaluator/resp/argv.ts';
 import { countMembers } from '../../../lib/protocol/collection-mark.ts';
 import { PagedStore } from './paged-store.ts';
 
@@ -11,7 +11,7 @@ function jobs(count: number): string[] {
 }
 
 /** Runs the transactions on a store with tiny pages and on one without, and compares the replies. */
-function expectLikeOneValue(command: fc.Arbitrary<Words>, length: Words, wholeRead: Words): void {
+function expectLikeOneValue(command: fc.Arbitrary<Argv>, length: Argv, wholeRead: Argv): void {
   const transactions = fc.array(fc.array(command, { minLength: 1, maxLength: 3 }), {
     maxLength: 40,
     size: 'max',
@@ -32,9 +32,9 @@ function expectLikeOneValue(command: fc.Arbitrary<Words>, length: Words, wholeRe
 }
 
 function expectCheap(store: PagedStore, commands: readonly string[], bytesMax: number): void {
-  for (const words of commands) {
-    expect(store.run(words.split(' '))[0] ?? {}, words).not.to.have.property('error');
-    expect(Math.max(store.cost.readBytes, store.cost.writtenBytes), words).to.be.below(bytesMax);
+  for (const argv of commands) {
+    expect(store.run(argv.split(' '))[0] ?? {}, argv).not.to.have.property('error');
+    expect(Math.max(store.cost.readBytes, store.cost.writtenBytes), argv).to.be.below(bytesMax);
   }
 }
 
@@ -42,7 +42,7 @@ describe('a list in pages', () => {
   const element = fc.constantFrom('a', 'a', 'a', 'b', 'c,\n]', '\xff', 'long'.repeat(30));
   const index = fc.integer({ min: -150, max: 150 }).map(String);
   const end = fc.constantFrom('left', 'right');
-  const command: fc.Arbitrary<Words> = fc.oneof(
+  const command: fc.Arbitrary<Argv> = fc.oneof(
     {
       weight: 3,
       arbitrary: fc
@@ -106,7 +106,7 @@ describe('a list in pages', () => {
 
 describe('a stream in pages', () => {
   const id = fc.nat(400).map((sequence) => `0-${sequence}`);
-  const command: fc.Arbitrary<Words> = fc.oneof(
+  const command: fc.Arbitrary<Argv> = fc.oneof(
     { weight: 12, arbitrary: fc.nat(60).map((length) => ['xadd', 'k', '*', 'f', 'v'.repeat(length)]) },
     fc.array(id, { minLength: 1 }).map((ids) => ['xdel', 'k', ...ids]),
     fc.nat(60).map((length) => ['xtrim', 'k', 'maxlen', String(length)]),
@@ -159,7 +159,7 @@ describe('the ends of a sorted set', () => {
       count: fc.nat(9),
     });
     const text = (number: number): string => String(number).replace('Infinity', 'inf');
-    const add = (some: Record<string, number>): Words =>
+    const add = (some: Record<string, number>): Argv =>
       ['zadd', 'k'].concat(Object.entries(some).flatMap(([name, each]) => [text(each), name]));
     const property = fc.property(
       members,

@@ -86,8 +86,8 @@ describeOnBothPaths('large collections in the gateway', (path) => {
     it(`reports a page that is ${damage}, and writes nothing on top of it (slow)`, async () => {
       await damageRow(node, await leafWith('member7'), value);
       const before = await storedRows();
-      for (const words of ['smembers k', 'sismember k member7', 'sadd k member7', 'rename k new']) {
-        expect(await other.wire.call(...words.split(' '))).to.match(/^-ERR the set 'k' is damaged/);
+      for (const command of ['smembers k', 'sismember k member7', 'sadd k member7', 'rename k new']) {
+        expect(await other.wire.call(...command.split(' '))).to.match(/^-ERR the set 'k' is damaged/);
       }
       expect(await storedRows()).to.deep.equal(before);
     });

@@ -6,7 +6,7 @@ import { wordsOf } from './commands/parts.ts';
 import type { Key, Kind, Scene } from './scene.ts';
 
 export interface Call {
-  readonly words: readonly string[];
+  readonly argv: readonly string[];
   /** An EXEC or a script returns the replies of these calls as an array, unless it fails or skips them. */
   readonly inner?: readonly Call[];
   /** A script returns the reply of this call as its own. */
@@ -90,16 +90,16 @@ export class Repertoire {
     const scene = this.#scene;
     const generator = COMMANDS_BY_KIND[subject.kind][name] ?? GENERATORS[name]!;
     const spelling = scene.random.chance(0.2) ? name.toUpperCase() : name;
-    return { words: [spelling, ...wordsOf(generator, scene, subject)] };
+    return { argv: [spelling, ...wordsOf(generator, scene, subject)] };
   }
 }
 
-export function callOf(...words: readonly string[]): Call {
-  return { words };
+export function callOf(...argv: readonly string[]): Call {
+  return { argv };
 }
 
-export function nameOf({ words }: Call): string {
-  return words[0]!.toLowerCase();
+export function nameOf({ argv }: Call): string {
+  return argv[0]!.toLowerCase();
 }
 
 /** Returns reads that show all of a key, whichever type it has by now. */
@@ -125,14 +125,14 @@ export interface ScriptOptions {
 /** Returns a script that runs the calls, and lists their replies. The script gets the calls in ARGV. */
 export function scriptOf(inner: readonly Call[], { caller, keys, condition }: ScriptOptions): Call {
   let wordCount = 0;
-  const expressions = inner.map(({ words }) => {
-    wordCount += words.length;
-    return `redis.${caller}(unpack(ARGV, ${wordCount - words.length + 1}, ${wordCount}))`;
+  const expressions = inner.map(({ argv }) => {
+    wordCount += argv.length;
+    return `redis.${caller}(unpack(ARGV, ${wordCount - argv.length + 1}, ${wordCount}))`;
   });
   const body = `return {${expressions.join(', ')}}`;
   const source = condition === undefined ? body : `if ${condition} then ${body} end return 'skipped'`;
   return {
-    words: ['eval', source, String(keys.length), ...keys, ...inner.flatMap(({ words }) => words)],
+    argv: ['eval', source, String(keys.length), ...keys, ...inner.flatMap(({ argv }) => argv)],
     inner,
   };
 }

@@ -52,13 +52,13 @@ async function playUntilCopy(servers: TwinServers, exchange: Exchange): Promise<
 
 async function play(servers: TwinServers, { gateway, calls }: Exchange): Promise<Report> {
   const { own, valkey } = servers.wires[gateway]!;
-  const commands = calls.map(({ words }) => words);
+  const commands = calls.map(({ argv }) => argv);
   const [replies, expected] = await Promise.all([own.pipeline(commands), askValkey(valkey, commands)]);
   const lines = [];
   let hasDifference = false;
   for (const [index, call] of calls.entries()) {
     const sender = index === 0 ? `gateway ${gateway}:` : '         |';
-    lines.push(`${sender} ${call.words.map(shownWord).join(' ')}  ->  ${shownReply(replies[index]!)}`);
+    lines.push(`${sender} ${call.argv.map(shownWord).join(' ')}  ->  ${shownReply(replies[index]!)}`);
     if (comparisonFor(call, servers.hasPages)(replies[index]!, expected[index]!)) continue;
     lines.push(`Valkey answers ${shownReply(expected[index]!)}`);
     hasDifference = true;

@@ -110,7 +110,7 @@ function transaction(visit: Visit): Exchange[] {
   const { random } = visit.scene;
   const mayBeVain = visit.featured === undefined;
   const inner = mayBeVain && random.chance(0.03) ? [] : severalCalls(visit, fitsMulti);
-  const end = mayBeVain && random.chance(0.1) ? callOf('discard') : { words: ['exec'], inner };
+  const end = mayBeVain && random.chance(0.1) ? callOf('discard') : { argv: ['exec'], inner };
   const send = random.chance(0.8) ? atOnce : oneByOne;
   return send(visit, [callOf('multi'), ...inner, end]);
 }
@@ -157,17 +157,11 @@ function scriptThatRelays(visit: Visit): Exchange[] {
   const relayed = visit.repertoire.draw(fitsScript);
   // Only Valkey's PFCOUNT stores its result, so only Valkey refuses it in a script that may not write.
   const name = random.pick(nameOf(relayed) === 'pfcount' ? ['eval'] : ['eval', 'eval', 'eval_ro']);
-  const wordsFor = (source: string): string[] => [
-    name,
-    source,
-    '1',
-    random.pick(keys).name,
-    ...relayed.words,
-  ];
+  const wordsFor = (source: string): string[] => [name, source, '1', random.pick(keys).name, ...relayed.argv];
   const call = random.pick<Call>([
-    { words: wordsFor('return redis.call(unpack(ARGV))'), relayed },
-    { words: wordsFor('redis.setresp(3) return type(redis.call(unpack(ARGV)))') },
-    { words: wordsFor("redis.call('append', KEYS[1], 1) return type(redis.call(unpack(ARGV)))") },
+    { argv: wordsFor('return redis.call(unpack(ARGV))'), relayed },
+    { argv: wordsFor('redis.setresp(3) return type(redis.call(unpack(ARGV)))') },
+    { argv: wordsFor("redis.call('append', KEYS[1], 1) return type(redis.call(unpack(ARGV)))") },
   ]);
   return atOnce(visit, [call]);
 }

@@ -51,13 +51,13 @@ export function writeCases(fileName: string, cases: readonly Case[]): void {
   writeFileSync(join(DIRECTORY, fileName), lines.join('\n'));
 }
 
-export function wordsOf({ command }: Step): string[] {
-  const words = command.match(/"(?:\\.|[^"\\])*"|\S+/g)!;
-  return words.map((word) => (word.startsWith('"') ? (JSON.parse(word) as string) : word));
+export function argvOf({ command }: Step): string[] {
+  const argv = command.match(/"(?:\\.|[^"\\])*"|\S+/g)!;
+  return argv.map((word) => (word.startsWith('"') ? (JSON.parse(word) as string) : word));
 }
 
 export function commandNameOf(step: Step): string {
-  return wordsOf(step)[0]!.toLowerCase();
+  return argvOf(step)[0]!.toLowerCase();
 }
 
 function linesOf({ command, isUnordered, pattern, replies }: Step): string[] {

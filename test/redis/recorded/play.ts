@@ -1,6 +1,6 @@
 /** Plays a case against a server, which is Valkey or a gateway. */
 import { Wire, itemsOf } from '../wire.ts';
-import { type Case, MODES, type Mode, type Step, commandNameOf, wordsOf } from './case-file.ts';
+import { type Case, MODES, type Mode, type Step, argvOf, commandNameOf } from './case-file.ts';
 import { type CommandInfo, commandInfosOf } from './command-info.ts';
 
 const TRANSACTION_COMMANDS = new Set(['multi', 'exec', 'discard', 'watch', 'quit']);
@@ -37,7 +37,7 @@ export async function play(port: number, { steps }: Case): Promise<PlayedStep[]>
 
 /** Valkey keeps the flags of a command such as SCRIPT LOAD under the name `script|load`. */
 function subcommandNameOf(step: Step): string {
-  return wordsOf(step).slice(0, 2).join('|');
+  return argvOf(step).slice(0, 2).join('|');
 }
 
 function allows(info: CommandInfo | undefined, mode: Mode): boolean {
@@ -54,9 +54,9 @@ async function send(wire: Wire, calls: readonly Call[]): Promise<PlayedStep[]> {
 }
 
 function commandsOf({ step, mode }: Call): string[][] {
-  const words = wordsOf(step);
-  if (mode === 'multi') return [['MULTI'], words, ['EXEC']];
-  return [mode === 'lua' ? ['EVAL', SCRIPT, '0', ...words] : words];
+  const argv = argvOf(step);
+  if (mode === 'multi') return [['MULTI'], argv, ['EXEC']];
+  return [mode === 'lua' ? ['EVAL', SCRIPT, '0', ...argv] : argv];
 }
 
 function replyInMulti([, queued, executed]: readonly string[]): string {

@@ -17,7 +17,7 @@ import { ScanCursors } from '../../../lib/redis/store/scan-cursors.ts';
 import { CommandClock } from '../../../lib/evaluator/run/command-clock.ts';
 import { TransactionQueue } from '../../../lib/redis/transactions/transaction-queue.ts';
 import { WholeReads } from '../../../lib/redis/transactions/whole-reads.ts';
-import type { Words } from '../../../lib/evaluator/resp/words.ts';
+import type { Argv } from '../../../lib/evaluator/resp/argv.ts';
 import type { TransactionResult } from '../../../lib/evaluator/run/evaluate.ts';
 import { isProgramError } from '../simulated-machine.ts';
 import type { World } from '../world.ts';
@@ -66,7 +66,7 @@ export class CommandRunner implements Disposable {
   }
 
   /** Runs the commands as one transaction. Resolves with undefined if that fails, or if its outcome is unknown. */
-  async execute(commands: readonly Words[]): Promise<TransactionResult> {
+  async execute(commands: readonly Argv[]): Promise<TransactionResult> {
     const world = this.#world;
     const caller = new Caller(world.clock, TIMEOUT_MS, () => {});
     caller.noteProgress();

@@ -71,19 +71,19 @@ export class Fillers {
     const { plan, trace } = this.#world;
     const value = this.#newNumber();
     const set = ['set', entry.key, value, 'ex', TTL_S];
-    const words =
+    const argv =
       command === 'set' ? set : command === 'set-if-absent' ? [...set, 'nx'] : [command, entry.key];
     const mayMiss = entry.value === null || (entry.mayBeFill === true && plan.fills !== 'never-lost');
-    const [reply] = (await gateway.execute([words])) ?? [];
-    trace.event('fills', `gateway ${gateway.name}: ${words.join(' ')} gives ${JSON.stringify(reply)}`);
+    const [reply] = (await gateway.execute([argv])) ?? [];
+    trace.event('fills', `gateway ${gateway.name}: ${argv.join(' ')} gives ${JSON.stringify(reply)}`);
     if (reply === undefined) return false;
 
     const isFound = isFoundBy(command, reply);
     const isOtherValue = typeof reply === 'string' && reply !== entry.value;
     if (isOtherValue || (isFound === true && entry.value === null)) {
-      this.#violate('replaced-value', entry, words, reply);
+      this.#violate('replaced-value', entry, argv, reply);
     }
-    if (isFound === false && !mayMiss) this.#violate('lost-entry', entry, words, reply);
+    if (isFound === false && !mayMiss) this.#violate('lost-entry', entry, argv, reply);
 
     if (command === 'del' || command === 'getdel') Object.assign(entry, { value: null, mayBeFill: false });
     else if (isFound === true) entry.mayBeFill = false;
@@ -103,12 +103,12 @@ export class Fillers {
     }
   }
 
-  #violate(code: string, entry: Entry, words: readonly string[], reply: Reply): void {
+  #violate(code: string, entry: Entry, argv: readonly string[], reply: Reply): void {
     // A forced promotion may lose any write.
     if (this.#world.hasForced) return;
     this.#world.violate(
       code,
-      `${words.join(' ')} gives ${JSON.stringify(reply)}, and the value is ${entry.value}`,
+      `${argv.join(' ')} gives ${JSON.stringify(reply)}, and the value is ${entry.value}`,
     );
   }
 

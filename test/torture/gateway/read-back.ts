@@ -42,8 +42,6 @@ async function read(redis: Redis, type: DataType, keys: string[]): Promise<Membe
 export async function readCollection(redis: Redis, type: DataType, key: string): Promise<Members> {
   if (type === HASH) return new Map(Object.entries(await redis.hgetall(key)));
   if (type === SET) return new Map((await redis.smembers(key)).map((member) => [member, PRESENT]));
-  const words = await redis.zrange(key, '0', '-1', 'WITHSCORES');
-  return new Map(
-    words.flatMap((word, index) => (index % 2 === 0 ? [[word, words[index + 1]!] as const] : [])),
-  );
+  const argv = await redis.zrange(key, '0', '-1', 'WITHSCORES');
+  return new Map(argv.flatMap((word, index) => (index % 2 === 0 ? [[word, argv[index + 1]!] as const] : [])));
 }

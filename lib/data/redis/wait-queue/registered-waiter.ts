@@ -1,6 +1,6 @@
 import { assert } from '../../../base/errors.ts';
 import type { Blocking } from '../../../evaluator/commands/command.ts';
-import type { Words } from '../../../evaluator/resp/words.ts';
+import type { Argv } from '../../../evaluator/resp/argv.ts';
 import type { Transaction } from '../../../evaluator/run/evaluate.ts';
 import type { DeclineReason } from '../../../protocol/redis-document.ts';
 import type { RegistrationWrite } from '../../write-api.ts';
@@ -98,7 +98,7 @@ export class RegisteredWaiter extends RedisCall {
   /**
    * Prepares the command for evaluation in a batch. @param keys the keys from which it may pop in that batch.
    */
-  enterBatch(keys: Words): void {
+  enterBatch(keys: Argv): void {
     // A new waiter is tried once even if it is already withdrawn. Otherwise a command with a short timeout
     // could return nil although its list has elements.
     const reason = this.#cancelReason;

@@ -5,11 +5,11 @@
 import { pause } from '../../../support/cluster.ts';
 import { encodeCommand } from '../../wire.ts';
 import type { TwinServers, TwinWires } from '../twin-servers.ts';
-import { ALL_KEYS, type BlockStep, type BlockedStep, type Words } from './blocked-round.ts';
+import { ALL_KEYS, type Argv, type BlockStep, type BlockedStep } from './blocked-round.ts';
 
 const WAIT_TIMEOUT_MS = 10_000;
 const POLL_INTERVAL_MS = 2;
-const READS: Readonly<Record<string, (key: string) => Words>> = {
+const READS: Readonly<Record<string, (key: string) => Argv>> = {
   '+list': (key) => ['lrange', key, '0', '-1'],
   '+zset': (key) => ['zrange', key, '0', '-1', 'withscores'],
   '+stream': (key) => ['xrange', key, '-', '+'],
@@ -70,10 +70,10 @@ export class BlockedPlay {
     await Promise.all([wires.own, wires.valkey].map((wire) => wire.call('hello', `${step.version}`)));
     const valkeyId = (await wires.valkey.call('client', 'id')).slice(1);
     const waiter: Waiter = { ...step, name, wires, valkeyId, replies: {} };
-    this.#story.push(`${name}, gateway ${step.gateway}, RESP${step.version}: ${step.words.join(' ')}`);
+    this.#story.push(`${name}, gateway ${step.gateway}, RESP${step.version}: ${step.argv.join(' ')}`);
     this.#waiters.push(waiter);
     for (const side of ['own', 'valkey'] as const) {
-      wires[side].socket.write(encodeCommand(step.words));
+      wires[side].socket.write(encodeCommand(step.argv));
       // A client that hangs up gets no reply.
       wires[side].take(1).then(
         ([reply]) => (waiter.replies[side] = reply!),
@@ -88,9 +88,9 @@ export class BlockedPlay {
     if (waiter.replies.valkey !== undefined) this.wokenCount -= 1;
   }
 
-  async #send(gateway: number, commands: readonly Words[]): Promise<string[]> {
+  async #send(gateway: number, commands: readonly Argv[]): Promise<string[]> {
     const wires = this.#servers.wires[gateway]!;
-    const text = commands.map((words) => (words[0] === 'eval' ? words.with(1, 'SCRIPT') : words).join(' '));
+    const text = commands.map((argv) => (argv[0] === 'eval' ? argv.with(1, 'SCRIPT') : argv).join(' '));
     const [own, valkey] = await Promise.all([wires.own.pipeline(commands), wires.valkey.pipeline(commands)]);
     this.#compare(`gateway ${gateway}: ${text.join(' | ')}`, own.join(''), valkey.join(''));
     return own;
@@ -132,8 +132,8 @@ export class BlockedPlay {
   /** The XREADs of one gateway share a registration if they have the same arguments. */
   #expectedCounts(): string {
     const waiters = this.#waiters;
-    const registrations = waiters.map(({ name, gateway, words }) =>
-      words[0] === 'xread' ? `${gateway} ${words.join()}` : name,
+    const registrations = waiters.map(({ name, gateway, argv }) =>
+      argv[0] === 'xread' ? `${gateway} ${argv.join()}` : name,
     );
     return describeCounts(new Set(registrations).size, waiters.length, waiters.length);
   }

@@ -2,26 +2,26 @@
 import { SeededRandom } from '../../../support/seeded-random.ts';
 import { GATEWAY_COUNT } from '../steps.ts';
 
-export type Words = readonly string[];
+export type Argv = readonly string[];
 
 export interface BlockStep {
   readonly kind: 'block';
   readonly gateway: number;
   readonly version: 2 | 3;
-  readonly words: Words;
+  readonly argv: Argv;
 }
 
 export type BlockedStep =
   | BlockStep
   /** The commands go out as one pipeline. */
-  | { readonly kind: 'send'; readonly gateway: number; readonly commands: readonly Words[] }
+  | { readonly kind: 'send'; readonly gateway: number; readonly commands: readonly Argv[] }
   /** The share picks one of the clients that are blocked by then. */
   | { readonly kind: 'hang-up'; readonly share: number };
 
 const KEYS = { list: ['l1', 'l2', 'l3'], zset: ['z1', 'z2'], stream: ['x1', 'x2'] } as const;
 type KeyType = keyof typeof KEYS;
 
-export const ALL_KEYS: Words = Object.values(KEYS).flat();
+export const ALL_KEYS: Argv = Object.values(KEYS).flat();
 
 const STEP_COUNT = 30;
 /** A gateway does not register its 17th waiter with the same command. */
@@ -75,17 +75,17 @@ class StepGenerator {
     const random = this.#random;
     // Each `$` may stand for another id, so the test could not tell whether two such commands share a
     // registration.
-    const repeatable = this.#blocks.filter(({ words }) => !words.includes('$'));
+    const repeatable = this.#blocks.filter(({ argv }) => !argv.includes('$'));
     if (repeatable.length > 0 && random.chance(0.3)) {
       const earlier = random.pick(repeatable);
       return random.chance(0.5) ? earlier : { ...earlier, gateway };
     }
     const type = random.pick(this.#types);
-    const words = type === 'stream' ? this.#read() : this.#pop(type, random.pick(['0', '600']));
-    return { kind: 'block', gateway, version: random.pick([2, 3] as const), words };
+    const argv = type === 'stream' ? this.#read() : this.#pop(type, random.pick(['0', '600']));
+    return { kind: 'block', gateway, version: random.pick([2, 3] as const), argv };
   }
 
-  #pop(type: 'list' | 'zset', timeout: string): Words {
+  #pop(type: 'list' | 'zset', timeout: string): Argv {
     const random = this.#random;
     const keys = this.#several(3, () => this.#key(type));
     if (type === 'zset') return [random.pick(['bzpopmin', 'bzpopmax']), ...keys, timeout];
@@ -97,13 +97,13 @@ class StepGenerator {
   }
 
   /** Each new XREAD has a count of its own, so that only repeated ones have the same arguments. */
-  #read(): Words {
+  #read(): Argv {
     const keys = [...new Set(this.#several(2, () => this.#key('stream')))];
     const ids = keys.map(() => this.#random.pick(['$', `${this.#serial}-1`, `${this.#serial + 2}-1`]));
     return ['xread', 'count', `${this.#blocks.length + 1}`, 'block', '0', 'streams', ...keys, ...ids];
   }
 
-  #commands(): Words[] {
+  #commands(): Argv[] {
     const random = this.#random;
     if (random.chance(0.35)) return [this.#write()];
     const writes = this.#several(3, () => this.#write());
@@ -111,17 +111,17 @@ class StepGenerator {
     if (random.chance(0.4)) writes.push(['del', writes[0]![1]!]);
     if (random.chance(0.5)) return writes;
     if (random.chance(0.5)) return [['multi'], ...writes, ['exec']];
-    const keys = ALL_KEYS.filter((key) => writes.some((words) => words.includes(key)));
-    const args = writes.flatMap((words) => [`${words.length}`, ...words]);
+    const keys = ALL_KEYS.filter((key) => writes.some((argv) => argv.includes(key)));
+    const args = writes.flatMap((argv) => [`${argv.length}`, ...argv]);
     return [['eval', SCRIPT, `${keys.length}`, ...keys, ...args]];
   }
 
-  #write(): Words {
+  #write(): Argv {
     const random = this.#random;
     const type = random.pick(this.#types);
     const key = this.#key(type);
     if (random.chance(0.75)) return this.#push(type, key);
-    return random.pick<Words>([
+    return random.pick<Argv>([
       ['rename', key, this.#key(type)],
       ['rename', key, this.#key(type)],
       ['lmove', this.#key('list'), this.#key('list'), random.pick(ENDS), random.pick(ENDS)],
@@ -132,7 +132,7 @@ class StepGenerator {
     ]);
   }
 
-  #push(type: KeyType, key: string): Words {
+  #push(type: KeyType, key: string): Argv {
     const random = this.#random;
     if (type === 'stream') return ['xadd', key, `${(this.#serial += 1)}-1`, 'field', 'value'];
     const elements = this.#several(3, () => `e${(this.#serial += 1)}`);

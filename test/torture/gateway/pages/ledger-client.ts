@@ -83,9 +83,9 @@ export class LedgerClient implements Disposable {
   }
 
   async checkCount({ key, type }: Ledger): Promise<void> {
-    const words =
+    const argv =
       type === HASH ? ['hlen', 'hkeys'] : type === SET ? ['scard', 'smembers'] : ['zcard', 'zrange', 0, -1];
-    const reply = await this.attempt(key, (redis) => redis.eval(COUNT_SCRIPT, 1, key, ...words));
+    const reply = await this.attempt(key, (redis) => redis.eval(COUNT_SCRIPT, 1, key, ...argv));
     if (reply === undefined) return;
     const [count, listedCount] = reply as [number, number];
     if (count !== listedCount) {

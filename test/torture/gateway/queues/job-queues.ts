@@ -145,8 +145,8 @@ async function produce({ random }: Lane, client: LedgerClient, queue: Queue, pus
   for (let number = 1; number <= JOBS_PER_PRODUCER; number += 1) {
     if (!random.chance(BURST_SHARE)) await sleep(random.below(PAUSE_MS_MAX));
     const job = `${producer}:${number}${JOB_PADDING}`;
-    const words = kind.push(key, job, number);
-    const [name, ...args] = random.chance(SCRIPT_SHARE) ? ['EVAL', SCRIPT, '1', key, ...words] : words;
+    const argv = kind.push(key, job, number);
+    const [name, ...args] = random.chance(SCRIPT_SHARE) ? ['EVAL', SCRIPT, '1', key, ...argv] : argv;
     const sentMs = performance.now();
     const outcome = await client.write(key, (redis) => redis.call(name, args));
     pushes.push({ job, producer, sentMs, answeredMs: performance.now(), outcome });

@@ -2,12 +2,12 @@
 import type { LedgerClient } from '../pages/ledger-client.ts';
 import type { QueueContent } from './queue-check.ts';
 
-export type Words = readonly [name: string, ...args: string[]];
+export type Argv = readonly [name: string, ...args: string[]];
 
 export interface QueueKind {
   /** The job has this number among those of its producer. */
-  readonly push: (key: string, job: string, number: number) => Words;
-  readonly dequeue: (key: string, timeoutSeconds: string) => Words;
+  readonly push: (key: string, job: string, number: number) => Argv;
+  readonly dequeue: (key: string, timeoutSeconds: string) => Argv;
   readonly jobIn: (reply: unknown) => string;
   /** Resolves with undefined if a fault spoils the read. */
   readonly read: (client: LedgerClient, key: string) => Promise<QueueContent | undefined>;

@@ -11,13 +11,13 @@ export function moveByOldestGateway(lane: Lane): Promise<void> {
   return lane.repeat(PAUSE_MS_MAX, async () => {
     const { key, type } = random.pick(BUSY_LEDGERS);
     const target = random.pick(BUSY_LEDGERS.filter((other) => other.key !== key && other.type === type)).key;
-    const words = random.pick<[string, ...string[]]>([
+    const argv = random.pick<[string, ...string[]]>([
       ['RENAME', key, target],
       ['COPY', key, target, 'REPLACE'],
       ['EXPIRE', key, '86400'],
       ['DEL', key],
     ]);
-    await client.callExpecting(ANY_REFUSAL, ...words);
+    await client.callExpecting(ANY_REFUSAL, ...argv);
     tally.count('oldMoves');
   });
 }

@@ -19,11 +19,11 @@ export function fillQuota(lane: Lane): Promise<void> {
     const detail = new Date().toISOString();
     writes.push(...members.map((member) => ({ command: [name, key, member] as const, outcome, detail })));
   };
-  const remove = (...words: [string, ...string[]]): Promise<true> =>
+  const remove = (...argv: [string, ...string[]]): Promise<true> =>
     insist(lane, 'remove at a full quota', async () => {
-      const reply = await client.callExpecting(QUOTA_REFUSAL, ...words);
+      const reply = await client.callExpecting(QUOTA_REFUSAL, ...argv);
       if (!(reply instanceof Error)) return reply !== undefined;
-      client.report({ kind: 'client-error', key, detail: `${words[0]} got ${reply.message}` });
+      client.report({ kind: 'client-error', key, detail: `${argv[0]} got ${reply.message}` });
       return false;
     });
 
