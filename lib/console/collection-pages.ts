@@ -1,8 +1,8 @@
 /** Copies the pages of a large collection before a delete, because the primary soon sweeps them. */
 import { textOf } from '../client/calls/bytes.ts';
 import type { Client } from '../client/index.ts';
-import { measureHead } from '../protocol/collection-preview.ts';
-import { beginsLikeHead, pageKeyOf, validIndexIn } from '../protocol/pages.ts';
+import { measureRoot } from '../protocol/collection-preview.ts';
+import { beginsLikeRoot, pageKeyOf, validIndexIn } from '../protocol/pages.ts';
 import type { StoredValue } from './stored-value.ts';
 
 export interface PageCopy {
@@ -21,8 +21,8 @@ export async function copyPages(
   key: string,
   value: StoredValue,
 ): Promise<readonly PageCopy[] | undefined> {
-  if (typeof value !== 'string' || !beginsLikeHead(value)) return [];
-  if ((measureHead(value)?.bytes ?? Infinity) > COPIED_BYTES_MAX) return undefined;
+  if (typeof value !== 'string' || !beginsLikeRoot(value)) return [];
+  if ((measureRoot(value)?.bytes ?? Infinity) > COPIED_BYTES_MAX) return undefined;
   const copies: PageCopy[] = [];
   const unread = [...pageKeysIn(key, value)];
   while (unread.length > 0) {

@@ -1,6 +1,6 @@
 import { markedTypeOf } from '../protocol/collection-mark.ts';
-import { measureHead } from '../protocol/collection-preview.ts';
-import { beginsLikeHead } from '../protocol/pages.ts';
+import { measureRoot } from '../protocol/collection-preview.ts';
+import { beginsLikeRoot } from '../protocol/pages.ts';
 import { bytesOf } from '../client/calls/bytes.ts';
 
 /** A value is a string if its bytes are UTF-8. */
@@ -12,7 +12,7 @@ export const SHOWN_BYTES_MAX = 4_096;
 
 /** The size of a large collection is that of its members, not of its root. */
 export function sizeOf(value: StoredValue): number {
-  return typeof value === 'string' ? (measureHead(value)?.bytes ?? bytesOf(value).length) : value.length;
+  return typeof value === 'string' ? (measureRoot(value)?.bytes ?? bytesOf(value).length) : value.length;
 }
 
 /** Returns true if the value has the mark of a Redis collection. */
@@ -22,5 +22,5 @@ export function isMarked(value: StoredValue): boolean {
 
 /** Returns true for the root of a large collection, whose members are in pages under other keys. */
 export function hasPages(value: StoredValue | undefined): boolean {
-  return typeof value === 'string' && beginsLikeHead(value);
+  return typeof value === 'string' && beginsLikeRoot(value);
 }

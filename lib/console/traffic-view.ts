@@ -95,7 +95,7 @@ export class TrafficView {
 
 /** A page of a large collection counts as that collection. */
 function ownerOf(key: string): string {
-  return isPageKey(key) ? splitPageKey(key).headKey : key;
+  return isPageKey(key) ? splitPageKey(key).rootKey : key;
 }
 
 function nameOf({ token, address }: Caller): HTMLElement {

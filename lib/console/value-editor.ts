@@ -193,7 +193,7 @@ export class ValueEditor {
   /** Chooses how to show an entry. For a collection, this fills the table. */
   async #prepareDisplay({ key, value }: StoredEntry): Promise<Display> {
     if (isPageKey(key)) {
-      return locked(`This is a page of ${visible(splitPageKey(key).headKey)}. Open that key instead.`);
+      return locked(`This is a page of ${visible(splitPageKey(key).rootKey)}. Open that key instead.`);
     }
     if (!isMarked(value) && !hasPages(value) && prefixOfHashedKey(key) === undefined) return FIELD;
     try {

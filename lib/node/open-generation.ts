@@ -176,7 +176,7 @@ export class OpenGeneration {
     const sweeper = new PageSweeper({
       ...parts,
       committer: engine.committer,
-      tidyHeadsAt: (lastLsn) => this.groupCommit.tidyHeadsAt(lastLsn),
+      tidyRootsAt: (lastLsn) => this.groupCommit.tidyRootsAt(lastLsn),
       swept: metrics.pagesSwept,
     });
     const meters = new MeteredPrefixes(parts);

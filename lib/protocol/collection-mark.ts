@@ -1,5 +1,5 @@
 /** The mark of a collection of the Redis gateway. lib/evaluator/stored/FORMAT.md describes the value. */
-import { beginsLikeHead, validIndexIn } from './pages.ts';
+import { beginsLikeRoot, validIndexIn } from './pages.ts';
 
 /** These types find a member by its name. */
 export const COLLECTION_TYPES = ['hash', 'set', 'zset'] as const;
@@ -17,13 +17,13 @@ export const COLLECTION_MARK = '{"~shiplog-c7f3e19a/';
 const MARKED_TYPES: readonly MarkedType[] = [...COLLECTION_TYPES, ...SEQUENCE_TYPES];
 
 /** Returns the text with which a stored value of this type begins. */
-export function headOf(type: MarkedType | 'string'): string {
+export function typeMarkOf(type: MarkedType | 'string'): string {
   return `${COLLECTION_MARK}${type}":`;
 }
 
 /** Returns the type that a stored value claims, or undefined if the value is no collection. */
 export function markedTypeOf(stored: string): MarkedType | undefined {
-  return MARKED_TYPES.find((type) => stored.startsWith(headOf(type)));
+  return MARKED_TYPES.find((type) => stored.startsWith(typeMarkOf(type)));
 }
 
 export function isSequenceType(type: string | undefined): type is SequenceType {
@@ -32,7 +32,7 @@ export function isSequenceType(type: string | undefined): type is SequenceType {
 
 /** Counts the members of a stored collection without decoding them: those in its own lines, and those in its pages. */
 export function countMembers(stored: string): number {
-  const index = beginsLikeHead(stored) ? validIndexIn(stored) : undefined;
+  const index = beginsLikeRoot(stored) ? validIndexIn(stored) : undefined;
   let count = index?.entries.reduce((sum, [, , members]) => sum + Number(members), 0) ?? 0;
   const start = stored.indexOf('[\n');
   if (start === -1) return count;

@@ -1,7 +1,7 @@
 import { counted } from '../base/counted.ts';
 import { readableBytes } from '../base/readable-units.ts';
-import { countMembers, groupLinesIn, headOf, isSequenceType, markedTypeOf } from './collection-mark.ts';
-import { beginsLikeHead, validIndexIn } from './pages.ts';
+import { countMembers, groupLinesIn, isSequenceType, markedTypeOf, typeMarkOf } from './collection-mark.ts';
+import { beginsLikeRoot, validIndexIn } from './pages.ts';
 
 /** Matches the end of a consumer's line or a pending entry's. No entry of a stream has a number. */
 const GROUP_LINE = /,-?\d+,\d+(?:,"[\d-]+")?\],?$/m;
@@ -14,9 +14,9 @@ export function collectionPreview(stored: string): string | undefined {
   const type = markedTypeOf(stored);
   if (type === undefined) return undefined;
   const label = type === 'stream' ? labelOfStream(stored) : type;
-  if (beginsLikeHead(stored)) return `(${label}) ${describeHead(stored)}`;
+  if (beginsLikeRoot(stored)) return `(${label}) ${describeRoot(stored)}`;
   const lines = stored
-    .slice(headOf(type).length)
+    .slice(typeMarkOf(type).length)
     .split('\n')
     .map((line) => line.trim())
     .filter((line) => line !== '' && !(type === 'stream' && GROUP_LINE.test(line)));
@@ -41,10 +41,10 @@ function labelOfStream(stored: string): string {
 }
 
 /** Returns the number of members in a large collection, and their size. Returns undefined for any other text. */
-export function measureHead(
+export function measureRoot(
   stored: string,
 ): { readonly members: number; readonly bytes: number } | undefined {
-  const index = beginsLikeHead(stored) ? validIndexIn(stored) : undefined;
+  const index = beginsLikeRoot(stored) ? validIndexIn(stored) : undefined;
   if (index === undefined) return undefined;
   const total = { members: 0, bytes: 0 };
   for (const [_id, _checksum, members = 0, bytes = 0] of index.entries) {
@@ -58,8 +58,8 @@ export function measureHead(
 }
 
 /** Describes a large collection from its root. A truncated root gives no size. */
-function describeHead(stored: string): string {
-  const size = measureHead(stored);
+function describeRoot(stored: string): string {
+  const size = measureRoot(stored);
   if (size === undefined) return 'a large collection';
   return `a large collection of ${counted(size.members, 'member')}, ${readableBytes(size.bytes)}`;
 }

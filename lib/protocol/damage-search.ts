@@ -11,7 +11,7 @@ export interface DamagedCollections {
   readonly keys: readonly string[];
 }
 
-interface OpenHead {
+interface OpenRoot {
   readonly key: string;
   readonly value: Value;
   /** The intact pages that have come so far. Only an index page keeps its value here. */
@@ -26,30 +26,30 @@ export class DamageSearch {
    * The roots of the collections whose pages may still follow. There can be several, because in rare cases
    * another root sorts between a root and its pages.
    */
-  readonly #heads: OpenHead[] = [];
+  readonly #roots: OpenRoot[] = [];
   readonly #damaged = { count: 0, keys: [] as string[] };
   #namedBytes = 0;
 
   add(rowKey: string | Buffer, value: Value): void {
-    if (this.#heads.length === 0 && !hasIndex(value)) return;
+    if (this.#roots.length === 0 && !hasIndex(value)) return;
     const key = rowKey.toString();
-    while (this.#heads.length > 0 && !isAmongPages(key, this.#heads.at(-1)!.key)) this.#closeHead();
+    while (this.#roots.length > 0 && !isAmongPages(key, this.#roots.at(-1)!.key)) this.#closeRoot();
     if (!isPageKey(key)) {
-      if (hasIndex(value)) this.#heads.push({ key, value, pages: new Map() });
+      if (hasIndex(value)) this.#roots.push({ key, value, pages: new Map() });
     } else if (isIntact(key, value)) {
-      const { headKey } = splitPageKey(key);
-      this.#heads.find((head) => head.key === headKey)?.pages.set(key, hasIndex(value) ? value : undefined);
+      const { rootKey } = splitPageKey(key);
+      this.#roots.find((root) => root.key === rootKey)?.pages.set(key, hasIndex(value) ? value : undefined);
     }
   }
 
   /** Call this after the last row. Returns undefined if all collections are whole. */
   finish(): DamagedCollections | undefined {
-    while (this.#heads.length > 0) this.#closeHead();
+    while (this.#roots.length > 0) this.#closeRoot();
     return this.#damaged.count === 0 ? undefined : this.#damaged;
   }
 
-  #closeHead(): void {
-    const { key, value, pages } = this.#heads.pop()!;
+  #closeRoot(): void {
+    const { key, value, pages } = this.#roots.pop()!;
     const { keys, isComplete } = pagesOf(key, value, (pageKey) => pages.get(pageKey));
     if (isComplete && keys.isSubsetOf(pages)) return;
     this.#damaged.count += 1;

@@ -20,7 +20,7 @@ import type {
   RenewOperation,
 } from './operation.ts';
 import { type Value, copyValue } from './value.ts';
-import { beginsLikeHeadAt, isPageKeyAt } from './pages.ts';
+import { beginsLikeRootAt, isPageKeyAt } from './pages.ts';
 import { FIRST_WRITE_LEVEL, WRITE_KINDS } from './write-level.ts';
 
 export const OPERATION_HEADER_BYTES = 8;
@@ -698,7 +698,7 @@ export function concernsPages(payload: Buffer): boolean {
   const operation = new OperationCursor(payload);
   while (operation.next()) {
     const { keyStart, valueStart, end } = operation;
-    if (isPageKeyAt(payload, keyStart, valueStart) || beginsLikeHeadAt(payload, valueStart, end)) return true;
+    if (isPageKeyAt(payload, keyStart, valueStart) || beginsLikeRootAt(payload, valueStart, end)) return true;
   }
   return false;
 }

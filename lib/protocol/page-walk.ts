@@ -6,8 +6,8 @@ import { hash } from 'node:crypto';
 import {
   PAGE_ID_LENGTH,
   type PageIndex,
-  beginsLikeHead,
-  beginsLikeHeadAt,
+  beginsLikeRoot,
+  beginsLikeRootAt,
   validIndexIn,
   pageKeyOf,
 } from './pages.ts';
@@ -24,7 +24,7 @@ export interface NamedPages {
 
 /** The result of a walk through a whole tree. Pages are immutable, so what it says of an index page stays true. */
 export interface WalkedTree extends NamedPages {
-  readonly headKey: string;
+  readonly rootKey: string;
   /** The ids of the index pages among `keys`. If the walk is complete, `keys` has all pages below them. */
   readonly indexIds: ReadonlySet<string>;
 }
@@ -41,20 +41,20 @@ export function isIntact(pageKey: string, value: Value | undefined): value is Va
 /** Returns true for a root or an index page, even a malformed one. */
 export function hasIndex(value: Value | undefined): value is Value {
   if (value === undefined) return false;
-  return typeof value === 'string' ? beginsLikeHead(value) : beginsLikeHeadAt(value, 0, value.length);
+  return typeof value === 'string' ? beginsLikeRoot(value) : beginsLikeRootAt(value, 0, value.length);
 }
 
 /** Returns the pages that a value names. There are none unless it is a root. */
-export function pagesOf(headKey: string, head: Value | undefined, read: ReadPage): WalkedTree {
-  return new Descent(headKey, head, read).finish(NO_IDS);
+export function pagesOf(rootKey: string, root: Value | undefined, read: ReadPage): WalkedTree {
+  return new Descent(rootKey, root, read).finish(NO_IDS);
 }
 
 /**
  * Returns the pages that a later value of the same key names, but may leave out those of the earlier tree. The walk
- * skips the subtrees that both have. Unlike `compareHeads`, it reads no page of the earlier tree, which may be gone.
+ * skips the subtrees that both have. Unlike `compareRoots`, it reads no page of the earlier tree, which may be gone.
  */
-export function pagesBeyond(earlier: WalkedTree, head: Value | undefined, read: ReadPage): NamedPages {
-  return new Descent(earlier.headKey, head, read).finish(earlier.isComplete ? earlier.indexIds : NO_IDS);
+export function pagesBeyond(earlier: WalkedTree, root: Value | undefined, read: ReadPage): NamedPages {
+  return new Descent(earlier.rootKey, root, read).finish(earlier.isComplete ? earlier.indexIds : NO_IDS);
 }
 
 /**
@@ -63,15 +63,15 @@ export function pagesBeyond(earlier: WalkedTree, head: Value | undefined, read: 
  * @param load gets each named page once, a level at a time, and passes those that exist to `take`.
  */
 export async function fetchPagesOf(
-  heads: ReadonlyMap<string, Value>,
+  roots: ReadonlyMap<string, Value>,
   load: (pageKeys: readonly string[], take: (pageKey: string, value: Value) => void) => Promise<void>,
 ): Promise<ReadonlyMap<string, NamedPages>> {
   const asked = new Set<string>();
   const found = new Set<string>();
   const indexes = new Map<string, Value>();
   for (;;) {
-    const trees = [...heads].map(
-      ([key, head]) => [key, pagesOf(key, head, (page) => indexes.get(page))] as const,
+    const trees = [...roots].map(
+      ([key, root]) => [key, pagesOf(key, root, (page) => indexes.get(page))] as const,
     );
     const level = trees.flatMap(([, { keys }]) => [...keys.difference(asked)]);
     if (level.length === 0) {
@@ -94,14 +94,14 @@ export async function fetchPagesOf(
  * Returns the pages that only the later value of a key names, and those that only the earlier one names. The walk
  * skips the subtrees that both have, so it costs as much as the change, whatever the size of the tree.
  */
-export function compareHeads(
-  headKey: string,
+export function compareRoots(
+  rootKey: string,
   before: Value | undefined,
   after: Value | undefined,
   read: ReadPage,
 ): { readonly added: NamedPages; readonly removed: NamedPages } {
-  const removed = new Descent(headKey, before, read);
-  const added = new Descent(headKey, after, read);
+  const removed = new Descent(rootKey, before, read);
+  const added = new Descent(rootKey, after, read);
   for (let height = Math.max(removed.height, added.height); height > 0; height -= 1) {
     const earlierIds = removed.idsAt(height);
     const laterIds = added.idsAt(height);
@@ -115,7 +115,7 @@ const NO_IDS: ReadonlySet<string> = new Set();
 
 /** Goes down one tree, a level at a time, and collects the pages on its way. */
 class Descent implements WalkedTree {
-  readonly headKey: string;
+  readonly rootKey: string;
   readonly keys = new Set<string>();
   readonly indexIds = new Set<string>();
   isComplete = true;
@@ -124,11 +124,11 @@ class Descent implements WalkedTree {
   #ids = new Set<string>();
   readonly #read: ReadPage;
 
-  constructor(headKey: string, head: Value | undefined, read: ReadPage) {
-    this.headKey = headKey;
+  constructor(rootKey: string, root: Value | undefined, read: ReadPage) {
+    this.rootKey = rootKey;
     this.#read = read;
-    if (!hasIndex(head)) return;
-    const index = validIndexIn(textOf(head));
+    if (!hasIndex(root)) return;
+    const index = validIndexIn(textOf(root));
     this.height = index?.height ?? 0;
     this.#follow(index);
   }
@@ -145,7 +145,7 @@ class Descent implements WalkedTree {
     this.height -= 1;
     for (const id of ids) {
       if (sharedIds.has(id)) continue;
-      const key = pageKeyOf(this.headKey, id);
+      const key = pageKeyOf(this.rootKey, id);
       this.keys.add(key);
       if (this.height === 0) continue;
       this.indexIds.add(id);

@@ -26,8 +26,8 @@ const PAGE_ID = /^[0-9a-f]{32}$/;
  * Matches the start of a root: an optional type marker, and then the page index. It is anchored, so that a
  * user's value that merely contains an index does not match.
  */
-const HEAD_START = /^(\{"~shiplog-c7f3e19a\/\w+":\n)?\{"~shiplog-c7f3e19a\/pages":/;
-const HEAD_START_BYTES_MAX = 64;
+const ROOT_START = /^(\{"~shiplog-c7f3e19a\/\w+":\n)?\{"~shiplog-c7f3e19a\/pages":/;
+const ROOT_START_BYTES_MAX = 64;
 /** Each level at least doubles the pages, so no real tree is this high. */
 const HEIGHT_MAX = 32;
 
@@ -37,8 +37,8 @@ export interface PageIndex {
   readonly entries: readonly (readonly [id: string, ...rest: unknown[]])[];
 }
 
-export function pageKeyOf(headKey: string, id: string): string {
-  return headKey + PAGE_MARK + id;
+export function pageKeyOf(rootKey: string, id: string): string {
+  return rootKey + PAGE_MARK + id;
 }
 
 export function isPageKey(key: string): boolean {
@@ -60,26 +60,26 @@ export function isPageKeyAt(bytes: Buffer, start: number, end: number): boolean 
 }
 
 /** Returns true if the text is the root of a large collection, or the beginning of a root. */
-export function beginsLikeHead(text: string): boolean {
-  return HEAD_START.test(text);
+export function beginsLikeRoot(text: string): boolean {
+  return ROOT_START.test(text);
 }
 
-/** Works like `beginsLikeHead` on bytes. For an ordinary value, it reads one byte and allocates nothing. */
-export function beginsLikeHeadAt(bytes: Buffer, start: number, end: number): boolean {
+/** Works like `beginsLikeRoot` on bytes. For an ordinary value, it reads one byte and allocates nothing. */
+export function beginsLikeRootAt(bytes: Buffer, start: number, end: number): boolean {
   if (bytes[start + 2] !== INDEX_START.charCodeAt(2)) return false;
-  return beginsLikeHead(bytes.toString('latin1', start, Math.min(end, start + HEAD_START_BYTES_MAX)));
+  return beginsLikeRoot(bytes.toString('latin1', start, Math.min(end, start + ROOT_START_BYTES_MAX)));
 }
 
 /** Splits a page's key into the key of its collection and the page id. The key must satisfy `isPageKey`. */
-export function splitPageKey(key: string): { readonly headKey: string; readonly id: string } {
-  return { headKey: key.slice(0, -PAGE_SUFFIX_BYTES), id: key.slice(-PAGE_ID_LENGTH) };
+export function splitPageKey(key: string): { readonly rootKey: string; readonly id: string } {
+  return { rootKey: key.slice(0, -PAGE_SUFFIX_BYTES), id: key.slice(-PAGE_ID_LENGTH) };
 }
 
 /**
  * Returns true for a page of this collection, and for the rare key that sorts between a root and its pages.
  */
-export function isAmongPages(key: string, headKey: string): boolean {
-  return key.startsWith(headKey) && key.charCodeAt(headKey.length) <= PAGE_MARK.charCodeAt(0);
+export function isAmongPages(key: string, rootKey: string): boolean {
+  return key.startsWith(rootKey) && key.charCodeAt(rootKey.length) <= PAGE_MARK.charCodeAt(0);
 }
 
 export function formatPageIndex({ entries, height }: PageIndex): string {

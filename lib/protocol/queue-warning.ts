@@ -1,13 +1,13 @@
 /** What an undo, a restore or a salvage says before it takes job queues to another moment. */
 import { counted } from '../base/counted.ts';
-import { SEQUENCE_TYPES, headOf } from './collection-mark.ts';
+import { SEQUENCE_TYPES, typeMarkOf } from './collection-mark.ts';
 import type { Value } from './value.ts';
 
 /** The stored value of a list or a stream begins with one of these texts. So does each of its leaves. */
-export const SEQUENCE_HEADS = SEQUENCE_TYPES.map(headOf);
+export const SEQUENCE_MARKS = SEQUENCE_TYPES.map(typeMarkOf);
 
 export function isSequence(value: Value | undefined): boolean {
-  return typeof value === 'string' && SEQUENCE_HEADS.some((head) => value.startsWith(head));
+  return typeof value === 'string' && SEQUENCE_MARKS.some((mark) => value.startsWith(mark));
 }
 
 export const QUEUE_ADVICE = 'stop the workers first; finished jobs run again, and newer ones vanish';

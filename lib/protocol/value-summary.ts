@@ -1,5 +1,5 @@
 /** Describes a stored value by its type and size, as a Redis client would see them. */
-import { type MarkedType, countMembers, headOf, markedTypeOf } from './collection-mark.ts';
+import { type MarkedType, countMembers, markedTypeOf, typeMarkOf } from './collection-mark.ts';
 
 export type ValueSummary =
   | { readonly type: 'string'; readonly bytes: number }
@@ -9,6 +9,6 @@ export type ValueSummary =
 export function summaryOf(storedBytes: number, marked = ''): ValueSummary {
   const type = markedTypeOf(marked);
   if (type !== undefined) return { type, members: countMembers(marked) };
-  const escape = marked.startsWith(headOf('string')) ? headOf('string') : '';
+  const escape = marked.startsWith(typeMarkOf('string')) ? typeMarkOf('string') : '';
   return { type: 'string', bytes: storedBytes - escape.length };
 }

@@ -194,7 +194,7 @@ async function writePages(
   isStopped: () => boolean,
 ): Promise<void> {
   if (pages.size === 0) return;
-  const isNeeded = (key: string): boolean => pages.get(splitPageKey(key).headKey)?.has(key) === true;
+  const isNeeded = (key: string): boolean => pages.get(splitPageKey(key).rootKey)?.has(key) === true;
   for await (const batch of comparison.batches('writing', isNeeded)) {
     const puts = batch.filter((write) => write.kind === 'put');
     await Promise.all(

@@ -357,8 +357,8 @@ export class GroupCommit {
    * Returns the keys of the large collections that the batch ending at `lastLsn` changed without leaving
    * unreferenced pages. The result is available only while that batch is being committed.
    */
-  tidyHeadsAt(lastLsn: number): ReadonlySet<string> | undefined {
-    return this.#committing?.tidyHeads.get(lastLsn);
+  tidyRootsAt(lastLsn: number): ReadonlySet<string> | undefined {
+    return this.#committing?.tidyRoots.get(lastLsn);
   }
 
   /**

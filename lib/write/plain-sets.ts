@@ -2,7 +2,7 @@ import { assert } from '../base/errors.ts';
 import { KIB, LIMITS } from '../base/limits.ts';
 import type { SpareMemory } from '../base/spare-memory.ts';
 import { type EncodedPuts, encodePut } from '../protocol/operation-codec.ts';
-import { beginsLikeHeadAt, isPageKeyAt } from '../protocol/pages.ts';
+import { beginsLikeRootAt, isPageKeyAt } from '../protocol/pages.ts';
 import type { AliasedRequest } from '../protocol/requested-operation.ts';
 import type { Committer } from '../storage/committer.ts';
 import type { Commit, CommitOutcome, PlainSetCommit, SyncListener } from './commit-request.ts';
@@ -89,6 +89,6 @@ function staysAlone({ request, key, value }: PlainSetCommit): boolean {
   return (
     request !== undefined ||
     isPageKeyAt(key.bytes, key.start, key.end) ||
-    beginsLikeHeadAt(value.bytes, value.start, value.end)
+    beginsLikeRootAt(value.bytes, value.start, value.end)
   );
 }

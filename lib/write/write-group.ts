@@ -49,7 +49,7 @@ export interface Decision {
   /** The same operations as objects, if the entry has them. Otherwise the group decodes them on demand. */
   readonly operations?: readonly DataOperation[];
   /** The keys of the large collections that the request changes without leaving unreferenced pages. */
-  readonly tidyHeads?: ReadonlySet<string>;
+  readonly tidyRoots?: ReadonlySet<string>;
   readonly staged?: StagedDeletes;
 }
 
@@ -82,7 +82,7 @@ export class WriteGroup {
    * The large collections that each batch changes without leaving unreferenced pages, by the batch's last
    * LSN.
    */
-  readonly tidyHeads = new Map<number, ReadonlySet<string>>();
+  readonly tidyRoots = new Map<number, ReadonlySet<string>>();
   /** The end of the log before this group. */
   readonly afterLsn: number;
   readonly #options: WriteGroupOptions;
@@ -212,7 +212,7 @@ export class WriteGroup {
     const all = operationsOf(decision);
     const change = this.#changeOf({ ...decision, operations: all }, commit.walkedTree);
     const skipped = this.#options.pageKeeper.review(change, 'guard' in commit);
-    if (skipped.size === 0) return { ...decision, operations: all, tidyHeads: change.tidyHeads() };
+    if (skipped.size === 0) return { ...decision, operations: all, tidyRoots: change.tidyRoots() };
     const operations = all.filter(({ key }) => !skipped.has(key));
     let endLsn = this.#endLsn;
     const isKept = (lsn: number | null): boolean =>
@@ -333,7 +333,7 @@ export class WriteGroup {
     this.#unindexed.push({ decision, afterLsn: this.#endLsn });
     this.#bytes += decision.payload.length + (recordPayload?.length ?? 0);
     this.#endLsn += operationCount;
-    if (isBatch && decision.tidyHeads !== undefined) this.tidyHeads.set(this.#endLsn, decision.tidyHeads);
+    if (isBatch && decision.tidyRoots !== undefined) this.tidyRoots.set(this.#endLsn, decision.tidyRoots);
   }
 
   /**

@@ -6,7 +6,7 @@ import { Redis } from 'ioredis';
 import type { Browser, Locator, Page } from 'playwright-core';
 import { connect } from '../../lib/client/index.ts';
 import { KeyLayout } from '../../lib/evaluator/stored/key-layout.ts';
-import { headOf } from '../../lib/protocol/collection-mark.ts';
+import { typeMarkOf } from '../../lib/protocol/collection-mark.ts';
 import { pageKeyOf, validIndexIn } from '../../lib/protocol/pages.ts';
 import { type LocalGateway, startLocalGateway } from '../redis/local-gateway.ts';
 import { launchChromium } from '../support/chromium.ts';
@@ -387,10 +387,10 @@ describe('a Redis collection in the console', () => {
   });
 
   it('lets nobody type into a page or a damaged collection, or make a new key over a collection', async () => {
-    const { head, pages } = collectionOf(`${PREFIX}paged`, ['a']);
-    const damaged = { key: `${PREFIX}damaged`, value: `${headOf('hash')}[\n["visits",8]\n]}` };
+    const { root, pages } = collectionOf(`${PREFIX}paged`, ['a']);
+    const damaged = { key: `${PREFIX}damaged`, value: `${typeMarkOf('hash')}[\n["visits",8]\n]}` };
     await connect(primary.url, { token: ADMIN }).batch(
-      [head, ...pages, damaged].map(({ key, value }) => ({ set: key, value })),
+      [root, ...pages, damaged].map(({ key, value }) => ({ set: key, value })),
     );
     for (const [{ key, value }, note] of [
       [pages[1]!, 'This is a page of'],
@@ -404,7 +404,7 @@ describe('a Redis collection in the console', () => {
       ]);
     }
     await button('New key').click();
-    await field('Key').fill(head.key);
+    await field('Key').fill(root.key);
     await button('Save').click();
     await says('this key exists already');
   });

@@ -4,7 +4,7 @@ import { remarksOnChecks } from '../../lib/cli/status/check-remarks.ts';
 import { SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
 import type { LiveNodeOptions } from '../../lib/node/node-options.ts';
 import type { Check } from '../../lib/protocol/check-document.ts';
-import { headOf } from '../../lib/protocol/collection-mark.ts';
+import { typeMarkOf } from '../../lib/protocol/collection-mark.ts';
 import { pageIdOf } from '../../lib/protocol/page-walk.ts';
 import { formatPageIndex, pageKeyOf } from '../../lib/protocol/pages.ts';
 import type { RequestedOperation } from '../../lib/protocol/requested-operation.ts';
@@ -21,14 +21,14 @@ const LIVE = {
   ackDefault: 'local',
   ackMinimum: 'local',
 } as const;
-const HEAD = 'k/set';
+const ROOT = 'k/set';
 const LEAF_VALUE = 'v'.repeat(1_000);
 const ORPHAN_VALUE = 'v'.repeat(3_000);
 const indexOf = (page: string, height: number): string =>
   formatPageIndex({ entries: [[pageIdOf(page)]], height });
 const INDEX_VALUE = indexOf(LEAF_VALUE, 1);
-const LEAF = pageKeyOf(HEAD, pageIdOf(LEAF_VALUE));
-const INDEX = pageKeyOf(HEAD, pageIdOf(INDEX_VALUE));
+const LEAF = pageKeyOf(ROOT, pageIdOf(LEAF_VALUE));
+const INDEX = pageKeyOf(ROOT, pageIdOf(INDEX_VALUE));
 
 describe('eviction', () => {
   let pair: UndoPair;
@@ -66,7 +66,7 @@ describe('eviction', () => {
   afterEach(() => pair.stopAll());
 
   it('spares a list or stream without a deadline that is older than its bound with ,all', async () => {
-    const valueOf = (type: 'list' | 'stream' | 'set'): string => `${headOf(type)}[\n"job"\n]}`;
+    const valueOf = (type: 'list' | 'stream' | 'set'): string => `${typeMarkOf(type)}[\n"job"\n]}`;
     await pair.write(
       ...(['list', 'stream', 'set'] as const).map((type) => put(`k/${type}`, valueOf(type))),
       put('k/timed', valueOf('list'), pair.clock.wallMs() + 3_600_000),
@@ -210,59 +210,59 @@ describe('eviction', () => {
   });
 
   describe('of a large collection', () => {
-    const writeHead = (): Promise<unknown> =>
-      executeSingle(pair.primary.node.writes, put(HEAD, indexOf(INDEX_VALUE, 2)), {});
+    const writeRoot = (): Promise<unknown> =>
+      executeSingle(pair.primary.node.writes, put(ROOT, indexOf(INDEX_VALUE, 2)), {});
 
     beforeEach(async () => {
       await pair.write(put(LEAF, LEAF_VALUE), put(INDEX, INDEX_VALUE));
     });
 
     it('weighs the pages with the root, and removes them with it', async () => {
-      await pair.clock.until(writeHead());
+      await pair.clock.until(writeRoot());
       await fill(15);
       await bind('k/=2000B,all');
-      expect(present([HEAD, INDEX, LEAF, ...keysOf(15)])).to.deep.equal(keysOf(15));
+      expect(present([ROOT, INDEX, LEAF, ...keysOf(15)])).to.deep.equal(keysOf(15));
     });
 
     it('judges old pages by their new root', async () => {
       await fill(15);
-      await pair.clock.until(writeHead());
+      await pair.clock.until(writeRoot());
       await bind('k/=2000B,all');
-      expect(present([HEAD, INDEX, LEAF, 'k/99'])).to.deep.equal([HEAD, INDEX, LEAF]);
+      expect(present([ROOT, INDEX, LEAF, 'k/99'])).to.deep.equal([ROOT, INDEX, LEAF]);
     });
 
     for (const [when, act] of Object.entries({
-      'is written': writeHead,
-      'is queued': (): void => void writeHead(),
+      'is written': writeRoot,
+      'is queued': (): void => void writeRoot(),
     })) {
       it(`keeps the pages if the root ${when} between the scan and the delete`, async () => {
-        await pair.clock.until(writeHead());
+        await pair.clock.until(writeRoot());
         await fill(15);
         afterScan(act);
         await bind('k/=2000B,all');
-        expect(present([HEAD, INDEX, LEAF])).to.have.length(3);
+        expect(present([ROOT, INDEX, LEAF])).to.have.length(3);
       });
     }
 
     it('lets no live key go for orphans, with or without a root', async () => {
-      await pair.clock.until(writeHead());
+      await pair.clock.until(writeRoot());
       await pair.write(
-        ...[HEAD, 'k/gone'].map((head) => put(pageKeyOf(head, pageIdOf(ORPHAN_VALUE)), ORPHAN_VALUE)),
+        ...[ROOT, 'k/gone'].map((root) => put(pageKeyOf(root, pageIdOf(ORPHAN_VALUE)), ORPHAN_VALUE)),
       );
       await fill(5);
       await bind('k/=2000B,all');
-      expect(present([HEAD, LEAF, ...keysOf(5)])).to.have.length(7);
+      expect(present([ROOT, LEAF, ...keysOf(5)])).to.have.length(7);
       expect(checkOf(pair.primary)!.verdict).to.equal('ok');
     });
 
     it('leaves it whole after an undo, if it was written again meanwhile', async () => {
-      await pair.clock.until(writeHead());
+      await pair.clock.until(writeRoot());
       const to = pair.now;
       await bind('k/=1KiB,all');
       await bind('k/=1MiB,all');
-      await pair.write(put(HEAD, 'small'));
+      await pair.write(put(ROOT, 'small'));
       await pair.undo({ to });
-      expect([HEAD, INDEX, LEAF].filter((key) => pair.primary.get(key))).to.have.length(3);
+      expect([ROOT, INDEX, LEAF].filter((key) => pair.primary.get(key))).to.have.length(3);
     });
   });
 });

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { ShiplogError } from '../../lib/base/errors.ts';
 import { executeBatch } from '../../lib/data/write-api.ts';
-import { headOf } from '../../lib/protocol/collection-mark.ts';
+import { typeMarkOf } from '../../lib/protocol/collection-mark.ts';
 import { boundsIn } from '../../lib/server/config/eviction-option.ts';
 import { put } from '../support/log-writer.ts';
 import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
@@ -45,7 +45,9 @@ describe('a write that could be a fill', () => {
   });
 
   it('is refused, and not acknowledged early, if it creates a list', async () => {
-    expect(await answerTo('cache/a', undefined, `${headOf('list')}[\n"job"\n]}`)).to.equal('evictable-queue');
+    expect(await answerTo('cache/a', undefined, `${typeMarkOf('list')}[\n"job"\n]}`)).to.equal(
+      'evictable-queue',
+    );
   });
 
   it('is refused, and not acknowledged early, once the primary knows that its disk is full', async () => {

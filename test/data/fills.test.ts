@@ -88,8 +88,8 @@ describe('fills', () => {
   }
 
   it('do not include a root, which is refused if its pages are missing', async () => {
-    const head = formatPageIndex({ entries: [[pageIdOf('v')]], height: 1 });
-    expect(await ackOf(put('all/a', head)).catch(({ code }: { code: string }) => code)).to.equal(
+    const root = formatPageIndex({ entries: [[pageIdOf('v')]], height: 1 });
+    expect(await ackOf(put('all/a', root)).catch(({ code }: { code: string }) => code)).to.equal(
       'damages-collection',
     );
   });

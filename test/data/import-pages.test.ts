@@ -8,7 +8,7 @@ import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
 import { changeOf, collectionOf } from '../support/paged-collection.ts';
 
 describe('an import of a large collection', () => {
-  const { head, pages } = collectionOf('k', ['a', 'b']);
+  const { root, pages } = collectionOf('k', ['a', 'b']);
   const [first, last] = [
     { key: 'a', value: '1' },
     { key: 'z', value: '2' },
@@ -43,30 +43,30 @@ describe('an import of a large collection', () => {
 
   it('writes each root after its pages, also with another root between them', async () => {
     const between = collectionOf('k\0', ['c']);
-    const rows = [first, head, between.head, ...between.pages, ...pages, last];
+    const rows = [first, root, between.root, ...between.pages, ...pages, last];
     expect(await load(rows)).to.deep.equal({ lines: rows.length, error: undefined });
-    expect(lsnOf(head)).to.be.above(Math.max(...pages.map(lsnOf)));
-    expect(lsnOf(between.head)).to.be.above(Math.max(...between.pages.map(lsnOf)));
+    expect(lsnOf(root)).to.be.above(Math.max(...pages.map(lsnOf)));
+    expect(lsnOf(between.root)).to.be.above(Math.max(...between.pages.map(lsnOf)));
   });
 
   it('takes pages that come before their root', async () => {
-    expect(await load([...pages, head])).to.deep.equal({ lines: 4, error: undefined });
-    expect(primary.get('k')).to.equal(head.value);
+    expect(await load([...pages, root])).to.deep.equal({ lines: 4, error: undefined });
+    expect(primary.get('k')).to.equal(root.value);
   });
 
   it('keeps its pages until their root follows, however the collection changes meanwhile', async () => {
-    await load([head, ...pages]);
+    await load([root, ...pages]);
     const changeAndWait = async (): Promise<void> => {
       await sleep(cluster.clock, 1_000);
-      const writes = changeOf({ head, pages }, collectionOf('k', ['c'])).map((operation) => ({
+      const writes = changeOf({ root, pages }, collectionOf('k', ['c'])).map((operation) => ({
         operation,
         condition: {},
       }));
       await executeBatch(primary.node.writes, writes, {});
       await sleep(cluster.clock, 40_000);
     };
-    expect(await load([head, ...pages], changeAndWait)).to.deep.equal({ lines: 4, error: undefined });
-    for (const { key, value } of [head, ...pages]) expect(primary.get(key)).to.equal(value);
+    expect(await load([root, ...pages], changeAndWait)).to.deep.equal({ lines: 4, error: undefined });
+    for (const { key, value } of [root, ...pages]) expect(primary.get(key)).to.equal(value);
   });
 
   for (const [what, damaged] of Object.entries({
@@ -74,7 +74,7 @@ describe('an import of a large collection', () => {
     altered: [...pages.slice(0, -1), { ...pages.at(-1)!, value: 'altered' }],
   })) {
     it(`skips a root whose page is ${what}, goes on, and names it`, async () => {
-      const rows = [first, head, ...damaged, last];
+      const rows = [first, root, ...damaged, last];
       const { lines, error } = await load(rows);
       expect(error?.message).to.include('line 2: skipped 1 damaged collection ("k")');
       expect(error?.extra).to.deep.include({ damaged: ['k'], lines: rows.length });

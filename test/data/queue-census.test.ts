@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { type SinonSpiedMember, spy } from 'sinon';
 import { executeBatch } from '../../lib/data/write-api.ts';
-import { headOf } from '../../lib/protocol/collection-mark.ts';
+import { typeMarkOf } from '../../lib/protocol/collection-mark.ts';
 import type { DataOperation } from '../../lib/protocol/operation.ts';
 import { del, put } from '../support/log-writer.ts';
 import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
@@ -23,7 +23,7 @@ describe('the census of queues', () => {
   });
 
   const valueOf = (type: 'list' | 'set', length: number): string =>
-    `${headOf(type)}[\n${Array.from({ length }, (_, index) => `"${index}"`).join(',\n')}\n]}`;
+    `${typeMarkOf(type)}[\n${Array.from({ length }, (_, index) => `"${index}"`).join(',\n')}\n]}`;
   const write = async (...operations: readonly DataOperation[]): Promise<void> => {
     const batch = operations.map((operation) => ({ operation, condition: {} }));
     await cluster.clock.until(executeBatch(primary.node.writes, batch));
@@ -36,7 +36,7 @@ describe('the census of queues', () => {
   /** None of these keys is a queue under `a/`. */
   const others = (name: string): readonly DataOperation[] => [
     put(`a/${name}-set`, valueOf('set', 9)),
-    put(`a/${name}-text`, `${headOf('string')}${valueOf('list', 9)}`),
+    put(`a/${name}-text`, `${typeMarkOf('string')}${valueOf('list', 9)}`),
     put(`a/${name}-cached`, valueOf('list', 9), cluster.clock.wallMs() + 3_600_000),
     put(`b/${name}`, valueOf('list', 9)),
   ];
@@ -87,7 +87,7 @@ describe('the census of queues', () => {
   it('lets a damaged stream commit while it times the stalls', async () => {
     primary.node.queues.noteSite('a/');
     for (const rest of ['', ',"groups":7}', ',"groups":[null]}']) {
-      await write(put('a/0/orders', `${headOf('stream')}[\n1\n],"groupLines":0${rest}`));
+      await write(put('a/0/orders', `${typeMarkOf('stream')}[\n1\n],"groupLines":0${rest}`));
     }
     expect(await lengths('a/')).to.deep.equal(['a/0/orders 1']);
   });

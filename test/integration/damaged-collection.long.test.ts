@@ -18,7 +18,7 @@ describe('a damaged collection of release 0.31.0', () => {
     const release = releases().find(({ version }) => version === '0.31.0')!;
     primary = await cluster.start('primary', {}, checkOut(release, `${cluster.directory}/release`));
     const db = connect(primary.url);
-    const rows = [broken.head, ...broken.pages, whole.head, ...whole.pages];
+    const rows = [broken.root, ...broken.pages, whole.root, ...whole.pages];
     beforeDamage = (await db.batch(rows.map(({ key, value }) => ({ set: key, value })))).position!;
     await db.del(broken.pages[1]!.key);
     await primary.stop();
@@ -39,7 +39,7 @@ describe('a damaged collection of release 0.31.0', () => {
     expect(imported.stderr).to.include('skipped 1 damaged collection ("broken")').and.not.include('--skip');
     expect([await other.get('broken'), await other.get('whole')]).to.deep.equal([
       undefined,
-      whole.head.value,
+      whole.root.value,
     ]);
   });
 
@@ -55,7 +55,7 @@ describe('a damaged collection of release 0.31.0', () => {
 
   it('has its real size in get', async () => {
     const { stdout, stderr } = await shiplog(['get', 'broken', '--url', primary.url]);
-    expect(stdout).to.equal(broken.head.value);
+    expect(stdout).to.equal(broken.root.value);
     expect(stderr).to.include('2 members, 66 B');
   });
 

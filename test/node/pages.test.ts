@@ -4,7 +4,7 @@ import { spy, stub } from 'sinon';
 import { DiskFullError } from '../../lib/base/errors.ts';
 import { KeySelection } from '../../lib/data/watch/key-selection.ts';
 import { executeBatch } from '../../lib/data/write-api.ts';
-import { headOf } from '../../lib/protocol/collection-mark.ts';
+import { typeMarkOf } from '../../lib/protocol/collection-mark.ts';
 import { formatPageIndex, isPageKey, pageKeyOf } from '../../lib/protocol/pages.ts';
 import type { RequestedOperation } from '../../lib/protocol/requested-operation.ts';
 import type { CommitRequest } from '../../lib/write/commit-request.ts';
@@ -24,13 +24,13 @@ import { onlyDeletes } from '../support/only-deletes.ts';
 const SWEPT_MS = 18_000;
 
 const idOf = (value: string): string => createHash('sha256').update(value).digest('hex').slice(0, 32);
-const keyOf = (value: string, head = 'k'): string => pageKeyOf(head, idOf(value));
-const page = (value: string, head = 'k'): RequestedOperation => put(keyOf(value, head), value);
+const keyOf = (value: string, root = 'k'): string => pageKeyOf(root, idOf(value));
+const page = (value: string, root = 'k'): RequestedOperation => put(keyOf(value, root), value);
 const indexOf = (height: number, ...values: readonly string[]): string =>
   formatPageIndex({ height, entries: values.map((value) => [idOf(value)]) });
 const INDEX = indexOf(1, 'one', 'two');
-const HEAD = `${headOf('set')}\n${indexOf(2, INDEX)}\n}`;
-const TREE = [page(INDEX), page('one'), page('two'), put('k', HEAD)];
+const ROOT = `${typeMarkOf('set')}\n${indexOf(2, INDEX)}\n}`;
+const TREE = [page(INDEX), page('one'), page('two'), put('k', ROOT)];
 
 describe('pages on a node', () => {
   let cluster: UndoPair;
@@ -69,7 +69,7 @@ describe('pages on a node', () => {
     );
     const { total, folders, largestKeys } = await cluster.clock.until(measuring);
     expect([total.keys, folders]).to.deep.equal([1, []]);
-    expect(total.bytes).to.be.above(HEAD.length + INDEX.length);
+    expect(total.bytes).to.be.above(ROOT.length + INDEX.length);
     expect(largestKeys).to.deep.equal([{ key: 'k', bytes: total.bytes }]);
     expect(new KeySelection({ prefixes: ['k'], keys: [] }).has(keyOf('one'))).to.equal(false);
     const { value: removal } = await cluster.clock.until(
@@ -107,13 +107,13 @@ describe('pages on a node', () => {
 
   it('all stay if an index is missing, altered or malformed', async () => {
     await withoutPageKeeper(async () => {
-      await cluster.write(put('missing', HEAD), page('one', 'missing'));
+      await cluster.write(put('missing', ROOT), page('one', 'missing'));
       await cluster.write(
-        put('altered', HEAD),
+        put('altered', ROOT),
         put(keyOf(INDEX, 'altered'), indexOf(1)),
         page('one', 'altered'),
       );
-      await cluster.write(put('malformed', HEAD.slice(0, 70)), page('one', 'malformed'));
+      await cluster.write(put('malformed', ROOT.slice(0, 70)), page('one', 'malformed'));
     });
     expect(await pageCountAfter(SWEPT_MS)).to.equal(4);
   });
@@ -188,7 +188,7 @@ describe('pages on a node', () => {
       }
     }
 
-    beforeEach(() => batch([...stateOf(0).pages, stateOf(0).head]));
+    beforeEach(() => batch([...stateOf(0).pages, stateOf(0).root]));
 
     it('and deletes cost the sweeper no listing, even if their root keeps changing', async () => {
       await keepChanging(0, 70);

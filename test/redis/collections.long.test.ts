@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { expect } from 'chai';
-import { headOf } from '../../lib/protocol/collection-mark.ts';
+import { typeMarkOf } from '../../lib/protocol/collection-mark.ts';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 import { type GatewayProcess, spawnGateway } from './gateway-process.ts';
 import { startLocalGateway } from './local-gateway.ts';
@@ -20,7 +20,7 @@ const FORMAT_CASES = {
     read: ['zmscore', 'key', 'early', 'late'],
     items: ['-1.5', 'inf'],
   },
-  string: { write: ['set', 'key', headOf('set')], read: ['mget', 'key'], items: [headOf('set')] },
+  string: { write: ['set', 'key', typeMarkOf('set')], read: ['mget', 'key'], items: [typeMarkOf('set')] },
 };
 
 describeOnBothPaths('collections in the gateway', (path) => {
@@ -71,14 +71,14 @@ describeOnBothPaths('collections in the gateway', (path) => {
   });
 
   it('are not decoded beyond 16 MiB in one transaction', async () => {
-    const large = `${headOf('set')}["${'x'.repeat(8_400_000)}"]}`;
+    const large = `${typeMarkOf('set')}["${'x'.repeat(8_400_000)}"]}`;
     for (const key of ['a', 'b']) await node.set(`redis/0/${key}`, large);
     expect(await wire.call('sdiff', 'a', 'b')).to.contain('the collections have more than');
     expect(await wire.call('scard', 'a')).to.equal(':1');
   });
 
   it('may shrink while they are beyond the limit', async () => {
-    await node.set('redis/0/key', `${headOf('set')}[\n"a",\n"${'x'.repeat(LIMIT_BYTES)}"\n]}`);
+    await node.set('redis/0/key', `${typeMarkOf('set')}[\n"a",\n"${'x'.repeat(LIMIT_BYTES)}"\n]}`);
     expect(await wire.call('srem', 'key', 'a')).to.equal(':1');
     expect(await wire.call('sadd', 'key', 'a')).to.contain('would exceed');
   });
@@ -91,10 +91,10 @@ describeOnBothPaths('collections in the gateway', (path) => {
     '[["a",{"base64":"?"}]]}',
   ]) {
     it(`are not overwritten if they are damaged as ${body}`, async () => {
-      await node.set('redis/0/key', headOf('hash') + body);
+      await node.set('redis/0/key', typeMarkOf('hash') + body);
       expect(await wire.call('hgetall', 'key')).to.contain("-ERR the hash 'key' is damaged");
       expect(await wire.call('hset', 'key', 'b', '2')).to.contain("-ERR the hash 'key' is damaged");
-      expect(await node.get('redis/0/key')).to.equal(headOf('hash') + body);
+      expect(await node.get('redis/0/key')).to.equal(typeMarkOf('hash') + body);
     });
   }
 

@@ -51,8 +51,8 @@ describeOnBothPaths('a consumer group', (path) => {
     const lsnBefore = await node.visibleLsn();
     expect(await call('xack s g 1234')).to.equal(':1');
     expect((await node.visibleLsn()) - lsnBefore, 'the operations of one acknowledgement').to.be.at.most(10);
-    const head = (await rig.stored('s'))!;
-    expect([head.length < 10_000, countMembers(head)]).to.deep.equal([true, 3_000]);
+    const root = (await rig.stored('s'))!;
+    expect([root.length < 10_000, countMembers(root)]).to.deep.equal([true, 3_000]);
     expect(await call('xpending s g')).to.equal('*4 :2499 $3 1-0 $6 2500-0 *1 *2 $3 ann $4 2499');
   });
 

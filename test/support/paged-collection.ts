@@ -1,7 +1,7 @@
 /** Builds the rows of a large set by hand: a root, one index page, and one leaf for each member. */
 import { createHash } from 'node:crypto';
 import { stub } from 'sinon';
-import { headOf } from '../../lib/protocol/collection-mark.ts';
+import { typeMarkOf } from '../../lib/protocol/collection-mark.ts';
 import { PAGE_ID_LENGTH, formatPageIndex, pageKeyOf } from '../../lib/protocol/pages.ts';
 import { PageKeeper } from '../../lib/write/pages/page-keeper.ts';
 
@@ -12,23 +12,23 @@ interface Put {
 }
 
 export interface PagedCollection {
-  readonly head: Put;
+  readonly root: Put;
   /** The index page, and then the leaves. */
   readonly pages: readonly Put[];
 }
 
 export function collectionOf(key: string, members: readonly string[]): PagedCollection {
-  const leaves = members.map((member) => `${headOf('set')}[\n${JSON.stringify(member)}\n]}`);
+  const leaves = members.map((member) => `${typeMarkOf('set')}[\n${JSON.stringify(member)}\n]}`);
   const index = formatPageIndex({
     height: 1,
     entries: leaves.map((leaf) => [idOf(leaf), 0, 1, leaf.length]),
   });
-  const root = formatPageIndex({
+  const rootIndex = formatPageIndex({
     height: 2,
     entries: [[idOf(index), 0, members.length, leaves.join('').length]],
   });
   return {
-    head: { kind: 'put', key, value: `${headOf('set')}\n${root}\n}` },
+    root: { kind: 'put', key, value: `${typeMarkOf('set')}\n${rootIndex}\n}` },
     pages: [index, ...leaves].map((value) => ({ kind: 'put', key: pageKeyOf(key, idOf(value)), value })),
   };
 }
@@ -41,7 +41,7 @@ export function changeOf(
   const onlyIn = (one: PagedCollection, other: PagedCollection): readonly Put[] =>
     one.pages.filter(({ key }) => other.pages.every((page) => page.key !== key));
   const deletes = onlyIn(before, after).map(({ key }) => ({ kind: 'delete', key }) as const);
-  return [...onlyIn(after, before), after.head, ...deletes];
+  return [...onlyIn(after, before), after.root, ...deletes];
 }
 
 /** Lets the nodes of this process take any write of roots and pages during `work`, as release 0.31 does. */

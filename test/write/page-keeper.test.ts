@@ -23,12 +23,12 @@ const LIVE = {
 describe('the keeper of pages', () => {
   const long = (letter: string): string => letter.repeat(2_000);
   const old = collectionOf('k', ['a', 'b', 'c'].map(long));
-  const [index, leaf] = old.pages as [PagedCollection['head'], PagedCollection['head']];
+  const [index, leaf] = old.pages as [PagedCollection['root'], PagedCollection['root']];
   let pair: UndoPair;
 
   beforeEach(async () => {
     pair = await UndoPair.start({ archive: null });
-    await batch([old.head, ...old.pages]);
+    await batch([old.root, ...old.pages]);
   });
   afterEach(() => pair.stopAll());
 
@@ -40,14 +40,14 @@ describe('the keeper of pages', () => {
     return pair.clock.until(executeBatch(pair.primary.node.writes, writes, {}, { quotaName }));
   }
 
-  const storedCount = ({ head, pages }: PagedCollection): number =>
-    [head, ...pages].filter(({ key, value }) => pair.primary.get(key) === value).length;
+  const storedCount = ({ root, pages }: PagedCollection): number =>
+    [root, ...pages].filter(({ key, value }) => pair.primary.get(key) === value).length;
 
   for (const [what, operations] of Object.entries<readonly RequestedOperation[]>({
-    'a root that is moved without its pages': [put('moved', old.head.value), del('k')],
+    'a root that is moved without its pages': [put('moved', old.root.value), del('k')],
     'a root that lacks one new leaf': changeOf(old, collectionOf('k', ['x', 'y'])).toSpliced(1, 1),
-    'a root whose page the same batch deletes': [old.head, del(leaf.key)],
-    'a root whose index is too low': [put('k', old.head.value.replace('"height":2', '"height":3'))],
+    'a root whose page the same batch deletes': [old.root, del(leaf.key)],
+    'a root whose index is too low': [put('k', old.root.value.replace('"height":2', '"height":3'))],
     'the delete of a leaf': [del(leaf.key)],
     'the delete of an index page': [del(index.key)],
     'another value for a page': [put(leaf.key, 'other')],
@@ -73,14 +73,14 @@ describe('the keeper of pages', () => {
         const content = { key: range(key), value: range(value), ttlMs: undefined };
         pair.primary.node.writes.execute({ kind: 'plain-set', ...content, durability: {}, listener });
       });
-    const sets = Promise.all([set('a', '1'), set('moved', old.head.value), set('b', '2')]);
+    const sets = Promise.all([set('a', '1'), set('moved', old.root.value), set('b', '2')]);
     expect(await pair.clock.until(sets)).to.deep.equal(['set', 'refused', 'set']);
   });
 
   it('does not acknowledge such a root early at ack=memory', async () => {
     const moving = executeSingle(
       pair.primary.node.writes,
-      put('moved', old.head.value),
+      put('moved', old.root.value),
       {},
       { ack: 'memory' },
     );
@@ -90,7 +90,7 @@ describe('the keeper of pages', () => {
   it('sees the writes that wait for the same sync', async () => {
     const newer = collectionOf('k', ['x']);
     const { writes } = pair.primary.node;
-    const all = [...newer.pages, newer.head, del(newer.pages[1]!.key), del(leaf.key)];
+    const all = [...newer.pages, newer.root, del(newer.pages[1]!.key), del(leaf.key)];
     const ends = await pair.clock.until(
       Promise.allSettled(all.map((each) => executeSingle(writes, each, {}))),
     );
@@ -100,17 +100,17 @@ describe('the keeper of pages', () => {
 
   it('reads no page that the previous root has named too', async () => {
     const reads = spy(engineOf(pair.primary).table, 'storedRow');
-    await batch([old.head]);
+    await batch([old.root]);
     expect(reads.args.flat()).to.deep.equal(['k']);
   });
 
   it('follows a tree that gains or loses a level', async () => {
     const entries = old.pages.slice(1).map(({ key }) => [key.slice(-32), 0, 1] as const);
     await batch([put('k', formatPageIndex({ height: 1, entries })), del(index.key)]);
-    expect(await failureOf(batch([old.head, index, del(leaf.key)]))).to.include({
+    expect(await failureOf(batch([old.root, index, del(leaf.key)]))).to.include({
       code: 'damages-collection',
     });
-    await batch([old.head, index]);
+    await batch([old.root, index]);
     expect(storedCount(old)).to.equal(5);
   });
 
@@ -118,7 +118,7 @@ describe('the keeper of pages', () => {
     await withoutPageKeeper(() => batch([del(leaf.key)]));
     await batch(changeOf(old, collectionOf('k', [long('a'), 'x'])));
     await batch([{ kind: 'touch', key: 'k', expiry: { ttlMs: 60_000 } }]);
-    await batch([old.head, ...old.pages].toSpliced(2, 1));
+    await batch([old.root, ...old.pages].toSpliced(2, 1));
     await batch([put('k', 'text')]);
     await batch([del('k'), del(index.key)]);
     expect(pair.primary.get('k')).to.equal(undefined);
@@ -136,7 +136,7 @@ describe('the keeper of pages', () => {
     const newer = collectionOf('k', [long('a')]);
     {
       using hold = pair.primary.node.writes.holdPages();
-      hold.heads.add('k');
+      hold.roots.add('k');
       const result = await batch([...changeOf(old, newer), put('last', 'v')]);
       expect(result).to.deep.include({ position: pair.primary.node.reads.read('last')!.position });
       await pair.clock.advance(30_000);
@@ -158,7 +158,7 @@ describe('the keeper of pages', () => {
     it('takes a smaller collection, whose pages come ahead of it', async () => {
       const smaller = collectionOf('k', ['x', 'y'].map(long));
       await batch(smaller.pages, 'team');
-      await batch([smaller.head], 'team');
+      await batch([smaller.root], 'team');
       expect(storedCount(smaller)).to.equal(4);
     });
 
@@ -168,12 +168,12 @@ describe('the keeper of pages', () => {
     });
 
     it('refuses a larger collection, and a new one, with their roots', async () => {
-      for (const { pages, head } of [
+      for (const { pages, root } of [
         collectionOf('k', ['w', 'x', 'y', 'z'].map(long)),
         collectionOf('k2', ['x']),
       ]) {
         await batch(pages, 'team');
-        expect(await failureOf(batch([head], 'team'))).to.include({ code: 'quota-exceeded' });
+        expect(await failureOf(batch([root], 'team'))).to.include({ code: 'quota-exceeded' });
       }
     });
   });

@@ -12,17 +12,17 @@ import { ShiplogError } from '../../base/errors.ts';
 const PARALLEL_READS = 16;
 
 /**
- * @param head is the key's row. The result has the members of that moment.
+ * @param root is the key's row. The result has the members of that moment.
  * @throws ShiplogError `damages-collection`; `not-found` for a string; `precondition-failed` if a write has replaced
  * pages meanwhile; the errors of a read.
  */
 export async function membersFromRows(
   client: ShiplogClient,
   key: string,
-  head: ReadValue<Value>,
+  root: ReadValue<Value>,
 ): Promise<WholeCollection> {
-  const options = { min: head.position };
-  const values = new Map([[key, head.value]]);
+  const options = { min: root.position };
+  const values = new Map([[key, root.value]]);
   const trees = await fetchPagesOf(new Map(values), async (pageKeys, take) => {
     const unread = pageKeys.values();
     const readOn = async (): Promise<void> => {
@@ -35,19 +35,19 @@ export async function membersFromRows(
     };
     await Promise.all(Array.from({ length: PARALLEL_READS }, readOn));
   });
-  if (!trees.get(key)!.isComplete && (await readValue(client, key, options))?.position !== head.position) {
+  if (!trees.get(key)!.isComplete && (await readValue(client, key, options))?.position !== root.position) {
     throw new ShiplogError(
       'precondition-failed',
       `${JSON.stringify(key)} has changed while its pages were read: try again, or pass /collection/ in the proxy`,
     );
   }
-  const position = parsePosition(head.position)!;
+  const position = parsePosition(root.position)!;
   const rows = {
     read: (rowKey: string) => (values.has(rowKey) ? { value: values.get(rowKey)!, position } : undefined),
     prefetch: () => undefined,
   };
   return readWholeCollection(async (request) => {
     const page = await readCollection(rows, key, request);
-    return page && { ...page, position: head.position };
-  }, head.value);
+    return page && { ...page, position: root.position };
+  }, root.value);
 }

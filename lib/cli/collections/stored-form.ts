@@ -7,12 +7,12 @@ import { type Bytes, ReplyError, bytesOfText } from '../../evaluator/resp/reply.
 import { isCount, ledgerIn } from '../../evaluator/stored/group-format.ts';
 import { bytesOfValue } from '../../evaluator/stored/key-layout.ts';
 import {
-  EMPTY_HEAD,
+  EMPTY_ROOT,
   decodeEntry,
-  decodeSequenceHead,
+  decodeSequenceRoot,
   encodeElement,
   encodeEntry,
-  encodeSequenceHead,
+  encodeSequenceRoot,
 } from '../../evaluator/stored/sequence-format.ts';
 import { Sequence } from '../../evaluator/stored/sequence.ts';
 import {
@@ -27,11 +27,11 @@ import { prefixOfHashedKey } from '../../protocol/collection-document.ts';
 import {
   COLLECTION_MARK,
   type MarkedType,
-  headOf,
   isSequenceType,
   markedTypeOf,
+  typeMarkOf,
 } from '../../protocol/collection-mark.ts';
-import { beginsLikeHead, isPageKey } from '../../protocol/pages.ts';
+import { beginsLikeRoot, isPageKey } from '../../protocol/pages.ts';
 import { type Value, valueOf } from '../../protocol/value.ts';
 import { areSound, layOutGroups, wholeGroupsOf } from './stream-groups.ts';
 
@@ -60,7 +60,7 @@ export function storedFormOf(key: string, value: Value): Value {
   const content = withoutName(key, bytes);
   const type = markedTypeOf(`{${OPENING.exec(content)?.[1] ?? ''}:`);
   // The primary checks roots and pages itself.
-  if (type === undefined || beginsLikeHead(content) || isPageKey(key)) return value;
+  if (type === undefined || beginsLikeRoot(content) || isPageKey(key)) return value;
   try {
     const name = bytes.slice(0, bytes.length - content.length);
     return valueOf(Buffer.from(name + laidOut(type, content), 'latin1'));
@@ -85,14 +85,14 @@ function laidOut(type: MarkedType, content: Bytes): Bytes {
   const [members, ...others] = Object.values(fields);
   expectForm(Array.isArray(members) && others.length === 0 && (type === 'stream' || lastId === undefined));
   if (!isSequenceType(type)) {
-    const compact = bytesOfText(`${headOf(type)}${JSON.stringify(members)}}`);
+    const compact = bytesOfText(`${typeMarkOf(type)}${JSON.stringify(members)}}`);
     return encodeCollection({ type, members: decodeMembers(type, compact) });
   }
   const back =
     type === 'list' ? members.map((each) => encodeElement(decodeBytes(each))) : entryLines(members, lastId);
-  const stored = encodeSequenceHead(type, { ...EMPTY_HEAD, back, lastId: lastId as Bytes | undefined });
+  const stored = encodeSequenceRoot(type, { ...EMPTY_ROOT, back, lastId: lastId as Bytes | undefined });
   // The gateway's own decoder has the last word.
-  decodeSequenceHead(type, stored);
+  decodeSequenceRoot(type, stored);
   return stored;
 }
 
@@ -107,17 +107,17 @@ function withGroups(document: Readonly<Record<string, unknown>>): Bytes {
   const givenLines = members.slice(0, groupLines).map((line) => bytesOfText(JSON.stringify(line)));
   const fields = bytesOfText(JSON.stringify({ groupLines, entriesAdded, maxDeletedId, groups }));
   const ledger = ledgerIn(JSON.parse(fields) as Record<string, unknown>);
-  const head = { ...EMPTY_HEAD, lastId: topId as Bytes };
-  const given = encodeSequenceHead('stream', { ...head, back: givenLines, ledger });
+  const root = { ...EMPTY_ROOT, lastId: topId as Bytes };
+  const given = encodeSequenceRoot('stream', { ...root, back: givenLines, ledger });
   const whole = wholeGroupsOf(new Sequence('', 'stream', given, () => undefined));
   expectForm(areSound(whole) && parseId(ledger.maxDeletedId) >= 0n);
-  const { heads, lines } = layOutGroups(whole);
+  const { headers, lines } = layOutGroups(whole);
   // Redis refuses a stream that has more entries than were ever added.
   const counts = { ...ledger, entriesAdded: Math.max(ledger.entriesAdded, entries.length) };
-  return encodeSequenceHead('stream', {
-    ...head,
+  return encodeSequenceRoot('stream', {
+    ...root,
     back: lines.concat(entries),
-    ledger: { ...counts, groups: heads },
+    ledger: { ...counts, groups: headers },
   });
 }
 

@@ -4,14 +4,14 @@ import { parseId } from '../../evaluator/commands/stream-ids.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
 import {
   type Consumer,
-  type GroupHead,
+  type GroupHeader,
   type PendingEntry,
   encodeConsumer,
   encodePending,
 } from '../../evaluator/stored/group-format.ts';
 import type { Sequence } from '../../evaluator/stored/sequence.ts';
 
-export interface WholeGroup extends Readonly<Pick<GroupHead, 'name' | 'lastId' | 'entriesRead'>> {
+export interface WholeGroup extends Readonly<Pick<GroupHeader, 'name' | 'lastId' | 'entriesRead'>> {
   readonly consumers: readonly Pick<Consumer, 'name' | 'seenMs' | 'activeMs'>[];
   /** These stand in the order of their ids, and each belongs to one of the consumers. */
   readonly pending: readonly PendingEntry[];
@@ -20,23 +20,23 @@ export interface WholeGroup extends Readonly<Pick<GroupHead, 'name' | 'lastId' |
 /** @throws ReplyError if the stream is damaged. */
 export function wholeGroupsOf(stream: Sequence): WholeGroup[] {
   return ConsumerGroup.all(stream).map((group) => ({
-    ...group.head,
+    ...group.header,
     consumers: group.consumers(),
     pending: [...group.pendingFrom(0n)],
   }));
 }
 
 /** Lays out consumer groups as format 4 stores them: a summary of each, and the lines before the entries. */
-export function layOutGroups(groups: readonly WholeGroup[]): { heads: GroupHead[]; lines: Bytes[] } {
+export function layOutGroups(groups: readonly WholeGroup[]): { headers: GroupHeader[]; lines: Bytes[] } {
   const sorted = groups.toSorted(byName);
-  const heads = sorted.map(({ name, lastId, entriesRead, consumers, pending }) => ({
+  const headers = sorted.map(({ name, lastId, entriesRead, consumers, pending }) => ({
     name,
     lastId,
     entriesRead,
     consumerCount: consumers.length,
     pendingCount: pending.length,
   }));
-  return { heads, lines: sorted.flatMap(linesOf) };
+  return { headers, lines: sorted.flatMap(linesOf) };
 }
 
 /** Returns false if a gateway's binary searches could miss a part of these groups. */

@@ -7,7 +7,7 @@ import type { Command } from 'commander';
 import type { AckLevel } from '../../protocol/ack-level.ts';
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
 import { isSequenceType, markedTypeOf } from '../../protocol/collection-mark.ts';
-import { beginsLikeHead, isPageKey } from '../../protocol/pages.ts';
+import { beginsLikeRoot, isPageKey } from '../../protocol/pages.ts';
 import { isBinary, valueOf } from '../../protocol/value.ts';
 import type { CommandContext } from '../command-context.ts';
 import { ACK_OPTION, URL_OPTION, parseText, withAccessOptions } from '../arguments/common-options.ts';
@@ -61,7 +61,7 @@ message names the file that holds your text.`,
       const before = found?.value ?? '';
       if (isBinary(before)) throw notEditable(key, nodeFlags);
       const type = markedTypeOf(withoutName(key, before));
-      if (beginsLikeHead(before) || isPageKey(key)) {
+      if (beginsLikeRoot(before) || isPageKey(key)) {
         throw onlyForGateway(key, 'belongs to a large collection');
       }
       if (isSequenceType(type)) throw onlyForGateway(key, `is a ${type}`);

@@ -4,7 +4,7 @@ import { ShiplogError, isShiplogError } from '../../base/errors.ts';
 import { printable } from '../../env/observe/printable.ts';
 import { markedTypeOf } from '../../protocol/collection-mark.ts';
 import { prefixOfHashedKey } from '../../protocol/collection-document.ts';
-import { measureHead } from '../../protocol/collection-preview.ts';
+import { measureRoot } from '../../protocol/collection-preview.ts';
 import { partsOf, readableText } from '../../protocol/member-text.ts';
 import { type Value, isBinary, valueDocumentOf } from '../../protocol/value.ts';
 import type { CommandContext } from '../command-context.ts';
@@ -82,7 +82,7 @@ write.`,
         throw new ShiplogError('not-found', `there is no key ${JSON.stringify(key)}`);
       }
       const { value, ...about } = found;
-      const collection = isBinary(value) ? undefined : measureHead(value);
+      const collection = isBinary(value) ? undefined : measureRoot(value);
       // A pipe gets the exact bytes of a small collection, which hold all its members.
       const needsMembers =
         meta !== true && (json === true || terminal.isInteractive || collection !== undefined);
@@ -122,7 +122,7 @@ async function membersOf(
   const { value } = found;
   const isMarked = !isBinary(value) && markedTypeOf(value) !== undefined;
   if (!isMarked && prefixOfHashedKey(key) === undefined) return undefined;
-  if (isMarked && (measureHead(value)?.bytes ?? 0) > WHOLE_COLLECTION_BYTES_MAX) {
+  if (isMarked && (measureRoot(value)?.bytes ?? 0) > WHOLE_COLLECTION_BYTES_MAX) {
     terminal.warn(
       'There are too many members to print. To get them, use `shiplog export` or a Redis client.',
     );

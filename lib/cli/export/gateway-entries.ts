@@ -9,7 +9,7 @@ import { ShiplogError } from '../../base/errors.ts';
 import { type CollectionType, type MarkedType, isSequenceType } from '../../protocol/collection-mark.ts';
 import { isAmongPages, isPageKey, splitPageKey } from '../../protocol/pages.ts';
 import type { RowDocument } from '../../protocol/row.ts';
-import { isHead, pageIdOf } from '../../evaluator/stored/page-refs.ts';
+import { isRoot, pageIdOf } from '../../evaluator/stored/page-refs.ts';
 import { memberTreeOf } from '../../evaluator/stored/member-map.ts';
 import type { PageSource } from '../../evaluator/stored/page-tree.ts';
 import { decodeElement, decodeEntry } from '../../evaluator/stored/sequence-format.ts';
@@ -64,19 +64,19 @@ export async function* gatewayEntries(
 ): AsyncGenerator<GatewayEntry, void> {
   const layout = new KeyLayout(prefix);
   // A rare key sorts between a root and its pages, and may be a root itself.
-  const heads: StoredEntry[] = [];
+  const roots: StoredEntry[] = [];
   for await (const row of rows) {
-    while (heads.length > 0 && !isAmongPages(row.key, heads.at(-1)!.storedKey)) yield entryOf(heads.pop()!);
+    while (roots.length > 0 && !isAmongPages(row.key, roots.at(-1)!.storedKey)) yield entryOf(roots.pop()!);
     if (isPageKey(row.key)) {
-      const { headKey, id } = splitPageKey(row.key);
-      heads.find(({ storedKey }) => storedKey === headKey)?.pages.set(id, bytesIn(row));
+      const { rootKey, id } = splitPageKey(row.key);
+      roots.find(({ storedKey }) => storedKey === rootKey)?.pages.set(id, bytesIn(row));
       continue;
     }
     const stored = storedEntryOf(row, layout);
-    if (isHead(stored.value)) heads.push(stored);
+    if (isRoot(stored.value)) roots.push(stored);
     else yield entryOf(stored);
   }
-  yield* heads.map(entryOf);
+  yield* roots.map(entryOf);
 }
 
 function bytesIn({ value, base64 }: RowDocument): Buffer {

@@ -7,7 +7,7 @@ import {
   type Member,
   PAGE_MEMBERS_MAX,
 } from '../../protocol/collection-document.ts';
-import { groupLinesIn, headOf } from '../../protocol/collection-mark.ts';
+import { groupLinesIn, typeMarkOf } from '../../protocol/collection-mark.ts';
 import type { ReadOptions } from '../call-types.ts';
 import { unexpected } from '../errors.ts';
 import { type Call, document, queryOf } from './calls.ts';
@@ -88,7 +88,7 @@ export async function readWholeCollection(
 export function asOneValue({ type, members, lastId, groupLines = [], groupFields }: WholeCollection): string {
   const lines = [...groupLines, ...members].map((member) => `\n${JSON.stringify(member)}`);
   const closing = JSON.stringify(groupFields ?? { lastId }).slice(1);
-  return `${headOf(type)}[${lines.join(',')}\n]${closing === '}' ? '' : ','}${closing}`;
+  return `${typeMarkOf(type)}[${lines.join(',')}\n]${closing === '}' ? '' : ','}${closing}`;
 }
 
 function scoreOf(member: Member): number {

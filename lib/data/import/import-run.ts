@@ -39,7 +39,7 @@ interface PendingBatch {
   throughLine: number;
 }
 
-interface WaitingHead {
+interface WaitingRoot {
   readonly operation: RequestedOperation;
   readonly bytes: number;
   readonly line: number;
@@ -64,7 +64,7 @@ const DELETE_BYTES = 8 * KIB;
  * Limits how many large collections an import pins at a time. A real export needs few, but a file of pages
  * without their roots must not fill the memory.
  */
-const HELD_HEADS_MAX = 4_096;
+const HELD_ROOTS_MAX = 4_096;
 const NAMED_KEYS_MAX = 10;
 
 export interface ImportingNode {
@@ -86,7 +86,7 @@ export class ImportRun implements RunningImport {
   /**
    * The roots of the large collections whose pages may still follow. Each key begins with the key before it.
    */
-  readonly #heads: WaitingHead[] = [];
+  readonly #roots: WaitingRoot[] = [];
   /** This begins with the first page. */
   #hold: PageHold | undefined;
   /** The first few lines that were skipped because they would damage a collection, and the number of all. */
@@ -189,7 +189,7 @@ export class ImportRun implements RunningImport {
       const rest = this.#splitter.end();
       if (rest !== undefined) await this.#takeLine(rest);
       this.#lines.end();
-      await this.#releaseHeads(undefined);
+      await this.#releaseRoots(undefined);
       this.#pending.throughLine = this.#lines.line;
     } catch (error) {
       const isClientError = isShiplogError(error) && error.status < 500 && error.code !== 'body-timeout';
@@ -215,15 +215,15 @@ export class ImportRun implements RunningImport {
       return undefined;
     }
     this.#options.checkKey(operation.key);
-    if (this.#heads.length === 0) return this.#takeOperation(operation, line.length);
-    return this.#releaseHeads(operation.key).then(() => this.#takeOperation(operation, line.length));
+    if (this.#roots.length === 0) return this.#takeOperation(operation, line.length);
+    return this.#releaseRoots(operation.key).then(() => this.#takeOperation(operation, line.length));
   }
 
   #takeOperation(operation: RequestedOperation, bytes: number): Promise<void> | undefined {
     const { line } = this.#lines;
-    if (isPageKey(operation.key)) this.#holdPagesOf(splitPageKey(operation.key).headKey);
+    if (isPageKey(operation.key)) this.#holdPagesOf(splitPageKey(operation.key).rootKey);
     else if ('value' in operation && hasIndex(operation.value)) {
-      this.#heads.push({ operation, bytes, line });
+      this.#roots.push({ operation, bytes, line });
       this.#reserve(this.#lineBytes);
       return undefined;
     }
@@ -233,20 +233,20 @@ export class ImportRun implements RunningImport {
     return undefined;
   }
 
-  #holdPagesOf(headKey: string): void {
-    const { heads } = (this.#hold ??= this.#node.writes.holdPages());
-    heads.add(headKey);
-    if (heads.size > HELD_HEADS_MAX) heads.delete(heads.values().next().value!);
+  #holdPagesOf(rootKey: string): void {
+    const { roots } = (this.#hold ??= this.#node.writes.holdPages());
+    roots.add(rootKey);
+    if (roots.size > HELD_ROOTS_MAX) roots.delete(roots.values().next().value!);
   }
 
   /** Passes on the roots whose pages can't follow `nextKey`, or all of them at the end of the input. */
-  async #releaseHeads(nextKey: string | undefined): Promise<void> {
-    for (let head = this.#heads.at(-1); head !== undefined; head = this.#heads.at(-1)) {
-      const { operation, bytes, line } = head;
+  async #releaseRoots(nextKey: string | undefined): Promise<void> {
+    for (let root = this.#roots.at(-1); root !== undefined; root = this.#roots.at(-1)) {
+      const { operation, bytes, line } = root;
       if (nextKey !== undefined && isAmongPages(nextKey, operation.key)) return;
       await this.#untilSpace(bytes);
       this.#throwIfFailed();
-      this.#heads.pop();
+      this.#roots.pop();
       this.#gather(
         { operation, condition: {}, line },
         bytes,
@@ -257,8 +257,8 @@ export class ImportRun implements RunningImport {
 
   /** Returns how many lines count as stored once `line` is. */
   #countedLine(line: number): number {
-    const [head] = this.#heads;
-    return head === undefined ? line : head.line - 1;
+    const [root] = this.#roots;
+    return root === undefined ? line : root.line - 1;
   }
 
   async #untilSpace(bytes: number): Promise<void> {
@@ -303,7 +303,7 @@ export class ImportRun implements RunningImport {
       try {
         const position = await this.#commitUndamaged(batch.writes);
         if (this.#hold !== undefined) {
-          for (const { operation } of batch.writes) this.#hold.heads.delete(operation.key);
+          for (const { operation } of batch.writes) this.#hold.roots.delete(operation.key);
         }
         if (position !== null) this.#position = position;
         this.#noteDurable(batch.throughLine);
@@ -354,7 +354,7 @@ export class ImportRun implements RunningImport {
     if (isPageKey(key) && kind !== 'delete') return;
     this.#skipped.count += 1;
     if (this.#skipped.count > NAMED_KEYS_MAX) return;
-    this.#skipped.first.push({ key: isPageKey(key) ? splitPageKey(key).headKey : key, line });
+    this.#skipped.first.push({ key: isPageKey(key) ? splitPageKey(key).rootKey : key, line });
   }
 
   async #commit(writes: readonly BatchWrite[]): Promise<Position | null> {
@@ -389,7 +389,7 @@ export class ImportRun implements RunningImport {
    */
   #reserve(lineBytes: number): void {
     let bytes = lineBytes + this.#pending.bytes + this.#inFlightBytes;
-    for (const head of this.#heads) bytes += head.bytes;
+    for (const root of this.#roots) bytes += root.bytes;
     if (!this.#memory.resizeTo(bytes)) {
       throw new ShiplogError(
         'overloaded',

@@ -6,7 +6,7 @@
  * then on new queues are discovered from commits. Later requests read only the known queues. The tracking
  * stops ten minutes after the last request.
  */
-import { headOf } from '../../protocol/collection-mark.ts';
+import { typeMarkOf } from '../../protocol/collection-mark.ts';
 import { OperationCursor } from '../../protocol/operation-codec.ts';
 import type { Batch } from '../../protocol/operation.ts';
 import type { QueueType, QueuesDocument } from '../../protocol/queues-document.ts';
@@ -16,9 +16,9 @@ import { KnownQueues, type NamedQueue, type QueueTest } from './known-queues.ts'
 
 const IDLE_MS = 600_000;
 const PREFIXES_MAX = 64;
-const HEADS = (['list', 'zset', 'stream'] as const).map((type) => ({
+const TYPE_MARKS = (['list', 'zset', 'stream'] as const).map((type) => ({
   type,
-  head: Buffer.from(headOf(type)),
+  mark: Buffer.from(typeMarkOf(type)),
 }));
 
 export class QueueCensus {
@@ -98,10 +98,10 @@ export class QueueCensus {
  */
 export function queueTypeIn(operation: OperationCursor, payload: Buffer): QueueType | undefined {
   const { valueStart, end } = operation;
-  if (payload[valueStart + 2] !== HEADS[0]!.head[2]) return undefined;
+  if (payload[valueStart + 2] !== TYPE_MARKS[0]!.mark[2]) return undefined;
   if (!operation.isPut || operation.isPagePut || operation.expiresAtMs !== null) return undefined;
-  for (const { type, head } of HEADS) {
-    if (head.compare(payload, valueStart, Math.min(end, valueStart + head.length)) === 0) return type;
+  for (const { type, mark } of TYPE_MARKS) {
+    if (mark.compare(payload, valueStart, Math.min(end, valueStart + mark.length)) === 0) return type;
   }
   return undefined;
 }

@@ -191,11 +191,11 @@ function stateOf(
 function operationsOf(layout: KeyLayout, { evaluation, rows, lsns }: EvaluatedBatch): ConditionalOperation[] {
   const { reads, writes } = evaluation;
   const pagePuts: ConditionalOperation[] = [];
-  const heads: ConditionalOperation[] = [];
+  const roots: ConditionalOperation[] = [];
   const pageDeletes: ConditionalOperation[] = [];
   for (const key of new Set([...reads.keys(), ...writes.keys()])) {
     const effect = effectOn(key, rows, evaluation);
-    heads.push({
+    roots.push({
       operation: operationOf(layout, key, effect),
       condition: conditionOf(effect, lsns.get(key) ?? null),
     });
@@ -209,7 +209,7 @@ function operationsOf(layout: KeyLayout, { evaluation, rows, lsns }: EvaluatedBa
       pageDeletes.push({ operation: { kind: 'delete', key: layout.pageKey(key, id) } }),
     );
   }
-  return [...pagePuts, ...heads, ...pageDeletes];
+  return [...pagePuts, ...roots, ...pageDeletes];
 }
 
 function operationOf(layout: KeyLayout, name: string, effect: Effect): RequestedOperation {

@@ -106,7 +106,7 @@ function pageOfGroupLines(
 }
 
 function summaryOf(group: ConsumerGroup): GroupSummary {
-  const { name, consumerCount, pendingCount } = group.head;
+  const { name, consumerCount, pendingCount } = group.header;
   const consumers = group.consumers(SHOWN_CONSUMERS_MAX).map((consumer) => memberTextOf(consumer.name));
   return { name: memberTextOf(name), consumerCount, consumers, pendingCount, lag: group.lag };
 }

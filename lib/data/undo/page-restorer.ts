@@ -53,8 +53,8 @@ export class PageRestorer {
    * Writes the pages that these roots reference and that the table lacks. The caller must have pinned the
    * collections with `holdPages`.
    */
-  async restore(heads: ReadonlyMap<string, Value>): Promise<RestoredPages> {
-    const trees = await fetchPagesOf(heads, async (level, take) => {
+  async restore(roots: ReadonlyMap<string, Value>): Promise<RestoredPages> {
+    const trees = await fetchPagesOf(roots, async (level, take) => {
       this.#missing = new Set(level);
       this.#take = take;
       await this.#searchTable(level);
@@ -63,7 +63,7 @@ export class PageRestorer {
     });
     await this.#flush();
     return {
-      damaged: new Set(heads.keys().filter((key) => !trees.get(key)!.isComplete)),
+      damaged: new Set(roots.keys().filter((key) => !trees.get(key)!.isComplete)),
       mended: this.#mended,
     };
   }
@@ -114,7 +114,7 @@ export class PageRestorer {
 
   async #writeBack(page: PutOperation): Promise<void> {
     if (!this.#accept(page.key, page.value)) return;
-    this.#mended.add(splitPageKey(page.key).headKey);
+    this.#mended.add(splitPageKey(page.key).rootKey);
     const length = page.key.length + page.value.length;
     const isFull = this.#unwritten.length === LIMITS.importBatchOperations;
     if (isFull || this.#unwrittenLength + length > LIMITS.importBatchBytes) await this.#flush();

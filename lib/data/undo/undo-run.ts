@@ -59,7 +59,7 @@ export class UndoRun implements RunningUndo {
   #slice: ChangedKeys | undefined;
   #earlierKeyCount = 0;
   /** The large collections in the key range that had a page written or deleted between `to` and `until`. */
-  readonly #pagedHeads = new Set<string>();
+  readonly #pagedRoots = new Set<string>();
 
   private constructor(parts: UndoParts, request: UndoRequest, { base, toLsn, untilLsn }: UndoPlan) {
     this.#parts = parts;
@@ -136,8 +136,8 @@ export class UndoRun implements RunningUndo {
   async run(): Promise<void> {
     const { low: lowest, high } = boundsOf(this.#request.range);
     for (let low = lowest; Buffer.compare(low, high) < 0;) low = await this.#undoSlice({ low, high });
-    await this.#writer.mend(this.#pagedHeads);
-    if (this.#writer.damagedHeads.length > 0) throw lackingPages(this.#writer.damagedHeads);
+    await this.#writer.mend(this.#pagedRoots);
+    if (this.#writer.damagedRoots.length > 0) throw lackingPages(this.#writer.damagedRoots);
     const { isDryRun, durability } = this.#request;
     if (!isDryRun && this.#writer.written === undefined) {
       await this.#parts.writes.acknowledgeUnchanged(this.#parts.engine, durability);
@@ -155,10 +155,10 @@ export class UndoRun implements RunningUndo {
     this.#slice = keys;
     this.phase = 'reading';
     await this.#read(keys, { afterLsn: this.to.lsn, throughLsn: this.until.lsn }, (write) => {
-      const key = isPageKey(write.key) ? splitPageKey(write.key).headKey : write.key;
+      const key = isPageKey(write.key) ? splitPageKey(write.key).rootKey : write.key;
       if (!isWithin(Buffer.from(key), keys.bounds)) return;
       if (key === write.key) keys.add(write);
-      else this.#pagedHeads.add(key);
+      else this.#pagedRoots.add(key);
     });
     if (keys.size === 0) return keys.bounds.high;
 
@@ -257,11 +257,11 @@ function isWithin(key: Buffer, { low, high }: KeyBounds): boolean {
   return key.compare(low) >= 0 && key.compare(high) < 0;
 }
 
-function lackingPages(headKeys: readonly string[]): ShiplogError {
+function lackingPages(rootKeys: readonly string[]): ShiplogError {
   return new ShiplogError(
     'not-archived',
-    `the undo has left ${counted(headKeys.length, 'large collection')} alone, such as ` +
-      `${JSON.stringify(headKeys[0])}, because pages were missing at that moment already; ` +
+    `the undo has left ${counted(rootKeys.length, 'large collection')} alone, such as ` +
+      `${JSON.stringify(rootKeys[0])}, because pages were missing at that moment already; ` +
       'all other keys are done; for the rest, choose an earlier moment',
   );
 }

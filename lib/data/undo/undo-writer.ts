@@ -38,14 +38,14 @@ interface PendingWrite extends Required<UndoDecision> {
   readonly facts: KeyFacts;
 }
 
-interface PendingHead extends PendingWrite {
+interface PendingRoot extends PendingWrite {
   readonly operation: PutOperation;
 }
 
 /**
  * The pages of this many collections are searched for together. One collection's page keys may take 2 MiB.
  */
-const HEADS_MAX = 64;
+const ROOTS_MAX = 64;
 
 /** A batch has at most this many keys, because the node does nothing else while it looks them up. */
 export const BATCH_KEYS = 1_024;
@@ -53,14 +53,14 @@ export const BATCH_KEYS = 1_024;
 export class UndoWriter {
   readonly tally: UndoTally;
   /** The collections that the undo leaves unchanged, because one of their old pages can't be found. */
-  readonly damagedHeads: string[] = [];
+  readonly damagedRoots: string[] = [];
   readonly #parts: UndoWriterParts;
   readonly #request: UndoRequest;
   readonly #sparesLocks: boolean;
   #pending = new Map<string, PendingWrite>();
-  #heads = new Map<string, PendingHead>();
+  #roots = new Map<string, PendingRoot>();
   /** The large collections that this undo has finished, including their pages. */
-  readonly #doneHeads = new Set<string>();
+  readonly #doneRoots = new Set<string>();
   /** The keys that were looked up since the last commit, and the length of their old and current values. */
   #batch = { keyCount: 0, length: 0 };
   #written: { readonly firstLsn: number; readonly lastLsn: number } | undefined;
@@ -84,32 +84,32 @@ export class UndoWriter {
     for (const key of keys) {
       this.#decide(key);
       await this.#flushIfFull();
-      if (this.#heads.size === HEADS_MAX) await this.finish();
+      if (this.#roots.size === ROOTS_MAX) await this.finish();
     }
   }
 
   /** Commits all writes that wait. */
   async finish(): Promise<void> {
     await this.#flush();
-    if (this.#heads.size > 0) await this.#writeHeads();
+    if (this.#roots.size > 0) await this.#writeRoots();
   }
 
   /**
    * Restores the missing pages of collections whose roots the undo leaves unchanged. Call it after the last
    * `finish`.
    */
-  async mend(headKeys: ReadonlySet<string>): Promise<void> {
+  async mend(rootKeys: ReadonlySet<string>): Promise<void> {
     const { engine, writes } = this.#parts;
-    const keys = [...headKeys.difference(this.#doneHeads)];
+    const keys = [...rootKeys.difference(this.#doneRoots)];
     while (keys.length > 0) {
       using hold = writes.holdPages();
-      const part = keys.splice(0, HEADS_MAX);
-      for (const key of part) hold.heads.add(key);
+      const part = keys.splice(0, ROOTS_MAX);
+      for (const key of part) hold.roots.add(key);
       await writes.untilFlushed();
       const rows = new Map(part.map((key) => [key, engine.table.get(key)]));
-      const heads = new Map<string, Value>();
-      for (const [key, row] of rows) if (hasIndex(row?.value)) heads.set(key, row.value);
-      const { damaged, mended } = await this.#restorePages(heads);
+      const roots = new Map<string, Value>();
+      for (const [key, row] of rows) if (hasIndex(row?.value)) roots.set(key, row.value);
+      const { damaged, mended } = await this.#restorePages(roots);
       for (const key of mended.difference(damaged)) {
         this.tally.count('restored', { key, current: null, old: rows.get(key)! });
       }
@@ -127,7 +127,7 @@ export class UndoWriter {
     this.#batch.keyCount += 1;
     this.#batch.length += (old?.value.length ?? 0) + (current?.value.length ?? 0);
     if (operation !== undefined && (hasIndex(old?.value) || hasIndex(current?.value))) {
-      this.#doneHeads.add(key);
+      this.#doneRoots.add(key);
     }
     if (operation === undefined || this.#request.isDryRun) this.tally.count(outcome, facts);
     else this.#enqueue({ outcome, operation, changed, facts });
@@ -136,36 +136,36 @@ export class UndoWriter {
   #enqueue(write: PendingWrite): void {
     const { operation } = write;
     if (operation.kind === 'put' && hasIndex(operation.value)) {
-      this.#heads.set(operation.key, { ...write, operation });
+      this.#roots.set(operation.key, { ...write, operation });
     } else this.#pending.set(operation.key, write);
   }
 
-  async #writeHeads(): Promise<void> {
+  async #writeRoots(): Promise<void> {
     const { writes } = this.#parts;
-    const heads = this.#heads;
-    this.#heads = new Map();
+    const roots = this.#roots;
+    this.#roots = new Map();
     using hold = writes.holdPages();
-    for (const key of heads.keys()) hold.heads.add(key);
+    for (const key of roots.keys()) hold.roots.add(key);
     // The delete of a page may have been accepted just before its collection was pinned, so wait until it is
     // visible.
     await writes.untilFlushed();
-    const values = new Map(heads.entries().map(([key, { operation }]) => [key, operation.value]));
+    const values = new Map(roots.entries().map(([key, { operation }]) => [key, operation.value]));
     const { damaged } = await this.#restorePages(values);
-    for (const [key, head] of heads) {
+    for (const [key, root] of roots) {
       if (damaged.has(key)) continue;
-      this.#pending.set(key, head);
+      this.#pending.set(key, root);
       this.#batch.keyCount += 1;
-      this.#batch.length += head.operation.value.length;
+      this.#batch.length += root.operation.value.length;
       await this.#flushIfFull();
     }
     await this.#flush();
   }
 
-  async #restorePages(heads: ReadonlyMap<string, Value>): Promise<RestoredPages> {
+  async #restorePages(roots: ReadonlyMap<string, Value>): Promise<RestoredPages> {
     const commit = async (pages: readonly PutOperation[]): Promise<unknown> =>
       this.#request.isDryRun || (await this.#commit(pages, () => true));
-    const restored = await new PageRestorer({ ...this.#parts, commit }).restore(heads);
-    this.damagedHeads.push(...restored.damaged);
+    const restored = await new PageRestorer({ ...this.#parts, commit }).restore(roots);
+    this.damagedRoots.push(...restored.damaged);
     return restored;
   }
 

@@ -10,7 +10,7 @@
 import type { Bytes } from '../resp/reply.ts';
 import {
   type Consumer,
-  type GroupHead,
+  type GroupHeader,
   type PendingEntry,
   countGroupLines,
   decodeConsumer,
@@ -29,7 +29,7 @@ const SLICE_LINES_MAX = 65_536;
 
 export class ConsumerGroup {
   readonly stream: Sequence;
-  readonly head: GroupHead;
+  readonly header: GroupHeader;
   /** True once the group differs from its stored form. */
   isChanged = false;
   /**
@@ -39,18 +39,18 @@ export class ConsumerGroup {
    */
   #lastSearch: { readonly id: StreamId; readonly index: number } | undefined;
 
-  constructor(stream: Sequence, head: GroupHead) {
+  constructor(stream: Sequence, header: GroupHeader) {
     this.stream = stream;
-    this.head = head;
+    this.header = header;
   }
 
   static all(stream: Sequence): ConsumerGroup[] {
-    return stream.ledger?.groups.map((head) => new ConsumerGroup(stream, head)) ?? [];
+    return stream.ledger?.groups.map((header) => new ConsumerGroup(stream, header)) ?? [];
   }
 
   static find(stream: Sequence, name: Bytes): ConsumerGroup | undefined {
-    const head = stream.ledger?.groups.find((each) => each.name === name);
-    return head && new ConsumerGroup(stream, head);
+    const header = stream.ledger?.groups.find((each) => each.name === name);
+    return header && new ConsumerGroup(stream, header);
   }
 
   /**
@@ -59,15 +59,15 @@ export class ConsumerGroup {
    */
   static create(stream: Sequence, name: Bytes, lastId: Bytes, entriesRead: number | null): ConsumerGroup {
     const { groups } = (stream.ledger ??= { entriesAdded: stream.size, maxDeletedId: '0-0', groups: [] });
-    const head = { name, lastId, entriesRead, consumerCount: 0, pendingCount: 0 };
-    groups.splice(groups.findLastIndex((each) => each.name < name) + 1, 0, head);
-    return new ConsumerGroup(stream, head);
+    const header = { name, lastId, entriesRead, consumerCount: 0, pendingCount: 0 };
+    groups.splice(groups.findLastIndex((each) => each.name < name) + 1, 0, header);
+    return new ConsumerGroup(stream, header);
   }
 
   destroy(): void {
     const { groups } = this.stream.ledger!;
-    this.stream.remove(this.#start, this.#pendingStart + this.head.pendingCount);
-    groups.splice(groups.indexOf(this.head), 1);
+    this.stream.remove(this.#start, this.#pendingStart + this.header.pendingCount);
+    groups.splice(groups.indexOf(this.header), 1);
     if (groups.length === 0) this.stream.ledger = undefined;
   }
 
@@ -76,7 +76,7 @@ export class ConsumerGroup {
    * nil after some deletions. Shiplog counts the entries, so the lag is always known.
    */
   get lag(): number {
-    return this.stream.size - indexOfId(this.stream, parseId(this.head.lastId) + 1n, 'newest');
+    return this.stream.size - indexOfId(this.stream, parseId(this.header.lastId) + 1n, 'newest');
   }
 
   consumers(countMax = Infinity): Consumer[] {
@@ -124,7 +124,7 @@ export class ConsumerGroup {
    * Yields the pending entries whose ids are at least `id`. The group must not change during the iteration.
    */
   *pendingFrom(id: StreamId): Generator<PendingEntry, void> {
-    const end = this.#pendingStart + this.head.pendingCount;
+    const end = this.#pendingStart + this.header.pendingCount;
     // Start with one entry and double the count with each read, because most callers need only a few entries.
     for (
       let [index, count] = [this.#indexOfPending(id), 1];
@@ -176,7 +176,7 @@ export class ConsumerGroup {
     const [first] = entries;
     if (first === undefined) return;
     const index = this.#indexOfPending(parseId(first.id));
-    if (index < this.#pendingStart + this.head.pendingCount) {
+    if (index < this.#pendingStart + this.header.pendingCount) {
       return entries.forEach((entry) => this.setPending(entry));
     }
     this.#splice('pendingCount', index, 0, entries.map(encodePending));
@@ -198,11 +198,11 @@ export class ConsumerGroup {
    */
   get #start(): number {
     const { groups } = this.stream.ledger!;
-    return -countGroupLines(groups.slice(groups.indexOf(this.head)));
+    return -countGroupLines(groups.slice(groups.indexOf(this.header)));
   }
 
   get #pendingStart(): number {
-    return this.#start + this.head.consumerCount;
+    return this.#start + this.header.consumerCount;
   }
 
   #findConsumer(name: Bytes): { readonly index: number; readonly found: Consumer | undefined } {
@@ -219,13 +219,13 @@ export class ConsumerGroup {
 
   #findPending(id: StreamId): { readonly index: number; readonly found: PendingEntry | undefined } {
     const index = this.#indexOfPending(id);
-    const isThere = index < this.#pendingStart + this.head.pendingCount && idAt(this.stream, index) === id;
+    const isThere = index < this.#pendingStart + this.header.pendingCount && idAt(this.stream, index) === id;
     return { index, found: isThere ? this.#decoded(index, index + 1, decodePending)[0] : undefined };
   }
 
   #indexOfPending(id: StreamId): number {
     const start = this.#pendingStart;
-    const end = start + this.head.pendingCount;
+    const end = start + this.header.pendingCount;
     const last = this.#lastSearch;
     let index = start;
     if (last !== undefined && id >= last.id) {
@@ -267,9 +267,9 @@ export class ConsumerGroup {
     lines: readonly Bytes[],
   ): void {
     this.stream.remove(index, index + removedCount);
-    this.head[part] -= removedCount;
+    this.header[part] -= removedCount;
     this.stream.insert(index + removedCount, lines);
-    this.head[part] += lines.length;
+    this.header[part] += lines.length;
     this.isChanged = true;
   }
 

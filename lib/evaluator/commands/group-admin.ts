@@ -101,15 +101,15 @@ function create(view: View, [key, name, idText, ...options]: Arguments, misuse: 
 
 function setId(view: View, [key, name, idText, ...options]: Arguments, misuse: () => ReplyError): Reply {
   const { entriesRead } = parseOptions(options, misuse, { mayMakeStream: false });
-  const { stream, head } = groupOf(streamOf(view, key, NO_STREAM), key, name);
+  const { stream, header } = groupOf(streamOf(view, key, NO_STREAM), key, name);
   if (options.length > 2) throw misuse();
   const special: Readonly<Record<string, Bytes | undefined>> = {
     $: stream.lastId,
     '-': '0-0',
     '+': formatId(ID_MAX),
   };
-  head.lastId = Object.hasOwn(special, idText) ? special[idText]! : formatId(parseId(idText));
-  head.entriesRead = entriesRead;
+  header.lastId = Object.hasOwn(special, idText) ? special[idText]! : formatId(parseId(idText));
+  header.entriesRead = entriesRead;
   view.saveMembers(key, stream);
   return OK;
 }
@@ -207,9 +207,9 @@ function describeInFull(group: ConsumerGroup, count: number): Reply {
     }),
   );
   return mapOf({
-    name: group.head.name,
+    name: group.header.name,
     ...progressOf(group),
-    'pel-count': group.head.pendingCount,
+    'pel-count': group.header.pendingCount,
     pending: Array.from(group.pendingFrom(0n).take(count), (entry) => [
       entry.id,
       entry.consumer,
@@ -221,12 +221,12 @@ function describeInFull(group: ConsumerGroup, count: number): Reply {
 
 function describeGroups(view: View, [key]: Arguments): Reply {
   return ConsumerGroup.all(streamOf(view, key)).map((group) => {
-    const { name, consumerCount, pendingCount } = group.head;
+    const { name, consumerCount, pendingCount } = group.header;
     return mapOf({ name, consumers: consumerCount, pending: pendingCount, ...progressOf(group) });
   });
 }
 
-function progressOf({ lag, head: { lastId, entriesRead } }: ConsumerGroup): Record<string, Reply> {
+function progressOf({ lag, header: { lastId, entriesRead } }: ConsumerGroup): Record<string, Reply> {
   return { 'last-delivered-id': lastId, 'entries-read': entriesRead, lag };
 }
 

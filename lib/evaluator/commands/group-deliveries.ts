@@ -92,13 +92,13 @@ function deliverNew(
   { consumer, count, needsAck }: ReadQuery,
   budget: StreamReadBudget,
 ): Reply[] {
-  const { stream, head } = group;
-  const start = indexOfId(stream, parseId(head.lastId) + 1n, 'newest');
+  const { stream, header } = group;
+  const start = indexOfId(stream, parseId(header.lastId) + 1n, 'newest');
   const entries = entriesWithin(budget, stream, start, count);
   if (entries.length === 0) return [];
   const nowMs = nowMsOf(view);
-  head.lastId = entries.at(-1)![0];
-  head.entriesRead = Math.max(0, stream.ledger!.entriesAdded - (stream.size - start - entries.length));
+  header.lastId = entries.at(-1)![0];
+  header.entriesRead = Math.max(0, stream.ledger!.entriesAdded - (stream.size - start - entries.length));
   if (needsAck) {
     group.setAllPending(
       entries.map(([id]) => ({ id, consumer: consumer!, deliveredMs: nowMs, deliveryCount: 1 })),
@@ -193,7 +193,7 @@ function listPending(view: View, [key, groupName, ...args]: Arguments): Reply {
 }
 
 function summaryOf(group: ConsumerGroup): Reply {
-  const { pendingCount } = group.head;
+  const { pendingCount } = group.header;
   if (pendingCount === 0) return [0, null, null, { isNullArray: true }];
   const owners = group.consumers().filter((consumer) => consumer.pendingCount > 0);
   return [
@@ -213,8 +213,8 @@ function claim(view: View, [key, groupName, consumer, minIdle, ...args]: Argumen
   const minIdleMs = Number(parseInteger(minIdle!, 'ERR Invalid min-idle-time argument for XCLAIM'));
   const ids = leadingIds(args);
   const { lastId, ...options } = parseClaimOptions(args.slice(ids.length), nowMsOf(view));
-  if (lastId > parseId(group.head.lastId)) {
-    group.head.lastId = formatId(lastId);
+  if (lastId > parseId(group.header.lastId)) {
+    group.header.lastId = formatId(lastId);
     group.isChanged = true;
   }
   group.join(consumer, nowMsOf(view));

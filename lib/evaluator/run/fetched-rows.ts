@@ -135,7 +135,7 @@ export class FetchedRows {
       else this.#pages.set(id, written);
     }
     for (const pageIds of partsOf(lacking, COMMAND_LIMITS.partPages)) {
-      const { pages } = this.#ask({ key, head: this.rows.items.get(key)!, pageIds });
+      const { pages } = this.#ask({ key, root: this.rows.items.get(key)!, pageIds });
       for (const id of pageIds) this.#pages.set(id, pages?.get(id));
     }
   }

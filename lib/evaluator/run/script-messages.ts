@@ -60,7 +60,7 @@ export interface BulkRequest {
  */
 export type Miss =
   | { readonly keys: readonly Bytes[]; readonly needsValues: boolean }
-  | { readonly key: Bytes; readonly head: StoredItem; readonly pageIds: readonly string[] }
+  | { readonly key: Bytes; readonly root: StoredItem; readonly pageIds: readonly string[] }
   | { readonly listing: string };
 
 /**

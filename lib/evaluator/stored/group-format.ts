@@ -8,10 +8,10 @@ export interface Ledger {
   entriesAdded: number;
   maxDeletedId: Bytes;
   /** The consumer groups, sorted by name. There is at least one. */
-  readonly groups: GroupHead[];
+  readonly groups: GroupHeader[];
 }
 
-export interface GroupHead {
+export interface GroupHeader {
   readonly name: Bytes;
   lastId: Bytes;
   entriesRead: number | null;
@@ -42,7 +42,7 @@ export const STREAM_ID = /^\d{1,20}-\d{1,20}$/;
  * Returns the total number of consumers and pending entries in these groups. Each is stored as one line of
  * JSON.
  */
-export function countGroupLines(groups: readonly GroupHead[]): number {
+export function countGroupLines(groups: readonly GroupHeader[]): number {
   return groups.reduce((count, { consumerCount, pendingCount }) => count + consumerCount + pendingCount, 0);
 }
 
@@ -75,7 +75,7 @@ export function ledgerIn({
   groups: tuples,
 }: Record<string, unknown>): Ledger {
   expectForm(isCount(entriesAdded) && isId(maxDeletedId) && Array.isArray(tuples) && tuples.length > 0);
-  const groups = tuples.map((tuple: unknown): GroupHead => {
+  const groups = tuples.map((tuple: unknown): GroupHeader => {
     const [name, lastId, entriesRead, consumerCount, pendingCount] = itemsOf(tuple, 5);
     expectForm(isId(lastId) && (entriesRead === null || isAmount(entriesRead)));
     expectForm(isCount(consumerCount) && isCount(pendingCount));
@@ -95,7 +95,7 @@ export function ledgerIn({
  * Returns the consumer groups of a stored stream without decoding its entries. Returns no groups for another
  * type or a corrupt stream.
  */
-export function groupsIn(stored: string | undefined): readonly GroupHead[] {
+export function groupsIn(stored: string | undefined): readonly GroupHeader[] {
   if (stored === undefined || markedTypeOf(stored) !== 'stream') return [];
   const start = stored.indexOf('"groupLines":', stored.lastIndexOf('\n]'));
   if (start === -1) return [];

@@ -6,7 +6,7 @@ import type { CollectionType } from '../../protocol/collection-mark.ts';
 import type { Bytes } from '../resp/reply.ts';
 import { ReopenedMembers } from './member-lines.ts';
 import { NameArray } from './name-array.ts';
-import { type Index, checksumOf, decodeIndex, isHead } from './page-refs.ts';
+import { type Index, checksumOf, decodeIndex, isRoot } from './page-refs.ts';
 import { type Branch as AnyBranch, type PageSource, PageTree, decodingOf, indexFor } from './page-tree.ts';
 import type { ScoreCache } from './score-cache.ts';
 import { ScoreOrder } from './score-order.ts';
@@ -57,7 +57,7 @@ export function memberTreeOf(
     cache,
   };
   return decodingOf(key, type, () => {
-    if (typeof content === 'string' && isHead(content)) {
+    if (typeof content === 'string' && isRoot(content)) {
       return new PageTree(parts, parts.decodeIndex(content));
     }
     const members = typeof content === 'string' ? decoder.decodeMembers(type, content) : content;

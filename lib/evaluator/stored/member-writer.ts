@@ -2,7 +2,7 @@
 import { KIB, LIMITS } from '../../base/limits.ts';
 import { type MemberLine, linesOf } from './member-lines.ts';
 import type { MemberTree } from './member-map.ts';
-import { encodeHead } from './page-refs.ts';
+import { encodeRoot } from './page-refs.ts';
 import { type ChangedQueue, isJobSet, pageSizeOf, pagedBytesOf } from './page-size.ts';
 import { type Members, encodeCollection, joinMembers } from './stored-value.ts';
 import { TreeWriter, type WrittenCollection, entriesMaxFor, withoutPages } from './tree-writer.ts';
@@ -46,7 +46,7 @@ export function writeMembers(
   const writer = new TreeWriter(tree, {
     leafBytes,
     entriesMax,
-    headEntriesMax: entriesMax,
+    rootEntriesMax: entriesMax,
     fillMin,
     linesOf,
     encodeLeaf: (texts) => joinMembers(type, texts),
@@ -55,7 +55,7 @@ export function writeMembers(
   const index = writer.writeIndex();
   // If only one leaf page remains, store its content directly under the collection's key, without an index.
   return writer.finish(
-    index.refs.length === 1 ? writer.dissolveLeaf(index.refs[0]!) : encodeHead(type, index),
+    index.refs.length === 1 ? writer.dissolveLeaf(index.refs[0]!) : encodeRoot(type, index),
   );
 }
 

@@ -4,8 +4,8 @@ import {
   type CollectionType,
   type MarkedType,
   countMembers,
-  headOf,
   isSequenceType,
+  typeMarkOf,
 } from '../../protocol/collection-mark.ts';
 import { pageIdOf as idOfValue } from '../../protocol/page-walk.ts';
 import { type PageIndex, formatPageIndex, pageIndexIn } from '../../protocol/pages.ts';
@@ -43,14 +43,14 @@ export function pageIdOf(value: Bytes): string {
 }
 
 /** Returns true if a stored value is the root of a collection that is split into pages. */
-export function isHead(stored: Bytes): boolean {
+export function isRoot(stored: Bytes): boolean {
   const type = typeOf(stored);
-  return type !== 'string' && stored.startsWith('\n{', headOf(type).length);
+  return type !== 'string' && stored.startsWith('\n{', typeMarkOf(type).length);
 }
 
 /** Returns the size of a stored collection, with the number of its members if it has pages. */
 export function measure(stored: Bytes): { readonly bytes: number; readonly count?: number } {
-  if (!isHead(stored)) return { bytes: stored.length };
+  if (!isRoot(stored)) return { bytes: stored.length };
   const pages = summarize(decodeIndex(stored).refs);
   // A list or stream keeps its first and last elements in the root value, so count those in addition to the
   // pages.
@@ -76,8 +76,8 @@ export function summarize(parts: readonly Summary[]): Summary {
   return total;
 }
 
-export function encodeHead(type: CollectionType, index: Index): Bytes {
-  return `${headOf(type)}\n${encodeIndex(type, index)}\n}`;
+export function encodeRoot(type: CollectionType, index: Index): Bytes {
+  return `${typeMarkOf(type)}\n${encodeIndex(type, index)}\n}`;
 }
 
 export function encodeIndex(type: MarkedType, { height, refs }: Index): Bytes {

@@ -2,17 +2,17 @@
  * Encodes and decodes lists and streams, as FORMAT.md describes. Each element is one *line* of JSON, which is
  * parsed only when a command needs it. So a push or a pop does not decode the other elements.
  */
-import { type SequenceType, headOf } from '../../protocol/collection-mark.ts';
+import { type SequenceType, typeMarkOf } from '../../protocol/collection-mark.ts';
 import type { Bytes } from '../resp/reply.ts';
 import { type Ledger, STREAM_ID, countGroupLines, isCount, ledgerFields, ledgerIn } from './group-format.ts';
-import { type Index, decodeIndex, encodeIndex, isHead } from './page-refs.ts';
+import { type Index, decodeIndex, encodeIndex, isRoot } from './page-refs.ts';
 import { decodeBytes, encodeBytes, expectForm, textOf } from './stored-value.ts';
 
 /**
  * The root of a list or stream, which is stored under its own key. If it has no pages, all elements are in
  * `back`.
  */
-export interface SequenceHead {
+export interface SequenceRoot {
   readonly index: Index | undefined;
   readonly front: readonly Bytes[];
   readonly back: readonly Bytes[];
@@ -27,7 +27,7 @@ export interface SequenceHead {
   readonly ledger?: Ledger | undefined;
 }
 
-export const EMPTY_HEAD: SequenceHead = {
+export const EMPTY_ROOT: SequenceRoot = {
   index: undefined,
   front: [],
   back: [],
@@ -38,18 +38,19 @@ export const EMPTY_HEAD: SequenceHead = {
 const SEPARATOR = ',\n';
 const ENDS_FIELD = '\n,"ends":';
 
-export function encodeSequenceHead(type: SequenceType, head: SequenceHead): Bytes {
-  const { index, front, back, serial, lastId, ledger } = head;
+export function encodeSequenceRoot(type: SequenceType, root: SequenceRoot): Bytes {
+  const { index, front, back, serial, lastId, ledger } = root;
   const fields = ledger === undefined ? { lastId } : ledgerFields(lastId!, ledger);
-  if (index === undefined) return headOf(type) + encodeLines(back, fields);
+  if (index === undefined) return typeMarkOf(type) + encodeLines(back, fields);
   const ends = encodeLines([...front, ...back], { frontCount: front.length, serial, ...fields });
-  return `${headOf(type)}\n${encodeIndex(type, index)}${ENDS_FIELD}${ends}`;
+  return `${typeMarkOf(type)}\n${encodeIndex(type, index)}${ENDS_FIELD}${ends}`;
 }
 
 /** @throws SyntaxError. */
-export function decodeSequenceHead(type: SequenceType, stored: Bytes): SequenceHead {
-  const index = isHead(stored) ? decodeIndex(stored) : undefined;
-  const start = index === undefined ? headOf(type).length : stored.indexOf(ENDS_FIELD) + ENDS_FIELD.length;
+export function decodeSequenceRoot(type: SequenceType, stored: Bytes): SequenceRoot {
+  const index = isRoot(stored) ? decodeIndex(stored) : undefined;
+  const start =
+    index === undefined ? typeMarkOf(type).length : stored.indexOf(ENDS_FIELD) + ENDS_FIELD.length;
   const { lines, fields } = decodeLines(stored, start);
   const { frontCount, serial } = index === undefined ? { frontCount: 0, serial: 0 } : fields;
   const ledger = type === 'stream' && 'groups' in fields ? ledgerIn(fields) : undefined;
@@ -63,13 +64,13 @@ export function decodeSequenceHead(type: SequenceType, stored: Bytes): SequenceH
 }
 
 export function encodeSequenceLeaf(type: SequenceType, lines: readonly Bytes[], serial: number): Bytes {
-  return headOf(type) + encodeLines(lines, { serial });
+  return typeMarkOf(type) + encodeLines(lines, { serial });
 }
 
 /** @throws SyntaxError. */
 export function decodeSequenceLeaf(type: SequenceType, stored: Bytes): Bytes[] {
-  expectForm(stored.startsWith(headOf(type)));
-  return decodeLines(stored, headOf(type).length).lines;
+  expectForm(stored.startsWith(typeMarkOf(type)));
+  return decodeLines(stored, typeMarkOf(type).length).lines;
 }
 
 /**

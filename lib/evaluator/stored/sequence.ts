@@ -21,11 +21,11 @@ import { decodeIndex } from './page-refs.ts';
 import { type ChangedQueue, pageSizeOf } from './page-size.ts';
 import { type PageSource, PageTree, decodingOf } from './page-tree.ts';
 import {
-  EMPTY_HEAD,
-  decodeSequenceHead,
+  EMPTY_ROOT,
   decodeSequenceLeaf,
-  encodeSequenceHead,
+  decodeSequenceRoot,
   encodeSequenceLeaf,
+  encodeSequenceRoot,
   sizeOfLines,
 } from './sequence-format.ts';
 import { type Line, TreeWriter, type WrittenCollection, entriesMaxFor } from './tree-writer.ts';
@@ -34,8 +34,8 @@ import { type Line, TreeWriter, type WrittenCollection, entriesMaxFor } from './
  * The size of the ends and the index in a list's or stream's root value, relative to a normal page. They are
  * kept small because every write logs the whole root.
  */
-const HEAD_SHARE = 1 / 4;
-const HEAD_ENTRIES_MIN = 2;
+const ROOT_SHARE = 1 / 4;
+const ROOT_ENTRIES_MIN = 2;
 const QUEUE_PAGE_BYTES_MIN = 5 * KIB;
 /** The estimated memory overhead per element, in addition to its bytes. */
 const LINE_BYTES = 32;
@@ -66,15 +66,15 @@ export class Sequence {
   constructor(key: Bytes, type: SequenceType, stored: Bytes | undefined, source: PageSource) {
     this.type = type;
     this.#key = key;
-    const head = stored === undefined ? EMPTY_HEAD : this.decoding(() => decodeSequenceHead(type, stored));
+    const root = stored === undefined ? EMPTY_ROOT : this.decoding(() => decodeSequenceRoot(type, stored));
     const decodeLeaf = (value: Bytes): readonly Bytes[] => decodeSequenceLeaf(type, value);
     const parts = { key, type, source, decodeLeaf, decodeIndex };
-    this.#middle = new LineTree(new PageTree(parts, head.index ?? { height: 1, refs: [] }));
-    this.#front = new ChunkedList(head.front);
-    this.#back = new ChunkedList(head.back);
-    this.#serial = head.serial;
-    this.lastId = head.lastId;
-    this.ledger = head.ledger;
+    this.#middle = new LineTree(new PageTree(parts, root.index ?? { height: 1, refs: [] }));
+    this.#front = new ChunkedList(root.front);
+    this.#back = new ChunkedList(root.back);
+    this.#serial = root.serial;
+    this.lastId = root.lastId;
+    this.ledger = root.ledger;
   }
 
   get size(): number {
@@ -175,30 +175,30 @@ export class Sequence {
     // entries as Redis.
     const bytesMin = this.type === 'stream' && this.#middle.size === 0 ? pageBytesMax : QUEUE_PAGE_BYTES_MIN;
     const { bytes: pageBytes, fillMin } = pageSizeOf(this.#middle.tree.root, queue, [bytesMin, pageBytesMax]);
-    const endBytes = Math.ceil(pageBytes * HEAD_SHARE);
+    const endBytes = Math.ceil(pageBytes * ROOT_SHARE);
     const [front, back] = this.#ends();
     const isSmall = (): boolean => sizeOfLines(front) + sizeOfLines(back) <= 2 * endBytes;
     if (this.#middle.size > 0 || (mayBeginPaging && !isSmall())) this.#spill(front, back, endBytes);
     const writer = new TreeWriter(this.#middle.tree, {
       // A leaf may be up to twice as large as an end in the root, so that an end that has just overflowed
       // fits in one leaf.
-      leafBytes: Math.min(2 * endBytes, Math.ceil(pageBytesMax * HEAD_SHARE)),
+      leafBytes: Math.min(2 * endBytes, Math.ceil(pageBytesMax * ROOT_SHARE)),
       entriesMax: entriesMaxFor(pageBytes),
-      headEntriesMax: Math.max(HEAD_ENTRIES_MIN, entriesMaxFor(pageBytesMax) * HEAD_SHARE),
+      rootEntriesMax: Math.max(ROOT_ENTRIES_MIN, entriesMaxFor(pageBytesMax) * ROOT_SHARE),
       fillMin,
       linesOf: (lines) => lines.map(lineOf),
       encodeLeaf: (lines) => encodeSequenceLeaf(this.type, lines, (this.#serial += 1) - 1),
     });
     const index = writer.writeIndex();
     const content = index.refs.length > 0 ? { index, front, back } : { back: [...front, ...back] };
-    const head = {
-      ...EMPTY_HEAD,
+    const root = {
+      ...EMPTY_ROOT,
       ...content,
       serial: this.#serial,
       lastId: this.lastId,
       ledger: this.ledger,
     };
-    return writer.finish(encodeSequenceHead(this.type, head));
+    return writer.finish(encodeSequenceRoot(this.type, root));
   }
 
   /**

@@ -4,8 +4,8 @@ import {
   COLLECTION_MARK,
   type CollectionType,
   type MarkedType,
-  headOf,
   markedTypeOf,
+  typeMarkOf,
 } from '../../protocol/collection-mark.ts';
 import { type Bytes, ReplyError, bytesOfText } from '../resp/reply.ts';
 
@@ -26,7 +26,7 @@ export interface Collection {
   readonly members: Members;
 }
 
-const STRING_HEAD = headOf('string');
+const STRING_MARK = typeMarkOf('string');
 const NOT_ASCII = /[\x80-\uffff]/;
 const SHOWN_KEY_BYTES_MAX = 200;
 
@@ -45,13 +45,13 @@ export function typeOf(stored: Bytes): MarkedType | 'string' {
 }
 
 export function encodeString(value: Bytes): Bytes {
-  return value.startsWith(COLLECTION_MARK) ? STRING_HEAD + value : value;
+  return value.startsWith(COLLECTION_MARK) ? STRING_MARK + value : value;
 }
 
 /** @throws ReplyError if the value is a collection. */
 export function decodeString(stored: Bytes): Bytes {
   if (typeOf(stored) !== 'string') throw wrongType();
-  return stored.startsWith(STRING_HEAD) ? stored.slice(STRING_HEAD.length) : stored;
+  return stored.startsWith(STRING_MARK) ? stored.slice(STRING_MARK.length) : stored;
 }
 
 export function encodeCollection({ type, members }: Collection): Bytes {
@@ -68,15 +68,15 @@ export function encodeMember(member: Bytes, content: Contents[CollectionType]): 
 
 /** Joins members encoded by `encodeMember` into the stored value of a small collection or a leaf page. */
 export function joinMembers(type: CollectionType, lines: readonly Bytes[]): Bytes {
-  return `${headOf(type)}[\n${lines.join(',\n')}\n]}`;
+  return `${typeMarkOf(type)}[\n${lines.join(',\n')}\n]}`;
 }
 
 /** Decodes a small collection or a leaf page (format 1 in FORMAT.md). @throws SyntaxError. */
 export function decodeMembers(type: CollectionType, stored: Bytes): Members {
   const text = textOf(stored).trimEnd();
-  const entries: unknown = JSON.parse(text.slice(headOf(type).length, -1));
+  const entries: unknown = JSON.parse(text.slice(typeMarkOf(type).length, -1));
   expectForm(
-    text.startsWith(headOf(type)) && text.endsWith('}') && Array.isArray(entries) && entries.length > 0,
+    text.startsWith(typeMarkOf(type)) && text.endsWith('}') && Array.isArray(entries) && entries.length > 0,
   );
   const members: Members = new Map();
   for (const entry of entries) {

@@ -30,7 +30,7 @@ export interface TreeFormat<Leaf> {
   readonly leafBytes: number;
   /** The maximum number of entries in an index page, and in the root's index. */
   readonly entriesMax: number;
-  readonly headEntriesMax: number;
+  readonly rootEntriesMax: number;
   /** The minimum fill factor. A changed page at or below it is merged with a neighbour. */
   readonly fillMin: number;
   /** Returns the members of a leaf in their stored order. */
@@ -98,15 +98,15 @@ export class TreeWriter<Leaf> {
   /** Writes the changed pages, and returns the index to store in the collection's root. */
   writeIndex(): Index {
     const { root } = this.#tree;
-    const { headEntriesMax } = this.#format;
+    const { rootEntriesMax } = this.#format;
     let height = Math.max(1, root.height);
     let refs = root.height === 0 ? pack(this.#leaves.itemsOf(root), this.#leaves) : this.#rewrite(root);
     // While the root has a single child, move that child's entries into the root, if they are known to fit.
     // If the root's capacity is below a page's, that is known only for a newly written child.
-    for (; refs.length === 1 && height > 1 && this.#fitsHead(refs[0]!); height -= 1) {
+    for (; refs.length === 1 && height > 1 && this.#fitsRoot(refs[0]!); height -= 1) {
       refs = this.#dissolveIndex(refs[0]!, height - 1);
     }
-    for (; refs.length > headEntriesMax; height += 1) refs = pack(refs, this.#indexLevel(height));
+    for (; refs.length > rootEntriesMax; height += 1) refs = pack(refs, this.#indexLevel(height));
     return { height, refs };
   }
 
@@ -188,9 +188,9 @@ export class TreeWriter<Leaf> {
     return { ...summarize(items), id };
   }
 
-  #fitsHead({ id }: PageRef): boolean {
-    const { entriesMax, headEntriesMax } = this.#format;
-    return (this.#newIndexes.get(id)?.length ?? entriesMax) <= headEntriesMax;
+  #fitsRoot({ id }: PageRef): boolean {
+    const { entriesMax, rootEntriesMax } = this.#format;
+    return (this.#newIndexes.get(id)?.length ?? entriesMax) <= rootEntriesMax;
   }
 
   /** Takes an index page out of the tree, and returns its entries. */

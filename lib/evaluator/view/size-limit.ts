@@ -8,7 +8,7 @@ import { COMMAND_LIMITS } from '../limits.ts';
 import type { Bytes } from '../resp/reply.ts';
 import { SplitAndRetry } from '../resp/split-and-retry.ts';
 import { type Rows, type View, mayHavePages } from './view.ts';
-import { isHead, measure } from '../stored/page-refs.ts';
+import { isRoot, measure } from '../stored/page-refs.ts';
 import { quotedKey, typeOf } from '../stored/stored-value.ts';
 
 export class CollectionTooLarge extends SplitAndRetry {}
@@ -86,7 +86,7 @@ function limitsOf(
   givenBytesMax: number | undefined,
 ): { readonly bytesMax: number; readonly countMax: number; readonly remedy: string } {
   const { collectionBytes, unpagedCollectionBytes, collectionMembersMax: countMax } = COMMAND_LIMITS;
-  if (!isHead(value) && !mayHavePages(key, paging)) {
+  if (!isRoot(value) && !mayHavePages(key, paging)) {
     const bytesMax = Math.min(givenBytesMax ?? unpagedCollectionBytes, LIMITS.valueBytesMax);
     return { bytesMax, countMax, remedy: ` (--collection-size)${whyUnpaged(paging)}` };
   }

@@ -16,7 +16,7 @@ import {
 } from '../../protocol/collection-mark.ts';
 import { type Caches, MemberMap, memberTreeOf } from '../stored/member-map.ts';
 import { writeMembers } from '../stored/member-writer.ts';
-import { isHead, measure } from '../stored/page-refs.ts';
+import { isRoot, measure } from '../stored/page-refs.ts';
 import { asQueue } from '../stored/page-size.ts';
 import { Sequence } from '../stored/sequence.ts';
 import {
@@ -377,7 +377,7 @@ export class View {
   /** Copies the value and the expiry time of the key `from`, which must exist, to the key `to`. */
   copy(from: Bytes, to: Bytes): void {
     const item = this.#get(from)!;
-    if (!this.#unencoded.has(from) && !isHead(item.value)) return this.set(to, item);
+    if (!this.#unencoded.has(from) && !isRoot(item.value)) return this.set(to, item);
     // Pages are stored under their collection's key and can't be shared, so copy the members into a new
     // collection.
     this.#setCollection(to, this.#copyOfMembers(from, to), item.deadlineMs);

@@ -35,7 +35,7 @@ const PART_BYTES = MIB;
 
 export function planCommit(layout: KeyLayout, rows: Rows, evaluation: Evaluation): CommitPlan {
   const { reads, writes } = evaluation;
-  const heads = conditionalOperations(
+  const roots = conditionalOperations(
     layout,
     [...new Set([...reads.keys(), ...writes.keys()])],
     rows,
@@ -56,10 +56,10 @@ export function planCommit(layout: KeyLayout, rows: Rows, evaluation: Evaluation
     : pages.map(putOf);
   // If the deletes of replaced pages don't fit into the batch, the primary garbage-collects those pages
   // later.
-  const hasRoom = forPages.length + heads.length + replacedKeys.length <= PAGE_OPERATIONS_MAX;
+  const hasRoom = forPages.length + roots.length + replacedKeys.length <= PAGE_OPERATIONS_MAX;
   return {
     pagesAhead: goAhead ? inParts(pages, PART_BYTES).map((part) => () => part.map(putOf)) : [],
-    guarded: [...forPages, ...heads, ...(hasRoom ? replacedKeys.map((del) => ({ del })) : [])],
+    guarded: [...forPages, ...roots, ...(hasRoom ? replacedKeys.map((del) => ({ del })) : [])],
   };
 }
 

@@ -8,7 +8,7 @@ import { type CallOptions, PreconditionFailed } from '../../client/index.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
 import type { Evaluation } from '../../evaluator/run/evaluate.ts';
-import { isHead } from '../../evaluator/stored/page-refs.ts';
+import { isRoot } from '../../evaluator/stored/page-refs.ts';
 import type { Rows } from '../../evaluator/view/view.ts';
 import { TURN_MS_MAX, turnLengthFor } from '../../protocol/turn-document.ts';
 import type { Operation } from '../store/cluster.ts';
@@ -73,7 +73,7 @@ export class GroupTurn {
    */
   async send(operations: readonly Operation[], { items }: Rows, call?: CallOptions): Promise<void> {
     const { clock, isWanted } = this.#options;
-    const hasPages = items.values().some((item) => isHead(item?.value ?? ''));
+    const hasPages = items.values().some((item) => isRoot(item?.value ?? ''));
     const workedMs = clock.monotonicMs() - this.#attemptStartMs + (hasPages ? PAGES_MS : 0);
     await this.#send(operations, isWanted && items.size > 0 ? turnLengthFor(workedMs) : undefined, call);
   }
@@ -113,10 +113,10 @@ export class GroupTurn {
    * Asks the primary to reserve the large collections among these rows. Otherwise a gateway with a cold cache
    * could starve: other writers would keep replacing the pages while it is still fetching them.
    */
-  async askForHeads(rows: Rows): Promise<void> {
+  async askForRoots(rows: Rows): Promise<void> {
     const { database, isWanted } = this.#options;
     const checks = [...rows.items].flatMap(([key, item]) =>
-      item !== undefined && isHead(item.value)
+      item !== undefined && isRoot(item.value)
         ? { check: database.layout.storedKey(key), ifMatch: item.position }
         : [],
     );

@@ -159,7 +159,7 @@ export class OptimisticRun {
 
   /** Returns `conflict` if a concurrent write caused the error, and rethrows any other error. */
   async #conflictOf(error: unknown, rows: Rows): Promise<Outcome> {
-    if (error instanceof PageReplaced) await this.#turn.askForHeads(rows);
+    if (error instanceof PageReplaced) await this.#turn.askForRoots(rows);
     else if (!(error instanceof PreconditionFailed)) throw error;
     return 'conflict';
   }

@@ -42,7 +42,7 @@ export class ReadPages {
    * Loads these pages of a collection, unless they are already in memory.
    * @throws PageReplaced; SplitAndRetry if the pages are too large in total, or the collection is damaged.
    */
-  async load(key: Bytes, head: StoredItem, ids: readonly string[]): Promise<void> {
+  async load(key: Bytes, root: StoredItem, ids: readonly string[]): Promise<void> {
     // Pages are immutable, so first ask any node. Only an in-sync node can confirm that a page is really
     // missing.
     for (const mayBeStale of [true, false]) {
@@ -57,9 +57,9 @@ export class ReadPages {
       // damage.
       const request = { keys: [key], needsValues: false, keysMax: LIMITS.readKeysMax };
       const { items } = await this.#database.read(request, this.#options);
-      if (items.get(key)?.position !== head.position) throw new PageReplaced();
+      if (items.get(key)?.position !== root.position) throw new PageReplaced();
     }
-    throw new SplitAndRetry(damageMessage(key, typeOf(head.value)));
+    throw new SplitAndRetry(damageMessage(key, typeOf(root.value)));
   }
 
   #keep(id: string, value: Bytes): void {

@@ -219,14 +219,14 @@ export class ReadSet {
     const hasManyKeys = bulk !== undefined || this.#keys.size > LIMITS.batchOperationsMax;
     if (hasScript && hasManyKeys) this.#forgetUnused(evaluation);
     if (hasScript) this.#adaptTo(evaluation);
-    const unknownHeads = this.#replacedKeys.difference(this.#keys);
-    for (const key of unknownHeads) this.#keys.add(key);
+    const unknownRoots = this.#replacedKeys.difference(this.#keys);
+    for (const key of unknownRoots) this.#keys.add(key);
     this.#replacedKeys.clear();
     const lacksValues = needsValues && !this.#needsValues;
     this.#needsValues ||= needsValues;
     this.#missingListings = missingListings;
     if (hasMissed) this.#growthCount += 1;
-    return hasMissed || lacksValues || unknownHeads.size > 0;
+    return hasMissed || lacksValues || unknownRoots.size > 0;
   }
 
   /** Call this when a large script has locked its keys. Its next run reads the changed ones again. */
@@ -275,7 +275,7 @@ export class ReadSet {
 
   readonly #fetch: Fetch = async (miss) => {
     if ('pageIds' in miss) {
-      await this.pages.load(miss.key, miss.head, miss.pageIds).catch((error: unknown) => {
+      await this.pages.load(miss.key, miss.root, miss.pageIds).catch((error: unknown) => {
         if (!(error instanceof PageReplaced)) throw error;
         // Let the evaluation end as incomplete, which keeps the keys it has discovered. The next attempt
         // reads the collection's new root.

@@ -1,5 +1,5 @@
 import type { Database } from 'better-sqlite3';
-import { SEQUENCE_HEADS } from '../../protocol/queue-warning.ts';
+import { SEQUENCE_MARKS } from '../../protocol/queue-warning.ts';
 import type { Value } from '../../protocol/value.ts';
 import {
   type AgedRow,
@@ -10,7 +10,7 @@ import {
 import { BYTES_FIELD, VALUE_FIELD } from './row-columns.ts';
 
 const FIELDS = `key, ${BYTES_FIELD}, lsn, expires_at_ms`;
-const IS_SEQUENCE = SEQUENCE_HEADS.map((head) => `value GLOB '${head}*'`).join(' OR ');
+const IS_SEQUENCE = SEQUENCE_MARKS.map((mark) => `value GLOB '${mark}*'`).join(' OR ');
 const IS_QUEUE = `CASE WHEN expires_at_ms IS NULL AND (${IS_SEQUENCE}) THEN 1 ELSE 0 END`;
 const ROWS = `FROM kv WHERE key >= CAST(? AS TEXT) AND key < CAST(? AS TEXT) ORDER BY key`;
 

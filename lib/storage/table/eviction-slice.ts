@@ -91,14 +91,14 @@ export function evictionSliceOf(
   let lastKey: string | undefined;
   for (const [key, bytes, lsn, expiresAtMs, isQueue] of rows) {
     const isPage = isPageKey(key);
-    const head = isPage ? entries.get(splitPageKey(key).headKey) : undefined;
-    if (head === undefined && (rowsRead >= SLICE_ROWS || bytesRead >= SLICE_BYTES)) {
+    const root = isPage ? entries.get(splitPageKey(key).rootKey) : undefined;
+    if (root === undefined && (rowsRead >= SLICE_ROWS || bytesRead >= SLICE_BYTES)) {
       return { ...judge(entries.values(), request), next: lastKey };
     }
     if (!isPage) entries.set(key, { key, lsn, expiresAtMs, isQueue: isQueue === 1, bytes, pageKeys: [] });
-    if (head !== undefined && (head.named ??= pagesOf(head.key, valueOf(head.key), valueOf).keys).has(key)) {
-      head.pageKeys.push(key);
-      head.bytes += bytes;
+    if (root !== undefined && (root.named ??= pagesOf(root.key, valueOf(root.key), valueOf).keys).has(key)) {
+      root.pageKeys.push(key);
+      root.bytes += bytes;
     }
     rowsRead += 1;
     bytesRead += bytes;

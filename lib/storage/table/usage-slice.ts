@@ -45,7 +45,7 @@ export function usageSliceOf(
   for (const [key, bytes, expiresAtMs] of rows) {
     // A page does not count as a key. Its bytes count towards its collection's key, and that key's folder.
     const isPage = isPageKey(key);
-    const ownerKey = isPage ? splitPageKey(key).headKey : key;
+    const ownerKey = isPage ? splitPageKey(key).rootKey : key;
     if ((rowsRead >= SLICE_ROWS_MAX || bytesRead >= SLICE_BYTES_MAX) && !sizes.has(ownerKey)) {
       next = lastKey;
       break;

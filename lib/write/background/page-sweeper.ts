@@ -22,14 +22,14 @@ import type { VisibleTable } from '../../storage/table/visible-table.ts';
 import type { GroupCommit } from '../group-commit.ts';
 import { commitGuarded } from '../guarded-commit.ts';
 import { BackgroundTask, type PlannedPass } from './background-task.ts';
-import { PagedHeads } from './paged-heads.ts';
+import { PagedRoots } from './paged-roots.ts';
 
 export interface PageSweeperOptions {
   readonly store: Pick<Store, 'hasHadPages' | 'keyPage'>;
   readonly table: Pick<VisibleTable, 'visible' | 'applied' | 'storedRow' | 'hasChanged'>;
   readonly committer: Pick<Committer, 'onCommitted'>;
   readonly groupCommit: Pick<GroupCommit, 'execute'>;
-  readonly tidyHeadsAt: GroupCommit['tidyHeadsAt'];
+  readonly tidyRootsAt: GroupCommit['tidyRootsAt'];
   readonly clock: Clock;
   readonly logger: Logger;
   readonly swept: Counter;
@@ -38,7 +38,7 @@ export interface PageSweeperOptions {
 }
 
 interface Pass {
-  readonly heads: PagedHeads;
+  readonly roots: PagedRoots;
   /**
    * Pages written after this LSN are not deleted yet, because the root that references them may still arrive.
    */
@@ -71,7 +71,7 @@ export class PageSweeper extends BackgroundTask {
   /**
    * The subscription to commits that tracks which collections have changed. It exists only on the primary.
    */
-  #following: { readonly heads: PagedHeads; readonly stop: () => void } | undefined;
+  #following: { readonly roots: PagedRoots; readonly stop: () => void } | undefined;
   /** The key range that the full scan for large collections has yet to cover. The next pass resumes there. */
   #unscanned: KeyBounds | undefined;
 
@@ -98,8 +98,8 @@ export class PageSweeper extends BackgroundTask {
       return;
     }
     try {
-      const heads = this.#followLog();
-      await this.#sweep({ heads, throughLsn, orphans: new Map(), restedMs: clock.monotonicMs() });
+      const roots = this.#followLog();
+      await this.#sweep({ roots, throughLsn, orphans: new Map(), restedMs: clock.monotonicMs() });
       this.#warning.end();
     } catch (error) {
       // Only warn. The collection stays marked for inspection, so the next pass finds its unreferenced pages
@@ -108,17 +108,17 @@ export class PageSweeper extends BackgroundTask {
     }
   }
 
-  #followLog(): PagedHeads {
+  #followLog(): PagedRoots {
     if (this.#following === undefined) {
-      const { table, committer, tidyHeadsAt } = this.#options;
-      const heads = new PagedHeads(table.visible.lsn);
+      const { table, committer, tidyRootsAt } = this.#options;
+      const roots = new PagedRoots(table.visible.lsn);
       const stop = committer.onCommitted((batches) => {
-        for (const batch of batches) heads.noteCommitted(batch, tidyHeadsAt(batch.lastLsn));
+        for (const batch of batches) roots.noteCommitted(batch, tidyRootsAt(batch.lastLsn));
       });
-      this.#following = { heads, stop };
+      this.#following = { roots, stop };
       this.#unscanned = undefined;
     }
-    return this.#following.heads;
+    return this.#following.roots;
   }
 
   get #mayGoOn(): boolean {
@@ -126,18 +126,18 @@ export class PageSweeper extends BackgroundTask {
   }
 
   async #sweep(pass: Pass): Promise<void> {
-    for (const head of pass.heads.suspects) await this.#inspect(pass, head);
-    if (this.#unscanned === undefined && pass.heads.takeScan(this.#options.table.applied.lsn)) {
+    for (const root of pass.roots.suspects) await this.#inspect(pass, root);
+    if (this.#unscanned === undefined && pass.roots.takeScan(this.#options.table.applied.lsn)) {
       this.#unscanned = boundsOf({});
     }
     while (this.#unscanned !== undefined && this.#mayGoOn) {
       // With `PAGE_MARK` as the delimiter, the listing returns one entry per collection instead of one per
       // page.
       const { lsn, entries, isLast } = await this.#listPages(this.#unscanned, PAGE_MARK);
-      const heads = entries.map(({ key }) => key.slice(0, -PAGE_MARK.length));
-      for (const head of heads) pass.heads.suspect(head, lsn);
+      const roots = entries.map(({ key }) => key.slice(0, -PAGE_MARK.length));
+      for (const root of roots) pass.roots.suspect(root, lsn);
       this.#unscanned = isLast ? undefined : boundsOf({ after: entries.at(-1)!.key, delimiter: PAGE_MARK });
-      for (const head of heads) await this.#inspect(pass, head);
+      for (const root of roots) await this.#inspect(pass, root);
     }
     await this.#deleteOrphans(pass);
   }
@@ -146,9 +146,9 @@ export class PageSweeper extends BackgroundTask {
    * Finds a collection's unreferenced pages, and queues them for deletion. The collection stays marked for
    * inspection until a pass finds no unreferenced page, however recently written.
    */
-  async #inspect(pass: Pass, head: string): Promise<void> {
+  async #inspect(pass: Pass, root: string): Promise<void> {
     const { table } = this.#options;
-    const prefix = head + PAGE_MARK;
+    const prefix = root + PAGE_MARK;
     let bounds = boundsOf({ prefix });
     let first: KeyPage | undefined;
     let tree: Tree | undefined;
@@ -157,11 +157,11 @@ export class PageSweeper extends BackgroundTask {
       const listing = await this.#listPages(bounds);
       first ??= listing;
       for (const { key, lsn, expiresAtMs } of listing.entries) {
-        const { headKey } = splitPageKey(key);
+        const { rootKey } = splitPageKey(key);
         if (expiresAtMs !== null) continue;
         // The page may belong to another collection, whose key happens to begin with the listed prefix.
-        if (headKey !== head && headKey !== tree?.headKey) pass.heads.suspect(headKey, listing.lsn);
-        if (headKey !== tree?.headKey) tree = this.#treeOf(headKey);
+        if (rootKey !== root && rootKey !== tree?.rootKey) pass.roots.suspect(rootKey, listing.lsn);
+        if (rootKey !== tree?.rootKey) tree = this.#treeOf(rootKey);
         if (!tree.isComplete || tree.keys.has(key)) continue;
         // The listing and the tree were read at different times, so skip a page that has changed in between.
         // If that change left garbage, it has marked the collection for another inspection.
@@ -174,8 +174,8 @@ export class PageSweeper extends BackgroundTask {
       if (listing.isLast) {
         // Delete a large tree's unreferenced pages now. A later batch would have to traverse the tree again.
         if (tree !== undefined && tree.keys.size > PAGES_PER_BATCH) await this.#deleteOrphans(pass, tree);
-        const hasPages = first.entries.length > 0 || hasIndex(table.storedRow(head)?.value);
-        if (!hasOrphan) pass.heads.clear(head, first.lsn, hasPages);
+        const hasPages = first.entries.length > 0 || hasIndex(table.storedRow(root)?.value);
+        if (!hasOrphan) pass.roots.clear(root, first.lsn, hasPages);
         return;
       }
       bounds = boundsOf({ prefix, after: listing.entries.at(-1)!.key });
@@ -200,10 +200,10 @@ export class PageSweeper extends BackgroundTask {
    * Returns the pages that a collection references. An expired collection keeps them until its root is
    * deleted.
    */
-  #treeOf(head: string): Tree {
+  #treeOf(root: string): Tree {
     const valueOf = (key: string): Value | undefined => this.#options.table.storedRow(key)?.value;
-    const { headKey, keys, indexIds, isComplete } = pagesOf(head, valueOf(head), valueOf);
-    return { headKey, lsn: this.#options.table.visible.lsn, keys, indexIds, isComplete };
+    const { rootKey, keys, indexIds, isComplete } = pagesOf(root, valueOf(root), valueOf);
+    return { rootKey, lsn: this.#options.table.visible.lsn, keys, indexIds, isComplete };
   }
 
   /** Deletes the unreferenced pages found so far, except those that have been written again since. */

@@ -4,7 +4,7 @@
  */
 import type { EvictionBound } from '../../protocol/eviction-bound.ts';
 import { isEvictable } from '../../protocol/eviction-bound.ts';
-import { beginsLikeHead, isPageKey } from '../../protocol/pages.ts';
+import { beginsLikeRoot, isPageKey } from '../../protocol/pages.ts';
 import { isSequence } from '../../protocol/queue-warning.ts';
 import type { AliasedRequest, RequestedOperation } from '../../protocol/requested-operation.ts';
 import type { VisibleTable } from '../../storage/table/visible-table.ts';
@@ -76,7 +76,7 @@ export class FillRules {
     const { key, value } = operation;
     const bound = this.boundOf(key);
     if (bound === undefined || isPageKey(key) || isSequence(value)) return false;
-    if (typeof value === 'string' && beginsLikeHead(value)) return false;
+    if (typeof value === 'string' && beginsLikeRoot(value)) return false;
     if (operation.kind === 'timed-put') {
       return operation.expiry !== 'keep' && isEvictable(bound, key, operation.expiry.ttlMs);
     }

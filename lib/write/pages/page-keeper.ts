@@ -10,7 +10,7 @@ import type { PagedChange } from './paged-change.ts';
 
 /** Pins large collections: while a collection's key is in this set, none of its pages is deleted. */
 export interface PageHold extends Disposable {
-  readonly heads: Set<string>;
+  readonly roots: Set<string>;
 }
 
 /** Gateways of release 0.31 store a short-lived marker under this page id. The marker is not a real page. */
@@ -24,7 +24,7 @@ export class PageKeeper {
    * root keeps the handle until it has written the root.
    */
   hold(): PageHold {
-    const hold = { heads: new Set<string>(), [Symbol.dispose]: () => void this.#holds.delete(hold) };
+    const hold = { roots: new Set<string>(), [Symbol.dispose]: () => void this.#holds.delete(hold) };
     this.#holds.add(hold);
     return hold;
   }
@@ -53,8 +53,8 @@ export class PageKeeper {
    */
   #isHeld({ kind, key }: DataOperation, change: PagedChange): boolean {
     if (this.#holds.size === 0 || kind !== 'delete' || !isPageKey(key)) return false;
-    const { headKey } = splitPageKey(key);
-    return this.#holds.values().some(({ heads }) => heads.has(headKey)) && !expires(key, change);
+    const { rootKey } = splitPageKey(key);
+    return this.#holds.values().some(({ roots }) => roots.has(rootKey)) && !expires(key, change);
   }
 }
 
@@ -69,16 +69,16 @@ function harmOf(operation: DataOperation, change: PagedChange): string | undefin
   }
   const isHarmless = operation.kind === 'put' ? isProperPage(operation) : !isNeeded(key, change);
   if (isHarmless) return undefined;
-  const head = JSON.stringify(splitPageKey(key).headKey);
-  return `this key is a page of the large collection ${head}: change that with a Redis client, or delete it as a whole`;
+  const root = JSON.stringify(splitPageKey(key).rootKey);
+  return `this key is a page of the large collection ${root}: change that with a Redis client, or delete it as a whole`;
 }
 
 /**
  * Returns true if all pages that a collection's new root references exist. Only newly referenced pages are
  * checked, because referenced pages can't be deleted.
  */
-function hasItsPages(headKey: string, change: PagedChange): boolean {
-  const { keys, isComplete } = change.treeOf(headKey).added;
+function hasItsPages(rootKey: string, change: PagedChange): boolean {
+  const { keys, isComplete } = change.treeOf(rootKey).added;
   return isComplete && keys.values().every((key) => change.existsAfter(key));
 }
 
@@ -87,8 +87,8 @@ function isProperPage({ key, value, expiresAtMs }: PutOperation): boolean {
 }
 
 function isNeeded(pageKey: string, change: PagedChange): boolean {
-  const { headKey } = splitPageKey(pageKey);
-  if (change.treeOf(headKey).removed.keys.has(pageKey) || expires(pageKey, change)) return false;
+  const { rootKey } = splitPageKey(pageKey);
+  if (change.treeOf(rootKey).removed.keys.has(pageKey) || expires(pageKey, change)) return false;
   return change.mayName(pageKey);
 }
 

@@ -6,7 +6,7 @@ import type { DataOperation } from '../../protocol/operation.ts';
 import {
   type NamedPages,
   type WalkedTree,
-  compareHeads,
+  compareRoots,
   hasIndex,
   pagesBeyond,
   pagesOf,
@@ -43,7 +43,7 @@ export class PagedChange {
   readonly #lastWrites: ReadonlyMap<string, DataOperation>;
   readonly #walkedTree: WalkedTree | undefined;
   readonly #freedBytes: number;
-  readonly #trees = new Map<string, ReturnType<typeof compareHeads>>();
+  readonly #trees = new Map<string, ReturnType<typeof compareRoots>>();
   readonly #pagesAfter = new Map<string, NamedPages>();
   #growth: Growth | undefined;
 
@@ -90,13 +90,13 @@ export class PagedChange {
   }
 
   /** Returns the pages that the request adds to a key's tree, and those that it takes out. */
-  treeOf(headKey: string): ReturnType<typeof compareHeads> {
-    let tree = this.#trees.get(headKey);
+  treeOf(rootKey: string): ReturnType<typeof compareRoots> {
+    let tree = this.#trees.get(rootKey);
     if (tree === undefined) {
-      const [before, after] = [this.rowBefore(headKey), this.rowAfter(headKey)];
+      const [before, after] = [this.rowBefore(rootKey), this.rowAfter(rootKey)];
       const read = (key: string): Value | undefined => (this.rowAfter(key) ?? this.rowBefore(key))?.value;
-      tree = compareHeads(headKey, before?.value, after?.value, read);
-      this.#trees.set(headKey, tree);
+      tree = compareRoots(rootKey, before?.value, after?.value, read);
+      this.#trees.set(rootKey, tree);
     }
     return tree;
   }
@@ -106,13 +106,13 @@ export class PagedChange {
    * its collection, except those that `walkedTree` covers.
    */
   mayName(pageKey: string): boolean {
-    const { headKey } = splitPageKey(pageKey);
-    const walked = this.#walkedTree?.headKey === headKey ? this.#walkedTree : undefined;
-    let pages = this.#pagesAfter.get(headKey);
+    const { rootKey } = splitPageKey(pageKey);
+    const walked = this.#walkedTree?.rootKey === rootKey ? this.#walkedTree : undefined;
+    let pages = this.#pagesAfter.get(rootKey);
     if (pages === undefined) {
       const read = (key: string): Value | undefined => this.rowAfter(key)?.value;
-      pages = walked ? pagesBeyond(walked, read(headKey), read) : pagesOf(headKey, read(headKey), read);
-      this.#pagesAfter.set(headKey, pages);
+      pages = walked ? pagesBeyond(walked, read(rootKey), read) : pagesOf(rootKey, read(rootKey), read);
+      this.#pagesAfter.set(rootKey, pages);
     }
     return !pages.isComplete || pages.keys.has(pageKey) || walked?.keys.has(pageKey) === true;
   }
@@ -121,19 +121,19 @@ export class PagedChange {
    * Returns the written collections that need no garbage collection: the request deletes every page that they
    * stop referencing, and writes only pages that they start to reference.
    */
-  tidyHeads(): ReadonlySet<string> {
-    const heads = new Set<string>();
+  tidyRoots(): ReadonlySet<string> {
+    const roots = new Set<string>();
     for (const key of this.writtenKeys) {
       if (!hasIndex(this.rowAfter(key)?.value)) continue;
       const { keys, isComplete } = this.treeOf(key).removed;
-      if (isComplete && keys.values().every((page) => !this.existsAfter(page))) heads.add(key);
+      if (isComplete && keys.values().every((page) => !this.existsAfter(page))) roots.add(key);
     }
     for (const { key, kind } of this.lastWrites) {
       if (kind !== 'put' || !isPageKey(key)) continue;
-      const { headKey } = splitPageKey(key);
-      if (heads.has(headKey) && !this.treeOf(headKey).added.keys.has(key)) heads.delete(headKey);
+      const { rootKey } = splitPageKey(key);
+      if (roots.has(rootKey) && !this.treeOf(rootKey).added.keys.has(key)) roots.delete(rootKey);
     }
-    return heads;
+    return roots;
   }
 
   /**
@@ -157,8 +157,8 @@ export class PagedChange {
         freedKeys.push(removed.keys);
         continue;
       }
-      const { headKey } = splitPageKey(key);
-      if (kind === 'delete' || this.treeOf(headKey).added.keys.has(key)) continue;
+      const { rootKey } = splitPageKey(key);
+      if (kind === 'delete' || this.treeOf(rootKey).added.keys.has(key)) continue;
       aheadBytes += ownBytes;
     }
     // Getting a freed page's size means reading the page, so stop once it is clear that the request adds no

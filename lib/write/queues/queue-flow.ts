@@ -5,7 +5,7 @@ import {
   type MarkedType,
   countMembers,
   groupLinesIn,
-  headOf,
+  typeMarkOf,
 } from '../../protocol/collection-mark.ts';
 import { OperationCursor } from '../../protocol/operation-codec.ts';
 import { hasIndex } from '../../protocol/page-walk.ts';
@@ -126,7 +126,7 @@ function isMarked(value: Value): boolean {
 }
 
 function hasType(value: Value | undefined, type: MarkedType): value is string {
-  return typeof value === 'string' && value.startsWith(headOf(type));
+  return typeof value === 'string' && value.startsWith(typeMarkOf(type));
 }
 
 function countOf(value: Value | undefined, type: 'list' | 'zset'): number {

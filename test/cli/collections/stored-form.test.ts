@@ -3,21 +3,21 @@ import { Readable } from 'node:stream';
 import { expect } from 'chai';
 import { Command } from 'commander';
 import { addSetCommand } from '../../../lib/cli/commands/set.ts';
-import { headOf } from '../../../lib/protocol/collection-mark.ts';
+import { typeMarkOf } from '../../../lib/protocol/collection-mark.ts';
 import { type FakeNode, startFakeNode, tableRoute } from '../../client/admin/fake-node.ts';
 import { collectionOf } from '../../support/paged-collection.ts';
 import { createTestContext } from '../test-context.ts';
 
 const HASHED_KEY = `redis/0/~shiplog-long/${'a'.repeat(64)}`;
 const STORED = {
-  hash: `${headOf('hash')}[\n["name","Zoë"],\n["token",{"base64":"/wA="}]\n]}`,
-  set: `${headOf('set')}[\n"red",\n"blue"\n]}`,
-  zset: `${headOf('zset')}[\n["ann",1.5],\n["bob","inf"]\n]}`,
-  list: `${headOf('list')}[\n"né",\n"né",\n{"base64":"/wA="}\n]}`,
-  stream: `${headOf('stream')}[\n["9-0","event","né"],\n["10-0","event","b"]\n],"lastId":"11-0"}`,
+  hash: `${typeMarkOf('hash')}[\n["name","Zoë"],\n["token",{"base64":"/wA="}]\n]}`,
+  set: `${typeMarkOf('set')}[\n"red",\n"blue"\n]}`,
+  zset: `${typeMarkOf('zset')}[\n["ann",1.5],\n["bob","inf"]\n]}`,
+  list: `${typeMarkOf('list')}[\n"né",\n"né",\n{"base64":"/wA="}\n]}`,
+  stream: `${typeMarkOf('stream')}[\n["9-0","event","né"],\n["10-0","event","b"]\n],"lastId":"11-0"}`,
 };
 const WITH_GROUP =
-  `${headOf('stream')}[\n["Zoë",7,7,2,"8-0"],\n["8-0","Zoë",7,1],\n["9-0","Zoë",7,3],\n["9-0","event","né"]\n],` +
+  `${typeMarkOf('stream')}[\n["Zoë",7,7,2,"8-0"],\n["8-0","Zoë",7,1],\n["9-0","Zoë",7,3],\n["9-0","event","né"]\n],` +
   '"groupLines":3,"topId":"11-0","entriesAdded":4,"maxDeletedId":"8-0","groups":[["équipe","9-0",null,1,2]]}';
 
 describe('set of a Redis collection', () => {
@@ -93,15 +93,15 @@ describe('set of a Redis collection', () => {
 
   for (const [fault, text] of Object.entries({
     'a list that is cut off': STORED.list.slice(0, -2),
-    'a list without elements': `${headOf('list')}[]}`,
-    'a list with a number': `${headOf('list')}[1]}`,
-    'a list with a further field': `${headOf('list')}["a"],"more":1}`,
-    'a set with a member twice': `{ ${headOf('set').slice(1)} ["a", "a"] }`,
-    'a hash with a number': `${headOf('hash')}[["visits",8]]}`,
-    'a stream without its last id': `${headOf('stream')}[["1-0","a","b"]]}`,
+    'a list without elements': `${typeMarkOf('list')}[]}`,
+    'a list with a number': `${typeMarkOf('list')}[1]}`,
+    'a list with a further field': `${typeMarkOf('list')}["a"],"more":1}`,
+    'a set with a member twice': `{ ${typeMarkOf('set').slice(1)} ["a", "a"] }`,
+    'a hash with a number': `${typeMarkOf('hash')}[["visits",8]]}`,
+    'a stream without its last id': `${typeMarkOf('stream')}[["1-0","a","b"]]}`,
     'a stream whose ids fall': STORED.stream.replace('10-0', '8-0'),
     'a stream beyond its last id': STORED.stream.replace('11-0', '9-5'),
-    'a root in another layout': JSON.stringify(JSON.parse(collectionOf('k', ['a']).head.value), null, 2),
+    'a root in another layout': JSON.stringify(JSON.parse(collectionOf('k', ['a']).root.value), null, 2),
   })) {
     it(`refuses ${fault}`, async () => {
       expect(await set(text).catch(String)).to.match(/no longer a valid \w+, so nothing was written/);
@@ -110,8 +110,8 @@ describe('set of a Redis collection', () => {
   }
 
   it('writes a root, and a text that only mentions a collection, as they are', async () => {
-    const { head } = collectionOf('k', ['a']);
-    for (const text of [head.value, `{ "copy": ${STORED.set} }`, headOf('string') + STORED.set]) {
+    const { root } = collectionOf('k', ['a']);
+    for (const text of [root.value, `{ "copy": ${STORED.set} }`, typeMarkOf('string') + STORED.set]) {
       expect(await set(text)).to.equal(text);
     }
   });

@@ -2,7 +2,7 @@ import { mkdtemp, readFile, readdir, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { headOf } from '../../../lib/protocol/collection-mark.ts';
+import { typeMarkOf } from '../../../lib/protocol/collection-mark.ts';
 import { type FakeNode, answerProblem, startFakeNode, tableRoute } from '../../client/admin/fake-node.ts';
 import { collectionOf } from '../../support/paged-collection.ts';
 import { type Finished, shiplog } from '../shiplog-process.ts';
@@ -59,20 +59,20 @@ describe('shiplog edit (slow)', () => {
   });
 
   it('refuses the root of a large collection', async () => {
-    table.set('big', collectionOf('big', ['a']).head.value);
+    table.set('big', collectionOf('big', ['a']).root.value);
     const { stderr } = await edit('big', 'echo text >"$1"');
     expect(stderr).to.include('"big" belongs to a large collection');
     expect(conditions).to.deep.equal([]);
   });
 
   it('refuses a small list', async () => {
-    table.set('jobs', `${headOf('list')}[\n"a"\n]}`);
+    table.set('jobs', `${typeMarkOf('list')}[\n"a"\n]}`);
     expect((await edit('jobs', 'echo text >"$1"')).stderr).to.include('"jobs" is a list');
     expect(conditions).to.deep.equal([]);
   });
 
   it('changes a field of a small hash, but refuses an edit that damages it', async () => {
-    const stored = `${headOf('hash')}[\n["visits","7"]\n]}`;
+    const stored = `${typeMarkOf('hash')}[\n["visits","7"]\n]}`;
     table.set('user', stored);
     const replaceBy = (text: string): Promise<Finished> =>
       edit('user', `text=$(sed 's/"7"/${text}/' "$1"); echo "$text" >"$1"`);
@@ -85,13 +85,13 @@ describe('shiplog edit (slow)', () => {
   });
 
   it('refuses a list whose key is stored under its hash', async () => {
-    table.set(HASHED_KEY, `"name"\n${headOf('list')}[\n"a"\n]}`);
+    table.set(HASHED_KEY, `"name"\n${typeMarkOf('list')}[\n"a"\n]}`);
     expect((await edit(HASHED_KEY, 'echo text >"$1"')).stderr).to.include('is a list');
     expect(conditions).to.deep.equal([]);
   });
 
   it('warns if it has written an edit after which a gateway finds no hash', async () => {
-    const stored = `${headOf('hash')}[\n["visits","7"]\n]}`;
+    const stored = `${typeMarkOf('hash')}[\n["visits","7"]\n]}`;
     table.set('user', stored);
     table.set(HASHED_KEY, `"name"\n${stored}`);
     const stderrOf = async (key: string, change: string): Promise<string> =>
@@ -103,7 +103,7 @@ describe('shiplog edit (slow)', () => {
   });
 
   it('keeps a hash whose white space has changed, and refuses damage behind a hashed key too', async () => {
-    const stored = `${headOf('hash')}[\n["visits","7"]\n]}`;
+    const stored = `${typeMarkOf('hash')}[\n["visits","7"]\n]}`;
     table.set('user', stored);
     table.set(HASHED_KEY, `"name"\n${stored}`);
     await edit('user', `text=$(sed 's/^{/{ /; s/"7"/ "8"/' "$1"); echo "$text" >"$1"`);
@@ -116,7 +116,7 @@ describe('shiplog edit (slow)', () => {
   it('suggests an undo with the same node and token', async () => {
     const tokenFile = join(directory, 'token');
     await writeFile(tokenFile, 'a'.repeat(32), { mode: 0o600 });
-    table.set('user', `${headOf('hash')}[\n["visits","7"]\n]}`);
+    table.set('user', `${typeMarkOf('hash')}[\n["visits","7"]\n]}`);
     const { stderr } = await edit('user', 'echo text >"$1"', '--token-file', tokenFile);
     expect(stderr).to.include(`--url ${node.url} --token-file ${tokenFile}`);
   });

@@ -5,15 +5,15 @@ import { Command } from 'commander';
 import { addGetCommand } from '../../../lib/cli/commands/get.ts';
 import { Terminal } from '../../../lib/cli/terminal/terminal.ts';
 import { connect } from '../../../lib/client/index.ts';
-import { headOf } from '../../../lib/protocol/collection-mark.ts';
+import { typeMarkOf } from '../../../lib/protocol/collection-mark.ts';
 import { type CannedAnswer, FaultyLink, problem } from '../../redis/faulty-link.ts';
 import { type NodeProcess, TestCluster } from '../../support/cluster.ts';
 import { collectionOf } from '../../support/paged-collection.ts';
 import { createTestContext } from '../test-context.ts';
 
-const SMALL = `${headOf('hash')}[ ["name","Ann\\u001b[2J"], ["token",{"base64":"/wBvaw=="}] ]}`;
-const DAMAGED = `${headOf('hash')}[\n["visits",8]\n]}`;
-const { head, pages } = collectionOf('large', ['a']);
+const SMALL = `${typeMarkOf('hash')}[ ["name","Ann\\u001b[2J"], ["token",{"base64":"/wBvaw=="}] ]}`;
+const DAMAGED = `${typeMarkOf('hash')}[\n["visits",8]\n]}`;
+const { root, pages } = collectionOf('large', ['a']);
 
 describe('get of a Redis collection (slow)', () => {
   let cluster: TestCluster;
@@ -22,7 +22,7 @@ describe('get of a Redis collection (slow)', () => {
   before(async () => {
     cluster = await TestCluster.create();
     node = await cluster.start('primary');
-    const rows = [head, ...pages, { key: 'small', value: SMALL }, { key: 'damaged', value: DAMAGED }];
+    const rows = [root, ...pages, { key: 'small', value: SMALL }, { key: 'damaged', value: DAMAGED }];
     await connect(node.url).batch(rows.map(({ key, value }) => ({ set: key, value })));
   });
   after(() => cluster.dispose());
@@ -49,12 +49,12 @@ describe('get of a Redis collection (slow)', () => {
 
   it('gives a pipe the exact bytes of a small one, and the same form of a large one', async () => {
     expect(await get(['small'])).to.equal(SMALL);
-    expect(await get(['large'])).to.equal(`${headOf('set')}[\n"a"\n]}`);
+    expect(await get(['large'])).to.equal(`${typeMarkOf('set')}[\n"a"\n]}`);
   });
 
   it('adds the members to the stored value in JSON, unless only its facts are wanted', async () => {
     expect(JSON.parse(await get(['large', '--json']))).to.deep.include({
-      value: head.value,
+      value: root.value,
       type: 'set',
       members: ['a'],
     });
@@ -84,7 +84,7 @@ describe('get of a Redis collection (slow)', () => {
   it('fails behind such a proxy if a write replaces the pages meanwhile', async () => {
     const moving = collectionOf('moving', ['a']);
     const client = connect(node.url);
-    await client.batch([moving.head, ...moving.pages].map(({ key, value }) => ({ set: key, value })));
+    await client.batch([moving.root, ...moving.pages].map(({ key, value }) => ({ set: key, value })));
     await using link = await FaultyLink.to(node);
     link.answers = (request) => {
       if (request.startsWith('GET /collection/')) return problem(404, 'no-such-route');

@@ -94,7 +94,7 @@ describe('shiplog salvage', () => {
     const [shared, replaced] = before.pages.slice(1);
 
     beforeEach(async () => {
-      for (const { key, value } of [before.head, ...before.pages]) {
+      for (const { key, value } of [before.root, ...before.pages]) {
         live.rows.set(key, { value, position: '1.c04d-5' });
       }
       const operations = changeOf(before, after).map((each): SampleOperation =>

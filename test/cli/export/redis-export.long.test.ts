@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { MIB } from '../../../lib/base/limits.ts';
-import { headOf } from '../../../lib/protocol/collection-mark.ts';
+import { typeMarkOf } from '../../../lib/protocol/collection-mark.ts';
 import { pageKeyOf } from '../../../lib/protocol/pages.ts';
 import { decodeIndex, pageIdOf } from '../../../lib/evaluator/stored/page-refs.ts';
 import { KeyLayout } from '../../../lib/evaluator/stored/key-layout.ts';
@@ -59,7 +59,7 @@ describe('shiplog export redis://…', () => {
       .set('Zoë', 'text', 'PXAT', DEADLINE_MS)
       .set('binary', binary)
       .set('empty', '')
-      .set('marked', `${headOf('set')}["a"]}`)
+      .set('marked', `${typeMarkOf('set')}["a"]}`)
       .hset('hash', binary, binary)
       .pexpireat('hash', DEADLINE_MS)
       .sadd('set', '', 'a')
@@ -79,10 +79,10 @@ describe('shiplog export redis://…', () => {
     const layout = new KeyLayout(PREFIX);
     for (const key of ['\xff\n', 'long'.repeat(500)]) {
       await client.sadd(Buffer.from(key, 'latin1'), 'a');
-      const value = Buffer.from(layout.storedValue(key, `${headOf('set')}["a"]}`));
+      const value = Buffer.from(layout.storedValue(key, `${typeMarkOf('set')}["a"]}`));
       await store({ key: layout.storedKey(key), base64: value.toString('base64') });
     }
-    const orphan = `${headOf('hash')}[["orphan","1"]]}`;
+    const orphan = `${typeMarkOf('hash')}[["orphan","1"]]}`;
     await store(
       ...['large', 'gone'].map((key) => ({ key: pageKeyOf(PREFIX + key, pageIdOf(orphan)), value: orphan })),
       { key: 'redis/cursors/1', value: 'ordinary a' },
@@ -174,8 +174,8 @@ describe('shiplog export redis://…', () => {
       '(list) a large collection of 500 members',
     );
 
-    const head = (await node.get(`${PREFIX}jobs`))!;
-    await damageRow(node, pageKeyOf(`${PREFIX}jobs`, decodeIndex(head).refs[0]!.id), undefined);
+    const root = (await node.get(`${PREFIX}jobs`))!;
+    await damageRow(node, pageKeyOf(`${PREFIX}jobs`, decodeIndex(root).refs[0]!.id), undefined);
     expect((await runExport()).stderr).to.include('"redis/0/jobs" is damaged');
     expect(await redis.client.llen('jobs')).to.equal(500);
     await node.stop();
@@ -226,12 +226,12 @@ describe('shiplog export redis://…', () => {
   it('leaves a key in Redis alone if a page is altered or missing, or the value is damaged', async () => {
     await redis.client.sadd('large', names(500));
     await runImport();
-    const head = (await node.request('GET', `/get/${PREFIX}large`)).body;
-    const key = pageKeyOf(`${PREFIX}large`, decodeIndex(head).refs[0]!.id);
+    const root = (await node.request('GET', `/get/${PREFIX}large`)).body;
+    const key = pageKeyOf(`${PREFIX}large`, decodeIndex(root).refs[0]!.id);
     for (const [damagedKey, value, reason] of [
-      [key, `${headOf('set')}["a"]}`, 'is altered'],
+      [key, `${typeMarkOf('set')}["a"]}`, 'is altered'],
       [key, undefined, 'is missing'],
-      [`${PREFIX}large`, `${headOf('set')}[`, 'no valid set'],
+      [`${PREFIX}large`, `${typeMarkOf('set')}[`, 'no valid set'],
     ] as const) {
       await damageRow(node, damagedKey, value);
       const { code, stderr } = await runExport();

@@ -21,12 +21,12 @@ describe('an undo of a large collection', () => {
     options: Parameters<typeof UndoPair.start>[0] = { archive: null },
   ): Promise<UndoPair['now']> {
     cluster = await UndoPair.start(options);
-    await cluster.write(...old.pages, old.head);
+    await cluster.write(...old.pages, old.root);
     return cluster.now;
   }
 
-  function expectWhole({ head, pages }: PagedCollection): void {
-    for (const { key, value } of [head, ...pages]) expect(cluster.primary.get(key), key).to.equal(value);
+  function expectWhole({ root, pages }: PagedCollection): void {
+    for (const { key, value } of [root, ...pages]) expect(cluster.primary.get(key), key).to.equal(value);
   }
 
   /** Runs `write` when the undo has looked up all pages, and is about to queue its first batch. */
@@ -47,7 +47,7 @@ describe('an undo of a large collection', () => {
     expect(undo.position.lsn - undo.positionBefore.lsn).to.equal(3);
     expect(cluster.primary.node.reads.read('k')!.position).to.deep.equal(undo.position);
     expectWhole(old);
-    expectWhole({ ...newer, head: old.head });
+    expectWhole({ ...newer, root: old.root });
 
     await cluster.write(del(newer.pages[0]!.key), del(newer.pages[2]!.key));
     await cluster.undo({ to: at(undo.positionBefore), until: at(undo.position) });
@@ -69,7 +69,7 @@ describe('an undo of a large collection', () => {
 
   it('finds the pages that follow a root whose own position is the target', async () => {
     cluster = await UndoPair.start({ archive: null });
-    await withoutPageKeeper(() => cluster.write(old.head, ...old.pages));
+    await withoutPageKeeper(() => cluster.write(old.root, ...old.pages));
     const to = at(cluster.primary.node.reads.read('k')!.position);
     await cluster.write(...changeOf(old, newer));
     await cluster.undo({ to });
@@ -100,7 +100,7 @@ describe('an undo of a large collection', () => {
 
   it('does the other keys, and then names a root whose pages never existed', async () => {
     await start();
-    await withoutPageKeeper(() => cluster.write(newer.head, put('k2', 'text')));
+    await withoutPageKeeper(() => cluster.write(newer.root, put('k2', 'text')));
     const to = cluster.now;
     await cluster.write(del('k'), del('k2'));
     expect((await failureOf(cluster.undo({ to }))).message).to.include(

@@ -6,7 +6,7 @@ import { type CollectionRows, readCollection } from '../../../lib/data/redis/col
 import { evaluate } from '../../../lib/evaluator/run/evaluate.ts';
 import { KeyLayout } from '../../../lib/evaluator/stored/key-layout.ts';
 import type { CollectionRequest, Member } from '../../../lib/protocol/collection-document.ts';
-import { headOf } from '../../../lib/protocol/collection-mark.ts';
+import { typeMarkOf } from '../../../lib/protocol/collection-mark.ts';
 import { pageIdOf } from '../../../lib/protocol/page-walk.ts';
 import { formatPageIndex, pageKeyOf } from '../../../lib/protocol/pages.ts';
 import { POSITION_ZERO } from '../../../lib/protocol/position.ts';
@@ -180,14 +180,14 @@ describe('a page of members', () => {
   it('is refused for a malformed value, a missing page, and a tree that repeats one page (slow)', async () => {
     const lacking = store(numbers(150).map(TYPES['set']![0]));
     table.delete([...table.keys()][1]!);
-    table.set('malformed', `${headOf('hash')}[\n["visits",8]\n]}`);
-    let page = `${headOf('set')}[\n"a"\n]}`;
+    table.set('malformed', `${typeMarkOf('hash')}[\n["visits",8]\n]}`);
+    let page = `${typeMarkOf('set')}[\n"a"\n]}`;
     for (let height = 1; height <= 30; height += 1) {
       const entry = [pageIdOf(page), 1, 1, 1] as const;
       table.set(pageKeyOf('endless', entry[0]), page);
       page = formatPageIndex({ height, entries: [entry, entry] });
     }
-    table.set('endless', `${headOf('set')}\n${page}\n}`);
+    table.set('endless', `${typeMarkOf('set')}\n${page}\n}`);
     for (const key of [lacking, 'malformed', 'endless']) {
       expect(await rejectionOf(walk(key)), key).to.include({ code: 'damages-collection' });
     }

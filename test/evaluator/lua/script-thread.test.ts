@@ -53,11 +53,11 @@ describe('the thread for scripts', () => {
       return thread.evaluate([{ commands: [argv] }], { items, nowMs: 0, paging }, { fetch });
     };
     const { writes } = await run('0/', undefined, ['rpush', 'k', ...'a b c d e f g h i j'.split(' ')]);
-    const head = writes.get('k')!.value;
-    expect((await run('0/', head, ['lindex', 'k', '4'])).results).to.deep.equal([['e']]);
+    const root = writes.get('k')!.value;
+    expect((await run('0/', root, ['lindex', 'k', '4'])).results).to.deep.equal([['e']]);
     expect(misses).to.have.length(0);
-    await run('1/', head, ['lindex', 'k', '4']);
-    await run('0/', head, ['lindex', 'other', '4']);
+    await run('1/', root, ['lindex', 'k', '4']);
+    await run('0/', root, ['lindex', 'other', '4']);
     expect(misses).to.have.length(2);
   });
 

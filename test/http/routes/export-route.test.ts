@@ -80,8 +80,8 @@ describe('the export route', () => {
 
   it('gives the pages of a head, and counts them in the footer', async () => {
     await start();
-    const { head, pages } = collectionOf('big', ['a']);
-    await server.memory.putAll([...pages, head]);
+    const { root, pages } = collectionOf('big', ['a']);
+    await server.memory.putAll([...pages, root]);
     const lines = linesOf(await (await server.fetch('/export?prefix=big')).text());
     expect(lines.at(-1)).to.include({ count: 3, pages: 2 });
   });

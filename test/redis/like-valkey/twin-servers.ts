@@ -1,4 +1,4 @@
-import { isHead } from '../../../lib/evaluator/stored/page-refs.ts';
+import { isRoot } from '../../../lib/evaluator/stored/page-refs.ts';
 import { type NodeProcess, TestCluster } from '../../support/cluster.ts';
 import { FaultyLink, problem } from '../faulty-link.ts';
 import { spawnGateway } from '../gateway-process.ts';
@@ -100,7 +100,7 @@ export class TwinServers implements AsyncDisposable {
   /** Counts those keys that the primary stores as the root of a tree. It skips keys with odd names. */
   async countPagedCollections(keys: readonly Key[]): Promise<void> {
     for (const { name } of keys.filter((key) => /^\w:\d+$/.test(key.name))) {
-      if (isHead((await this.#primary.get(`redis/0/${name}`)) ?? '')) this.#pagedCollections += 1;
+      if (isRoot((await this.#primary.get(`redis/0/${name}`)) ?? '')) this.#pagedCollections += 1;
     }
   }
 

@@ -3,7 +3,7 @@ import { deepStrictEqual } from 'node:assert';
 import { expect } from 'chai';
 import * as fc from 'fast-check';
 import { isShiplogError } from '../../../lib/base/errors.ts';
-import { headOf } from '../../../lib/protocol/collection-mark.ts';
+import { typeMarkOf } from '../../../lib/protocol/collection-mark.ts';
 import { type KeyDetail, boundsOf, foldedKey } from '../../../lib/protocol/key-range.ts';
 import type { KeyedRow, StoredRow } from '../../../lib/protocol/row.ts';
 import { WRITE_KINDS } from '../../../lib/protocol/write-level.ts';
@@ -56,7 +56,9 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
     });
 
     it('offers no list or stream without a deadline for eviction', async () => {
-      const puts = (['list', 'set', 'stream'] as const).map((type) => put(type, `${headOf(type)}[\n"a"\n]}`));
+      const puts = (['list', 'set', 'stream'] as const).map((type) =>
+        put(type, `${typeMarkOf(type)}[\n"a"\n]}`),
+      );
       await store.apply([log.beginEpoch(1), log.write(...puts)]);
       const terms = { nowMs: 0, evictsAll: true, sparedTtlMs: 0, victimsThroughLsn: 9 };
       const { victims } = await store.evictionSlice({ bounds: boundsOf({}), ...terms });
@@ -170,8 +172,8 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
     });
 
     it('hides pages on request, but no key that sorts among them, and takes format 8 with the first', async () => {
-      const pages = ['a', 'b/ü\0', 'gone/c'].flatMap((head) =>
-        ['1', '5', 'f'].map((digit) => pageKeyOf(head, digit.repeat(32))),
+      const pages = ['a', 'b/ü\0', 'gone/c'].flatMap((root) =>
+        ['1', '5', 'f'].map((digit) => pageKeyOf(root, digit.repeat(32))),
       );
       const keys = ['a', `a${PAGE_MARK}3`, pageKeyOf('a', 'X'.repeat(32)), 'b/ü\0'];
       const whole = { bounds: boundsOf({}), nowMs: 0, pages: 'hidden' } as const;

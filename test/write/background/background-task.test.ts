@@ -24,7 +24,7 @@ const BROKEN_METERS = { prefixSizes: new Map(), meterPrefixes: () => Promise.rej
 /** Each function returns a job, and the call that configures it if it has one. */
 const TASKS: Record<string, (parts: ReturnType<typeof partsOf>) => [BackgroundTask, (() => void)?]> = {
   'the expirer': (parts) => [new Expirer({ ...parts, expired: UNREAD, onSecond: () => {} })],
-  'the sweeper': (parts) => [new PageSweeper({ ...parts, tidyHeadsAt: () => undefined, swept: UNREAD })],
+  'the sweeper': (parts) => [new PageSweeper({ ...parts, tidyRootsAt: () => undefined, swept: UNREAD })],
   'the evictor': (parts) => {
     const evictor = new Evictor({ ...parts, meters: new MeteredPrefixes(parts) });
     return [evictor, () => evictor.apply([{ prefix: 'cache/', boundBytes: 10, evictsAll: true }])];

@@ -321,13 +321,13 @@ export class RedisScan {
     groups: Groups,
   ): AsyncGenerator<readonly RedisEntry[], void> {
     const { key, type, limit } = collection;
-    const { heads, lines: groupLines } = layOutGroups(groups.whole);
+    const { headers, lines: groupLines } = layOutGroups(groups.whole);
     const reader = readerOf(this.#connection, key, type);
     const builder = new SequenceBuilder(type, limit);
     try {
       for await (const lines of stepsOf(reader, groupLines)) {
         const leaves = builder.append(lines, reader.lastId);
-        if (builder.exceedsLimit && heads.length > 0) {
+        if (builder.exceedsLimit && headers.length > 0) {
           return yield* this.#readSequence(collection, { whole: [], lossHint: LARGE_GROUPS_HINT });
         }
         if (builder.exceedsLimit) return this.#leaveOutSequence(key, type, builder);
@@ -340,7 +340,7 @@ export class RedisScan {
       const leaves = builder.append(
         [],
         end.lastId,
-        heads.length > 0 ? { ...end.counts!, groups: heads } : undefined,
+        headers.length > 0 ? { ...end.counts!, groups: headers } : undefined,
       );
       const stored = this.#rowOf(key, builder.stored);
       if (stored === undefined) return;

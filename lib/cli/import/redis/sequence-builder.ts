@@ -5,7 +5,7 @@
 import assert from 'node:assert';
 import { LIMITS } from '../../../base/limits.ts';
 import type { SequenceType } from '../../../protocol/collection-mark.ts';
-import { beginsLikeHead } from '../../../protocol/pages.ts';
+import { beginsLikeRoot } from '../../../protocol/pages.ts';
 import { COMMAND_LIMITS } from '../../../evaluator/limits.ts';
 import type { Bytes } from '../../../evaluator/resp/reply.ts';
 import type { Ledger } from '../../../evaluator/stored/group-format.ts';
@@ -81,7 +81,7 @@ export class SequenceBuilder {
   }
 
   #takeLeaves(): Pages {
-    const leaves = new Map(this.#heldPages.entries().filter(([, page]) => !beginsLikeHead(page)));
+    const leaves = new Map(this.#heldPages.entries().filter(([, page]) => !beginsLikeRoot(page)));
     for (const id of leaves.keys()) this.#heldPages.delete(id);
     return leaves;
   }

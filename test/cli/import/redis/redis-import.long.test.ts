@@ -11,7 +11,7 @@ import { ImportNotices } from '../../../../lib/cli/import/import-choices.ts';
 import { parseRedisUrl } from '../../../../lib/cli/import/redis/redis-address.ts';
 import { RedisSource } from '../../../../lib/cli/import/redis/redis-source.ts';
 import { NO_TLS } from '../../../../lib/env/network/tls-credentials.ts';
-import { headOf } from '../../../../lib/protocol/collection-mark.ts';
+import { typeMarkOf } from '../../../../lib/protocol/collection-mark.ts';
 import { type NodeProcess, TestCluster, eventually } from '../../../support/cluster.ts';
 import { effort } from '../../../support/effort.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
@@ -312,10 +312,10 @@ describe('shiplog import redis://…', () => {
   });
 
   it('escapes a string that looks like a collection', async () => {
-    const value = `${headOf('set')}["é"]}`;
+    const value = `${typeMarkOf('set')}["é"]}`;
     await redis.client.set('k', value);
     await runImport([redis.url]);
-    expect(String((await storedRows()).get('k')!.value)).to.equal(headOf('string') + value);
+    expect(String((await storedRows()).get('k')!.value)).to.equal(typeMarkOf('string') + value);
   });
 
   describe('with --collections', () => {
@@ -338,11 +338,11 @@ describe('shiplog import redis://…', () => {
       expect(stderr).not.to.include('left out');
       const rows = [...(await storedRows()).values()];
       expect(rows.map((row) => [String(row.value), row.expiresAtMs])).to.deep.equal([
-        [`${headOf('hash')}[\n["name","Zoë"],\n["token",{"base64":"/wA="}]\n]}`, expiresAtMs],
-        [`${headOf('list')}[\n"job"\n]}`, undefined],
-        [`${headOf('set')}[\n""\n]}`, undefined],
-        [`${headOf('stream')}[\n["1-1","a","1"]\n],"lastId":"1-1"}`, undefined],
-        [`${headOf('zset')}[\n["a","-inf"],\n["b",0.1],\n["c","inf"]\n]}`, undefined],
+        [`${typeMarkOf('hash')}[\n["name","Zoë"],\n["token",{"base64":"/wA="}]\n]}`, expiresAtMs],
+        [`${typeMarkOf('list')}[\n"job"\n]}`, undefined],
+        [`${typeMarkOf('set')}[\n""\n]}`, undefined],
+        [`${typeMarkOf('stream')}[\n["1-1","a","1"]\n],"lastId":"1-1"}`, undefined],
+        [`${typeMarkOf('zset')}[\n["a","-inf"],\n["b",0.1],\n["c","inf"]\n]}`, undefined],
       ]);
     });
 
@@ -369,7 +369,7 @@ describe('shiplog import redis://…', () => {
 
     for (const permission of ['+memory', '-memory']) {
       it(`applies --collection-size to the stored form, for a user with ${permission}`, async () => {
-        const filling = 'x'.repeat(1_024 - `${headOf('set')}[\n""\n]}`.length);
+        const filling = 'x'.repeat(1_024 - `${typeMarkOf('set')}[\n""\n]}`.length);
         await redis.client
           .pipeline()
           .sadd('fits', filling)
@@ -423,7 +423,7 @@ describe('shiplog import redis://…', () => {
       expect(await output('undo', '--key', 'shown', '--to', before, '--dry-run')).to.include(
         '(hash) ["user","ann"]',
       );
-      expect(await output('get', 'shown')).to.equal(`${headOf('hash')}[\n["user","ann"]\n]}`);
+      expect(await output('get', 'shown')).to.equal(`${typeMarkOf('hash')}[\n["user","ann"]\n]}`);
     });
   });
 

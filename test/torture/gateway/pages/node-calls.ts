@@ -52,10 +52,10 @@ export async function storedRows(
     if (listing === undefined) return undefined;
     if (listing.next === undefined) return rows.concat(listing.keys);
     // The last collection may be cut off, so the next listing begins with its root.
-    const lastHead = headKeyOf(listing.next);
-    if (lastHead === from) throw new Error(`the pages of ${from} do not fit into one listing`);
-    rows = rows.concat(listing.keys.filter(({ key }) => headKeyOf(key) !== lastHead));
-    from = lastHead;
+    const lastRoot = rootKeyOf(listing.next);
+    if (lastRoot === from) throw new Error(`the pages of ${from} do not fit into one listing`);
+    rows = rows.concat(listing.keys.filter(({ key }) => rootKeyOf(key) !== lastRoot));
+    from = lastRoot;
   }
 }
 
@@ -64,8 +64,8 @@ interface Refusal {
   readonly code: string;
 }
 
-function headKeyOf(key: string): string {
-  return isPageKey(key) ? splitPageKey(key).headKey : key;
+function rootKeyOf(key: string): string {
+  return isPageKey(key) ? splitPageKey(key).rootKey : key;
 }
 
 async function list(url: string, query: Query): Promise<KeysDocument | undefined> {

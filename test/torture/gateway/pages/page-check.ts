@@ -10,7 +10,7 @@ export interface PageCensus {
   readonly pagedCount: number;
   readonly pageCount: number;
   /** The keys of the roots that reach a missing page. */
-  readonly damagedHeads: readonly string[];
+  readonly damagedRoots: readonly string[];
   /** The pages of a damaged root do not count as orphans. */
   readonly orphans: readonly string[];
 }
@@ -19,21 +19,21 @@ export function censusOf(rows: readonly { readonly key: string; readonly value?:
   const pages = new Map(rows.filter(({ key }) => isPageKey(key)).map(({ key, value }) => [key, value!]));
   const collections = rows.filter(({ key, value }) => !isPageKey(key) && markedTypeOf(value!) !== undefined);
   const unreached = new Set(pages.keys());
-  const damagedHeads: string[] = [];
+  const damagedRoots: string[] = [];
   let pagedCount = 0;
   for (const { key, value } of collections) {
     if (!hasIndex(value)) continue;
     pagedCount += 1;
     const { keys, isComplete } = pagesOf(key, value, (page) => pages.get(page));
-    if (!isComplete || !keys.isSubsetOf(pages)) damagedHeads.push(key);
+    if (!isComplete || !keys.isSubsetOf(pages)) damagedRoots.push(key);
     for (const page of keys) unreached.delete(page);
   }
-  const orphans = [...unreached].filter((key) => !damagedHeads.includes(splitPageKey(key).headKey));
-  return { collectionCount: collections.length, pagedCount, pageCount: pages.size, damagedHeads, orphans };
+  const orphans = [...unreached].filter((key) => !damagedRoots.includes(splitPageKey(key).rootKey));
+  return { collectionCount: collections.length, pagedCount, pageCount: pages.size, damagedRoots, orphans };
 }
 
-export function damageIn({ damagedHeads }: PageCensus, place: string): Finding[] {
-  return damagedHeads.map((key) => ({
+export function damageIn({ damagedRoots }: PageCensus, place: string): Finding[] {
+  return damagedRoots.map((key) => ({
     kind: 'lost',
     key,
     detail: `reaches a page that is missing in ${place}`,

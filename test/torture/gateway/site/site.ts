@@ -225,7 +225,7 @@ function auditPages({ repeat, random, nodeUrls, tally }: Lane): Promise<void> {
     if (rows === undefined) return;
     const census = censusOf(rows);
     reportDamage(census, url, tally);
-    if (census.pagedCount > 0 && census.damagedHeads.length === 0) tally.count('audits');
+    if (census.pagedCount > 0 && census.damagedRoots.length === 0) tally.count('audits');
   });
 }
 

@@ -11,9 +11,9 @@ import { splitPageKey } from '../../protocol/pages.ts';
 /**
  * At most this many large collections are tracked. With more, each garbage collection pass scans them all.
  */
-const HEADS_MAX = 250_000;
+const ROOTS_MAX = 250_000;
 
-export class PagedHeads {
+export class PagedRoots {
   readonly #known = new Set<string>();
   /** The collections that may have unreferenced pages, each with the LSN of its last change. */
   readonly #suspects = new Map<string, number>();
@@ -40,33 +40,33 @@ export class PagedHeads {
     return true;
   }
 
-  noteCommitted({ payload, lastLsn }: Batch, tidyHeads: ReadonlySet<string> | undefined): void {
+  noteCommitted({ payload, lastLsn }: Batch, tidyRoots: ReadonlySet<string> | undefined): void {
     const operation = new OperationCursor(payload);
     while (operation.next()) {
       if (!operation.isData || (this.#known.size === 0 && !operation.isPagePut)) continue;
       const key = payload.toString('utf8', operation.keyStart, operation.valueStart);
       if (operation.isPagePut) {
-        const { headKey } = splitPageKey(key);
-        if (!this.#known.has(headKey) || tidyHeads?.has(headKey) !== true) this.suspect(headKey, lastLsn);
+        const { rootKey } = splitPageKey(key);
+        if (!this.#known.has(rootKey) || tidyRoots?.has(rootKey) !== true) this.suspect(rootKey, lastLsn);
       }
-      if (this.#known.has(key) && tidyHeads?.has(key) !== true) this.suspect(key, lastLsn);
+      if (this.#known.has(key) && tidyRoots?.has(key) !== true) this.suspect(key, lastLsn);
     }
   }
 
   /** Marks a collection for inspection, because a change at `lsn` may have left unreferenced pages. */
-  suspect(head: string, lsn: number): void {
-    if (this.#known.size >= HEADS_MAX && !this.#known.has(head)) {
+  suspect(root: string, lsn: number): void {
+    if (this.#known.size >= ROOTS_MAX && !this.#known.has(root)) {
       this.#missedLsn = Math.max(lsn, this.#missedLsn ?? 0);
       return;
     }
-    this.#known.add(head);
-    this.#suspects.set(head, Math.max(lsn, this.#suspects.get(head) ?? 0));
+    this.#known.add(root);
+    this.#suspects.set(root, Math.max(lsn, this.#suspects.get(root) ?? 0));
   }
 
   /** Notes that a collection had no unreferenced pages at `lsn`. If it has changed since, it stays marked. */
-  clear(head: string, lsn: number, hasPages: boolean): void {
-    if ((this.#suspects.get(head) ?? 0) > lsn) return;
-    this.#suspects.delete(head);
-    if (!hasPages) this.#known.delete(head);
+  clear(root: string, lsn: number, hasPages: boolean): void {
+    if ((this.#suspects.get(root) ?? 0) > lsn) return;
+    this.#suspects.delete(root);
+    if (!hasPages) this.#known.delete(root);
   }
 }
