@@ -4,7 +4,7 @@
  */
 import { ShiplogError } from '../../base/errors.ts';
 import { type Bytes, ReplyError, bytesOfText } from '../../evaluator/resp/reply.ts';
-import { isCount, ledgerIn } from '../../evaluator/stored/group-format.ts';
+import { isCount, metadataIn } from '../../evaluator/stored/group-format.ts';
 import { bytesOfValue } from '../../evaluator/stored/key-layout.ts';
 import {
   EMPTY_ROOT,
@@ -106,18 +106,18 @@ function withGroups(document: Readonly<Record<string, unknown>>): Bytes {
   const entries = entryLines(members.slice(groupLines), topId);
   const givenLines = members.slice(0, groupLines).map((line) => bytesOfText(JSON.stringify(line)));
   const fields = bytesOfText(JSON.stringify({ groupLines, entriesAdded, maxDeletedId, groups }));
-  const ledger = ledgerIn(JSON.parse(fields) as Record<string, unknown>);
+  const metadata = metadataIn(JSON.parse(fields) as Record<string, unknown>);
   const root = { ...EMPTY_ROOT, lastId: topId as Bytes };
-  const given = encodeSequenceRoot('stream', { ...root, back: givenLines, ledger });
+  const given = encodeSequenceRoot('stream', { ...root, back: givenLines, metadata });
   const whole = wholeGroupsOf(new Sequence('', 'stream', given, () => undefined));
-  expectForm(areSound(whole) && parseId(ledger.maxDeletedId) >= 0n);
+  expectForm(areSound(whole) && parseId(metadata.maxDeletedId) >= 0n);
   const { headers, lines } = layOutGroups(whole);
   // Redis refuses a stream that has more entries than were ever added.
-  const counts = { ...ledger, entriesAdded: Math.max(ledger.entriesAdded, entries.length) };
+  const counts = { ...metadata, entriesAdded: Math.max(metadata.entriesAdded, entries.length) };
   return encodeSequenceRoot('stream', {
     ...root,
     back: lines.concat(entries),
-    ledger: { ...counts, groups: headers },
+    metadata: { ...counts, groups: headers },
   });
 }
 

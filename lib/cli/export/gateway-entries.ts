@@ -17,7 +17,7 @@ import { Sequence } from '../../evaluator/stored/sequence.ts';
 import { decodeString, scoreInJson, typeOf } from '../../evaluator/stored/stored-value.ts';
 import { type Bytes, ReplyError, bytesOfText } from '../../evaluator/resp/reply.ts';
 import { KeyLayout, latin1Of } from '../../evaluator/stored/key-layout.ts';
-import type { Ledger } from '../../evaluator/stored/group-format.ts';
+import type { StreamMetadata } from '../../evaluator/stored/group-format.ts';
 import { type WholeGroup, wholeGroupsOf } from '../collections/stream-groups.ts';
 
 /** The arguments with which Redis' command for adding takes one member, such as a field and its value. */
@@ -37,7 +37,7 @@ export interface CollectionContent {
   readonly groups?: GroupsContent | undefined;
 }
 
-export interface GroupsContent extends Readonly<Omit<Ledger, 'groups'>> {
+export interface GroupsContent extends Readonly<Omit<StreamMetadata, 'groups'>> {
   readonly groups: readonly WholeGroup[];
 }
 
@@ -118,7 +118,7 @@ function entryOf(stored: StoredEntry): GatewayEntry {
       type,
       members: checked(stored, membersInOrder(sequence)),
       lastId: sequence.lastId,
-      groups: sequence.ledger && { ...sequence.ledger, groups: wholeGroupsOf(sequence) },
+      groups: sequence.metadata && { ...sequence.metadata, groups: wholeGroupsOf(sequence) },
     };
   } catch (error) {
     throw explained(stored, error);

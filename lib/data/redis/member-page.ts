@@ -7,7 +7,7 @@ import { ConsumerGroup } from '../../evaluator/commands/consumer-group.ts';
 import { membersAtEnd } from '../../evaluator/commands/ranges.ts';
 import { indexOfId, parseId } from '../../evaluator/commands/stream-ids.ts';
 import { type Bytes, bytesOfText } from '../../evaluator/resp/reply.ts';
-import { ledgerFields } from '../../evaluator/stored/group-format.ts';
+import { metadataFields } from '../../evaluator/stored/group-format.ts';
 import { MemberMap, type MemberTree, memberTreeOf } from '../../evaluator/stored/member-map.ts';
 import { checksumOf } from '../../evaluator/stored/page-refs.ts';
 import { type PageSource, indexFor } from '../../evaluator/stored/page-tree.ts';
@@ -73,14 +73,14 @@ export function readMemberPage(collection: StoredCollection, request: Collection
 }
 
 function pageOfSequence(sequence: Sequence, request: CollectionRequest): MemberPage {
-  const { type, size, lastId, ledger } = sequence;
+  const { type, size, lastId, metadata } = sequence;
   const { order, cursor } = request;
   const about = { type, count: size, order, ...(lastId !== undefined && { lastId }) };
   if (type === 'stream' && cursor?.startsWith(GROUP_LINES_CURSOR)) {
     return { ...about, ...sequence.decoding(() => pageOfGroupLines(sequence, request)) };
   }
   const page = { ...about, ...sequence.decoding(() => take(membersOfSequence(sequence, request), request)) };
-  if (ledger === undefined) return page;
+  if (metadata === undefined) return page;
   const groups =
     cursor === undefined && ConsumerGroup.all(sequence).slice(0, SHOWN_GROUPS_MAX).map(summaryOf);
   return { ...page, groupsCursor: `${GROUP_LINES_CURSOR}0`, ...(groups && { groups }) };
@@ -93,14 +93,17 @@ function pageOfGroupLines(
   stream: Sequence,
   { cursor, limit }: CollectionRequest,
 ): Pick<MemberPage, 'members' | 'groupFields' | 'next'> {
-  const { groupLineCount, lastId, ledger } = stream;
-  if (ledger === undefined) return { members: [] };
+  const { groupLineCount, lastId, metadata } = stream;
+  if (metadata === undefined) return { members: [] };
   const start = numberIn(cursor!.slice(GROUP_LINES_CURSOR.length));
   const end = Math.min(groupLineCount, start + Math.min(limit, GROUP_LINES_MAX));
   const lines = start < end ? stream.slice(start - groupLineCount, end - groupLineCount) : [];
   return {
     members: lines.map((line) => JSON.parse(textOf(line)) as Member),
-    groupFields: JSON.parse(textOf(JSON.stringify(ledgerFields(lastId!, ledger)))) as Record<string, unknown>,
+    groupFields: JSON.parse(textOf(JSON.stringify(metadataFields(lastId!, metadata)))) as Record<
+      string,
+      unknown
+    >,
     ...(end < groupLineCount && { next: `${GROUP_LINES_CURSOR}${end}` }),
   };
 }

@@ -45,11 +45,11 @@ export class ConsumerGroup {
   }
 
   static all(stream: Sequence): ConsumerGroup[] {
-    return stream.ledger?.groups.map((header) => new ConsumerGroup(stream, header)) ?? [];
+    return stream.metadata?.groups.map((header) => new ConsumerGroup(stream, header)) ?? [];
   }
 
   static find(stream: Sequence, name: Bytes): ConsumerGroup | undefined {
-    const header = stream.ledger?.groups.find((each) => each.name === name);
+    const header = stream.metadata?.groups.find((each) => each.name === name);
     return header && new ConsumerGroup(stream, header);
   }
 
@@ -58,17 +58,17 @@ export class ConsumerGroup {
    * it to the stream's length.
    */
   static create(stream: Sequence, name: Bytes, lastId: Bytes, entriesRead: number | null): ConsumerGroup {
-    const { groups } = (stream.ledger ??= { entriesAdded: stream.size, maxDeletedId: '0-0', groups: [] });
+    const { groups } = (stream.metadata ??= { entriesAdded: stream.size, maxDeletedId: '0-0', groups: [] });
     const header = { name, lastId, entriesRead, consumerCount: 0, pendingCount: 0 };
     groups.splice(groups.findLastIndex((each) => each.name < name) + 1, 0, header);
     return new ConsumerGroup(stream, header);
   }
 
   destroy(): void {
-    const { groups } = this.stream.ledger!;
+    const { groups } = this.stream.metadata!;
     this.stream.remove(this.#start, this.#pendingStart + this.header.pendingCount);
     groups.splice(groups.indexOf(this.header), 1);
-    if (groups.length === 0) this.stream.ledger = undefined;
+    if (groups.length === 0) this.stream.metadata = undefined;
   }
 
   /**
@@ -197,7 +197,7 @@ export class ConsumerGroup {
    * before the first entry, which has index 0.
    */
   get #start(): number {
-    const { groups } = this.stream.ledger!;
+    const { groups } = this.stream.metadata!;
     return -countGroupLines(groups.slice(groups.indexOf(this.header)));
   }
 

@@ -89,7 +89,7 @@ function create(view: View, [key, name, idText, ...options]: Arguments, misuse: 
   if (options.length > 3) throw misuse();
   const lastId = idText === '$' ? (stream.lastId ?? '0-0') : formatId(parseId(idText));
   if (ConsumerGroup.find(stream, name)) throw new ReplyError('BUSYGROUP Consumer Group name already exists');
-  if (stream.ledger === undefined && !view.allowsGroups) {
+  if (stream.metadata === undefined && !view.allowsGroups) {
     view.warnings.add(NO_GROUPS_YET);
     throw new ReplyError(NO_GROUPS_YET);
   }
@@ -162,15 +162,15 @@ function deleteConsumer(view: View, [key, groupName, name]: Arguments): Reply {
  */
 function describeStream(view: View, [key, ...options]: Arguments, misuse: () => ReplyError): Reply {
   const stream = streamOf(view, key);
-  const { size, ledger } = stream;
+  const { size, metadata } = stream;
   const count = parseFullCount(options, misuse);
   const summary = {
     length: size,
     'radix-tree-keys': Math.min(size, 1),
     'radix-tree-nodes': Math.min(size, 1) + 1,
     'last-generated-id': stream.lastId!,
-    'max-deleted-entry-id': ledger?.maxDeletedId ?? '0-0',
-    'entries-added': ledger?.entriesAdded ?? size,
+    'max-deleted-entry-id': metadata?.maxDeletedId ?? '0-0',
+    'entries-added': metadata?.entriesAdded ?? size,
     'recorded-first-entry-id': formatId(idAt(stream, 0) ?? 0n),
   };
   if (count !== undefined) {
@@ -179,7 +179,7 @@ function describeStream(view: View, [key, ...options]: Arguments, misuse: () => 
   }
   return mapOf({
     ...summary,
-    groups: ledger?.groups.length ?? 0,
+    groups: metadata?.groups.length ?? 0,
     'first-entry': entriesOf(stream, 0, Math.min(size, 1))[0] ?? null,
     'last-entry': entriesOf(stream, Math.max(0, size - 1), size)[0] ?? null,
   });

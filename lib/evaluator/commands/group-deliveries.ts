@@ -98,7 +98,7 @@ function deliverNew(
   if (entries.length === 0) return [];
   const nowMs = nowMsOf(view);
   header.lastId = entries.at(-1)![0];
-  header.entriesRead = Math.max(0, stream.ledger!.entriesAdded - (stream.size - start - entries.length));
+  header.entriesRead = Math.max(0, stream.metadata!.entriesAdded - (stream.size - start - entries.length));
   if (needsAck) {
     group.setAllPending(
       entries.map(([id]) => ({ id, consumer: consumer!, deliveredMs: nowMs, deliveryCount: 1 })),

@@ -71,7 +71,7 @@ function add(view: View, [key, ...args]: Arguments): Reply {
   const id = formatId(nextId(view, lastIdOf(stream), idText));
   stream.insert(stream.size, [encodeEntry({ id, fields })]);
   stream.lastId = id;
-  if (stream.ledger !== undefined) stream.ledger.entriesAdded += 1;
+  if (stream.metadata !== undefined) stream.metadata.entriesAdded += 1;
   if (trimming !== undefined) trim(stream, trimming);
   view.saveMembers(key, stream);
   view.transaction.flows.note(key, 'stream', 1);
@@ -108,8 +108,8 @@ function remove(view: View, [key, ...idTexts]: Arguments): Reply {
     const index = indexOfId(stream, id, 'oldest');
     if (idAt(stream, index) !== id) continue;
     stream.remove(index, index + 1);
-    if (stream.ledger !== undefined && id > parseId(stream.ledger.maxDeletedId)) {
-      stream.ledger.maxDeletedId = formatId(id);
+    if (stream.metadata !== undefined && id > parseId(stream.metadata.maxDeletedId)) {
+      stream.metadata.maxDeletedId = formatId(id);
     }
   }
   if (stream.size < sizeBefore) view.saveMembers(key, stream);
@@ -124,15 +124,15 @@ function setLastId(view: View, [key, idText, ...options]: Arguments): Reply {
   const id = parseId(idText);
   const { entriesAdded, maxDeletedId } = parseCounters(options, id);
   const stream = view.sequence(key, 'stream');
-  const { ledger, size } = stream;
+  const { metadata, size } = stream;
   if (stream.lastId === undefined) throw new ReplyError('ERR no such key');
-  if (id < parseId(ledger?.maxDeletedId ?? '0')) throw tooSmall('The ID', 'current max_deleted_entry_id');
+  if (id < parseId(metadata?.maxDeletedId ?? '0')) throw tooSmall('The ID', 'current max_deleted_entry_id');
   if (size > 0 && id < (idAt(stream, size - 1) ?? 0n)) throw tooSmall('The ID', 'the target stream top item');
   if ((entriesAdded ?? size) < size) throw tooSmall('The entries_added', 'the target stream length');
   stream.lastId = formatId(id);
-  if (ledger !== undefined) {
-    ledger.entriesAdded = entriesAdded ?? ledger.entriesAdded;
-    if (maxDeletedId > 0n) ledger.maxDeletedId = formatId(maxDeletedId);
+  if (metadata !== undefined) {
+    metadata.entriesAdded = entriesAdded ?? metadata.entriesAdded;
+    if (maxDeletedId > 0n) metadata.maxDeletedId = formatId(maxDeletedId);
   }
   view.saveMembers(key, stream);
   return OK;

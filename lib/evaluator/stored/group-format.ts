@@ -4,7 +4,7 @@ import type { Bytes } from '../resp/reply.ts';
 import { decodeBytes, encodeBytes, expectForm, textOf } from './stored-value.ts';
 
 /** The metadata of a stream with consumer groups. It is stored in the value of the stream's own key. */
-export interface Ledger {
+export interface StreamMetadata {
   entriesAdded: number;
   maxDeletedId: Bytes;
   /** The consumer groups, sorted by name. There is at least one. */
@@ -50,9 +50,9 @@ export function countGroupLines(groups: readonly GroupHeader[]): number {
  * Returns the JSON fields of a stream with consumer groups. The last id is stored as `topId` instead of
  * `lastId`, so that releases without consumer groups reject the stream instead of dropping its groups.
  */
-export function ledgerFields(
+export function metadataFields(
   lastId: Bytes,
-  { entriesAdded, maxDeletedId, groups }: Ledger,
+  { entriesAdded, maxDeletedId, groups }: StreamMetadata,
 ): Record<string, unknown> {
   const tuples = groups.map(({ name, lastId: groupId, entriesRead, consumerCount, pendingCount }) => [
     JSON.parse(encodeBytes(name)) as unknown,
@@ -68,12 +68,12 @@ export function ledgerFields(
  * Parses a stream's group metadata from JSON fields whose strings have one character per byte.
  * @throws SyntaxError.
  */
-export function ledgerIn({
+export function metadataIn({
   groupLines,
   entriesAdded,
   maxDeletedId,
   groups: tuples,
-}: Record<string, unknown>): Ledger {
+}: Record<string, unknown>): StreamMetadata {
   expectForm(isCount(entriesAdded) && isId(maxDeletedId) && Array.isArray(tuples) && tuples.length > 0);
   const groups = tuples.map((tuple: unknown): GroupHeader => {
     const [name, lastId, entriesRead, consumerCount, pendingCount] = itemsOf(tuple, 5);
@@ -100,7 +100,7 @@ export function groupsIn(stored: string | undefined): readonly GroupHeader[] {
   const start = stored.indexOf('"groupLines":', stored.lastIndexOf('\n]'));
   if (start === -1) return [];
   try {
-    return ledgerIn(JSON.parse(`{${stored.slice(start)}`) as Record<string, unknown>).groups;
+    return metadataIn(JSON.parse(`{${stored.slice(start)}`) as Record<string, unknown>).groups;
   } catch (error) {
     if (error instanceof SyntaxError) return [];
     throw error;

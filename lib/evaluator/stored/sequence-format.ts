@@ -4,7 +4,14 @@
  */
 import { type SequenceType, typeMarkOf } from '../../protocol/collection-mark.ts';
 import type { Bytes } from '../resp/reply.ts';
-import { type Ledger, STREAM_ID, countGroupLines, isCount, ledgerFields, ledgerIn } from './group-format.ts';
+import {
+  STREAM_ID,
+  type StreamMetadata,
+  countGroupLines,
+  isCount,
+  metadataFields,
+  metadataIn,
+} from './group-format.ts';
 import { type Index, decodeIndex, encodeIndex, isRoot } from './page-refs.ts';
 import { decodeBytes, encodeBytes, expectForm, textOf } from './stored-value.ts';
 
@@ -24,7 +31,7 @@ export interface SequenceRoot {
   /** The highest id that a stream has ever had. */
   readonly lastId: Bytes | undefined;
   /** The stream's metadata. Only a stream with consumer groups has it. */
-  readonly ledger?: Ledger | undefined;
+  readonly metadata?: StreamMetadata | undefined;
 }
 
 export const EMPTY_ROOT: SequenceRoot = {
@@ -39,8 +46,8 @@ const SEPARATOR = ',\n';
 const ENDS_FIELD = '\n,"ends":';
 
 export function encodeSequenceRoot(type: SequenceType, root: SequenceRoot): Bytes {
-  const { index, front, back, serial, lastId, ledger } = root;
-  const fields = ledger === undefined ? { lastId } : ledgerFields(lastId!, ledger);
+  const { index, front, back, serial, lastId, metadata } = root;
+  const fields = metadata === undefined ? { lastId } : metadataFields(lastId!, metadata);
   if (index === undefined) return typeMarkOf(type) + encodeLines(back, fields);
   const ends = encodeLines([...front, ...back], { frontCount: front.length, serial, ...fields });
   return `${typeMarkOf(type)}\n${encodeIndex(type, index)}${ENDS_FIELD}${ends}`;
@@ -53,14 +60,21 @@ export function decodeSequenceRoot(type: SequenceType, stored: Bytes): SequenceR
     index === undefined ? typeMarkOf(type).length : stored.indexOf(ENDS_FIELD) + ENDS_FIELD.length;
   const { lines, fields } = decodeLines(stored, start);
   const { frontCount, serial } = index === undefined ? { frontCount: 0, serial: 0 } : fields;
-  const ledger = type === 'stream' && 'groups' in fields ? ledgerIn(fields) : undefined;
-  const lastId = fields[ledger === undefined ? 'lastId' : 'topId'];
+  const metadata = type === 'stream' && 'groups' in fields ? metadataIn(fields) : undefined;
+  const lastId = fields[metadata === undefined ? 'lastId' : 'topId'];
   const lineCount = index?.refs.reduce((count, ref) => count + ref.count, lines.length) ?? lines.length;
-  expectForm(countGroupLines(ledger?.groups ?? []) <= lineCount);
+  expectForm(countGroupLines(metadata?.groups ?? []) <= lineCount);
   expectForm(isCount(frontCount) && frontCount <= lines.length && isCount(serial));
   if (type === 'stream') expectForm(typeof lastId === 'string' && STREAM_ID.test(lastId));
   else expectForm(lastId === undefined && (index !== undefined || lines.length > 0));
-  return { index, front: lines.slice(0, frontCount), back: lines.slice(frontCount), serial, lastId, ledger };
+  return {
+    index,
+    front: lines.slice(0, frontCount),
+    back: lines.slice(frontCount),
+    serial,
+    lastId,
+    metadata,
+  };
 }
 
 export function encodeSequenceLeaf(type: SequenceType, lines: readonly Bytes[], serial: number): Bytes {

@@ -15,7 +15,7 @@ import { KIB } from '../../base/limits.ts';
 import type { SequenceType } from '../../protocol/collection-mark.ts';
 import type { Bytes } from '../resp/reply.ts';
 import { ChunkedList } from './chunked-list.ts';
-import { type Ledger, countGroupLines } from './group-format.ts';
+import { type StreamMetadata, countGroupLines } from './group-format.ts';
 import { type FittedRange, LineTree } from './line-tree.ts';
 import { decodeIndex } from './page-refs.ts';
 import { type ChangedQueue, pageSizeOf } from './page-size.ts';
@@ -47,7 +47,7 @@ export class Sequence {
    * exist.
    */
   lastId: Bytes | undefined;
-  ledger: Ledger | undefined;
+  metadata: StreamMetadata | undefined;
   /**
    * The estimated growth in memory since the sequence was read. Elements removed from pages are not
    * subtracted.
@@ -74,7 +74,7 @@ export class Sequence {
     this.#back = new ChunkedList(root.back);
     this.#serial = root.serial;
     this.lastId = root.lastId;
-    this.ledger = root.ledger;
+    this.metadata = root.metadata;
   }
 
   get size(): number {
@@ -82,7 +82,7 @@ export class Sequence {
   }
 
   get groupLineCount(): number {
-    return this.ledger === undefined ? 0 : countGroupLines(this.ledger.groups);
+    return this.metadata === undefined ? 0 : countGroupLines(this.metadata.groups);
   }
 
   /**
@@ -196,7 +196,7 @@ export class Sequence {
       ...content,
       serial: this.#serial,
       lastId: this.lastId,
-      ledger: this.ledger,
+      metadata: this.metadata,
     };
     return writer.finish(encodeSequenceRoot(this.type, root));
   }

@@ -580,7 +580,7 @@ export class View {
     const copy = this.#openSequence(to, type, undefined);
     copy.insert(0, original.slice(-original.groupLineCount, original.size));
     copy.lastId = original.lastId;
-    copy.ledger = structuredClone(original.ledger);
+    copy.metadata = structuredClone(original.metadata);
     return copy;
   }
 

@@ -3,7 +3,7 @@ import { MIB } from '../../../base/limits.ts';
 import type { SequenceType } from '../../../protocol/collection-mark.ts';
 import { ID_MAX, formatId, parseId } from '../../../evaluator/commands/stream-ids.ts';
 import type { Bytes } from '../../../evaluator/resp/reply.ts';
-import type { Ledger } from '../../../evaluator/stored/group-format.ts';
+import type { StreamMetadata } from '../../../evaluator/stored/group-format.ts';
 import { latin1Of } from '../../../evaluator/stored/key-layout.ts';
 import { encodeElement, encodeEntry, sizeOfLines } from '../../../evaluator/stored/sequence-format.ts';
 import { type RedisCommand, type RedisConnection, RedisRefusal } from './redis-connection.ts';
@@ -15,7 +15,7 @@ export interface SequenceEnd {
   readonly lastId?: Bytes;
   readonly hasGroups?: boolean;
   /** A stream keeps these only while it has a group. */
-  readonly counts?: Omit<Ledger, 'groups'>;
+  readonly counts?: Omit<StreamMetadata, 'groups'>;
 }
 
 export interface SequenceReader {

@@ -8,7 +8,7 @@ import type { SequenceType } from '../../../protocol/collection-mark.ts';
 import { beginsLikeRoot } from '../../../protocol/pages.ts';
 import { COMMAND_LIMITS } from '../../../evaluator/limits.ts';
 import type { Bytes } from '../../../evaluator/resp/reply.ts';
-import type { Ledger } from '../../../evaluator/stored/group-format.ts';
+import type { StreamMetadata } from '../../../evaluator/stored/group-format.ts';
 import { measure } from '../../../evaluator/stored/page-refs.ts';
 import { Sequence } from '../../../evaluator/stored/sequence.ts';
 import type { CollectionLimit } from './redis-collections.ts';
@@ -54,14 +54,14 @@ export class SequenceBuilder {
   /**
    * Adds lines at the end, and returns the leaves that have become final.
    * @param lastId is needed for a stream.
-   * @param ledger is the stream metadata, which the last call passes. It says how many of the first lines
+   * @param metadata is the stream metadata, which the last call passes. It says how many of the first lines
    *   describe consumer groups.
    */
-  append(lines: readonly Bytes[], lastId?: Bytes, ledger?: Ledger): Pages {
+  append(lines: readonly Bytes[], lastId?: Bytes, metadata?: StreamMetadata): Pages {
     const sequence = new Sequence('', this.#type, this.#value, (ids) => ids.map((id) => this.#heldPage(id)));
     sequence.insert(sequence.size, lines);
     sequence.lastId = lastId;
-    sequence.ledger = ledger;
+    sequence.metadata = metadata;
     const { value, pages, replacedIds } = sequence.write(COMMAND_LIMITS.leafBytes, this.#limit.mayHavePages);
     this.#value = value;
     this.#memberCount += lines.length;
