@@ -92,7 +92,7 @@ export interface RedisTransaction {
   readonly seed: number;
   readonly respVersion: 2 | 3;
   /** The gateway's subscriber counts, for scripts that publish. */
-  readonly audience?: RedisAudience | undefined;
+  readonly audience?: RedisSubscriberCounts | undefined;
   /**
    * True for a pipeline, which need not be atomic: the primary may serve blocked clients between its
    * commands.
@@ -109,7 +109,7 @@ export interface RedisTransaction {
  * The gateway's subscriber counts, from which PUBLISH in a script computes its reply. If `refusal` is set,
  * PUBLISH fails with that error.
  */
-export interface RedisAudience {
+export interface RedisSubscriberCounts {
   readonly channels: readonly (readonly [name: string, count: number])[];
   readonly patterns: readonly (readonly [name: string, count: number])[];
   readonly refusal?: string | undefined;

@@ -19,7 +19,7 @@ export const GATEWAY_LIMITS = {
    * PUBLISH in a script returns a subscriber count, so the gateway passes the counts along with the script.
    * Above this many subscribed channels, it passes only the counts of channels in the script's arguments.
    */
-  audienceChannelsMax: 256,
+  countedChannelsMax: 256,
   /**
    * While a command runs, the gateway buffers up to this much further input from the connection. It then
    * stops reading the socket, and so can't notice a disconnect.

@@ -137,7 +137,7 @@ export class RedisCalls {
       watched: new Map(watched.map(([key, position]) => [key, position ?? undefined])),
       seed,
       version: respVersion,
-      audience,
+      subscriberCounts: audience,
       isDivisible,
     }));
   }

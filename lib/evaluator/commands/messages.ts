@@ -3,7 +3,7 @@
  * connection.
  */
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
-import type { Audience } from '../view/transaction-state.ts';
+import type { SubscriberCounts } from '../view/transaction-state.ts';
 import type { View } from '../view/view.ts';
 import { type Arguments, type DataCommands, NO_KEYS, WRITE } from './command.ts';
 import { Glob } from './glob.ts';
@@ -19,13 +19,13 @@ export const MESSAGE_COMMANDS: DataCommands = {
 };
 
 function publish(view: View, [channel, payload]: Arguments): Reply {
-  const { audience } = view.transaction;
-  if (audience?.refusal !== undefined) throw new ReplyError(audience.refusal);
+  const { subscriberCounts } = view.transaction;
+  if (subscriberCounts?.refusal !== undefined) throw new ReplyError(subscriberCounts.refusal);
   view.publish({ channel, payload });
-  return audience === undefined ? 0 : countReceivers(audience, channel);
+  return subscriberCounts === undefined ? 0 : countReceivers(subscriberCounts, channel);
 }
 
-function countReceivers({ channels, patterns }: Audience, channel: Bytes): number {
+function countReceivers({ channels, patterns }: SubscriberCounts, channel: Bytes): number {
   let count = channels.find(([name]) => name === channel)?.[1] ?? 0;
   for (const [pattern, subscriberCount] of patterns) {
     if (new Glob(pattern).matches(channel)) count += subscriberCount;

@@ -12,7 +12,7 @@ import { isEval } from '../lua/script-cache.ts';
 import { type Interpreter, type Rows, View } from '../view/view.ts';
 import { type Bounds, checkBounds, checkFitsBatch, checkReplyBytes } from '../view/bounds.ts';
 import type { MemberFlows } from '../view/member-flows.ts';
-import { type Audience, type Counts, TransactionState } from '../view/transaction-state.ts';
+import { type Counts, type SubscriberCounts, TransactionState } from '../view/transaction-state.ts';
 import type { BulkKeys } from './key-parts.ts';
 import { limitWarning } from './limit-warning.ts';
 import { type Wait, Waiters } from './waiters.ts';
@@ -36,7 +36,7 @@ export interface Transaction {
   readonly seed?: number;
   /** The client's RESP version. A worker thread needs it to encode large replies. */
   readonly version?: RespVersion | undefined;
-  readonly audience?: Audience | undefined;
+  readonly subscriberCounts?: SubscriberCounts | undefined;
   readonly wait?: Wait | undefined;
   /**
    * If true, a TTL change conflicts with any concurrent write to the key. By default, the key only has to
@@ -193,9 +193,9 @@ function runAll(
 }
 
 function runTransaction(view: View, transaction: Transaction, noteReply: (bytes: number) => void): Outcome {
-  const { commands, watched, audience, seed } = transaction;
+  const { commands, watched, subscriberCounts, seed } = transaction;
   const declaredKeys = commands.some(isEval) ? new Set(namedKeysOf(commands)) : undefined;
-  const state = new TransactionState({ audience, declaredKeys, seed });
+  const state = new TransactionState({ subscriberCounts, declaredKeys, seed });
   view.transaction = state;
   let surplusBytes = 0;
   const run = (argv: Argv): Reply => {

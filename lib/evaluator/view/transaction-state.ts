@@ -11,7 +11,7 @@ export interface Counts {
  * The number of subscribers per channel and per pattern on the client's gateway. PUBLISH computes its reply
  * from them.
  */
-export interface Audience {
+export interface SubscriberCounts {
   readonly channels: readonly (readonly [Bytes, number])[];
   readonly patterns: readonly (readonly [Bytes, number])[];
   /** The error that PUBLISH returns if the gateway is not permitted to use Pub/Sub channels. */
@@ -19,7 +19,7 @@ export interface Audience {
 }
 
 interface TransactionInputs {
-  readonly audience?: Audience | undefined;
+  readonly subscriberCounts?: SubscriberCounts | undefined;
   readonly declaredKeys?: ReadonlySet<Bytes> | undefined;
   readonly seed?: number | undefined;
 }
@@ -29,7 +29,7 @@ interface TransactionInputs {
  * together share a `View` of the keys, but each has its own `TransactionState`.
  */
 export class TransactionState {
-  readonly audience: Audience | undefined;
+  readonly subscriberCounts: SubscriberCounts | undefined;
   readonly counts: Counts = { hits: 0, misses: 0 };
   readonly flows = new MemberFlows();
   /** The current random seed. It advances with each script and each randomly picked member. */
@@ -49,8 +49,8 @@ export class TransactionState {
   /** The keys in the commands' arguments. It is undefined unless the transaction has a script. */
   readonly #declaredKeys: ReadonlySet<Bytes> | undefined;
 
-  constructor({ audience, declaredKeys, seed = 0 }: TransactionInputs = {}) {
-    this.audience = audience;
+  constructor({ subscriberCounts, declaredKeys, seed = 0 }: TransactionInputs = {}) {
+    this.subscriberCounts = subscriberCounts;
     this.#declaredKeys = declaredKeys;
     this.seed = seed;
   }

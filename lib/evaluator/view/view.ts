@@ -36,7 +36,7 @@ import { KeyLayout } from '../stored/key-layout.ts';
 import { type Bounds, WIDEST_BOUNDS } from './bounds.ts';
 import { TransactionState } from './transaction-state.ts';
 
-export type { Audience } from './transaction-state.ts';
+export type { SubscriberCounts } from './transaction-state.ts';
 
 export interface Item {
   /** The value in its storage format, which also encodes its Redis type. */

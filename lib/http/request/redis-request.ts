@@ -101,11 +101,11 @@ function isTransaction(value: unknown): boolean {
     (respVersion === 2 || respVersion === 3) &&
     isDivisible === true &&
     declaresWrites === true &&
-    (audience === undefined || isAudience(audience))
+    (audience === undefined || isSubscriberCounts(audience))
   );
 }
 
-function isAudience(value: unknown): boolean {
+function isSubscriberCounts(value: unknown): boolean {
   const { channels, patterns, refusal = '' } = (value ?? {}) as JsonObject;
   const isCount = (each: unknown): boolean =>
     Array.isArray(each) && isBytes(each[0]) && isIntegerIn(each[1], 0, 2 ** 31);

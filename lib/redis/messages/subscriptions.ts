@@ -3,7 +3,7 @@ import { Glob } from '../../evaluator/commands/glob.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
 import type { Argv } from '../../evaluator/resp/argv.ts';
 import type { Message } from '../../evaluator/stored/channel-layout.ts';
-import type { Audience } from '../../evaluator/view/view.ts';
+import type { SubscriberCounts } from '../../evaluator/view/view.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import type { GatewayStats, SubscriptionFigures } from '../observe/gateway-stats.ts';
 import { Deliveries, type DeliveryParts } from './deliveries.ts';
@@ -60,10 +60,10 @@ export class Subscriptions {
    * Returns the subscriber counts that a script needs for the return value of PUBLISH. If there are many
    * subscribed channels, only the channels that appear in the script's arguments are included.
    */
-  audienceFor(args: Argv): Audience {
+  subscriberCountsFor(args: Argv): SubscriberCounts {
     const { channel, pattern } = this.#byName;
     const channels =
-      channel.size <= GATEWAY_LIMITS.audienceChannelsMax
+      channel.size <= GATEWAY_LIMITS.countedChannelsMax
         ? [...channel.keys()]
         : args.filter((arg) => channel.has(arg));
     return {

@@ -38,20 +38,22 @@ export async function executePublishing(
   const { clock, feed, subscriptions } = context;
   const { commands } = transaction;
   const scriptArguments = commands.filter(isEval).flat();
-  const hasAudience = scriptArguments.length > 0 && !subscriptions.isEmpty;
-  const audience = hasAudience ? subscriptions.audienceFor(scriptArguments) : undefined;
+  const needsSubscriberCounts = scriptArguments.length > 0 && !subscriptions.isEmpty;
+  const subscriberCounts = needsSubscriberCounts
+    ? subscriptions.subscriberCountsFor(scriptArguments)
+    : undefined;
   // Count the subscribers before publishing, because they may unsubscribe as soon as they get the message.
   const counts = commands.map((argv) => (isPublish(argv) ? subscriptions.countReceivers(argv[1]!) : 0));
-  const replies = await run({ ...transaction, audience }).catch((error: unknown) => {
+  const replies = await run({ ...transaction, subscriberCounts }).catch((error: unknown) => {
     const refusal = channelRefusalOf(context, error);
     if (refusal === undefined) throw error;
     context.warn(refusal);
     if (commands.some(isPublish)) throw new ReplyError(refusal);
     // Nothing was written. Run the script again with PUBLISH raising the permission error, so that the script
     // can catch it.
-    return run({ ...transaction, audience: { channels: [], patterns: [], refusal } });
+    return run({ ...transaction, subscriberCounts: { channels: [], patterns: [], refusal } });
   });
-  if (hasAudience || counts.some((count) => count > 0)) {
+  if (needsSubscriberCounts || counts.some((count) => count > 0)) {
     await feed.untilDelivered(caller.deadlineMs - clock.monotonicMs());
     caller.noteProgress();
   }

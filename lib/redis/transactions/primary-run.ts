@@ -120,14 +120,21 @@ function requestOf(
 }
 
 function transactionOf(pending: PendingTransaction, scripts: ScriptCache): RedisTransaction {
-  const { commands, watched = [], seed = 0, version = 2, audience, isDivisible } = pending.transaction;
+  const {
+    commands,
+    watched = [],
+    seed = 0,
+    version = 2,
+    subscriberCounts,
+    isDivisible,
+  } = pending.transaction;
   const withSha = (argv: Argv): Argv => (isEval(argv) ? argv.with(1, scripts.shaOf(argv[1]!)) : argv);
   return {
     commands: commands.map(withSha),
     watched: Array.from(watched, ([key, position]) => [key, position ?? null]),
     seed,
     respVersion: version,
-    audience,
+    audience: subscriberCounts,
     isDivisible: isDivisible || undefined,
     declaresWrites: declaresWrites(pending) || undefined,
   };

@@ -51,7 +51,7 @@ export class TransactionQueue {
    * Like `execute`, but also returns the pending transaction, so that the caller can inspect its progress.
    */
   start(
-    { commands, watched, isDivisible, version, audience }: Transaction,
+    { commands, watched, isDivisible, version, subscriberCounts }: Transaction,
     caller: Caller,
     database: Database,
   ): { readonly result: Promise<TransactionResult>; readonly pending: Readonly<PendingTransaction> } {
@@ -62,7 +62,7 @@ export class TransactionQueue {
         watched,
         isDivisible,
         version,
-        audience,
+        subscriberCounts,
         seed,
         guardsTouches: caller.recorder !== undefined,
       },
