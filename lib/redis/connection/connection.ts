@@ -228,7 +228,7 @@ export class Connection implements ConnectionControl, MemoryHolder {
     if (hasGivenUp({ lastInputMs: this.#inbox.lastInputMs, startedMs: this.#startedMs, closedMs })) {
       this.#apply('abandon');
     } else if (this.#phase !== 'abandoned') {
-      this.#reserveKeys();
+      this.#setPlaceholder();
     }
   }
 
@@ -247,12 +247,12 @@ export class Connection implements ConnectionControl, MemoryHolder {
    * Puts a placeholder in the per-key queues for the unanswered writes of a half-closed client. If the client
    * has in fact timed out and reconnected, its newer writes then can't overtake the old ones.
    */
-  #reserveKeys(): void {
+  #setPlaceholder(): void {
     const { caller, multi, databaseIndex } = this.#session;
     const unread = this.isEnding ? [] : this.#inbox.peekAll(GATEWAY_LIMITS.commandBytesMax);
     const waiting = [...this.#halves.flat(), ...(multi?.commands ?? []), ...unread];
     const claim = claimOf({ running: this.#running, waiting, databaseIndex }, this.#parts.databases);
-    if (claim !== undefined) this.#parts.queue.reserve(caller, claim);
+    if (claim !== undefined) this.#parts.queue.setPlaceholder(caller, claim);
   }
 
   #releaseKeysIfRead(): void {
@@ -335,7 +335,7 @@ export class Connection implements ConnectionControl, MemoryHolder {
     session.tracker.end(run, replies);
     if (replies === undefined) {
       this.#halves.push(commands.slice(commands.length >> 1), commands.slice(0, commands.length >> 1));
-      if (this.#phase === 'half-closed') this.#reserveKeys();
+      if (this.#phase === 'half-closed') this.#setPlaceholder();
       return;
     }
     this.#rowBytes = 0;

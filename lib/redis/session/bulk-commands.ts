@@ -60,7 +60,7 @@ export async function executeInParts(
 
 export async function flushDatabase(session: Session): Promise<void> {
   const { context, caller, database } = session;
-  await context.queue.waitForReservations(caller);
+  await context.queue.waitForPlaceholders(caller);
   await caller.call('read', (options) => context.cluster.settle({ prefix: database.layout.prefix }, options));
   await deleteUnder(session, [{ prefix: database.layout.prefix }]);
 }
@@ -68,7 +68,7 @@ export async function flushDatabase(session: Session): Promise<void> {
 export async function flushAll(session: Session): Promise<void> {
   const { context, caller } = session;
   const { queue, databases, cursors } = context;
-  await queue.waitForReservations(caller);
+  await queue.waitForPlaceholders(caller);
   await caller.call('read', (options) => databases.settle(options));
   const indexes = await caller.call('read', (options) => databases.usedIndexes(options));
   await deleteUnder(

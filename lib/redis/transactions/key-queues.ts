@@ -32,7 +32,7 @@ export interface QueuedTransaction extends KeyClaim {
   mayMeet(other: this): boolean;
 }
 
-class Reservation {
+class Placeholder {
   readonly ticket: number;
   readonly ended = Promise.withResolvers<void>();
   readonly isRunning = false;
@@ -46,10 +46,10 @@ class Reservation {
 const GROUP_TRANSACTIONS_MAX = 256;
 
 export class KeyQueues<Pending extends QueuedTransaction> {
-  readonly #queues = new Map<string, (Pending | Reservation)[]>();
-  readonly #reservations = new Map<object, Reservation>();
+  readonly #queues = new Map<string, (Pending | Placeholder)[]>();
+  readonly #placeholders = new Map<object, Placeholder>();
   /** The placeholders for commands that may write any key, such as FLUSHDB, by connection. */
-  readonly #wildcards = new Map<object, Reservation>();
+  readonly #wildcards = new Map<object, Placeholder>();
   /** The running transactions that may have written, and whose clients have timed out or disconnected. */
   readonly #abandoned = new Set<Pending>();
   /**
@@ -60,8 +60,8 @@ export class KeyQueues<Pending extends QueuedTransaction> {
   #ticketCount = 0;
 
   add(pending: Pending): void {
-    const reservation = this.#reservations.get(pending.caller);
-    pending.ticket = reservation === undefined ? (this.#ticketCount += 1) : reservation.ticket - 0.5;
+    const placeholder = this.#placeholders.get(pending.caller);
+    pending.ticket = placeholder === undefined ? (this.#ticketCount += 1) : placeholder.ticket - 0.5;
     this.#insert(pending);
   }
 
@@ -84,37 +84,37 @@ export class KeyQueues<Pending extends QueuedTransaction> {
    * Creates or updates the placeholder that keeps a connection's position in the queues of these keys.
    * Returns the transactions that this may unblock.
    */
-  reserve(caller: object, { queueKeys, mayWriteAnyKey }: KeyClaim): Pending[] {
-    const reservation = this.#reservations.get(caller) ?? new Reservation((this.#ticketCount += 1));
-    const advanced = this.#withdraw(reservation);
-    reservation.queueKeys = queueKeys;
-    this.#insert(reservation);
-    this.#reservations.set(caller, reservation);
-    if (mayWriteAnyKey) this.#wildcards.set(caller, reservation);
+  setPlaceholder(caller: object, { queueKeys, mayWriteAnyKey }: KeyClaim): Pending[] {
+    const placeholder = this.#placeholders.get(caller) ?? new Placeholder((this.#ticketCount += 1));
+    const advanced = this.#withdraw(placeholder);
+    placeholder.queueKeys = queueKeys;
+    this.#insert(placeholder);
+    this.#placeholders.set(caller, placeholder);
+    if (mayWriteAnyKey) this.#wildcards.set(caller, placeholder);
     return [...advanced, ...this.#heldBack];
   }
 
   /** Removes a connection's placeholder, if it has one. Returns the transactions that this may unblock. */
   release(caller: object): Pending[] {
-    const reservation = this.#reservations.get(caller);
-    if (reservation === undefined) return [];
-    this.#reservations.delete(caller);
+    const placeholder = this.#placeholders.get(caller);
+    if (placeholder === undefined) return [];
+    this.#placeholders.delete(caller);
     this.#wildcards.delete(caller);
-    reservation.ended.resolve();
-    return [...this.#withdraw(reservation), ...this.#heldBack];
+    placeholder.ended.resolve();
+    return [...this.#withdraw(placeholder), ...this.#heldBack];
   }
 
   /** Returns true if one of these keys has a pending write from a client that may have disconnected. */
   hasAbandoned(keys: readonly string[]): boolean {
-    const isAbandoned = (entry: Pending | Reservation): boolean =>
-      entry instanceof Reservation || this.#abandoned.has(entry);
+    const isAbandoned = (entry: Pending | Placeholder): boolean =>
+      entry instanceof Placeholder || this.#abandoned.has(entry);
     return keys.some((key) => this.#queues.get(key)?.some(isAbandoned));
   }
 
   /** Returns a promise for each placeholder ahead of this connection, which resolves when it is removed. */
-  reservationsAhead(caller: object): Promise<void>[] {
-    const ticket = this.#reservations.get(caller)?.ticket ?? Infinity;
-    const ahead = [...this.#reservations.values()].filter((reservation) => reservation.ticket < ticket);
+  placeholdersAhead(caller: object): Promise<void>[] {
+    const ticket = this.#placeholders.get(caller)?.ticket ?? Infinity;
+    const ahead = [...this.#placeholders.values()].filter((placeholder) => placeholder.ticket < ticket);
     return ahead.map(({ ended }) => ended.promise);
   }
 
@@ -137,14 +137,14 @@ export class KeyQueues<Pending extends QueuedTransaction> {
     const keys = new Set(running.flatMap(({ queueKeys }) => queueKeys));
     const entries = new Set(keys.values().flatMap((key) => this.#queues.get(key) ?? []));
     return [...entries].filter(
-      (entry): entry is Pending => !entry.isRunning && !(entry instanceof Reservation),
+      (entry): entry is Pending => !entry.isRunning && !(entry instanceof Placeholder),
     );
   }
 
   #grow(running: readonly Pending[], candidates: Pending[]): Pending[] {
     const added: Pending[] = [];
     const takenCounts = new Map<string, number>();
-    const nextFor = (key: string): Pending | Reservation | undefined =>
+    const nextFor = (key: string): Pending | Placeholder | undefined =>
       this.#queues.get(key)![takenCounts.get(key) ?? 0];
     const take = (pending: Pending): void => {
       for (const key of pending.queueKeys) {
@@ -152,7 +152,7 @@ export class KeyQueues<Pending extends QueuedTransaction> {
         if (this.#queues.get(key)!.length === 1) continue;
         takenCounts.set(key, (takenCounts.get(key) ?? 0) + 1);
         const next = nextFor(key);
-        if (next !== undefined && !(next instanceof Reservation)) candidates.push(next);
+        if (next !== undefined && !(next instanceof Placeholder)) candidates.push(next);
       }
     };
     running.forEach(take);
@@ -175,8 +175,8 @@ export class KeyQueues<Pending extends QueuedTransaction> {
 
   /** Returns true if an entry outside the transaction's own key queues blocks it, and updates `#heldBack`. */
   #holdBack(pending: Pending): boolean {
-    if (this.#reservations.size + this.#abandoned.size + this.#heldBack.size === 0) return false;
-    const isHeldBack = this.#meetsReservation(pending) || this.#meetsAbandoned(pending);
+    if (this.#placeholders.size + this.#abandoned.size + this.#heldBack.size === 0) return false;
+    const isHeldBack = this.#meetsPlaceholder(pending) || this.#meetsAbandoned(pending);
     if (isHeldBack) this.#heldBack.add(pending);
     else this.#heldBack.delete(pending);
     return isHeldBack;
@@ -185,11 +185,11 @@ export class KeyQueues<Pending extends QueuedTransaction> {
   /**
    * Returns true if an earlier placeholder blocks the transaction because one of the two may write any key.
    */
-  #meetsReservation(pending: Pending): boolean {
+  #meetsPlaceholder(pending: Pending): boolean {
     // Half-closed connections that may write any key don't wait for each other. A steady stream of them would
     // otherwise run serially and pile up.
     const ignoresWildcards = this.#wildcards.has(pending.caller);
-    for (const [caller, { ticket }] of pending.mayWriteAnyKey ? this.#reservations : this.#wildcards) {
+    for (const [caller, { ticket }] of pending.mayWriteAnyKey ? this.#placeholders : this.#wildcards) {
       if (ticket <= pending.ticket && !(ignoresWildcards && this.#wildcards.has(caller))) return true;
     }
     return false;
@@ -199,7 +199,7 @@ export class KeyQueues<Pending extends QueuedTransaction> {
     return this.#abandoned.values().some((other) => other.ticket <= pending.ticket && other.mayMeet(pending));
   }
 
-  #insert(entry: Pending | Reservation): void {
+  #insert(entry: Pending | Placeholder): void {
     for (const key of entry.queueKeys) {
       const queue = this.#queues.get(key);
       if (queue === undefined) this.#queues.set(key, [entry]);
@@ -214,7 +214,7 @@ export class KeyQueues<Pending extends QueuedTransaction> {
   }
 
   /** Removes an entry from its queues. Returns the waiting transactions that are now first in a queue. */
-  #withdraw(entry: Pending | Reservation): Pending[] {
+  #withdraw(entry: Pending | Placeholder): Pending[] {
     const advanced: Pending[] = [];
     for (const key of entry.queueKeys) {
       const queue = this.#queues.get(key)!;
@@ -223,7 +223,7 @@ export class KeyQueues<Pending extends QueuedTransaction> {
       queue.splice(index, 1);
       const head = queue[0];
       if (head === undefined) this.#queues.delete(key);
-      else if (index === 0 && !head.isRunning && !(head instanceof Reservation)) advanced.push(head);
+      else if (index === 0 && !head.isRunning && !(head instanceof Placeholder)) advanced.push(head);
     }
     return advanced;
   }

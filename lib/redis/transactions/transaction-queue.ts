@@ -83,8 +83,8 @@ export class TransactionQueue {
    * Adds a placeholder for this client's writes. Other clients' later writes to these keys wait until
    * `release`.
    */
-  reserve(caller: Caller, claim: KeyClaim): void {
-    this.#considerAll(this.#keyQueues.reserve(caller, claim));
+  setPlaceholder(caller: Caller, claim: KeyClaim): void {
+    this.#considerAll(this.#keyQueues.setPlaceholder(caller, claim));
   }
 
   release(caller: Caller): void {
@@ -102,8 +102,8 @@ export class TransactionQueue {
    * queue.
    * @throws the errors of `Caller.wait`.
    */
-  async waitForReservations(caller: Caller): Promise<void> {
-    const ends = this.#keyQueues.reservationsAhead(caller);
+  async waitForPlaceholders(caller: Caller): Promise<void> {
+    const ends = this.#keyQueues.placeholdersAhead(caller);
     if (ends.length > 0) await caller.wait(() => Promise.all(ends));
   }
 
