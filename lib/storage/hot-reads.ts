@@ -3,7 +3,7 @@ import type { EpochHistory } from '../protocol/epoch-history.ts';
 import type { TimeOfDay } from './table/time-of-day.ts';
 
 /**
- * Read access to the row cache. `find` returns a row's offset in the cache (its "place"), which the other
+ * Read access to the row cache. `find` returns a row's offset in the cache, which the other
  * methods take. The offset is valid only until the next `find` or the end of this event loop turn.
  */
 export interface CachedRows {

@@ -1,6 +1,6 @@
 import type { Bytes } from './reply.ts';
 
-/** The name of a command, followed by its arguments. */
+/** The name of a command followed by its arguments, or a part of that list, such as the keys. */
 export type Argv = readonly Bytes[];
 
 /**

@@ -16,7 +16,7 @@ export class LastWrites {
    * - `offsets`: the byte at which the operation starts in the payload
    * - `indexes`: the operation's number within the payload
    *
-   * A key's index in these arrays is called its "place".
+   * An `entry` is the index of one key in these arrays.
    */
   readonly offsets: Uint32Array;
   readonly indexes: Uint32Array;
