@@ -187,8 +187,9 @@ export class WaitQueue implements QueueOfWaiter {
     if (this.#attemptCount >= wantedCount || this.#phase === 'pausing') return;
     if (this.#isReturning || this.#host.isHeldUp(this)) return;
     if (this.#phase === 'polling') {
-      while (this.#attemptCount < wantedCount && this.#ending.size < this.#nonBlockingMax)
+      while (this.#attemptCount < wantedCount && this.#ending.size < this.#nonBlockingMax) {
         this.#startNonBlocking();
+      }
       return;
     }
     const newCount = Math.min(wantedCount, this.#registrationsMax) - this.#attemptCount;
@@ -243,8 +244,9 @@ export class WaitQueue implements QueueOfWaiter {
   }
 
   #endRegistration(registration: Attempt, end: RegistrationEnd): void {
-    if (!this.#ending.delete(registration))
+    if (!this.#ending.delete(registration)) {
       this.#standing = this.#standing.filter((each) => each !== registration);
+    }
     if (end === 'empty') this.#emptyTicket = Math.max(this.#emptyTicket, registration.ticket);
     else if (end === 'declined' && this.#phase === 'registering') this.#phase = 'polling';
     else if (typeof end === 'object') this.#handOut(end.reply, registration);

@@ -200,8 +200,9 @@ export class OptimisticRun {
       else if (evaluation.missingPages.size > 0) await readSet.fetchPages(rows, evaluation);
       else if (changesLog(evaluation) && this.#contention.onlyReads === true) return 'given-up';
       else {
-        for (const pending of transactions)
+        for (const pending of transactions) {
           if (pending.hasScript) pending.caller.onScriptReads?.(evaluation.reads.keys());
+        }
         const outcome = await this.#commit(transactions, rows, evaluation);
         if (outcome !== undefined) return outcome;
       }
@@ -297,8 +298,9 @@ export class OptimisticRun {
     // unchanged.
     const needsChecks = reads.size > 0 && !rows.isSnapshot && !this.#readSet.isBulkRead;
     if (bulk !== undefined) {
-      if (!(await this.#bulkCommitOf(transactions[0]!).commit(rows, { ...evaluation, bulk })))
+      if (!(await this.#bulkCommitOf(transactions[0]!).commit(rows, { ...evaluation, bulk }))) {
         return 'conflict';
+      }
     } else if (changesLog(evaluation) || needsChecks) {
       // Release any locks from an earlier, larger attempt of this script, or they would block its own batch.
       this.#bulkCommit?.releaseLocks();

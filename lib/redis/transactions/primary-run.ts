@@ -85,8 +85,9 @@ function noteUndeclaredWrites(transactions: readonly PendingTransaction[], scrip
 /** Returns the prefix under which the transactions may write keys that they don't declare. */
 function undeclaredPrefixOf(transactions: readonly PendingTransaction[]): string | undefined {
   const { layout, cluster } = transactions[0]!.database;
-  if (transactions.some((pending) => pending.hasUndeclaredWrites || pending.keys.length === 0))
+  if (transactions.some((pending) => pending.hasUndeclaredWrites || pending.keys.length === 0)) {
     return layout.prefix;
+  }
   return transactions.some((pending) => pending.publishes) ? cluster.channels.layout.prefix : undefined;
 }
 

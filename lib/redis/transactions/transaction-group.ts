@@ -96,8 +96,9 @@ export class TransactionGroup {
         await this.#runEachHalf(transactions);
       } else {
         if (error instanceof SplitAndRetry) this.#warnOfLimit(transactions[0]!, error);
-        for (const pending of transactions)
+        for (const pending of transactions) {
           pending.result.reject(pending.hasWrittenPart ? brokenOff(error) : error);
+        }
       }
     }
   }
@@ -189,10 +190,12 @@ export class TransactionGroup {
     const { nearCache, primaryRoute } = this.#parts.cluster;
     if (transactions.every(({ transaction }) => this.#parts.dataReturns.expects(transaction))) return false;
     // Client tracking needs the keys that a script has read, and the primary does not report them.
-    if (transactions.some((pending) => pending.hasScript && pending.caller.onScriptReads !== undefined))
+    if (transactions.some((pending) => pending.hasScript && pending.caller.onScriptReads !== undefined)) {
       return false;
-    if (this.#parts.scriptBatchKeys !== undefined && transactions.some((pending) => pending.hasScript))
+    }
+    if (this.#parts.scriptBatchKeys !== undefined && transactions.some((pending) => pending.hasScript)) {
       return false;
+    }
     if (!(await primaryRoute.isOpen())) return false;
     const isQuiet = ({ keys, database }: PendingTransaction): boolean =>
       keys.length > 0 && keys.every((key) => nearCache?.wants(database.layout.storedKey(key)) === true);

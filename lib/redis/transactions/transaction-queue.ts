@@ -203,8 +203,9 @@ export class TransactionQueue {
     const group = this.#running.get(pending);
     if (group !== undefined) group.stopIfAbandoned();
     else if (!pending.isRunning) this.#remove(pending);
-    if (group !== undefined && pending.mayWrite && pending.mayHaveWritten)
+    if (group !== undefined && pending.mayWrite && pending.mayHaveWritten) {
       this.#keyQueues.noteAbandoned(pending);
+    }
     assert(
       pending.isRunning || !pending.mayHaveWritten || !pending.mayWrite,
       'only a job that has started can have written',
