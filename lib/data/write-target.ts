@@ -10,7 +10,7 @@ import type { StagingArea } from '../write/staging/staging-area.ts';
 /** The parts of a node's open data through which a write passes. */
 export interface WriteTarget {
   readonly engine: Engine;
-  readonly gate: Pick<RecallGate, 'execute' | 'reserve' | 'holdsWrites' | 'waitOf' | 'whenFlushed'>;
+  readonly gate: Pick<RecallGate, 'execute' | 'addBarrier' | 'holdsWrites' | 'waitOf' | 'whenFlushed'>;
   readonly groupCommit: Pick<GroupCommit, 'hasUnshownFill' | 'whenFlushed'>;
   readonly pageKeeper: Pick<PageKeeper, 'hold'>;
   readonly ackBoundKeeper: Pick<AckBoundKeeper, 'noteLocalWrite'>;

@@ -9,7 +9,7 @@ import { type DeclineReason, decodeRole, sharedRoleOf } from '../../protocol/red
 import type { RequestedOperation } from '../../protocol/requested-operation.ts';
 import type { Engine } from '../../storage/engine.ts';
 import type { CommitOutcome, OperationsCommit } from '../../write/commit-request.ts';
-import type { Reservation } from '../../write/loans/recall-gate.ts';
+import type { WriteBarrier } from '../../write/loans/recall-gate.ts';
 import { checkIsRetry } from '../../write/stored-outcome.ts';
 import type { QueueActivity } from '../queues/queue-activity.ts';
 import type { WriteDurability } from '../write-api.ts';
@@ -75,7 +75,7 @@ export class BatchCommits {
   async commit(
     { write: { grant, durability }, calls, operations, answers, writtenKeys, messageKeys, flows }: BatchPlan,
     engine: Engine,
-    reservation?: Reservation,
+    barrier?: WriteBarrier,
     declined?: DeclineReason,
   ): Promise<readonly string[] | undefined> {
     for (const key of [...writtenKeys, ...messageKeys]) grant.checkKey(key);
@@ -108,8 +108,8 @@ export class BatchCommits {
         onResult,
         onFailed,
       };
-      if (reservation === undefined) target.gate.execute(write);
-      else reservation.end(write);
+      if (barrier === undefined) target.gate.execute(write);
+      else barrier.end(write);
     });
     if (result.outcome === 'precondition-failed') {
       return result.index < 0 ? [] : [operations[result.index]!.operation.key];

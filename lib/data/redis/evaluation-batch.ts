@@ -11,7 +11,7 @@ import { SplitAndRetry } from '../../evaluator/resp/split-and-retry.ts';
 import { ScriptEnded } from '../../evaluator/run/script-thread.ts';
 import type { DeclineReason } from '../../protocol/redis-document.ts';
 import type { Engine } from '../../storage/engine.ts';
-import type { Reservation } from '../../write/loans/recall-gate.ts';
+import type { WriteBarrier } from '../../write/loans/recall-gate.ts';
 import type { Turns } from '../../write/turns/turns.ts';
 import type { RedisWrite } from '../write-api.ts';
 import { REDIS_LIMITS } from './limits.ts';
@@ -43,7 +43,7 @@ export class EvaluationBatch {
    * The stored keys involved in earlier conflicts. A write barrier blocks other writes to them during the
    * retry.
    */
-  readonly #reservedKeys = new Set<string>();
+  readonly #barrierKeys = new Set<string>();
 
   constructor(calls: readonly RedisCall[], parts: EvaluationBatchParts) {
     this.#parts = parts;
@@ -86,11 +86,11 @@ export class EvaluationBatch {
     // Reserve the keys before raising the write barrier. The barrier could otherwise block the write of the
     // client whose reservation this batch is waiting for.
     const turn = await turns.take([...this.#turnKeys]);
-    let reservation: Reservation | undefined;
+    let barrier: WriteBarrier | undefined;
     try {
       const target = commits.target();
-      if (this.#reservedKeys.size > 0) reservation = target.gate.reserve([...this.#reservedKeys]);
-      if (reservation !== undefined) await reservation.ready;
+      if (this.#barrierKeys.size > 0) barrier = target.gate.addBarrier([...this.#barrierKeys]);
+      if (barrier !== undefined) await barrier.ready;
       const startMs = clock.monotonicMs();
       const plan = await this.#plan(target.engine);
       // Check for writes as well as replies: an XREADGROUP that stays blocked may still have created its
@@ -107,14 +107,14 @@ export class EvaluationBatch {
       const undeclared = plan.writtenKeys.filter((key) => !this.#turnKeys.has(key));
       for (const key of undeclared) this.#turnKeys.add(key);
       if (undeclared.some((key) => turns.isTaken(key))) return false;
-      const changedKeys = await commits.commit(plan, target.engine, reservation);
+      const changedKeys = await commits.commit(plan, target.engine, barrier);
       if (changedKeys === undefined) return true;
-      for (const key of [...changedKeys, ...plan.writtenKeys]) this.#reservedKeys.add(key);
+      for (const key of [...changedKeys, ...plan.writtenKeys]) this.#barrierKeys.add(key);
     } catch (error) {
       if (!(error instanceof RowChanged)) throw error;
-      this.#reservedKeys.add(error.key);
+      this.#barrierKeys.add(error.key);
     } finally {
-      reservation?.end();
+      barrier?.end();
       if (turn !== undefined) turns.end(turn);
     }
     return false;

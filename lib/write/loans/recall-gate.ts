@@ -42,7 +42,7 @@ export interface RecallGateOptions {
   readonly recall: (keys: readonly string[]) => OpenRecall | undefined;
 }
 
-export interface Reservation {
+export interface WriteBarrier {
   /** Resolves when all earlier writes of the barrier's keys are visible to reads. */
   readonly ready: Promise<void>;
   /**
@@ -122,7 +122,7 @@ export class RecallGate {
    * Sets a write barrier: later writes of these keys wait, while the caller reads the keys and computes its
    * own write.
    */
-  reserve(keys: readonly string[], ownLocks?: KeyLocks): Reservation {
+  addBarrier(keys: readonly string[], ownLocks?: KeyLocks): WriteBarrier {
     const { clock, groupCommit } = this.#options;
     const { promise: ready, resolve } = Promise.withResolvers<void>();
     const onFree = (): void => groupCommit.whenFlushed(resolve);

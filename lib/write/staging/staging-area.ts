@@ -25,7 +25,7 @@ export interface StagingOptions {
   readonly engine: Pick<Engine, 'table' | 'prefetchFromDisk'>;
   readonly diskReserve: Pick<Engine['diskReserve'], 'hasRoomToDelete'>;
   readonly epochId: () => string;
-  readonly gate: Pick<RecallGate, 'addLocks' | 'removeLocks' | 'reserve'>;
+  readonly gate: Pick<RecallGate, 'addLocks' | 'removeLocks' | 'addBarrier'>;
 }
 
 interface OpenTransaction {
@@ -96,9 +96,9 @@ export class StagingArea {
     // Wait until the writes that were queued before the locks are visible, and gateways have dropped the keys
     // to delete from their caches.
     const deletedKeys = keys.filter((_, index) => operations[index]!.operation.kind === 'delete');
-    const reservation = gate.reserve(deletedKeys, transaction);
-    await reservation.ready;
-    reservation.end();
+    const barrier = gate.addBarrier(deletedKeys, transaction);
+    await barrier.ready;
+    barrier.end();
 
     const versions = await this.#versionsOf(keys);
     this.#renew(step.id);
