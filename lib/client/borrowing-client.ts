@@ -9,7 +9,7 @@ import type { WaitQueueAnswer } from '../protocol/wait-queue-document.ts';
 import type { LoanAnswer, LoanPoll } from '../protocol/loan-document.ts';
 import { type QueueRole, roleHeadersOf } from '../protocol/redis-document.ts';
 import type { StagingAnswer, StagingStep, WritingStep } from '../protocol/staging-document.ts';
-import type { TurnRequest } from '../protocol/turn-document.ts';
+import type { ReservationRequest } from '../protocol/reservation-document.ts';
 import { WRITE_KINDS, type WriteKind } from '../protocol/write-level.ts';
 import type { BatchWritten, CallOptions, ReadValue, Written } from './call-types.ts';
 import {
@@ -29,7 +29,7 @@ import {
   waitQueuePoll,
 } from './calls/redis-call.ts';
 import { stagingCall, transactionBatch } from './calls/staging.ts';
-import { askingForTurn } from './calls/turn.ts';
+import { withReservation } from './calls/key-reservation.ts';
 import { Client, type ConnectOptions } from './client.ts';
 import { OutcomeUnknown, httpStatusOf } from './errors.ts';
 import { Nodes } from './nodes.ts';
@@ -38,7 +38,7 @@ import { type RouteState, probeRedisRoute } from './routing/route-probe.ts';
 
 export type { Base64Set } from './calls/calls.ts';
 export type { RedisResult, RedisTerms, RouteState, StatusFacts };
-export { type GrantedTurn, turnIn } from './calls/turn.ts';
+export { type GrantedReservation, reservationIn } from './calls/key-reservation.ts';
 
 /** The lease has ended long before this time. */
 const POLL_TIMEOUT = '1500ms';
@@ -47,10 +47,10 @@ const REPORT_TIMEOUT = '2s';
 
 export interface BatchTerms {
   /**
-   * Asks for a key reservation. If a condition of the batch fails, `turnIn` reads the granted reservation
+   * Asks for a key reservation. If a condition of the batch fails, `reservationIn` reads the granted reservation
    * from the `PreconditionFailed` error.
    */
-  readonly turn?: TurnRequest | undefined;
+  readonly keyReservation?: ReservationRequest | undefined;
   /** Lets the primary answer at `ack=memory`, if the batch is a fill. */
   readonly mayFill?: boolean;
   readonly role?: QueueRole | undefined;
@@ -80,7 +80,7 @@ export class BorrowingClient extends Client {
   /** Works like `batch`, with the terms that only a gateway sets. */
   async batchOnTerms(
     operations: Parameters<typeof batch>[0],
-    { turn, mayFill = false, role, anyKeyUnder, transaction }: BatchTerms,
+    { keyReservation, mayFill = false, role, anyKeyUnder, transaction }: BatchTerms,
     options: CallOptions,
   ): Promise<BatchWritten> {
     let plain = transaction === undefined ? batch(operations, {}) : transactionBatch(transaction, operations);
@@ -91,7 +91,10 @@ export class BorrowingClient extends Client {
     if (role !== undefined) plain = { ...plain, headers: { ...plain.headers, ...roleHeadersOf(role) } };
     const call = mayFill ? askingForFill(plain) : plain;
     return this.#noteFill(
-      await this.session.run(turn === undefined ? call : askingForTurn(call, turn), options),
+      await this.session.run(
+        keyReservation === undefined ? call : withReservation(call, keyReservation),
+        options,
+      ),
     );
   }
 

@@ -31,7 +31,7 @@ import { type Signatures, checkOf, guard } from './calls/arguments.ts';
 import { askingForBytes, bytesIn, textOf } from './calls/bytes.ts';
 import { KeyCalls } from './calls/key-calls.ts';
 import { CLIENT, CONNECT } from './calls/signatures.ts';
-import { type Update, type UpdateReader, updateInTurn } from './calls/update.ts';
+import { type Update, type UpdateReader, updateWithReservation } from './calls/update.ts';
 import { outcomeUnknown, rejected } from './errors.ts';
 import { JsonView } from './json-view.ts';
 import { type Lock, type LockOptions, takeLock } from './lock.ts';
@@ -327,7 +327,9 @@ export class Client {
     options: UpdateOptions,
   ): Promise<Value> {
     const update = { key, change, ttl: options.ttl, ack: options.ack };
-    return this.session.within(options, (deadline) => updateInTurn(this.session, reader, update, deadline));
+    return this.session.within(options, (deadline) =>
+      updateWithReservation(this.session, reader, update, deadline),
+    );
   }
 
   async *#pages(

@@ -13,7 +13,7 @@ import type { AliasedRequest, RequestedOperation } from '../protocol/requested-o
 import type { SyncTimes } from '../storage/wal/sync-timeline.ts';
 import type { PlainSetCommit, ResultCallbacks, SyncListener } from '../write/commit-request.ts';
 import type { StagingAnswer, StagingStep, WritingStep } from '../protocol/staging-document.ts';
-import type { TurnDocument, TurnRequest } from '../protocol/turn-document.ts';
+import type { ReservationDocument, ReservationRequest } from '../protocol/reservation-document.ts';
 import type { PageHold } from '../write/pages/page-keeper.ts';
 import type { RecallWait } from '../write/loans/recall-gate.ts';
 
@@ -149,7 +149,7 @@ export interface Batch extends WriteOptions, ResultCallbacks<BatchResult> {
    * If present, the batch waits until it can reserve its keys. After a failed condition, they stay reserved
    * for a retry.
    */
-  readonly turn?: TurnRequest | undefined;
+  readonly keyReservation?: ReservationRequest | undefined;
   readonly role?: QueueRole | undefined;
   /** Present if the batch belongs to a large transaction: see write/staging/README.md. */
   readonly transaction?: WritingStep | undefined;
@@ -303,7 +303,7 @@ export type BatchResult =
       readonly outcome: 'precondition-failed';
       readonly index: number;
       readonly current: Position | null;
-      readonly turn?: TurnDocument;
+      readonly keyReservation?: ReservationDocument;
     } & Refused);
 
 export type BatchWriteOutcome =
@@ -343,7 +343,7 @@ export function executeBatch(
   writes: Pick<Writes, 'execute'>,
   batch: Batch['writes'],
   durability: WriteDurability = {},
-  options: Pick<Batch, 'awaitsSync' | 'request' | 'quotaName' | 'turn' | 'caller'> = {},
+  options: Pick<Batch, 'awaitsSync' | 'request' | 'quotaName' | 'keyReservation' | 'caller'> = {},
 ): Promise<BatchResult> {
   return new Promise((onResult, onFailed) =>
     writes.execute({ kind: 'batch', writes: batch, durability, ...options, onResult, onFailed }),

@@ -47,14 +47,14 @@ import { type GuardedCommit, type GuardedOutcome, commitGuarded } from '../write
 import type { RecallWait } from '../write/loans/recall-gate.ts';
 import type { PageHold } from '../write/pages/page-keeper.ts';
 import type { Environment } from '../env/environment.ts';
-import { Turns } from '../write/turns/turns.ts';
+import { KeyReservations } from '../write/reservations/key-reservations.ts';
 import type { QueueActivity } from './queues/queue-activity.ts';
 import type { RedisCalls, RedisHost } from './redis/redis-calls.ts';
 import type { EngineSource } from './engine-source.ts';
 import { listedOf } from './keys/key-listing.ts';
 import { deleteKeys } from './keys/key-removal.ts';
 import type { ReadService } from './read-service.ts';
-import { type TurnHost, TurnTaking, failsForGood } from './turn-taking.ts';
+import { type ReservationHost, ReservingBatches, failsForGood } from './reserving-batches.ts';
 import type {
   Batch,
   BatchResult,
@@ -85,7 +85,7 @@ import type { WriteTarget } from './write-target.ts';
 export interface WriteHost
   extends
     Pick<EngineSource, 'state' | 'engine'>,
-    TurnHost,
+    ReservationHost,
     Pick<Environment, 'clock' | 'random'>,
     Pick<RedisHost, 'logger' | 'metrics'> {
   readonly ackPolicy: AckPolicy;
@@ -115,8 +115,8 @@ export class WriteService implements Writes {
   readonly #host: WriteHost;
   readonly #role: RoleSettling;
   readonly #reads: Pick<ReadService, 'appliedEngine'>;
-  readonly #turnTaking: TurnTaking;
-  readonly #turns: Turns;
+  readonly #reservingBatches: ReservingBatches;
+  readonly #reservations: KeyReservations;
   readonly #queueActivity: QueueActivity;
   #redisCalls: Promise<RedisCalls> | undefined;
 
@@ -130,8 +130,8 @@ export class WriteService implements Writes {
     this.#host = host;
     this.#role = role;
     this.#reads = reads;
-    this.#turns = new Turns(host);
-    this.#turnTaking = new TurnTaking(host, reads, this.#turns);
+    this.#reservations = new KeyReservations(host);
+    this.#reservingBatches = new ReservingBatches(host, reads, this.#reservations);
   }
 
   execute(write: WriteRequest): void {
@@ -148,7 +148,7 @@ export class WriteService implements Writes {
         }
         return void this.#executeSingle(write).then(write.onResult, write.onFailed);
       case 'batch':
-        return void this.#executeInTurn(write).then(write.onResult, write.onFailed);
+        return void this.#executeWithReservation(write).then(write.onResult, write.onFailed);
       case 'staging':
         return void this.#executeStaging(write).then(write.onResult, write.onFailed);
       case 'redis':
@@ -290,16 +290,16 @@ export class WriteService implements Writes {
     return resultOf(result, ack, engine);
   }
 
-  #executeInTurn(batch: Batch): Promise<BatchResult> {
-    const { writes, turn, caller } = batch;
-    if (turn === undefined || 'payload' in writes) return this.#executeBatch(batch);
-    return this.#turnTaking.execute(writes, turn, caller, (confirmed, onWritten) =>
+  #executeWithReservation(batch: Batch): Promise<BatchResult> {
+    const { writes, keyReservation, caller } = batch;
+    if (keyReservation === undefined || 'payload' in writes) return this.#executeBatch(batch);
+    return this.#reservingBatches.execute(writes, keyReservation, caller, (confirmed, onWritten) =>
       this.#executeBatch({ ...batch, writes: confirmed }, onWritten),
     );
   }
 
   async #executeBatch(
-    { writes: batch, durability, awaitsSync, request, quotaName, turn, role, transaction }: Batch,
+    { writes: batch, durability, awaitsSync, request, quotaName, keyReservation, role, transaction }: Batch,
     onWritten?: () => void,
   ): Promise<BatchResult> {
     // Slow down bulk imports (the only batches that set `awaitsSync`) while storage is behind. They wait
@@ -334,7 +334,7 @@ export class WriteService implements Writes {
         tightQuota: quotas.tight(quotaName),
         role,
         fill,
-        failsForGood: turn && ((index: number) => failsForGood(writes[index]!.condition)),
+        failsForGood: keyReservation && ((index: number) => failsForGood(writes[index]!.condition)),
         onResult,
         onFailed,
       };
@@ -430,7 +430,7 @@ export class WriteService implements Writes {
       random,
       logger,
       metrics,
-      turns: this.#turns,
+      reservations: this.#reservations,
       queueActivity: this.#queueActivity,
       writable: (operations) => this.#writable(operations, undefined),
       admit: (durability) => void this.#admitSynced(durability),

@@ -66,7 +66,7 @@ export const ALSO_COUNTED = [
   'renewals',
   'nearCacheHits',
   'recalls',
-  'turns',
+  'reservations',
   'fills',
   'slowStarts',
 ] as const;

@@ -163,7 +163,7 @@ function countedIn({ profile, plan }: Order): readonly CounterName[] {
   if ((plan.renewingClients ?? 0) > 0) counted.push('renewals');
   if ((plan.slowStarts ?? 0) > 0) counted.push('slowStarts');
   if ((plan.borrowers ?? 0) > 0) counted.push('nearCacheHits', 'recalls');
-  if ((plan.turnTakers ?? 0) > 0) counted.push('turns');
+  if ((plan.contendingGateways ?? 0) > 0) counted.push('reservations');
   if (plan.fills !== undefined) counted.push('fills');
   return plan.archive === undefined ? counted : [...counted, ...COUNTED_WITH_ARCHIVE];
 }

@@ -139,9 +139,9 @@ export interface SimulationPlan {
   /** The number of gateways with a near cache, at most two. Only a world with an arbiter has them. */
   readonly borrowers?: number;
   /** The number of gateways that count on shared keys, at most three. Only a world with an arbiter has them. */
-  readonly turnTakers?: number;
+  readonly contendingGateways?: number;
   /** No batch of those gateways may take longer. Only a world without faults can promise that. */
-  readonly turnWaitMsMax?: number;
+  readonly reservationWaitMsMax?: number;
   /** The gateways let the primary evaluate this share of their transactions. By default, they run all themselves. */
   readonly primaryShare?: number;
   /** If set, two gateways fill a cache under an `async` bound. Only a world without faults never loses a fill. */

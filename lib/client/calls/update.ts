@@ -2,7 +2,7 @@
  * Implements `Client.update` as a read and a conditional write. After a conflict, the primary gives the update its
  * turn and the current value. With an older node, the update pauses and reads again.
  */
-import { turnLengthFor } from '../../protocol/turn-document.ts';
+import { reservationLengthFor } from '../../protocol/reservation-document.ts';
 import type { CallOptions, ReadValue, SetOptions } from '../call-types.ts';
 import { PreconditionFailed } from '../errors.ts';
 import type { Session } from '../session.ts';
@@ -10,7 +10,7 @@ import { type Deadline, sleep } from '../time/deadline.ts';
 import { RUNTIME_TIMERS } from '../time/timers.ts';
 import { VALUE } from './arguments.ts';
 import { batch, batchCondition } from './calls.ts';
-import { type GrantedTurn, askingForTurn, turnIn } from './turn.ts';
+import { type GrantedReservation, withReservation, reservationIn } from './key-reservation.ts';
 
 /** Says how an update gets a value of its type. */
 export interface UpdateReader<Value> {
@@ -28,7 +28,7 @@ const FIRST_PAUSE_MS = 2;
 const PAUSE_MS_MAX = 100;
 
 /** Waits for the program's earlier updates of the key, and then runs this update. Returns the new value. */
-export async function updateInTurn<Value extends string | Uint8Array>(
+export async function updateWithReservation<Value extends string | Uint8Array>(
   session: Session,
   reader: UpdateReader<Value>,
   update: Update<Value>,
@@ -53,37 +53,37 @@ async function runUpdate<Value extends string | Uint8Array>(
   { key, change, ttl = 'keep', ack }: Update<Value>,
   deadline: Deadline,
 ): Promise<Value> {
-  let turn: GrantedTurn | undefined;
+  let reservation: GrantedReservation | undefined;
   for (let pauseMs = FIRST_PAUSE_MS; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MS_MAX)) {
-    const found = await currentRow(key, turn, reader, deadline);
+    const found = await currentRow(key, reservation, reader, deadline);
     const startMs = RUNTIME_TIMERS.monotonicMs();
     const value = await change(found?.value);
     VALUE(value, 'the result of change');
     if (deadline.isOver) throw deadline.errorOf('nothing was written: the update took too long');
-    const lengthMs = turnLengthFor(RUNTIME_TIMERS.monotonicMs() - startMs);
+    const lengthMs = reservationLengthFor(RUNTIME_TIMERS.monotonicMs() - startMs);
     const write = batch(
       [{ set: key, value, ttl, ...batchCondition({ ifPosition: found?.position ?? null }) }],
       { ack },
     );
     try {
-      await session.send(askingForTurn(write, { lengthMs, id: turn?.id }), deadline);
+      await session.send(withReservation(write, { lengthMs, id: reservation?.id }), deadline);
       return value;
     } catch (error) {
       if (!(error instanceof PreconditionFailed) || pauseMs > deadline.leftMs) throw error;
-      turn = turnIn(error);
+      reservation = reservationIn(error);
     }
-    if (turn === undefined) await sleep(Math.random() * pauseMs, deadline.signal);
+    if (reservation === undefined) await sleep(Math.random() * pauseMs, deadline.signal);
   }
 }
 
 /** Uses the row that the primary sent with the key reservation, if there is one. Otherwise reads the row. */
 async function currentRow<Value>(
   key: string,
-  turn: GrantedTurn | undefined,
+  reservation: GrantedReservation | undefined,
   reader: UpdateReader<Value>,
   deadline: Deadline,
 ): Promise<ReadValue<Value> | undefined> {
-  const row = turn?.rows.get(key);
+  const row = reservation?.rows.get(key);
   const value = row && reader.valueIn(row.value);
   if (value !== undefined) return { ...row!, value };
   return reader.entry(key, { signal: deadline.signal, timeout: deadline.leftDuration });

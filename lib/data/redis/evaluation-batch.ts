@@ -12,7 +12,7 @@ import { ScriptEnded } from '../../evaluator/run/script-thread.ts';
 import type { DeclineReason } from '../../protocol/redis-document.ts';
 import type { Engine } from '../../storage/engine.ts';
 import type { WriteBarrier } from '../../write/loans/recall-gate.ts';
-import type { Turns } from '../../write/turns/turns.ts';
+import type { KeyReservations } from '../../write/reservations/key-reservations.ts';
 import type { RedisWrite } from '../write-api.ts';
 import { REDIS_LIMITS } from './limits.ts';
 import { RegisteredWaiter } from './wait-queue/registered-waiter.ts';
@@ -27,7 +27,7 @@ export interface EvaluationBatchParts {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Pick<Metrics, 'redisEvaluationSeconds'>;
-  readonly turns: Turns;
+  readonly reservations: KeyReservations;
   readonly scripts: PrimaryScripts;
   readonly evaluator: BatchEvaluator;
   readonly commits: BatchCommits;
@@ -38,7 +38,7 @@ export class EvaluationBatch {
   /** The calls that have no answer yet. */
   #calls: readonly RedisCall[];
   /** The stored keys that the batch reserves before each attempt. */
-  readonly #turnKeys: Set<string>;
+  readonly #reservedKeys: Set<string>;
   /**
    * The stored keys involved in earlier conflicts. A write barrier blocks other writes to them during the
    * retry.
@@ -48,7 +48,7 @@ export class EvaluationBatch {
   constructor(calls: readonly RedisCall[], parts: EvaluationBatchParts) {
     this.#parts = parts;
     this.#calls = calls;
-    this.#turnKeys = new Set(calls.flatMap(({ storedKeys }) => storedKeys));
+    this.#reservedKeys = new Set(calls.flatMap(({ storedKeys }) => storedKeys));
   }
 
   /** Resolves or rejects every call, except the waiters that stay blocked. Never rejects. */
@@ -82,10 +82,10 @@ export class EvaluationBatch {
 
   /** Evaluates and commits the batch once. Returns false if it has to be retried. */
   async #attempt(): Promise<boolean> {
-    const { clock, turns, commits } = this.#parts;
+    const { clock, reservations, commits } = this.#parts;
     // Reserve the keys before raising the write barrier. The barrier could otherwise block the write of the
     // client whose reservation this batch is waiting for.
-    const turn = await turns.take([...this.#turnKeys]);
+    const reservation = await reservations.take([...this.#reservedKeys]);
     let barrier: WriteBarrier | undefined;
     try {
       const target = commits.target();
@@ -104,9 +104,9 @@ export class EvaluationBatch {
       if (checks.length > 0 && (await Promise.all(checks)).includes(false)) return false;
       // A gateway's session may have ended in the meantime and cancelled its waiters. Retry without them.
       if (plan.calls.some(({ isAnswered }) => isAnswered)) return false;
-      const undeclared = plan.writtenKeys.filter((key) => !this.#turnKeys.has(key));
-      for (const key of undeclared) this.#turnKeys.add(key);
-      if (undeclared.some((key) => turns.isTaken(key))) return false;
+      const undeclared = plan.writtenKeys.filter((key) => !this.#reservedKeys.has(key));
+      for (const key of undeclared) this.#reservedKeys.add(key);
+      if (undeclared.some((key) => reservations.isTaken(key))) return false;
       const changedKeys = await commits.commit(plan, target.engine, barrier);
       if (changedKeys === undefined) return true;
       for (const key of [...changedKeys, ...plan.writtenKeys]) this.#barrierKeys.add(key);
@@ -115,7 +115,7 @@ export class EvaluationBatch {
       this.#barrierKeys.add(error.key);
     } finally {
       barrier?.end();
-      if (turn !== undefined) turns.end(turn);
+      if (reservation !== undefined) reservations.end(reservation);
     }
     return false;
   }

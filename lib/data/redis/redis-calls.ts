@@ -11,7 +11,7 @@ import { ReplyError } from '../../evaluator/resp/reply.ts';
 import type { Argv } from '../../evaluator/resp/argv.ts';
 import type { Transaction } from '../../evaluator/run/evaluate.ts';
 import { EVALUATOR_VERSION } from '../../protocol/redis-document.ts';
-import type { Turns } from '../../write/turns/turns.ts';
+import type { KeyReservations } from '../../write/reservations/key-reservations.ts';
 import type { RedisCallWrite, RedisWrite, RegistrationWrite } from '../write-api.ts';
 import { REDIS_LIMITS } from './limits.ts';
 import { WaitQueuePolls } from './wait-queue/wait-queue-polls.ts';
@@ -31,7 +31,7 @@ export interface RedisHost extends CommitHost {
     Metrics,
     'redisTransactions' | 'redisDeclined' | 'redisEvaluationSeconds' | 'redisRegistrations'
   >;
-  readonly turns: Turns;
+  readonly reservations: KeyReservations;
   readonly allowsGroups: () => boolean;
   /** Returns false if the primary currently can't run Redis commands for this request. */
   readonly isOpenFor: (write: RedisWrite) => boolean;
@@ -44,14 +44,14 @@ export class RedisCalls {
   readonly #polls: WaitQueuePolls;
 
   constructor(host: RedisHost) {
-    const { clock, random, logger, metrics, turns, isOpenFor } = host;
+    const { clock, random, logger, metrics, reservations, isOpenFor } = host;
     const scripts = new PrimaryScripts(clock);
     this.#host = host;
     this.#parts = {
       clock,
       logger,
       metrics,
-      turns,
+      reservations,
       scripts,
       evaluator: new BatchEvaluator(clock, host.allowsGroups),
       commits: new BatchCommits(host),

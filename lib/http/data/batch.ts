@@ -59,7 +59,7 @@ export function batch(request: DataRequest, calls: CallContext): void {
  * @throws ShiplogError
  */
 export function admitBatch({ head }: DataRequest): void {
-  void [head.writing, checkIdempotencyKey(head), head.bodyKind, head.turn];
+  void [head.writing, checkIdempotencyKey(head), head.bodyKind, head.keyReservation];
 }
 
 function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
@@ -80,7 +80,7 @@ function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
     durability: request.head.writing.durability,
     quotaName: request.grant.quotaName,
     transaction: step,
-    turn: request.head.turn,
+    keyReservation: request.head.keyReservation,
     role: isRoleField(role) ? decodeRole({ role, isDeclared }) : undefined,
     caller: request.requester,
     request: call.idempotentRequestOf([body!]),
@@ -195,7 +195,7 @@ function addPosition(json: ByteWriter, position: Position | null): void {
 }
 
 function conditionFailed(
-  { index, current, turn }: Extract<BatchResult, { readonly outcome: 'precondition-failed' }>,
+  { index, current, keyReservation }: Extract<BatchResult, { readonly outcome: 'precondition-failed' }>,
   writes: readonly BatchWrite[],
 ): ShiplogError {
   const { key } = writes[index]!.operation;
@@ -211,7 +211,7 @@ function conditionFailed(
         operation: index,
         key,
         position: current === null ? null : formatPosition(current),
-        ...(turn && { turn }),
+        ...(keyReservation && { turn: keyReservation }),
       },
     },
   );

@@ -2,7 +2,11 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { unexpectedText } from '../../base/errors.ts';
 import type { WriteCondition } from '../../data/write-api.ts';
 import { type Expiry, parseTtl } from '../../protocol/expiry.ts';
-import { TURN_HEADER, type TurnRequest, parseTurnRequest } from '../../protocol/turn-document.ts';
+import {
+  RESERVATION_HEADER,
+  type ReservationRequest,
+  parseReservationRequest,
+} from '../../protocol/reservation-document.ts';
 import type { AccessGuard } from '../access/access-guard.ts';
 import type { Grant } from '../access/grant.ts';
 import { type PrefixRule, prefixRuleOf } from '../access/prefix-rules.ts';
@@ -49,7 +53,7 @@ export class RequestHead {
   #expiry: Expiry | 'never' | undefined;
   #format: ValueFormat | undefined;
   #writeCondition: WriteCondition | undefined;
-  #turn: TurnRequest | undefined;
+  #keyReservation: ReservationRequest | undefined;
   #bodyKind: BodyKind | undefined;
   #forwardedHeaders: Readonly<Record<string, string>> | undefined;
   #terms: string | undefined;
@@ -171,14 +175,14 @@ export class RequestHead {
   }
 
   /** The turn that a batch asks for, if it asks for one. */
-  get turn(): TurnRequest | undefined {
-    const text = this.headers[TURN_HEADER] as string | undefined;
+  get keyReservation(): ReservationRequest | undefined {
+    const text = this.headers[RESERVATION_HEADER] as string | undefined;
     if (text === undefined) return undefined;
-    this.#turn ??= parseTurnRequest(text);
-    if (this.#turn === undefined) {
+    this.#keyReservation ??= parseReservationRequest(text);
+    if (this.#keyReservation === undefined) {
       throw unexpectedText('Shiplog-Turn', text, 'a time such as 50ms, or "50ms; id=ID"');
     }
-    return this.#turn;
+    return this.#keyReservation;
   }
 
   get bodyKind(): BodyKind {

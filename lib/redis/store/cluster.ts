@@ -4,7 +4,12 @@
  */
 import { isUtf8 } from 'node:buffer';
 import { LIMITS } from '../../base/limits.ts';
-import type { Base64Set, BatchTerms, BorrowingClient, GrantedTurn } from '../../client/borrowing-client.ts';
+import type {
+  Base64Set,
+  BatchTerms,
+  BorrowingClient,
+  GrantedReservation,
+} from '../../client/borrowing-client.ts';
 import {
   type BatchCheck,
   type BatchOperation,
@@ -15,7 +20,7 @@ import {
   isShiplogError,
 } from '../../client/index.ts';
 import type { StagingAnswer, StagingStep } from '../../protocol/staging-document.ts';
-import { TURN_MS_MAX, type TurnRequest } from '../../protocol/turn-document.ts';
+import { RESERVATION_MS_MAX, type ReservationRequest } from '../../protocol/reservation-document.ts';
 import type { NearCache } from '../near-cache/near-cache.ts';
 import { Channels } from './channels.ts';
 import { type BreakerParts, CircuitBreaker } from './circuit-breaker.ts';
@@ -160,12 +165,12 @@ export class Cluster {
     return written;
   }
 
-  giveTurnBack(turn: GrantedTurn): void {
-    this.#changeTurn(turn, { lengthMs: 0 });
+  releaseReservation(reservation: GrantedReservation): void {
+    this.#changeReservation(reservation, { lengthMs: 0 });
   }
 
-  renewTurn(turn: GrantedTurn): void {
-    this.#changeTurn(turn, { lengthMs: TURN_MS_MAX, isRenewal: true });
+  renewReservation(reservation: GrantedReservation): void {
+    this.#changeReservation(reservation, { lengthMs: RESERVATION_MS_MAX, isRenewal: true });
   }
 
   /**
@@ -225,10 +230,10 @@ export class Cluster {
    * Renews or releases a key reservation with a batch that writes nothing. Errors are ignored: reservations
    * expire anyway, and correctness depends only on the conditions of each write.
    */
-  #changeTurn({ id, key }: GrantedTurn, change: TurnRequest): void {
+  #changeReservation({ id, key }: GrantedReservation, change: ReservationRequest): void {
     const options = { timeout: PROBE_TIMEOUT, signal: this.#parts.closed };
     this.#client
-      .batchOnTerms([{ check: key, ifAbsent: true }], { turn: { ...change, id } }, options)
+      .batchOnTerms([{ check: key, ifAbsent: true }], { keyReservation: { ...change, id } }, options)
       .catch(() => {});
   }
 

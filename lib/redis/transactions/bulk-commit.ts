@@ -18,7 +18,7 @@ import { planCommit } from '../store/commit-plan.ts';
 import type { FetchedRows } from '../store/database.ts';
 import { RemoteTransaction } from '../store/remote-transaction.ts';
 import type { GroupParts } from './group-parts.ts';
-import type { GroupTurn } from './group-turn.ts';
+import type { GroupReservation } from './group-reservation.ts';
 import { type PendingTransaction, isAwaited, sendFor } from './pending-transaction.ts';
 
 export type BulkEvaluation = Evaluation & { readonly bulk: BulkKeys };
@@ -26,7 +26,7 @@ export type BulkEvaluation = Evaluation & { readonly bulk: BulkKeys };
 export interface BulkCommitOptions {
   readonly pending: PendingTransaction;
   readonly parts: GroupParts;
-  readonly turn: GroupTurn;
+  readonly reservation: GroupReservation;
   readonly call: CallOptions;
   readonly noteProgress: () => void;
   /** Receives the keys that the next attempt has to read again. */
@@ -121,16 +121,16 @@ export class BulkCommit {
   }
 
   async #commitWithoutLocks(rows: FetchedRows, evaluation: BulkEvaluation): Promise<boolean> {
-    const { pending, turn } = this.#options;
+    const { pending, reservation } = this.#options;
     this.releaseLocks();
     this.#warn('a node runs release 0.34.0 or older');
     if (!changesLog(evaluation)) {
-      if (!rows.isSnapshot) await turn.send(this.#lastBatchOf(rows, evaluation), rows);
+      if (!rows.isSnapshot) await reservation.send(this.#lastBatchOf(rows, evaluation), rows);
       return true;
     }
-    if (!(await turn.hold(pending.keys, rows, evaluation))) return false;
+    if (!(await reservation.hold(pending.keys, rows, evaluation))) return false;
     const lastBatch = await this.#prepareLastBatch(rows, evaluation);
-    await this.#writeInSteps(evaluation.bulk, () => turn.send(lastBatch, rows, STEP_OPTIONS));
+    await this.#writeInSteps(evaluation.bulk, () => reservation.send(lastBatch, rows, STEP_OPTIONS));
     return true;
   }
 

@@ -16,7 +16,7 @@ import { planCommit } from '../store/commit-plan.ts';
 import type { Database, FetchedRows } from '../store/database.ts';
 import { BulkCommit } from './bulk-commit.ts';
 import type { GroupParts } from './group-parts.ts';
-import { GroupTurn } from './group-turn.ts';
+import { GroupReservation } from './group-reservation.ts';
 import { type PendingTransaction, isAwaited, mayFill, roleOf, sendFor } from './pending-transaction.ts';
 import { countItems, pauseIn, workOf } from './large-work.ts';
 import { PageReplaced } from './read-pages.ts';
@@ -59,7 +59,7 @@ export class OptimisticRun {
   readonly #database: Database;
   readonly #readSet: ReadSet;
   readonly #contention: Contention;
-  readonly #turn: GroupTurn;
+  readonly #reservation: GroupReservation;
   /** The time of the first evaluation since the last conflict. */
   #firstUs: number | undefined;
   #isWholeRead = false;
@@ -88,7 +88,7 @@ export class OptimisticRun {
     this.#database = database;
     this.#readSet = new ReadSet(transactions, parts, options, this.#noteProgress);
     const isWanted = mayWrite && contention.admitFollowers !== undefined;
-    this.#turn = new GroupTurn({
+    this.#reservation = new GroupReservation({
       clock: parts.clock,
       database,
       call: options,
@@ -104,7 +104,7 @@ export class OptimisticRun {
   async run(): Promise<boolean> {
     const startMs = this.#parts.clock.monotonicMs();
     const outcome = await this.#runAttempts().finally(() => {
-      this.#turn.giveBack();
+      this.#reservation.giveBack();
       this.#bulkCommit?.releaseLocks();
       if (this.#usesLongThread && this.#readSet.isLarge) this.#endLargeScript(startMs);
     });
@@ -135,7 +135,7 @@ export class OptimisticRun {
     const { clock, random } = this.#parts;
     const { admitFollowers } = this.#contention;
     for (let conflictCount = 0; this.#transactions.some(isAwaited);) {
-      this.#turn.noteAttempt();
+      this.#reservation.noteAttempt();
       const rows = await this.#read();
       await pauseIn(clock, workOf(this.#transactions, rows.items.size));
       const outcome = await this.#attempt(rows).catch((error: unknown) => this.#conflictOf(error, rows));
@@ -149,7 +149,8 @@ export class OptimisticRun {
           `TRYAGAIN nothing was written: the keys changed during each of ${conflictCount} attempts`,
         );
       }
-      if (!this.#turn.isHeld) await sleep(clock, random.uniform() * Math.min(conflictCount, PAUSE_MS_MAX));
+      if (!this.#reservation.isHeld)
+        await sleep(clock, random.uniform() * Math.min(conflictCount, PAUSE_MS_MAX));
       // Nothing may join a long script, because only a transaction that runs alone may exceed the batch
       // limits.
       else if (!this.#usesLongThread) admitFollowers?.();
@@ -159,7 +160,7 @@ export class OptimisticRun {
 
   /** Returns `conflict` if a concurrent write caused the error, and rethrows any other error. */
   async #conflictOf(error: unknown, rows: Rows): Promise<Outcome> {
-    if (error instanceof PageReplaced) await this.#turn.askForRoots(rows);
+    if (error instanceof PageReplaced) await this.#reservation.askForRoots(rows);
     else if (!(error instanceof PreconditionFailed)) throw error;
     return 'conflict';
   }
@@ -193,7 +194,7 @@ export class OptimisticRun {
       else if (readSet.growFor(evaluation)) {
         // The final run of a very large script takes seconds, during which a busy key is sure to change, so
         // reserve its keys. The earlier runs only discover keys, and need not block other writers.
-        if (readSet.isCutShort) this.#turn.giveBack();
+        if (readSet.isCutShort) this.#reservation.giveBack();
         else if (evaluation.bulk !== undefined && !this.#holdsLocks) await this.#holdKeys(rows, evaluation);
         return readSet.isBulkRead && !this.#isWholeRead ? 'whole-read' : 'void';
       } else if (evaluation.hasWholeRead) return 'whole-read';
@@ -273,7 +274,7 @@ export class OptimisticRun {
   /** Reserves the keys that the transactions declare or write. Returns false if one has already changed. */
   #holdKeys(rows: Rows, evaluation: Evaluation): Promise<boolean> {
     const declaredKeys = this.#transactions.flatMap((pending) => pending.keys);
-    return this.#turn.hold(declaredKeys, rows, evaluation);
+    return this.#reservation.hold(declaredKeys, rows, evaluation);
   }
 
   /**
@@ -307,7 +308,7 @@ export class OptimisticRun {
       await pause();
       const { pagesAhead, guarded } = planCommit(layout, rows, evaluation);
       await pause();
-      const claiming = this.#turn.claim(Array.from(writes.keys(), (key) => layout.storedKey(key)));
+      const claiming = this.#reservation.claim(Array.from(writes.keys(), (key) => layout.storedKey(key)));
       // Another group is writing these keys, so wait and then read them again. Starting a new attempt also
       // keeps the wait out of the measured time that determines the length of a key reservation.
       if (claiming !== undefined) return claiming.then(() => 'void');
@@ -322,7 +323,9 @@ export class OptimisticRun {
       if (!transactions.every(isAwaited)) return undefined;
       const operations = [...guarded, ...cluster.channels.operationsOf(messages)];
       if (operations.length > 0) {
-        await sendFor(changesLog(evaluation) ? transactions : [], () => this.#turn.send(operations, rows));
+        await sendFor(changesLog(evaluation) ? transactions : [], () =>
+          this.#reservation.send(operations, rows),
+        );
       }
     }
     sizeWatch.noteWritten(sizeWarnings);
@@ -338,7 +341,7 @@ export class OptimisticRun {
     return (this.#bulkCommit ??= new BulkCommit({
       pending,
       parts: this.#parts,
-      turn: this.#turn,
+      reservation: this.#reservation,
       call: this.#options,
       noteProgress: this.#noteProgress,
       onChanged: (keys) => this.#readSet.noteLocked(keys),

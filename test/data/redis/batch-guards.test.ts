@@ -49,21 +49,23 @@ describe('an evaluation batch of Redis commands', () => {
       executeRedis(writes, [`eval ${new ScriptCache().shaOf(source)} 0`], {
         document: { scripts: [source] },
       });
-    const inTurn = (lsn: number, id?: string) => {
+    const sendReserving = (lsn: number, id?: string) => {
       const ifMatch = [{ ...reads.read('db/k')!.position, lsn }];
       const batch = [{ operation: put('db/k', 'b'), condition: { ifMatch } }];
-      return clock.until(executeBatch(writes, batch, {}, { turn: { lengthMs: 500, id } }));
+      return clock.until(executeBatch(writes, batch, {}, { keyReservation: { lengthMs: 500, id } }));
     };
     /** The cluster's time passes more slowly than the real one, in which the script's thread works. */
     const step = (): Promise<unknown> => Promise.all([pause(5), clock.advance(1)]);
     await clock.advanceSlowlyUntil(runScript());
 
-    const lost = await inTurn(0);
+    const lost = await sendReserving(0);
     const { lsn } = reads.read('db/k')!.position;
     const appending = runScript();
     // The pauses are lower bounds, which let the script's thread answer and a wrong write commit.
     for (let passedMs = 0; passedMs < 40; passedMs += 1) await step();
-    expect(await inTurn(lsn, 'turn' in lost ? lost.turn.id : undefined)).to.include({ outcome: 'written' });
+    expect(
+      await sendReserving(lsn, 'keyReservation' in lost ? lost.keyReservation.id : undefined),
+    ).to.include({ outcome: 'written' });
     await clock.advanceSlowlyUntil(appending);
     expect(reads.read('db/k')!.value).to.equal('bc');
     await cluster.stopAllWithThreads();

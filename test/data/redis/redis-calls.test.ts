@@ -220,16 +220,18 @@ describe('Redis commands on the primary', () => {
   it('waits for a caller that holds the reservation of its key', async () => {
     await run(['set k a']);
     const { position } = primary.node.reads.read('db/k')!;
-    const inTurn = (lsn: number, id?: string) => {
+    const sendReserving = (lsn: number, id?: string) => {
       const writes = [{ operation: put('db/k', 'b'), condition: { ifMatch: [{ ...position, lsn }] } }];
       return cluster.clock.until(
-        executeBatch(primary.node.writes, writes, {}, { turn: { lengthMs: 500, id } }),
+        executeBatch(primary.node.writes, writes, {}, { keyReservation: { lengthMs: 500, id } }),
       );
     };
-    const lost = await inTurn(0);
+    const lost = await sendReserving(0);
     const appending = send(['append k c']);
     await cluster.clock.advance(100);
-    expect(await inTurn(position.lsn, 'turn' in lost ? lost.turn.id : undefined)).to.include({
+    expect(
+      await sendReserving(position.lsn, 'keyReservation' in lost ? lost.keyReservation.id : undefined),
+    ).to.include({
       outcome: 'written',
     });
     await cluster.clock.until(appending);

@@ -40,7 +40,7 @@ import {
 import { isUndone } from './undos.ts';
 import { isLent } from '../loans/lent-keys.ts';
 import { isFilled } from '../gateways/fillers.ts';
-import { isShared } from '../gateways/turn-takers.ts';
+import { isShared } from '../gateways/contending-gateways.ts';
 import { isRenewed } from './renewals.ts';
 
 export function checkSet(records: readonly HistoryRecord[], lineages: Lineages): CheckReport {

@@ -7,7 +7,7 @@ import type { Violation } from '../../histories/history-record.ts';
 import type { HistoryTruth } from '../history-truth.ts';
 import { Borrowers } from '../loans/borrowers.ts';
 import { Fillers } from '../gateways/fillers.ts';
-import { TurnTakers } from '../gateways/turn-takers.ts';
+import { ContendingGateways } from '../gateways/contending-gateways.ts';
 import type { World } from '../world.ts';
 import { LockClient } from './lock-client.ts';
 import { StampedReader } from './stamped-reader.ts';
@@ -33,13 +33,13 @@ export class FailoverClients {
   }
 
   start(): void {
-    const { borrowers = 0, turnTakers = 0, fills } = this.#world.plan;
+    const { borrowers = 0, contendingGateways = 0, fills } = this.#world.plan;
     const clients = [
       ...this.#readers,
       ...this.#lockClients,
       ...this.#undoClients,
       ...(borrowers > 0 ? [new Borrowers(this.#world, borrowers)] : []),
-      ...(turnTakers > 0 ? [new TurnTakers(this.#world, turnTakers)] : []),
+      ...(contendingGateways > 0 ? [new ContendingGateways(this.#world, contendingGateways)] : []),
       ...(fills === undefined ? [] : [new Fillers(this.#world)]),
     ];
     this.#running = Promise.all(clients.map((client) => client.run(() => !this.#isStopping)));

@@ -7,7 +7,7 @@ import type { BatchTerms, RouteState } from '../../../lib/client/borrowing-clien
 import type { BatchWritten, ReadValue } from '../../../lib/client/call-types.ts';
 import { type Call, askingForFill, batch, getManyBytes } from '../../../lib/client/calls/calls.ts';
 import { type RedisTerms, redisCall } from '../../../lib/client/calls/redis-call.ts';
-import { askingForTurn, turnIn } from '../../../lib/client/calls/turn.ts';
+import { withReservation, reservationIn } from '../../../lib/client/calls/key-reservation.ts';
 import { PreconditionFailed, outcomeUnknown, refusalOf } from '../../../lib/client/errors.ts';
 // The primary's first call would otherwise load this module from the disk, for which simulated time does not wait.
 // oxlint-disable-next-line import/no-unassigned-import
@@ -24,7 +24,7 @@ type Entry = ReadValue<Uint8Array> | undefined;
 
 const TIMEOUT_MS = 2_000;
 /** The share of the key reservations that a gateway never uses, as if it had died with them. */
-const LOST_TURNS = 0.03;
+const LOST_RESERVATIONS = 0.03;
 
 export class GatewayLink {
   readonly #world: World;
@@ -99,26 +99,29 @@ export class GatewayLink {
 
   async batchOnTerms(
     operations: readonly Operation[],
-    { turn, mayFill = false }: BatchTerms,
+    { keyReservation, mayFill = false }: BatchTerms,
   ): Promise<BatchWritten> {
     const { clock, counters } = this.#world;
     const call = mayFill ? askingForFill(batch(operations, {})) : batch(operations, {});
     const sentMs = clock.monotonicMs();
     try {
-      return await this.#send(turn === undefined ? call : askingForTurn(call, turn));
+      return await this.#send(keyReservation === undefined ? call : withReservation(call, keyReservation));
     } catch (error) {
-      if (!(error instanceof PreconditionFailed) || turnIn(error) === undefined) throw error;
-      counters.turns += 1;
-      throw this.#random.chance(LOST_TURNS) ? outcomeUnknown('the gateway has died') : error;
+      if (!(error instanceof PreconditionFailed) || reservationIn(error) === undefined) throw error;
+      counters.reservations += 1;
+      throw this.#random.chance(LOST_RESERVATIONS) ? outcomeUnknown('the gateway has died') : error;
     } finally {
       this.#judgeWait(clock.monotonicMs() - sentMs);
     }
   }
 
   #judgeWait(waitedMs: number): void {
-    const { turnWaitMsMax = Infinity } = this.#world.plan;
-    if (waitedMs <= turnWaitMsMax) return;
-    this.#world.violate('slow-turn', `a batch has waited for ${waitedMs.toFixed(0)} ms, without any fault`);
+    const { reservationWaitMsMax = Infinity } = this.#world.plan;
+    if (waitedMs <= reservationWaitMsMax) return;
+    this.#world.violate(
+      'slow-reservation',
+      `a batch has waited for ${waitedMs.toFixed(0)} ms, without any fault`,
+    );
   }
 
   async #send<Result>(call: Call<Result>): Promise<Result> {

@@ -8,7 +8,7 @@ import { DRILL_MUTANTS } from './drill-mutants.ts';
 import { EARLY_MUTANTS } from './early-mutants.ts';
 import { LOAN_MUTANTS } from './loan-mutants.ts';
 import { FILL_MUTANTS } from './fill-mutants.ts';
-import { TURN_MUTANTS } from './turn-mutants.ts';
+import { RESERVATION_MUTANTS } from './reservation-mutants.ts';
 import { FAILOVER_MUTANTS } from './failover-mutants.ts';
 import type { Mutant } from './mutant.ts';
 import {
@@ -1105,7 +1105,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...DRILL_MUTANTS,
   ...EARLY_MUTANTS,
   ...LOAN_MUTANTS,
-  ...TURN_MUTANTS,
+  ...RESERVATION_MUTANTS,
   ...FILL_MUTANTS,
   ...ARCHIVE_MUTANTS,
 ];

@@ -168,13 +168,13 @@ export const WITH_ARBITER = {
 /**
  * Three gateways compete for two keys, and nothing else goes wrong. So each key reservation is granted soon.
  */
-export const TAKING_TURNS = {
+export const CONTENDED_KEYS = {
   ...WITH_ARBITER,
   arbiter: {},
   thinkMs: 1_000,
   faults: [],
-  turnTakers: 3,
-  turnWaitMsMax: 1_000,
+  contendingGateways: 3,
+  reservationWaitMsMax: 1_000,
 } as const satisfies Partial<SimulationPlan>;
 
 /** Two gateways fill a cache, few others write, and nothing goes wrong. */

@@ -1,17 +1,17 @@
 /**
  * Executes conditional batches that ask for a key reservation. If a condition fails, the client gets the
- * current rows, and the keys stay reserved for its retry. See lib/write/turns/README.md.
+ * current rows, and the keys stay reserved for its retry. See lib/write/reservations/README.md.
  */
 import { MIB } from '../base/limits.ts';
 import { formatPosition } from '../protocol/position.ts';
 import { formatDeadline } from '../protocol/row.ts';
-import { type TurnRequest, type TurnRow } from '../protocol/turn-document.ts';
+import { type ReservationRequest, type ReservationRow } from '../protocol/reservation-document.ts';
 import { valueDocumentOf } from '../protocol/value.ts';
-import type { Turn, Turns } from '../write/turns/turns.ts';
+import type { KeyReservation, KeyReservations } from '../write/reservations/key-reservations.ts';
 import type { ReadResult, Reads } from './read-api.ts';
 import type { Batch, BatchResult, BatchWrite, WriteCondition } from './write-api.ts';
 
-export interface TurnHost {
+export interface ReservationHost {
   /** Waits until reads may show the write at `lsn`, or that the key is missing. */
   readonly untilEverywhere: (lsn: number | undefined, key: string) => Promise<unknown> | undefined;
 }
@@ -26,66 +26,70 @@ type ExecuteBatch = (writes: readonly BatchWrite[], onWritten?: () => void) => P
 const ROWS_MAX = 256;
 const ROW_BYTES_MAX = MIB;
 
-export class TurnTaking {
-  readonly #host: TurnHost;
+export class ReservingBatches {
+  readonly #host: ReservationHost;
   readonly #reads: Pick<Reads, 'read'>;
-  readonly #turns: Turns;
+  readonly #reservations: KeyReservations;
 
-  constructor(host: TurnHost, reads: Pick<Reads, 'read'>, turns: Turns) {
+  constructor(host: ReservationHost, reads: Pick<Reads, 'read'>, reservations: KeyReservations) {
     this.#host = host;
     this.#reads = reads;
-    this.#turns = turns;
+    this.#reservations = reservations;
   }
 
   async execute(
     writes: readonly BatchWrite[],
-    { id, lengthMs, isRenewal }: TurnRequest,
+    { id, lengthMs, isRenewal }: ReservationRequest,
     caller: Batch['caller'],
     execute: ExecuteBatch,
   ): Promise<BatchResult> {
-    const turns = this.#turns;
+    const reservations = this.#reservations;
     if (isRenewal) {
-      turns.renew(id!, lengthMs);
+      reservations.renew(id!, lengthMs);
       return execute(writes);
     }
     if (lengthMs === 0) {
-      const unused = id === undefined ? undefined : turns.resume(id, []);
-      if (unused !== undefined) turns.end(unused);
+      const unused = id === undefined ? undefined : reservations.resume(id, []);
+      if (unused !== undefined) reservations.end(unused);
       return execute(writes);
     }
     const { keys, conditionalKeys } = keysOf(writes);
-    const resumed = id === undefined ? undefined : turns.resume(id, keys);
-    let turn: Turn | undefined;
-    const endTurn = (): void => {
-      if (turn !== undefined) turns.end(turn);
-      turn = undefined;
+    const resumed = id === undefined ? undefined : reservations.resume(id, keys);
+    let reservation: KeyReservation | undefined;
+    const endReservation = (): void => {
+      if (reservation !== undefined) reservations.end(reservation);
+      reservation = undefined;
     };
     try {
       let result = resumed && (await this.#executeResumed(resumed, writes, execute));
       if (result?.outcome === 'written') return result;
-      turn = await turns.take(keys);
-      result ??= await execute(writes, endTurn);
-      if (result.outcome === 'written' || turn === undefined) return result;
+      reservation = await reservations.take(keys);
+      result ??= await execute(writes, endReservation);
+      if (result.outcome === 'written' || reservation === undefined) return result;
       const rows = await this.#rowsOf(new Set(conditionalKeys));
       if (caller?.isGone === true) return result;
-      const keptId = turns.keep(turn, lengthMs);
-      turn = undefined;
-      return { ...result, turn: { id: keptId, ...(rows && { rows }) } };
+      const keptId = reservations.keep(reservation, lengthMs);
+      reservation = undefined;
+      return { ...result, keyReservation: { id: keptId, ...(rows && { rows }) } };
     } finally {
-      endTurn();
+      endReservation();
     }
   }
 
   /**
    * Executes the batch for which keys were reserved, and releases the keys as soon as the batch is queued.
    */
-  #executeResumed(turn: Turn, writes: readonly BatchWrite[], execute: ExecuteBatch): Promise<BatchResult> {
+  #executeResumed(
+    reservation: KeyReservation,
+    writes: readonly BatchWrite[],
+    execute: ExecuteBatch,
+  ): Promise<BatchResult> {
     const executing = execute(writes);
-    this.#turns.end(turn);
+    this.#reservations.end(reservation);
     return executing;
   }
 
-  async #rowsOf(keys: ReadonlySet<string>): Promise<readonly TurnRow[] | undefined> {
+  async #rowsOf(keys: ReadonlySet<string>): Promise<readonly ReservationRow[] | undefined> {
     if (keys.size > ROWS_MAX) return undefined;
     const rows = new Map<string, ReadResult | undefined>();
     let bytes = 0;
@@ -128,7 +132,7 @@ function keysOf(writes: readonly BatchWrite[]): {
   return { keys, conditionalKeys };
 }
 
-function documentOf(key: string, row: ReadResult | undefined): TurnRow {
+function documentOf(key: string, row: ReadResult | undefined): ReservationRow {
   if (row === undefined) return { key, value: null };
   const { value, position, expiresAtMs } = row;
   const expires = expiresAtMs == null ? undefined : formatDeadline(expiresAtMs);

@@ -1,21 +1,21 @@
 /**
  * Sends the conditional batches of one transaction group, and manages its key reservation. After a conflict,
  * the primary reserves the keys for the group's retry, so that competing writers can't starve it.
- * lib/write/turns/README.md explains the protocol.
+ * lib/write/reservations/README.md explains the protocol.
  */
-import { type BatchTerms, type GrantedTurn, turnIn } from '../../client/borrowing-client.ts';
+import { type BatchTerms, type GrantedReservation, reservationIn } from '../../client/borrowing-client.ts';
 import { type CallOptions, PreconditionFailed } from '../../client/index.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
 import type { Evaluation } from '../../evaluator/run/evaluate.ts';
 import { isRoot } from '../../evaluator/stored/page-refs.ts';
 import type { Rows } from '../../evaluator/view/view.ts';
-import { TURN_MS_MAX, turnLengthFor } from '../../protocol/turn-document.ts';
+import { RESERVATION_MS_MAX, reservationLengthFor } from '../../protocol/reservation-document.ts';
 import type { Operation } from '../store/cluster.ts';
 import type { Database } from '../store/database.ts';
 import type { Claim } from '../store/key-claims.ts';
 
-export interface TurnOptions {
+export interface GroupReservationOptions {
   readonly clock: Clock;
   readonly database: Database;
   readonly call: CallOptions;
@@ -27,18 +27,18 @@ export interface TurnOptions {
 /** The pages of a large collection take about this long to fetch and to rewrite. */
 const PAGES_MS = 50;
 const HELD_KEYS_MAX = 256;
-const RENEWAL_INTERVAL_MS = TURN_MS_MAX / 4;
+const RENEWAL_INTERVAL_MS = RESERVATION_MS_MAX / 4;
 
-export class GroupTurn {
-  readonly #options: TurnOptions;
+export class GroupReservation {
+  readonly #options: GroupReservationOptions;
   /** The gateway-local key locks that the group holds, by stored key. */
   readonly #claims = new Map<string, Claim>();
-  #granted: GrantedTurn | undefined;
+  #granted: GrantedReservation | undefined;
   #attemptStartMs = 0;
   /** The timer that renews the key reservation. Only reservations of the maximum duration are renewed. */
   #renewal: Timer | undefined;
 
-  constructor(options: TurnOptions) {
+  constructor(options: GroupReservationOptions) {
     this.#options = options;
   }
 
@@ -75,7 +75,11 @@ export class GroupTurn {
     const { clock, isWanted } = this.#options;
     const hasPages = items.values().some((item) => isRoot(item?.value ?? ''));
     const workedMs = clock.monotonicMs() - this.#attemptStartMs + (hasPages ? PAGES_MS : 0);
-    await this.#send(operations, isWanted && items.size > 0 ? turnLengthFor(workedMs) : undefined, call);
+    await this.#send(
+      operations,
+      isWanted && items.size > 0 ? reservationLengthFor(workedMs) : undefined,
+      call,
+    );
   }
 
   /**
@@ -101,7 +105,7 @@ export class GroupTurn {
     const contradiction =
       items.get(keys[0]!) === undefined ? { check, ifMatch: '*' } : { check, ifAbsent: true as const };
     try {
-      await this.#send([...checks, contradiction], TURN_MS_MAX);
+      await this.#send([...checks, contradiction], RESERVATION_MS_MAX);
       return true;
     } catch (error) {
       if (!(error instanceof PreconditionFailed)) throw error;
@@ -131,7 +135,7 @@ export class GroupTurn {
    * reservation expires. Their clients might disconnect meanwhile, and leave more unused reservations behind.
    */
   giveBack(): void {
-    if (this.#granted !== undefined) this.#options.database.cluster.giveTurnBack(this.#granted);
+    if (this.#granted !== undefined) this.#options.database.cluster.releaseReservation(this.#granted);
     this.#forget();
     for (const { release } of new Set(this.#claims.values())) release();
     this.#claims.clear();
@@ -147,21 +151,21 @@ export class GroupTurn {
     call = this.#options.call,
   ): Promise<void> {
     const { database, terms } = this.#options;
-    const turn = lengthMs === undefined ? undefined : { lengthMs, id: this.#granted?.id };
+    const keyReservation = lengthMs === undefined ? undefined : { lengthMs, id: this.#granted?.id };
     this.#forget();
     try {
-      await database.cluster.write(operations, call, { ...terms(), turn });
+      await database.cluster.write(operations, call, { ...terms(), keyReservation });
     } catch (error) {
-      if (error instanceof PreconditionFailed) this.#granted = turnIn(error);
-      if (this.#granted !== undefined && lengthMs === TURN_MS_MAX) this.#keepRenewing(this.#granted);
+      if (error instanceof PreconditionFailed) this.#granted = reservationIn(error);
+      if (this.#granted !== undefined && lengthMs === RESERVATION_MS_MAX) this.#keepRenewing(this.#granted);
       throw error;
     }
   }
 
-  #keepRenewing(granted: GrantedTurn): void {
+  #keepRenewing(granted: GrantedReservation): void {
     const { clock, database } = this.#options;
     this.#renewal = clock.setTimer(RENEWAL_INTERVAL_MS, () => {
-      database.cluster.renewTurn(granted);
+      database.cluster.renewReservation(granted);
       this.#keepRenewing(granted);
     });
   }

@@ -9,7 +9,7 @@ import { randomId } from '../../env/random.ts';
 import type { Timer } from '../../env/time/clock.ts';
 
 /** A client's reservation of a set of keys, either granted or still waiting in the keys' queues. */
-export interface Turn {
+export interface KeyReservation {
   readonly keys: Set<string>;
   /** Grants the reservation to the waiting client. It is set only while the client waits. */
   begin?: (() => void) | undefined;
@@ -26,13 +26,13 @@ export interface Turn {
 const WAIT_MS_MAX = 1_500;
 /** A client can keep extending a key reservation for at most this long. */
 const RENEWED_MS_MAX = 30_000;
-const TURNS_MAX = 4_096;
+const RESERVATIONS_MAX = 4_096;
 
-export class Turns {
+export class KeyReservations {
   readonly #environment: Pick<Environment, 'clock' | 'random'>;
-  readonly #queues = new Map<string, Turn[]>();
+  readonly #queues = new Map<string, KeyReservation[]>();
   /** The granted reservations that are being kept for their clients' next requests, by id. */
-  readonly #kept = new Map<string, Turn>();
+  readonly #kept = new Map<string, KeyReservation>();
   #count = 0;
 
   constructor(environment: Pick<Environment, 'clock' | 'random'>) {
@@ -43,19 +43,19 @@ export class Turns {
    * Returns the reservation with this id, extended to cover `keys`. Returns undefined if it has expired, or
    * if another client holds or awaits one of the additional keys.
    */
-  resume(id: string, keys: readonly string[]): Turn | undefined {
-    const turn = this.#kept.get(id);
-    if (turn === undefined) return undefined;
+  resume(id: string, keys: readonly string[]): KeyReservation | undefined {
+    const reservation = this.#kept.get(id);
+    if (reservation === undefined) return undefined;
     this.#kept.delete(id);
-    turn.timer!.cancel();
-    const further = keys.filter((key) => !turn.keys.has(key));
+    reservation.timer!.cancel();
+    const further = keys.filter((key) => !reservation.keys.has(key));
     // Waiting for an additional key while holding others could deadlock, so release the reservation instead.
     if (further.some((key) => this.#queues.has(key))) {
-      this.end(turn);
+      this.end(reservation);
       return undefined;
     }
-    this.#enqueue(turn, further);
-    return turn;
+    this.#enqueue(reservation, further);
+    return reservation;
   }
 
   /** Returns true if a client holds or awaits a reservation of this key. */
@@ -69,17 +69,17 @@ export class Turns {
    * @throws ShiplogError `overloaded` if the wait times out behind a renewed reservation, because proceeding
    *   would make that long transaction fail.
    */
-  async take(keys: readonly string[]): Promise<Turn | undefined> {
-    if (this.#count >= TURNS_MAX) return undefined;
-    const turn: Turn = { keys: new Set() };
+  async take(keys: readonly string[]): Promise<KeyReservation | undefined> {
+    if (this.#count >= RESERVATIONS_MAX) return undefined;
+    const reservation: KeyReservation = { keys: new Set() };
     this.#count += 1;
-    this.#enqueue(turn, keys);
-    if (this.#isFirst(turn)) return turn;
+    this.#enqueue(reservation, keys);
+    if (this.#isFirst(reservation)) return reservation;
     return new Promise((resolve, reject) => {
-      turn.begin = () => resolve(turn);
-      turn.timer = this.#environment.clock.setTimer(WAIT_MS_MAX, () => {
+      reservation.begin = () => resolve(reservation);
+      reservation.timer = this.#environment.clock.setTimer(WAIT_MS_MAX, () => {
         const isBehindLongWork = keys.some((key) => this.#queues.get(key)![0]!.renewedMs !== undefined);
-        this.end(turn);
+        this.end(reservation);
         if (!isBehindLongWork) return resolve(undefined);
         reject(expectedError('overloaded', 'nothing was written: a long transaction has the key; try again'));
       });
@@ -90,10 +90,10 @@ export class Turns {
    * Keeps the keys reserved for the client's next request, for at most `lengthMs`. Returns the id for
    * `resume`.
    */
-  keep(turn: Turn, lengthMs: number): string {
+  keep(reservation: KeyReservation, lengthMs: number): string {
     const id = randomId(this.#environment.random);
-    this.#kept.set(id, turn);
-    this.#endAfter(id, turn, lengthMs);
+    this.#kept.set(id, reservation);
+    this.#endAfter(id, reservation, lengthMs);
     return id;
   }
 
@@ -101,22 +101,22 @@ export class Turns {
    * Extends a reservation to `lengthMs` from now, unless it has expired or has been extended for too long.
    */
   renew(id: string, lengthMs: number): void {
-    const turn = this.#kept.get(id);
+    const reservation = this.#kept.get(id);
     const nowMs = this.#environment.clock.monotonicMs();
-    if (turn === undefined || nowMs - (turn.renewedMs ??= nowMs) > RENEWED_MS_MAX) return;
-    turn.timer!.cancel();
-    this.#endAfter(id, turn, lengthMs);
+    if (reservation === undefined || nowMs - (reservation.renewedMs ??= nowMs) > RENEWED_MS_MAX) return;
+    reservation.timer!.cancel();
+    this.#endAfter(id, reservation, lengthMs);
   }
 
   /**
    * Releases a reservation, and grants its keys to the next waiting clients. Call it exactly once for each
    * reservation that is not passed to `keep`.
    */
-  end(turn: Turn): void {
+  end(reservation: KeyReservation): void {
     this.#count -= 1;
-    for (const key of turn.keys) {
+    for (const key of reservation.keys) {
       const queue = this.#queues.get(key)!;
-      queue.splice(queue.indexOf(turn), 1);
+      queue.splice(queue.indexOf(reservation), 1);
       const [next] = queue;
       if (next === undefined) this.#queues.delete(key);
       else if (next.begin !== undefined && this.#isFirst(next)) {
@@ -127,24 +127,24 @@ export class Turns {
     }
   }
 
-  #endAfter(id: string, turn: Turn, lengthMs: number): void {
-    turn.timer = this.#environment.clock.setTimer(lengthMs, () => {
+  #endAfter(id: string, reservation: KeyReservation, lengthMs: number): void {
+    reservation.timer = this.#environment.clock.setTimer(lengthMs, () => {
       this.#kept.delete(id);
-      this.end(turn);
+      this.end(reservation);
     });
   }
 
-  #enqueue(turn: Turn, keys: readonly string[]): void {
+  #enqueue(reservation: KeyReservation, keys: readonly string[]): void {
     for (const key of keys) {
-      if (turn.keys.has(key)) continue;
-      turn.keys.add(key);
+      if (reservation.keys.has(key)) continue;
+      reservation.keys.add(key);
       const queue = this.#queues.get(key);
-      if (queue === undefined) this.#queues.set(key, [turn]);
-      else queue.push(turn);
+      if (queue === undefined) this.#queues.set(key, [reservation]);
+      else queue.push(reservation);
     }
   }
 
-  #isFirst(turn: Turn): boolean {
-    return turn.keys.values().every((key) => this.#queues.get(key)![0] === turn);
+  #isFirst(reservation: KeyReservation): boolean {
+    return reservation.keys.values().every((key) => this.#queues.get(key)![0] === reservation);
   }
 }

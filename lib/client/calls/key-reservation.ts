@@ -3,17 +3,17 @@
  * for the client's retry, and this module reads that reservation from the response.
  */
 import {
-  TURN_HEADER,
-  type TurnDocument,
-  type TurnRequest,
-  formatTurnRequest,
-} from '../../protocol/turn-document.ts';
+  RESERVATION_HEADER,
+  type ReservationDocument,
+  type ReservationRequest,
+  formatReservationRequest,
+} from '../../protocol/reservation-document.ts';
 import type { ReadValue } from '../call-types.ts';
 import type { PreconditionFailed } from '../errors.ts';
 import { bytesIn } from './bytes.ts';
 import type { Call } from './calls.ts';
 
-export interface GrantedTurn {
+export interface GrantedReservation {
   readonly id: string;
   /** The key whose condition has failed. */
   readonly key: string;
@@ -23,16 +23,19 @@ export interface GrantedTurn {
   readonly rows: ReadonlyMap<string, ReadValue<Uint8Array> | undefined>;
 }
 
-export function askingForTurn<Result>(batch: Call<Result>, turn: TurnRequest): Call<Result> {
-  return { ...batch, headers: { ...batch.headers, [TURN_HEADER]: formatTurnRequest(turn) } };
+export function withReservation<Result>(batch: Call<Result>, reservation: ReservationRequest): Call<Result> {
+  return {
+    ...batch,
+    headers: { ...batch.headers, [RESERVATION_HEADER]: formatReservationRequest(reservation) },
+  };
 }
 
 /** Returns undefined if the node has granted no turn, as those of release 0.31 and earlier never do. */
-export function turnIn({ extra }: PreconditionFailed): GrantedTurn | undefined {
-  const turn = extra['turn'] as TurnDocument | undefined;
-  if (turn === undefined) return undefined;
+export function reservationIn({ extra }: PreconditionFailed): GrantedReservation | undefined {
+  const reservation = extra['turn'] as ReservationDocument | undefined;
+  if (reservation === undefined) return undefined;
   const rows = new Map<string, ReadValue<Uint8Array> | undefined>();
-  for (const row of turn.rows ?? []) {
+  for (const row of reservation.rows ?? []) {
     if (row.value === null) rows.set(row.key, undefined);
     else {
       rows.set(row.key, {
@@ -42,5 +45,5 @@ export function turnIn({ extra }: PreconditionFailed): GrantedTurn | undefined {
       });
     }
   }
-  return { id: turn.id, key: extra['key'] as string, rows };
+  return { id: reservation.id, key: extra['key'] as string, rows };
 }

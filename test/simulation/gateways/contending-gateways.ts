@@ -33,7 +33,7 @@ export function isShared(key: string): boolean {
   return key.startsWith(SHARED_PREFIX);
 }
 
-export class TurnTakers {
+export class ContendingGateways {
   readonly #world: World;
   readonly #count: number;
   readonly #random: SeededRandom;
