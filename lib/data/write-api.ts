@@ -15,7 +15,7 @@ import type { PlainSetCommit, ResultCallbacks, SyncListener } from '../write/com
 import type { StagingAnswer, StagingStep, WritingStep } from '../protocol/staging-document.ts';
 import type { ReservationDocument, ReservationRequest } from '../protocol/reservation-document.ts';
 import type { PageHold } from '../write/pages/page-keeper.ts';
-import type { RecallWait } from '../write/loans/recall-gate.ts';
+import type { RecallWait } from '../write/cache-leases/recall-gate.ts';
 
 /** Executes writes on this node, which has to be the primary. */
 export interface Writes {

@@ -44,7 +44,7 @@ import type {
   SyncListener,
 } from '../write/commit-request.ts';
 import { type GuardedCommit, type GuardedOutcome, commitGuarded } from '../write/guarded-commit.ts';
-import type { RecallWait } from '../write/loans/recall-gate.ts';
+import type { RecallWait } from '../write/cache-leases/recall-gate.ts';
 import type { PageHold } from '../write/pages/page-keeper.ts';
 import type { Environment } from '../env/environment.ts';
 import { KeyReservations } from '../write/reservations/key-reservations.ts';

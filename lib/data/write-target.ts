@@ -3,7 +3,7 @@ import type { AckBoundKeeper } from '../write/ack-bound-keeper.ts';
 import type { FillRules } from '../write/fills/fill-rules.ts';
 import type { GroupCommit } from '../write/group-commit.ts';
 import type { QuotaKeeper } from '../write/background/quota-keeper.ts';
-import type { RecallGate } from '../write/loans/recall-gate.ts';
+import type { RecallGate } from '../write/cache-leases/recall-gate.ts';
 import type { PageKeeper } from '../write/pages/page-keeper.ts';
 import type { StagingArea } from '../write/staging/staging-area.ts';
 

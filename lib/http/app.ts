@@ -20,7 +20,7 @@ import { answers } from './middleware/answers.ts';
 import { metering } from './middleware/metering.ts';
 import { tokenTracking } from './middleware/token-tracking.ts';
 import { unrouted } from './middleware/unrouted.ts';
-import { addBorrowRoute } from './routes/borrow.ts';
+import { addCacheLeaseRoute } from './routes/cache-leases.ts';
 import { addConsoleRoute } from './routes/console.ts';
 import { addDataRoutes } from './routes/data.ts';
 import { addExportRoute } from './routes/export.ts';
@@ -104,7 +104,7 @@ const ROUTES = [
   addUsageRoute,
   addQueuesRoute,
   addWatchRoute,
-  addBorrowRoute,
+  addCacheLeaseRoute,
   addGatewayRoutes,
   addImportRoutes,
   addUndoRoute,

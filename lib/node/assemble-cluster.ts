@@ -18,7 +18,7 @@ import { Following } from '../cluster/failover/following.ts';
 import { NodeFacts } from '../cluster/failover/node-facts.ts';
 import type { VoteBook } from '../cluster/failover/vote-book.ts';
 import { FullDiskPolicy } from '../cluster/full-disk-policy.ts';
-import { lendingTermsOf } from '../cluster/lending-terms.ts';
+import { cacheLeaseTermsOf } from '../cluster/cache-lease-terms.ts';
 import type { MemberList } from '../cluster/membership/member-list.ts';
 import { NodeIdChange } from '../cluster/node-id-change.ts';
 import { ReadGate } from '../cluster/read-gate.ts';
@@ -173,7 +173,7 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
       mayArchive: () => arbitration === undefined || arbitration.proof.isProven,
       hasRecord: () => arbitration?.status().record != null,
     },
-    lendingTerms: lendingTermsOf({
+    cacheLeaseTerms: cacheLeaseTermsOf({
       role,
       members,
       directory,
@@ -184,7 +184,7 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
   });
   role.changes.listen(() => {
     generation.current?.archiving?.noteRole(role.state);
-    if (role.state !== 'primary') generation.current?.lender.voidLoans();
+    if (role.state !== 'primary') generation.current?.cacheLeases.revokeAll();
   });
 
   // ——— changes of role ———

@@ -146,9 +146,11 @@ export class GenerationSlot implements CurrentGeneration {
 
   untilIdle(): Promise<void> {
     if (this.#open === undefined) return Promise.resolve();
-    const { lender, groupCommit, staging } = this.#open;
+    const { cacheLeases, groupCommit, staging } = this.#open;
     staging.endAll();
-    return lender.hasLoans ? lender.endLeases().then(() => groupCommit.idle()) : groupCommit.idle();
+    return cacheLeases.hasLeasedKeys
+      ? cacheLeases.endLeases().then(() => groupCommit.idle())
+      : groupCommit.idle();
   }
 
   dropFollowers(reason: string): void {

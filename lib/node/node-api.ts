@@ -3,7 +3,7 @@
  * requests into these calls, and decides nothing itself.
  */
 import type { FailoverPauseOutcome } from '../protocol/failover-document.ts';
-import type { LoanAnswer, LoanPoll } from '../protocol/loan-document.ts';
+import type { CacheLeaseAnswer, CacheLeasePoll } from '../protocol/cache-lease-document.ts';
 import type { Position } from '../protocol/position.ts';
 import type { PromoteEvent, PromoteOptions } from '../protocol/promotion-document.ts';
 import type { NodeStatus } from '../protocol/status-document.ts';
@@ -37,7 +37,7 @@ export interface NodeApi {
   readonly report: ReportApi;
 
   /** Answers a gateway's long poll for cache leases. @throws ShiplogError `not-primary`. */
-  lend(poll: LoanPoll): Promise<LoanAnswer>;
+  pollCacheLease(poll: CacheLeasePoll): Promise<CacheLeaseAnswer>;
 }
 
 /** Serves the requests of other nodes. */

@@ -27,7 +27,7 @@ import { BearerTransport } from '../env/network/bearer-transport.ts';
 import { LogOnce } from '../env/observe/log-once.ts';
 import { randomId } from '../env/random.ts';
 import { sleep } from '../env/time/clock.ts';
-import type { LoanAnswer, LoanPoll } from '../protocol/loan-document.ts';
+import type { CacheLeaseAnswer, CacheLeasePoll } from '../protocol/cache-lease-document.ts';
 import type { NodeRole } from '../protocol/status-document.ts';
 import { DataDirectory } from '../storage/directory/data-directory.ts';
 import { DirectoryMonitor } from '../storage/directory/directory-monitor.ts';
@@ -402,10 +402,10 @@ export class Node implements NodeApi {
 
   // ——— cache leases ———
 
-  async lend(poll: LoanPoll): Promise<LoanAnswer> {
-    const lender = this.#cluster.generation.current?.lender;
-    if (lender === undefined) throw expectedError('not-primary', 'this node has no data to lend');
-    return await lender.poll(poll);
+  async pollCacheLease(poll: CacheLeasePoll): Promise<CacheLeaseAnswer> {
+    const cacheLeases = this.#cluster.generation.current?.cacheLeases;
+    if (cacheLeases === undefined) throw expectedError('not-primary', 'this node has no data to lend');
+    return await cacheLeases.poll(poll);
   }
 
   // ——— status ———

@@ -26,8 +26,8 @@ import { MeteredPrefixes } from '../write/background/metered-prefixes.ts';
 import { PageSweeper } from '../write/background/page-sweeper.ts';
 import { QuotaKeeper } from '../write/background/quota-keeper.ts';
 import { upkeepQueue } from '../write/background/upkeep-queue.ts';
-import { Lender, type LendingTerms } from '../write/loans/lender.ts';
-import type { RecallGate } from '../write/loans/recall-gate.ts';
+import { CacheLeaseGranter, type CacheLeaseTerms } from '../write/cache-leases/cache-lease-granter.ts';
+import type { RecallGate } from '../write/cache-leases/recall-gate.ts';
 import { PageKeeper } from '../write/pages/page-keeper.ts';
 import { StagingArea } from '../write/staging/staging-area.ts';
 import { BoundGuard } from '../write/queues/bound-guard.ts';
@@ -58,7 +58,7 @@ export interface OpenGenerationOptions {
   readonly engine: Pick<EngineOptions, 'freeBytes' | 'keepsLog' | 'isEnding' | 'onFailed'>;
   readonly downstream: DownstreamNeeds;
   readonly archiving: ArchivingNeeds;
-  readonly lendingTerms: LendingTerms;
+  readonly cacheLeaseTerms: CacheLeaseTerms;
 }
 
 interface RoleNeeds {
@@ -93,7 +93,7 @@ export class OpenGeneration {
   readonly engine: Engine;
   readonly groupCommit: GroupCommit;
   readonly staging: StagingArea;
-  readonly lender: Lender;
+  readonly cacheLeases: CacheLeaseGranter;
   /** All writes but those of expiry reach `groupCommit` through this gate. */
   readonly gate: RecallGate;
   readonly ackBoundKeeper: AckBoundKeeper;
@@ -131,16 +131,16 @@ export class OpenGeneration {
       renewer: options.node.logTouchedValues === true ? undefined : this.#newRenewer(),
       diskShortage: () => engine.diskReserve.shortage(),
     });
-    this.lender = new Lender({
+    this.cacheLeases = new CacheLeaseGranter({
       clock: environment.clock,
       logger,
       metrics,
       engine,
       groupCommit: this.groupCommit,
       queueBytesMax,
-      terms: options.lendingTerms,
+      terms: options.cacheLeaseTerms,
     });
-    this.gate = this.lender.gate;
+    this.gate = this.cacheLeases.gate;
     this.staging = new StagingArea({
       clock: environment.clock,
       metrics,
@@ -439,7 +439,7 @@ export class OpenGeneration {
     this.#downstream = undefined;
     for (const task of this.#backgroundTasks) task.stop();
     this.staging.endAll();
-    if (this.lender.hasLoans) await this.lender.endLeases();
+    if (this.cacheLeases.hasLeasedKeys) await this.cacheLeases.endLeases();
     this.engine.beginClose();
     await this.groupCommit.close();
   }

@@ -4,7 +4,7 @@
  * README.md in this folder explains the design.
  */
 import type { Socket } from 'node:net';
-import { BorrowingClient } from '../client/borrowing-client.ts';
+import { GatewayClient } from '../client/gateway-client.ts';
 import { type Client, type ConnectOptions, connect } from '../client/index.ts';
 import type { Environment } from '../env/environment.ts';
 import { randomId } from '../env/random.ts';
@@ -105,7 +105,7 @@ const MESSAGE_SHARE = 0.75;
 const FIRST_IDS = 1_000_000_000;
 
 export class Gateway {
-  readonly #client: BorrowingClient;
+  readonly #client: GatewayClient;
   readonly #watchClient: Client;
   readonly #parts: ConnectionParts & GroupParts;
   readonly #reports: GatewayReports;
@@ -122,7 +122,7 @@ export class Gateway {
 
   constructor(options: GatewayOptions) {
     const { urls, access, password, timeoutMs, environment } = options;
-    this.#client = new BorrowingClient(urls, {
+    this.#client = new GatewayClient(urls, {
       ...access,
       timeout: `${timeoutMs}ms`,
       fresh: true,

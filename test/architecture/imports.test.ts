@@ -134,7 +134,7 @@ describe('the architecture', () => {
     );
     expect([...new Set(ofClient.map(({ specifier }) => specifier.split('/client/')[1]))]).to.have.members([
       'index.ts',
-      'borrowing-client.ts',
+      'gateway-client.ts',
     ]);
   });
 

@@ -48,7 +48,7 @@ describe(`the near cache beside gateways and nodes of commit ${EARLIER.commit}`,
     try {
       using oldWire = new Wire(port);
       for (const value of ['1', '2', '3']) {
-        await untilBorrowed('key');
+        await untilLeased('key');
         expect(await oldWire.call('set', 'key', value)).to.equal('+OK');
         expect(await wire.call('get', 'key')).to.equal(`$1 ${value}`);
       }
@@ -59,7 +59,7 @@ describe(`the near cache beside gateways and nodes of commit ${EARLIER.commit}`,
 
   it('shows the first write of an old node that has taken over from a primary with cache leases', async () => {
     await eventually(async () => (await replica.status()).failover!.isPossible);
-    await untilBorrowed('key');
+    await untilLeased('key');
     // A frozen primary closes no connection, so only the end of its lease stops the gateway's hits.
     primary.signal('SIGSTOP');
     await eventually(async () => (await replica.status()).state === 'primary');
@@ -81,7 +81,7 @@ describe(`the near cache beside gateways and nodes of commit ${EARLIER.commit}`,
     expect(await figureOf(newWire, 'hits')).to.equal('0');
   });
 
-  async function untilBorrowed(key: string): Promise<void> {
+  async function untilLeased(key: string): Promise<void> {
     const hits = await figureOf(wire, 'hits');
     await eventually(async () => {
       await wire.call('get', key);

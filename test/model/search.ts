@@ -13,7 +13,7 @@ export interface Search {
   readonly name: string;
   readonly story: string;
   /** The name of the model's file. Default: `failover`. */
-  readonly model?: 'lending';
+  readonly model?: 'cache-leases';
   /** Each of the three bounds is 2 by default. */
   readonly nodes?: 2 | 3;
   readonly writes?: number;
@@ -46,7 +46,7 @@ export async function runSearch(search: Search, { wantsTrace = false } = {}): Pr
     await run('spin', ...definitions, '-a', file);
     const order = wantsTrace ? ['-DBFS'] : [];
     // For the other searches, optimizing the program would take longer than the search.
-    const isLarge = search.nodes === 3 || (search.model === 'lending' && search.harm === undefined);
+    const isLarge = search.nodes === 3 || (search.model === 'cache-leases' && search.harm === undefined);
     await run('gcc', ...COMPILER_FLAGS, ...order, isLarge ? '-O2' : '-O0', '-o', 'pan', 'pan.c');
     const report = await run('./pan', '-E', '-n', '-m1000000', isLarge ? '-w24' : '-w20');
     const harm = harmIn(report);

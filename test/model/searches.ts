@@ -1,5 +1,5 @@
 /** Lists the searches of the model, each with the result that it must have. */
-import { LENDING_SEARCHES } from './lending-searches.ts';
+import { CACHE_LEASE_SEARCHES } from './cache-lease-searches.ts';
 import type { Search } from './search.ts';
 
 const PROTOCOL: readonly Search[] = [
@@ -225,4 +225,4 @@ const MUTANTS: readonly Search[] = [
   },
 ];
 
-export const SEARCHES: readonly Search[] = [...PROTOCOL, ...MUTANTS, ...LENDING_SEARCHES];
+export const SEARCHES: readonly Search[] = [...PROTOCOL, ...MUTANTS, ...CACHE_LEASE_SEARCHES];

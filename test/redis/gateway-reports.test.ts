@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { BorrowingClient } from '../../lib/client/borrowing-client.ts';
+import { GatewayClient } from '../../lib/client/gateway-client.ts';
 import type { GatewayReport, GatewaysDocument } from '../../lib/protocol/gateway-document.ts';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 import { problem } from './faulty-link.ts';
@@ -69,7 +69,7 @@ describe('the reports of a gateway', () => {
   it('are not repeated if a proxy has no backend for them, and go on when it has one', async () => {
     await using rig = await GatewayRig.start(primary);
     rig.link.answers = (request) => (REPORTS.test(request) ? { status: 503, body: '<html>' } : undefined);
-    const client = new BorrowingClient([rig.link.url], {});
+    const client = new GatewayClient([rig.link.url], {});
     const failure = await client.report({} as GatewayReport, new AbortController().signal).catch(String);
     expect(failure).to.include('HTTP 503');
     expect(rig.countRequests(REPORTS)).to.equal(1);

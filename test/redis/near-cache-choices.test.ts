@@ -3,11 +3,11 @@ import { expect } from 'chai';
 import { MIB } from '../../lib/base/limits.ts';
 import { mixText } from '../../lib/base/text-hash.ts';
 import {
-  type LoanAnswer,
-  type LoanNews,
-  type LoanPoll,
-  loanBytesOf,
-} from '../../lib/protocol/loan-document.ts';
+  type CacheLeaseAnswer,
+  type CacheLeaseUpdate,
+  type CacheLeasePoll,
+  leasedKeyBytesOf,
+} from '../../lib/protocol/cache-lease-document.ts';
 import { NearCache } from '../../lib/redis/near-cache/near-cache.ts';
 import { ReadCounts } from '../../lib/redis/near-cache/read-counts.ts';
 import { FakeClock } from '../support/fake-clock.ts';
@@ -37,7 +37,7 @@ describe('the counts of reads', () => {
   ] as const) {
     it(`${isPicked ? 'forgive' : 'remember'} unused cache leases if a key is then read ${readCount} times between its writes`, () => {
       const counts = new ReadCounts();
-      for (let loan = 0; loan < 3; loan += 1) counts.noteEnd('key', 0);
+      for (let lease = 0; lease < 3; lease += 1) counts.noteEnd('key', 0);
       const picks = keysOf('position', 5).flatMap((position) =>
         Array.from({ length: readCount }, () => counts.note('key', position)),
       );
@@ -61,7 +61,7 @@ describe('the counts of reads', () => {
 describe('the choices of the near cache', () => {
   let clock: FakeClock;
   let cache: NearCache;
-  let open: { readonly poll: LoanPoll; readonly resolve: (answer: LoanAnswer) => void };
+  let open: { readonly poll: CacheLeasePoll; readonly resolve: (answer: CacheLeaseAnswer) => void };
   let warnings: string[];
 
   beforeEach(() => {
@@ -78,7 +78,7 @@ describe('the choices of the near cache', () => {
   });
 
   /** Grants each cache lease that the open poll requests. Returns the next poll. */
-  async function answer(news: Partial<LoanNews> = {}): Promise<LoanPoll> {
+  async function answer(news: Partial<CacheLeaseUpdate> = {}): Promise<CacheLeasePoll> {
     const lent = open.poll.offers.map(({ key }) => key);
     open.resolve({ basisId: 'basis', lent, recalls: [], grantsLease: true, timeMs: 0, ...news });
     await clock.advance(1);
@@ -86,7 +86,7 @@ describe('the choices of the near cache', () => {
   }
 
   /** Reads a key until it is leased. Returns the number of reads. */
-  async function borrow(key: string, deadlineMs?: number): Promise<number> {
+  async function lease(key: string, deadlineMs?: number): Promise<number> {
     const { keyCount } = cache.figures();
     let reads = 0;
     for (; cache.figures().keyCount === keyCount && reads < 1_000; reads += 1) {
@@ -100,7 +100,7 @@ describe('the choices of the near cache', () => {
   it('waits for more reads from the second cache lease without a hit on, until a cache lease has paid off', async () => {
     const reads = [];
     for (const hits of [0, 0, 0, 0, 0, 3, 0]) {
-      reads.push(await borrow('k'));
+      reads.push(await lease('k'));
       for (let hit = 0; hit < hits; hit += 1) cache.read(['k'], true);
       await answer({ recalls: ['k'] });
     }
@@ -108,10 +108,10 @@ describe('the choices of the near cache', () => {
   });
 
   it('shrinks to its share of the primary, coldest first, and says so for a minute', async () => {
-    for (const key of 'abcd') await borrow(key);
-    expect((await answer({ shareBytes: 3 * loanBytesOf('a') })).returns).to.deep.equal(['a']);
+    for (const key of 'abcd') await lease(key);
+    expect((await answer({ shareBytes: 3 * leasedKeyBytesOf('a') })).returns).to.deep.equal(['a']);
     cache.read(['b'], true);
-    expect((await answer({ shareBytes: 2 * loanBytesOf('a') })).returns).to.deep.equal(['c']);
+    expect((await answer({ shareBytes: 2 * leasedKeyBytesOf('a') })).returns).to.deep.equal(['c']);
     expect(cache.figures().limit).to.include("primary's memory");
     expect(warnings).to.have.length(1);
     await clock.advance(60_000);
@@ -119,14 +119,14 @@ describe('the choices of the near cache', () => {
   });
 
   it('releases an expired value, and leases no key that expires soon', async () => {
-    await borrow('k', 5_000);
+    await lease('k', 5_000);
     expect((await answer({ timeMs: 5_001 })).returns).to.deep.equal(['k']);
-    await borrow('brief', 6_000);
+    await lease('brief', 6_000);
     expect(cache.figures().keyCount).to.equal(0);
   });
 
   it('gives its lease back when it is penalized, and then asks for a new one', async () => {
-    await borrow('k');
+    await lease('k');
     const penalty = { grantsLease: false, isPenalized: true };
     expect(await answer(penalty)).to.include({ wantsLease: false });
     expect(cache.read(['k'], true)).to.equal(undefined);

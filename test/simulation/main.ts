@@ -162,7 +162,7 @@ function countedIn({ profile, plan }: Order): readonly CounterName[] {
   const counted: CounterName[] = [...(profile === 'failover' ? COUNTED_WITH_ARBITER : COUNTED)];
   if ((plan.renewingClients ?? 0) > 0) counted.push('renewals');
   if ((plan.slowStarts ?? 0) > 0) counted.push('slowStarts');
-  if ((plan.borrowers ?? 0) > 0) counted.push('nearCacheHits', 'recalls');
+  if ((plan.cachingGateways ?? 0) > 0) counted.push('nearCacheHits', 'recalls');
   if ((plan.contendingGateways ?? 0) > 0) counted.push('reservations');
   if (plan.fills !== undefined) counted.push('fills');
   return plan.archive === undefined ? counted : [...counted, ...COUNTED_WITH_ARCHIVE];

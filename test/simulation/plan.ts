@@ -137,7 +137,7 @@ export interface SimulationPlan {
   /** The number of clients that touch large values, beside the others. */
   readonly renewingClients?: number;
   /** The number of gateways with a near cache, at most two. Only a world with an arbiter has them. */
-  readonly borrowers?: number;
+  readonly cachingGateways?: number;
   /** The number of gateways that count on shared keys, at most three. Only a world with an arbiter has them. */
   readonly contendingGateways?: number;
   /** No batch of those gateways may take longer. Only a world without faults can promise that. */

@@ -2,14 +2,14 @@
 import { expect } from 'chai';
 import { LIMITS } from '../../lib/base/limits.ts';
 import { SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
-import type { LoanNews, LoanPoll } from '../../lib/protocol/loan-document.ts';
+import type { CacheLeaseUpdate, CacheLeasePoll } from '../../lib/protocol/cache-lease-document.ts';
 import { pageKeyOf } from '../../lib/protocol/pages.ts';
 import { formatPosition } from '../../lib/protocol/position.ts';
 import { STAGING_IDLE_MS, STAGING_MS_MAX, type StagingAnswer } from '../../lib/protocol/staging-document.ts';
 import { INDEXED_OPERATIONS_MIN } from '../../lib/storage/table/indexed-frame.ts';
 import { TimeOfDay } from '../../lib/storage/table/time-of-day.ts';
 import type { Commit, CommitOutcome } from '../../lib/write/commit-request.ts';
-import { Lender } from '../../lib/write/loans/lender.ts';
+import { CacheLeaseGranter } from '../../lib/write/cache-leases/cache-lease-granter.ts';
 import { StagingArea } from '../../lib/write/staging/staging-area.ts';
 import { commitBatch, commitSingle } from '../support/execute.ts';
 import { noMetrics } from '../support/no-metrics.ts';
@@ -17,7 +17,7 @@ import { CommitUnderTest, watch } from './commit-under-test.ts';
 
 describe('a staged transaction', () => {
   let test: CommitUnderTest;
-  let lender: Lender;
+  let granter: CacheLeaseGranter;
   let staging: StagingArea;
   let hasDiskRoom: boolean;
   let epoch: { id: string };
@@ -28,7 +28,7 @@ describe('a staged transaction', () => {
     const metrics = noMetrics();
     const timeOfDay = new TimeOfDay({ clock, clusterMs: () => table.nowMs(), leads: () => true });
     const engine = { table, history: wal.history, timeOfDay, prefetchFromDisk: () => undefined };
-    lender = new Lender({
+    granter = new CacheLeaseGranter({
       clock,
       groupCommit,
       metrics,
@@ -50,7 +50,7 @@ describe('a staged transaction', () => {
       clock,
       metrics,
       engine,
-      gate: lender.gate,
+      gate: granter.gate,
       epochId: () => epoch.id,
       diskReserve: { hasRoomToDelete: () => hasDiskRoom },
     });
@@ -71,14 +71,14 @@ describe('a staged transaction', () => {
   ): Promise<CommitOutcome> {
     const fields = staging.commitFieldsOf({ id, step: 'commit', attempt, partCount });
     const operations = [{ operation: { kind: 'put', key: 'done', value: '1' } as const }];
-    return commitBatch(lender.gate, operations, { ...fields, reachedQuota });
+    return commitBatch(granter.gate, operations, { ...fields, reachedQuota });
   }
 
   const commit = async (...terms: Parameters<typeof startCommit>): Promise<string> =>
     (await test.clock.until(startCommit(...terms))).outcome;
   const existing = (): string[] => ['a', 'b', 'done'].filter((key) => test.table.get(key) !== undefined);
   const put = (key: string): Promise<CommitOutcome> =>
-    commitSingle(lender.gate, { kind: 'put', key, value: 'new' });
+    commitSingle(granter.gate, { kind: 'put', key, value: 'new' });
 
   it('writes its batch and its deletes as one frame, without missing keys and repeated parts', async () => {
     const frameSizes: number[] = [];
@@ -136,13 +136,13 @@ describe('a staged transaction', () => {
   it('shows its deletes to a check that is queued right behind its commit', async () => {
     await stage(['a']);
     void startCommit();
-    const check = commitSingle(lender.gate, { kind: 'check', key: 'a' }, (lsn) => lsn !== null);
+    const check = commitSingle(granter.gate, { kind: 'check', key: 'a' }, (lsn) => lsn !== null);
     expect(await test.clock.until(check)).to.include({ outcome: 'precondition-failed' });
   });
 
   it('takes its keys out of near caches, and keeps them out', async () => {
-    let last: Pick<LoanPoll, 'number' | 'basisId'> = { number: 1 };
-    const offer = async (...keys: string[]): Promise<LoanNews> => {
+    let last: Pick<CacheLeasePoll, 'number' | 'basisId'> = { number: 1 };
+    const offer = async (...keys: string[]): Promise<CacheLeaseUpdate> => {
       const offers = keys.map((key) => {
         const position = formatPosition(test.wal.history.positionOf(test.table.get(key)!.lsn));
         return { key, position, deadlineMs: null };
@@ -156,7 +156,7 @@ describe('a staged transaction', () => {
         returns: [],
         ...last,
       };
-      const news = (await test.clock.until(lender.poll(poll))) as LoanNews;
+      const news = (await test.clock.until(granter.poll(poll))) as CacheLeaseUpdate;
       last = { number: last.number + 1, basisId: news.basisId };
       return news;
     };
@@ -178,7 +178,7 @@ describe('a staged transaction', () => {
     hasDiskRoom = false;
     await stage(['a']);
     expect(await commit().catch(String)).to.include('disk is too full');
-    expect([existing(), lender.gate.isLocked('a')]).to.deep.equal([['a', 'b'], true]);
+    expect([existing(), granter.gate.isLocked('a')]).to.deep.equal([['a', 'b'], true]);
   });
 
   it('deletes no page of a collection', async () => {
@@ -190,7 +190,7 @@ describe('a staged transaction', () => {
     for (let start = 0; start < keys.length; start += LIMITS.batchOperationsMax) {
       const part = keys.slice(start, start + LIMITS.batchOperationsMax);
       const puts = part.map((key) => ({ operation: { kind: 'put', key, value: '' } as const }));
-      await test.clock.until(commitBatch(lender.gate, puts));
+      await test.clock.until(commitBatch(granter.gate, puts));
     }
     await stage(['a', ...keys]);
     const storing = Promise.withResolvers<void>();

@@ -58,7 +58,7 @@ export class CallAccounting {
       status: answer?.status ?? null,
       durationMs: Math.round(durationMs),
       phases: this.#phasesOf(request, answer, nowMs, recall?.waitedMs),
-      ...(recall !== undefined && { gateway: recall.borrowerName }),
+      ...(recall !== undefined && { gateway: recall.gatewayName }),
       ...(request.redis?.declined !== undefined && { declined: request.redis.declined }),
     });
   }

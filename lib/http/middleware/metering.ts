@@ -23,7 +23,7 @@ export function metering({ accounting, access, clock }: RouteOptions): HttpMiddl
       const counts = accounting.meter.sliceAt(clock.monotonicMs()).clients.of(token, address);
       if (!isCounted) counts.calls += 1;
       isCounted = true;
-      if (hasEnded && isRefusal(ctx.status) && !isSearchForLender(ctx)) counts.refusals += 1;
+      if (hasEnded && isRefusal(ctx.status) && !isGatewaySeekingPrimary(ctx)) counts.refusals += 1;
       counts.receivedBytes += Math.max(0, socket.bytesRead - bytesRead);
       counts.sentBytes += Math.max(0, socket.bytesWritten - bytesWritten);
       ({ bytesRead, bytesWritten } = socket);
@@ -39,7 +39,7 @@ export function metering({ accounting, access, clock }: RouteOptions): HttpMiddl
 }
 
 /** A gateway asks any of its nodes for cache leases. A replica's 503 just tells it to find the primary. */
-function isSearchForLender({ state, status }: HttpContext): boolean {
+function isGatewaySeekingPrimary({ state, status }: HttpContext): boolean {
   const { target }: Partial<HttpState> = state;
   return status === 503 && target?.route === '/borrow';
 }

@@ -7,7 +7,7 @@
  */
 import { messageOf, refusalOf } from '../../base/errors.ts';
 import { KIB } from '../../base/limits.ts';
-import type { BorrowingClient } from '../../client/borrowing-client.ts';
+import type { GatewayClient } from '../../client/gateway-client.ts';
 import { sleep } from '../../env/time/clock.ts';
 import { type Reply, isNil } from '../../evaluator/resp/reply.ts';
 import { sizeOfArgv } from '../../evaluator/resp/argv.ts';
@@ -26,7 +26,7 @@ import type { TransactionQueue } from '../transactions/transaction-queue.ts';
 import type { BlockedCommand } from './blocked-command.ts';
 
 export interface RegistrationParts extends GroupParts {
-  readonly client: Pick<BorrowingClient, 'newRegistrationId' | 'pollWaitQueues' | 'settleRegistration'>;
+  readonly client: Pick<GatewayClient, 'newRegistrationId' | 'pollWaitQueues' | 'settleRegistration'>;
   readonly queue: Pick<TransactionQueue, 'hasAbandoned'>;
   /** Aborts when the gateway closes. */
   readonly closed: AbortSignal;

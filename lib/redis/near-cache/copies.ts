@@ -7,12 +7,12 @@
  */
 import { MIB } from '../../base/limits.ts';
 import {
-  type LoanNews,
-  type LoanPoll,
+  type CacheLeaseUpdate,
+  type CacheLeasePoll,
   type Offer,
   POLL_KEYS_MAX,
-  loanBytesOf,
-} from '../../protocol/loan-document.ts';
+  leasedKeyBytesOf,
+} from '../../protocol/cache-lease-document.ts';
 import type { StoredItem } from '../../evaluator/view/view.ts';
 
 /** The result of reading one key from a node. */
@@ -28,7 +28,7 @@ export type Version = string | null;
 
 interface Copy {
   row: Row;
-  state: 'wanted' | 'offered' | 'lent';
+  state: 'wanted' | 'offered' | 'leased';
   /** The reference bit for second-chance eviction. A read sets it, and an eviction pass clears it. */
   wasUsed: boolean;
   hits: number;
@@ -64,7 +64,7 @@ export class Copies {
   readonly #wantedKeys = new Set<string>();
   readonly #returnedKeys = new Set<string>();
   /** The memory that the primary needs to track cache leases for all entries of this cache. */
-  #loanBytes = 0;
+  #leasedKeyBytes = 0;
   #shareBytes = Infinity;
   #unswept: Iterator<[string, Copy], undefined> | undefined;
 
@@ -79,7 +79,7 @@ export class Copies {
   /** Returns a key's cached row and counts a hit, but only if the primary has granted a lease on the key. */
   get(key: string): Row | undefined {
     const copy = this.#copies.get(key);
-    if (copy?.state !== 'lent') return undefined;
+    if (copy?.state !== 'leased') return undefined;
     copy.wasUsed = true;
     copy.hits += 1;
     return copy.row;
@@ -88,7 +88,7 @@ export class Copies {
   /** Like `get`, but does not count a hit or affect eviction. */
   peek(key: string): Row | undefined {
     const copy = this.#copies.get(key);
-    return copy?.state === 'lent' ? copy.row : undefined;
+    return copy?.state === 'leased' ? copy.row : undefined;
   }
 
   /** Returns true if the key has a cache entry, even if the primary has not granted its lease yet. */
@@ -124,7 +124,7 @@ export class Copies {
     if (!this.#fits(key, row)) return false;
     this.giveBack(key);
     this.#copies.set(key, { row, state: 'wanted', wasUsed: true, hits: 0 });
-    this.#loanBytes += loanBytesOf(key);
+    this.#leasedKeyBytes += leasedKeyBytesOf(key);
     this.#wantedKeys.add(key);
     this.bytes += bytesOf(key, row);
     this.trim();
@@ -158,7 +158,7 @@ export class Copies {
   /**
    * Dequeues the lease requests (`offers`) and lease releases (`returns`) for the next poll of the primary.
    */
-  takeChanges(): Pick<LoanPoll, 'offers' | 'returns'> {
+  takeChanges(): Pick<CacheLeasePoll, 'offers' | 'returns'> {
     const offers: Offer[] = [];
     let offeredBytes = 0;
     for (const key of this.#wantedKeys) {
@@ -181,13 +181,13 @@ export class Copies {
    * Applies the lease grants and invalidations in the primary's response to a poll. Returns the number of
    * leased entries that were invalidated.
    */
-  apply({ lent, recalls, timeMs, shareBytes = Infinity }: LoanNews): number {
+  apply({ lent, recalls, timeMs, shareBytes = Infinity }: CacheLeaseUpdate): number {
     this.#shareBytes = shareBytes;
     for (const key of lent) {
       const copy = this.#copies.get(key);
-      if (copy?.state === 'offered') copy.state = 'lent';
+      if (copy?.state === 'offered') copy.state = 'leased';
     }
-    const recalledCount = recalls.filter((key) => this.#copies.get(key)?.state === 'lent').length;
+    const recalledCount = recalls.filter((key) => this.#copies.get(key)?.state === 'leased').length;
     for (const key of recalls) {
       const copy = this.#copies.get(key);
       if (copy !== undefined) this.#options.onEnd(key, copy.hits);
@@ -203,7 +203,7 @@ export class Copies {
     this.#wantedKeys.clear();
     this.#returnedKeys.clear();
     this.bytes = 0;
-    this.#loanBytes = 0;
+    this.#leasedKeyBytes = 0;
     this.#shareBytes = Infinity;
     this.#unswept = undefined;
   }
@@ -211,7 +211,9 @@ export class Copies {
   #exceededLimit(): string | undefined {
     if (this.bytes > this.#options.bytesMax()) return 'it has filled its share of --memory';
     if (this.#copies.size > COPIES_MAX) return `it holds ${COPIES_MAX} keys`;
-    return this.#loanBytes > this.#shareBytes ? "it has filled its share of the primary's memory" : undefined;
+    return this.#leasedKeyBytes > this.#shareBytes
+      ? "it has filled its share of the primary's memory"
+      : undefined;
   }
 
   /** Scans the next few entries and removes the expired ones. The primary sends no invalidation on expiry. */
@@ -238,7 +240,7 @@ export class Copies {
     this.#copies.delete(key);
     this.#wantedKeys.delete(key);
     this.bytes -= bytesOf(key, copy.row);
-    this.#loanBytes -= loanBytesOf(key);
+    this.#leasedKeyBytes -= leasedKeyBytesOf(key);
     this.#options.onDrop([key]);
   }
 }

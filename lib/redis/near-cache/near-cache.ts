@@ -3,18 +3,22 @@
  *
  * The gateway holds a cache lease on each cached key: the primary invalidates the cached value before it
  * writes the key. The gateway long-polls the primary to request leases, renew them and receive invalidations.
- * So a cached value is never stale while the lease is valid. See lib/write/loans/README.md.
+ * So a cached value is never stale while the lease is valid. See lib/write/cache-leases/README.md.
  */
 import { messageOf } from '../../base/errors.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
-import { LOAN_LEASE_MS, type LoanAnswer, type LoanPoll } from '../../protocol/loan-document.ts';
+import {
+  CACHE_LEASE_MS,
+  type CacheLeaseAnswer,
+  type CacheLeasePoll,
+} from '../../protocol/cache-lease-document.ts';
 import { Copies, type Row, type Version } from './copies.ts';
 import { ReadCounts } from './read-counts.ts';
 
-export interface NearCacheOptions extends Pick<LoanPoll, 'borrowerId' | 'name'> {
+export interface NearCacheOptions extends Pick<CacheLeasePoll, 'borrowerId' | 'name'> {
   readonly clock: Clock;
   /** Sends the primary a long poll, which requests and renews cache leases and returns invalidations. */
-  readonly send: (poll: LoanPoll) => Promise<LoanAnswer>;
+  readonly send: (poll: CacheLeasePoll) => Promise<CacheLeaseAnswer>;
   readonly bytesMax: () => number;
   readonly warn: (message: string) => void;
 }
@@ -199,10 +203,10 @@ export class NearCache {
    * Releases all cache leases, so that writes on the primary need not wait for them to expire. Never rejects.
    */
   async close(): Promise<void> {
-    const hasLoans = this.#basisId !== undefined;
+    const hasLeasedKeys = this.#basisId !== undefined;
     this.#phase = 'closed';
     this.#startOver();
-    if (hasLoans) await this.#send(false);
+    if (hasLeasedKeys) await this.#send(false);
   }
 
   /**
@@ -277,13 +281,13 @@ export class NearCache {
     if (this.#isPenalized) this.#noteLimit(PENALTY);
     if (answer.lent.length > 0) this.#pauseMs = PAUSE_MS_MIN;
     if (answer.grantsLease) {
-      this.#leaseEndsMs = sentMs + LOAN_LEASE_MS;
-      this.#leaseEndsWallMs = sentWallMs + LOAN_LEASE_MS;
+      this.#leaseEndsMs = sentMs + CACHE_LEASE_MS;
+      this.#leaseEndsWallMs = sentWallMs + CACHE_LEASE_MS;
     }
     return true;
   }
 
-  #send(wantsLease: boolean): Promise<LoanAnswer> {
+  #send(wantsLease: boolean): Promise<CacheLeaseAnswer> {
     const { borrowerId, name, send } = this.#options;
     const basisId = this.#basisId;
     // The first poll (without a `basisId`) may reach two nodes, so only later polls may request leases on

@@ -22,7 +22,7 @@ export class ReadCounts {
   readonly #keyHashes = new Uint32Array(SLOT_COUNT);
   readonly #positionHashes = new Int32Array(SLOT_COUNT);
   readonly #reads = new Uint8Array(SLOT_COUNT);
-  readonly #vainLoans = new Uint8Array(SLOT_COUNT);
+  readonly #wastedLeases = new Uint8Array(SLOT_COUNT);
   #replacedCount = 0;
 
   /** Counts a read. Returns true if the key is now worth caching, and resets its count in that case. */
@@ -30,10 +30,10 @@ export class ReadCounts {
     const slot = this.#claim(key);
     const positionHash = mixText(0, position);
     if (this.#positionHashes[slot] !== positionHash) this.#noteWrite(slot);
-    const isWorthLoan = this.#isDue(slot);
+    const isWorthLeasing = this.#isDue(slot);
     this.#positionHashes[slot] = positionHash;
-    this.#reads[slot] = isWorthLoan ? 0 : this.#reads[slot]! + 1;
-    return isWorthLoan;
+    this.#reads[slot] = isWorthLeasing ? 0 : this.#reads[slot]! + 1;
+    return isWorthLeasing;
   }
 
   /**
@@ -57,9 +57,9 @@ export class ReadCounts {
    */
   noteEnd(key: string, hits: number): void {
     const slot = this.#claim(key);
-    if (hits >= PAYING_HITS) this.#vainLoans[slot] = 0;
+    if (hits >= PAYING_HITS) this.#wastedLeases[slot] = 0;
     if (hits === 0) {
-      this.#vainLoans[slot] = Math.min(this.#vainLoans[slot]! + 1, READS_BEFORE_OFFER.length - 1);
+      this.#wastedLeases[slot] = Math.min(this.#wastedLeases[slot]! + 1, READS_BEFORE_OFFER.length - 1);
     }
   }
 
@@ -73,7 +73,7 @@ export class ReadCounts {
   }
 
   #isDue(slot: number): boolean {
-    return this.#reads[slot]! + 1 >= READS_BEFORE_OFFER[this.#vainLoans[slot]!]!;
+    return this.#reads[slot]! + 1 >= READS_BEFORE_OFFER[this.#wastedLeases[slot]!]!;
   }
 
   #slotOf(key: string): number | undefined {
@@ -88,7 +88,7 @@ export class ReadCounts {
    */
   #noteWrite(slot: number): void {
     const wouldHavePaid = this.#reads[slot]! >= READS_BEFORE_OFFER[0] + PAYING_HITS;
-    if (wouldHavePaid) this.#vainLoans[slot] = Math.max(this.#vainLoans[slot]! - 1, 0);
+    if (wouldHavePaid) this.#wastedLeases[slot] = Math.max(this.#wastedLeases[slot]! - 1, 0);
     this.#reads[slot] = 0;
   }
 
@@ -107,7 +107,7 @@ export class ReadCounts {
     if (this.#keyHashes[slot] !== keyHash) {
       this.#keyHashes[slot] = keyHash;
       this.#reads[slot] = 0;
-      this.#vainLoans[slot] = 0;
+      this.#wastedLeases[slot] = 0;
     }
     return slot;
   }
@@ -117,7 +117,7 @@ export class ReadCounts {
     let vacantSlot;
     for (let slot = start; slot < start + BUCKET_SLOTS; slot += 1) {
       if (this.#keyHashes[slot] === keyHash) return slot;
-      if (this.#reads[slot] === 0 && this.#vainLoans[slot] === 0) vacantSlot ??= slot;
+      if (this.#reads[slot] === 0 && this.#wastedLeases[slot] === 0) vacantSlot ??= slot;
     }
     return vacantSlot;
   }

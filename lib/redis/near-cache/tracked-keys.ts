@@ -22,7 +22,7 @@ export interface TrackedKey {
   readonly holders: Set<KeyHolder>;
   /** The number of running commands that read the key. */
   readerCount: number;
-  state: 'unconfirmed' | 'lent' | 'ended';
+  state: 'unconfirmed' | 'leased' | 'ended';
   expiry?: Timer;
 }
 
@@ -31,7 +31,7 @@ const CHECK_INTERVAL_MS = 100;
  * A tracked key is invalidated if the primary has not granted its cache lease within this time. The lease
  * request must first wait for the current long poll, which takes up to half of this time.
  */
-const LOAN_WAIT_MS = 400;
+const LEASE_WAIT_MS = 400;
 /** A timer can't wait for weeks, so a tracked key with a longer TTL is invalidated early, after this time. */
 const EXPIRY_WAIT_MS_MAX = 86_400_000;
 /** The approximate memory overhead of a tracked key, and (below) of each client that tracks it. */
@@ -85,7 +85,7 @@ export class TrackedKeys {
     if (!key.holders.has(holder)) this.bytes += HOLDER_BYTES;
     key.holders.add(holder);
     if (key.state === 'unconfirmed' && !this.#unconfirmed.has(key)) {
-      this.#unconfirmed.set(key, this.#clock.monotonicMs() + LOAN_WAIT_MS);
+      this.#unconfirmed.set(key, this.#clock.monotonicMs() + LEASE_WAIT_MS);
     }
     this.#scheduleCheck();
   }
@@ -117,7 +117,7 @@ export class TrackedKeys {
     const nearCache = this.#nearCache!;
     const ended: string[] = [];
     if (!nearCache.keepLease()) {
-      for (const { storedKey, state } of this.#keys.values()) if (state === 'lent') ended.push(storedKey);
+      for (const { storedKey, state } of this.#keys.values()) if (state === 'leased') ended.push(storedKey);
     }
     for (const [key, untilMs] of this.#unconfirmed) {
       const lifetimeMs = nearCache.lifetimeMsOf(key.storedKey);
@@ -132,7 +132,7 @@ export class TrackedKeys {
    * sends no invalidation on expiry.
    */
   #confirm(key: TrackedKey, lifetimeMs: number): void {
-    key.state = 'lent';
+    key.state = 'leased';
     this.#unconfirmed.delete(key);
     if (lifetimeMs === Infinity) return;
     const waitMs = Math.min(Math.ceil(lifetimeMs), EXPIRY_WAIT_MS_MAX);

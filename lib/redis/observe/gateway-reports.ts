@@ -1,5 +1,5 @@
 /** Sends each node this gateway's statistics for the last minute, every few seconds, for the web console. */
-import { BorrowingClient } from '../../client/borrowing-client.ts';
+import { GatewayClient } from '../../client/gateway-client.ts';
 import type { ConnectOptions } from '../../client/index.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import { setRestTimer } from '../../env/time/ticks.ts';
@@ -14,7 +14,7 @@ export interface ReportParts extends Pick<GatewayReport, 'id' | 'name' | 'prefix
 }
 
 interface Recipient {
-  readonly client: BorrowingClient;
+  readonly client: GatewayClient;
   dueMs: number;
 }
 
@@ -46,7 +46,7 @@ export class GatewayReports {
    */
   useNodes(urls: readonly string[], access: ConnectOptions | undefined): void {
     this.#recipients = urls.map((url) => ({
-      client: new BorrowingClient([url], { ...access, nodeSockets: true }),
+      client: new GatewayClient([url], { ...access, nodeSockets: true }),
       dueMs: -Infinity,
     }));
   }

@@ -7,9 +7,9 @@ import { LIMITS } from '../../base/limits.ts';
 import type {
   Base64Set,
   BatchTerms,
-  BorrowingClient,
+  GatewayClient,
   GrantedReservation,
-} from '../../client/borrowing-client.ts';
+} from '../../client/gateway-client.ts';
 import {
   type BatchCheck,
   type BatchOperation,
@@ -51,14 +51,14 @@ export class Cluster {
   readonly channels: Channels;
   readonly sequenceSupport: SequenceSupport;
   readonly claims = new KeyClaims();
-  readonly #client: BorrowingClient;
+  readonly #client: GatewayClient;
   readonly #routeCheck: RouteCheck;
   /** The gateway never stores this key, so a check for its absence passes. */
   readonly #absentKey: string;
   readonly #parts: BreakerParts;
 
   constructor(
-    client: BorrowingClient,
+    client: GatewayClient,
     nearCache: NearCache | undefined,
     gatewayPrefix: string,
     parts: BreakerParts & { readonly warn: (message: string) => void },
@@ -95,7 +95,7 @@ export class Cluster {
    * Runs a read. It retries `PositionLost`, which follows a restore, because Redis clients can't handle that
    * error.
    */
-  async read<Result>(call: (client: BorrowingClient) => Promise<Result>): Promise<Result> {
+  async read<Result>(call: (client: GatewayClient) => Promise<Result>): Promise<Result> {
     for (let repeats = 0; ; repeats += 1) {
       try {
         return await this.reads.run(() => call(this.#client));

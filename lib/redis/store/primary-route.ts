@@ -2,7 +2,7 @@
  * Sends transactions to the primary for evaluation (`POST /redis`), and backs off while that route is
  * unavailable.
  */
-import type { BorrowingClient, RedisResult, RedisTerms } from '../../client/borrowing-client.ts';
+import type { GatewayClient, RedisResult, RedisTerms } from '../../client/gateway-client.ts';
 import { type CallOptions, OutcomeUnknown, isShiplogError } from '../../client/index.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import {
@@ -26,13 +26,13 @@ const CLOSING_CODES: readonly string[] = [
 ];
 
 export class PrimaryRoute {
-  readonly #client: BorrowingClient;
+  readonly #client: GatewayClient;
   readonly #writes: CircuitBreaker;
   readonly #check: RouteCheck;
   readonly #clock: Clock;
   #restEndsMs = -Infinity;
 
-  constructor(client: BorrowingClient, writes: CircuitBreaker, check: RouteCheck, clock: Clock) {
+  constructor(client: GatewayClient, writes: CircuitBreaker, check: RouteCheck, clock: Clock) {
     this.#client = client;
     this.#writes = writes;
     this.#check = check;

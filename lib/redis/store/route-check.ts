@@ -2,7 +2,7 @@
  * Probes whether `POST /redis` is reachable through each of the gateway's URLs. Trying it with a real write
  * would be unsafe, because a proxy's error page or 502 would leave the write's outcome unknown.
  */
-import type { RouteState } from '../../client/borrowing-client.ts';
+import type { RouteState } from '../../client/gateway-client.ts';
 import type { Clock } from '../../env/time/clock.ts';
 
 /** Unless the route is open at all URLs, the gateway probes again after this time. */

@@ -2,7 +2,7 @@
  * Warns if the gateway stores a list or a stream while some node is too old to support these types. An older
  * node accepts the write without an error, because it treats the value as a plain string.
  */
-import type { StatusFacts } from '../../client/borrowing-client.ts';
+import type { StatusFacts } from '../../client/gateway-client.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
 import { typeOf } from '../../evaluator/stored/stored-value.ts';

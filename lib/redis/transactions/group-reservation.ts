@@ -3,7 +3,7 @@
  * the primary reserves the keys for the group's retry, so that competing writers can't starve it.
  * lib/write/reservations/README.md explains the protocol.
  */
-import { type BatchTerms, type GrantedReservation, reservationIn } from '../../client/borrowing-client.ts';
+import { type BatchTerms, type GrantedReservation, reservationIn } from '../../client/gateway-client.ts';
 import { type CallOptions, PreconditionFailed } from '../../client/index.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';

@@ -16,7 +16,7 @@ import {
 } from '../../protocol/staging-document.ts';
 import type { Engine } from '../../storage/engine.ts';
 import type { Commit, ConditionalOperation, StagedDeletes } from '../commit-request.ts';
-import type { RecallGate } from '../loans/recall-gate.ts';
+import type { RecallGate } from '../cache-leases/recall-gate.ts';
 import { type KeyVersion, StagedTransaction } from './staged-transaction.ts';
 
 export interface StagingOptions {

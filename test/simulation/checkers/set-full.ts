@@ -38,7 +38,7 @@ import {
   phantomReason,
 } from '../../histories/mutation.ts';
 import { isUndone } from './undos.ts';
-import { isLent } from '../loans/lent-keys.ts';
+import { isLeased } from '../cache-leases/leased-keys.ts';
 import { isFilled } from '../gateways/fillers.ts';
 import { isShared } from '../gateways/contending-gateways.ts';
 import { isRenewed } from './renewals.ts';
@@ -373,7 +373,7 @@ function judgeDeletes(mutations: readonly MutationRecord[], lineages: Lineages):
 }
 
 function hasOwnCheck(key: string): boolean {
-  return [isCounter, isLock, isUndone, isRenewed, isLent, isShared, isFilled].some((owns) => owns(key));
+  return [isCounter, isLock, isUndone, isRenewed, isLeased, isShared, isFilled].some((owns) => owns(key));
 }
 
 function recordsOf(record: MutationRecord | undefined): readonly MutationRecord[] {

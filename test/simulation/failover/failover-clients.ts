@@ -5,7 +5,7 @@ import { checkProtectedWrites } from '../checkers/protected-writes.ts';
 import { checkUndos } from '../checkers/undos.ts';
 import type { Violation } from '../../histories/history-record.ts';
 import type { HistoryTruth } from '../history-truth.ts';
-import { Borrowers } from '../loans/borrowers.ts';
+import { CachingGateways } from '../cache-leases/caching-gateways.ts';
 import { Fillers } from '../gateways/fillers.ts';
 import { ContendingGateways } from '../gateways/contending-gateways.ts';
 import type { World } from '../world.ts';
@@ -33,12 +33,12 @@ export class FailoverClients {
   }
 
   start(): void {
-    const { borrowers = 0, contendingGateways = 0, fills } = this.#world.plan;
+    const { cachingGateways = 0, contendingGateways = 0, fills } = this.#world.plan;
     const clients = [
       ...this.#readers,
       ...this.#lockClients,
       ...this.#undoClients,
-      ...(borrowers > 0 ? [new Borrowers(this.#world, borrowers)] : []),
+      ...(cachingGateways > 0 ? [new CachingGateways(this.#world, cachingGateways)] : []),
       ...(contendingGateways > 0 ? [new ContendingGateways(this.#world, contendingGateways)] : []),
       ...(fills === undefined ? [] : [new Fillers(this.#world)]),
     ];

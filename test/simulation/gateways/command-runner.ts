@@ -1,5 +1,5 @@
 /** The part of a gateway that runs commands, in a simulated world. It has no connections, scripts or near cache. */
-import type { BorrowingClient } from '../../../lib/client/borrowing-client.ts';
+import type { GatewayClient } from '../../../lib/client/gateway-client.ts';
 import { Caller } from '../../../lib/redis/caller.ts';
 import { DataReturns } from '../../../lib/redis/transactions/data-returns.ts';
 import { SizeWatch } from '../../../lib/redis/transactions/size-watch.ts';
@@ -38,7 +38,7 @@ export class CommandRunner implements Disposable {
     const { clock } = world;
     const warn = (): void => {};
     const stats = new GatewayStats();
-    const client = new GatewayLink(world, name) as unknown as BorrowingClient;
+    const client = new GatewayLink(world, name) as unknown as GatewayClient;
     const closed = this.#closing.signal;
     const breakerParts = { clock, log: { warn, info: warn }, stats, timeoutMs: TIMEOUT_MS, closed };
     const cluster = new Cluster(client, undefined, prefix, { ...breakerParts, warn });

@@ -3,7 +3,7 @@
  * for each. Only the calls of the simulation's commands are there.
  */
 import { ShiplogError } from '../../../lib/base/errors.ts';
-import type { BatchTerms, RouteState } from '../../../lib/client/borrowing-client.ts';
+import type { BatchTerms, RouteState } from '../../../lib/client/gateway-client.ts';
 import type { BatchWritten, ReadValue } from '../../../lib/client/call-types.ts';
 import { type Call, askingForFill, batch, getManyBytes } from '../../../lib/client/calls/calls.ts';
 import { type RedisTerms, redisCall } from '../../../lib/client/calls/redis-call.ts';

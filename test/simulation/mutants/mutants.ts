@@ -6,7 +6,7 @@ import type { MemoryStore } from '../../support/memory-store.ts';
 import { ARCHIVE_MUTANTS } from './archive-mutants.ts';
 import { DRILL_MUTANTS } from './drill-mutants.ts';
 import { EARLY_MUTANTS } from './early-mutants.ts';
-import { LOAN_MUTANTS } from './loan-mutants.ts';
+import { CACHE_LEASE_MUTANTS } from './cache-lease-mutants.ts';
 import { FILL_MUTANTS } from './fill-mutants.ts';
 import { RESERVATION_MUTANTS } from './reservation-mutants.ts';
 import { FAILOVER_MUTANTS } from './failover-mutants.ts';
@@ -1104,7 +1104,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...FAILOVER_MUTANTS,
   ...DRILL_MUTANTS,
   ...EARLY_MUTANTS,
-  ...LOAN_MUTANTS,
+  ...CACHE_LEASE_MUTANTS,
   ...RESERVATION_MUTANTS,
   ...FILL_MUTANTS,
   ...ARCHIVE_MUTANTS,

@@ -19,7 +19,7 @@ import type { Outcome, Write } from './key-check.ts';
 import type { Premises } from './operator/desk.ts';
 import { EVICTION_BOUND } from './pages/cache.ts';
 import { checkKeys } from './read-back.ts';
-import { cutOffGateway, frozenGateway } from './reads/borrower-faults.ts';
+import { cutOffGateway, frozenGateway } from './reads/caching-gateway-faults.ts';
 import {
   BASELINE_MS,
   RECOVERY_MS_MAX,
@@ -66,8 +66,8 @@ export async function runCampaign(context: RowContext): Promise<RowResult> {
     diskTurns: new Turns(),
     slowness,
   };
-  const borrowerFaults = [frozenGateway(gateways.current[0]!), cutOffGateway(gateways.remote, rig)];
-  using site = new Site(premises, gateways, borrowerFaults, random.fork());
+  const cachingGatewayFaults = [frozenGateway(gateways.current[0]!), cutOffGateway(gateways.remote, rig)];
+  using site = new Site(premises, gateways, cachingGatewayFaults, random.fork());
   const faults = gatewayFaults(rig, site.faults, premises.diskTurns);
   const writes: Write[] = [];
   const recoveries: Recovery[] = [];

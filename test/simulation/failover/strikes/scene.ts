@@ -93,7 +93,7 @@ export class Scene {
     const end = allOf(...world.machines.map((machine) => cutLinks(world, machine, world.clientUrls)));
     // The caching gateways' key would expire during the drill, and its deletion is a write. After this wait,
     // locks are gone too.
-    await world.sleep(RECOVERY_MS + (world.plan.borrowers ? LOCK_TTL_MS : 0));
+    await world.sleep(RECOVERY_MS + (world.plan.cachingGateways ? LOCK_TTL_MS : 0));
     return end;
   }
 }

@@ -9,12 +9,12 @@ import { MIB } from '../../base/limits.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Metrics } from '../../env/observe/metrics.ts';
 import {
-  type LoanAnswer,
-  type LoanPoll,
-  LOAN_LEASE_MS,
+  type CacheLeaseAnswer,
+  type CacheLeasePoll,
+  CACHE_LEASE_MS,
   type Offer,
   POLL_KEYS_MAX,
-} from '../../protocol/loan-document.ts';
+} from '../../protocol/cache-lease-document.ts';
 import { formatPosition } from '../../protocol/position.ts';
 import type { Engine } from '../../storage/engine.ts';
 import { Account, type Offence } from './account.ts';
@@ -22,7 +22,7 @@ import { type OpenRecall, RecallGate, type RecallGateOptions } from './recall-ga
 import { idsToClose, shareOf } from './room.ts';
 
 /** The facts about the cluster that decide whether this node may grant cache leases. */
-export interface LendingTerms {
+export interface CacheLeaseTerms {
   /** Returns true while this node is the primary, and is not about to hand over or stop. */
   isPrimary(): boolean;
   /**
@@ -44,11 +44,14 @@ export interface LendingTerms {
   ensureMark(): boolean;
 }
 
-export interface LenderOptions extends Pick<RecallGateOptions, 'clock' | 'groupCommit' | 'queueBytesMax'> {
+export interface CacheLeaseGranterOptions extends Pick<
+  RecallGateOptions,
+  'clock' | 'groupCommit' | 'queueBytesMax'
+> {
   readonly engine: Pick<Engine, 'table' | 'history' | 'timeOfDay' | 'prefetchFromDisk'>;
   readonly logger: Logger;
   readonly metrics: Pick<Metrics, 'nearCacheHits' | 'recallWaits'>;
-  readonly terms: LendingTerms;
+  readonly terms: CacheLeaseTerms;
   /** The primary's memory budget for tracking cached keys, shared by all gateways. */
   readonly roomBytes?: number;
 }
@@ -57,29 +60,29 @@ export interface LenderOptions extends Pick<RecallGateOptions, 'clock' | 'groupC
  * The primary honours a lease 1 % longer than the gateway uses it, in case their clocks run at different
  * rates.
  */
-export const HONOURED_LEASE_MS = 1.01 * LOAN_LEASE_MS;
+export const HONOURED_LEASE_MS = 1.01 * CACHE_LEASE_MS;
 /**
  * The primary responds to a gateway's long poll after this time even if it has nothing to report, so that the
  * lease is renewed before it expires.
  */
-const POLL_MS = LOAN_LEASE_MS / 3;
+const POLL_MS = CACHE_LEASE_MS / 3;
 /** The primary forgets the cached keys of a gateway that has not polled for this long. */
 const IDLE_MS_MAX = 600_000;
-const BORROWERS_MAX = 256;
+const GATEWAYS_MAX = 256;
 /**
  * The default memory budget for tracking cached keys: 50,000 keys of 120 bytes for each of twelve gateways.
  */
 const ROOM_BYTES = 128 * MIB;
-const LOANS_VOID = { refusal: 'the loans are void' };
-const EARLIER_BORROWERS = 'the gateways from before the restart';
+const LEASES_REVOKED = { refusal: 'the loans are void' };
+const EARLIER_GATEWAYS = 'the gateways from before the restart';
 const WARNINGS: Readonly<Record<Offence, string>> = {
   'lease-ran-out': 'a write has waited for a gateway until its lease ended',
   slow: 'writes have waited for a gateway again and again, so it gets no lease for a while',
 };
 
-export class Lender {
+export class CacheLeaseGranter {
   readonly gate: RecallGate;
-  readonly #options: LenderOptions;
+  readonly #options: CacheLeaseGranterOptions;
   readonly #accounts = new Map<string, Account>();
   /** Fires when a gateway's poll arrives. */
   readonly #polls = new Broadcast();
@@ -89,19 +92,19 @@ export class Lender {
    */
   #presumedUntilMs: number | undefined;
 
-  constructor(options: LenderOptions) {
+  constructor(options: CacheLeaseGranterOptions) {
     const { clock, terms } = options;
     this.#options = options;
     if (terms.hasMark()) this.#presumedUntilMs = clock.monotonicMs() + HONOURED_LEASE_MS;
     this.gate = new RecallGate({
       ...options,
-      hasLoans: () => this.hasLoans,
+      hasLeasedKeys: () => this.hasLeasedKeys,
       recall: (keys) => this.#recall(keys),
     });
   }
 
   /** False if no gateway can have a cached key, so that writes need no invalidation. */
-  get hasLoans(): boolean {
+  get hasLeasedKeys(): boolean {
     return this.#accounts.size > 0 || this.#presumedUntilMs !== undefined;
   }
 
@@ -110,7 +113,7 @@ export class Lender {
    * needs renewing.
    * @throws ShiplogError `not-primary`.
    */
-  async poll(poll: LoanPoll): Promise<LoanAnswer> {
+  async poll(poll: CacheLeasePoll): Promise<CacheLeaseAnswer> {
     const { terms, logger, metrics } = this.#options;
     const known = this.#accounts.get(poll.borrowerId);
     if (known !== undefined && poll.number <= known.lastNumber) {
@@ -130,9 +133,9 @@ export class Lender {
     if (!terms.isPrimary()) throw expectedError('not-primary', 'only the primary lends keys');
     if (!terms.isOutwaited()) return { refusal: 'the cluster has several nodes, and no automatic failover' };
     const basisId = this.#basisId;
-    if (!startsOver && !(continues && poll.basisId === basisId)) return LOANS_VOID;
+    if (!startsOver && !(continues && poll.basisId === basisId)) return LEASES_REVOKED;
     const account = known ?? this.#open(poll);
-    if (account === undefined) return { refusal: `the primary has ${BORROWERS_MAX} borrowers already` };
+    if (account === undefined) return { refusal: `the primary has ${GATEWAYS_MAX} borrowers already` };
     account.basisId = basisId;
     metrics.nearCacheHits.increment(poll.hits);
     this.#takeOffers(account, poll.offers);
@@ -147,7 +150,7 @@ export class Lender {
    * Revokes all leased keys. Writes still wait until each gateway has emptied its cache, or its lease has
    * expired.
    */
-  voidLoans(): void {
+  revokeAll(): void {
     for (const account of this.#accounts.values()) {
       account.basisId = undefined;
       account.wake();
@@ -160,7 +163,7 @@ export class Lender {
    */
   async endLeases(): Promise<void> {
     const { clock } = this.#options;
-    this.voidLoans();
+    this.revokeAll();
     for (let leftMs = this.#leftMs; leftMs > 0; leftMs = this.#leftMs) {
       const timer = clock.setTimer(Math.ceil(leftMs), () => this.#polls.fire());
       await this.#polls.next();
@@ -184,8 +187,8 @@ export class Lender {
   /**
    * Registers a new gateway. At the limit, it replaces a gateway without a lease, or else returns undefined.
    */
-  #open(poll: LoanPoll): Account | undefined {
-    if (this.#accounts.size >= BORROWERS_MAX) {
+  #open(poll: CacheLeasePoll): Account | undefined {
+    if (this.#accounts.size >= GATEWAYS_MAX) {
       const [idleId] = [...this.#accounts].find(([, account]) => !account.hasLease) ?? [];
       if (idleId === undefined) return undefined;
       this.#accounts.delete(idleId);
@@ -250,9 +253,9 @@ export class Lender {
 
   async #answer(
     account: Account,
-    { borrowerId, number, wantsLease }: LoanPoll,
+    { borrowerId, number, wantsLease }: CacheLeasePoll,
     isUrgent: boolean,
-  ): Promise<LoanAnswer> {
+  ): Promise<CacheLeaseAnswer> {
     const { engine, terms } = this.#options;
     const mayGrant = (): boolean =>
       wantsLease && terms.isOutwaited() && terms.isInStep() && !account.isPenalized && terms.ensureMark();
@@ -260,7 +263,7 @@ export class Lender {
     const shareBytes = this.#makeRoomFor(account);
     const basisId = this.#basisId;
     const isLatest = this.#accounts.get(borrowerId) === account && account.lastNumber === number;
-    if (!isLatest || account.basisId !== basisId) return LOANS_VOID;
+    if (!isLatest || account.basisId !== basisId) return LEASES_REVOKED;
     const grantsLease = mayGrant();
     if (grantsLease) account.leaseEndsMs = account.polledMs + HONOURED_LEASE_MS;
     const timeMs = engine.timeOfDay.shownDeadline(engine.table.nowMs())!;
@@ -279,13 +282,13 @@ export class Lender {
     if (nowMs >= (this.#presumedUntilMs ?? Infinity)) this.#presumedUntilMs = undefined;
     let longest: OpenRecall | undefined;
     if (this.#presumedUntilMs !== undefined && keys.length > 0) {
-      longest = { borrowerName: EARLIER_BORROWERS, untilMs: this.#presumedUntilMs };
+      longest = { gatewayName: EARLIER_GATEWAYS, untilMs: this.#presumedUntilMs };
     }
     for (const [id, account] of this.#accounts) {
       if (nowMs - account.polledMs > IDLE_MS_MAX) this.#accounts.delete(id);
       for (const key of keys) {
         const untilMs = account.recall(key) ?? -Infinity;
-        if (untilMs > (longest?.untilMs ?? -Infinity)) longest = { borrowerName: account.name, untilMs };
+        if (untilMs > (longest?.untilMs ?? -Infinity)) longest = { gatewayName: account.name, untilMs };
       }
     }
     return longest;

@@ -1,18 +1,18 @@
 /**
  * The messages of `POST /borrow`, the long poll through which a gateway gets cache leases and invalidations
- * from the primary (see lib/write/loans/README.md). A receiver ignores unknown fields.
+ * from the primary (see lib/write/cache-leases/README.md). A receiver ignores unknown fields.
  */
 
 /**
  * The duration of a cache lease. It counts from when the gateway sent the poll whose response grants the
  * lease.
  */
-export const LOAN_LEASE_MS = 600;
+export const CACHE_LEASE_MS = 600;
 /** One poll asks to cache at most this many keys, and reports at most as many evicted keys. */
 export const POLL_KEYS_MAX = 256;
 
 /** Estimates the memory that the primary needs to track one leased key. */
-export function loanBytesOf(key: string): number {
+export function leasedKeyBytesOf(key: string): number {
   return 100 + key.length;
 }
 
@@ -25,7 +25,7 @@ export interface Offer {
   readonly deadlineMs: number | null;
 }
 
-export interface LoanPoll {
+export interface CacheLeasePoll {
   /** The random id of the caching gateway's process. */
   readonly borrowerId: string;
   /** The gateway's name, for the primary's log messages. */
@@ -44,7 +44,7 @@ export interface LoanPoll {
   readonly offers: readonly Offer[];
 }
 
-export interface LoanNews {
+export interface CacheLeaseUpdate {
   /**
    * All cached keys become invalid when this id changes: in a new epoch, or when a clock correction moves
    * expiry times.
@@ -58,7 +58,7 @@ export interface LoanNews {
   /** The cluster's time, in ms since 1970. */
   readonly timeMs: number;
   /**
-   * The gateway's budget for leased keys, as measured by `loanBytesOf`. Release 0.31 sends neither this field
+   * The gateway's budget for leased keys, as measured by `leasedKeyBytesOf`. Release 0.31 sends neither this field
    * nor `isPenalized`.
    */
   readonly shareBytes?: number;
@@ -70,8 +70,8 @@ export interface LoanNews {
 }
 
 /** After this response, as after any error, the gateway must drop all its cached keys. */
-export interface LoanRefusal {
+export interface CacheLeaseRefusal {
   readonly refusal: string;
 }
 
-export type LoanAnswer = LoanNews | LoanRefusal;
+export type CacheLeaseAnswer = CacheLeaseUpdate | CacheLeaseRefusal;

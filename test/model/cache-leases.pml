@@ -1,10 +1,10 @@
 /*
- * Models the near cache: one gateway leases one key from the primary (lib/write/loans, lib/redis/near-cache).
+ * Models the near cache: one gateway leases one key from the primary (lib/write/cache-leases, lib/redis/near-cache).
  * Unlike failover.pml, this model has a clock. Each timer holds the ticks that it has left.
  */
 mtype:safeguard = {
   NONE, RECALL_FIRST, FLUSH_FIRST, POLL_ORDER, START_OVER, LEASE_FROM_REQUEST, TIME_OF_DAY, IN_STEP,
-  PRESUME_LOANS, END_LEASES, COLLECT_RECALLS, STOP_USING
+  PRESUME_LEASES, END_LEASES, COLLECT_RECALLS, STOP_USING
 }
 #define WITHOUT(safeguard) (MUTANT == safeguard)
 
@@ -14,7 +14,7 @@ mtype:safeguard = {
 #define MIN(one, other) ((one) < (other) -> (one) : (other))
 #define COUNT_DOWN(timer) timer = (timer > 0 && timer != FOREVER -> timer - 1 : timer)
 
-mtype = { NOTHING, WANTED, OFFERED, FLUSHING, ACCEPTED, LENT, PRIMARY, HANDING_OVER, REPLACED }
+mtype = { NOTHING, WANTED, OFFERED, FLUSHING, ACCEPTED, LEASED, PRIMARY, HANDING_OVER, REPLACED }
 
 /* The key. Its version counts the writes that reads can see. */
 byte version, writeCount, heldCount, queuedCount;
@@ -27,11 +27,11 @@ bit hasBasis, isAwaitingAnswer, mustReturn;
 /* The network has room for the latest poll, and for one that the gateway has given up on. */
 typedef Poll { byte number; bit startsOver; bit wantsLease; bit returns; bit offers; byte offeredVersion }
 Poll polls[2];
-bit hasAnswer, answerLends, answerRecalls, answerGrants;
+bit hasAnswer, answerLeasesKey, answerRecalls, answerGrants;
 
 /* The primary's account of the gateway. */
 mtype role = PRIMARY;
-mtype loan = NOTHING;
+mtype keyLease = NOTHING;
 byte offeredVersion, lastNumber, openNumber, honouredLease, leaseFromArrival, copyUsable, presumedLease;
 bit isVoid = 1;
 bit openWantsLease, isRecallUnsent, isRecallSent, hasCrashed;
@@ -42,16 +42,16 @@ byte successorWait = FOREVER;
 
 bit stale_read;
 
-#define COPY_IN_USE (presumedLease > 0 || (loan == LENT && MIN(copyUsable, honouredLease) > 0))
+#define COPY_IN_USE (presumedLease > 0 || (keyLease == LEASED && MIN(copyUsable, honouredLease) > 0))
 
 inline clearPoll(slot) {
   polls[slot].number = 0; polls[slot].startsOver = 0; polls[slot].wantsLease = 0;
   polls[slot].returns = 0; polls[slot].offers = 0; polls[slot].offeredVersion = 0
 }
 
-inline clearAnswer() { hasAnswer = 0; answerLends = 0; answerRecalls = 0; answerGrants = 0 }
+inline clearAnswer() { hasAnswer = 0; answerLeasesKey = 0; answerRecalls = 0; answerGrants = 0 }
 
-inline forgetLoan() { loan = NOTHING; offeredVersion = 0; copyUsable = 0; isRecallUnsent = 0 }
+inline forgetKeyLease() { keyLease = NOTHING; offeredVersion = 0; copyUsable = 0; isRecallUnsent = 0 }
 
 /* ——— the gateway ——— */
 
@@ -63,7 +63,7 @@ inline noteRead(shown) {
 }
 
 inline giveBack() {
-  copy == OFFERED || copy == LENT ->
+  copy == OFFERED || copy == LEASED ->
   copy = NOTHING;
   copyVersion = 0;
   mustReturn = 1
@@ -98,10 +98,10 @@ inline sendPoll(wants) {
 
 inline applyAnswer() {
   hasAnswer ->
-  if :: answerLends && copy == OFFERED -> copy = LENT :: else fi;
+  if :: answerLeasesKey && copy == OFFERED -> copy = LEASED :: else fi;
   if :: answerRecalls -> copy = NOTHING; copyVersion = 0 :: else fi;
   if :: answerGrants -> ownLease = (WITHOUT(LEASE_FROM_REQUEST) -> LEASE : leaseIfGranted) :: else fi;
-  printf("the gateway hears: lent %d, recalled %d, lease %d\n", answerLends, answerRecalls, answerGrants);
+  printf("the gateway hears: lent %d, recalled %d, lease %d\n", answerLeasesKey, answerRecalls, answerGrants);
   clearAnswer();
   hasBasis = 1;
   isAwaitingAnswer = 0;
@@ -122,12 +122,12 @@ inline failPoll() {
 /* The gate does this for each held write, after every poll. */
 inline recall() {
   if
-  :: loan == LENT && copyUsable == FOREVER ->
+  :: keyLease == LEASED && copyUsable == FOREVER ->
      if
      :: WITHOUT(COLLECT_RECALLS) && honouredLease == 0
      :: else -> copyUsable = honouredLease; isRecallUnsent = 1
      fi
-  :: loan == FLUSHING || loan == OFFERED || loan == ACCEPTED -> forgetLoan(); isRecallUnsent = 1
+  :: keyLease == FLUSHING || keyLease == OFFERED || keyLease == ACCEPTED -> forgetKeyLease(); isRecallUnsent = 1
   :: else
   fi
 }
@@ -142,7 +142,7 @@ inline receivePoll(slot) {
      printf("poll %d arrives\n", polls[slot].number);
      lastNumber = polls[slot].number;
      if :: polls[slot].startsOver || !polls[slot].wantsLease -> honouredLease = 0 :: else fi;
-     if :: polls[slot].startsOver || polls[slot].returns || isRecallSent -> forgetLoan() :: else fi;
+     if :: polls[slot].startsOver || polls[slot].returns || isRecallSent -> forgetKeyLease() :: else fi;
      isRecallSent = 0;
      openNumber = (role == PRIMARY -> lastNumber : 0);
      openWantsLease = openNumber > 0 && polls[slot].wantsLease;
@@ -150,8 +150,8 @@ inline receivePoll(slot) {
      isVoid = (role != PRIMARY);
      if
      :: polls[slot].offers ->
-        forgetLoan();
-        loan = (queuedCount > 0 && !WITHOUT(FLUSH_FIRST) -> FLUSHING : OFFERED);
+        forgetKeyLease();
+        keyLease = (queuedCount > 0 && !WITHOUT(FLUSH_FIRST) -> FLUSHING : OFFERED);
         offeredVersion = polls[slot].offeredVersion
      :: else
      fi;
@@ -162,17 +162,17 @@ inline receivePoll(slot) {
 }
 
 inline decideOffer() {
-  loan == OFFERED ->
-  if :: offeredVersion == version -> loan = ACCEPTED :: else -> recall() fi
+  keyLease == OFFERED ->
+  if :: offeredVersion == version -> keyLease = ACCEPTED :: else -> recall() fi
 }
 
 inline answerPoll() {
   openNumber > 0 && !isVoid ->
   hasAnswer = isAwaitingAnswer && openNumber == pollCount;
-  answerLends = (loan == ACCEPTED);
+  answerLeasesKey = (keyLease == ACCEPTED);
   answerRecalls = isRecallUnsent;
   answerGrants = openWantsLease && (inStep > 0 || WITHOUT(IN_STEP));
-  if :: answerLends -> loan = LENT; copyUsable = FOREVER; offeredVersion = 0 :: else fi;
+  if :: answerLeasesKey -> keyLease = LEASED; copyUsable = FOREVER; offeredVersion = 0 :: else fi;
   if :: answerGrants -> honouredLease = leaseFromArrival :: else fi;
   isRecallSent = isRecallUnsent;
   isRecallUnsent = 0;
@@ -198,17 +198,17 @@ inline commitGroup() {
   queuedCount > 0 ->
   version = version + queuedCount;
   queuedCount = 0;
-  if :: loan == FLUSHING -> loan = OFFERED :: else fi;
+  if :: keyLease == FLUSHING -> keyLease = OFFERED :: else fi;
   printf("reads see version %d\n", version)
 }
 
 inline crash() {
   !hasCrashed && role == PRIMARY ->
   hasCrashed = 1;
-  forgetLoan();
+  forgetKeyLease();
   heldCount = 0; queuedCount = 0; lastNumber = 0; openNumber = 0; honouredLease = 0; isRecallSent = 0; isVoid = 1;
   openWantsLease = 0; leaseFromArrival = 0;
-  presumedLease = (WITHOUT(PRESUME_LOANS) -> 0 : LEASE);
+  presumedLease = (WITHOUT(PRESUME_LEASES) -> 0 : LEASE);
   printf("the primary crashes and starts\n")
 }
 
@@ -223,7 +223,7 @@ inline beginHandover() {
 
 inline endEpoch() {
   role == HANDING_OVER && heldCount + queuedCount == 0 &&
-    ((presumedLease == 0 && (loan != LENT || honouredLease == 0)) || WITHOUT(END_LEASES)) ->
+    ((presumedLease == 0 && (keyLease != LEASED || honouredLease == 0)) || WITHOUT(END_LEASES)) ->
   role = REPLACED
 }
 
@@ -276,7 +276,7 @@ active proctype world() {
        :: d_step { tick(1) }
        fi;
        /* The gateway may answer a read at any moment. */
-       d_step { stale_read = ownLease > 0 && copy == LENT && copyVersion != version; assert(!stale_read) }
+       d_step { stale_read = ownLease > 0 && copy == LEASED && copyVersion != version; assert(!stale_read) }
      }
   od
 }

@@ -6,17 +6,17 @@
 import type { Row } from '../../../lib/redis/near-cache/copies.ts';
 import type { World } from '../world.ts';
 
-const LENT_PREFIX = 'lent-';
+const LEASED_PREFIX = 'lent-';
 /** One batch writes both of these keys. */
-export const PAIR = [`${LENT_PREFIX}one`, `${LENT_PREFIX}other`] as const;
-export const EXPIRING_KEY = `${LENT_PREFIX}expiring`;
+export const PAIR = [`${LEASED_PREFIX}one`, `${LEASED_PREFIX}other`] as const;
+export const EXPIRING_KEY = `${LEASED_PREFIX}expiring`;
 export const EXPIRING_TTL_MS = 4_000;
 
-export function isLent(key: string): boolean {
-  return key.startsWith(LENT_PREFIX);
+export function isLeased(key: string): boolean {
+  return key.startsWith(LEASED_PREFIX);
 }
 
-export class LentKeys {
+export class LeasedKeys {
   readonly #world: World;
   /** The lowest number that each key may still show. */
   readonly #floors = new Map<string, number>();
@@ -78,6 +78,6 @@ export class LentKeys {
   }
 
   #newKey(offset: number): string {
-    return `${LENT_PREFIX}new-${this.#newKeyCount + offset}`;
+    return `${LEASED_PREFIX}new-${this.#newKeyCount + offset}`;
   }
 }

@@ -6,7 +6,7 @@
 import { isShiplogError } from '../base/coded-error.ts';
 import { GATEWAYS_ROUTE, type GatewayReport } from '../protocol/gateway-document.ts';
 import type { WaitQueueAnswer } from '../protocol/wait-queue-document.ts';
-import type { LoanAnswer, LoanPoll } from '../protocol/loan-document.ts';
+import type { CacheLeaseAnswer, CacheLeasePoll } from '../protocol/cache-lease-document.ts';
 import { type QueueRole, roleHeadersOf } from '../protocol/redis-document.ts';
 import type { StagingAnswer, StagingStep, WritingStep } from '../protocol/staging-document.ts';
 import type { ReservationRequest } from '../protocol/reservation-document.ts';
@@ -59,7 +59,7 @@ export interface BatchTerms {
   readonly anyKeyUnder?: string | undefined;
 }
 
-export class BorrowingClient extends Client {
+export class GatewayClient extends Client {
   constructor(urls: readonly string[], options: ConnectOptions) {
     super(new Nodes(urls, options, { seesFills: true }));
   }
@@ -162,9 +162,9 @@ export class BorrowingClient extends Client {
     return this.session.run({ ...getManyBytes(keys, 'base64'), mayBeStale: true }, options);
   }
 
-  poll(poll: LoanPoll): Promise<LoanAnswer> {
-    const call: Call<LoanAnswer> = {
-      ...document<LoanAnswer>('/borrow'),
+  poll(poll: CacheLeasePoll): Promise<CacheLeaseAnswer> {
+    const call: Call<CacheLeaseAnswer> = {
+      ...document<CacheLeaseAnswer>('/borrow'),
       method: 'POST',
       headers: { 'content-type': 'application/json' },
       body: JSON.stringify(poll),

@@ -1,14 +1,14 @@
 /** Reads through the product's `NearCache`. Now and then it is cut off, frozen, suspended or idle. */
 import { messageOf } from '../../../lib/base/errors.ts';
 import type { Clock } from '../../../lib/env/time/clock.ts';
-import type { LoanAnswer, LoanPoll } from '../../../lib/protocol/loan-document.ts';
+import type { CacheLeaseAnswer, CacheLeasePoll } from '../../../lib/protocol/cache-lease-document.ts';
 import { NearCache } from '../../../lib/redis/near-cache/near-cache.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
 import { Connection } from '../connection.ts';
 import { type SimulatedMachine, isProgramError } from '../simulated-machine.ts';
 import { StampedCalls } from '../stamped-calls.ts';
 import type { World } from '../world.ts';
-import type { LentKeys } from './lent-keys.ts';
+import type { LeasedKeys } from './leased-keys.ts';
 
 const POLL_TIMEOUT_MS = 1_500;
 const READ_TIMEOUT_MS = 300;
@@ -22,7 +22,7 @@ const TROUBLES = ['cut-off', 'cut-off', 'cut-off', 'frozen', 'suspended', 'idle'
 export class SimulatedGateway {
   readonly #world: World;
   readonly #name: string;
-  readonly #keys: LentKeys;
+  readonly #keys: LeasedKeys;
   readonly #random: SeededRandom;
   readonly #connection: Connection;
   readonly #cache: NearCache;
@@ -33,7 +33,7 @@ export class SimulatedGateway {
   /** A gateway stays with its primary until a poll fails, even if another node has taken over. */
   #primary: SimulatedMachine | undefined;
 
-  constructor(world: World, name: string, keys: LentKeys) {
+  constructor(world: World, name: string, keys: LeasedKeys) {
     this.#world = world;
     this.#name = `gateway-${name}`;
     this.#keys = keys;
@@ -107,11 +107,15 @@ export class SimulatedGateway {
     }
   }
 
-  async #send(poll: LoanPoll): Promise<LoanAnswer> {
+  async #send(poll: CacheLeasePoll): Promise<CacheLeaseAnswer> {
     const world = this.#world;
     const primaries = world.machines.filter(({ node }) => node?.role === 'primary');
     const machine = (this.#primary ??= this.#random.pick(primaries.length > 0 ? primaries : world.machines));
-    const outcome = await this.#connection.call(machine, (node) => node.lend(poll), POLL_TIMEOUT_MS);
+    const outcome = await this.#connection.call(
+      machine,
+      (node) => node.pollCacheLease(poll),
+      POLL_TIMEOUT_MS,
+    );
     await this.#hearing;
     if (outcome.kind === 'refused' && isProgramError(outcome.error)) {
       world.violate('program-error', `a poll failed: ${(outcome.error as Error).stack}`);

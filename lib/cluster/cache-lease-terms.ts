@@ -1,17 +1,17 @@
-/** Says when a primary may grant cache leases to gateways (write/loans/README.md). */
+/** Says when a primary may grant cache leases to gateways (write/cache-leases/README.md). */
 import { assert } from '../base/errors.ts';
-import { LOAN_LEASE_MS } from '../protocol/loan-document.ts';
+import { CACHE_LEASE_MS } from '../protocol/cache-lease-document.ts';
 import type { DataDirectory } from '../storage/directory/data-directory.ts';
-import type { LendingTerms } from '../write/loans/lender.ts';
+import type { CacheLeaseTerms } from '../write/cache-leases/cache-lease-granter.ts';
 import type { FullDiskPolicy } from './full-disk-policy.ts';
 import type { MemberList } from './membership/member-list.ts';
 import type { Role } from './role.ts';
 import type { LeaseGranter } from './step/lease-granter.ts';
 import { LEASE_MS } from './step/step-lease.ts';
 
-assert(LOAN_LEASE_MS <= LEASE_MS, "a successor waits out a gateway's lease as it does a replica's");
+assert(CACHE_LEASE_MS <= LEASE_MS, "a successor waits out a gateway's lease as it does a replica's");
 
-export interface LendingTermsParts {
+export interface CacheLeaseTermsParts {
   readonly role: Pick<Role, 'state'>;
   readonly members: Pick<MemberList, 'all'>;
   readonly directory: Pick<DataDirectory, 'identity' | 'changeIdentity' | 'hasSaved'>;
@@ -22,7 +22,7 @@ export interface LendingTermsParts {
 
 const MARK = { kind: 'note', facts: { hasLent: true } } as const;
 
-export function lendingTermsOf(parts: LendingTermsParts): LendingTerms {
+export function cacheLeaseTermsOf(parts: CacheLeaseTermsParts): CacheLeaseTerms {
   const { role, members, directory, fullDisk, leases, keepsStep } = parts;
   return {
     isPrimary: () => role.state === 'primary',

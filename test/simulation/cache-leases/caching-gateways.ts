@@ -3,18 +3,18 @@ import type { SeededRandom } from '../../support/seeded-random.ts';
 import { Connection } from '../connection.ts';
 import { StampedCalls } from '../stamped-calls.ts';
 import type { World } from '../world.ts';
-import { EXPIRING_KEY, EXPIRING_TTL_MS, LentKeys, PAIR } from './lent-keys.ts';
+import { EXPIRING_KEY, EXPIRING_TTL_MS, LeasedKeys, PAIR } from './leased-keys.ts';
 import { SimulatedGateway } from './simulated-gateway.ts';
 
 const TIMEOUT_MS = 2_000;
 const THINK_MS_MAX = 1_000;
 const RETRY_MS = 50;
 
-export class Borrowers {
+export class CachingGateways {
   readonly #world: World;
   readonly #random: SeededRandom;
   readonly #connection: Connection;
-  readonly #keys: LentKeys;
+  readonly #keys: LeasedKeys;
   readonly #gateways: readonly SimulatedGateway[];
   /** The other judges tell writes apart by their values, so these numbers lie above the ids of all records. */
   #lastNumber = 1_000_000;
@@ -23,7 +23,7 @@ export class Borrowers {
     this.#world = world;
     this.#random = world.countRandom.fork();
     this.#connection = new Connection(world, 'http://c3');
-    this.#keys = new LentKeys(world);
+    this.#keys = new LeasedKeys(world);
     this.#gateways = Array.from(
       { length: count },
       (_, index) => new SimulatedGateway(world, `c${index + 1}`, this.#keys),

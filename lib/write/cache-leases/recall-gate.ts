@@ -18,13 +18,13 @@ import { bytesOf, detached, firstKeyOf, keysOf } from './held-write.ts';
  * time `untilMs`.
  */
 export interface OpenRecall {
-  readonly borrowerName: string;
+  readonly gatewayName: string;
   readonly untilMs: number;
 }
 
 /** How long a write has waited for a cache invalidation, and for which gateway. */
 export interface RecallWait {
-  readonly borrowerName: string;
+  readonly gatewayName: string;
   readonly waitedMs: number;
 }
 
@@ -35,7 +35,7 @@ export interface RecallGateOptions {
   /** Returns the write queue's size limit. The same limit applies separately to the writes that wait here. */
   readonly queueBytesMax: () => number;
   /** Returns false if no gateway can have a cached key. The keys of a write then need not be decoded. */
-  readonly hasLoans: () => boolean;
+  readonly hasLeasedKeys: () => boolean;
   /**
    * Invalidates these keys in all gateways' caches. Returns the unconfirmed invalidation that times out last.
    */
@@ -65,7 +65,7 @@ interface HeldWrite {
   bytes: number;
   readonly sinceMs: number;
   /** The gateway whose cache invalidation this write has most recently waited for. */
-  borrowerName: string;
+  gatewayName: string;
 }
 
 interface PastWait extends RecallWait, Pick<HeldWrite, 'sinceMs'> {
@@ -74,7 +74,7 @@ interface PastWait extends RecallWait, Pick<HeldWrite, 'sinceMs'> {
 
 const PAST_WAITS_MAX = 256;
 /** Used instead of a gateway's name when a write waits only for a write barrier or a lock. */
-const NO_BORROWER = '';
+const NO_GATEWAY = '';
 
 export class RecallGate {
   readonly #options: RecallGateOptions;
@@ -104,18 +104,18 @@ export class RecallGate {
 
   /** Like `GroupCommit.execute`, but first waits until the write's keys are neither cached nor locked. */
   execute(write: CommitRequest): void {
-    const { groupCommit, hasLoans, clock, queueBytesMax } = this.#options;
-    if (!this.holdsWrites && this.#locks.size === 0 && !hasLoans()) return groupCommit.execute(write);
+    const { groupCommit, hasLeasedKeys, clock, queueBytesMax } = this.#options;
+    if (!this.holdsWrites && this.#locks.size === 0 && !hasLeasedKeys()) return groupCommit.execute(write);
     const keys = keysOf(write);
     const ownLocks = write.kind === 'plain-set' ? undefined : write.ownLocks;
-    const borrowerName = this.#obstacleOf(keys, ownLocks);
-    if (borrowerName === undefined) return groupCommit.execute(write);
+    const gatewayName = this.#obstacleOf(keys, ownLocks);
+    if (gatewayName === undefined) return groupCommit.execute(write);
     const bytes = bytesOf(write);
     if (this.holdsWrites && this.#heldBytes + bytes > queueBytesMax()) {
       const message = `${this.#held.length} writes are waiting for gateways to drop their keys already`;
       return callbacksOf(write).onFailed(new ShiplogError('overloaded', message));
     }
-    this.#hold({ write: detached(write), ownLocks, keys, bytes, sinceMs: clock.monotonicMs(), borrowerName });
+    this.#hold({ write: detached(write), ownLocks, keys, bytes, sinceMs: clock.monotonicMs(), gatewayName });
   }
 
   /**
@@ -134,7 +134,7 @@ export class RecallGate {
       keys,
       bytes: 0,
       sinceMs,
-      borrowerName: NO_BORROWER,
+      gatewayName: NO_GATEWAY,
     };
     this.#held.push(entry);
     this.review();
@@ -182,12 +182,12 @@ export class RecallGate {
     this.#heldBytes = 0;
     this.#heldKeys.clear();
     for (const held of reviewed) {
-      const borrowerName = this.#obstacleOf(held.keys, held.ownLocks);
-      if (borrowerName !== undefined) this.#hold(Object.assign(held, { borrowerName }));
+      const gatewayName = this.#obstacleOf(held.keys, held.ownLocks);
+      if (gatewayName !== undefined) this.#hold(Object.assign(held, { gatewayName }));
       else if (held.write !== undefined) this.#release(held.write, held);
       else {
         held.onFree?.();
-        this.#hold(Object.assign(held, { borrowerName: NO_BORROWER, onFree: undefined }));
+        this.#hold(Object.assign(held, { gatewayName: NO_GATEWAY, onFree: undefined }));
       }
     }
     const oldestMs = this.#held[0]?.sinceMs ?? Infinity;
@@ -207,21 +207,21 @@ export class RecallGate {
 
   /**
    * Invalidates the keys in gateways' caches, and returns what blocks a write of them: the name of a gateway,
-   * `NO_BORROWER` for a lock or a write barrier, or undefined if the write can proceed.
+   * `NO_GATEWAY` for a lock or a write barrier, or undefined if the write can proceed.
    */
   #obstacleOf(keys: readonly string[], ownLocks: KeyLocks | undefined): string | undefined {
     const open = this.#options.recall(keys);
     if (open !== undefined) {
       this.#reviewAt(open.untilMs);
-      return open.borrowerName;
+      return open.gatewayName;
     }
     for (const locks of this.#locks) {
-      if (locks !== ownLocks && keys.some((key) => locks.isLocked(key))) return NO_BORROWER;
+      if (locks !== ownLocks && keys.some((key) => locks.isLocked(key))) return NO_GATEWAY;
     }
     // The held writes may be waiting for this transaction's locks, so waiting behind them would be a deadlock.
     if (ownLocks !== undefined) return undefined;
     const heldKey = this.holdsWrites ? keys.find((key) => this.#heldKeys.has(key)) : undefined;
-    return heldKey === undefined ? undefined : this.#heldKeys.get(heldKey)!.borrowerName;
+    return heldKey === undefined ? undefined : this.#heldKeys.get(heldKey)!.gatewayName;
   }
 
   #hold(held: HeldWrite): void {
@@ -230,12 +230,12 @@ export class RecallGate {
     for (const key of held.keys) this.#heldKeys.set(key, held);
   }
 
-  #release(write: CommitRequest, { keys, sinceMs, borrowerName }: HeldWrite): void {
+  #release(write: CommitRequest, { keys, sinceMs, gatewayName }: HeldWrite): void {
     const { clock, metrics, groupCommit } = this.#options;
-    if (borrowerName === NO_BORROWER) return groupCommit.execute(write);
+    if (gatewayName === NO_GATEWAY) return groupCommit.execute(write);
     metrics.recallWaits.increment();
     const waitedMs = clock.monotonicMs() - sinceMs;
-    this.#pastWaits.push({ firstKey: firstKeyOf(write, keys), sinceMs, waitedMs, borrowerName });
+    this.#pastWaits.push({ firstKey: firstKeyOf(write, keys), sinceMs, waitedMs, gatewayName });
     if (this.#pastWaits.length > PAST_WAITS_MAX) this.#pastWaits.shift();
     groupCommit.execute(write);
   }

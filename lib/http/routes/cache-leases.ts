@@ -1,11 +1,15 @@
-/** `POST /borrow` is the long poll of a gateway's near cache. protocol/loan-document.ts describes its messages. */
+/** `POST /borrow` is the long poll of a gateway's near cache. protocol/cache-lease-document.ts describes its messages. */
 import type { Router } from '@koa/router';
 import * as v from 'valibot';
 
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { ID, WHOLE_NUMBER, validated } from '../../base/schema.ts';
-import { type LoanAnswer, type LoanPoll, POLL_KEYS_MAX } from '../../protocol/loan-document.ts';
+import {
+  type CacheLeaseAnswer,
+  type CacheLeasePoll,
+  POLL_KEYS_MAX,
+} from '../../protocol/cache-lease-document.ts';
 import { boundsOf } from '../data/many-keys.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { readJsonBody } from './koa-request.ts';
@@ -14,7 +18,7 @@ import { FRESH } from './status.ts';
 const KEY = v.pipe(v.string(), v.nonEmpty(), v.maxBytes(LIMITS.keyBytesMax));
 const SHORT_TEXT = v.pipe(v.string(), v.maxLength(512));
 const OFFER = v.object({ key: KEY, position: v.nullable(SHORT_TEXT), deadlineMs: v.nullable(v.number()) });
-const POLL: v.GenericSchema<unknown, LoanPoll> = v.object({
+const POLL: v.GenericSchema<unknown, CacheLeasePoll> = v.object({
   borrowerId: ID,
   name: SHORT_TEXT,
   number: WHOLE_NUMBER,
@@ -28,13 +32,13 @@ const POLL: v.GenericSchema<unknown, LoanPoll> = v.object({
 const BODY_BOUNDS = boundsOf(2 * POLL_KEYS_MAX * 7 * LIMITS.keyBytesMax);
 const BODY_SHAPE = { depthMax: 3, entriesMax: 16 * POLL_KEYS_MAX };
 
-export function addBorrowRoute(router: Router<HttpState>, options: RouteOptions): void {
+export function addCacheLeaseRoute(router: Router<HttpState>, options: RouteOptions): void {
   router.post('/borrow', async (ctx: HttpContext) => {
     const poll = validated(POLL, await readJsonBody(ctx, options, BODY_BOUNDS, BODY_SHAPE));
     if (poll === undefined) throw new ShiplogError('bad-request', "the body is not a gateway's poll");
     for (const { key } of poll.offers) ctx.state.grant.checkKey(key);
-    const answer: LoanAnswer = mayWrite(ctx)
-      ? await options.node.lend(poll)
+    const answer: CacheLeaseAnswer = mayWrite(ctx)
+      ? await options.node.pollCacheLease(poll)
       : { refusal: 'the access token may not write' };
     ctx.set({ ...FRESH, 'Content-Type': 'application/json' });
     ctx.body = `${JSON.stringify(answer)}\n`;

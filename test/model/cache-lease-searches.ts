@@ -1,4 +1,4 @@
-/** Lists the searches of lending.pml. Each mutant lacks one safeguard of lib/write/loans/README.md. */
+/** Lists the searches of cache-leases.pml. Each mutant lacks one safeguard of lib/write/cache-leases/README.md. */
 import type { Search } from './search.ts';
 
 const MUTANT_STORIES = {
@@ -9,18 +9,18 @@ const MUTANT_STORIES = {
   LEASE_FROM_REQUEST: 'a gateway counts its lease from the answer',
   TIME_OF_DAY: 'a suspended gateway trusts its monotonic clock',
   IN_STEP: 'a primary that is out of step grants leases',
-  PRESUME_LOANS: 'a restarted primary takes writes at once',
+  PRESUME_LEASES: 'a restarted primary takes writes at once',
   END_LEASES: 'a primary hands over while a lease runs',
   COLLECT_RECALLS: 'a gateway without a lease gets no invalidation',
   STOP_USING: 'a gateway uses the lease that it has given back',
 };
 
-export const LENDING_SEARCHES: readonly Search[] = [
-  { name: 'lending', story: 'a gateway leases a key', model: 'lending', writes: 1 },
+export const CACHE_LEASE_SEARCHES: readonly Search[] = [
+  { name: 'cache-leases', story: 'a gateway leases a key', model: 'cache-leases', writes: 1 },
   ...Object.entries(MUTANT_STORIES).map(([without, story]): Search => ({
     name: `no-${without.toLowerCase().replaceAll('_', '-')}`,
     story,
-    model: 'lending',
+    model: 'cache-leases',
     writes: 1,
     without,
     harm: 'stale_read',

@@ -3,7 +3,12 @@
  * and invalidations to send in the next poll response.
  */
 import type { Clock } from '../../env/time/clock.ts';
-import { type LoanNews, type LoanPoll, type Offer, loanBytesOf } from '../../protocol/loan-document.ts';
+import {
+  type CacheLeaseUpdate,
+  type CacheLeasePoll,
+  type Offer,
+  leasedKeyBytesOf,
+} from '../../protocol/cache-lease-document.ts';
 
 /**
  * A gateway that has delayed writes by confirming invalidations too slowly gets no cache lease for this long.
@@ -63,7 +68,7 @@ export class Account {
    * value. The time is Infinity until the key is invalidated, and then the end of the current lease. Later
    * leases don't extend it, because the response that renews a lease also delivers the invalidation.
    */
-  readonly #loans = new Map<string, number>();
+  readonly #leasedKeys = new Map<string, number>();
   readonly #unsentRecalls = new Set<string>();
   #sentRecalls: readonly string[] = [];
   /**
@@ -87,7 +92,7 @@ export class Account {
   }
 
   get mayUseCopies(): boolean {
-    return this.#loans.size > 0 && this.hasLease;
+    return this.#leasedKeys.size > 0 && this.hasLease;
   }
 
   get isPenalized(): boolean {
@@ -102,7 +107,7 @@ export class Account {
    * Processes a gateway's poll, which confirms the invalidations last sent and lists the keys that it has
    * evicted. If the gateway is now penalized for delaying writes, returns the reason.
    */
-  notePoll({ number, basisId, wantsLease, returns, hits }: LoanPoll): Offence | undefined {
+  notePoll({ number, basisId, wantsLease, returns, hits }: CacheLeasePoll): Offence | undefined {
     const offence = this.#settleWait(hits);
     this.lastNumber = number;
     this.polledMs = this.#clock.monotonicMs();
@@ -112,7 +117,7 @@ export class Account {
     const startsOver = basisId === undefined;
     if (startsOver || !wantsLease) this.leaseEndsMs = -Infinity;
     const dropped = startsOver
-      ? [...this.#loans.keys(), ...this.#offers.keys(), ...this.#unsentRecalls]
+      ? [...this.#leasedKeys.keys(), ...this.#offers.keys(), ...this.#unsentRecalls]
       : [...this.#sentRecalls, ...returns];
     for (const key of dropped) this.#forget(key);
     this.#sentRecalls = [];
@@ -124,7 +129,7 @@ export class Account {
   addOffer(offer: Offer): void {
     this.#forget(offer.key);
     this.#offers.set(offer.key, offer);
-    this.bytes += loanBytesOf(offer.key);
+    this.bytes += leasedKeyBytesOf(offer.key);
   }
 
   /**
@@ -142,7 +147,7 @@ export class Account {
    * old value, or undefined if a write need not wait for this gateway.
    */
   recall(key: string): number | undefined {
-    const uselessMs = this.#loans.get(key);
+    const uselessMs = this.#leasedKeys.get(key);
     if (uselessMs === undefined) {
       if (!this.#offers.has(key)) return undefined;
       this.#forget(key);
@@ -151,7 +156,7 @@ export class Account {
     }
     const untilMs = Math.min(uselessMs, this.leaseEndsMs);
     if (uselessMs === Infinity) {
-      this.#loans.set(key, untilMs);
+      this.#leasedKeys.set(key, untilMs);
       this.#addRecall(key);
     }
     const nowMs = this.#clock.monotonicMs();
@@ -183,11 +188,11 @@ export class Account {
    * Returns the unsent grants and invalidations, and marks them as sent. The granted keys now count as
    * cached.
    */
-  takeNews(): Pick<LoanNews, 'lent' | 'recalls'> {
+  takeNews(): Pick<CacheLeaseUpdate, 'lent' | 'recalls'> {
     const lent = [...this.#accepted];
     for (const key of lent) {
       this.#offers.delete(key);
-      this.#loans.set(key, Infinity);
+      this.#leasedKeys.set(key, Infinity);
     }
     this.#accepted.clear();
     this.#sentRecalls = [...this.#unsentRecalls];
@@ -215,7 +220,7 @@ export class Account {
   }
 
   #forget(key: string): void {
-    if (this.#loans.delete(key) || this.#offers.delete(key)) this.bytes -= loanBytesOf(key);
+    if (this.#leasedKeys.delete(key) || this.#offers.delete(key)) this.bytes -= leasedKeyBytesOf(key);
     this.#accepted.delete(key);
     this.#unsentRecalls.delete(key);
   }

@@ -1,12 +1,12 @@
 /**
- * Takes away the rules under which a primary grants cache leases to gateways: see lib/write/loans/README.md.
+ * Takes away the rules under which a primary grants cache leases to gateways: see lib/write/cache-leases/README.md.
  */
 import type { SimulationPlan } from '../plan.ts';
 import type { Edit, Mutant } from './mutant.ts';
 import { WITH_ARBITER, drillPlan } from './plans.ts';
 
-const ACCOUNT = 'write/loans/account.ts';
-const LENDER = 'write/loans/lender.ts';
+const ACCOUNT = 'write/cache-leases/account.ts';
+const GRANTER = 'write/cache-leases/cache-lease-granter.ts';
 const NEAR_CACHE = 'redis/near-cache/near-cache.ts';
 
 /** Only the gateways have troubles. */
@@ -25,28 +25,28 @@ function mutantOf(
   plan: Partial<SimulationPlan>,
   caughtAt: number,
 ): Mutant {
-  return { name, bug: 'stale-cache', story, edits: [edit], plan: { ...plan, borrowers: 2 }, caughtAt };
+  return { name, bug: 'stale-cache', story, edits: [edit], plan: { ...plan, cachingGateways: 2 }, caughtAt };
 }
 
-export const LOAN_MUTANTS: readonly Mutant[] = [
+export const CACHE_LEASE_MUTANTS: readonly Mutant[] = [
   mutantOf(
     'write-before-its-invalidation',
     'a write goes ahead before the gateway has confirmed its invalidation',
-    { file: 'write/loans/recall-gate.ts', from: 'if (open !== undefined)', to: 'if (false)' },
+    { file: 'write/cache-leases/recall-gate.ts', from: 'if (open !== undefined)', to: 'if (false)' },
     CALM,
     3,
   ),
   mutantOf(
     'queued-key-leased',
     'the primary leases out a key whose write is still in the queue',
-    { file: LENDER, from: 'groupCommit.whenFlushed(decide)', to: 'decide()' },
+    { file: GRANTER, from: 'groupCommit.whenFlushed(decide)', to: 'decide()' },
     { ...CALM, diskMs: 30 },
     1,
   ),
   mutantOf(
     'changed-key-leased',
     'the primary leases out a key that has changed since the gateway read it',
-    { file: LENDER, from: 'return isUnchanged && isEverywhere', to: 'return isEverywhere' },
+    { file: GRANTER, from: 'return isUnchanged && isEverywhere', to: 'return isEverywhere' },
     CALM,
     1,
   ),
@@ -62,8 +62,8 @@ export const LOAN_MUTANTS: readonly Mutant[] = [
     'a gateway counts its lease from the answer, and not from the request',
     {
       file: NEAR_CACHE,
-      from: 'this.#leaseEndsMs = sentMs + LOAN_LEASE_MS; this.#leaseEndsWallMs = sentWallMs + LOAN_LEASE_MS;',
-      to: 'this.#leaseEndsMs = clock.monotonicMs() + LOAN_LEASE_MS; this.#leaseEndsWallMs = Infinity;',
+      from: 'this.#leaseEndsMs = sentMs + CACHE_LEASE_MS; this.#leaseEndsWallMs = sentWallMs + CACHE_LEASE_MS;',
+      to: 'this.#leaseEndsMs = clock.monotonicMs() + CACHE_LEASE_MS; this.#leaseEndsWallMs = Infinity;',
     },
     CALM,
     2,
@@ -78,21 +78,21 @@ export const LOAN_MUTANTS: readonly Mutant[] = [
   mutantOf(
     'replaced-primary-grants-leases',
     'a primary that is out of sync grants leases',
-    { file: LENDER, from: '&& terms.isInStep()', to: '' },
+    { file: GRANTER, from: '&& terms.isInStep()', to: '' },
     drillPlan('primary-cut-off'),
     1,
   ),
   mutantOf(
     'leases-forgotten-at-a-restart',
     'a restarted primary takes writes while the leases of its predecessor run',
-    { file: LENDER, from: 'if (terms.hasMark())', to: 'if (false)' },
+    { file: GRANTER, from: 'if (terms.hasMark())', to: 'if (false)' },
     { ...CALM, faults: [['power-cut', 1]] },
     9,
   ),
   mutantOf(
     'handover-within-a-gateway-lease',
     'a primary hands over while a gateway has a lease',
-    { file: LENDER, from: 'leftMs > 0;', to: 'false;' },
+    { file: GRANTER, from: 'leftMs > 0;', to: 'false;' },
     { ...CALM, actionMs: 2_000, actions: [['promote', 1]] },
     6,
   ),

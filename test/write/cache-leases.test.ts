@@ -1,40 +1,45 @@
-/** The primary's side of the rules in lib/write/loans/README.md, on a fake clock. */
+/** The primary's side of the rules in lib/write/cache-leases/README.md, on a fake clock. */
 import { expect } from 'chai';
 import { SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
-import { type LoanNews, type LoanPoll, type Offer, loanBytesOf } from '../../lib/protocol/loan-document.ts';
+import {
+  type CacheLeaseUpdate,
+  type CacheLeasePoll,
+  type Offer,
+  leasedKeyBytesOf,
+} from '../../lib/protocol/cache-lease-document.ts';
 import { formatPosition } from '../../lib/protocol/position.ts';
 import { TimeOfDay } from '../../lib/storage/table/time-of-day.ts';
 import type { CommitOutcome } from '../../lib/write/commit-request.ts';
-import { HONOURED_LEASE_MS, Lender } from '../../lib/write/loans/lender.ts';
+import { HONOURED_LEASE_MS, CacheLeaseGranter } from '../../lib/write/cache-leases/cache-lease-granter.ts';
 import { commitBatch, commitSingle } from '../support/execute.ts';
 import { noMetrics } from '../support/no-metrics.ts';
 import { CommitUnderTest, watch } from './commit-under-test.ts';
 
 const VOID = { refusal: 'the loans are void' };
 /** The primary has room for eight keys of one letter. */
-const LOAN_BYTES = loanBytesOf('k');
+const LEASED_KEY_BYTES = leasedKeyBytesOf('k');
 
 describe('cache leases on the primary', () => {
   let test: CommitUnderTest;
-  let lender: Lender;
+  let granter: CacheLeaseGranter;
   let timeOfDay: TimeOfDay;
   let minAppliedLsn: number;
-  let last: Pick<LoanPoll, 'number' | 'basisId'>;
+  let last: Pick<CacheLeasePoll, 'number' | 'basisId'>;
 
   beforeEach(async () => {
     test = await CommitUnderTest.create();
     minAppliedLsn = Infinity;
     last = { number: 0 };
-    lender = newLender({ hasMark: false });
+    granter = newGranter({ hasMark: false });
   });
 
-  function newLender({ hasMark }: { readonly hasMark: boolean }): Lender {
+  function newGranter({ hasMark }: { readonly hasMark: boolean }): CacheLeaseGranter {
     const { clock, table, wal, groupCommit } = test;
     timeOfDay = new TimeOfDay({ clock, clusterMs: () => table.nowMs(), leads: () => true });
-    return new Lender({
+    return new CacheLeaseGranter({
       clock,
       groupCommit,
-      roomBytes: 8 * LOAN_BYTES,
+      roomBytes: 8 * LEASED_KEY_BYTES,
       logger: SILENT_LOGGER,
       metrics: noMetrics(),
       queueBytesMax: () => test.queueBytesMax,
@@ -50,7 +55,7 @@ describe('cache leases on the primary', () => {
     });
   }
 
-  function nextPoll(changes: Partial<LoanPoll> = {}): LoanPoll {
+  function nextPoll(changes: Partial<CacheLeasePoll> = {}): CacheLeasePoll {
     last = { ...last, number: last.number + 1 };
     return {
       borrowerId: 'id',
@@ -64,8 +69,8 @@ describe('cache leases on the primary', () => {
     };
   }
 
-  async function poll(changes: Partial<LoanPoll> = {}): Promise<LoanNews> {
-    const answer = (await test.clock.until(lender.poll(nextPoll(changes)))) as LoanNews;
+  async function poll(changes: Partial<CacheLeasePoll> = {}): Promise<CacheLeaseUpdate> {
+    const answer = (await test.clock.until(granter.poll(nextPoll(changes)))) as CacheLeaseUpdate;
     last = { ...last, basisId: answer.basisId };
     return answer;
   }
@@ -76,49 +81,49 @@ describe('cache leases on the primary', () => {
     return { key, position, deadlineMs: null };
   }
 
-  async function borrow(...keys: readonly string[]): Promise<void> {
+  async function lease(...keys: readonly string[]): Promise<void> {
     await poll();
     expect(await poll({ offers: keys.map(offerOf) })).to.deep.include({ lent: keys, grantsLease: true });
   }
 
   function put(key: string, value = 'new'): Promise<CommitOutcome> {
-    return commitSingle(lender.gate, { kind: 'put', key, value });
+    return commitSingle(granter.gate, { kind: 'put', key, value });
   }
 
   describe('invalidation before a write', () => {
     it('holds a write of a leased key until the next poll has confirmed the invalidation, and no other write', async () => {
-      await borrow('k');
+      await lease('k');
       const write = watch(put('k'));
       await test.clock.until(put('other'));
       expect((await poll()).recalls).to.deep.equal(['k']);
       expect(write.isSettled).to.equal(false);
-      void lender.poll(nextPoll());
+      void granter.poll(nextPoll());
       await test.clock.advance(1);
       expect(write.value).to.include({ outcome: 'written' });
     });
 
     it('holds it for one lease at most, even if a poll has renewed the lease, and names the gateway', async () => {
-      await borrow('k');
+      await lease('k');
       const write = watch(put('k'));
       await test.clock.advance(500);
       await poll();
       expect(write.isSettled).to.equal(false);
       await test.clock.advance(HONOURED_LEASE_MS - 500 + 1);
       expect(write.isSettled).to.equal(true);
-      expect(lender.gate.waitOf('k', 0)).to.include({ borrowerName: 'shop' });
+      expect(granter.gate.waitOf('k', 0)).to.include({ gatewayName: 'shop' });
     });
 
     it('keeps the order of a key that shares a batch with a leased key', async () => {
-      await borrow('k');
+      await lease('k');
       const operations = ['k', 'other'].map((key) => ({
         operation: { kind: 'put', key, value: 'first' } as const,
       }));
-      await test.clock.until(Promise.all([commitBatch(lender.gate, operations), put('other', 'second')]));
+      await test.clock.until(Promise.all([commitBatch(granter.gate, operations), put('other', 'second')]));
       expect(test.table.get('other')?.value).to.equal('second');
     });
 
     it("copies a plain set out of its connection's buffer", async () => {
-      await borrow('k');
+      await lease('k');
       const bytes = Buffer.from('kv');
       const synced = Promise.withResolvers<unknown>();
       const listener = { onSynced: synced.resolve, onFailed: synced.reject };
@@ -126,17 +131,17 @@ describe('cache leases on the primary', () => {
         { bytes, start: 0, end: 1 },
         { bytes, start: 1, end: 2 },
       ];
-      lender.gate.execute({ kind: 'plain-set', key, value, ttlMs: undefined, listener });
+      granter.gate.execute({ kind: 'plain-set', key, value, ttlMs: undefined, listener });
       bytes.fill('x');
       await test.clock.until(synced.promise);
       expect(test.table.get('k')?.value).to.equal('v');
     });
 
     it('counts a held write as queued for those who wait for a flush', async () => {
-      await borrow('k');
+      await lease('k');
       void put('k');
       const shown = new Promise((resolve) =>
-        lender.gate.whenFlushed(() => resolve(test.table.get('k')?.value)),
+        granter.gate.whenFlushed(() => resolve(test.table.get('k')?.value)),
       );
       expect(await test.clock.until(shown)).to.equal('new');
     });
@@ -162,20 +167,20 @@ describe('cache leases on the primary', () => {
   describe('one numbered poll', () => {
     it('ignores an overtaken poll that would start over', async () => {
       const overtaken = nextPoll();
-      await borrow('k');
-      expect(await lender.poll(overtaken)).to.have.property('refusal');
+      await lease('k');
+      expect(await granter.poll(overtaken)).to.have.property('refusal');
       void put('k');
-      expect(lender.gate.holdsWrites).to.equal(true);
+      expect(granter.gate.holdsWrites).to.equal(true);
     });
 
     it('cancels the cache leases after a missing poll', async () => {
-      await borrow('k');
+      await lease('k');
       nextPoll();
       expect(await poll()).to.deep.equal(VOID);
     });
 
     it('cancels the cache leases when a correction of the clock moves the deadlines', async () => {
-      await borrow('k');
+      await lease('k');
       test.clock.jumpWall(-3_600_000);
       timeOfDay.review();
       expect(await poll()).to.deep.equal(VOID);
@@ -184,7 +189,7 @@ describe('cache leases on the primary', () => {
 
   describe('the primary waits for leases to end', () => {
     it('holds all writes for one lease after a restart, if the node has granted leases before', async () => {
-      lender = newLender({ hasMark: true });
+      granter = newGranter({ hasMark: true });
       const write = watch(put('k'));
       await test.clock.advance(HONOURED_LEASE_MS - 1);
       expect(write.isSettled).to.equal(false);
@@ -193,8 +198,8 @@ describe('cache leases on the primary', () => {
     });
 
     it('has ended a lease only when its gateway starts over', async () => {
-      await borrow('k');
-      const ending = watch(lender.endLeases());
+      await lease('k');
+      const ending = watch(granter.endLeases());
       expect(await poll()).to.deep.equal(VOID);
       expect(ending.isSettled).to.equal(false);
       await poll();
@@ -204,15 +209,15 @@ describe('cache leases on the primary', () => {
 
   describe('gateways without a lease', () => {
     it('delays no write for a gateway that has given its lease back, and sends the invalidation with the next lease', async () => {
-      await borrow('k');
+      await lease('k');
       await poll({ wantsLease: false });
       void put('k');
-      expect(lender.gate.holdsWrites).to.equal(false);
+      expect(granter.gate.holdsWrites).to.equal(false);
       expect(await poll()).to.deep.include({ recalls: ['k'], grantsLease: true });
     });
 
     it('grants no lease for 10 s to a gateway that has made a write wait', async () => {
-      await borrow('k');
+      await lease('k');
       await test.clock.until(put('k'));
       expect(await poll()).to.include({ grantsLease: false });
       await test.clock.advance(10_000);
@@ -220,7 +225,7 @@ describe('cache leases on the primary', () => {
     });
 
     /** Confirms an invalidation late, but within the lease. Returns the answer to that confirmation. */
-    async function delayWrite(hits: number): Promise<LoanNews> {
+    async function delayWrite(hits: number): Promise<CacheLeaseUpdate> {
       await poll({ offers: [offerOf('k')] });
       const write = put('k');
       await poll();
@@ -249,7 +254,7 @@ describe('cache leases on the primary', () => {
 
   describe('bounds', () => {
     /** Lets a new gateway offer a key for each letter. */
-    async function join(borrowerId: string, letters: string): Promise<LoanNews> {
+    async function join(borrowerId: string, letters: string): Promise<CacheLeaseUpdate> {
       last = { number: 0 };
       await poll({ borrowerId });
       return poll({ borrowerId, offers: letters.split('').map(offerOf) });
@@ -259,7 +264,7 @@ describe('cache leases on the primary', () => {
       await join('small', 'ab');
       const { lent, shareBytes } = await join('large', 'abcdefgh');
       expect(lent).to.have.length(6);
-      expect(shareBytes).to.equal(6 * LOAN_BYTES);
+      expect(shareBytes).to.equal(6 * LEASED_KEY_BYTES);
     });
 
     it('makes room for a newcomer, within a bound even if the first gateway does not shrink', async () => {
@@ -267,7 +272,7 @@ describe('cache leases on the primary', () => {
       const first = last;
       expect((await join('new', 'abcd')).lent).to.have.length(2);
       last = first;
-      expect(await poll()).to.include({ shareBytes: 6 * LOAN_BYTES });
+      expect(await poll()).to.include({ shareBytes: 6 * LEASED_KEY_BYTES });
     });
 
     it('cancels the cache leases of a silent gateway when another one needs the room', async () => {
@@ -280,7 +285,7 @@ describe('cache leases on the primary', () => {
     });
 
     it('refuses a write if the held ones fill the memory of a queue', async () => {
-      await borrow('k');
+      await lease('k');
       test.queueBytesMax = 2_000;
       const writes = [1, 2].map(() => watch(put('k', 'x'.repeat(1_000))));
       await test.clock.advance(1_000);
