@@ -15,7 +15,7 @@ import type { PlainSetCommit, ResultCallbacks, SyncListener } from '../write/com
 import type { StagingAnswer, StagingStep, WritingStep } from '../protocol/staging-document.ts';
 import type { ReservationDocument, ReservationRequest } from '../protocol/reservation-document.ts';
 import type { PageHold } from '../write/pages/page-keeper.ts';
-import type { RecallWait } from '../write/cache-leases/recall-gate.ts';
+import type { InvalidationWait } from '../write/cache-leases/invalidation-gate.ts';
 
 /** Executes writes on this node, which has to be the primary. */
 export interface Writes {
@@ -43,7 +43,7 @@ export interface Writes {
   readonly holdsWrites: boolean;
 
   /** Names the gateway for which a recent write has waited. `sinceMs` is the monotonic time of its arrival. */
-  recallWaitOf(firstKey: string, sinceMs: number): RecallWait | undefined;
+  invalidationWaitOf(firstKey: string, sinceMs: number): InvalidationWait | undefined;
 
   /**
    * Returns whether idempotency keys may be stored under ordered ids (see http/request/request-ids.ts). This

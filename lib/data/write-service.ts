@@ -2,7 +2,7 @@
  * Executes clients' writes on the primary. Every write takes three steps:
  * 1. This service checks that the node is the primary, that all members can decode the write, and that there
  *    are enough replicas for the requested durability.
- * 2. `RecallGate` lets gateways drop their copies of the keys. `GroupCommit` then appends the write to the log and syncs it.
+ * 2. `InvalidationGate` lets gateways drop their copies of the keys. `GroupCommit` then appends the write to the log and syncs it.
  * 3. `AckPolicy` waits for replicas, if the write asks for that.
  *
  * For speed, two common kinds of write use callbacks instead of promises: unconditional sets (`PlainSet`),
@@ -44,7 +44,7 @@ import type {
   SyncListener,
 } from '../write/commit-request.ts';
 import { type GuardedCommit, type GuardedOutcome, commitGuarded } from '../write/guarded-commit.ts';
-import type { RecallWait } from '../write/cache-leases/recall-gate.ts';
+import type { InvalidationWait } from '../write/cache-leases/invalidation-gate.ts';
 import type { PageHold } from '../write/pages/page-keeper.ts';
 import type { Environment } from '../env/environment.ts';
 import { KeyReservations } from '../write/reservations/key-reservations.ts';
@@ -177,7 +177,7 @@ export class WriteService implements Writes {
     return this.#host.target()?.gate.holdsWrites === true;
   }
 
-  recallWaitOf(firstKey: string, sinceMs: number): RecallWait | undefined {
+  invalidationWaitOf(firstKey: string, sinceMs: number): InvalidationWait | undefined {
     return this.#host.target()?.gate.waitOf(firstKey, sinceMs);
   }
 

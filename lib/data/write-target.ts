@@ -3,14 +3,14 @@ import type { AckBoundKeeper } from '../write/ack-bound-keeper.ts';
 import type { FillRules } from '../write/fills/fill-rules.ts';
 import type { GroupCommit } from '../write/group-commit.ts';
 import type { QuotaKeeper } from '../write/background/quota-keeper.ts';
-import type { RecallGate } from '../write/cache-leases/recall-gate.ts';
+import type { InvalidationGate } from '../write/cache-leases/invalidation-gate.ts';
 import type { PageKeeper } from '../write/pages/page-keeper.ts';
 import type { StagingArea } from '../write/staging/staging-area.ts';
 
 /** The parts of a node's open data through which a write passes. */
 export interface WriteTarget {
   readonly engine: Engine;
-  readonly gate: Pick<RecallGate, 'execute' | 'addBarrier' | 'holdsWrites' | 'waitOf' | 'whenFlushed'>;
+  readonly gate: Pick<InvalidationGate, 'execute' | 'addBarrier' | 'holdsWrites' | 'waitOf' | 'whenFlushed'>;
   readonly groupCommit: Pick<GroupCommit, 'hasUnshownFill' | 'whenFlushed'>;
   readonly pageKeeper: Pick<PageKeeper, 'hold'>;
   readonly ackBoundKeeper: Pick<AckBoundKeeper, 'noteLocalWrite'>;

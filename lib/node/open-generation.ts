@@ -27,7 +27,7 @@ import { PageSweeper } from '../write/background/page-sweeper.ts';
 import { QuotaKeeper } from '../write/background/quota-keeper.ts';
 import { upkeepQueue } from '../write/background/upkeep-queue.ts';
 import { CacheLeaseGranter, type CacheLeaseTerms } from '../write/cache-leases/cache-lease-granter.ts';
-import type { RecallGate } from '../write/cache-leases/recall-gate.ts';
+import type { InvalidationGate } from '../write/cache-leases/invalidation-gate.ts';
 import { PageKeeper } from '../write/pages/page-keeper.ts';
 import { StagingArea } from '../write/staging/staging-area.ts';
 import { BoundGuard } from '../write/queues/bound-guard.ts';
@@ -95,7 +95,7 @@ export class OpenGeneration {
   readonly staging: StagingArea;
   readonly cacheLeases: CacheLeaseGranter;
   /** All writes but those of expiry reach `groupCommit` through this gate. */
-  readonly gate: RecallGate;
+  readonly gate: InvalidationGate;
   readonly ackBoundKeeper: AckBoundKeeper;
   readonly quotas: QuotaKeeper;
   readonly pageKeeper = new PageKeeper();

@@ -2,7 +2,7 @@
 import type { Search } from './search.ts';
 
 const MUTANT_STORIES = {
-  RECALL_FIRST: 'a write does not wait for its invalidation',
+  INVALIDATE_FIRST: 'a write does not wait for its invalidation',
   FLUSH_FIRST: 'the primary leases out a key whose write is in the queue',
   POLL_ORDER: 'the primary takes a poll that a later one has overtaken',
   START_OVER: 'a gateway keeps its copies after a failed poll',
@@ -11,7 +11,7 @@ const MUTANT_STORIES = {
   IN_STEP: 'a primary that is out of step grants leases',
   PRESUME_LEASES: 'a restarted primary takes writes at once',
   END_LEASES: 'a primary hands over while a lease runs',
-  COLLECT_RECALLS: 'a gateway without a lease gets no invalidation',
+  COLLECT_INVALIDATIONS: 'a gateway without a lease gets no invalidation',
   STOP_USING: 'a gateway uses the lease that it has given back',
 };
 

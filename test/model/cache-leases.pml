@@ -3,8 +3,8 @@
  * Unlike failover.pml, this model has a clock. Each timer holds the ticks that it has left.
  */
 mtype:safeguard = {
-  NONE, RECALL_FIRST, FLUSH_FIRST, POLL_ORDER, START_OVER, LEASE_FROM_REQUEST, TIME_OF_DAY, IN_STEP,
-  PRESUME_LEASES, END_LEASES, COLLECT_RECALLS, STOP_USING
+  NONE, INVALIDATE_FIRST, FLUSH_FIRST, POLL_ORDER, START_OVER, LEASE_FROM_REQUEST, TIME_OF_DAY, IN_STEP,
+  PRESUME_LEASES, END_LEASES, COLLECT_INVALIDATIONS, STOP_USING
 }
 #define WITHOUT(safeguard) (MUTANT == safeguard)
 
@@ -27,14 +27,14 @@ bit hasBasis, isAwaitingAnswer, mustReturn;
 /* The network has room for the latest poll, and for one that the gateway has given up on. */
 typedef Poll { byte number; bit startsOver; bit wantsLease; bit returns; bit offers; byte offeredVersion }
 Poll polls[2];
-bit hasAnswer, answerLeasesKey, answerRecalls, answerGrants;
+bit hasAnswer, answerLeasesKey, answerInvalidations, answerGrants;
 
 /* The primary's account of the gateway. */
 mtype role = PRIMARY;
 mtype keyLease = NOTHING;
 byte offeredVersion, lastNumber, openNumber, honouredLease, leaseFromArrival, copyUsable, presumedLease;
 bit isVoid = 1;
-bit openWantsLease, isRecallUnsent, isRecallSent, hasCrashed;
+bit openWantsLease, isInvalidationUnsent, isInvalidationSent, hasCrashed;
 
 /* A holder that stops following leaves the primary in step for one lease, and takes over after two. */
 byte inStep = FOREVER;
@@ -49,9 +49,9 @@ inline clearPoll(slot) {
   polls[slot].returns = 0; polls[slot].offers = 0; polls[slot].offeredVersion = 0
 }
 
-inline clearAnswer() { hasAnswer = 0; answerLeasesKey = 0; answerRecalls = 0; answerGrants = 0 }
+inline clearAnswer() { hasAnswer = 0; answerLeasesKey = 0; answerInvalidations = 0; answerGrants = 0 }
 
-inline forgetKeyLease() { keyLease = NOTHING; offeredVersion = 0; copyUsable = 0; isRecallUnsent = 0 }
+inline forgetKeyLease() { keyLease = NOTHING; offeredVersion = 0; copyUsable = 0; isInvalidationUnsent = 0 }
 
 /* ——— the gateway ——— */
 
@@ -99,9 +99,9 @@ inline sendPoll(wants) {
 inline applyAnswer() {
   hasAnswer ->
   if :: answerLeasesKey && copy == OFFERED -> copy = LEASED :: else fi;
-  if :: answerRecalls -> copy = NOTHING; copyVersion = 0 :: else fi;
+  if :: answerInvalidations -> copy = NOTHING; copyVersion = 0 :: else fi;
   if :: answerGrants -> ownLease = (WITHOUT(LEASE_FROM_REQUEST) -> LEASE : leaseIfGranted) :: else fi;
-  printf("the gateway hears: lent %d, recalled %d, lease %d\n", answerLeasesKey, answerRecalls, answerGrants);
+  printf("the gateway hears: lent %d, recalled %d, lease %d\n", answerLeasesKey, answerInvalidations, answerGrants);
   clearAnswer();
   hasBasis = 1;
   isAwaitingAnswer = 0;
@@ -120,14 +120,14 @@ inline failPoll() {
 /* ——— the primary ——— */
 
 /* The gate does this for each held write, after every poll. */
-inline recall() {
+inline invalidate() {
   if
   :: keyLease == LEASED && copyUsable == FOREVER ->
      if
-     :: WITHOUT(COLLECT_RECALLS) && honouredLease == 0
-     :: else -> copyUsable = honouredLease; isRecallUnsent = 1
+     :: WITHOUT(COLLECT_INVALIDATIONS) && honouredLease == 0
+     :: else -> copyUsable = honouredLease; isInvalidationUnsent = 1
      fi
-  :: keyLease == FLUSHING || keyLease == OFFERED || keyLease == ACCEPTED -> forgetKeyLease(); isRecallUnsent = 1
+  :: keyLease == FLUSHING || keyLease == OFFERED || keyLease == ACCEPTED -> forgetKeyLease(); isInvalidationUnsent = 1
   :: else
   fi
 }
@@ -142,8 +142,8 @@ inline receivePoll(slot) {
      printf("poll %d arrives\n", polls[slot].number);
      lastNumber = polls[slot].number;
      if :: polls[slot].startsOver || !polls[slot].wantsLease -> honouredLease = 0 :: else fi;
-     if :: polls[slot].startsOver || polls[slot].returns || isRecallSent -> forgetKeyLease() :: else fi;
-     isRecallSent = 0;
+     if :: polls[slot].startsOver || polls[slot].returns || isInvalidationSent -> forgetKeyLease() :: else fi;
+     isInvalidationSent = 0;
      openNumber = (role == PRIMARY -> lastNumber : 0);
      openWantsLease = openNumber > 0 && polls[slot].wantsLease;
      leaseFromArrival = (openWantsLease -> LEASE : 0);
@@ -155,7 +155,7 @@ inline receivePoll(slot) {
         offeredVersion = polls[slot].offeredVersion
      :: else
      fi;
-     if :: heldCount > 0 -> recall() :: else fi
+     if :: heldCount > 0 -> invalidate() :: else fi
   :: else
   fi;
   clearPoll(slot)
@@ -163,19 +163,19 @@ inline receivePoll(slot) {
 
 inline decideOffer() {
   keyLease == OFFERED ->
-  if :: offeredVersion == version -> keyLease = ACCEPTED :: else -> recall() fi
+  if :: offeredVersion == version -> keyLease = ACCEPTED :: else -> invalidate() fi
 }
 
 inline answerPoll() {
   openNumber > 0 && !isVoid ->
   hasAnswer = isAwaitingAnswer && openNumber == pollCount;
   answerLeasesKey = (keyLease == ACCEPTED);
-  answerRecalls = isRecallUnsent;
+  answerInvalidations = isInvalidationUnsent;
   answerGrants = openWantsLease && (inStep > 0 || WITHOUT(IN_STEP));
   if :: answerLeasesKey -> keyLease = LEASED; copyUsable = FOREVER; offeredVersion = 0 :: else fi;
   if :: answerGrants -> honouredLease = leaseFromArrival :: else fi;
-  isRecallSent = isRecallUnsent;
-  isRecallUnsent = 0;
+  isInvalidationSent = isInvalidationUnsent;
+  isInvalidationUnsent = 0;
   openNumber = 0; openWantsLease = 0; leaseFromArrival = 0;
   if :: !hasAnswer -> clearAnswer() :: else fi
 }
@@ -184,12 +184,12 @@ inline takeWrite() {
   role == PRIMARY && writeCount < WRITES ->
   writeCount++;
   heldCount++;
-  recall();
+  invalidate();
   printf("a write arrives\n")
 }
 
 inline releaseWrite() {
-  heldCount > 0 && (!COPY_IN_USE || WITHOUT(RECALL_FIRST)) ->
+  heldCount > 0 && (!COPY_IN_USE || WITHOUT(INVALIDATE_FIRST)) ->
   heldCount--;
   queuedCount++
 }
@@ -206,7 +206,7 @@ inline crash() {
   !hasCrashed && role == PRIMARY ->
   hasCrashed = 1;
   forgetKeyLease();
-  heldCount = 0; queuedCount = 0; lastNumber = 0; openNumber = 0; honouredLease = 0; isRecallSent = 0; isVoid = 1;
+  heldCount = 0; queuedCount = 0; lastNumber = 0; openNumber = 0; honouredLease = 0; isInvalidationSent = 0; isVoid = 1;
   openWantsLease = 0; leaseFromArrival = 0;
   presumedLease = (WITHOUT(PRESUME_LEASES) -> 0 : LEASE);
   printf("the primary crashes and starts\n")

@@ -9,7 +9,7 @@ import { type DeclineReason, decodeRole, sharedRoleOf } from '../../protocol/red
 import type { RequestedOperation } from '../../protocol/requested-operation.ts';
 import type { Engine } from '../../storage/engine.ts';
 import type { CommitOutcome, OperationsCommit } from '../../write/commit-request.ts';
-import type { WriteBarrier } from '../../write/cache-leases/recall-gate.ts';
+import type { WriteBarrier } from '../../write/cache-leases/invalidation-gate.ts';
 import { checkIsRetry } from '../../write/stored-outcome.ts';
 import type { QueueActivity } from '../queues/queue-activity.ts';
 import type { WriteDurability } from '../write-api.ts';

@@ -11,7 +11,7 @@ import { SplitAndRetry } from '../../evaluator/resp/split-and-retry.ts';
 import { ScriptEnded } from '../../evaluator/run/script-thread.ts';
 import type { DeclineReason } from '../../protocol/redis-document.ts';
 import type { Engine } from '../../storage/engine.ts';
-import type { WriteBarrier } from '../../write/cache-leases/recall-gate.ts';
+import type { WriteBarrier } from '../../write/cache-leases/invalidation-gate.ts';
 import type { KeyReservations } from '../../write/reservations/key-reservations.ts';
 import type { RedisWrite } from '../write-api.ts';
 import { REDIS_LIMITS } from './limits.ts';

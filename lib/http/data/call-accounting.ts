@@ -12,12 +12,12 @@ import type { DataRequest } from './data-request.ts';
 export class CallAccounting {
   readonly meter: TrafficMeter;
   readonly slowCalls: SlowCalls;
-  readonly #writes: Pick<Writes, 'syncTimesOf' | 'recallWaitOf'>;
+  readonly #writes: Pick<Writes, 'syncTimesOf' | 'invalidationWaitOf'>;
 
   constructor(
     meter: TrafficMeter,
     slowCalls: SlowCalls,
-    writes: Pick<Writes, 'syncTimesOf' | 'recallWaitOf'>,
+    writes: Pick<Writes, 'syncTimesOf' | 'invalidationWaitOf'>,
   ) {
     this.meter = meter;
     this.slowCalls = slowCalls;
@@ -48,8 +48,8 @@ export class CallAccounting {
     const durationMs = nowMs - request.beganMs;
     if (durationMs < this.slowCalls.thresholdMs || !this.slowCalls.admit(durationMs)) return;
     const { firstKey, isRead, beganMs } = request;
-    const recall =
-      isRead || firstKey === undefined ? undefined : this.#writes.recallWaitOf(firstKey, beganMs);
+    const invalidation =
+      isRead || firstKey === undefined ? undefined : this.#writes.invalidationWaitOf(firstKey, beganMs);
     this.slowCalls.log({
       call: request.call.route.replaceAll('/', ''),
       key: firstKey ?? request.keyText(),
@@ -57,8 +57,8 @@ export class CallAccounting {
       address: request.head.isForwarded ? null : request.requester.address,
       status: answer?.status ?? null,
       durationMs: Math.round(durationMs),
-      phases: this.#phasesOf(request, answer, nowMs, recall?.waitedMs),
-      ...(recall !== undefined && { gateway: recall.gatewayName }),
+      phases: this.#phasesOf(request, answer, nowMs, invalidation?.waitedMs),
+      ...(invalidation !== undefined && { gateway: invalidation.gatewayName }),
       ...(request.redis?.declined !== undefined && { declined: request.redis.declined }),
     });
   }

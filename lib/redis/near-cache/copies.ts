@@ -187,14 +187,14 @@ export class Copies {
       const copy = this.#copies.get(key);
       if (copy?.state === 'offered') copy.state = 'leased';
     }
-    const recalledCount = recalls.filter((key) => this.#copies.get(key)?.state === 'leased').length;
+    const invalidatedCount = recalls.filter((key) => this.#copies.get(key)?.state === 'leased').length;
     for (const key of recalls) {
       const copy = this.#copies.get(key);
       if (copy !== undefined) this.#options.onEnd(key, copy.hits);
       this.#drop(key);
     }
     this.#sweep(timeMs);
-    return recalledCount;
+    return invalidatedCount;
   }
 
   clear(): void {

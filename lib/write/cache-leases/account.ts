@@ -69,8 +69,8 @@ export class Account {
    * leases don't extend it, because the response that renews a lease also delivers the invalidation.
    */
   readonly #leasedKeys = new Map<string, number>();
-  readonly #unsentRecalls = new Set<string>();
-  #sentRecalls: readonly string[] = [];
+  readonly #unsentInvalidations = new Set<string>();
+  #sentInvalidations: readonly string[] = [];
   /**
    * While a write waits for this gateway to confirm an invalidation: when the wait began, and when it times
    * out.
@@ -117,10 +117,10 @@ export class Account {
     const startsOver = basisId === undefined;
     if (startsOver || !wantsLease) this.leaseEndsMs = -Infinity;
     const dropped = startsOver
-      ? [...this.#leasedKeys.keys(), ...this.#offers.keys(), ...this.#unsentRecalls]
-      : [...this.#sentRecalls, ...returns];
+      ? [...this.#leasedKeys.keys(), ...this.#offers.keys(), ...this.#unsentInvalidations]
+      : [...this.#sentInvalidations, ...returns];
     for (const key of dropped) this.#forget(key);
-    this.#sentRecalls = [];
+    this.#sentInvalidations = [];
     this.wake();
     return offence;
   }
@@ -138,7 +138,7 @@ export class Account {
   decide(offer: Offer, isAccepted: boolean): void {
     if (this.#offers.get(offer.key) !== offer) return;
     if (isAccepted) this.#accepted.add(offer.key);
-    else this.recall(offer.key);
+    else this.invalidate(offer.key);
     this.wake();
   }
 
@@ -146,18 +146,18 @@ export class Account {
    * Invalidates a key in the gateway's cache. Returns the time until which the gateway may still serve the
    * old value, or undefined if a write need not wait for this gateway.
    */
-  recall(key: string): number | undefined {
+  invalidate(key: string): number | undefined {
     const uselessMs = this.#leasedKeys.get(key);
     if (uselessMs === undefined) {
       if (!this.#offers.has(key)) return undefined;
       this.#forget(key);
-      this.#addRecall(key);
+      this.#addInvalidation(key);
       return undefined;
     }
     const untilMs = Math.min(uselessMs, this.leaseEndsMs);
     if (uselessMs === Infinity) {
       this.#leasedKeys.set(key, untilMs);
-      this.#addRecall(key);
+      this.#addInvalidation(key);
     }
     const nowMs = this.#clock.monotonicMs();
     if (nowMs >= untilMs) return undefined;
@@ -168,7 +168,7 @@ export class Account {
 
   /** Resolves when there is a granted key or an invalidation to send to the gateway, or after `waitMs`. */
   untilNews(waitMs: number): Promise<void> {
-    if (this.#unsentRecalls.size + this.#accepted.size > 0) return Promise.resolve();
+    if (this.#unsentInvalidations.size + this.#accepted.size > 0) return Promise.resolve();
     return new Promise((resolve) => {
       const timer = this.#clock.setTimer(waitMs, () => this.wake());
       this.#wake = () => {
@@ -195,9 +195,9 @@ export class Account {
       this.#leasedKeys.set(key, Infinity);
     }
     this.#accepted.clear();
-    this.#sentRecalls = [...this.#unsentRecalls];
-    this.#unsentRecalls.clear();
-    return { lent, recalls: this.#sentRecalls };
+    this.#sentInvalidations = [...this.#unsentInvalidations];
+    this.#unsentInvalidations.clear();
+    return { lent, recalls: this.#sentInvalidations };
   }
 
   /**
@@ -214,14 +214,14 @@ export class Account {
     return chargeMs > 0 && this.#debtMs === DEBT_MS_MAX ? 'slow' : undefined;
   }
 
-  #addRecall(key: string): void {
-    this.#unsentRecalls.add(key);
+  #addInvalidation(key: string): void {
+    this.#unsentInvalidations.add(key);
     this.wake();
   }
 
   #forget(key: string): void {
     if (this.#leasedKeys.delete(key) || this.#offers.delete(key)) this.bytes -= leasedKeyBytesOf(key);
     this.#accepted.delete(key);
-    this.#unsentRecalls.delete(key);
+    this.#unsentInvalidations.delete(key);
   }
 }

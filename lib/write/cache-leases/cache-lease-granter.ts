@@ -18,7 +18,11 @@ import {
 import { formatPosition } from '../../protocol/position.ts';
 import type { Engine } from '../../storage/engine.ts';
 import { Account, type Offence } from './account.ts';
-import { type OpenRecall, RecallGate, type RecallGateOptions } from './recall-gate.ts';
+import {
+  type PendingInvalidation,
+  InvalidationGate,
+  type InvalidationGateOptions,
+} from './invalidation-gate.ts';
 import { idsToClose, shareOf } from './room.ts';
 
 /** The facts about the cluster that decide whether this node may grant cache leases. */
@@ -45,7 +49,7 @@ export interface CacheLeaseTerms {
 }
 
 export interface CacheLeaseGranterOptions extends Pick<
-  RecallGateOptions,
+  InvalidationGateOptions,
   'clock' | 'groupCommit' | 'queueBytesMax'
 > {
   readonly engine: Pick<Engine, 'table' | 'history' | 'timeOfDay' | 'prefetchFromDisk'>;
@@ -81,7 +85,7 @@ const WARNINGS: Readonly<Record<Offence, string>> = {
 };
 
 export class CacheLeaseGranter {
-  readonly gate: RecallGate;
+  readonly gate: InvalidationGate;
   readonly #options: CacheLeaseGranterOptions;
   readonly #accounts = new Map<string, Account>();
   /** Fires when a gateway's poll arrives. */
@@ -96,10 +100,10 @@ export class CacheLeaseGranter {
     const { clock, terms } = options;
     this.#options = options;
     if (terms.hasMark()) this.#presumedUntilMs = clock.monotonicMs() + HONOURED_LEASE_MS;
-    this.gate = new RecallGate({
+    this.gate = new InvalidationGate({
       ...options,
       hasLeasedKeys: () => this.hasLeasedKeys,
-      recall: (keys) => this.#recall(keys),
+      invalidate: (keys) => this.#invalidate(keys),
     });
   }
 
@@ -277,17 +281,17 @@ export class CacheLeaseGranter {
     };
   }
 
-  #recall(keys: readonly string[]): OpenRecall | undefined {
+  #invalidate(keys: readonly string[]): PendingInvalidation | undefined {
     const nowMs = this.#options.clock.monotonicMs();
     if (nowMs >= (this.#presumedUntilMs ?? Infinity)) this.#presumedUntilMs = undefined;
-    let longest: OpenRecall | undefined;
+    let longest: PendingInvalidation | undefined;
     if (this.#presumedUntilMs !== undefined && keys.length > 0) {
       longest = { gatewayName: EARLIER_GATEWAYS, untilMs: this.#presumedUntilMs };
     }
     for (const [id, account] of this.#accounts) {
       if (nowMs - account.polledMs > IDLE_MS_MAX) this.#accounts.delete(id);
       for (const key of keys) {
-        const untilMs = account.recall(key) ?? -Infinity;
+        const untilMs = account.invalidate(key) ?? -Infinity;
         if (untilMs > (longest?.untilMs ?? -Infinity)) longest = { gatewayName: account.name, untilMs };
       }
     }

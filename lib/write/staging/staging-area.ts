@@ -16,7 +16,7 @@ import {
 } from '../../protocol/staging-document.ts';
 import type { Engine } from '../../storage/engine.ts';
 import type { Commit, ConditionalOperation, StagedDeletes } from '../commit-request.ts';
-import type { RecallGate } from '../cache-leases/recall-gate.ts';
+import type { InvalidationGate } from '../cache-leases/invalidation-gate.ts';
 import { type KeyVersion, StagedTransaction } from './staged-transaction.ts';
 
 export interface StagingOptions {
@@ -25,7 +25,7 @@ export interface StagingOptions {
   readonly engine: Pick<Engine, 'table' | 'prefetchFromDisk'>;
   readonly diskReserve: Pick<Engine['diskReserve'], 'hasRoomToDelete'>;
   readonly epochId: () => string;
-  readonly gate: Pick<RecallGate, 'addLocks' | 'removeLocks' | 'addBarrier'>;
+  readonly gate: Pick<InvalidationGate, 'addLocks' | 'removeLocks' | 'addBarrier'>;
 }
 
 interface OpenTransaction {

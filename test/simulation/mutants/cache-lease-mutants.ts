@@ -32,7 +32,7 @@ export const CACHE_LEASE_MUTANTS: readonly Mutant[] = [
   mutantOf(
     'write-before-its-invalidation',
     'a write goes ahead before the gateway has confirmed its invalidation',
-    { file: 'write/cache-leases/recall-gate.ts', from: 'if (open !== undefined)', to: 'if (false)' },
+    { file: 'write/cache-leases/invalidation-gate.ts', from: 'if (open !== undefined)', to: 'if (false)' },
     CALM,
     3,
   ),

@@ -17,18 +17,18 @@ import { bytesOf, detached, firstKeyOf, keysOf } from './held-write.ts';
  * An unconfirmed invalidation. The gateway may serve the old value until it confirms, or until the monotonic
  * time `untilMs`.
  */
-export interface OpenRecall {
+export interface PendingInvalidation {
   readonly gatewayName: string;
   readonly untilMs: number;
 }
 
 /** How long a write has waited for a cache invalidation, and for which gateway. */
-export interface RecallWait {
+export interface InvalidationWait {
   readonly gatewayName: string;
   readonly waitedMs: number;
 }
 
-export interface RecallGateOptions {
+export interface InvalidationGateOptions {
   readonly clock: Clock;
   readonly metrics: Pick<Metrics, 'recallWaits'>;
   readonly groupCommit: Pick<GroupCommit, 'execute' | 'whenFlushed' | 'queueOperations'>;
@@ -39,7 +39,7 @@ export interface RecallGateOptions {
   /**
    * Invalidates these keys in all gateways' caches. Returns the unconfirmed invalidation that times out last.
    */
-  readonly recall: (keys: readonly string[]) => OpenRecall | undefined;
+  readonly invalidate: (keys: readonly string[]) => PendingInvalidation | undefined;
 }
 
 export interface WriteBarrier {
@@ -68,7 +68,7 @@ interface HeldWrite {
   gatewayName: string;
 }
 
-interface PastWait extends RecallWait, Pick<HeldWrite, 'sinceMs'> {
+interface PastWait extends InvalidationWait, Pick<HeldWrite, 'sinceMs'> {
   readonly firstKey: string | undefined;
 }
 
@@ -76,8 +76,8 @@ const PAST_WAITS_MAX = 256;
 /** Used instead of a gateway's name when a write waits only for a write barrier or a lock. */
 const NO_GATEWAY = '';
 
-export class RecallGate {
-  readonly #options: RecallGateOptions;
+export class InvalidationGate {
+  readonly #options: InvalidationGateOptions;
   #held: HeldWrite[] = [];
   #heldBytes = 0;
   /** For each key with waiting writes, the most recent of those writes. */
@@ -89,7 +89,7 @@ export class RecallGate {
   #flushWaiters: { readonly sinceMs: number; readonly callback: () => void }[] = [];
   readonly #pastWaits: PastWait[] = [];
 
-  constructor(options: RecallGateOptions) {
+  constructor(options: InvalidationGateOptions) {
     this.#options = options;
   }
 
@@ -201,7 +201,7 @@ export class RecallGate {
    * Looks up how long a recent write waited for a cache invalidation. The write is identified by its first
    * key, and by its arrival at or after the monotonic time `sinceMs`.
    */
-  waitOf(firstKey: string, sinceMs: number): RecallWait | undefined {
+  waitOf(firstKey: string, sinceMs: number): InvalidationWait | undefined {
     return this.#pastWaits.find((wait) => wait.firstKey === firstKey && wait.sinceMs >= sinceMs);
   }
 
@@ -210,7 +210,7 @@ export class RecallGate {
    * `NO_GATEWAY` for a lock or a write barrier, or undefined if the write can proceed.
    */
   #obstacleOf(keys: readonly string[], ownLocks: KeyLocks | undefined): string | undefined {
-    const open = this.#options.recall(keys);
+    const open = this.#options.invalidate(keys);
     if (open !== undefined) {
       this.#reviewAt(open.untilMs);
       return open.gatewayName;
