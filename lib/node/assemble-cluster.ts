@@ -332,7 +332,7 @@ export function assembleCluster(options: AssemblyOptions): ClusterParts {
     role,
     failover,
     arbitration,
-    upkeep: () => {
+    runHousekeeping: () => {
       deferredSaves.retry();
       generation.current?.ackBoundKeeper.beginPause();
       options.sampleChecks();

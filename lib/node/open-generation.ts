@@ -25,7 +25,7 @@ import { Expirer } from '../write/background/expirer.ts';
 import { MeteredPrefixes } from '../write/background/metered-prefixes.ts';
 import { PageSweeper } from '../write/background/page-sweeper.ts';
 import { QuotaKeeper } from '../write/background/quota-keeper.ts';
-import { upkeepQueue } from '../write/background/upkeep-queue.ts';
+import { backgroundQueue } from '../write/background/background-queue.ts';
 import { CacheLeaseGranter, type CacheLeaseTerms } from '../write/cache-leases/cache-lease-granter.ts';
 import type { InvalidationGate } from '../write/cache-leases/invalidation-gate.ts';
 import { PageKeeper } from '../write/pages/page-keeper.ts';
@@ -162,14 +162,14 @@ export class OpenGeneration {
     const parts = {
       store: engine.store,
       table: engine.table,
-      groupCommit: upkeepQueue(this.gate, isWritable),
+      groupCommit: backgroundQueue(this.gate, isWritable),
       clock: environment.clock,
       logger,
       isWritable,
     };
     const expirer = new Expirer({
       ...parts,
-      groupCommit: upkeepQueue(this.groupCommit, isWritable),
+      groupCommit: backgroundQueue(this.groupCommit, isWritable),
       expired: metrics.keysExpired,
       onSecond: options.clocks.onSecond,
     });

@@ -41,7 +41,7 @@ export interface DiskShortage {
  * write/queues/README.md describes the kinds, and gives the reasons for their order.
  */
 const SHARES_LEFT = {
-  upkeep: { base: 7 / 8, log: 1 / 2 },
+  bookkeeping: { base: 7 / 8, log: 1 / 2 },
   declared: { base: 6 / 8, log: 1 / 4 },
   move: { base: 5 / 8, log: 0 },
   removal: { base: 4 / 8, log: 0 },

@@ -62,7 +62,7 @@ export interface ReachedQuota {
  * client that is configured as a worker, a dequeue (which includes storing the dequeued job elsewhere), and a
  * small bookkeeping write such as a heartbeat.
  */
-export type WorkerWrite = 'declared' | 'dequeue' | 'upkeep';
+export type WorkerWrite = 'declared' | 'dequeue' | 'bookkeeping';
 
 /**
  * A storage quota that is full or nearly full. Its last part is reserved for the workers of job queues, so

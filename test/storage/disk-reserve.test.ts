@@ -105,11 +105,11 @@ describe('DiskReserve', () => {
         freeBytes: freeMiB * MIB,
         shortenedLogBytes,
       }).room.shortage())!;
-      const uses = ['upkeep', 'declared', 'move', 'removal', 'return'] as const;
+      const uses = ['bookkeeping', 'declared', 'move', 'removal', 'return'] as const;
       return uses.filter((use) => shortage.hasRoom(use, bytes)).join();
     };
     expect(await Promise.all([15, 13, 11, 9, 7, 5].map((freeMiB) => usesAt(freeMiB)))).to.deep.equal([
-      'upkeep,declared,move,removal,return',
+      'bookkeeping,declared,move,removal,return',
       'declared,move,removal,return',
       'move,removal,return',
       'removal,return',

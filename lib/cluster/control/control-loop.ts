@@ -24,7 +24,7 @@ export interface ControlLoopParts {
   readonly failover: Pick<Failover, 'poll' | 'news'>;
   /** This is undefined if the node has no arbiter. */
   readonly arbitration: Arbitration | undefined;
-  readonly upkeep: () => void;
+  readonly runHousekeeping: () => void;
 }
 
 export class ControlLoop {
@@ -122,10 +122,10 @@ export class ControlLoop {
   }
 
   #perform(duty: Duty): Promise<number> | number {
-    const { failover, arbitration, upkeep } = this.#parts;
+    const { failover, arbitration, runHousekeeping } = this.#parts;
     switch (duty) {
       case 'upkeep':
-        upkeep();
+        runHousekeeping();
         return LIMITS.heartbeatIntervalMs;
       case 'poll':
         return failover.poll();

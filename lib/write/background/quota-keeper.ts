@@ -14,7 +14,7 @@ import type { Clock } from '../../env/time/clock.ts';
 import type { Quota, QuotaStatus } from '../../protocol/quota.ts';
 import type { Origin, ReachedQuota, TightQuota, WorkerWrite } from '../commit-request.ts';
 import type { Growth, PagedChange } from '../pages/paged-change.ts';
-import { UPKEEP_BYTES_MAX, flowOf, isDequeue, isUpkeep } from '../queues/queue-flow.ts';
+import { BOOKKEEPING_BYTES_MAX, flowOf, isDequeue, isBookkeeping } from '../queues/queue-flow.ts';
 import { TakenJobs } from '../queues/taken-jobs.ts';
 import type { MeteredPrefixes } from './metered-prefixes.ts';
 
@@ -41,7 +41,7 @@ interface Period {
   readonly untilMs: number;
   /** The size of the collection pages that were written before the root that will reference them. */
   readonly aheadBytes: number;
-  readonly upkeepBytes: number;
+  readonly bookkeepingBytes: number;
 }
 
 const WARNING_INTERVAL_MS = 60_000;
@@ -173,7 +173,7 @@ export class QuotaKeeper {
     if (flow.listKeys.length === 0) {
       if (usedBytes < state.quotaBytes || isMerged) return undefined;
       if (isDequeue(flow) || storesTakenJob()) return 'dequeue';
-      return isUpkeep(change) ? 'upkeep' : undefined;
+      return isBookkeeping(change) ? 'bookkeeping' : undefined;
     }
     // A request that combines several transactions passes only if it shortens the lists overall. Otherwise
     // one client's pop could hide another's push, or let an unrelated write exceed the quota.
@@ -191,20 +191,25 @@ export class QuotaKeeper {
     const nowMs = this.#options.clock.monotonicMs();
     if (nowMs >= state.period.untilMs) state.period = newPeriod(nowMs + PERIOD_MS);
     const { period } = state;
-    const addedUpkeepBytes = workerWrite === 'upkeep' ? growth.addedBytes : 0;
-    const upkeepBytes = period.upkeepBytes + addedUpkeepBytes;
-    const overdraftBytes = state.overdraftBytes + (hasSpareRoom(state, usedBytes) ? 0 : addedUpkeepBytes);
+    const addedBookkeepingBytes = workerWrite === 'bookkeeping' ? growth.addedBytes : 0;
+    const bookkeepingBytes = period.bookkeepingBytes + addedBookkeepingBytes;
+    const overdraftBytes =
+      state.overdraftBytes + (hasSpareRoom(state, usedBytes) ? 0 : addedBookkeepingBytes);
     const aheadBytes = period.aheadBytes + Math.max(0, growth.aheadBytes);
     const mayAdd = workerWrite !== undefined && excessShareOf(state, usedBytes) < 1;
     const isBeyondAllowance =
-      upkeepBytes > UPKEEP_BYTES_MAX ||
+      bookkeepingBytes > BOOKKEEPING_BYTES_MAX ||
       overdraftBytes > OVERDRAFT_BYTES_MAX ||
       aheadBytes > AHEAD_BYTES_PER_PERIOD;
     if ((growth.addedBytes > 0 && !mayAdd) || isBeyondAllowance) throw this.#refuse(state, usedBytes, FULL);
     state.overdraftBytes = overdraftBytes;
     // Each dequeue resets the allowance for bookkeeping writes, because each job may store a status and a
     // result.
-    state.period = { ...period, aheadBytes, upkeepBytes: workerWrite === 'dequeue' ? 0 : upkeepBytes };
+    state.period = {
+      ...period,
+      aheadBytes,
+      bookkeepingBytes: workerWrite === 'dequeue' ? 0 : bookkeepingBytes,
+    };
   }
 
   #refuse(state: QuotaState, usedBytes: number, { warning, advice }: typeof FULL): ShiplogError {
@@ -235,5 +240,5 @@ function hasSpareRoom(quota: Quota, usedBytes: number): boolean {
 }
 
 function newPeriod(untilMs: number): Period {
-  return { untilMs, aheadBytes: 0, upkeepBytes: 0 };
+  return { untilMs, aheadBytes: 0, bookkeepingBytes: 0 };
 }

@@ -5,7 +5,7 @@
 import type { QueueRole } from '../../protocol/redis-document.ts';
 import type { DiskShortage, ReserveUse } from '../../storage/disk-reserve.ts';
 import type { PagedChange } from '../pages/paged-change.ts';
-import { type QueueFlow, flowOf, isDequeue, isUpkeep } from './queue-flow.ts';
+import { type QueueFlow, flowOf, isDequeue, isBookkeeping } from './queue-flow.ts';
 import { TakenJobs } from './taken-jobs.ts';
 
 export interface ReviewedBatch {
@@ -41,9 +41,9 @@ export class DiskGuard {
     const { addedBytes, aheadBytes } = change.growth();
     if (isDequeue(flow)) return addedBytes > 0 ? 'move' : 'removal';
     if (flow.listKeys.length === 0 && addedBytes === 0) return aheadBytes > 0 ? 'move' : 'removal';
-    const hasSpareRoom = shortage.hasRoom('upkeep', groupBytes);
+    const hasSpareRoom = shortage.hasRoom('bookkeeping', groupBytes);
     if (this.#takenJobs.admits(flow, role, nowMs, hasSpareRoom)) return 'return';
-    return flow.listKeys.length === 0 && isUpkeep(change) ? 'upkeep' : undefined;
+    return flow.listKeys.length === 0 && isBookkeeping(change) ? 'bookkeeping' : undefined;
   }
 }
 

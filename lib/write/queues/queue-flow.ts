@@ -29,7 +29,7 @@ export interface QueueFlow {
   readonly worksOffStream: boolean;
 }
 
-export const UPKEEP_BYTES_MAX = 16 * KIB;
+export const BOOKKEEPING_BYTES_MAX = 16 * KIB;
 
 const SMALL_SET_BYTES_MAX = 32 * KIB;
 const MARK_BYTES = Buffer.from(COLLECTION_MARK);
@@ -99,7 +99,7 @@ export function isDequeue(flow: QueueFlow): boolean {
  * Returns true for a bookkeeping write, such as a worker's heartbeat, lock or job status. It adds little
  * data, and enqueues no job.
  */
-export function isUpkeep(change: PagedChange): boolean {
+export function isBookkeeping(change: PagedChange): boolean {
   const rows = [...change.writtenKeys].flatMap((key) => change.rowAfter(key) ?? []);
   // Ignore streams. A worker may log an event along with a heartbeat or a lock, but a write that only appends
   // to a stream does not count as bookkeeping.
@@ -107,7 +107,7 @@ export function isUpkeep(change: PagedChange): boolean {
   return (
     !others.some(({ value }) => isLarge(value) || hasType(value, 'list')) &&
     others.some(({ value, expiresAtMs }) => typeof expiresAtMs === 'number' || isMarked(value)) &&
-    change.growth().addedBytes <= UPKEEP_BYTES_MAX
+    change.growth().addedBytes <= BOOKKEEPING_BYTES_MAX
   );
 }
 

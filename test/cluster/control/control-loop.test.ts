@@ -15,7 +15,7 @@ describe('the control loop', () => {
       role: { state: 'following', fail: (error) => failures.push(messageOf(error)) },
       failover: { poll: () => Promise.reject(new Error('no answer')), news: new Broadcast() },
       arbitration: undefined,
-      upkeep: () => assert(false, 'a bug'),
+      runHousekeeping: () => assert(false, 'a bug'),
     }).start();
     await clock.advance(10);
     expect(failures).to.deep.equal(['a bug']);
@@ -35,7 +35,7 @@ describe('the control loop', () => {
       role: { state: 'following', fail: () => {} },
       failover: { poll, news: new Broadcast() },
       arbitration: undefined,
-      upkeep: () => {},
+      runHousekeeping: () => {},
     }).start();
     await clock.advance(10);
     expect(polledMs).to.deep.equal([20_000, 20_001]);

@@ -56,7 +56,7 @@ describe('a Redis command on a full disk', () => {
       ['lpop wait', 'lrem wait 0 c', 'ltrim wait 0 1', 'zpopmin delayed', 'zremrangebyrank delayed 0 9'],
     ],
     ['move', ['lmove wait active left left']],
-    ['upkeep', ['sadd workers a', 'zadd taken 1 a', 'set lock a px 1000 nx']],
+    ['bookkeeping', ['sadd workers a', 'zadd taken 1 a', 'set lock a px 1000 nx']],
     ['refused', ['rpush wait f', 'zadd delayed 2 new', 'xadd events * a b', 'set plain a nx']],
   ] as const) {
     it(`counts as ${use}: ${commands.join(', ')}`, async () => {
@@ -79,8 +79,8 @@ describe('a Redis command on a full disk', () => {
   it('is a bookkeeping write in a small sorted set that has pages', async () => {
     const members = Array.from({ length: 50 }, (_, index) => `1 ${String(index).padEnd(100, '-')}`);
     expect([await run(`zadd beats ${members.join(' ')}`), await run('zadd beats 2 new')]).to.deep.equal([
-      'upkeep',
-      'upkeep',
+      'bookkeeping',
+      'bookkeeping',
     ]);
   });
 
@@ -107,14 +107,14 @@ describe('a Redis command on a full disk', () => {
   it('may be any write of a declared worker, until only the part for pops is left', async () => {
     role = 'declared';
     expect(await run('set plain a nx', 'rpush wait f', 'xadd events * a b')).to.equal('declared');
-    hasRoom = (use) => use !== 'upkeep' && use !== 'declared';
+    hasRoom = (use) => use !== 'bookkeeping' && use !== 'declared';
     expect([await run('set other a nx'), await run('lpop wait')]).to.deep.equal(['refused', 'removal']);
     expect([await run('rpush wait a'), await run('rpush wait g')]).to.deep.equal(['return', 'refused']);
   });
 
   it('may store only as many jobs as were taken, once the reserve runs low', async () => {
     role = 'worker';
-    hasRoom = (use) => use !== 'upkeep';
+    hasRoom = (use) => use !== 'bookkeeping';
     await run('lpop wait 2');
     expect([await run('rpush wait a b'), await run('rpush wait c')]).to.deep.equal(['return', 'refused']);
     expect([await run('zadd delayed 2 a 2 b'), await run('zadd delayed 2 c')]).to.deep.equal([

@@ -30,7 +30,7 @@ describe('a quota that is used up', () => {
   for (const [write, quotaMib, ceilingMib] of [
     ['dequeue', 1_000, 1_100],
     ['dequeue', 10, 74],
-    ['upkeep', 10, 74],
+    ['bookkeeping', 10, 74],
   ] as const) {
     it(`of ${quotaMib} MiB lets a worker's ${write} add data up to ${ceilingMib} MiB`, () => {
       let bytes = ceilingMib * MIB - 1;
@@ -55,13 +55,13 @@ describe('a quota that is used up', () => {
 
     const add = (write: WorkerWrite, addedBytes: number): void =>
       keeper.reached('team')?.admit({ addedBytes, aheadBytes: 0 }, write);
-    const beat = (): void => add('upkeep', 1);
+    const beat = (): void => add('bookkeeping', 1);
     const reload = (): void => keeper.apply([{ name: 'team', prefixes: ['a/'], quotaBytes: 10 * MIB }]);
 
     /** A dequeue follows each result, so the allowance of one period never runs out. */
     function storeResults(totalBytes: number): void {
       for (let storedBytes = 0; storedBytes < totalBytes; storedBytes += 16 * KIB) {
-        add('upkeep', 16 * KIB);
+        add('bookkeeping', 16 * KIB);
         add('dequeue', 1);
       }
     }

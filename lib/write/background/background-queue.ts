@@ -8,7 +8,7 @@ type Queue = Pick<GroupCommit, 'execute' | 'queueOperations'>;
  * Wraps the write queue for background tasks, so that their deletes are rejected once a switchover begins.
  * The switchover waits for the queue to drain, and then appends to the log directly.
  */
-export function upkeepQueue(queue: Queue, isWritable: () => boolean): Queue {
+export function backgroundQueue(queue: Queue, isWritable: () => boolean): Queue {
   return {
     get queueOperations() {
       return queue.queueOperations;
