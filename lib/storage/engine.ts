@@ -14,7 +14,7 @@ import type { EpochHistory, LogPoint } from '../protocol/epoch-history.ts';
 import { ShiplogError, isDiskFull } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { type Timer, deadlineAfter } from '../env/time/clock.ts';
-import { setRestTimer } from '../env/time/ticks.ts';
+import { setPauseTimer } from '../env/time/ticks.ts';
 import { Committer } from './committer.ts';
 import { DiskReserve } from './disk-reserve.ts';
 import type { ClusterTime } from './table/cluster-time.ts';
@@ -380,7 +380,7 @@ export class Engine implements HotReads {
   }
 
   #retainAfter(delayMs: number): void {
-    this.#retentionTimer = setRestTimer(this.#options.node.environment.clock, delayMs, () => {
+    this.#retentionTimer = setPauseTimer(this.#options.node.environment.clock, delayMs, () => {
       this.#retain();
       if (!this.#isClosed) this.#retainAfter(RETENTION_INTERVAL_MS);
     });
@@ -408,7 +408,7 @@ export class Engine implements HotReads {
       () => this.#scrubber.stop(),
       () => this.tableHealth.stop(),
       () => this.table.stop(),
-      () => this.table.applyRest(),
+      () => this.table.applyRemaining(),
       () => this.#checkpointer.stop(),
       () => this.#removingRewind,
       () => this.ackBound.close(),

@@ -61,7 +61,7 @@ const GATHER_BYTES_MAX = 256 * KIB;
  * Asynchronous cache writes are already acknowledged, so their disk sync is delayed this long to let more
  * writes share it (see fills/README.md).
  */
-const FILL_REST_MS = 20;
+const FILL_PAUSE_MS = 20;
 /**
  * If the write queue exceeds these limits, cache writes are acknowledged only after their disk sync. That
  * limits how many acknowledged writes a failover can lose.
@@ -88,7 +88,7 @@ export class GroupCommit {
    */
   #isAwaited = false;
   readonly #unshownFills = new UnshownFills<QueueEntry>();
-  #endRest: (() => void) | undefined;
+  #endPause: (() => void) | undefined;
   #isRunning = false;
   #isClosed = false;
   /** This is set only while the disk is nearly full. The queue updates it before it forms each group. */
@@ -226,7 +226,7 @@ export class GroupCommit {
 
   async #run(): Promise<void> {
     while (this.#queue.length > 0) {
-      if (!this.#isAwaited) await this.#rest();
+      if (!this.#isAwaited) await this.#pause();
       const checking = this.#options.diskShortage?.();
       this.#shortage = checking && (await checking);
       const epoch = this.#options.writableEpoch();
@@ -251,20 +251,20 @@ export class GroupCommit {
    * Delays the disk sync briefly while only asynchronous cache writes are queued. The delay ends as soon as a
    * caller waits for the queue.
    */
-  async #rest(): Promise<void> {
+  async #pause(): Promise<void> {
     const { clock } = this.#options;
     const { promise, resolve } = Promise.withResolvers<void>();
-    const timer = clock.setTimer(FILL_REST_MS, resolve);
-    this.#endRest = () => clock.defer(resolve);
+    const timer = clock.setTimer(FILL_PAUSE_MS, resolve);
+    this.#endPause = () => clock.defer(resolve);
     await promise;
-    this.#endRest = undefined;
+    this.#endPause = undefined;
     timer.cancel();
   }
 
   #hurry(): void {
     if (this.#isAwaited) return;
     this.#isAwaited = true;
-    this.#endRest?.();
+    this.#endPause?.();
   }
 
   /**

@@ -42,7 +42,7 @@ export class QueuedOperations implements QueueEntry {
         outcome: 'precondition-failed',
         index,
         currentLsn,
-        endLsn: this.#restsOnLsn(group),
+        endLsn: this.#dependsOnLsn(group),
       });
     }
     return this.#evaluate(group);
@@ -69,7 +69,7 @@ export class QueuedOperations implements QueueEntry {
           outcome: 'not-counted',
           index,
           refusal: operation,
-          endLsn: this.#restsOnLsn(group),
+          endLsn: this.#dependsOnLsn(group),
         });
       }
       const isWritten =
@@ -94,7 +94,7 @@ export class QueuedOperations implements QueueEntry {
       }
     }
     if (operations.length === 0) {
-      return unwritten({ outcome: 'written', lsns, endLsn: this.#restsOnLsn(group) });
+      return unwritten({ outcome: 'written', lsns, endLsn: this.#dependsOnLsn(group) });
     }
     const endLsn = group.endLsn + operations.length;
     return {
@@ -109,7 +109,7 @@ export class QueuedOperations implements QueueEntry {
    * For a request that changes no key, returns the LSN that must be durable before the response is sent. The
    * response waits for the current group commit only if that group writes one of the request's keys.
    */
-  #restsOnLsn(group: WriteGroup): number {
+  #dependsOnLsn(group: WriteGroup): number {
     const isAffected = this.commit.operations.some(({ operation }) => group.unsyncedWriteOf(operation.key));
     return isAffected ? group.endLsn : group.afterLsn;
   }

@@ -33,7 +33,7 @@ export async function eachRound<Result>(
  * load.
  * @param seconds how long the load took; the wait is at most half as long.
  */
-export async function restAfterWrites(seconds: number): Promise<void> {
+export async function pauseAfterWrites(seconds: number): Promise<void> {
   await wait(Math.min(LIMITS.applyDelayMs + APPLYING_MS, 500 * seconds));
 }
 

@@ -72,13 +72,13 @@ export class Settlement {
     const statuses = machines.map((machine) => machine.node?.report.status());
     const primary = machines.find((_, index) => statuses[index]?.state === 'primary');
     const epochId = primary?.node?.report.status().epoch?.id;
-    const isAtRest = statuses.every(
+    const isQuiescent = statuses.every(
       (status) =>
         status !== undefined &&
         status.epoch?.id === epochId &&
         (status.state === 'primary' || (status.state === 'following' && status.upstream?.connected === true)),
     );
-    return isAtRest && statuses.filter((status) => status?.state === 'primary').length === 1
+    return isQuiescent && statuses.filter((status) => status?.state === 'primary').length === 1
       ? primary
       : undefined;
   }

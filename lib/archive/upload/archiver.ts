@@ -13,7 +13,7 @@ import { isShiplogError } from '../../base/errors.ts';
 import { readableDuration } from '../../base/readable-units.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
 import type { Timer } from '../../env/time/clock.ts';
-import { endOfRestMs, setRestTimer } from '../../env/time/ticks.ts';
+import { endOfPauseMs, setPauseTimer } from '../../env/time/ticks.ts';
 import type { ArchiveAnnouncement, ArchiveStatus } from '../../protocol/archive-document.ts';
 import { type Check, triedCheck, untriedCheck } from '../../protocol/check-document.ts';
 import { toTimeOfDay } from '../../protocol/clock-correction.ts';
@@ -256,7 +256,7 @@ export class Archiver {
     const { archive, source, progress } = this.#term;
     const { clock } = source.environment;
     const nowMs = clock.monotonicMs();
-    this.#timer = setRestTimer(clock, Math.min(archive.intervalMs, TICK_MS_MAX), () => this.#tick());
+    this.#timer = setPauseTimer(clock, Math.min(archive.intervalMs, TICK_MS_MAX), () => this.#tick());
     this.#age.noteLogEnd(source.wal.end.lsn, nowMs);
     this.#age.forgetThrough(progress.restorableLsn ?? 0);
     const isUrgent = this.#isRoundRequested || this.#survey.isDue || this.#log.hasFullObject;
@@ -294,7 +294,7 @@ export class Archiver {
   async #runRound(isLast: boolean): Promise<void> {
     const { archive, source, signal } = this.#term;
     const { clock } = source.environment;
-    this.#nextRoundMs = endOfRestMs(clock.monotonicMs(), archive.intervalMs);
+    this.#nextRoundMs = endOfPauseMs(clock.monotonicMs(), archive.intervalMs);
     try {
       if (this.#survey.isDue) {
         await this.#survey.run();

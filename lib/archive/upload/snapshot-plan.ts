@@ -8,7 +8,7 @@ const LOG_BYTES_MIN = 256 * MIB;
 const SNAPSHOTS_PER_RETENTION = 7;
 const AGE_MS_MAX = 24 * 3_600_000;
 /** Snapshots that can wait take up at most one part in this many of the primary's time. */
-const REST_FACTOR = 10;
+const PAUSE_FACTOR = 10;
 
 export interface SnapshotFacts {
   /** The latest snapshot from which the archived log goes on without a gap, if there is one. */
@@ -31,7 +31,7 @@ export function reasonForSnapshot(facts: SnapshotFacts): string | undefined {
   if (base === undefined) return 'the archived log needs a snapshot to begin with';
   if (facts.isRequested) return 'the archive needs a newer snapshot';
   if (facts.endLsn === base.lsn) return undefined;
-  if (previous !== undefined && previous.agoMs < REST_FACTOR * previous.tookMs) return undefined;
+  if (previous !== undefined && previous.agoMs < PAUSE_FACTOR * previous.tookMs) return undefined;
   if (facts.replayBytes >= Math.max(LOG_BYTES_MIN, LOG_TO_TABLE_RATIO * facts.tableBytes)) {
     return 'much was written since the last snapshot';
   }

@@ -18,7 +18,7 @@ import type { Arbiter } from '../../arbiter/arbiter.ts';
 import { Broadcast } from '../../base/async/broadcast.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
-import { TICK_MS, endOfRestMs } from '../../env/time/ticks.ts';
+import { TICK_MS, endOfPauseMs } from '../../env/time/ticks.ts';
 import type { Check } from '../../protocol/check-document.ts';
 import type { FailoverPauseOutcome, FailoverStatus } from '../../protocol/failover-document.ts';
 import { LastingFailure } from '../../protocol/lasting-failure.ts';
@@ -339,7 +339,7 @@ export class Arbitration {
     if (!isMember || !upstream.isFollowingPrimary || facts.upstreamUrl === null) {
       this.#reportDueMs = 0;
     } else if (nowMs >= this.#reportDueMs) {
-      this.#reportDueMs = endOfRestMs(nowMs, LIMITS.heartbeatIntervalMs);
+      this.#reportDueMs = endOfPauseMs(nowMs, LIMITS.heartbeatIntervalMs);
       void failover.peers.askStates([facts.upstreamUrl]);
     }
   }

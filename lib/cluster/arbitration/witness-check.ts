@@ -3,7 +3,7 @@ import { messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Check, CheckSource } from '../../protocol/check-document.ts';
 import { LastTrial } from '../../protocol/last-trial.ts';
-import { REST_INTERVAL_MS, type RecordRegisterOptions } from '../record/record-register.ts';
+import { IDLE_INTERVAL_MS, type RecordRegisterOptions } from '../record/record-register.ts';
 
 const INTERVAL_MS = 25_000;
 
@@ -51,7 +51,7 @@ export class WitnessCheck implements CheckSource {
     } catch (error) {
       // The check `arbiter` reports a witness that is down.
       logger.debug('the witness has not told its checks', { reason: messageOf(error) });
-      return REST_INTERVAL_MS;
+      return IDLE_INTERVAL_MS;
     }
   }
 }

@@ -10,7 +10,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
-import { TICK_MS, endOfRestMs } from '../../env/time/ticks.ts';
+import { TICK_MS, endOfPauseMs } from '../../env/time/ticks.ts';
 import type { Arbitration } from '../arbitration/arbitration.ts';
 import type { Failover } from '../failover/failover.ts';
 import { isEnding } from '../role-machine.ts';
@@ -74,7 +74,7 @@ export class ControlLoop {
   #gather(nowMs: number): DutyFacts {
     const { role, arbitration } = this.#parts;
     if (nowMs >= this.#sampleDueMs) {
-      this.#sampleDueMs = endOfRestMs(
+      this.#sampleDueMs = endOfPauseMs(
         nowMs,
         arbitration === undefined ? LIMITS.heartbeatIntervalMs : TICK_MS,
       );
@@ -93,9 +93,9 @@ export class ControlLoop {
 
   #begin(duty: Duty): void {
     this.#dueMs.set(duty, Number.POSITIVE_INFINITY);
-    const running = this.#attempt(duty).then((restMs) => {
+    const running = this.#attempt(duty).then((pauseMs) => {
       this.#running.delete(duty);
-      const dueMs = nextDueMs(duty, this.#parts.clock.monotonicMs(), restMs);
+      const dueMs = nextDueMs(duty, this.#parts.clock.monotonicMs(), pauseMs);
       // If an event has removed the task's due time meanwhile, the task is due again at once.
       if (this.#dueMs.has(duty)) this.#dueMs.set(duty, dueMs);
       this.#wake();
@@ -107,9 +107,9 @@ export class ControlLoop {
   async #attempt(duty: Duty): Promise<number> {
     const { logger, role } = this.#parts;
     try {
-      const restMs = await this.#perform(duty);
+      const pauseMs = await this.#perform(duty);
       this.#failures.delete(duty);
-      return restMs;
+      return pauseMs;
     } catch (error) {
       if (isFailedAssertion(error) && !isEnding(role.state)) role.fail(error);
       const failure =

@@ -58,15 +58,17 @@ export function planDuties({ state, running, arbitration }: DutyFacts): readonly
   return duties.filter((duty) => !running.has(duty) && !(isSwapping && SWAPPING.includes(duty)));
 }
 
-/** Returns the monotonic time at which a control task is due again, after a pause of `restMs` from now. */
-export function nextDueMs(duty: Duty, nowMs: number, restMs: number): number {
+/** Returns the monotonic time at which a control task is due again, after a pause of `pauseMs` from now. */
+export function nextDueMs(duty: Duty, nowMs: number, pauseMs: number): number {
   // Only routine pauses are aligned to ticks. Pauses with jitter, and those just before a takeover, stay
   // exact.
   const isRoutine =
-    duty === 'take-over' ? restMs > TICK_MS : restMs > 0 && restMs % TICK_MS === 0 && ROUTINE.includes(duty);
+    duty === 'take-over'
+      ? pauseMs > TICK_MS
+      : pauseMs > 0 && pauseMs % TICK_MS === 0 && ROUTINE.includes(duty);
   // Round up: a tiny fraction of a millisecond would vanish in the sum, and the task would run without a
   // pause.
-  const dueMs = nowMs + Math.ceil(restMs);
+  const dueMs = nowMs + Math.ceil(pauseMs);
   return isRoutine ? lastTickMs(dueMs) : dueMs;
 }
 

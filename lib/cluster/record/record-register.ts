@@ -6,7 +6,7 @@
 import { type Arbiter, UnfitArbiterError } from '../../arbiter/arbiter.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { Environment } from '../../env/environment.ts';
-import { endOfRestMs } from '../../env/time/ticks.ts';
+import { endOfPauseMs } from '../../env/time/ticks.ts';
 import { randomId } from '../../env/random.ts';
 import type { MemberList } from '../membership/member-list.ts';
 import type { ArbiterCalls } from './arbiter-calls.ts';
@@ -19,7 +19,7 @@ const VERIFY_TIMEOUT_MS = 10_000;
 /** While a call takes longer than this, the primary does not count on a quick swap. */
 const SLOW_MS = 500;
 /** Each node reads this often while nothing happens, so that its status shows a failed arbiter. */
-export const REST_INTERVAL_MS = 2_000;
+export const IDLE_INTERVAL_MS = 2_000;
 /** An unfit arbiter is verified again this often, because an operator may have replaced the store. */
 const UNFIT_INTERVAL_MS = 30_000;
 
@@ -97,8 +97,8 @@ export class RecordRegister {
    */
   refresh(): void {
     const nowMs = this.#options.environment.clock.monotonicMs();
-    const intervalMs = this.#reading.kind === 'unfit' ? UNFIT_INTERVAL_MS : REST_INTERVAL_MS;
-    const isRecent = nowMs < endOfRestMs(this.#readMs, intervalMs);
+    const intervalMs = this.#reading.kind === 'unfit' ? UNFIT_INTERVAL_MS : IDLE_INTERVAL_MS;
+    const isRecent = nowMs < endOfPauseMs(this.#readMs, intervalMs);
     if (this.#pendingCount > 0 || (isRecent && this.known === this.#knownAtRead)) return;
     void this.read();
   }

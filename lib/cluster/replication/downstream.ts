@@ -14,7 +14,7 @@
  */
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
-import { setRestTimer } from '../../env/time/ticks.ts';
+import { setPauseTimer } from '../../env/time/ticks.ts';
 import { FIRST_WRITE_LEVEL, OWN_WRITE_LEVEL } from '../../protocol/write-level.ts';
 import { KnownWrites } from '../membership/known-writes.ts';
 import type { MemberList } from '../membership/member-list.ts';
@@ -137,7 +137,7 @@ export class Downstream {
   }
 
   #scheduleSweep(): void {
-    this.#sweepTimer = setRestTimer(this.#clock, LIMITS.heartbeatIntervalMs, () => {
+    this.#sweepTimer = setPauseTimer(this.#clock, LIMITS.heartbeatIntervalMs, () => {
       this.sender.dropSilentStreams();
       this.membership.forgetDepartedFollowers();
       this.membership.warnIfIsolated();

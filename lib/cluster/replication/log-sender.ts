@@ -12,7 +12,7 @@ import { type TransportRequest, type TransportResponse, bodyOf } from '../../env
 import type { Metrics } from '../../env/observe/metrics.ts';
 import { type Random, randomId } from '../../env/random.ts';
 import type { Clock } from '../../env/time/clock.ts';
-import { endOfRestMs } from '../../env/time/ticks.ts';
+import { endOfPauseMs } from '../../env/time/ticks.ts';
 import { Notifier } from '../../env/time/notifier.ts';
 import type { AckBound } from '../../protocol/ack-bound.ts';
 import { OWN_WRITE_LEVEL } from '../../protocol/write-level.ts';
@@ -327,7 +327,7 @@ export class LogSender implements LogHolder {
           yield this.#members(stream);
         }
         if (clock.monotonicMs() >= stream.heartbeatDueMs) {
-          stream.heartbeatDueMs = endOfRestMs(clock.monotonicMs(), LIMITS.heartbeatIntervalMs);
+          stream.heartbeatDueMs = endOfPauseMs(clock.monotonicMs(), LIMITS.heartbeatIntervalMs);
           if (!leases.isMuted) yield this.#heartbeat();
         }
         if (stream.pendingGrant !== undefined) {

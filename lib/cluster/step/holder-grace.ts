@@ -6,7 +6,7 @@
  * that, the grace ends as soon as something waits for the holder, or with `failoverAfterMs`.
  */
 import type { Clock, Timer } from '../../env/time/clock.ts';
-import { setRestTimer } from '../../env/time/ticks.ts';
+import { setPauseTimer } from '../../env/time/ticks.ts';
 import type { HolderFence } from './holder-fence.ts';
 import { type OwnStalls, SAMPLE_INTERVAL_MS } from './own-stalls.ts';
 
@@ -64,7 +64,7 @@ export class HolderGrace {
     // A stall shows only between two samples, so the first interval needs one at its start.
     stalls.sample(stalls.wasMuted);
     stalls.intervalMs = this.#isIdle ? IDLE_INTERVAL_MS : SAMPLE_INTERVAL_MS;
-    this.#timer = setRestTimer(clock, stalls.intervalMs, () => this.#reviewAndWatch());
+    this.#timer = setPauseTimer(clock, stalls.intervalMs, () => this.#reviewAndWatch());
   }
 
   /** Call this when a write or a fresh read begins to wait for the holders. */

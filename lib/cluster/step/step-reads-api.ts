@@ -39,5 +39,5 @@ export interface StepReadsApi {
    * Returns the LSN of the last write that decides what a read of this key shows.
    * @param lsn the LSN of the key's last write, or undefined if the key does not exist.
    */
-  restsOnLsn(lsn: number | undefined, key: string | ByteRange): number;
+  dependsOnLsn(lsn: number | undefined, key: string | ByteRange): number;
 }

@@ -131,18 +131,18 @@ export class StepReads implements StepReadsApi {
     if (lsn !== undefined && lsn <= minAppliedLsn) return undefined;
     const { engine } = this.#options.generation;
     if (engine === undefined || engine.visibleLsn <= minAppliedLsn) return undefined;
-    const restsOnLsn = this.restsOnLsn(lsn, key);
+    const dependsOnLsn = this.dependsOnLsn(lsn, key);
     // Only the primary waits while it is out of step. A replica goes on answering, with the warning `behind`.
-    if (restsOnLsn > this.#replicated.replicatedLsn) {
-      const applying = this.#untilApplied(restsOnLsn);
+    if (dependsOnLsn > this.#replicated.replicatedLsn) {
+      const applying = this.#untilApplied(dependsOnLsn);
       return this.#replicated
-        .untilReplicated(restsOnLsn, applying)
-        .then(async () => (restsOnLsn > this.minAppliedLsn ? await applying : undefined));
+        .untilReplicated(dependsOnLsn, applying)
+        .then(async () => (dependsOnLsn > this.minAppliedLsn ? await applying : undefined));
     }
-    return restsOnLsn <= minAppliedLsn || !this.isInStep ? undefined : this.#untilApplied(restsOnLsn);
+    return dependsOnLsn <= minAppliedLsn || !this.isInStep ? undefined : this.#untilApplied(dependsOnLsn);
   }
 
-  restsOnLsn(lsn: number | undefined, key: string | ByteRange): number {
+  dependsOnLsn(lsn: number | undefined, key: string | ByteRange): number {
     const { engine } = this.#options.generation;
     return lsn ?? engine?.table.lastLsnOf(typeof key === 'string' ? key : textOf(key)) ?? 0;
   }

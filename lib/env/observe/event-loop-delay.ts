@@ -4,26 +4,26 @@
  */
 import { createHistogram } from 'node:perf_hooks';
 import type { Clock, Timer } from '../time/clock.ts';
-import { TICK_MS, endOfRestMs } from '../time/ticks.ts';
+import { TICK_MS, endOfPauseMs } from '../time/ticks.ts';
 
 const BUSY_INTERVAL_MS = 100;
 /** The event loop is busy if it works for this share of the time between two samples. */
 const BUSY_SHARE_MIN = 0.1;
 /** The event loop is idle if it has not been busy for this long. */
-const REST_AFTER_MS = 2_000;
+const IDLE_AFTER_MS = 2_000;
 
 export class EventLoopDelay {
   readonly #clock: Clock;
   readonly #cpuMs: () => number;
   readonly #delaysUs = createHistogram();
-  #restFromMs: number;
+  #idleFromMs: number;
   #timer: Timer;
 
   /** @param cpuMs returns the processor time that this thread has used so far. */
   constructor(clock: Clock, cpuMs: () => number) {
     this.#clock = clock;
     this.#cpuMs = cpuMs;
-    this.#restFromMs = clock.monotonicMs() + REST_AFTER_MS;
+    this.#idleFromMs = clock.monotonicMs() + IDLE_AFTER_MS;
     this.#timer = this.#planSample();
   }
 
@@ -46,13 +46,13 @@ export class EventLoopDelay {
   #planSample(): Timer {
     const fromMs = this.#clock.monotonicMs();
     const fromCpuMs = this.#cpuMs();
-    const dueMs = endOfRestMs(fromMs, fromMs < this.#restFromMs ? BUSY_INTERVAL_MS : TICK_MS);
+    const dueMs = endOfPauseMs(fromMs, fromMs < this.#idleFromMs ? BUSY_INTERVAL_MS : TICK_MS);
     return this.#clock.setTimer(dueMs - fromMs, () => {
       const nowMs = this.#clock.monotonicMs();
       // The histogram takes only positive integers.
       this.#delaysUs.record(Math.max(1, Math.round((nowMs - dueMs) * 1_000)));
       const busyShare = (this.#cpuMs() - fromCpuMs) / (nowMs - fromMs);
-      if (busyShare >= BUSY_SHARE_MIN) this.#restFromMs = nowMs + REST_AFTER_MS;
+      if (busyShare >= BUSY_SHARE_MIN) this.#idleFromMs = nowMs + IDLE_AFTER_MS;
       this.#timer = this.#planSample();
     });
   }

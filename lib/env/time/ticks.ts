@@ -11,10 +11,10 @@ export const TICK_MS = 250;
  */
 const EARLY_SHARE_MAX = 0.2;
 
-/** Returns the monotonic time at which a pause of at most `restMs`, which begins at `fromMs`, ends. */
-export function endOfRestMs(fromMs: number, restMs: number): number {
-  if (restMs < TICK_MS) return fromMs + restMs;
-  return Math.max(lastTickMs(fromMs + restMs), fromMs + restMs * (1 - EARLY_SHARE_MAX));
+/** Returns the monotonic time at which a pause of at most `pauseMs`, which begins at `fromMs`, ends. */
+export function endOfPauseMs(fromMs: number, pauseMs: number): number {
+  if (pauseMs < TICK_MS) return fromMs + pauseMs;
+  return Math.max(lastTickMs(fromMs + pauseMs), fromMs + pauseMs * (1 - EARLY_SHARE_MAX));
 }
 
 /** Returns the last tick at or before the monotonic time `atMs`. */
@@ -23,7 +23,7 @@ export function lastTickMs(atMs: number): number {
 }
 
 /** Sets the timer for the next run of periodic work. */
-export function setRestTimer(clock: Clock, restMs: number, callback: () => void): Timer {
+export function setPauseTimer(clock: Clock, pauseMs: number, callback: () => void): Timer {
   const nowMs = clock.monotonicMs();
-  return clock.setTimer(endOfRestMs(nowMs, restMs) - nowMs, callback);
+  return clock.setTimer(endOfPauseMs(nowMs, pauseMs) - nowMs, callback);
 }

@@ -6,7 +6,7 @@
  * The fast path has no error responses of its own. They all come from the data calls, node:http or Koa.
  */
 import type { Socket } from 'node:net';
-import { setRestTimer } from '../../env/time/ticks.ts';
+import { setPauseTimer } from '../../env/time/ticks.ts';
 
 import { MIB } from '../../base/limits.ts';
 import { SpareMemory } from '../../base/spare-memory.ts';
@@ -146,7 +146,7 @@ export class FastPath implements ConnectionOwner {
   #planTick(): void {
     this.#isTicking = this.#connections.size > 0;
     if (!this.#isTicking) return;
-    setRestTimer(this.host.clock, Math.min(TICK_MS_MAX, this.host.limits.headersTimeoutMs), () =>
+    setPauseTimer(this.host.clock, Math.min(TICK_MS_MAX, this.host.limits.headersTimeoutMs), () =>
       this.#tick(this.#connections.values()),
     );
   }

@@ -81,7 +81,7 @@ function whenEverywhere(
   const lsn = row?.position.lsn;
   const visible = isReplicated(node)
     ? node.reads.visiblePosition()
-    : replicatedPosition(request, node, node.step.restsOnLsn(lsn, request.key));
+    : replicatedPosition(request, node, node.step.dependsOnLsn(lsn, request.key));
   const waiting = untilEverywhere(request, node, lsn, request.key);
   if (waiting === undefined) return answerWith(row, visible, request, calls, hasTurn);
   request.keep();

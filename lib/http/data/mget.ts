@@ -69,11 +69,11 @@ function answerWith(
     }
     checkJsonBudget(largeAnswers, length);
   }
-  const restsOnLsns = (): readonly number[] =>
-    keys.map((key, index) => node.step.restsOnLsn(values[index]?.position.lsn, key));
+  const dependsOnLsns = (): readonly number[] =>
+    keys.map((key, index) => node.step.dependsOnLsn(values[index]?.position.lsn, key));
   const position = isReplicated(node)
     ? node.reads.visiblePosition()
-    : replicatedPosition(request, node, Math.max(...restsOnLsns()));
+    : replicatedPosition(request, node, Math.max(...dependsOnLsns()));
   const waiting = keys
     .map((key, index) => untilEverywhere(request, node, values[index]?.position.lsn, key))
     .filter((each) => each !== undefined);

@@ -126,10 +126,14 @@ export function isReplicated(node: ReadingNode): boolean {
 /**
  * Returns the position for the response to a read, if an automatic failover could discard the node's visible
  * position. The read shows the same at this earlier position.
- * @param restsOnLsn the LSN of the last write that decides what the read shows.
+ * @param dependsOnLsn the LSN of the last write that decides what the read shows.
  */
-export function replicatedPosition(request: WaitingRequest, node: ReadingNode, restsOnLsn: number): Position {
-  const lsn = Math.max(node.step.replicatedLsn, restsOnLsn, request.head.reading.min?.lsn ?? 0);
+export function replicatedPosition(
+  request: WaitingRequest,
+  node: ReadingNode,
+  dependsOnLsn: number,
+): Position {
+  const lsn = Math.max(node.step.replicatedLsn, dependsOnLsn, request.head.reading.min?.lsn ?? 0);
   return node.reads.hotReads()?.history.positionOf(lsn) ?? node.reads.visiblePosition();
 }
 

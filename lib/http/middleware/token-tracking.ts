@@ -1,6 +1,6 @@
 /** Notes the use of an admitted request's token, again and again while a watch or another stream lasts. */
 import type { HttpContext, HttpMiddleware, RouteOptions } from '../http-context.ts';
-import { setRestTimer } from '../../env/time/ticks.ts';
+import { setPauseTimer } from '../../env/time/ticks.ts';
 
 const INTERVAL_MS = 5_000;
 const NAME_LENGTH_MAX = 100;
@@ -21,7 +21,7 @@ export function tokenTracking({ clock }: RouteOptions): HttpMiddleware {
       // A pipelined response gets no `close` event if its connection breaks.
       if (socket.destroyed) return end();
       use.note(clock.monotonicMs(), address);
-      timer = setRestTimer(clock, INTERVAL_MS, repeat);
+      timer = setPauseTimer(clock, INTERVAL_MS, repeat);
     };
     let timer = clock.setTimer(INTERVAL_MS, repeat);
     use.note(clock.monotonicMs(), address);

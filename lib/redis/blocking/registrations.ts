@@ -81,7 +81,7 @@ const RETRY_MS = 250;
  * registrations at all, the longer back-off below applies.
  */
 const AFTER_FAILURE_MS = 1_000;
-const REST_MS = 10_000;
+const BACKOFF_MS = 10_000;
 /**
  * The gateway drops its registrations after this many consecutive polls have failed while ordinary writes
  * succeed. That happens if a proxy blocks the polls.
@@ -100,7 +100,7 @@ export class Registrations {
    * session.
    */
   #formerId = '';
-  #restEndsMs = -Infinity;
+  #backoffEndsMs = -Infinity;
   #loneFailureCount = 0;
   #isRecovering = false;
   #isPollDue = false;
@@ -147,7 +147,7 @@ export class Registrations {
     if (id !== undefined && this.#registrations.size > 0) {
       this.#send(emptyPoll(id), this.#anyRequest).catch(() => {});
     }
-    this.#restEndsMs = -Infinity;
+    this.#backoffEndsMs = -Infinity;
     this.#beginSession(undefined);
   }
 
@@ -163,7 +163,7 @@ export class Registrations {
     version,
   }: BlockedCommand): Promise<RedisRequest | undefined> {
     const { clock, cluster, queue } = this.#parts;
-    if (clock.monotonicMs() < this.#restEndsMs || sizeOfArgv(argv) > COMMAND_BYTES_MAX) return undefined;
+    if (clock.monotonicMs() < this.#backoffEndsMs || sizeOfArgv(argv) > COMMAND_BYTES_MAX) return undefined;
     // A disconnected client's write to these keys may still be in flight, and must not be applied after a pop
     // that the client sends on a new connection. Only a non-blocking attempt waits for that write.
     if (dequeues && queue.hasAbandoned(database, keys)) return undefined;
@@ -264,7 +264,7 @@ export class Registrations {
       const reply = outcome.results[0]![0]!;
       return this.#end(registration, isNil(reply) ? 'lapsed' : { reply });
     }
-    if (outcome.declined === 'closed') this.#rest(REST_MS);
+    if (outcome.declined === 'closed') this.#backOff(BACKOFF_MS);
     this.#end(registration, 'declined');
   }
 
@@ -274,8 +274,8 @@ export class Registrations {
     registration.onEnd(end);
   }
 
-  #rest(durationMs: number): void {
-    this.#restEndsMs = this.#parts.clock.monotonicMs() + durationMs;
+  #backOff(durationMs: number): void {
+    this.#backoffEndsMs = this.#parts.clock.monotonicMs() + durationMs;
   }
 
   /**
@@ -299,7 +299,7 @@ export class Registrations {
    */
   async #settleEach(): Promise<void> {
     const { client, closed } = this.#parts;
-    this.#rest(REST_MS);
+    this.#backOff(BACKOFF_MS);
     for (const { id, request, sentCount } of [...this.#registrations.values()]) {
       if (sentCount === 0) continue;
       const result = await client
@@ -310,7 +310,7 @@ export class Registrations {
   }
 
   async #noteFailure(error: unknown): Promise<void> {
-    this.#rest(refusalOf(error) === 'request' ? REST_MS : AFTER_FAILURE_MS);
+    this.#backOff(refusalOf(error) === 'request' ? BACKOFF_MS : AFTER_FAILURE_MS);
     if (this.#registrations.size === 0) return;
     this.#loneFailureCount = (await this.#parts.cluster.takesWrites()) ? this.#loneFailureCount + 1 : 0;
     if (this.#loneFailureCount < LONE_FAILURES_MAX) return;

@@ -2,7 +2,7 @@
 import { GatewayClient } from '../../client/gateway-client.ts';
 import type { ConnectOptions } from '../../client/index.ts';
 import type { Clock } from '../../env/time/clock.ts';
-import { setRestTimer } from '../../env/time/ticks.ts';
+import { setPauseTimer } from '../../env/time/ticks.ts';
 import { type GatewayReport, type HitCounts, REPORT_INTERVAL_MS } from '../../protocol/gateway-document.ts';
 import type { GatewayFigures } from './gateway-stats.ts';
 
@@ -59,7 +59,7 @@ export class GatewayReports {
     for (const recipient of this.#recipients) {
       if (recipient.dueMs <= clock.monotonicMs()) void this.#send(report, recipient);
     }
-    setRestTimer(clock, REPORT_INTERVAL_MS, () => this.start());
+    setPauseTimer(clock, REPORT_INTERVAL_MS, () => this.start());
   }
 
   #nextReport(): GatewayReport {

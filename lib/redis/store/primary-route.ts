@@ -13,7 +13,7 @@ import {
 import type { CircuitBreaker } from './circuit-breaker.ts';
 import type { RouteCheck } from './route-check.ts';
 
-const REST_MS = 10_000;
+const BACKOFF_MS = 10_000;
 /**
  * These errors mean that the route is unavailable. They come from an older node, a proxy, a replica that does
  * not forward writes, or a read-only token.
@@ -30,7 +30,7 @@ export class PrimaryRoute {
   readonly #writes: CircuitBreaker;
   readonly #check: RouteCheck;
   readonly #clock: Clock;
-  #restEndsMs = -Infinity;
+  #backoffEndsMs = -Infinity;
 
   constructor(client: GatewayClient, writes: CircuitBreaker, check: RouteCheck, clock: Clock) {
     this.#client = client;
@@ -44,7 +44,7 @@ export class PrimaryRoute {
    * evaluates them itself, because they may turn out to need only reads.
    */
   async isOpen(): Promise<boolean> {
-    if (this.#writes.isInDoubt || this.#clock.monotonicMs() < this.#restEndsMs) return false;
+    if (this.#writes.isInDoubt || this.#clock.monotonicMs() < this.#backoffEndsMs) return false;
     return (await this.#client.runsRedisCommands()) && this.#check.isPassed();
   }
 
@@ -66,7 +66,7 @@ export class PrimaryRoute {
         return declined('closed');
       });
     if ('declined' in response.answer && response.answer.declined === 'closed') {
-      this.#restEndsMs = this.#clock.monotonicMs() + REST_MS;
+      this.#backoffEndsMs = this.#clock.monotonicMs() + BACKOFF_MS;
     }
     return response;
   }

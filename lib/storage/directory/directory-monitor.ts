@@ -5,7 +5,7 @@
  */
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
-import { setRestTimer } from '../../env/time/ticks.ts';
+import { setPauseTimer } from '../../env/time/ticks.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
 import type { DataDirectory } from './data-directory.ts';
@@ -44,7 +44,7 @@ export class DirectoryMonitor {
 
   start(): void {
     if (this.#isStopped) return;
-    this.#timer = setRestTimer(this.#options.clock, CHECK_INTERVAL_MS, () => {
+    this.#timer = setPauseTimer(this.#options.clock, CHECK_INTERVAL_MS, () => {
       void this.#check().then((gone) => {
         if (gone === undefined) this.start();
         else if (!this.#isStopped) this.#options.onGone(gone);

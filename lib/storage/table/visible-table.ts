@@ -68,10 +68,10 @@ const MEASURED_BYTES_MIN = 1 * MIB;
  */
 const SPARE_BYTES_MAX = 3 * BUFFER_BYTES;
 /**
- * During a shutdown, `applyRest` applies pending operations to the store for at most this long. It starts no
+ * During a shutdown, `applyRemaining` applies pending operations to the store for at most this long. It starts no
  * transaction after that.
  */
-const REST_MS_MAX = 2_000;
+const APPLY_REMAINING_MS_MAX = 2_000;
 /**
  * A node ends its SQLite transaction whenever the timestamps in the log cross a multiple of this interval. (A
  * large table uses a longer interval.)
@@ -508,9 +508,9 @@ export class VisibleTable implements Backlog {
    * An up-to-date SQLite table helps to detect damage to the log. If the log is truncated after the shutdown,
    * the next start finds operations in SQLite that the log lacks.
    */
-  async applyRest(): Promise<void> {
+  async applyRemaining(): Promise<void> {
     const { clock, store, logger } = this.#options;
-    const endMs = (this.#stoppedAtMs ?? clock.monotonicMs()) + REST_MS_MAX;
+    const endMs = (this.#stoppedAtMs ?? clock.monotonicMs()) + APPLY_REMAINING_MS_MAX;
     for (const rows of this.#pending) {
       if (rows.isEmpty || this.#failure !== undefined || clock.monotonicMs() > endMs) return;
       try {

@@ -3,10 +3,10 @@
  * pass, pauses, and runs the pass. An idle task has no timer, and a stopped task never restarts.
  */
 import type { Clock, Timer } from '../../env/time/clock.ts';
-import { setRestTimer } from '../../env/time/ticks.ts';
+import { setPauseTimer } from '../../env/time/ticks.ts';
 
 export interface PlannedPass {
-  readonly restMs: number;
+  readonly pauseMs: number;
   /**
    * If true, the pause before the pass may end early, to share a wake-up with other periodic work (see
    * env/time/ticks.ts).
@@ -55,8 +55,8 @@ export abstract class BackgroundTask {
     if (pass === undefined) return;
     const onDue = (): void => void this.#run(pass);
     this.#timer = pass.meetsTicks
-      ? setRestTimer(this.#clock, pass.restMs, onDue)
-      : this.#clock.setTimer(pass.restMs, onDue);
+      ? setPauseTimer(this.#clock, pass.pauseMs, onDue)
+      : this.#clock.setTimer(pass.pauseMs, onDue);
   }
 
   async #run(pass: PlannedPass): Promise<void> {

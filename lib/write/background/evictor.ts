@@ -74,7 +74,7 @@ export class Evictor extends BackgroundTask {
    * True if no prefix has changed its size recently. The evictor then checks less often, until the next
    * write.
    */
-  #isAtRest = false;
+  #isIdle = false;
 
   constructor(options: EvictorOptions) {
     super(options.clock);
@@ -111,7 +111,7 @@ export class Evictor extends BackgroundTask {
    * sizes.
    */
   override wake(): void {
-    if (this.#isAtRest) this.replan();
+    if (this.#isIdle) this.replan();
     this.#beginDueRounds();
   }
 
@@ -163,7 +163,7 @@ export class Evictor extends BackgroundTask {
       this.replan();
       this.#beginDueRounds();
     };
-    return { restMs: this.#isAtRest ? TICK_MS : INTERVAL_MS, meetsTicks: true, run };
+    return { pauseMs: this.#isIdle ? TICK_MS : INTERVAL_MS, meetsTicks: true, run };
   }
 
   /**
@@ -174,13 +174,13 @@ export class Evictor extends BackgroundTask {
     const { meters, table, clock, isWritable } = this.#options;
     const nowMs = clock.monotonicMs();
     let isAtRisk = false;
-    this.#isAtRest = this.#states.length > 0;
+    this.#isIdle = this.#states.length > 0;
     for (const state of this.#states) {
       const { bound, spared } = state;
       const { bytes } = meters.sizeOf(bound.prefix);
       if (bytes !== state.lastChange?.bytes) state.lastChange = { bytes, atMs: nowMs };
       const hasChanged = nowMs - state.lastChange.atMs < ACTIVE_MS;
-      if (hasChanged) this.#isAtRest = false;
+      if (hasChanged) this.#isIdle = false;
       const isActive = hasChanged && !isCrowded(bound, spared);
       isAtRisk ||=
         isActive &&

@@ -54,7 +54,7 @@ export class Expirer extends BackgroundTask {
   /** The expirer has nothing to do until a key has had an expiry time. */
   protected plan(): PlannedPass | undefined {
     if (this.#options.table.writeLevel < WRITE_KINDS.expiry.level) return undefined;
-    return { restMs: INTERVAL_MS, meetsTicks: true, run: () => this.#run() };
+    return { pauseMs: INTERVAL_MS, meetsTicks: true, run: () => this.#run() };
   }
 
   async #run(): Promise<void> {

@@ -44,7 +44,7 @@ export class MeteredPrefixes extends BackgroundTask {
   /** Schedules a retry if measuring the prefixes has failed. The first attempt is started by `choose`. */
   protected plan(): PlannedPass | undefined {
     if (!this.#hasCountFailed) return undefined;
-    return { restMs: RECOUNT_DELAY_MS, meetsTicks: false, run: () => this.#count() };
+    return { pauseMs: RECOUNT_DELAY_MS, meetsTicks: false, run: () => this.#count() };
   }
 
   async #count(): Promise<void> {

@@ -45,7 +45,7 @@ interface Pass {
   readonly throughLsn: number;
   /** The unreferenced pages to delete in the next batch, each with the LSN at which it was written. */
   readonly orphans: Map<string, number>;
-  restedMs: number;
+  lastPauseMs: number;
 }
 
 /** The pages that a collection's root references as of `lsn`. */
@@ -87,7 +87,7 @@ export class PageSweeper extends BackgroundTask {
     const { store, table } = this.#options;
     if (!store.hasHadPages) return undefined;
     const throughLsn = table.visible.lsn;
-    return { restMs: INTERVAL_MS, meetsTicks: false, run: () => this.#run(throughLsn) };
+    return { pauseMs: INTERVAL_MS, meetsTicks: false, run: () => this.#run(throughLsn) };
   }
 
   async #run(throughLsn: number): Promise<void> {
@@ -99,7 +99,7 @@ export class PageSweeper extends BackgroundTask {
     }
     try {
       const roots = this.#followLog();
-      await this.#sweep({ roots, throughLsn, orphans: new Map(), restedMs: clock.monotonicMs() });
+      await this.#sweep({ roots, throughLsn, orphans: new Map(), lastPauseMs: clock.monotonicMs() });
       this.#warning.end();
     } catch (error) {
       // Only warn. The collection stays marked for inspection, so the next pass finds its unreferenced pages
@@ -170,7 +170,7 @@ export class PageSweeper extends BackgroundTask {
         if (lsn! <= pass.throughLsn) pass.orphans.set(key, lsn!);
         if (pass.orphans.size === PAGES_PER_BATCH) await this.#deleteOrphans(pass, tree);
       }
-      await this.#rest(pass);
+      await this.#pause(pass);
       if (listing.isLast) {
         // Delete a large tree's unreferenced pages now. A later batch would have to traverse the tree again.
         if (tree !== undefined && tree.keys.size > PAGES_PER_BATCH) await this.#deleteOrphans(pass, tree);
@@ -218,15 +218,15 @@ export class PageSweeper extends BackgroundTask {
       walkedTree,
     });
     swept.increment(written.length);
-    await this.#rest(pass);
+    await this.#pause(pass);
   }
 
   /** Sleeps for as long as the pass has worked, so that sweeping takes at most half of the time. */
-  async #rest(pass: Pass): Promise<void> {
+  async #pause(pass: Pass): Promise<void> {
     const { clock } = this.#options;
-    const workedMs = clock.monotonicMs() - pass.restedMs;
+    const workedMs = clock.monotonicMs() - pass.lastPauseMs;
     if (workedMs < WORK_MS_MAX) return;
     await sleep(clock, workedMs, this.stopping);
-    pass.restedMs = clock.monotonicMs();
+    pass.lastPauseMs = clock.monotonicMs();
   }
 }

@@ -3,7 +3,7 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { isOnPath } from '../bench-process.ts';
 import { generateLoad } from '../generated-load.ts';
 import { cpuSeconds, proportionalBytes, withChildren } from '../process-figures.ts';
-import { restAfterWrites } from '../rounds.ts';
+import { pauseAfterWrites } from '../rounds.ts';
 import type { Rig } from '../rows/rig.ts';
 import { type Pair, startPeerPair, startPostgresPair, startShiplogPair } from './pairs.ts';
 import { assertSlowSyncs, buildSlowSyncLauncher } from './slow-sync.ts';
@@ -50,7 +50,7 @@ export interface DeployedResult {
 
 export async function measureDeployed(rig: Rig): Promise<DeployedResult> {
   const pairs = await startPairs(rig);
-  const atRest = await measureRest(pairs, 5 * rig.options.seconds);
+  const atRest = await measureIdle(pairs, 5 * rig.options.seconds);
   const { keys, samples } = await measureLoads(rig, pairs, LOADS);
   await rig.stopAll();
   return { atRest, keys, samples, slowSamples: await measureSlowSyncs(rig) };
@@ -108,7 +108,7 @@ async function measureSlowSyncs(rig: Rig): Promise<readonly Sample[]> {
   return (await measureLoads(rig, pairs, WRITER_LOADS)).samples;
 }
 
-async function measureRest(pairs: readonly Pair[], seconds: number): Promise<DeployedResult['atRest']> {
+async function measureIdle(pairs: readonly Pair[], seconds: number): Promise<DeployedResult['atRest']> {
   // The first wait lets the work of the start end.
   await wait(1_000 * seconds);
   const before = pairs.map((pair) => totalOf(pair, cpuSeconds));
@@ -134,7 +134,7 @@ async function takeSample(
     valueBytes: VALUE_BYTES,
     plan,
   });
-  if (load.what !== 'get') await restAfterWrites(seconds);
+  if (load.what !== 'get') await pauseAfterWrites(seconds);
   const { p50, p99 } = figures.all.latencyMs!;
   const cpuUs = (1e6 * (totalOf(pair, cpuSeconds) - cpuBefore)) / figures.answered;
   return { label: pair.label, load, rate: figures.requestsPerS, p50Ms: p50, p99Ms: p99, cpuUs };

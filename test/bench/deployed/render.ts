@@ -9,7 +9,7 @@ import { SYNC_DELAY_MS } from './slow-sync.ts';
 export const CHART_FILE = 'two-disks.svg';
 
 export function renderDeployed({ keys, atRest, samples, slowSamples }: DeployedResult): readonly string[] {
-  const restRows = atRest.map(({ label, coreShare, bytes }) => [
+  const idleRows = atRest.map(({ label, coreShare, bytes }) => [
     label,
     `${(100 * coreShare).toFixed(1)} %`,
     `${whole(bytes / MIB)} MiB`,
@@ -29,7 +29,7 @@ export function renderDeployed({ keys, atRest, samples, slowSamples }: DeployedR
     '',
     ...samplesTable(samples, storeLabel('peer')),
     '',
-    ...table(['at rest, both servers empty', 'of one core', 'memory (PSS)'], restRows),
+    ...table(['at rest, both servers empty', 'of one core', 'memory (PSS)'], idleRows),
     ...(slowSamples.length > 0 ? renderSlowSyncs(slowSamples) : []),
   ];
 }

@@ -6,7 +6,7 @@ import { startGateway, startShiplogPair } from '../deployed/pairs.ts';
 import { ms, table, whole, withRange } from '../markdown.ts';
 import { type CommandFigures, RANDOM_NUMBER, benchmarkCommand } from '../peer-benchmark.ts';
 import { PEER } from '../peer.ts';
-import { restAfterWrites } from '../rounds.ts';
+import { pauseAfterWrites } from '../rounds.ts';
 import { median } from '../statistics.ts';
 import type { Rig } from './rig.ts';
 import type { Row, RowReport } from './row.ts';
@@ -96,7 +96,7 @@ function measureSessions(rig: Rig, url: string, keys: number): Promise<readonly 
       const requests = seconds * connections * (isWrite ? WRITES_PER_S : READS_PER_S);
       const command = [name, ...ARGUMENTS[name]];
       round.set(name, await benchmarkCommand({ url, command, connections, requests, keys }));
-      if (isWrite) await restAfterWrites(seconds);
+      if (isWrite) await pauseAfterWrites(seconds);
     }
     return round;
   });

@@ -5,7 +5,7 @@ import { pipeline } from 'node:stream/promises';
 import { LAUNCHER } from '../../support/program.ts';
 import { GENERATOR_CORE } from '../bench-process.ts';
 import { table, whole } from '../markdown.ts';
-import { restAfterWrites } from '../rounds.ts';
+import { pauseAfterWrites } from '../rounds.ts';
 import type { Rig } from './rig.ts';
 import { type Row, type RowReport } from './row.ts';
 import { SESSION_VALUE, sessionKey } from './session-keys.ts';
@@ -22,7 +22,7 @@ async function run(rig: Rig): Promise<RowReport> {
   const keys = TABLE_FACTOR * rig.options.keys;
   const { url } = await rig.serveStore('shiplog');
   const importS = await importSessions(rig, url, keys);
-  await restAfterWrites(durationS);
+  await pauseAfterWrites(durationS);
   const figures = await writeSessions(rig, {
     url,
     store: 'shiplog',

@@ -5,7 +5,7 @@ import { setTimeout as wait } from 'node:timers/promises';
 import { encodeCommand } from '../../redis/wire.ts';
 import { type Pair, startGateway, startShiplogPair } from '../deployed/pairs.ts';
 import { table, whole } from '../markdown.ts';
-import { restAfterWrites } from '../rounds.ts';
+import { pauseAfterWrites } from '../rounds.ts';
 import { median } from '../statistics.ts';
 import { connectTo, timeOf } from './lone-calls.ts';
 import type { Rig } from './rig.ts';
@@ -92,7 +92,7 @@ async function measure(gateway: Pair, work: Work, seconds: number): Promise<read
   const timeWork = async (): Promise<number> => {
     const durationMs = await timeOf(() => send(gateway, work));
     // The nodes apply and archive a write after their answer, which may hold up others too.
-    await restAfterWrites(seconds);
+    await pauseAfterWrites(seconds);
     isOver = true;
     return durationMs;
   };

@@ -3,7 +3,7 @@ import { MIB } from '../../../lib/base/limits.ts';
 import { table, whole } from '../markdown.ts';
 import { PEER, STORES, storeLabel } from '../peer.ts';
 import { diskBytesWritten, memoryOf } from '../process-figures.ts';
-import { restAfterWrites } from '../rounds.ts';
+import { pauseAfterWrites } from '../rounds.ts';
 import type { Rig } from './rig.ts';
 import type { Row, RowReport } from './row.ts';
 import { SESSION_VALUE } from './session-keys.ts';
@@ -20,7 +20,7 @@ async function run(rig: Rig): Promise<RowReport> {
     const { pid } = server.process;
     const bytesBefore = diskBytesWritten(pid);
     const figures = await writeSessions(rig, { url: server.url, store, durationS, ttlS: DAY_S, writesMax });
-    await restAfterWrites(durationS);
+    await pauseAfterWrites(durationS);
     rows.push([
       storeLabel(store),
       ...loadCells(figures),

@@ -113,7 +113,7 @@ describe('a promotion that is disturbed at any step', () => {
               await cluster.untilCrashed(victim);
               await cluster.untilSettled(operation);
               expectPromoted(await cluster.promote('b'));
-              await cluster.comeToRest('b');
+              await cluster.quiesce('b');
             });
           });
         }
@@ -127,7 +127,7 @@ describe('a promotion that is disturbed at any step', () => {
               expectPromotedOrWayOut(await cluster.promote(victim === 'b' ? 'c' : 'b'));
               await cluster.comeBack(victim);
               expectPromoted(await cluster.promote('b'));
-              await cluster.comeToRest('b');
+              await cluster.quiesce('b');
             });
           });
         }
@@ -141,7 +141,7 @@ describe('a promotion that is disturbed at any step', () => {
             await cluster.waitForSecondLook();
             await cluster.untilSettled(operation);
             expectPromoted(await cluster.promote('b'));
-            await cluster.comeToRest('b');
+            await cluster.quiesce('b');
           });
         });
       }
@@ -151,7 +151,7 @@ describe('a promotion that is disturbed at any step', () => {
           await cluster.promoteAndLeave('b', index + 1);
           await cluster.untilPrimary('b');
           expectPromoted(await cluster.promote('b'), 'none');
-          await cluster.comeToRest('b');
+          await cluster.quiesce('b');
         });
       });
 
@@ -167,7 +167,7 @@ describe('a promotion that is disturbed at any step', () => {
           const other = await cluster.endOf(again!);
           if (other.type === 'refused') expectToldToRunAgain(other);
           else expectPromoted(other, 'none');
-          await cluster.comeToRest('b');
+          await cluster.quiesce('b');
         });
       });
 
@@ -213,7 +213,7 @@ describe('a promotion that is disturbed at any step', () => {
           await cluster.waitForSecondLook();
           await cluster.untilSettled('failover');
           expectPromoted(await cluster.promote('b'));
-          await cluster.comeToRest('b');
+          await cluster.quiesce('b');
         },
         oldPrimary,
       );
@@ -248,7 +248,7 @@ async function undisturbed(operation: Operation, oldPrimary?: OldPrimary): Promi
   expectPromoted(await cluster.promote('b'), operation);
   await cluster.untilInPlace('b');
   const { course } = cluster;
-  await cluster.comeToRest('b');
+  await cluster.quiesce('b');
   cluster.close();
   // Where less was counted, most of the steps would be left out.
   for (const file of ['promises.json', 'node.json', '/wal/']) {
@@ -333,7 +333,7 @@ async function expectOnePrimary(
     expect(operation).to.equal('failover');
     expectPromoted(await cluster.promote('b'), 'failover');
   }
-  await cluster.comeToRest(numberOfC > numberOfB ? 'c' : 'b');
+  await cluster.quiesce(numberOfC > numberOfB ? 'c' : 'b');
 }
 
 function epochNumberOf(end: CommandEnd): number {

@@ -353,7 +353,7 @@ export class DisturbedCluster {
    * promise or fence is left, in memory or on a disk.
    * @throws Error that says what is not so.
    */
-  async comeToRest(name: Name): Promise<void> {
+  async quiesce(name: Name): Promise<void> {
     await this.untilInPlace(name);
     const counts = this.#all.map((host) => this.#writers.countOf(host));
     await this.#within(

@@ -1,18 +1,18 @@
 import { expect } from 'chai';
-import { endOfRestMs, setRestTimer } from '../../../lib/env/time/ticks.ts';
+import { endOfPauseMs, setPauseTimer } from '../../../lib/env/time/ticks.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
 describe('a pause in periodic work', () => {
   it('never ends late, and at most a fifth early', () => {
-    for (const restMs of [250, 300, 1_000, 10_000]) {
+    for (const pauseMs of [250, 300, 1_000, 10_000]) {
       for (let fromMs = 0; fromMs < 500; fromMs += 7) {
-        expect(endOfRestMs(fromMs, restMs) - fromMs).to.be.within(0.8 * restMs, restMs);
+        expect(endOfPauseMs(fromMs, pauseMs) - fromMs).to.be.within(0.8 * pauseMs, pauseMs);
       }
     }
   });
 
   it('keeps its length if it is shorter than a tick', () => {
-    expect(endOfRestMs(160, 100)).to.equal(260);
+    expect(endOfPauseMs(160, 100)).to.equal(260);
   });
 
   it('meets a tick after a few rounds, and stays on the ticks', async () => {
@@ -21,7 +21,7 @@ describe('a pause in periodic work', () => {
     const roundsMs: number[] = [];
     const round = (): void => {
       roundsMs.push(clock.monotonicMs());
-      setRestTimer(clock, 250, round);
+      setPauseTimer(clock, 250, round);
     };
     round();
     await clock.advance(1_200);

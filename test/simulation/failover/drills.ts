@@ -51,7 +51,7 @@ export const DRILL_NEEDS: Readonly<Partial<Record<DrillName, DrillNeeds>>> = {
 
 const WRITE_MS = 250;
 /** After an unhealthy primary has handed over, no other does for this long. */
-const HANDOVER_REST_MS = 185_000;
+const HANDOVER_PAUSE_MS = 185_000;
 
 export class Drills {
   readonly #world: World;
@@ -90,7 +90,7 @@ export class Drills {
     const scene = new Scene(world, this.#arbiter, this.#operators, this.#random);
     if (name in HANDOVERS && world.counters.handovers > 0) {
       const letClientsIn = await scene.silenceClients();
-      await world.sleep(HANDOVER_REST_MS);
+      await world.sleep(HANDOVER_PAUSE_MS);
       letClientsIn();
     }
     world.trace.event('drill', `${name}, with ${scene.primary.name} as the primary`);

@@ -26,8 +26,8 @@ export const FILL_MUTANTS: readonly Mutant[] = [
   }),
   mutantOf('fill-queued-for-ever', 'stale-node', 'a fill is synced only with the next write or read', {
     file: QUEUE,
-    from: 'clock.setTimer(FILL_REST_MS, resolve)',
-    to: 'clock.setTimer(FILL_REST_MS, () => {})',
+    from: 'clock.setTimer(FILL_PAUSE_MS, resolve)',
+    to: 'clock.setTimer(FILL_PAUSE_MS, () => {})',
   }),
   mutantOf(
     'fill-passed-over',

@@ -112,7 +112,7 @@ async function runProduct(worker: SeedWorker, order: SeedOrder): Promise<SeedRep
 
 function verdictsOn(mutant: Mutant, { violations }: SeedReport): readonly SimulationViolation[] {
   const telling = violations.filter(
-    ({ code }) => !NO_VERDICTS.has(code) && (code !== 'no-rest' || mutant.mayNeverRest === true),
+    ({ code }) => !NO_VERDICTS.has(code) && (code !== 'no-rest' || mutant.mayNeverQuiesce === true),
   );
   return telling.toSorted((one, other) => LAST_WORDS.indexOf(one.code) - LAST_WORDS.indexOf(other.code));
 }

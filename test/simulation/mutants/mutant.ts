@@ -66,7 +66,7 @@ export interface Mutant {
   /** What the seed's own plan would rarely bring about. */
   readonly plan?: Partial<SimulationPlan>;
   /** The safeguard is there so that the cluster goes on: one that never comes to rest is a verdict too. */
-  readonly mayNeverRest?: boolean;
+  readonly mayNeverQuiesce?: boolean;
   /** A seed that catches it: where the nightly test begins to look. */
   readonly caughtAt: number;
 }

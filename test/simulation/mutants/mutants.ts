@@ -418,7 +418,7 @@ export const MUTANTS: readonly Mutant[] = [
       faults: [['isolate', 1]],
       actions: [['force', 1]],
     },
-    mayNeverRest: true,
+    mayNeverQuiesce: true,
     caughtAt: 3,
   },
   {
@@ -433,7 +433,7 @@ export const MUTANTS: readonly Mutant[] = [
       },
     ],
     plan: { slowStarts: 0.6 },
-    mayNeverRest: true,
+    mayNeverQuiesce: true,
     caughtAt: 5,
   },
   {
@@ -836,7 +836,7 @@ export const MUTANTS: readonly Mutant[] = [
         from: 'if (condition(currentLsn)) continue;',
         to: `if (condition(currentLsn)) continue;
         const operations = this.commit.operations.slice(0, index).map((each) => each.operation).filter(({ kind }) => kind === 'put');
-        if (operations.length > 0) return { outcome: { outcome: 'precondition-failed', index, currentLsn, endLsn: this.#restsOnLsn(group) }, payload: encodeOperations(operations), operationCount: operations.length, operations };`,
+        if (operations.length > 0) return { outcome: { outcome: 'precondition-failed', index, currentLsn, endLsn: this.#dependsOnLsn(group) }, payload: encodeOperations(operations), operationCount: operations.length, operations };`,
       },
     ],
     caughtAt: 1,
@@ -1051,8 +1051,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'cluster/step/step-reads.ts',
-        from: 'return restsOnLsn <= minAppliedLsn || ',
-        to: 'return restsOnLsn >= 0 || ',
+        from: 'return dependsOnLsn <= minAppliedLsn || ',
+        to: 'return dependsOnLsn >= 0 || ',
       },
     ],
     plan: { ...IN_STEP, operations: FEW },

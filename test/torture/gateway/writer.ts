@@ -18,7 +18,7 @@ const PAUSE_MS_MAX = 600;
  * A writer that has hung up calls again at once. On a slow machine it sometimes pauses, so that these calls
  * shrink like the others.
  */
-const REST_SHARE_PER_SLOWNESS = 1 / 8;
+const PAUSE_SHARE_PER_SLOWNESS = 1 / 8;
 const COUNTER_SHARE = 0.3;
 const DELETION_SHARE = 0.2;
 const OVERWRITE_SHARE = 0.3;
@@ -121,7 +121,8 @@ export class Writer {
       this.answers.push({ sentMs, answeredMs: performance.now() });
       this.acknowledgedVariants.add(variantOf(form, type));
     }
-    const rests = last !== 'abandoned' || this.#random.chance(REST_SHARE_PER_SLOWNESS * (this.#slowness - 1));
+    const rests =
+      last !== 'abandoned' || this.#random.chance(PAUSE_SHARE_PER_SLOWNESS * (this.#slowness - 1));
     if (rests) await sleep(this.#slowness * this.#random.below(PAUSE_MS_MAX));
     return last;
   }

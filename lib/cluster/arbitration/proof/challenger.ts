@@ -12,13 +12,13 @@ import { isPrimary } from '../../failover/find-clone.ts';
 import type { NodeFacts } from '../../failover/node-facts.ts';
 import type { Challenge, ProbeEntry } from '../../record/probe-entry.ts';
 import { describeReading, hasVersion } from '../../record/reading.ts';
-import { REST_INTERVAL_MS, type RecordRegister } from '../../record/record-register.ts';
+import { IDLE_INTERVAL_MS, type RecordRegister } from '../../record/record-register.ts';
 import type { Finding } from './proof-plan.ts';
 
 /** This covers two polls of the other nodes, and a heartbeat that a replica awaits before it objects. */
-export const OBJECTION_WINDOW_MS = 2 * REST_INTERVAL_MS + 1.5 * LIMITS.heartbeatIntervalMs;
+export const OBJECTION_WINDOW_MS = 2 * IDLE_INTERVAL_MS + 1.5 * LIMITS.heartbeatIntervalMs;
 assert(
-  OBJECTION_WINDOW_MS > 2 * REST_INTERVAL_MS + LIMITS.heartbeatIntervalMs,
+  OBJECTION_WINDOW_MS > 2 * IDLE_INTERVAL_MS + LIMITS.heartbeatIntervalMs,
   'every node has the time to object',
 );
 /** On a slow arbiter, the window grows by the time of this many calls. */
@@ -63,14 +63,14 @@ export class Challenger {
 
   /** Posts the challenge or looks after it, and returns the time until the next call is due. */
   async advance(): Promise<number> {
-    if (this.#finding.kind === 'refuted') return REST_INTERVAL_MS;
+    if (this.#finding.kind === 'refuted') return IDLE_INTERVAL_MS;
     try {
       return await (this.#posted === undefined ? this.#post() : this.#check(this.#posted));
     } catch (error) {
       // The other nodes may have missed their polls too, so the challenge begins again.
       this.#posted = undefined;
       this.#finding = { kind: 'unavailable', reason: `the arbiter can't be used: ${messageOf(error)}` };
-      return REST_INTERVAL_MS;
+      return IDLE_INTERVAL_MS;
     }
   }
 
@@ -80,7 +80,7 @@ export class Challenger {
     const reading = hasVersion(register.reading) ? register.reading : await register.read();
     if (!hasVersion(reading)) {
       this.#finding = { kind: 'unavailable', reason: describeReading(reading) };
-      return REST_INTERVAL_MS;
+      return IDLE_INTERVAL_MS;
     }
     const entry = await probe.read();
     const { message } = entry;
@@ -129,7 +129,7 @@ export class Challenger {
   /** Challengers would overwrite each other for ever, so one that has lost its turn lets the others finish. */
   #yieldTo({ nonce }: Challenge): number {
     this.#yieldedNonce = nonce;
-    return this.#retryAfter(OBJECTION_WINDOW_MS + REST_INTERVAL_MS);
+    return this.#retryAfter(OBJECTION_WINDOW_MS + IDLE_INTERVAL_MS);
   }
 
   #retryAfter(delayMs: number): number {

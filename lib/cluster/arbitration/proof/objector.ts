@@ -6,7 +6,7 @@ import { isPrimary } from '../../failover/find-clone.ts';
 import type { NodeFacts } from '../../failover/node-facts.ts';
 import type { PeerState } from '../../failover/peer-state.ts';
 import type { Challenge, ProbeEntry } from '../../record/probe-entry.ts';
-import { REST_INTERVAL_MS, type RecordRegister } from '../../record/record-register.ts';
+import { IDLE_INTERVAL_MS, type RecordRegister } from '../../record/record-register.ts';
 import type { UpstreamLink } from '../../replication/upstream-link.ts';
 import type { Proof } from './proof.ts';
 
@@ -49,7 +49,7 @@ export class Objector {
       // The reads of the leader record report an arbiter that is down.
       this.#parts.logger.debug('the poll for a challenge has failed', { reason: messageOf(error) });
     }
-    return REST_INTERVAL_MS;
+    return IDLE_INTERVAL_MS;
   }
 
   async #answer(): Promise<'done' | 'conflict'> {

@@ -17,7 +17,7 @@ import type { NodeFacts } from '../../failover/node-facts.ts';
 import type { PeerState } from '../../failover/peer-state.ts';
 import type { FailoverFile } from '../../record/failover-file.ts';
 import type { FailoverRecord } from '../../record/failover-record.ts';
-import { REST_INTERVAL_MS, type RecordRegister } from '../../record/record-register.ts';
+import { IDLE_INTERVAL_MS, type RecordRegister } from '../../record/record-register.ts';
 import type { UpstreamLink } from '../../replication/upstream-link.ts';
 import { commitsWrites } from '../../role-machine.ts';
 import type { StepReadsApi } from '../../step/step-reads-api.ts';
@@ -174,7 +174,7 @@ export class Proof {
   async checkArchive(): Promise<number> {
     const { isArchiveAhead, stopping } = this.#parts;
     const trial = this.#trial;
-    if (trial?.archive.kind !== 'pending' && trial?.archive.kind !== 'unavailable') return REST_INTERVAL_MS;
+    if (trial?.archive.kind !== 'pending' && trial?.archive.kind !== 'unavailable') return IDLE_INTERVAL_MS;
     try {
       trial.archive = (await isArchiveAhead(stopping))
         ? { kind: 'refuted', reason: 'the archive has writes that this node lacks' }
@@ -182,7 +182,7 @@ export class Proof {
     } catch (error) {
       trial.archive = { kind: 'unavailable', reason: messageOf(error) };
     }
-    return REST_INTERVAL_MS;
+    return IDLE_INTERVAL_MS;
   }
 
   #nowMs(): number {
