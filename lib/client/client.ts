@@ -307,9 +307,9 @@ export class Client {
    * does this by itself for the keys that it changes. A failed `clear` and the writes of locks are not covered.
    */
   async settle(keys: KeySelection, options: CallOptions = {}): Promise<void> {
-    const { unsettled } = this.session.nodes;
-    if (unsettled.isEmpty) return;
-    await this.session.within(options, (deadline) => unsettled.settle(keys, undefined, deadline));
+    const { inDoubt } = this.session.nodes;
+    if (inDoubt.isEmpty) return;
+    await this.session.within(options, (deadline) => inDoubt.resolve(keys, undefined, deadline));
   }
 
   /**

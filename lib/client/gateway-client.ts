@@ -25,7 +25,7 @@ import {
   type RedisResult,
   type RedisTerms,
   redisCall,
-  registrationSettlement,
+  registrationResolution,
   waitQueuePoll,
 } from './calls/redis-call.ts';
 import { stagingCall, transactionBatch } from './calls/staging.ts';
@@ -145,13 +145,13 @@ export class GatewayClient extends Client {
     return this.session.run(waitQueuePoll(body), options);
   }
 
-  settleRegistration(id: string, body: string, options: CallOptions): Promise<RedisResult> {
-    return this.session.run(registrationSettlement(id, body), options);
+  resolveRegistration(id: string, body: string, options: CallOptions): Promise<RedisResult> {
+    return this.session.run(registrationResolution(id, body), options);
   }
 
   /** Returns true if a write of these keys was given up, and may still happen. */
   hasGivenUp(keys: readonly string[]): boolean {
-    return this.session.nodes.unsettled.hasGivenUp(keys);
+    return this.session.nodes.inDoubt.hasGivenUp(keys);
   }
 
   /** Works like `entriesBytes`, but also takes the answer of a node that is not in step. */

@@ -6,11 +6,11 @@ import { CodedError, isShiplogError } from '../base/coded-error.ts';
 import { SEES_FILLS_HEADER } from '../protocol/eviction-bound.ts';
 import type { CallOptions } from './call-types.ts';
 import { type Call, type CallRequest, type RequestLane, resultOf } from './calls/calls.ts';
-import { sendSettlement } from './calls/settlement.ts';
+import { sendResolution } from './calls/resolution.ts';
 import { KeyQueue } from './queues/key-queue.ts';
 import { mayQueueCalls } from './queues/may-queue-calls.ts';
 import { Semaphore } from './queues/semaphore.ts';
-import { UnsettledWrites } from './queues/unsettled-writes.ts';
+import { InDoubtWrites } from './queues/in-doubt-writes.ts';
 import type { Channel } from './request/channel.ts';
 import { Exchange } from './request/exchange.ts';
 import { fetchChannel } from './request/fetch-channel.ts';
@@ -73,8 +73,8 @@ export class Nodes {
   readonly updateQueue = new KeyQueue();
   readonly facts = new ClusterFacts((call) => this.#askFacts(call));
   readonly identity: ClusterIdentity = new ClusterIdentity(() => this.#context);
-  readonly unsettled = new UnsettledWrites((settlement, deadline) =>
-    sendSettlement(settlement, (call) => this.#call(call, deadline)),
+  readonly inDoubt = new InDoubtWrites((resolution, deadline) =>
+    sendResolution(resolution, (call) => this.#call(call, deadline)),
   );
   readonly #isFresh: boolean;
   readonly #seesFills: boolean;
@@ -180,7 +180,7 @@ export class Nodes {
     const keys = writtenKeys();
     // `#send` looks up the earlier writes before it returns, so this write does not wait for itself.
     const sending = this.#send(request, () => keys, deadline, min, read);
-    this.unsettled.noteRunning(keys, sending);
+    this.inDoubt.noteRunning(keys, sending);
     return sending;
   }
 
@@ -196,10 +196,10 @@ export class Nodes {
     const lane = this.#lanes[laneName];
     const needsStep = this.#isFresh && laneName === 'read' && request.mayBeStale !== true;
     const readResponse = needsStep ? this.#unlessStale(read) : read;
-    if (writtenKeys !== undefined && laneName !== 'transaction' && !this.unsettled.isEmpty) {
+    if (writtenKeys !== undefined && laneName !== 'transaction' && !this.inDoubt.isEmpty) {
       const keys = writtenKeys();
-      if (this.unsettled.delays(keys, anyKeyUnder)) {
-        await this.unsettled.settle(keys, request.ack, deadline, anyKeyUnder);
+      if (this.inDoubt.delays(keys, anyKeyUnder)) {
+        await this.inDoubt.resolve(keys, request.ack, deadline, anyKeyUnder);
       }
     }
     if (!lane.tryAcquire() && !(await lane.acquire(deadline))) {
@@ -210,7 +210,7 @@ export class Nodes {
     let retried: RetriedRequest<Result> | undefined;
     const noteEnd =
       this.#isOrdered && writtenKeys
-        ? this.unsettled.noteSent({ keys: writtenKeys(), anyKeyUnder }, deadline.signal)
+        ? this.inDoubt.noteSent({ keys: writtenKeys(), anyKeyUnder }, deadline.signal)
         : undefined;
     try {
       if (this.#context.tokens.isUnread) await this.#context.tokens.reload();
@@ -228,7 +228,7 @@ export class Nodes {
       return recordHeaders === undefined ? result : await retried.repeatedWith(recordHeaders).run();
     } catch (error) {
       if (writtenKeys !== undefined && retried?.mayStillHappen === true) {
-        this.unsettled.noteGivenUp(writtenKeys(), headers['idempotency-key']!, anyKeyUnder);
+        this.inDoubt.noteGivenUp(writtenKeys(), headers['idempotency-key']!, anyKeyUnder);
       }
       throw error;
     } finally {

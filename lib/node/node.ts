@@ -14,7 +14,7 @@ import { closeInOrder } from '../base/async/close-in-order.ts';
 import { assert, expectedError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { namesOf } from '../cluster/arbitration/holder-plan.ts';
-import { unsettledMembers } from '../cluster/arbitration/proof/epoch-renewal.ts';
+import { membersInDoubt } from '../cluster/arbitration/proof/epoch-renewal.ts';
 import type { PeerState } from '../cluster/failover/peer-state.ts';
 import { lookForRivals } from '../cluster/failover/primary-start.ts';
 import { VoteBook } from '../cluster/failover/vote-book.ts';
@@ -368,14 +368,14 @@ export class Node implements NodeApi {
   /** The previous process may have had an arbiter, and streamed early. Only an operator can open an epoch now. */
   #resumeWithoutArbiter(peers: readonly PeerState[]): void {
     const { role, facts, fencing, earlyMark } = this.#cluster;
-    const unsettled = earlyMark.isInherited ? unsettledMembers(facts, peers) : [];
-    if (unsettled.length > 0) {
+    const inDoubt = earlyMark.isInherited ? membersInDoubt(facts, peers) : [];
+    if (inDoubt.length > 0) {
       return fencing.fence(
         'lost-data',
-        `this node did not stop cleanly while it had an arbiter, so ${namesOf(unsettled)} may have more of the log: promote a node`,
+        `this node did not stop cleanly while it had an arbiter, so ${namesOf(inDoubt)} may have more of the log: promote a node`,
       );
     }
-    earlyMark.settle();
+    earlyMark.resolve();
     role.apply('recovered-as-primary');
   }
 

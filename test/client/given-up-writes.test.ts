@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { type Client, LimitReached, connect } from '../../lib/client/index.ts';
-import { UnsettledWrites } from '../../lib/client/queues/unsettled-writes.ts';
+import { InDoubtWrites } from '../../lib/client/queues/in-doubt-writes.ts';
 import { withDeadline } from '../../lib/client/time/deadline.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
@@ -133,12 +133,12 @@ describe('a write that the program has given up', () => {
   });
 
   it('is resolved by a write of any key once too many keys are remembered', async () => {
-    const settled: string[] = [];
-    const writes = new UnsettledWrites(async ({ idempotencyKey }) => void settled.push(idempotencyKey));
+    const resolved: string[] = [];
+    const writes = new InDoubtWrites(async ({ idempotencyKey }) => void resolved.push(idempotencyKey));
     const keys = Array.from({ length: 1_000 }, (_, index) => `k${index}`);
     for (let index = 0; index < 52; index += 1) writes.noteGivenUp(keys, `id${index}`);
-    await withDeadline(60_000, undefined, (deadline) => writes.settle(['other'], undefined, deadline));
-    expect(settled).to.deep.equal(['id0', 'id1']);
+    await withDeadline(60_000, undefined, (deadline) => writes.resolve(['other'], undefined, deadline));
+    expect(resolved).to.deep.equal(['id0', 'id1']);
   });
 
   it('does not count as resolved while the replicas lack it (slow)', async () => {

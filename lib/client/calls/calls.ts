@@ -45,7 +45,7 @@ export interface CallRequest extends HttpRequest {
   readonly lane?: RequestLane;
   /** By default, each write gets a new idempotency key. */
   readonly idempotencyKey?: string;
-  /** Lists the keys that a write changes. A write without this function takes no part in `UnsettledWrites`. */
+  /** Lists the keys that a write changes. A write without this function takes no part in `InDoubtWrites`. */
   readonly writtenKeys?: (() => readonly string[]) | undefined;
   /** Set this if the write may change any key under a prefix, beside its `writtenKeys`. */
   readonly anyKeyUnder?: string | undefined;

@@ -136,7 +136,7 @@ export class KeyCalls {
       timeoutMsOf: (options) => nodes.timeoutMsOf(options),
       isBusy: () => nodes.isBusy(lane),
       onAborted: (item, request) => {
-        if (lane === 'write') nodes.unsettled.noteRunning(calls.keysWrittenBy([item]), request);
+        if (lane === 'write') nodes.inDoubt.noteRunning(calls.keysWrittenBy([item]), request);
       },
     });
   }

@@ -51,7 +51,7 @@ export function waitQueuePoll(body: string): Call<WaitQueueAnswer | undefined> {
  * ordinary request. The primary stores an idempotency record under the registration's id, so the pop has only
  * one outcome.
  */
-export function registrationSettlement(id: string, body: string): Call<RedisResult> {
+export function registrationResolution(id: string, body: string): Call<RedisResult> {
   const call = redisCall(body, { keys: [], anyKeyUnder: undefined, mayFill: false });
   return { ...call, idempotencyKey: id, headers: { ...call.headers, [RECORD_HEADER]: 'true' } };
 }

@@ -28,7 +28,7 @@ export class EarlyMark {
   }
 
   /** Call this once it is certain that no member has a group which this node's log lacks. */
-  settle(): void {
+  resolve(): void {
     this.#inheritedEpochId = undefined;
   }
 

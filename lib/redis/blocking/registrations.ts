@@ -26,7 +26,7 @@ import type { TransactionQueue } from '../transactions/transaction-queue.ts';
 import type { BlockedCommand } from './blocked-command.ts';
 
 export interface RegistrationParts extends GroupParts {
-  readonly client: Pick<GatewayClient, 'newRegistrationId' | 'pollWaitQueues' | 'settleRegistration'>;
+  readonly client: Pick<GatewayClient, 'newRegistrationId' | 'pollWaitQueues' | 'resolveRegistration'>;
   readonly queue: Pick<TransactionQueue, 'hasAbandoned'>;
   /** Aborts when the gateway closes. */
   readonly closed: AbortSignal;
@@ -200,7 +200,7 @@ export class Registrations {
       if (session !== this.#session) return;
       session.unansweredCount -= 1;
       this.#loneFailureCount = 0;
-      if (answer === undefined) await this.#recover(() => this.#settleEach());
+      if (answer === undefined) await this.#recover(() => this.#resolveEach());
       else if (answer.session !== session.id) this.#beginSession(answer.session || undefined);
       else for (const [id, outcome] of answer.outcomes) this.#noteOutcome(id, outcome);
     } catch (error) {
@@ -297,13 +297,13 @@ export class Registrations {
    * Asks for the outcome of each registration separately. This is for a primary of an older release, which
    * does not support registrations but can respond from their idempotency records.
    */
-  async #settleEach(): Promise<void> {
+  async #resolveEach(): Promise<void> {
     const { client, closed } = this.#parts;
     this.#backOff(BACKOFF_MS);
     for (const { id, request, sentCount } of [...this.#registrations.values()]) {
       if (sentCount === 0) continue;
       const result = await client
-        .settleRegistration(id, JSON.stringify(request), { signal: closed })
+        .resolveRegistration(id, JSON.stringify(request), { signal: closed })
         .catch(() => {});
       if (result !== undefined) this.#noteOutcome(id, result.answer);
     }

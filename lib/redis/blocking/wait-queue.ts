@@ -100,14 +100,14 @@ export class WaitQueue implements QueueOfWaiter {
   }
 
   /** True while an element may have been popped with no client to receive it, and is not pushed back yet. */
-  get isUnsettled(): boolean {
+  get isInDoubt(): boolean {
     const mayGoUndelivered =
       this.command.blocking.undo !== undefined && this.#attemptCount > this.#waiters.size;
     return mayGoUndelivered || this.#undelivered.length > 0 || this.#isReturning;
   }
 
   get isDone(): boolean {
-    return this.#waiters.size + this.#attemptCount === 0 && !this.isUnsettled;
+    return this.#waiters.size + this.#attemptCount === 0 && !this.isInDoubt;
   }
 
   add(waiter: Waiter): void {

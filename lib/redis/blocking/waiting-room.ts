@@ -31,9 +31,9 @@ export class WaitingRoom implements WaitQueueHost {
   readonly #waitQueues = new Map<string, WaitQueue>();
   /** The number of wait queues on each key. Keys include their database prefix. */
   readonly #waitQueueCounts = new Map<string, number>();
-  readonly #unsettled = new Set<WaitQueue>();
+  readonly #inDoubt = new Set<WaitQueue>();
   readonly #heldUp = new Set<WaitQueue>();
-  readonly #settled = new Broadcast();
+  readonly #resolved = new Broadcast();
 
   constructor(parts: WaitQueueParts) {
     this.#parts = parts;
@@ -74,11 +74,11 @@ export class WaitingRoom implements WaitQueueHost {
    * Waits until undelivered elements have been pushed back to the keys that these commands pop. Returns
    * undefined if there is nothing to wait for.
    */
-  untilSettled(database: Database, commands: readonly Argv[]): Promise<void> | undefined {
-    if (this.#unsettled.size === 0 || !this.#mayComeBack(database, namedKeysOf(commands.filter(isPop)))) {
+  untilResolved(database: Database, commands: readonly Argv[]): Promise<void> | undefined {
+    if (this.#inDoubt.size === 0 || !this.#mayComeBack(database, namedKeysOf(commands.filter(isPop)))) {
       return undefined;
     }
-    return this.#settled.next().then(() => this.untilSettled(database, commands));
+    return this.#resolved.next().then(() => this.untilResolved(database, commands));
   }
 
   /**
@@ -87,8 +87,8 @@ export class WaitingRoom implements WaitQueueHost {
   async close(timeoutMs: number): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
     const timer = this.#parts.clock.setTimer(timeoutMs, resolve);
-    const check = (): void => void (this.#unsettled.size === 0 && resolve());
-    this.#settled.listen(check);
+    const check = (): void => void (this.#inDoubt.size === 0 && resolve());
+    this.#resolved.listen(check);
     check();
     await promise;
     timer.cancel();
@@ -103,11 +103,11 @@ export class WaitingRoom implements WaitQueueHost {
 
   noteBalanced(waitQueue: WaitQueue): void {
     if (waitQueue.isDone && this.#names.has(waitQueue)) this.#drop(waitQueue);
-    if (waitQueue.isUnsettled) this.#unsettled.add(waitQueue);
-    else if (this.#unsettled.delete(waitQueue)) {
+    if (waitQueue.isInDoubt) this.#inDoubt.add(waitQueue);
+    else if (this.#inDoubt.delete(waitQueue)) {
       for (const each of this.#heldUp) each.balanceSoon();
       this.#heldUp.clear();
-      this.#settled.fire();
+      this.#resolved.fire();
     }
   }
 
@@ -116,7 +116,7 @@ export class WaitingRoom implements WaitQueueHost {
   }
 
   #mayComeBack(database: Database, keys: Argv, asking?: WaitQueue): boolean {
-    for (const waitQueue of this.#unsettled) {
+    for (const waitQueue of this.#inDoubt) {
       const { command } = waitQueue;
       if (waitQueue === asking || command.database !== database) continue;
       if (command.blocking.keys.some((key) => keys.includes(key))) return true;

@@ -61,7 +61,9 @@ export async function executeInParts(
 export async function flushDatabase(session: Session): Promise<void> {
   const { context, caller, database } = session;
   await context.queue.waitForPlaceholders(caller);
-  await caller.call('read', (options) => context.cluster.settle({ prefix: database.layout.prefix }, options));
+  await caller.call('read', (options) =>
+    context.cluster.resolveInDoubt({ prefix: database.layout.prefix }, options),
+  );
   await deleteUnder(session, [{ prefix: database.layout.prefix }]);
 }
 
@@ -69,7 +71,7 @@ export async function flushAll(session: Session): Promise<void> {
   const { context, caller } = session;
   const { queue, databases, cursors } = context;
   await queue.waitForPlaceholders(caller);
-  await caller.call('read', (options) => databases.settle(options));
+  await caller.call('read', (options) => databases.resolveInDoubt(options));
   const indexes = await caller.call('read', (options) => databases.usedIndexes(options));
   await deleteUnder(
     session,

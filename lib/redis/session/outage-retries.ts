@@ -55,8 +55,8 @@ export async function runWithRetries(
   caller.role = session.isDeclaredWorker ? 'declared' : queueUse.claimRole(commands);
   try {
     for (;;) {
-      const settling = context.waitingRoom.untilSettled(session.database, commands);
-      if (settling !== undefined) await caller.wait(() => settling);
+      const resolving = context.waitingRoom.untilResolved(session.database, commands);
+      if (resolving !== undefined) await caller.wait(() => resolving);
       const { result, pending } = context.queue.start(transaction, caller, session.database);
       try {
         const replies = await result;

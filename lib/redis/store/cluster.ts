@@ -216,7 +216,10 @@ export class Cluster {
   }
 
   /** Resolves when every earlier write to these keys has either been applied, or can no longer be applied. */
-  async settle(keys: readonly string[] | { readonly prefix: string }, options: CallOptions): Promise<void> {
+  async resolveInDoubt(
+    keys: readonly string[] | { readonly prefix: string },
+    options: CallOptions,
+  ): Promise<void> {
     if (this.writes.isAvailable) return this.#client.settle(keys, options);
     // During an outage, succeed if the keys have no in-doubt write, which needs no request. Otherwise fail
     // fast.

@@ -118,9 +118,9 @@ export class Database {
   }
 
   /** Resolves when every earlier write to these keys has either been applied, or can no longer be applied. */
-  settle(keys: Argv, options: CallOptions): Promise<void> {
+  resolveInDoubt(keys: Argv, options: CallOptions): Promise<void> {
     const storedKeys = keys.map((key) => this.layout.storedKey(key));
-    return this.cluster.settle(storedKeys, options);
+    return this.cluster.resolveInDoubt(storedKeys, options);
   }
 
   /** Lists stored keys, by default all of this database. */

@@ -45,8 +45,8 @@ export class Databases {
   /**
    * Resolves when every earlier write to any database has either been applied, or can no longer be applied.
    */
-  settle(options: CallOptions): Promise<void> {
-    return this.#cluster.settle({ prefix: this.#prefix }, options);
+  resolveInDoubt(options: CallOptions): Promise<void> {
+    return this.#cluster.resolveInDoubt({ prefix: this.#prefix }, options);
   }
 
   /** Returns the numbers of the databases that may have keys, in rising order. */

@@ -116,7 +116,7 @@ export class BulkCommit {
   async #begin(): Promise<RemoteTransaction> {
     const { pending, parts, call, noteProgress } = this.#options;
     const { database } = pending;
-    await parts.cluster.settle({ prefix: database.layout.prefix }, call);
+    await parts.cluster.resolveInDoubt({ prefix: database.layout.prefix }, call);
     return new RemoteTransaction({ clock: parts.clock, random: parts.random, database, call, noteProgress });
   }
 

@@ -334,7 +334,7 @@ export class ReadSet {
     // Resolve in-doubt writes to these keys first. A DEL that finds no key sends no write, so an earlier SET
     // that timed out could otherwise be applied after the DEL.
     if (this.#transactions[0]!.mayWrite && this.#awaitsWrites && keys.length > 0) {
-      await this.#database.settle(keys, this.#options);
+      await this.#database.resolveInDoubt(keys, this.#options);
     }
     return this.#database.read({ ...request, keys }, this.#options);
   }
@@ -342,7 +342,7 @@ export class ReadSet {
   async #list(name: string, request: ListingRequest): Promise<ListingResult> {
     const { cluster, layout } = this.#database;
     if (this.#transactions[0]!.mayWrite && this.#awaitsWrites) {
-      await cluster.settle({ prefix: layout.prefix }, this.#options);
+      await cluster.resolveInDoubt({ prefix: layout.prefix }, this.#options);
     }
     let result: ListingResult;
     try {

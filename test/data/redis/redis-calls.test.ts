@@ -75,12 +75,12 @@ describe('Redis commands on the primary', () => {
     it('runs no call while the request that resolves it is still queued', async () => {
       const request = newRequest();
       const sending = send(['append k x'], { request });
-      const settlement = { request: { ...request, fingerprint: '2'.repeat(16) } };
+      const resolution = { request: { ...request, fingerprint: '2'.repeat(16) } };
       void executeBatch(
         primary.node.writes,
         [{ operation: { kind: 'check', key: 'db/k' }, condition: {} }],
         {},
-        settlement,
+        resolution,
       );
       expect([await codeOf(sending), valueOf('k')]).to.deep.equal(['idempotency-key-reused', undefined]);
     });

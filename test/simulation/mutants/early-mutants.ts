@@ -32,7 +32,7 @@ export const EARLY_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'cluster/arbitration/proof/primary-restart.ts',
-        from: 'if (unsettled.length > 0)',
+        from: 'if (inDoubt.length > 0)',
         to: 'if (false)',
       },
     ],

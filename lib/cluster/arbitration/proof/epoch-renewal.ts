@@ -29,7 +29,7 @@ export interface EpochRenewalParts {
  * Returns the members that may have a group from this node's previous process, or may still receive one.
  * @param peers the states with which the peers have answered this process.
  */
-export function unsettledMembers(facts: NodeFacts, peers: readonly PeerState[]): readonly Member[] {
+export function membersInDoubt(facts: NodeFacts, peers: readonly PeerState[]): readonly Member[] {
   const own = facts.peerState();
   return own.members.filter(({ nodeId, name }) => {
     if (nodeId === own.nodeId || facts.isStreamingTo(nodeId)) return false;

@@ -15,7 +15,7 @@ import { namesOf } from '../holder-plan.ts';
 import type { MemberReports } from '../member-reports.ts';
 import type { RecordKeeper } from '../record-keeper.ts';
 import { EarlyGroupRecovery, type EarlyGroupRecoveryParts } from './early-group-recovery.ts';
-import { type EpochRenewalParts, renewEpoch, unsettledMembers } from './epoch-renewal.ts';
+import { type EpochRenewalParts, renewEpoch, membersInDoubt } from './epoch-renewal.ts';
 import type { Proof } from './proof.ts';
 
 /**
@@ -32,7 +32,7 @@ export interface PrimaryRestartParts extends PrimaryStartParts, EpochRenewalPart
   readonly role: Pick<Role, 'apply'>;
   readonly members: Pick<MemberList, 'all'>;
   readonly fencing: Pick<Fencing, 'fence'>;
-  readonly earlyMark: Pick<EarlyMark, 'isInherited' | 'settle'>;
+  readonly earlyMark: Pick<EarlyMark, 'isInherited' | 'resolve'>;
   readonly reports: Pick<MemberReports, 'note'>;
   readonly keeper: Pick<RecordKeeper, 'resumeTerm' | 'stepDownIfReplaced'>;
   readonly proof: Proof;
@@ -78,13 +78,13 @@ export class PrimaryRestart {
     if (peers !== undefined && isUndecided && failover.changeUnderWay?.kind !== 'promotion') {
       for (const peer of peers) reports.note(peer);
       this.#decide(peers);
-      if (facts.state === 'proving' && earlyMark.isInherited) await this.#settleEarlyGroup(peers);
+      if (facts.state === 'proving' && earlyMark.isInherited) await this.#resolveEarlyGroup(peers);
     }
     return isServing ? LIMITS.heartbeatIntervalMs : ASK_AGAIN_MS;
   }
 
   /** Makes sure that no position of a group which the previous process has streamed is given out again. */
-  async #settleEarlyGroup(peers: readonly PeerState[]): Promise<void> {
+  async #resolveEarlyGroup(peers: readonly PeerState[]): Promise<void> {
     const holder = this.#earlyGroupHolder(peers);
     if (holder !== undefined) await this.#earlyGroup.attempt(holder);
     else if (this.#parts.proof.isProven) await renewEpoch(this.#parts, peers);
@@ -113,13 +113,13 @@ export class PrimaryRestart {
 
   #resumeEpoch(peers: readonly PeerState[]): void {
     const { facts, role, earlyMark } = this.#parts;
-    const unsettled = earlyMark.isInherited ? unsettledMembers(facts, peers) : [];
-    if (unsettled.length > 0) {
+    const inDoubt = earlyMark.isInherited ? membersInDoubt(facts, peers) : [];
+    if (inDoubt.length > 0) {
       return this.#waiting.note(
-        `it did not stop cleanly, and needs a new epoch or a stream to ${namesOf(unsettled)}`,
+        `it did not stop cleanly, and needs a new epoch or a stream to ${namesOf(inDoubt)}`,
       );
     }
-    earlyMark.settle();
+    earlyMark.resolve();
     role.apply('recovered-as-primary');
   }
 }

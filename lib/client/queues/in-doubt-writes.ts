@@ -8,12 +8,12 @@
  * A script may change any key under a prefix. So it is ordered with all writes there that may have been given up.
  */
 import type { AckLevel } from '../../protocol/ack-level.ts';
-import type { Settlement } from '../calls/settlement.ts';
+import type { Resolution } from '../calls/resolution.ts';
 import type { Deadline } from '../time/deadline.ts';
 import { RUNTIME_TIMERS } from '../time/timers.ts';
 import { KeyIndex, type KeySelection } from './key-index.ts';
 
-type SendSettlement = (settlement: Settlement, deadline: Deadline) => Promise<void>;
+type SendResolution = (resolution: Resolution, deadline: Deadline) => Promise<void>;
 
 /** The keys that a write may change. */
 interface WriteScope {
@@ -31,7 +31,7 @@ interface SentWrite extends WriteScope {
 interface GivenUpWrite extends WriteScope {
   readonly idempotencyKey: string;
   /** Completes when the current attempt to resolve this in-doubt write has ended, with or without success. */
-  settling?: Promise<void> | undefined;
+  resolving?: Promise<void> | undefined;
 }
 
 /**
@@ -42,8 +42,8 @@ const KEYS_MAX = 50_000;
 /** The caller of a request that has been out for this long may have given up, without saying so yet. */
 const LATE_MS = 100;
 
-export class UnsettledWrites {
-  readonly #send: SendSettlement;
+export class InDoubtWrites {
+  readonly #send: SendResolution;
   readonly #oldestFirst = new Set<GivenUpWrite>();
   readonly #givenUp = new KeyIndex<GivenUpWrite>();
   readonly #running = new KeyIndex<Promise<unknown>>();
@@ -52,7 +52,7 @@ export class UnsettledWrites {
   #sentScriptCount = 0;
   #keyCount = 0;
 
-  constructor(send: SendSettlement) {
+  constructor(send: SendResolution) {
     this.#send = send;
   }
 
@@ -97,7 +97,7 @@ export class UnsettledWrites {
     return this.#keyCount > 0 && this.#givenUpWrites(keys).size > 0;
   }
 
-  /** Returns true if a write of these keys has to call `settle` first. */
+  /** Returns true if a write of these keys has to call `resolve` first. */
   delays(keys: readonly string[], anyKeyUnder?: string): boolean {
     if (this.#keyCount > KEYS_MAX || this.#running.hasAny(keys)) return true;
     const widest = anyKeyUnder === undefined ? keys : { prefix: anyKeyUnder };
@@ -107,7 +107,7 @@ export class UnsettledWrites {
   }
 
   /** Resolves when no write of these keys that has been given up so far can happen any more. */
-  async settle(
+  async resolve(
     keys: KeySelection,
     ack: AckLevel | undefined,
     deadline: Deadline,
@@ -120,9 +120,9 @@ export class UnsettledWrites {
     if (running.length > 0) await waitFor(Promise.all(running), deadline);
     const due = new Map([...this.#excess(), ...this.#givenUpWrites(widest)]);
     // Wait for all requests before reporting a failure, because the caller then cancels their timeout.
-    const settlements = Array.from(due, ([write, key]) => this.#settleOne(write, key, ack, deadline));
-    await Promise.allSettled(settlements);
-    await Promise.all(settlements);
+    const resolutions = Array.from(due, ([write, key]) => this.#resolveOne(write, key, ack, deadline));
+    await Promise.allSettled(resolutions);
+    await Promise.all(resolutions);
   }
 
   /** Returns the requests that may have been given up, and that only a script could meet on these keys. */
@@ -152,18 +152,18 @@ export class UnsettledWrites {
     }
   }
 
-  async #settleOne(
+  async #resolveOne(
     write: GivenUpWrite,
     key: string,
     ack: AckLevel | undefined,
     deadline: Deadline,
   ): Promise<void> {
     // If another call fails to resolve the write, this call tries again within its own deadline.
-    while (write.settling !== undefined) await waitFor(write.settling, deadline);
+    while (write.resolving !== undefined) await waitFor(write.resolving, deadline);
     if (!this.#oldestFirst.has(write)) return;
     const { idempotencyKey } = write;
     const sending = this.#send({ idempotencyKey, key, ack }, deadline).then(() => this.#forget(write));
-    write.settling = Promise.allSettled([sending]).then(() => (write.settling = undefined));
+    write.resolving = Promise.allSettled([sending]).then(() => (write.resolving = undefined));
     await sending;
   }
 

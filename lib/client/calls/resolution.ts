@@ -11,14 +11,14 @@ import { OutcomeUnknown } from '../errors.ts';
 import { mayHaveExecuted } from '../request/outcome.ts';
 import { type Call, batch } from './calls.ts';
 
-export interface Settlement {
+export interface Resolution {
   readonly idempotencyKey: string;
   /** This is one of the keys that the write changes, so the client's token may write it. */
   readonly key: string;
   readonly ack: AckLevel | undefined;
 }
 
-const SETTLING_REFUSALS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
+const RESOLVING_REFUSALS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
   // The no-op request arrived first, so the write will never be executed.
   'precondition-failed',
   // The write came first.
@@ -33,8 +33,8 @@ const SETTLING_REFUSALS: ReadonlySet<ErrorCode> = new Set<ErrorCode>([
  * Sends the no-op request that resolves an in-doubt write. It is a delete whose condition never holds.
  * @throws the reason of the failure, in a form that does not suggest that the caller's own write was sent.
  */
-export async function sendSettlement(
-  { idempotencyKey, key, ack }: Settlement,
+export async function sendResolution(
+  { idempotencyKey, key, ack }: Resolution,
   send: (call: Call<unknown>) => Promise<unknown>,
 ): Promise<void> {
   const call = batch([{ del: key, ifMatch: formatPosition(POSITION_ZERO) }], { ack });
@@ -43,7 +43,7 @@ export async function sendSettlement(
   } catch (error) {
     const cause = error instanceof OutcomeUnknown ? (error.cause ?? error) : error;
     if (!isShiplogError(cause)) throw cause;
-    if (SETTLING_REFUSALS.has(cause.code)) return;
+    if (RESOLVING_REFUSALS.has(cause.code)) return;
     if (!mayHaveExecuted(cause)) throw cause;
     const message = `the call was not sent, because an earlier write could not be settled: ${cause.message}`;
     throw new CodedError('timeout', message, { status: 504, cause });
