@@ -8,7 +8,7 @@ import type { Downstream } from './replication/downstream.ts';
 import type { HolderFence } from './step/holder-fence.ts';
 import type { LeaseGranter } from './step/lease-granter.ts';
 
-export interface AcknowledgementRulesParts {
+export interface AcknowledgementRulesDependencies {
   readonly node: Pick<ClusterOptions, 'environment' | 'arbiter'>;
   readonly directory: Pick<DataDirectory, 'identity'>;
   readonly members: Pick<MemberList, 'all'>;
@@ -25,18 +25,20 @@ const NO_WRITE_LSN = -1;
 const EVERY_WRITE_LSN = Number.POSITIVE_INFINITY;
 const UNANSWERED: RollCall = { answerCount: () => 0 };
 
-export function acknowledgementRules(parts: AcknowledgementRulesParts): AcknowledgementsOptions {
-  const { node, downstream, ackBoundKeeper, stallReason } = parts;
+export function acknowledgementRules(
+  dependencies: AcknowledgementRulesDependencies,
+): AcknowledgementsOptions {
+  const { node, downstream, ackBoundKeeper, stallReason } = dependencies;
   return {
     clock: node.environment.clock,
-    others: () => downstream()?.membership.confirmedMembers ?? unconfirmedMembers(parts),
+    others: () => downstream()?.membership.confirmedMembers ?? unconfirmedMembers(dependencies),
     // A node that is closing its log hears no confirmations any more, so holders can't get its last writes.
     minAppliedLsn: () =>
-      downstream()?.leases.minAppliedLsn ?? (hasHolders(parts) ? NO_WRITE_LSN : EVERY_WRITE_LSN),
+      downstream()?.leases.minAppliedLsn ?? (hasHolders(dependencies) ? NO_WRITE_LSN : EVERY_WRITE_LSN),
     checkLeases: () => checkLeases(downstream()?.leases),
     beginRollCall: () => downstream()?.rollCalls.begin() ?? UNANSWERED,
     failover: node.arbiter && {
-      mayBeReplaced: () => downstream()?.leases.mayBeReplaced ?? hasHolders(parts),
+      mayBeReplaced: () => downstream()?.leases.mayBeReplaced ?? hasHolders(dependencies),
       stallReason,
     },
     mayAcknowledge: (lsn, isReplicated) => ackBoundKeeper()?.mayAcknowledge(lsn, isReplicated) ?? false,
@@ -50,11 +52,14 @@ function checkLeases(leases: LeaseGranter | undefined): boolean {
   return false;
 }
 
-function hasHolders({ holders }: AcknowledgementRulesParts): boolean {
+function hasHolders({ holders }: AcknowledgementRulesDependencies): boolean {
   return (holders()?.ids?.length ?? 0) > 0;
 }
 
-function unconfirmedMembers({ members, directory }: AcknowledgementRulesParts): readonly ConfirmedMember[] {
+function unconfirmedMembers({
+  members,
+  directory,
+}: AcknowledgementRulesDependencies): readonly ConfirmedMember[] {
   return members.all
     .filter(({ nodeId }) => nodeId !== directory.identity.nodeId)
     .map(({ nodeId }) => ({ nodeId, durableLsn: null }));

@@ -11,7 +11,7 @@ import { LEASE_MS } from './step/step-lease.ts';
 
 assert(CACHE_LEASE_MS <= LEASE_MS, "a successor waits out a gateway's lease as it does a replica's");
 
-export interface CacheLeaseTermsParts {
+export interface CacheLeaseTermsDependencies {
   readonly role: Pick<Role, 'state'>;
   readonly members: Pick<MemberList, 'all'>;
   readonly directory: Pick<DataDirectory, 'identity' | 'changeIdentity' | 'hasSaved'>;
@@ -22,8 +22,8 @@ export interface CacheLeaseTermsParts {
 
 const MARK = { kind: 'note', facts: { hasLent: true } } as const;
 
-export function cacheLeaseTermsOf(parts: CacheLeaseTermsParts): CacheLeaseTerms {
-  const { role, members, directory, fullDisk, leases, keepsStep } = parts;
+export function cacheLeaseTermsOf(dependencies: CacheLeaseTermsDependencies): CacheLeaseTerms {
+  const { role, members, directory, fullDisk, leases, keepsStep } = dependencies;
   return {
     isPrimary: () => role.state === 'primary',
     isOutwaited: () => members.all.length <= 1 || (keepsStep() && leases()?.recordedIds != null),

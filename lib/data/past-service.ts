@@ -8,7 +8,7 @@ import type { Engine } from '../storage/engine.ts';
 import type { ObjectStore } from '../archive/object-store.ts';
 import type { EngineSource } from './engine-source.ts';
 import { KeyHistory } from './history/key-history.ts';
-import { type UndoParts, UndoRun } from './undo/undo-run.ts';
+import { type UndoDependencies, UndoRun } from './undo/undo-run.ts';
 import { ArchivedPast } from './past/archived-past.ts';
 import type { HistoryListener, HistoryRequest, NodePast, RunningUndo, UndoRequest } from './past/past-api.ts';
 import { Past } from './past/past.ts';
@@ -27,11 +27,11 @@ const RUNNING_MAX = { undos: LIMITS.undosMax, histories: LIMITS.historiesMax } a
 
 export class PastService implements NodePast {
   readonly #host: PastHost;
-  readonly #writes: UndoParts['writes'];
+  readonly #writes: UndoDependencies['writes'];
   readonly #bytesMax: number;
   readonly #running = { undos: 0, histories: 0 };
 
-  constructor(host: PastHost, writes: UndoParts['writes']) {
+  constructor(host: PastHost, writes: UndoDependencies['writes']) {
     this.#host = host;
     this.#writes = writes;
     this.#bytesMax = host.pastBytesMax ?? LIMITS.pastBytesMax;
@@ -43,8 +43,8 @@ export class PastService implements NodePast {
     this.#refuseIfReplaced(request);
     if (this.#writes.hasFills) await this.#writes.untilFlushed();
     await this.#withPast('undos', request.signal, async (past, engine) => {
-      const parts = { past, engine, clock, writes: this.#writes, bytesMax: this.#bytesMax };
-      const undo = await UndoRun.prepare(parts, request);
+      const dependencies = { past, engine, clock, writes: this.#writes, bytesMax: this.#bytesMax };
+      const undo = await UndoRun.prepare(dependencies, request);
       await onBegun(undo);
       await undo.run();
     });

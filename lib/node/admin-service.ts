@@ -11,7 +11,7 @@ import type { PromoteEvent, PromoteOptions } from '../protocol/promotion-documen
 import type { DataDirectory } from '../storage/directory/data-directory.ts';
 import { Promotion } from '../cluster/failover/promotion.ts';
 import type { Member, MemberList } from '../cluster/membership/member-list.ts';
-import type { ClusterParts } from './assemble-cluster.ts';
+import type { ClusterComponents } from './assemble-cluster.ts';
 import type { AdminApi } from './node-api.ts';
 import type { NodeOptions } from './node-options.ts';
 
@@ -24,8 +24,8 @@ const NO_CHANGE = {
   condition: { ifNoneMatch: '*' },
 } as const;
 
-export interface AdminServiceParts extends Pick<
-  ClusterParts,
+export interface AdminServiceDependencies extends Pick<
+  ClusterComponents,
   | 'role'
   | 'generation'
   | 'facts'
@@ -45,20 +45,20 @@ export interface AdminServiceParts extends Pick<
 }
 
 export class AdminService implements AdminApi {
-  readonly #parts: AdminServiceParts;
+  readonly #dependencies: AdminServiceDependencies;
 
-  constructor(parts: AdminServiceParts) {
-    this.#parts = parts;
+  constructor(dependencies: AdminServiceDependencies) {
+    this.#dependencies = dependencies;
   }
 
   async *promote(options: PromoteOptions): AsyncGenerator<PromoteEvent> {
-    const { environment, logger } = this.#parts.node;
-    const { role, facts, following, epochs, failover, arbitration } = this.#parts;
+    const { environment, logger } = this.#dependencies.node;
+    const { role, facts, following, epochs, failover, arbitration } = this.#dependencies;
     const progress = new EventEmitter();
     // `on` buffers the events, so the promotion runs to its end even if the caller reads slowly or stops
     // reading.
     const events = on(progress, 'event', { close: ['end'] });
-    const parts = {
+    const dependencies = {
       environment,
       logger,
       role,
@@ -68,13 +68,13 @@ export class AdminService implements AdminApi {
       failover,
       claims: arbitration?.claims,
     };
-    const promotion = new Promotion(parts, options, (event) => progress.emit('event', event));
+    const promotion = new Promotion(dependencies, options, (event) => progress.emit('event', event));
     void promotion.run().then(() => progress.emit('end'));
     for await (const [event] of events) yield event as PromoteEvent;
   }
 
   async forget(nodeIdOrName: string): Promise<void> {
-    const { role, directory, members, generation, facts, step, dropMember } = this.#parts;
+    const { role, directory, members, generation, facts, step, dropMember } = this.#dependencies;
     if (role.state !== 'primary') {
       throw new ShiplogError('not-primary', 'only the primary can forget a node');
     }
@@ -108,7 +108,7 @@ export class AdminService implements AdminApi {
   }
 
   async rejoin(): Promise<void> {
-    const { role, generation, fencing, failover, replacement } = this.#parts;
+    const { role, generation, fencing, failover, replacement } = this.#dependencies;
     const { state } = role;
     const { engine } = generation;
     if (state === 'following' && engine?.tableHealth.finding?.isSound === false) {
@@ -124,7 +124,7 @@ export class AdminService implements AdminApi {
   }
 
   async setFailoverPaused(isPaused: boolean): Promise<FailoverPauseOutcome> {
-    const { arbitration } = this.#parts;
+    const { arbitration } = this.#dependencies;
     if (arbitration === undefined) {
       throw new ShiplogError('bad-request', 'this node has no arbiter, so there is no automatic failover');
     }
@@ -132,7 +132,7 @@ export class AdminService implements AdminApi {
   }
 
   async finishUpgrade(): Promise<void> {
-    const { node, role, generation, writes } = this.#parts;
+    const { node, role, generation, writes } = this.#dependencies;
     if (role.state !== 'primary' || generation.downstream === undefined) {
       throw new ShiplogError('not-primary', 'only the primary can finish an upgrade');
     }
@@ -142,10 +142,10 @@ export class AdminService implements AdminApi {
   }
 
   async untilSuccessor(waitMsMax: number): Promise<void> {
-    await this.#parts.arbitration?.untilSuccessor(waitMsMax);
+    await this.#dependencies.arbitration?.untilSuccessor(waitMsMax);
   }
 
   async resign(timeoutMs: number = LIMITS.resignationMs): Promise<void> {
-    await this.#parts.arbitration?.resign(timeoutMs);
+    await this.#dependencies.arbitration?.resign(timeoutMs);
   }
 }

@@ -61,7 +61,7 @@ export interface AssemblyOptions {
  * The components that make a node a member of a cluster. Only the class `Node` holds all of them; other code
  * is given the components that it needs.
  */
-export interface ClusterParts {
+export interface ClusterComponents {
   readonly control: ControlLoop;
   readonly role: Role;
   readonly fullDisk: FullDiskPolicy;
@@ -87,7 +87,7 @@ export interface ClusterParts {
   readonly dropMember: (nodeId: string) => Promise<void>;
 }
 
-export function assembleCluster(options: AssemblyOptions): ClusterParts {
+export function assembleCluster(options: AssemblyOptions): ClusterComponents {
   const { node, directory, members, book, failoverFile, live, freeBytes } = options;
   const { logger, arbiter } = node;
   const { clock } = node.environment;

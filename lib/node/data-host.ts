@@ -13,7 +13,7 @@ import type { Acknowledgements } from '../write/acknowledgements.ts';
 import type { GenerationSlot } from './generation-slot.ts';
 import type { LiveNodeOptions, NodeOptions } from './node-options.ts';
 
-export interface DataHostParts {
+export interface DataHostDependencies {
   readonly node: NodeOptions;
   /**
    * The transport for forwarding clients' writes to the primary. Each write carries its client's access
@@ -33,9 +33,9 @@ export interface DataHostParts {
   readonly acknowledgements: Acknowledgements;
 }
 
-export function dataHostOf(parts: DataHostParts): DataHost {
-  const { node, clientTransport, live, directory, members, acknowledgements } = parts;
-  const { role, generation, upstream, upstreamAddress, readGate, step } = parts;
+export function dataHostOf(dependencies: DataHostDependencies): DataHost {
+  const { node, clientTransport, live, directory, members, acknowledgements } = dependencies;
+  const { role, generation, upstream, upstreamAddress, readGate, step } = dependencies;
   const { environment, logger, metrics, advertiseUrl, replicaWrites } = node;
   return {
     clock: environment.clock,
@@ -66,8 +66,8 @@ export function dataHostOf(parts: DataHostParts): DataHost {
     members: () => members.all,
     upstreamUrl: () => upstreamAddress.url,
     upstreamStatus: () => upstream.status,
-    hasArbiter: parts.arbitration !== undefined,
-    expectsFailover: () => parts.arbitration?.status().isPossible === true,
+    hasArbiter: dependencies.arbitration !== undefined,
+    expectsFailover: () => dependencies.arbitration?.status().isPossible === true,
 
     triggers: [step.minAppliedChanges, role.changes],
     untilEverywhere: (lsn, key) => step.untilEverywhere(lsn, key),

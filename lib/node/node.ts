@@ -35,7 +35,7 @@ import { LossMark } from '../storage/directory/loss-mark.ts';
 import { SnapshotService } from '../storage/snapshot/snapshot-service.ts';
 import { WriteProbe } from '../storage/write-probe.ts';
 import { AdminService } from './admin-service.ts';
-import { type ClusterParts, assembleCluster } from './assemble-cluster.ts';
+import { type ClusterComponents, assembleCluster } from './assemble-cluster.ts';
 import { DiskChecks } from './checks/disk-checks.ts';
 import { StateChecks } from './checks/state-checks.ts';
 import { dataHostOf } from './data-host.ts';
@@ -73,7 +73,7 @@ export class Node implements NodeApi {
   readonly #members: MemberList;
   readonly #book: VoteBook;
   readonly #failoverFile: FailoverFile | undefined;
-  readonly #cluster: ClusterParts;
+  readonly #cluster: ClusterComponents;
   readonly #data: DataServices;
   readonly #snapshots: SnapshotService;
   readonly #recovery: Recovery;

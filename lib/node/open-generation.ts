@@ -159,7 +159,7 @@ export class OpenGeneration {
       onWithdrawn: () => options.acknowledgements.noteChange(),
     });
     const isWritable = (): boolean => role.mayCommit() && !role.isHandingOver();
-    const parts = {
+    const dependencies = {
       store: engine.store,
       table: engine.table,
       groupCommit: backgroundQueue(this.gate, isWritable),
@@ -168,21 +168,21 @@ export class OpenGeneration {
       isWritable,
     };
     const expirer = new Expirer({
-      ...parts,
+      ...dependencies,
       groupCommit: backgroundQueue(this.groupCommit, isWritable),
       expired: metrics.keysExpired,
       onSecond: options.clocks.onSecond,
     });
     const sweeper = new PageSweeper({
-      ...parts,
+      ...dependencies,
       committer: engine.committer,
       tidyRootsAt: (lastLsn) => this.groupCommit.tidyRootsAt(lastLsn),
       swept: metrics.pagesSwept,
     });
-    const meters = new MeteredPrefixes(parts);
-    this.quotas = new QuotaKeeper({ ...parts, meters });
+    const meters = new MeteredPrefixes(dependencies);
+    this.quotas = new QuotaKeeper({ ...dependencies, meters });
     this.quotas.apply(live().quotas ?? []);
-    this.evictor = new Evictor({ ...parts, meters });
+    this.evictor = new Evictor({ ...dependencies, meters });
     this.#backgroundTasks = [expirer, sweeper, this.evictor, meters];
     this.fillRules = new FillRules({
       table: engine.table,

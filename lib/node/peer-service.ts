@@ -11,11 +11,11 @@ import { serveDigest } from '../cluster/replication/digest-route.ts';
 import { EPOCH_PATH, serveEpoch } from '../cluster/salvage/tail-judge.ts';
 import { FILLS_PATH, type FillReads } from '../data/fill-reads.ts';
 import type { WriteRouter } from '../data/write-router.ts';
-import type { ClusterParts } from './assemble-cluster.ts';
+import type { ClusterComponents } from './assemble-cluster.ts';
 import type { PeerApi } from './node-api.ts';
 
-export interface PeerServiceParts extends Pick<
-  ClusterParts,
+export interface PeerServiceDependencies extends Pick<
+  ClusterComponents,
   'role' | 'generation' | 'readGate' | 'failover' | 'arbitration'
 > {
   readonly clock: Clock;
@@ -25,41 +25,41 @@ export interface PeerServiceParts extends Pick<
 }
 
 export class PeerService implements PeerApi {
-  readonly #parts: PeerServiceParts;
+  readonly #dependencies: PeerServiceDependencies;
   readonly #sharedRows: SharedRowsRoute;
 
-  constructor(parts: PeerServiceParts) {
-    this.#parts = parts;
-    this.#sharedRows = new SharedRowsRoute(() => parts.readGate.readableEngine());
+  constructor(dependencies: PeerServiceDependencies) {
+    this.#dependencies = dependencies;
+    this.#sharedRows = new SharedRowsRoute(() => dependencies.readGate.readableEngine());
   }
 
   async serveLog(request: TransportRequest): Promise<TransportResponse> {
-    const { downstream } = this.#parts.generation;
-    if (downstream === undefined || this.#parts.role.state === 'failed') {
-      throw this.#parts.readGate.notReady();
+    const { downstream } = this.#dependencies.generation;
+    if (downstream === undefined || this.#dependencies.role.state === 'failed') {
+      throw this.#dependencies.readGate.notReady();
     }
     return downstream.sender.serve(request);
   }
 
   async serveSnapshot(request: TransportRequest, min?: Position): Promise<TransportResponse> {
-    const { table } = this.#parts.readGate.readableEngine();
-    const response = await this.#parts.snapshots.serve(
+    const { table } = this.#dependencies.readGate.readableEngine();
+    const response = await this.#dependencies.snapshots.serve(
       request,
       min?.lsn ?? (takesRecentFile(request) ? undefined : table.visible.lsn),
     );
-    this.#parts.generation.current?.archiving?.noteSnapshotServed();
+    this.#dependencies.generation.current?.archiving?.noteSnapshotServed();
     return response;
   }
 
   serveWrites(request: TransportRequest, execute: ExecuteWrite): TransportResponse {
-    return this.#parts.routing.serveWrites(request, execute);
+    return this.#dependencies.routing.serveWrites(request, execute);
   }
 
   async servePeer(request: TransportRequest): Promise<TransportResponse> {
     const path = request.target.split('?')[0];
     if (path === '/peer/confirm' && request.method === 'POST') {
-      const { downstream } = this.#parts.generation;
-      if (downstream === undefined) throw this.#parts.readGate.notReady();
+      const { downstream } = this.#dependencies.generation;
+      if (downstream === undefined) throw this.#dependencies.readGate.notReady();
       return downstream.confirmations.serve(request);
     }
     // A liveness check. Replicas send it while they forward writes to this node.
@@ -67,14 +67,15 @@ export class PeerService implements PeerApi {
       return { status: 200, headers: {}, body: bodyOf() };
     }
     if (path === '/peer/digest' && request.method === 'GET') {
-      return serveDigest(request, this.#parts.readGate.readableEngine(), this.#parts.clock);
+      return serveDigest(request, this.#dependencies.readGate.readableEngine(), this.#dependencies.clock);
     }
     if (path === ROWS_PATH) return this.#sharedRows.serve(request);
-    if (path === FILLS_PATH) return this.#parts.fills.serve(request);
-    if (path === EPOCH_PATH) return serveEpoch(request, this.#parts.readGate.readableEngine());
-    const { arbitration } = this.#parts;
+    if (path === FILLS_PATH) return this.#dependencies.fills.serve(request);
+    if (path === EPOCH_PATH) return serveEpoch(request, this.#dependencies.readGate.readableEngine());
+    const { arbitration } = this.#dependencies;
     if (path === SUCCEED_ROUTE && arbitration !== undefined) return arbitration.resignation.serve(request);
-    const answer = path === undefined ? undefined : await this.#parts.failover.servePeer(path, request);
+    const answer =
+      path === undefined ? undefined : await this.#dependencies.failover.servePeer(path, request);
     if (answer !== undefined) return answer;
     throw new ShiplogError('no-such-route', `there is nothing at ${path}`);
   }

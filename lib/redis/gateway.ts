@@ -18,7 +18,7 @@ import { DataReturns } from './transactions/data-returns.ts';
 import { SizeWatch } from './transactions/size-watch.ts';
 import { COMMANDS } from './session/command-table.ts';
 import { answerSurvey } from './session/survey-commands.ts';
-import { Connection, type ConnectionParts } from './connection/connection.ts';
+import { Connection, type ConnectionDependencies } from './connection/connection.ts';
 import { MemoryBudget } from './connection/memory-budget.ts';
 import { GATEWAY_LIMITS } from './limits.ts';
 import { COMMAND_LIMITS } from '../evaluator/limits.ts';
@@ -40,7 +40,7 @@ import { KeyScans } from './store/key-scans.ts';
 import { PageCache } from './store/page-cache.ts';
 import { ScanCursors } from './store/scan-cursors.ts';
 import { CommandClock } from '../evaluator/run/command-clock.ts';
-import type { GroupParts } from './transactions/group-parts.ts';
+import type { GroupDependencies } from './transactions/group-dependencies.ts';
 import { TransactionQueue } from './transactions/transaction-queue.ts';
 import { WholeReads } from './transactions/whole-reads.ts';
 
@@ -107,7 +107,7 @@ const FIRST_IDS = 1_000_000_000;
 export class Gateway {
   readonly #client: GatewayClient;
   readonly #watchClient: Client;
-  readonly #parts: ConnectionParts & GroupParts;
+  readonly #dependencies: ConnectionDependencies & GroupDependencies;
   readonly #reports: GatewayReports;
   readonly #connections = new Set<Connection>();
   readonly #closed = new AbortController();
@@ -135,7 +135,7 @@ export class Gateway {
     this.#password = password;
     this.#startedMs = environment.clock.monotonicMs();
     this.#idBase = Math.floor(environment.random.uniform() * FIRST_IDS);
-    this.#parts = this.#assemble(options);
+    this.#dependencies = this.#assemble(options);
     this.#reports = new GatewayReports({
       id: randomId(environment.random),
       name: options.name,
@@ -153,14 +153,14 @@ export class Gateway {
    * @throws the errors of Shiplog's client.
    */
   async tryCluster(): Promise<void> {
-    const { cluster, layout } = this.#parts.databases.get(0);
+    const { cluster, layout } = this.#dependencies.databases.get(0);
     await cluster.read((client) => client.getBytes(layout.prefix, { timeout: '3s' }));
     await cluster.nowMs();
   }
 
   /** Starts answering other gateways, so that their PUBSUB and CLIENT LIST include this gateway's clients. */
   joinSurveys(): void {
-    this.#parts.surveys.join();
+    this.#dependencies.surveys.join();
   }
 
   /** Starts sending periodic statistics to the nodes, which show them in the web console. */
@@ -170,9 +170,9 @@ export class Gateway {
 
   /** Serves a new client connection. The socket must have been created with `allowHalfOpen`. */
   accept(socket: Socket): void {
-    const { counts } = this.#parts.stats;
+    const { counts } = this.#dependencies.stats;
     counts.acceptedConnections += 1;
-    const connection = new Connection(socket, this.#idBase + counts.acceptedConnections, this.#parts);
+    const connection = new Connection(socket, this.#idBase + counts.acceptedConnections, this.#dependencies);
     this.#connections.add(connection);
     void connection.ended.then(() => this.#connections.delete(connection));
     if (this.#connections.size <= GATEWAY_LIMITS.connectionsMax) return;
@@ -187,11 +187,11 @@ export class Gateway {
    */
   reconfigure({ urls, access = {}, password }: GatewaySettings): void {
     const isMove = urls.join() !== this.#urls.join();
-    if (isMove) this.#parts.registrations.leaveCluster();
+    if (isMove) this.#dependencies.registrations.leaveCluster();
     this.#client.reconfigure(urls, access);
     this.#watchClient.reconfigure(urls, access);
     this.#reports.useNodes(urls, access);
-    const { cluster, feed, surveys } = this.#parts;
+    const { cluster, feed, surveys } = this.#dependencies;
     if (isMove) cluster.noteMove();
     feed.reconnect();
     surveys.rejoin();
@@ -201,17 +201,17 @@ export class Gateway {
 
   /** Logs a warning, unless the same warning was logged recently. */
   warn(message: string): void {
-    this.#parts.warn(message);
+    this.#dependencies.warn(message);
   }
 
   figures(): GatewayFigures {
-    const { clock, stats, budget, cluster, subscriptions } = this.#parts;
+    const { clock, stats, budget, cluster, subscriptions } = this.#dependencies;
     return {
       ...stats.counts,
       commands: stats.commands,
       uptimeMs: clock.monotonicMs() - this.#startedMs,
       connections: this.#connections.size,
-      blockedClients: this.#parts.waitingRoom.waiterCount,
+      blockedClients: this.#dependencies.waitingRoom.waiterCount,
       bufferedBytes: budget.totalBytes,
       bufferedBytesMax: budget.bytesMax,
       canRead: cluster.reads.isAvailable,
@@ -223,7 +223,7 @@ export class Gateway {
 
   /** Answers the commands that are running, and closes all connections. */
   async close(): Promise<void> {
-    const { clock, timeoutMs, cluster, scriptThread, longScriptThread, wholeReads } = this.#parts;
+    const { clock, timeoutMs, cluster, scriptThread, longScriptThread, wholeReads } = this.#dependencies;
     // A TLS handshake may still add a connection while the others drain.
     while (this.#connections.size > 0) {
       const connections = [...this.#connections];
@@ -238,8 +238,8 @@ export class Gateway {
       for (const timer of timers) timer.cancel();
     }
     const endMs = clock.monotonicMs() + timeoutMs;
-    await this.#parts.waitingRoom.close(timeoutMs);
-    await this.#parts.followedCalls.close(endMs - clock.monotonicMs());
+    await this.#dependencies.waitingRoom.close(timeoutMs);
+    await this.#dependencies.followedCalls.close(endMs - clock.monotonicMs());
     this.#closed.abort();
     const threads = [scriptThread, longScriptThread, wholeReads.thread];
     await Promise.all([cluster.nearCache?.close(), ...threads.map((thread) => thread.stop())]);
@@ -259,7 +259,7 @@ export class Gateway {
     scriptBatchKeys,
     pageCacheBytes,
     log,
-  }: GatewayOptions): ConnectionParts & GroupParts {
+  }: GatewayOptions): ConnectionDependencies & GroupDependencies {
     const { clock, random } = environment;
     const stats = new GatewayStats();
     const warn = throttledWarnings(clock, log);
@@ -272,8 +272,8 @@ export class Gateway {
       ? new NearCache({ clock, borrowerId: randomId(random), name, send, bytesMax, warn })
       : undefined;
     const trackedKeys = new TrackedKeys(clock, nearCache);
-    const breakerParts = { clock, log, stats, timeoutMs, closed };
-    const cluster = new Cluster(this.#client, nearCache, prefix, { ...breakerParts, warn });
+    const breakerDependencies = { clock, log, stats, timeoutMs, closed };
+    const cluster = new Cluster(this.#client, nearCache, prefix, { ...breakerDependencies, warn });
     const cursors = new ScanCursors(prefix, { cluster, clock, warn });
     const databases = new Databases(cluster, prefix);
     const scripts = new ScriptCache();
@@ -283,7 +283,7 @@ export class Gateway {
         : { indexBytes: pageCacheBytes, scoreBytes: pageCacheBytes, nameBytes: pageCacheBytes / 2 };
     const threadOf = (settings: ThreadSettings): ScriptThread =>
       new ScriptThread(clock, { ...settings, scoreCacheSizes });
-    const groupParts: GroupParts = {
+    const groupDependencies: GroupDependencies = {
       clock,
       random,
       stats,
@@ -309,13 +309,13 @@ export class Gateway {
       commandClock: new CommandClock(clock),
     };
     const subscriptions = new Subscriptions({ clock, stats, bytesMax: MESSAGE_SHARE * budget.bytesMax });
-    const watchParts = { clock, watchClient: this.#watchClient, cluster, warn, closed };
-    const queue = new TransactionQueue(groupParts);
-    const registrations = new Registrations({ ...groupParts, client: this.#client, queue, closed });
+    const watchDependencies = { clock, watchClient: this.#watchClient, cluster, warn, closed };
+    const queue = new TransactionQueue(groupDependencies);
+    const registrations = new Registrations({ ...groupDependencies, client: this.#client, queue, closed });
     const followedCalls = new FollowedCalls({ clock, queue, stats, warn });
     let turnEnd: Promise<void> | undefined;
     return {
-      ...groupParts,
+      ...groupDependencies,
       version,
       name,
       timeoutMs,
@@ -328,11 +328,11 @@ export class Gateway {
       commands: COMMANDS,
       trackedKeys,
       subscriptions,
-      feed: new MessageFeed({ ...watchParts, subscriptions }),
+      feed: new MessageFeed({ ...watchDependencies, subscriptions }),
       surveys: new Surveys({
-        ...watchParts,
+        ...watchDependencies,
         random,
-        answer: (question) => answerSurvey(this.#parts, question),
+        answer: (question) => answerSurvey(this.#dependencies, question),
       }),
       sessions: () => Array.from(this.#connections, ({ session }) => session),
       decodeCache: new DecodeCache(() => DECODED_SHARE * cacheBytesMax()),

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { ShiplogError } from '../../lib/base/errors.ts';
-import { type RemovalParts, deleteKeys } from '../../lib/data/keys/key-removal.ts';
+import { type RemovalDependencies, deleteKeys } from '../../lib/data/keys/key-removal.ts';
 import { sleep } from '../../lib/env/time/clock.ts';
 import { FakeClock } from '../support/fake-clock.ts';
 
@@ -22,7 +22,7 @@ describe('the pauses of a range delete', () => {
       return sleep(clock, Math.max(1, idleAtMs - clock.monotonicMs()), signal);
     };
     const refuse = (): Promise<void> => Promise.reject(new ShiplogError('disk-full', 'the disk is full'));
-    const parts = {
+    const dependencies = {
       clock,
       listed: { store: { keyPage } },
       table: { visible: { lsn: 1 }, appliedThrough, appliedOrFull: sqlite.isFull ? refuse : appliedThrough },
@@ -30,7 +30,8 @@ describe('the pauses of a range delete', () => {
     };
     const deleteAll = async (): Promise<number> => {
       let total = 0;
-      for await (const { deleted } of deleteKeys(parts as unknown as RemovalParts, {})) total = deleted;
+      for await (const { deleted } of deleteKeys(dependencies as unknown as RemovalDependencies, {}))
+        total = deleted;
       return total;
     };
     expect(await clock.until(deleteAll())).to.equal(PAGE_COUNT);

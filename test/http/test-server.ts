@@ -51,18 +51,18 @@ export class TestServer {
   readonly #access: { guard: AccessGuard };
 
   private constructor(
-    parts: Pick<TestServer, 'memory' | 'listener' | 'streams' | 'port' | 'url' | 'errors'>,
+    dependencies: Pick<TestServer, 'memory' | 'listener' | 'streams' | 'port' | 'url' | 'errors'>,
     access: { guard: AccessGuard },
   ) {
     this.#access = access;
-    this.memory = parts.memory;
-    this.node = parts.memory.node;
+    this.memory = dependencies.memory;
+    this.node = dependencies.memory.node;
     this.stubs = new NodeStubs(this.node);
-    this.listener = parts.listener;
-    this.streams = parts.streams;
-    this.port = parts.port;
-    this.url = parts.url;
-    this.errors = parts.errors;
+    this.listener = dependencies.listener;
+    this.streams = dependencies.streams;
+    this.port = dependencies.port;
+    this.url = dependencies.url;
+    this.errors = dependencies.errors;
   }
 
   static async start({

@@ -18,8 +18,8 @@ async function afterFailure(
   const log = { warn: () => {}, info: () => {} };
   const closed = new AbortController().signal;
   const probe = (): Promise<void> => (probes.error ? Promise.reject(probes.error) : Promise.resolve());
-  const parts = { clock, log, stats: new GatewayStats(), timeoutMs: 15_000, closed };
-  const breaker = new CircuitBreaker(subject, probe, parts);
+  const dependencies = { clock, log, stats: new GatewayStats(), timeoutMs: 15_000, closed };
+  const breaker = new CircuitBreaker(subject, probe, dependencies);
   expect(await breaker.run(() => Promise.reject(error)).catch((thrown: unknown) => thrown)).to.equal(error);
   await clock.advance(1);
   return { breaker, clock };

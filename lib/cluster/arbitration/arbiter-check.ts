@@ -23,7 +23,7 @@ const RETRY_MS = 1_200;
 const ERROR_COUNT_MIN = 3;
 const FAILED_INTERVAL_MS = 5_000;
 
-export interface ArbiterCheckParts {
+export interface ArbiterCheckDependencies {
   readonly environment: Pick<Environment, 'clock' | 'random'>;
   readonly register: Pick<RecordRegister, 'reading'>;
   readonly probe: Pick<ProbeEntry, 'rewrite'>;
@@ -31,17 +31,17 @@ export interface ArbiterCheckParts {
 }
 
 export class ArbiterCheck {
-  readonly #parts: ArbiterCheckParts;
+  readonly #dependencies: ArbiterCheckDependencies;
   readonly #reads: LastingFailure;
   readonly #writes: LastTrial;
   #errorCount = 0;
   #passedMs = Number.NEGATIVE_INFINITY;
   #writeFailure: string | undefined;
 
-  constructor(parts: ArbiterCheckParts) {
-    const { environment, register } = parts;
+  constructor(dependencies: ArbiterCheckDependencies) {
+    const { environment, register } = dependencies;
     const { clock } = environment;
-    this.#parts = parts;
+    this.#dependencies = dependencies;
     this.#writes = new LastTrial({ name: NAME, clock, validMs: 3 * INTERVAL_MS });
     this.#reads = new LastingFailure({
       name: NAME,
@@ -73,7 +73,7 @@ export class ArbiterCheck {
 
   /** Returns the time until the next probe is due. */
   async tryWrite(): Promise<number> {
-    const { environment, register, probe, calls } = this.#parts;
+    const { environment, register, probe, calls } = this.#dependencies;
     if (!hasVersion(register.reading)) {
       this.#errorCount = 0;
       return TICK_MS;
@@ -91,7 +91,7 @@ export class ArbiterCheck {
 
   #pass(): number {
     this.#errorCount = 0;
-    this.#passedMs = this.#parts.environment.clock.monotonicMs();
+    this.#passedMs = this.#dependencies.environment.clock.monotonicMs();
     this.#writeFailure = undefined;
     this.#writes.pass();
     return INTERVAL_MS;

@@ -48,7 +48,7 @@ import type { StepReadsApi } from '../step/step-reads-api.ts';
 import { ruleAsserter } from '../takeover-rules.ts';
 import { ArbiterCheck } from './arbiter-check.ts';
 import { AwaitedHolders } from './awaited-holders.ts';
-import { DiskWatch, type DiskWatchParts } from './disk-watch.ts';
+import { DiskWatch, type DiskWatchDependencies } from './disk-watch.ts';
 import { FailoverMonitor } from './failover-monitor.ts';
 import { Resignation } from './resignation.ts';
 import { MemberReports } from './member-reports.ts';
@@ -56,7 +56,7 @@ import { failureAmong } from './obstacle-remedies.ts';
 import { switchPause } from './pause-switch.ts';
 import { Objector } from './proof/objector.ts';
 import { PrimaryRestart } from './proof/primary-restart.ts';
-import { Proof, type ProofParts } from './proof/proof.ts';
+import { Proof, type ProofDependencies } from './proof/proof.ts';
 import { RecordKeeper } from './record-keeper.ts';
 import { surveyReplicas } from './replica-survey.ts';
 import { untilSuccessor } from './successor-wait.ts';
@@ -67,7 +67,7 @@ import { WriteStall } from './write-stall.ts';
 /** A stopping primary keeps a stalled holder, so its writes wait for that holder as long as for any replica. */
 const STOP_ALLOWANCE_MS = LIMITS.ackTimeoutMs;
 
-export interface ArbitrationParts {
+export interface ArbitrationDependencies {
   readonly arbiter: Arbiter;
   readonly file: FailoverFile;
   readonly node: ClusterOptions;
@@ -84,9 +84,9 @@ export interface ArbitrationParts {
   readonly epochs: EpochChanges;
   readonly failover: Failover;
   readonly dropMember: (nodeId: string) => Promise<void>;
-  readonly writeProbe: DiskWatchParts['writeProbe'];
+  readonly writeProbe: DiskWatchDependencies['writeProbe'];
   readonly hasArchive: boolean;
-  readonly isArchiveAhead: ProofParts['isArchiveAhead'];
+  readonly isArchiveAhead: ProofDependencies['isArchiveAhead'];
 }
 
 export class Arbitration {
@@ -100,7 +100,7 @@ export class Arbitration {
   readonly witnessCheck: WitnessCheck;
   /** Fires when something has happened that a control task may have to act on. */
   readonly news = new Broadcast();
-  readonly #parts: ArbitrationParts & SharedParts;
+  readonly #dependencies: ArbitrationDependencies & SharedComponents;
   readonly #keeper: RecordKeeper;
   readonly #takeover: Takeover;
   readonly #monitor: FailoverMonitor;
@@ -113,7 +113,7 @@ export class Arbitration {
   /** True from the first step of a stop on. The role's state is `stopping` only after the resignation. */
   #isToldToStop = false;
 
-  constructor(given: ArbitrationParts) {
+  constructor(given: ArbitrationDependencies) {
     const { arbiter, node, facts, generation, role } = given;
     const { environment, logger } = node;
     const { clock } = environment;
@@ -147,32 +147,32 @@ export class Arbitration {
       reports: new MemberReports(basics),
     };
     const proof = new Proof(sources);
-    const parts = { ...sources, awaited: this.awaited, proof };
-    const keeper = new RecordKeeper(parts);
-    const takeover = new Takeover(parts);
+    const dependencies = { ...sources, awaited: this.awaited, proof };
+    const keeper = new RecordKeeper(dependencies);
+    const takeover = new Takeover(dependencies);
     const claims = new EpochClaims({
-      ...parts,
+      ...dependencies,
       takeover,
       keeper,
       doubtOf: (peers) => (proof.attempt(peers).kind === 'proven' ? undefined : proof.reason),
     });
-    this.#parts = parts;
+    this.#dependencies = dependencies;
     this.#keeper = keeper;
     this.claims = claims;
     this.proof = proof;
-    this.restart = new PrimaryRestart({ ...parts, keeper });
-    this.objector = new Objector(parts);
-    this.resignation = new Resignation({ ...parts, claims });
+    this.restart = new PrimaryRestart({ ...dependencies, keeper });
+    this.objector = new Objector(dependencies);
+    this.resignation = new Resignation({ ...dependencies, claims });
     this.#takeover = takeover;
-    this.arbiterCheck = new ArbiterCheck(parts);
-    this.witnessCheck = new WitnessCheck(parts);
+    this.arbiterCheck = new ArbiterCheck(dependencies);
+    this.witnessCheck = new WitnessCheck(dependencies);
     this.#readiness = new LastingFailure({
       name: 'failover',
       clock,
       failure: () => failureAmong(this.status().obstacles),
     });
     this.#monitor = new FailoverMonitor({
-      ...parts,
+      ...dependencies,
       successorId: () => this.resignation.successorId,
       arbiterCheck: this.arbiterCheck,
       keeper,
@@ -201,18 +201,18 @@ export class Arbitration {
   /** On a primary that is about to stop, waits at most `waitMsMax` for a replica that is catching up. */
   untilSuccessor(waitMsMax: number): Promise<void> {
     this.#isToldToStop = true;
-    const { node, arbiter } = this.#parts;
+    const { node, arbiter } = this.#dependencies;
     const { environment, logger } = node;
     const successorId = (): string | undefined => this.resignation.successorId;
-    const parts = {
-      ...this.#parts,
+    const dependencies = {
+      ...this.#dependencies,
       clock: environment.clock,
       logger,
       arbiterUrl: arbiter.url,
       successorId,
       stall: this.#stall,
     };
-    return untilSuccessor(parts, waitMsMax);
+    return untilSuccessor(dependencies, waitMsMax);
   }
 
   /** On a node that is about to stop, gives up any claim to the primary's role, and hands that role over. */
@@ -237,7 +237,7 @@ export class Arbitration {
   }
 
   report(): FailoverReport {
-    const { arbiter, node, facts, register, file } = this.#parts;
+    const { arbiter, node, facts, register, file } = this.#dependencies;
     const { slowShare, freeBytes } = this.#disk;
     return {
       arbiter: arbiter.url,
@@ -250,7 +250,7 @@ export class Arbitration {
       priority: node.failoverPriority ?? LIMITS.failoverPriority,
       fitness: { ailment: this.ailment ?? null, slowShare, freeBytes },
       isWriteRefused: this.arbiterCheck.writeFailure !== undefined,
-      streamsFrom: this.#parts.upstream.streamsFrom,
+      streamsFrom: this.#dependencies.upstream.streamsFrom,
     };
   }
 
@@ -259,7 +259,7 @@ export class Arbitration {
    * replica with more log than the primary, so it must be able to take over.
    */
   mayStreamEarly(nodeId: string): boolean {
-    const { node, facts, file, reports, earlyMark } = this.#parts;
+    const { node, facts, file, reports, earlyMark } = this.#dependencies;
     if (node.streamEarly === false || facts.state !== 'primary' || !this.proof.isProven) return false;
     // A file system that copies on write needs new space even for a block that the log has allocated.
     if (this.#disk.isSpaceLow) return false;
@@ -270,7 +270,7 @@ export class Arbitration {
 
   /** Says why this node can't do the work of a primary, or is undefined if it is fit. */
   get ailment(): Ailment | undefined {
-    const lacksArbiter = this.#stall.reason !== undefined && this.#parts.register.isUnavailable;
+    const lacksArbiter = this.#stall.reason !== undefined && this.#dependencies.register.isUnavailable;
     return this.#disk.ailment ?? (lacksArbiter ? 'no-arbiter' : undefined);
   }
 
@@ -281,10 +281,10 @@ export class Arbitration {
 
   /** Takes note of a state that a peer has sent or answered. */
   notePeer(peer: PeerState): void {
-    this.#parts.reports.note(peer);
+    this.#dependencies.reports.note(peer);
     this.proof.sample();
     this.#saveInBackground();
-    if (commitsWrites(this.#parts.facts.state)) this.#wake();
+    if (commitsWrites(this.#dependencies.facts.state)) this.#wake();
   }
 
   /** Says why the primary refuses writes, or is undefined if it takes them. */
@@ -293,13 +293,13 @@ export class Arbitration {
   }
 
   setPaused(isPaused: boolean): Promise<FailoverPauseOutcome> {
-    return switchPause(this.#parts, isPaused);
+    return switchPause(this.#dependencies, isPaused);
   }
 
   // ——— gathering facts ———
 
   sample(): void {
-    const { register } = this.#parts;
+    const { register } = this.#dependencies;
     this.#disk.sample();
     this.proof.sample();
     this.#sampleStall();
@@ -313,15 +313,15 @@ export class Arbitration {
   }
 
   #sampleStall(): void {
-    const { facts, generation } = this.#parts;
-    this.#stall.sample(commitsWrites(facts.state) ? surveyReplicas(this.#parts) : [], () =>
+    const { facts, generation } = this.#dependencies;
+    this.#stall.sample(commitsWrites(facts.state) ? surveyReplicas(this.#dependencies) : [], () =>
       this.#stallCause(),
     );
     if (this.#stall.reason !== undefined) generation.releaseWaiters('outcome-unknown', this.#stall.reason);
   }
 
   #stallCause(): string {
-    const { reading, swapFailure } = this.#parts.register;
+    const { reading, swapFailure } = this.#dependencies.register;
     if (this.#isGivingUp) return AILMENTS[this.#disk.ailment ?? 'disk-full'];
     if (reading.kind !== 'current') return describeReading(reading);
     return (
@@ -333,7 +333,7 @@ export class Arbitration {
 
   /** A member exchanges states with the primary once a second. That is how it announces its arbiter. */
   #reportToPrimary(): void {
-    const { node, facts, members, upstream, failover } = this.#parts;
+    const { node, facts, members, upstream, failover } = this.#dependencies;
     const nowMs = node.environment.clock.monotonicMs();
     const isMember = members.all.some(({ nodeId }) => nodeId === facts.nodeId);
     if (!isMember || !upstream.isFollowingPrimary || facts.upstreamUrl === null) {
@@ -346,7 +346,7 @@ export class Arbitration {
 
   /** A full disk is tried again at the next tick. Any other failure of the disk ends the node. */
   #saveInBackground(): void {
-    const { file, facts } = this.#parts;
+    const { file, facts } = this.#dependencies;
     if (file.isSaved || isEnding(facts.state)) return;
     file.save().then(
       () => this.#saveFailure.end(),
@@ -378,7 +378,7 @@ export class Arbitration {
 }
 
 /** The components that `Arbitration` creates for its other components. */
-interface SharedParts {
+interface SharedComponents {
   readonly awaited: AwaitedHolders;
   readonly register: RecordRegister;
   readonly reports: MemberReports;

@@ -22,7 +22,7 @@ const FULL_AFTER_MS = 2_500;
 /** While the disk has little room, a refusal counts for this long although smaller writes succeed. */
 const REFUSAL_WITH_LOW_SPACE_MS = 30_000;
 
-export interface DiskWatchParts {
+export interface DiskWatchDependencies {
   readonly node: Pick<ClusterOptions, 'environment' | 'logger' | 'failoverAfterMs'>;
   readonly directory: Pick<DataDirectory, 'path'>;
   readonly generation: Pick<CurrentGeneration, 'engine' | 'hasPendingWrites'>;
@@ -30,7 +30,7 @@ export interface DiskWatchParts {
 }
 
 export class DiskWatch {
-  readonly #parts: DiskWatchParts;
+  readonly #dependencies: DiskWatchDependencies;
   readonly #failure: LogOnce;
   /** The time that the samples so far stand for. All other times in this class are on this scale. */
   #nowMs = 0;
@@ -46,15 +46,15 @@ export class DiskWatch {
   #freeBytes: number | null = null;
   #freeSpaceDueMs = 0;
 
-  constructor(parts: DiskWatchParts) {
-    this.#parts = parts;
-    this.#failure = new LogOnce(parts.node.logger, 'the disk could not be tested');
+  constructor(dependencies: DiskWatchDependencies) {
+    this.#dependencies = dependencies;
+    this.#failure = new LogOnce(dependencies.node.logger, 'the disk could not be tested');
   }
 
   get ailment(): Ailment | undefined {
     if (this.isHung) return 'disk-hung';
     if (this.#isFull) return 'disk-full';
-    if (this.#parts.generation.engine?.isLockedOut === true) return 'table-locked';
+    if (this.#dependencies.generation.engine?.isLockedOut === true) return 'table-locked';
     return this.slowShare >= SLOW_SHARE_MIN ? 'disk-slow' : undefined;
   }
 
@@ -62,7 +62,7 @@ export class DiskWatch {
     if (this.#commit === undefined) return false;
     const probedMs = Math.min(this.#sinceMs(this.#commit.seenMs), this.#sinceMs(this.#probeMs));
     const waitedMs = Math.max(this.#sinceMs(this.#commit.writingMs), probedMs);
-    return waitedMs >= (this.#parts.node.failoverAfterMs ?? LIMITS.failoverAfterMs);
+    return waitedMs >= (this.#dependencies.node.failoverAfterMs ?? LIMITS.failoverAfterMs);
   }
 
   get slowShare(): number {
@@ -88,7 +88,7 @@ export class DiskWatch {
 
   /** Returns true if the commit that was under way at the last sample has still not finished. */
   #sampleCommit(): boolean {
-    const { engine, hasPendingWrites } = this.#parts.generation;
+    const { engine, hasPendingWrites } = this.#dependencies.generation;
     const previous = this.#commit;
     if (engine === undefined || !hasPendingWrites) {
       this.#commit = undefined;
@@ -101,7 +101,7 @@ export class DiskWatch {
   }
 
   #sampleRefusals(): void {
-    const { engine } = this.#parts.generation;
+    const { engine } = this.#dependencies.generation;
     const count = engine?.diskFullCount ?? 0;
     const endLsn = engine?.wal.end.lsn ?? 0;
     const refusals = this.#refusals;
@@ -129,12 +129,12 @@ export class DiskWatch {
 
   async #probe(): Promise<void> {
     this.#probeMs = this.#nowMs;
-    await this.#parts.writeProbe.write().catch((error: unknown) => this.#failure.note(error));
+    await this.#dependencies.writeProbe.write().catch((error: unknown) => this.#failure.note(error));
     this.#probeMs = undefined;
   }
 
   async #measureFreeSpace(): Promise<void> {
-    const { node, directory } = this.#parts;
+    const { node, directory } = this.#dependencies;
     this.#freeSpaceDueMs = Number.POSITIVE_INFINITY;
     try {
       this.#freeBytes = await node.environment.disk.freeBytes(directory.path);

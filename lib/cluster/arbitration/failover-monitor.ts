@@ -18,14 +18,14 @@ import {
 } from './failover-obstacles.ts';
 import type { Proof } from './proof/proof.ts';
 import type { RecordKeeper } from './record-keeper.ts';
-import { type ReplicaSurveyParts, surveyReplicas } from './replica-survey.ts';
+import { type ReplicaSurveyDependencies, surveyReplicas } from './replica-survey.ts';
 import type { Takeover } from './takeover.ts';
 import type { WriteStall } from './write-stall.ts';
 
 /** A change is logged once it has lasted this long, so that each step of a start or a failover is not. */
 const LASTING_MS = 3_000;
 
-export interface FailoverMonitorParts extends ReplicaSurveyParts {
+export interface FailoverMonitorDependencies extends ReplicaSurveyDependencies {
   readonly arbiterUrl: string;
   readonly node: Pick<ClusterOptions, 'environment' | 'logger' | 'failoverPriority'>;
   readonly successorId: () => string | undefined;
@@ -41,27 +41,27 @@ export interface FailoverMonitorParts extends ReplicaSurveyParts {
 }
 
 export class FailoverMonitor {
-  readonly #parts: FailoverMonitorParts;
+  readonly #dependencies: FailoverMonitorDependencies;
   /** The kinds of the current obstacles, and the time since which they have been the same. */
   #seen: { readonly kinds: string; readonly sinceMs: number } | undefined;
   #loggedKinds: string | undefined;
   readonly #sickness: LogOnce;
 
-  constructor(parts: FailoverMonitorParts) {
-    this.#parts = parts;
-    this.#sickness = new LogOnce(parts.node.logger, 'this node is sick');
+  constructor(dependencies: FailoverMonitorDependencies) {
+    this.#dependencies = dependencies;
+    this.#sickness = new LogOnce(dependencies.node.logger, 'this node is sick');
   }
 
   status(): FailoverStatus {
-    const { arbiterUrl, file, register, arbiterCheck } = this.#parts;
+    const { arbiterUrl, file, register, arbiterCheck } = this.#dependencies;
     const { reading, known } = register;
     const view = this.#view();
     // A replica never repeats a failed swap once its primary is back, so only a probe write can show that the
     // arbiter has recovered.
     const sinceMs = view.role === 'replica' ? arbiterCheck.passedMs : Number.NEGATIVE_INFINITY;
     const swapFailure = register.swapFailureSince(sinceMs) ?? arbiterCheck.writeFailure;
-    const ailment = this.#parts.ailment();
-    const successorId = this.#parts.successorId();
+    const ailment = this.#dependencies.ailment();
+    const successorId = this.#dependencies.successorId();
     const obstacles = findObstacles({ reading, known, swapFailure, pause: file.pause, view });
     return {
       arbiter: arbiterUrl,
@@ -80,9 +80,9 @@ export class FailoverMonitor {
   }
 
   logChange(): void {
-    const { environment, logger } = this.#parts.node;
+    const { environment, logger } = this.#dependencies.node;
     // A node does not read the leader record before it has data, and so has nothing to say about it.
-    if (this.#parts.facts.clusterId === null) return;
+    if (this.#dependencies.facts.clusterId === null) return;
     const nowMs = environment.clock.monotonicMs();
     const { obstacles, sickness } = this.status();
     if (sickness === undefined) this.#sickness.end();
@@ -99,7 +99,7 @@ export class FailoverMonitor {
   }
 
   #view(): ObstacleFacts['view'] {
-    const { facts, proof } = this.#parts;
+    const { facts, proof } = this.#dependencies;
     if (facts.state !== 'proving' && !commitsWrites(facts.state)) return this.#replicaView();
     if (proof.isProven) return this.#primaryView();
     const reason = `the primary has restarted, and can't rule out yet that its disk is a clone or was rolled back`;
@@ -107,8 +107,8 @@ export class FailoverMonitor {
   }
 
   #primaryView(): PrimaryView {
-    const { facts, keeper, stall } = this.#parts;
-    const replicas = surveyReplicas(this.#parts);
+    const { facts, keeper, stall } = this.#dependencies;
+    const replicas = surveyReplicas(this.#dependencies);
     return {
       role: 'primary',
       replicas,
@@ -122,7 +122,7 @@ export class FailoverMonitor {
   }
 
   #replicaView(): ReplicaView {
-    const { node, facts, register, reports, takeover, proof } = this.#parts;
+    const { node, facts, register, reports, takeover, proof } = this.#dependencies;
     const { known } = register;
     return {
       role: 'replica',

@@ -15,7 +15,7 @@ const ASK_AGAIN_MS = 100;
 /** A member that this node can't reach still learns of the change from its next report to the primary. */
 const SPREAD_TIMEOUT_MS = 2 * LIMITS.heartbeatIntervalMs;
 
-export interface PauseSwitchParts {
+export interface PauseSwitchDependencies {
   readonly node: Pick<ClusterOptions, 'environment' | 'logger'>;
   readonly facts: Pick<NodeFacts, 'nodeId'>;
   readonly members: Pick<MemberList, 'all'>;
@@ -24,8 +24,11 @@ export interface PauseSwitchParts {
   readonly register: RecordRegister;
 }
 
-export async function switchPause(parts: PauseSwitchParts, isPaused: boolean): Promise<FailoverPauseOutcome> {
-  const { node, facts, members, failover, file, register } = parts;
+export async function switchPause(
+  dependencies: PauseSwitchDependencies,
+  isPaused: boolean,
+): Promise<FailoverPauseOutcome> {
+  const { node, facts, members, failover, file, register } = dependencies;
   const { clock } = node.environment;
   const ask = (asked: readonly Member[]): Promise<ReadonlyMap<string, PeerState>> =>
     failover.peers.askStates(asked.map(({ url }) => url));

@@ -22,9 +22,9 @@ import type { AssertRule } from '../takeover-rules.ts';
 import { assertHolderSwap } from './assert-swap.ts';
 import { type HolderFacts, planHolders, replicasToAwait } from './holder-plan.ts';
 import type { Proof } from './proof/proof.ts';
-import { type ReplicaSurveyParts, nameOf, surveyReplicas } from './replica-survey.ts';
+import { type ReplicaSurveyDependencies, nameOf, surveyReplicas } from './replica-survey.ts';
 
-export interface RecordKeeperParts extends ReplicaSurveyParts {
+export interface RecordKeeperDependencies extends ReplicaSurveyDependencies {
   readonly assertRule: AssertRule;
   readonly logger: Logger;
   readonly directory: Pick<DataDirectory, 'identity'>;
@@ -46,12 +46,12 @@ type Knowledge =
   | { readonly kind: 'doubt'; readonly version?: string | null };
 
 export class RecordKeeper {
-  readonly #parts: RecordKeeperParts;
+  readonly #dependencies: RecordKeeperDependencies;
   #knowledge: Knowledge = { kind: 'doubt' };
   #waitReason: string | undefined;
 
-  constructor(parts: RecordKeeperParts) {
-    this.#parts = parts;
+  constructor(dependencies: RecordKeeperDependencies) {
+    this.#dependencies = dependencies;
   }
 
   /** Says why the primary may not make a swap that the leader record needs. */
@@ -64,7 +64,7 @@ export class RecordKeeper {
    */
   isCertainHolder(nodeId: string): boolean {
     const knowledge = this.#knowledge;
-    const isCurrent = this.#parts.register.reading.kind === 'current';
+    const isCurrent = this.#dependencies.register.reading.kind === 'current';
     return isCurrent && knowledge.kind === 'certain' && knowledge.record.holders.includes(nodeId);
   }
 
@@ -74,7 +74,7 @@ export class RecordKeeper {
    * @returns true if a record binds this node.
    */
   resumeTerm(): boolean {
-    const { directory, facts, members, file, register, awaited } = this.#parts;
+    const { directory, facts, members, file, register, awaited } = this.#dependencies;
     const { known } = register;
     if (directory.identity.role !== 'primary' || known === null) return false;
     // A disk that was rolled back may lack its binding. Only a forced epoch is ahead of the leader record.
@@ -93,7 +93,7 @@ export class RecordKeeper {
    * primary then waits for no holder until it has written a record.
    */
   async beginTerm(record: FailoverRecord | null): Promise<void> {
-    const { file, awaited, proof } = this.#parts;
+    const { file, awaited, proof } = this.#dependencies;
     proof.accept();
     this.#knowledge = record === null ? { kind: 'doubt' } : { kind: 'certain', record };
     this.#waitReason = undefined;
@@ -104,7 +104,7 @@ export class RecordKeeper {
 
   /** Brings the leader record up to date, with at most one swap. Returns true if it has stored a record. */
   async keep(): Promise<boolean> {
-    const { register, file, proof, assertRule } = this.#parts;
+    const { register, file, proof, assertRule } = this.#dependencies;
     assertRule('proof', proof.isProven || !this.#isInCharge);
     if (register.reading.kind === 'down' && this.#isUrgent) await register.read();
     if (!this.#isInCharge) return false;
@@ -120,11 +120,11 @@ export class RecordKeeper {
       reading,
       known,
       pause: file.pause,
-      replicas: surveyReplicas(this.#parts),
+      replicas: surveyReplicas(this.#dependencies),
       isInDoubt: this.#knowledge.kind === 'doubt',
-      isCopy: file.isCopiedSinceBinding(this.#parts.directory.identity),
+      isCopy: file.isCopiedSinceBinding(this.#dependencies.directory.identity),
       formerArbiter: file.formerArbiter,
-      isToldToStop: this.#parts.isToldToStop(),
+      isToldToStop: this.#dependencies.isToldToStop(),
     };
     const plan = planHolders(facts);
     if (plan.kind === 'swap') assertHolderSwap(assertRule, facts, plan.replicas);
@@ -138,9 +138,9 @@ export class RecordKeeper {
    * one. If the old disk returns, it is no holder, so it can't take over.
    */
   async dropReplacedMembers(): Promise<void> {
-    const { logger, dropMember } = this.#parts;
+    const { logger, dropMember } = this.#dependencies;
     if (!this.#isInCharge || this.#knowledge.kind !== 'certain') return;
-    const replaced = surveyReplicas(this.#parts).find(
+    const replaced = surveyReplicas(this.#dependencies).find(
       ({ isReplaced, isAwaited }) => isReplaced && !isAwaited,
     );
     if (replaced === undefined) return;
@@ -153,7 +153,7 @@ export class RecordKeeper {
 
   /** A primary leaves the leader record alone while it promotes itself, and while its disk hangs. */
   get #isInCharge(): boolean {
-    const { facts, failover, awaited } = this.#parts;
+    const { facts, failover, awaited } = this.#dependencies;
     return commitsWrites(facts.state) && failover.changeUnderWay?.kind !== 'promotion' && !awaited.isMuted;
   }
 
@@ -162,7 +162,7 @@ export class RecordKeeper {
    * back.
    */
   get #isUrgent(): boolean {
-    return surveyReplicas(this.#parts).some(({ isAwaited, hasLease }) => isAwaited && !hasLease);
+    return surveyReplicas(this.#dependencies).some(({ isAwaited, hasLease }) => isAwaited && !hasLease);
   }
 
   /**
@@ -171,7 +171,7 @@ export class RecordKeeper {
    */
   stepDownIfReplaced(): boolean {
     const epoch = this.#epoch!;
-    const { register, members, fencing, failover } = this.#parts;
+    const { register, members, fencing, failover } = this.#dependencies;
     const { known, reading } = register;
     if (reading.kind === 'foreign' && reading.isReplacement) {
       fencing.fence('conflict', describeReading(reading));
@@ -193,12 +193,12 @@ export class RecordKeeper {
 
   /** A replica that was sent a group early stays a holder until this node has synced that group too. */
   #dropsHolderAhead(keptIds: readonly string[]): boolean {
-    const followers = this.#parts.generation.downstream?.followers.all ?? [];
+    const followers = this.#dependencies.generation.downstream?.followers.all ?? [];
     return followers.some(({ nodeId, sentLsn }) => sentLsn > this.#endLsn && !keptIds.includes(nodeId));
   }
 
   #resolveDoubt(epoch: EpochRef): void {
-    const { reading } = this.#parts.register;
+    const { reading } = this.#dependencies.register;
     const knowledge = this.#knowledge;
     if (knowledge.kind !== 'doubt' || knowledge.version === undefined || reading.kind !== 'current') return;
     const hasMoved = reading.version !== knowledge.version;
@@ -206,17 +206,17 @@ export class RecordKeeper {
   }
 
   #updateAwaited(): void {
-    const { register, file } = this.#parts;
+    const { register, file } = this.#dependencies;
     if (this.#knowledge.kind !== 'certain') return;
     // The binding must be on disk before the leader record names a replica, or a restart would not wait for
     // it.
     const mayGrow = register.reading.kind === 'current' && file.isBindingSaved;
-    this.#waitFor(replicasToAwait(this.#knowledge.record, surveyReplicas(this.#parts), mayGrow));
+    this.#waitFor(replicasToAwait(this.#knowledge.record, surveyReplicas(this.#dependencies), mayGrow));
   }
 
   /** Within a term, only this method changes for whom writes wait. */
   #waitFor(ids: readonly string[]): void {
-    const { facts, awaited, assertRule } = this.#parts;
+    const { facts, awaited, assertRule } = this.#dependencies;
     const knowledge = this.#knowledge;
     const releasedIds = awaited.ids?.filter((id) => id !== facts.nodeId && !ids.includes(id)) ?? [];
     const namedIds = knowledge.kind === 'certain' ? replicasOf(knowledge.record) : [];
@@ -230,7 +230,7 @@ export class RecordKeeper {
   async #swap(judged: VersionedReading, epoch: EpochRef, replicas: readonly string[]): Promise<boolean> {
     const doubt = { kind: 'doubt', version: judged.version } as const;
     this.#knowledge = doubt;
-    const record = await this.#parts.register.swap(judged, epoch, replicas);
+    const record = await this.#dependencies.register.swap(judged, epoch, replicas);
     // A new term may have begun during the swap. Its knowledge must stay.
     if (record === undefined || this.#knowledge !== doubt) return false;
     this.#adopt(record);
@@ -241,7 +241,7 @@ export class RecordKeeper {
    * Takes a leader record of this node as certain. This releases the writes that waited for a removed holder.
    */
   #adopt(record: FailoverRecord): void {
-    const { logger, members, file } = this.#parts;
+    const { logger, members, file } = this.#dependencies;
     this.#knowledge = { kind: 'certain', record };
     file.setBinding({ copiedMs: this.#copiedMs });
     this.#waitFor(replicasOf(record));
@@ -253,15 +253,15 @@ export class RecordKeeper {
   }
 
   get #epoch(): EpochRef | undefined {
-    return this.#parts.generation.engine?.history.current;
+    return this.#dependencies.generation.engine?.history.current;
   }
 
   get #endLsn(): number {
-    return this.#parts.generation.engine?.wal.end.lsn ?? Number.POSITIVE_INFINITY;
+    return this.#dependencies.generation.engine?.wal.end.lsn ?? Number.POSITIVE_INFINITY;
   }
 
   get #copiedMs(): number | null {
-    return this.#parts.directory.identity.copiedMs ?? null;
+    return this.#dependencies.directory.identity.copiedMs ?? null;
   }
 }
 

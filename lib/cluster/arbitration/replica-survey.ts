@@ -6,7 +6,7 @@ import type { AwaitedHolders } from './awaited-holders.ts';
 import type { ReplicaFacts } from './holder-plan.ts';
 import type { MemberReports } from './member-reports.ts';
 
-export interface ReplicaSurveyParts {
+export interface ReplicaSurveyDependencies {
   readonly facts: Pick<NodeFacts, 'nodeId' | 'isStreamingTo'>;
   readonly members: Pick<MemberList, 'all'>;
   readonly generation: Pick<CurrentGeneration, 'downstream'>;
@@ -15,8 +15,8 @@ export interface ReplicaSurveyParts {
 }
 
 /** Lists the other members, and the awaited replicas that are no longer members. */
-export function surveyReplicas(parts: ReplicaSurveyParts): readonly ReplicaFacts[] {
-  const { facts, members, generation, awaited, reports } = parts;
+export function surveyReplicas(dependencies: ReplicaSurveyDependencies): readonly ReplicaFacts[] {
+  const { facts, members, generation, awaited, reports } = dependencies;
   const { downstream } = generation;
   const ids = new Set([...members.all.map(({ nodeId }) => nodeId), ...(awaited.ids ?? [])]);
   ids.delete(facts.nodeId);

@@ -13,7 +13,7 @@ import type { PromoteEvent } from '../../protocol/promotion-document.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
 import type { NodeFacts } from '../failover/node-facts.ts';
 import { PeerCalls, peerAnswer, readPeerCall } from '../failover/peer-calls.ts';
-import { Promotion, type PromotionParts } from '../failover/promotion.ts';
+import { Promotion, type PromotionDependencies } from '../failover/promotion.ts';
 import type { Member } from '../membership/member-list.ts';
 import type { FailoverFile } from '../record/failover-file.ts';
 import { isSuccessor } from '../record/failover-report.ts';
@@ -21,7 +21,7 @@ import { AILMENTS, type Ailment, isClearlyFit } from '../record/fitness.ts';
 import type { StepReadsApi } from '../step/step-reads-api.ts';
 import type { AssertRule } from '../takeover-rules.ts';
 import { type ResignationFacts, planResignation } from './resignation-plan.ts';
-import { type ReplicaSurveyParts, surveyReplicas } from './replica-survey.ts';
+import { type ReplicaSurveyDependencies, surveyReplicas } from './replica-survey.ts';
 
 /** The primary asks a holder on this route to promote itself by a switchover. */
 export const SUCCEED_ROUTE = '/peer/succeed';
@@ -41,7 +41,7 @@ const COOLDOWN_MS = 180_000;
 /** A primary that can't end its epoch is silent for `failoverAfterMs` and this much more. */
 const TAKEOVER_MS = 6_000;
 
-export interface ResignationParts extends ReplicaSurveyParts, PromotionParts {
+export interface ResignationDependencies extends ReplicaSurveyDependencies, PromotionDependencies {
   readonly assertRule: AssertRule;
   readonly node: Pick<ClusterOptions, 'name' | 'failoverAfterMs'>;
   readonly facts: NodeFacts;
@@ -50,14 +50,14 @@ export interface ResignationParts extends ReplicaSurveyParts, PromotionParts {
 }
 
 export class Resignation {
-  readonly #parts: ResignationParts;
+  readonly #dependencies: ResignationDependencies;
   readonly #failure: LogOnce;
   #cooldownEndMs = Number.NEGATIVE_INFINITY;
   #silence: { readonly epochId: string | null; readonly endMs: number } | undefined;
 
-  constructor(parts: ResignationParts) {
-    this.#parts = parts;
-    this.#failure = new LogOnce(parts.logger, 'the handover did not succeed');
+  constructor(dependencies: ResignationDependencies) {
+    this.#dependencies = dependencies;
+    this.#failure = new LogOnce(dependencies.logger, 'the handover did not succeed');
   }
 
   /** True while this primary sends no sign of life, so that its successor takes over. */
@@ -66,7 +66,7 @@ export class Resignation {
     return (
       silence !== undefined &&
       this.#nowMs() < silence.endMs &&
-      silence.epochId === this.#parts.facts.term.lastEpochId
+      silence.epochId === this.#dependencies.facts.term.lastEpochId
     );
   }
 
@@ -77,7 +77,7 @@ export class Resignation {
 
   /** Gives the successor at most `timeoutMs` to take over. Never rejects. */
   async beforeStop(timeoutMs: number): Promise<void> {
-    const { logger, step } = this.#parts;
+    const { logger, step } = this.#dependencies;
     const successor = this.#choose('stop');
     if (successor === undefined) return;
     logger.info('handing over before the stop', { successor: successor.name });
@@ -92,7 +92,7 @@ export class Resignation {
 
   /** Resigns if a holder is clearly fitter. Returns the time until the next call is due. */
   async becauseOf(ailment: Ailment): Promise<number> {
-    const { node, logger, facts } = this.#parts;
+    const { node, logger, facts } = this.#dependencies;
     const successor = this.#choose('sickness');
     if (successor === undefined) return TICK_MS;
     logger.warn('handing over to a fitter node', { successor: successor.name, reason: AILMENTS[ailment] });
@@ -115,7 +115,7 @@ export class Resignation {
    * @throws ShiplogError `disk-full` if the switchover has failed for want of space, else `promotion-refused`.
    */
   async serve(request: TransportRequest): Promise<TransportResponse> {
-    const { node, facts } = this.#parts;
+    const { node, facts } = this.#dependencies;
     const { clusterId, nodeId, cause } = await readPeerCall(request);
     const report = facts.peerState().failover;
     const isAble = isSuccessor(report) && (cause !== 'sickness' || isClearlyFit(report?.fitness));
@@ -128,7 +128,7 @@ export class Resignation {
     if (cause === 'sickness') this.#beginCooldown();
     const events: PromoteEvent[] = [];
     await new Promotion(
-      this.#parts,
+      this.#dependencies,
       { force: false, acceptLoss: null, isDryRun: false, expectKind: 'switchover' },
       (event) => events.push(event),
     ).run();
@@ -139,15 +139,15 @@ export class Resignation {
 
   #choose(
     cause: ResignationFacts['cause'],
-    { isPaused }: Pick<ResignationFacts, 'isPaused'> = this.#parts.file.pause,
+    { isPaused }: Pick<ResignationFacts, 'isPaused'> = this.#dependencies.file.pause,
   ): Member | undefined {
-    const { facts, members, assertRule } = this.#parts;
+    const { facts, members, assertRule } = this.#dependencies;
     if (facts.state !== 'primary') return undefined;
     const chosen = planResignation({
       cause,
       isPaused,
       isCoolingDown: this.#nowMs() < this.#cooldownEndMs,
-      replicas: surveyReplicas(this.#parts).map((replica) => ({
+      replicas: surveyReplicas(this.#dependencies).map((replica) => ({
         ...replica,
         confirmedLsn: facts.confirmedLsn(replica.nodeId) ?? 0,
       })),
@@ -159,7 +159,7 @@ export class Resignation {
   }
 
   async #askWithRetries(successor: Member, timeoutMs: number): Promise<void> {
-    const { environment, facts } = this.#parts;
+    const { environment, facts } = this.#dependencies;
     const endMs = this.#nowMs() + timeoutMs;
     for (let attempt = 1; ; attempt += 1) {
       try {
@@ -175,7 +175,7 @@ export class Resignation {
   }
 
   async #ask({ nodeId, url }: Member, cause: ResignationFacts['cause'], timeoutMs: number): Promise<void> {
-    const { environment, facts } = this.#parts;
+    const { environment, facts } = this.#dependencies;
     const content = { clusterId: facts.clusterId, nodeId, cause };
     await new PeerCalls(environment).ask(url, SUCCEED_ROUTE, content, timeoutMs);
   }
@@ -185,6 +185,6 @@ export class Resignation {
   }
 
   #nowMs(): number {
-    return this.#parts.environment.clock.monotonicMs();
+    return this.#dependencies.environment.clock.monotonicMs();
   }
 }

@@ -10,11 +10,11 @@ import type { FailoverFile } from '../record/failover-file.ts';
 import type { NodeFacts } from '../failover/node-facts.ts';
 import type { RecordRegister } from '../record/record-register.ts';
 import { type ReplicaFacts, namesOf } from './holder-plan.ts';
-import { type ReplicaSurveyParts, surveyReplicas } from './replica-survey.ts';
+import { type ReplicaSurveyDependencies, surveyReplicas } from './replica-survey.ts';
 import { mayBecomeSuccessor } from './resignation-plan.ts';
 import type { WriteStall } from './write-stall.ts';
 
-export interface SuccessorWaitParts extends ReplicaSurveyParts {
+export interface SuccessorWaitDependencies extends ReplicaSurveyDependencies {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly arbiterUrl: string;
@@ -31,12 +31,15 @@ export interface SuccessorWaitParts extends ReplicaSurveyParts {
  * Resolves when a holder can take over, when no replica is on its way to that, or after `waitMsMax`. A
  * replica that is down delays the stop only by the timeout of one request for its state.
  */
-export async function untilSuccessor(parts: SuccessorWaitParts, waitMsMax: number): Promise<void> {
-  const { clock, logger } = parts;
+export async function untilSuccessor(
+  dependencies: SuccessorWaitDependencies,
+  waitMsMax: number,
+): Promise<void> {
+  const { clock, logger } = dependencies;
   const endMs = clock.monotonicMs() + waitMsMax;
   let isLogged = false;
-  while (needsSuccessor(parts)) {
-    const replicas = await findCandidates(parts);
+  while (needsSuccessor(dependencies)) {
+    const replicas = await findCandidates(dependencies);
     if (replicas === undefined) return;
     if (clock.monotonicMs() >= endMs) {
       logger.warn('no replica has caught up in time, so writes may fail until this node is back', {
@@ -51,7 +54,7 @@ export async function untilSuccessor(parts: SuccessorWaitParts, waitMsMax: numbe
 }
 
 /** During a pause, or while the arbiter fails, no handover is possible, so waiting would not help. */
-function needsSuccessor({ facts, file, register, successorId }: SuccessorWaitParts): boolean {
+function needsSuccessor({ facts, file, register, successorId }: SuccessorWaitDependencies): boolean {
   const { reading, swapFailure } = register;
   if (facts.state !== 'primary' || file.pause.isPaused) return false;
   if (reading.kind !== 'current' || swapFailure !== undefined) return false;
@@ -63,12 +66,12 @@ function needsSuccessor({ facts, file, register, successorId }: SuccessorWaitPar
  * Returns the names of the members that may become the successor, or undefined if there is none. The primary
  * asks them, because a node that has just started may not have connected yet.
  */
-async function findCandidates(parts: SuccessorWaitParts): Promise<string | undefined> {
-  const { facts, members, failover, arbiterUrl, stall } = parts;
+async function findCandidates(dependencies: SuccessorWaitDependencies): Promise<string | undefined> {
+  const { facts, members, failover, arbiterUrl, stall } = dependencies;
   // A holder that keeps all writes from succeeding is not worth more waiting. It can take over after the stop.
   const blocksWrites = ({ isAwaited, isGone }: ReplicaFacts): boolean =>
     isAwaited && isGone && stall.reason !== undefined;
-  const replicas = surveyReplicas(parts).filter(
+  const replicas = surveyReplicas(dependencies).filter(
     (replica) => !replica.neverTakesOver && !blocksWrites(replica),
   );
   const asked = members.all.filter(({ nodeId }) => replicas.some((replica) => replica.nodeId === nodeId));

@@ -36,7 +36,7 @@ const ASK_MS = 250;
 /** A process that has just started does not know yet how far away the members are, and needs their answers. */
 const UNPROVEN_ASK_MS = 1_500;
 
-export interface TakeoverParts {
+export interface TakeoverDependencies {
   readonly assertRule: AssertRule;
   readonly node: ClusterOptions;
   readonly directory: Pick<DataDirectory, 'identity'>;
@@ -53,17 +53,20 @@ export interface TakeoverParts {
 }
 
 export class Takeover {
-  readonly #parts: TakeoverParts;
+  readonly #dependencies: TakeoverDependencies;
   readonly #failoverAfterMs: number;
   readonly #silence: PrimarySilence;
   /** The epoch of the latest leader record, and when this node first saw it. */
   #recorded: { readonly epochId: string; readonly seenMs: number } | undefined;
   #barrier: { readonly reason: string; readonly foundMs: number } | undefined;
 
-  constructor(parts: TakeoverParts) {
-    this.#parts = parts;
-    this.#failoverAfterMs = parts.node.failoverAfterMs ?? LIMITS.failoverAfterMs;
-    this.#silence = new PrimarySilence(parts.node.environment.clock, () => parts.upstream.primaryContactMs);
+  constructor(dependencies: TakeoverDependencies) {
+    this.#dependencies = dependencies;
+    this.#failoverAfterMs = dependencies.node.failoverAfterMs ?? LIMITS.failoverAfterMs;
+    this.#silence = new PrimarySilence(
+      dependencies.node.environment.clock,
+      () => dependencies.upstream.primaryContactMs,
+    );
   }
 
   /**
@@ -71,7 +74,7 @@ export class Takeover {
    * not able: it could become the only holder, and no other node could lead until it is back.
    */
   get isAble(): boolean {
-    const { node, directory, facts, isToldToStop } = this.#parts;
+    const { node, directory, facts, isToldToStop } = this.#dependencies;
     if (isToldToStop() || node.neverTakesOver === true || facts.tableDamage !== null) return false;
     const { state } = facts;
     if (state === 'fenced') return directory.identity.fence?.kind === 'superseded';
@@ -80,7 +83,7 @@ export class Takeover {
 
   /** True if this node is a holder, and the primary has been silent long enough for a takeover. */
   get isDue(): boolean {
-    const { register, facts, file } = this.#parts;
+    const { register, facts, file } = this.#dependencies;
     const isHolder = register.known?.holders.includes(facts.nodeId) === true;
     return isHolder && !file.pause.isPaused && this.#silence.measureMs() >= this.#failoverAfterMs;
   }
@@ -101,7 +104,7 @@ export class Takeover {
    * is due.
    */
   async attempt(): Promise<number> {
-    const { register, facts, members, failover, assertRule } = this.#parts;
+    const { register, facts, members, failover, assertRule } = this.#dependencies;
     const isMember = members.all.some(({ nodeId }) => nodeId === facts.nodeId);
     const untilSuspectedMs = this.#shortTimeoutMs - this.#silence.measureMs();
     if (!this.isAble || !isMember || register.known === null || untilSuspectedMs > 0) {
@@ -116,17 +119,17 @@ export class Takeover {
       own: facts.peerState(),
       peers,
       reading,
-      pause: this.#parts.file.pause,
-      isProven: this.#parts.proof.isProven,
-      isRecordIgnored: this.#parts.reports.differs(record.primary),
+      pause: this.#dependencies.file.pause,
+      isProven: this.#dependencies.proof.isProven,
+      isRecordIgnored: this.#dependencies.reports.differs(record.primary),
       silentMs: Math.min(this.#silence.measureMs(), this.#sinceClaimMs(record)),
       timeoutMs: this.#isRefusing(record.primary) ? this.#shortTimeoutMs : this.#failoverAfterMs,
     });
-    const verdict = plan.kind === 'prove' ? this.#parts.proof.attempt(peers) : plan;
+    const verdict = plan.kind === 'prove' ? this.#dependencies.proof.attempt(peers) : plan;
     this.#barrier = 'reason' in verdict ? { reason: verdict.reason, foundMs: this.#nowMs() } : undefined;
     if (verdict.kind === 'proven') return 0;
     if (plan.kind === 'take-over') {
-      assertRule('proof', this.#parts.proof.isProven);
+      assertRule('proof', this.#dependencies.proof.isProven);
       assertTakeoverSwap(assertRule, facts.nodeId, reading, plan);
       await this.#takeOver(plan, peers);
     }
@@ -142,27 +145,27 @@ export class Takeover {
 
   /** A node that has just swapped itself in gets a whole timeout to open its epoch and be heard. */
   #sinceClaimMs({ epoch, primary }: FailoverRecord): number {
-    const own = this.#parts.facts.peerState();
+    const own = this.#dependencies.facts.peerState();
     if (this.#recorded?.epochId !== epoch.id) this.#recorded = { epochId: epoch.id, seenMs: this.#nowMs() };
     const isNews = primary !== own.nodeId && own.history.find(epoch.id) === undefined;
     return isNews ? this.#nowMs() - this.#recorded.seenMs : Number.POSITIVE_INFINITY;
   }
 
   #isRefusing(nodeId: string): boolean {
-    const { members, failover } = this.#parts;
+    const { members, failover } = this.#dependencies;
     return members.all.some((member) => member.nodeId === nodeId && failover.peers.isRefusing(member.url));
   }
 
   /** On a slow link, the time for the members' answers grows by as much as the lease has grown. */
   get #askMs(): number {
-    const { proof, upstream } = this.#parts;
+    const { proof, upstream } = this.#dependencies;
     if (!proof.isProven) return UNPROVEN_ASK_MS;
     const twoLeasesMs = upstream.promisedUntilMs - upstream.primaryContactMs;
     return ASK_MS + Math.max(0, Math.round((twoLeasesMs - SUCCESSOR_WAIT_MS) / 2));
   }
 
   async #askMembers(): Promise<readonly PeerState[]> {
-    const { node, facts, members, failover } = this.#parts;
+    const { node, facts, members, failover } = this.#dependencies;
     const urls = members.all.filter(({ nodeId }) => nodeId !== facts.nodeId).map(({ url }) => url);
     // A silent primary uses up the whole wait. So the last wait before the timeout is made to end with it.
     const leftMs = this.#failoverAfterMs - this.#silence.measureMs();
@@ -173,7 +176,7 @@ export class Takeover {
   }
 
   async #takeOver(swap: Swap, peers: readonly PeerState[]): Promise<void> {
-    const { node, facts, failover } = this.#parts;
+    const { node, facts, failover } = this.#dependencies;
     await failover.exclusivelySoon({ kind: 'promotion', activity: 'taking over' }, async () => {
       if (!this.isAble || this.#silence.measureMs() < this.#shortTimeoutMs) return;
       const own = facts.peerState();
@@ -204,7 +207,7 @@ export class Takeover {
 
   /** All old leases have run out. Only the members that are about to follow get the time of one more lease. */
   #endOldLeases(peers: readonly PeerState[]): void {
-    const { members, generation } = this.#parts;
+    const { members, generation } = this.#dependencies;
     for (const { nodeId } of members.all) {
       const isExpected = peers.some((peer) => peer.nodeId === nodeId && peer.failover?.mayTakeOver === true);
       if (!isExpected) generation.downstream?.leases.end(nodeId);
@@ -216,7 +219,7 @@ export class Takeover {
    * while this node is still trying, and its writes wait for this node.
    */
   async #turnToWinner(): Promise<void> {
-    const { node, facts, members, register, failover } = this.#parts;
+    const { node, facts, members, register, failover } = this.#dependencies;
     const { known } = register;
     const winner = members.all.find(({ nodeId }) => nodeId === known?.primary && nodeId !== facts.nodeId);
     if (winner === undefined || facts.peerState().history.find(known!.epoch.id) !== undefined) return;
@@ -225,6 +228,6 @@ export class Takeover {
   }
 
   #nowMs(): number {
-    return this.#parts.node.environment.clock.monotonicMs();
+    return this.#dependencies.node.environment.clock.monotonicMs();
   }
 }

@@ -7,24 +7,27 @@ import { IDLE_INTERVAL_MS, type RecordRegisterOptions } from '../record/record-r
 
 const INTERVAL_MS = 25_000;
 
-export interface WitnessCheckParts extends Pick<RecordRegisterOptions, 'arbiter' | 'environment' | 'calls'> {
+export interface WitnessCheckDependencies extends Pick<
+  RecordRegisterOptions,
+  'arbiter' | 'environment' | 'calls'
+> {
   readonly logger: Logger;
 }
 
 export class WitnessCheck implements CheckSource {
-  readonly #parts: WitnessCheckParts;
+  readonly #dependencies: WitnessCheckDependencies;
   readonly #trial: LastTrial;
   /** This is false if the arbiter is no witness, or does not show its checks to this node. */
   #isVisible: boolean;
 
-  constructor(parts: WitnessCheckParts) {
-    this.#parts = parts;
+  constructor(dependencies: WitnessCheckDependencies) {
+    this.#dependencies = dependencies;
     this.#trial = new LastTrial({
       name: 'witness',
-      clock: parts.environment.clock,
+      clock: dependencies.environment.clock,
       validMs: 3 * INTERVAL_MS,
     });
-    this.#isVisible = parts.arbiter.failedChecks !== undefined;
+    this.#isVisible = dependencies.arbiter.failedChecks !== undefined;
   }
 
   checks(): readonly Check[] {
@@ -33,7 +36,7 @@ export class WitnessCheck implements CheckSource {
 
   /** Returns the time until the next call is due. */
   async ask(): Promise<number> {
-    const { arbiter, calls, logger } = this.#parts;
+    const { arbiter, calls, logger } = this.#dependencies;
     if (arbiter.failedChecks === undefined) return Number.POSITIVE_INFINITY;
     try {
       const failures = await calls.run(arbiter.failedChecks);

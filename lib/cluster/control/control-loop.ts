@@ -17,7 +17,7 @@ import { isEnding } from '../role-machine.ts';
 import type { Role } from '../role.ts';
 import { type Duty, type DutyFacts, nextDueMs, planDuties } from './duty-plan.ts';
 
-export interface ControlLoopParts {
+export interface ControlLoopDependencies {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly role: Pick<Role, 'state' | 'fail'>;
@@ -28,7 +28,7 @@ export interface ControlLoopParts {
 }
 
 export class ControlLoop {
-  readonly #parts: ControlLoopParts;
+  readonly #dependencies: ControlLoopDependencies;
   readonly #running = new Map<Duty, Promise<void>>();
   /** The monotonic time at which each control task is due again. A task without an entry is due now. */
   readonly #dueMs = new Map<Duty, number>();
@@ -37,12 +37,12 @@ export class ControlLoop {
   #timer: Timer | undefined;
   #isTurnQueued = false;
 
-  constructor(parts: ControlLoopParts) {
-    this.#parts = parts;
+  constructor(dependencies: ControlLoopDependencies) {
+    this.#dependencies = dependencies;
   }
 
   start(): void {
-    const { failover, arbitration } = this.#parts;
+    const { failover, arbitration } = this.#dependencies;
     failover.news.listen(() => this.#wake('poll'));
     arbitration?.news.listen(() => this.#wake('keep-record', 'take-over'));
     this.#turn();
@@ -51,12 +51,12 @@ export class ControlLoop {
   /** Call this once the node is stopping or has failed. Resolves when no control task runs any more. */
   async stop(): Promise<void> {
     this.#timer?.cancel();
-    this.#parts.arbitration?.stop();
+    this.#dependencies.arbitration?.stop();
     await Promise.all(this.#running.values());
   }
 
   #turn(): void {
-    const { clock, role } = this.#parts;
+    const { clock, role } = this.#dependencies;
     if (isEnding(role.state)) return;
     const nowMs = clock.monotonicMs();
     const duties = planDuties(this.#gather(nowMs));
@@ -72,7 +72,7 @@ export class ControlLoop {
   }
 
   #gather(nowMs: number): DutyFacts {
-    const { role, arbitration } = this.#parts;
+    const { role, arbitration } = this.#dependencies;
     if (nowMs >= this.#sampleDueMs) {
       this.#sampleDueMs = endOfPauseMs(
         nowMs,
@@ -95,7 +95,7 @@ export class ControlLoop {
     this.#dueMs.set(duty, Number.POSITIVE_INFINITY);
     const running = this.#attempt(duty).then((pauseMs) => {
       this.#running.delete(duty);
-      const dueMs = nextDueMs(duty, this.#parts.clock.monotonicMs(), pauseMs);
+      const dueMs = nextDueMs(duty, this.#dependencies.clock.monotonicMs(), pauseMs);
       // If an event has removed the task's due time meanwhile, the task is due again at once.
       if (this.#dueMs.has(duty)) this.#dueMs.set(duty, dueMs);
       this.#wake();
@@ -105,7 +105,7 @@ export class ControlLoop {
 
   /** Performs a control task, and returns the time until it is due again. Never rejects. */
   async #attempt(duty: Duty): Promise<number> {
-    const { logger, role } = this.#parts;
+    const { logger, role } = this.#dependencies;
     try {
       const pauseMs = await this.#perform(duty);
       this.#failures.delete(duty);
@@ -122,7 +122,7 @@ export class ControlLoop {
   }
 
   #perform(duty: Duty): Promise<number> | number {
-    const { failover, arbitration, runHousekeeping } = this.#parts;
+    const { failover, arbitration, runHousekeeping } = this.#dependencies;
     switch (duty) {
       case 'upkeep':
         runHousekeeping();
@@ -156,7 +156,7 @@ export class ControlLoop {
     if (this.#isTurnQueued) return;
     this.#isTurnQueued = true;
     // After a stall of this process, timers fire before the sockets are read. Waiting messages come first.
-    this.#parts.clock.defer(() => {
+    this.#dependencies.clock.defer(() => {
       this.#isTurnQueued = false;
       this.#turn();
     });

@@ -18,7 +18,7 @@ import type { PeerState } from './peer-state.ts';
 const ATTEMPTS_MAX = 3;
 const SILENCE_POLL_MS = 100;
 
-export interface EpochClaimsParts {
+export interface EpochClaimsDependencies {
   readonly clock: Clock;
   readonly facts: Pick<NodeFacts, 'peerState'>;
   readonly upstream: Pick<UpstreamLink, 'stop' | 'promisedUntilMs'>;
@@ -47,31 +47,31 @@ export interface Claim {
 }
 
 export class EpochClaims {
-  readonly #parts: EpochClaimsParts;
+  readonly #dependencies: EpochClaimsDependencies;
 
-  constructor(parts: EpochClaimsParts) {
-    this.#parts = parts;
+  constructor(dependencies: EpochClaimsDependencies) {
+    this.#dependencies = dependencies;
   }
 
   /** Reads the arbiter, for the plan of a promotion. */
   async read(): Promise<Pick<ClaimFacts, 'reading' | 'known'>> {
-    const { register } = this.#parts;
+    const { register } = this.#dependencies;
     return { reading: await register.read(), known: register.known };
   }
 
   /** Says what has shown that this node's disk is a clone or was rolled back, if anything has. */
   get refutation(): string | undefined {
-    return this.#parts.proof.refutation;
+    return this.#dependencies.proof.refutation;
   }
 
   /** True if this node has been told to stop, even if it is still busy with its resignation. */
   get isToldToStop(): boolean {
-    return this.#parts.isToldToStop();
+    return this.#dependencies.isToldToStop();
   }
 
   /** The number of the latest epoch that a leader record has named. A new epoch needs a higher one. */
   get recordedEpochNumber(): number {
-    return this.#parts.register.known?.epoch.number ?? 0;
+    return this.#dependencies.register.known?.epoch.number ?? 0;
   }
 
   /**
@@ -79,7 +79,7 @@ export class EpochClaims {
    * @throws ShiplogError `promotion-refused` if the arbiter takes no write of this node.
    */
   async requireWritable(): Promise<void> {
-    const { register, probe } = this.#parts;
+    const { register, probe } = this.#dependencies;
     if (register.known === null) return;
     await probe.testWrite().catch((error: unknown) => {
       throw refusal(
@@ -90,7 +90,7 @@ export class EpochClaims {
 
   /** Resolves when this node could take over from a silent primary. Rejects when the signal aborts. */
   async untilTakeoverIsDue(signal: AbortSignal): Promise<void> {
-    const { clock, takeover } = this.#parts;
+    const { clock, takeover } = this.#dependencies;
     do await sleep(clock, SILENCE_POLL_MS, signal);
     while (!takeover.isDue);
   }
@@ -108,7 +108,7 @@ export class EpochClaims {
     isRequested,
     swap,
   }: Claim): Promise<string | undefined> {
-    const { facts, register, keeper, doubtOf } = this.#parts;
+    const { facts, register, keeper, doubtOf } = this.#dependencies;
     // A holder vouches for this process under a leader record that the process has read itself.
     if (!isRequested && !register.hasReadRecord) await register.read();
     const doubt = isRequested ? undefined : doubtOf(peers);
@@ -143,7 +143,7 @@ export class EpochClaims {
   }
 
   get #swapFailure(): string {
-    const { register } = this.#parts;
+    const { register } = this.#dependencies;
     return `the arbiter has not stored the new record: ${register.swapFailure ?? 'it keeps changing'}`;
   }
 
@@ -151,7 +151,7 @@ export class EpochClaims {
    * Swaps this node in as the primary of `epoch`, on the version that was judged. Returns true if it has won.
    */
   async #swapIn(judged: VersionedReading, epoch: EpochRef, replicas: readonly string[]): Promise<boolean> {
-    const { register, keeper } = this.#parts;
+    const { register, keeper } = this.#dependencies;
     const record = await register.swap(judged, epoch, replicas);
     if (record === undefined) return false;
     await keeper.beginTerm(record);
@@ -163,7 +163,7 @@ export class EpochClaims {
    * A switchover needs no such wait, because the old primary grants no lease once it has ended its epoch.
    */
   async outwaitLeases(): Promise<void> {
-    const { clock, upstream } = this.#parts;
+    const { clock, upstream } = this.#dependencies;
     await upstream.stop();
     const leftMs = upstream.promisedUntilMs - clock.monotonicMs();
     if (leftMs > 0) await sleep(clock, leftMs);

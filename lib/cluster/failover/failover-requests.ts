@@ -28,7 +28,7 @@ const VOTES_MAX = 64;
 
 const WITHDRAWAL = v.object({ epoch: EPOCH_REF, nodeId: ID });
 
-export interface FailoverRequestsParts {
+export interface FailoverRequestsDependencies {
   readonly facts: NodeFacts;
   readonly members: MemberList;
   readonly book: VoteBook;
@@ -43,14 +43,14 @@ export interface FailoverRequestsParts {
 }
 
 export class FailoverRequests {
-  readonly #parts: FailoverRequestsParts;
+  readonly #dependencies: FailoverRequestsDependencies;
   readonly #facts: NodeFacts;
   readonly #book: VoteBook;
 
-  constructor(parts: FailoverRequestsParts) {
-    this.#parts = parts;
-    this.#facts = parts.facts;
-    this.#book = parts.book;
+  constructor(dependencies: FailoverRequestsDependencies) {
+    this.#dependencies = dependencies;
+    this.#facts = dependencies.facts;
+    this.#book = dependencies.book;
   }
 
   /** Answers a request to one of the routes below. Returns undefined for any other path. */
@@ -71,7 +71,7 @@ export class FailoverRequests {
 
   #serveState(content: unknown): TransportResponse {
     const peer = parsePeerState(content);
-    this.#parts.onState(peer);
+    this.#dependencies.onState(peer);
     return peerAnswer(encodePeerState(this.#facts.peerState()));
   }
 
@@ -85,7 +85,7 @@ export class FailoverRequests {
       );
     }
     const activity = `promising itself to ${vote.targetUrl}`;
-    return this.#parts.lock.runAfterSearch({ kind: 'other', activity }, async () => {
+    return this.#dependencies.lock.runAfterSearch({ kind: 'other', activity }, async () => {
       const own = this.#facts.peerState();
       if (clusterId !== own.clusterId) {
         throw new ShiplogError(
@@ -100,7 +100,7 @@ export class FailoverRequests {
         // this node never confirms a write beyond the reported end, even if it crashes and restarts.
         await this.#book.cast(vote);
       }
-      await this.#parts.following.pause();
+      await this.#dependencies.following.pause();
       return peerAnswer(encodePeerState(this.#facts.peerState()));
     });
   }
@@ -153,12 +153,15 @@ export class FailoverRequests {
       throw new ShiplogError('bad-request', 'a withdrawal names an epoch and the target');
     }
     const { epoch, nodeId } = withdrawal;
-    await this.#parts.lock.runAfterSearch({ kind: 'other', activity: 'ending a promise' }, async () => {
-      const vote = this.#book.votes.find(
-        (each) => each.epoch.id === epoch.id && each.targetNodeId === nodeId,
-      );
-      if (vote !== undefined) await this.#parts.giveUp(vote);
-    });
+    await this.#dependencies.lock.runAfterSearch(
+      { kind: 'other', activity: 'ending a promise' },
+      async () => {
+        const vote = this.#book.votes.find(
+          (each) => each.epoch.id === epoch.id && each.targetNodeId === nodeId,
+        );
+        if (vote !== undefined) await this.#dependencies.giveUp(vote);
+      },
+    );
     return peerAnswer({});
   }
 
@@ -168,7 +171,7 @@ export class FailoverRequests {
     const epoch = validated(EPOCH_REF, content['epoch']);
     if (epoch === undefined) throw new ShiplogError('bad-request', 'a handover names the next epoch');
     const activity = `handing over to ${state.url}`;
-    const end = await this.#parts.lock.runAfterSearch({ kind: 'other', activity }, async () => {
+    const end = await this.#dependencies.lock.runAfterSearch({ kind: 'other', activity }, async () => {
       const own = this.#facts.peerState();
       const refuse = (why: string): never => {
         throw new ShiplogError('promotion-refused', `${own.name} (${own.url}) ${why}`);
@@ -177,7 +180,7 @@ export class FailoverRequests {
         throw new ShiplogError('other-cluster', `this node belongs to cluster ${own.clusterId}`);
       }
       if (this.#facts.state !== 'primary') refuse(`is ${this.#facts.state}, not the primary`);
-      if (!this.#parts.members.all.some((member) => member.nodeId === state.nodeId)) {
+      if (!this.#dependencies.members.all.some((member) => member.nodeId === state.nodeId)) {
         refuse(`does not know ${state.name} as a member`);
       }
       // A primary that ignores the leader record could acknowledge writes while a holder takes over.
@@ -197,9 +200,9 @@ export class FailoverRequests {
       if (behind > SWITCHOVER_BEHIND_MAX) {
         refuse(`finds ${state.name} ${behind} operations behind: wait until it has caught up`);
       }
-      return this.#parts.epochs.endEpoch(state.nodeId, epoch);
+      return this.#dependencies.epochs.endEpoch(state.nodeId, epoch);
     });
-    this.#parts.onHandedOver();
+    this.#dependencies.onHandedOver();
     return peerAnswer({ end });
   }
 }

@@ -29,7 +29,7 @@ import { mayFollow } from './following-plan.ts';
 import type { Following } from './following.ts';
 import { judgePeer } from './judge-peer.ts';
 import type { NodeFacts } from './node-facts.ts';
-import { PeerQuestions, type PeerQuestionsParts } from './peer-questions.ts';
+import { PeerQuestions, type PeerQuestionsDependencies } from './peer-questions.ts';
 import { type PeerState, knowsOlderPosition } from './peer-state.ts';
 import { type BeforePoll, PrimarySearch } from './primary-search.ts';
 import { ReplacedMembers } from './replaced-members.ts';
@@ -50,7 +50,7 @@ const BRIEFLY_MS = 300;
  */
 const REPORTED_MAX = 32;
 
-export interface FailoverParts extends PeerQuestionsParts {
+export interface FailoverDependencies extends PeerQuestionsDependencies {
   readonly fencing: Pick<Fencing, 'fence' | 'untilIdle' | 'diverge' | 'isRejoinAllowed'>;
   readonly following: Following;
   readonly earlyMark: Pick<EarlyMark, 'isInherited'>;
@@ -66,7 +66,7 @@ export class Failover {
   readonly peers: PeerQuestions;
   /** Fires when the cluster may have changed, so that a poll is due at once. */
   readonly news = new Broadcast();
-  readonly #parts: FailoverParts;
+  readonly #dependencies: FailoverDependencies;
   readonly #facts: NodeFacts;
   readonly #book: VoteBook;
   /** The states that peers have reported since this node's last poll, by node id. */
@@ -86,22 +86,22 @@ export class Failover {
    */
   #clone: PeerState | undefined;
 
-  constructor(parts: FailoverParts) {
-    this.#parts = parts;
-    this.#facts = parts.facts;
-    this.#book = parts.book;
-    this.#lock = new ChangeLock(parts.environment.clock, (holder) => this.busyWith(holder));
-    this.peers = new PeerQuestions(parts);
+  constructor(dependencies: FailoverDependencies) {
+    this.#dependencies = dependencies;
+    this.#facts = dependencies.facts;
+    this.#book = dependencies.book;
+    this.#lock = new ChangeLock(dependencies.environment.clock, (holder) => this.busyWith(holder));
+    this.peers = new PeerQuestions(dependencies);
     this.peers.onOwnId = (answer) => this.#noteOwnId(answer);
-    this.#roundFailure = new LogOnce(parts.logger, 'the change of role did not succeed; trying again');
-    this.#replaced = new ReplacedMembers({ ...parts, peers: this.peers });
+    this.#roundFailure = new LogOnce(dependencies.logger, 'the change of role did not succeed; trying again');
+    this.#replaced = new ReplacedMembers({ ...dependencies, peers: this.peers });
     this.#search = new PrimarySearch({
-      ...parts,
+      ...dependencies,
       fence: (kind, reason) => this.#fence(kind, reason),
       succeed: (candidacy) => this.succeed(candidacy),
     });
     this.#service = new FailoverRequests({
-      ...parts,
+      ...dependencies,
       lock: this.#lock,
       giveUp: (vote) => this.giveUp(vote),
       onState: (peer) => this.receiveState(peer),
@@ -136,7 +136,7 @@ export class Failover {
 
   /** Makes this node the primary. The caller holds the lock for role changes. */
   succeed(candidacy: Candidacy): Promise<SuccessionOutcome> {
-    return succeed({ ...this.#parts, announce: () => this.announce() }, candidacy);
+    return succeed({ ...this.#dependencies, announce: () => this.announce() }, candidacy);
   }
 
   // ——— polling the members ———
@@ -148,7 +148,7 @@ export class Failover {
 
   /** Polls the peers and acts on their answers. Returns the time until the next poll is due. */
   async poll(): Promise<number> {
-    const { clock, random } = this.#parts.environment;
+    const { clock, random } = this.#dependencies.environment;
     const startMs = clock.monotonicMs();
     try {
       await this.#runRound();
@@ -201,7 +201,7 @@ export class Failover {
    * new primary's writes then wait for this node, so its poll must not wait for the dead primary.
    */
   #hasNewPrimaryReported(): boolean {
-    if (this.#parts.claims() === undefined) return false;
+    if (this.#dependencies.claims() === undefined) return false;
     const own = this.#facts.peerState();
     return [...this.#reported.values()].some(
       (peer) => this.#endsPoll(peer) && judgePeer(own, peer).kind === 'superseded',
@@ -220,7 +220,7 @@ export class Failover {
    * miss a member whose URL has changed.
    */
   async #noteMoved(peers: readonly PeerState[]): Promise<void> {
-    const { members } = this.#parts;
+    const { members } = this.#dependencies;
     const { state } = this.#facts;
     if (commitsWrites(state) || this.#facts.peerState().isFollowing) return;
     for (const peer of peers) {
@@ -241,7 +241,7 @@ export class Failover {
    * calls this before it acknowledges writes that have not reached any replica.
    */
   async askBriefly(): Promise<void> {
-    await this.announce(sleep(this.#parts.environment.clock, BRIEFLY_MS)).catch((error: unknown) =>
+    await this.announce(sleep(this.#dependencies.environment.clock, BRIEFLY_MS)).catch((error: unknown) =>
       this.#roundFailure.note(error),
     );
   }
@@ -252,7 +252,7 @@ export class Failover {
    * @param enough when this promise resolves, the call stops waiting for the remaining answers.
    */
   async announce(enough?: Promise<void>): Promise<void> {
-    const { members } = this.#parts;
+    const { members } = this.#dependencies;
     const { nodeId, peerUrls } = this.#facts;
     const memberUrls = members.all.filter((member) => member.nodeId !== nodeId).map((member) => member.url);
     const answers = await this.peers.askStates([...memberUrls, ...peerUrls], enough);
@@ -262,11 +262,11 @@ export class Failover {
 
   #recordState(state: PeerState): void {
     setLast(this.#reported, state.nodeId, state);
-    const isKnown = this.#parts.members.all.some(({ nodeId }) => nodeId === state.nodeId);
+    const isKnown = this.#dependencies.members.all.some(({ nodeId }) => nodeId === state.nodeId);
     if (!isKnown) {
       setLast(this.#strangers, state.nodeId, {
         state,
-        reportedMs: this.#parts.environment.clock.monotonicMs(),
+        reportedMs: this.#dependencies.environment.clock.monotonicMs(),
       });
     }
   }
@@ -279,7 +279,7 @@ export class Failover {
    * Such a peer may have been removed from the cluster without knowing it.
    */
   get strangers(): readonly PeerState[] {
-    const sinceMs = this.#parts.environment.clock.monotonicMs() - LIMITS.peerSilentMs;
+    const sinceMs = this.#dependencies.environment.clock.monotonicMs() - LIMITS.peerSilentMs;
     const own = this.#facts.peerState();
     return [...this.#strangers.values()].flatMap(({ state, reportedMs }) =>
       reportedMs >= sinceMs && state.clusterId === own.clusterId && !knowsOlderPosition(state, own)
@@ -294,7 +294,7 @@ export class Failover {
   receiveState(peer: PeerState): void {
     if (peer.nodeId === this.#facts.nodeId) this.#noteOwnId(peer);
     else {
-      this.#parts.onPeerState(peer);
+      this.#dependencies.onPeerState(peer);
       this.#recordState(peer);
       this.#judgeAsPrimary([peer]);
       // Poll at once, but only if the sender is a primary. Each poll sends this node's state to its peers. If
@@ -344,7 +344,7 @@ export class Failover {
     this.#clone = undefined;
     const activity = 'finding out which of two primaries with its id stays';
     await this.exclusively({ kind: 'other', activity }, () =>
-      this.#parts.following.yieldToClone(clone, false),
+      this.#dependencies.following.yieldToClone(clone, false),
     );
   }
 
@@ -380,7 +380,7 @@ export class Failover {
       case 'ahead':
         if (peer.end.lsn <= this.#facts.streamedLsn) return false;
         // `EarlyGroupRecovery` fetches such a group, or else fences this node.
-        if (this.#parts.earlyMark.isInherited && mayHoldEarlyGroup(own, peer)) return false;
+        if (this.#dependencies.earlyMark.isInherited && mayHoldEarlyGroup(own, peer)) return false;
         this.fenceBehind(peer);
         return true;
       case 'foreign':
@@ -402,7 +402,7 @@ export class Failover {
   }
 
   #fence(kind: FenceKind, reason: string): void {
-    this.#parts.fencing.fence(kind, reason);
+    this.#dependencies.fencing.fence(kind, reason);
     this.wake();
   }
 

@@ -43,7 +43,7 @@ const RIVALS_EVERY = 10;
 /** A peer's state, with the URL at which the peer answered. */
 type Answer = readonly [url: string, state: PeerState];
 
-export interface PeerQuestionsParts {
+export interface PeerQuestionsDependencies {
   readonly environment: Environment;
   readonly logger: Logger;
   readonly members: MemberList;
@@ -58,7 +58,7 @@ export interface PeerQuestionsParts {
 }
 
 export class PeerQuestions {
-  readonly #parts: PeerQuestionsParts;
+  readonly #dependencies: PeerQuestionsDependencies;
   readonly #facts: NodeFacts;
   readonly #book: VoteBook;
   readonly #calls: PeerCalls;
@@ -72,11 +72,11 @@ export class PeerQuestions {
   #silentUrls: Set<string> | undefined;
   readonly #refusingUrls = new Set<string>();
 
-  constructor(parts: PeerQuestionsParts) {
-    this.#parts = parts;
-    this.#facts = parts.facts;
-    this.#book = parts.book;
-    this.#calls = new PeerCalls(parts.environment);
+  constructor(dependencies: PeerQuestionsDependencies) {
+    this.#dependencies = dependencies;
+    this.#facts = dependencies.facts;
+    this.#book = dependencies.book;
+    this.#calls = new PeerCalls(dependencies.environment);
   }
 
   // ——— finding the primary ———
@@ -126,7 +126,7 @@ export class PeerQuestions {
    * undefined if this node has no need to ask, for example if it is a replica whose replication is healthy.
    */
   #urlsToAsk(): readonly string[] | undefined {
-    const { members } = this.#parts;
+    const { members } = this.#dependencies;
     const { state, nodeId, upstreamUrl } = this.#facts;
     const own = this.#facts.peerState();
     const others = members.all.filter((member) => member.nodeId !== nodeId);
@@ -172,7 +172,7 @@ export class PeerQuestions {
     const named = peers.flatMap((peer) =>
       peer.clusterId === clusterId ? peer.members.map((member) => member.url) : [],
     );
-    return [...named, ...this.#parts.members.formerUrls, ...this.#facts.peerUrls];
+    return [...named, ...this.#dependencies.members.formerUrls, ...this.#facts.peerUrls];
   }
 
   /**
@@ -200,7 +200,7 @@ export class PeerQuestions {
    * calls return an empty list.
    */
   #rivalUrls(): readonly string[] {
-    const { members } = this.#parts;
+    const { members } = this.#dependencies;
     const { peerUrls } = this.#facts;
     this.#roundsAsPrimary += 1;
     if (this.#roundsAsPrimary % RIVALS_EVERY !== 1) return [];
@@ -216,7 +216,7 @@ export class PeerQuestions {
    * process with the same id may be running there.
    */
   async askOthers(): Promise<readonly PeerState[]> {
-    const { members } = this.#parts;
+    const { members } = this.#dependencies;
     const { nodeId, peerUrls } = this.#facts;
     const memberUrls = members.all.filter((member) => member.nodeId !== nodeId).map((member) => member.url);
     // Ask former members only if this node is the cluster's sole member. Former members are usually dead, and
@@ -260,14 +260,14 @@ export class PeerQuestions {
     const others = await this.#othersAt(urls, enough);
     for (const peer of others) {
       if (peer.nodeId === nodeId) this.onOwnId(peer);
-      else this.#parts.onPeerState(peer);
+      else this.#dependencies.onPeerState(peer);
     }
     return new Map(others.flatMap((peer) => (peer.nodeId === nodeId ? [] : [[peer.nodeId, peer] as const])));
   }
 
   /** Returns the states of all nodes that answer at `urls`, except this process itself. */
   async #othersAt(urls: readonly string[], enough?: Promise<void>): Promise<readonly PeerState[]> {
-    const { members } = this.#parts;
+    const { members } = this.#dependencies;
     const { nodeId } = this.#facts;
     const own = this.#facts.peerState();
     const answers = await this.#askAll(urls, enough);
@@ -287,7 +287,7 @@ export class PeerQuestions {
       );
     }
     for (const [, state] of answers) {
-      if (state.timeMs !== undefined && !isHere(['', state])) this.#parts.onPeerTime(state.timeMs);
+      if (state.timeMs !== undefined && !isHere(['', state])) this.#dependencies.onPeerTime(state.timeMs);
     }
     const urlsHere = new Set([own.url, ...answers.filter(isHere).map(([url]) => url)]);
     return answers
@@ -316,7 +316,7 @@ export class PeerQuestions {
   }
 
   async #ask(url: string, target: string, content: unknown, timeoutMsMax: number): Promise<unknown> {
-    const { clock } = this.#parts.environment;
+    const { clock } = this.#dependencies.environment;
     const silent = this.#silentUrls;
     const isQuiet = url === this.#facts.upstreamUrl && this.#facts.isUpstreamQuiet();
     const timeoutMs = Math.min(
@@ -345,7 +345,7 @@ export class PeerQuestions {
       if (this.#refusingUrls.size >= LIMITS.membersMax) this.#refusingUrls.clear();
       if (error instanceof TransportError && error.isRefused) this.#refusingUrls.add(url);
       else this.#refusingUrls.delete(url);
-      this.#parts.logger.debug('a member does not answer', { url, reason: messageOf(error) });
+      this.#dependencies.logger.debug('a member does not answer', { url, reason: messageOf(error) });
       return undefined;
     }
   }

@@ -25,7 +25,7 @@ import type { Candidacy, SuccessionOutcome } from './succession.ts';
 import type { Vote, VoteBook } from './vote-book.ts';
 import type { ReplacementApi } from './replacement-api.ts';
 
-export interface PrimarySearchParts {
+export interface PrimarySearchDependencies {
   readonly environment: Environment;
   readonly logger: Logger;
   readonly facts: NodeFacts;
@@ -55,18 +55,21 @@ export interface BeforePoll {
 }
 
 export class PrimarySearch {
-  readonly #parts: PrimarySearchParts;
+  readonly #dependencies: PrimarySearchDependencies;
   readonly #facts: NodeFacts;
   readonly #book: VoteBook;
   readonly #addressFailure: LogOnce;
   readonly #claimFailure: LogOnce;
 
-  constructor(parts: PrimarySearchParts) {
-    this.#parts = parts;
-    this.#facts = parts.facts;
-    this.#book = parts.book;
-    this.#addressFailure = new LogOnce(parts.logger, 'the primary is out of reach');
-    this.#claimFailure = new LogOnce(parts.logger, 'this node can not open the epoch after a handover');
+  constructor(dependencies: PrimarySearchDependencies) {
+    this.#dependencies = dependencies;
+    this.#facts = dependencies.facts;
+    this.#book = dependencies.book;
+    this.#addressFailure = new LogOnce(dependencies.logger, 'the primary is out of reach');
+    this.#claimFailure = new LogOnce(
+      dependencies.logger,
+      'this node can not open the epoch after a handover',
+    );
   }
 
   /**
@@ -114,7 +117,7 @@ export class PrimarySearch {
         return;
     }
     if (state === 'fenced') {
-      await this.#parts.fencing.untilIdle();
+      await this.#dependencies.fencing.untilIdle();
       if (this.#facts.state !== 'fenced') return;
     }
     const primary = choosePrimary(this.#facts.peerState(), peers);
@@ -124,7 +127,8 @@ export class PrimarySearch {
     // After voting for a failover to epoch N, a node may not follow a primary of an earlier epoch.
     await this.#releaseIfWithdrawn(asked, before);
     if (state === 'handed-over' && !this.#isOvertaken(peers)) await this.#takeBackIfWithdrawn(asked, before);
-    if (state === 'following' && !this.#facts.peerState().isFollowing) this.#parts.following.reconnect();
+    if (state === 'following' && !this.#facts.peerState().isFollowing)
+      this.#dependencies.following.reconnect();
   }
 
   /**
@@ -149,13 +153,13 @@ export class PrimarySearch {
       !this.#isOvertaken(peers) &&
       (await this.#openAfterHandover(vote.epoch, peers))
     ) {
-      this.#parts.logger.warn('finishing a promotion of this node that was interrupted', {
+      this.#dependencies.logger.warn('finishing a promotion of this node that was interrupted', {
         epoch: vote.epoch.number,
       });
       return;
     }
     if (this.#facts.peerState().history.find(vote.epoch.id) === undefined) {
-      this.#parts.logger.warn('giving up a promotion of this node that was interrupted', {
+      this.#dependencies.logger.warn('giving up a promotion of this node that was interrupted', {
         epoch: vote.epoch.number,
       });
     }
@@ -164,7 +168,7 @@ export class PrimarySearch {
 
   /** Opens the epoch that follows a handover. Returns false if the leader record does not allow that. */
   async #openAfterHandover(epoch: EpochRef, peers: readonly PeerState[]): Promise<boolean> {
-    const outcome = await this.#parts.succeed({ kind: 'switchover', epoch, peers });
+    const outcome = await this.#dependencies.succeed({ kind: 'switchover', epoch, peers });
     if (outcome.kind === 'refused') this.#claimFailure.note(outcome.error);
     else this.#claimFailure.end();
     return outcome.kind !== 'refused';
@@ -181,7 +185,7 @@ export class PrimarySearch {
   /** Withdraws a vote durably. If no vote remains, this node resumes replication. */
   async giveUp({ epoch }: Vote): Promise<void> {
     await this.#book.withdraw(epoch.id);
-    if (this.#facts.state === 'promised' && this.#book.latest === null) this.#parts.following.resume();
+    if (this.#facts.state === 'promised' && this.#book.latest === null) this.#dependencies.following.resume();
   }
 
   async #turnTo(
@@ -189,7 +193,7 @@ export class PrimarySearch {
     peers: readonly PeerState[],
     asked: ReadonlyMap<string, PeerState>,
   ): Promise<void> {
-    const { facts, fencing, following } = this.#parts;
+    const { facts, fencing, following } = this.#dependencies;
     const own = facts.peerState();
     const plan = planFollowing({
       own,
@@ -226,22 +230,22 @@ export class PrimarySearch {
     primary: PeerState,
     { forkLsn, isAllowed }: FollowingPlan & { kind: 'leave-tail' },
   ): Promise<void> {
-    const needsNoOperator = isAllowed || (await this.#parts.replacement.maySetAside(forkLsn, primary));
+    const needsNoOperator = isAllowed || (await this.#dependencies.replacement.maySetAside(forkLsn, primary));
     // The state may have changed while the primary was asked. The next poll decides anew.
     if (this.#facts.state !== state) return;
     if (needsNoOperator) {
       if (state !== 'fenced') {
-        this.#parts.fence(
+        this.#dependencies.fence(
           'superseded',
           `${primary.name} (${primary.url}) has opened epoch ${primary.history.current!.number} after ` +
             `LSN ${forkLsn}`,
         );
       }
-      await this.#parts.replacement.setAside(forkLsn, primary);
+      await this.#dependencies.replacement.setAside(forkLsn, primary);
       return;
     }
     if (state === 'diverged') return;
-    await this.#parts.fencing.diverge(
+    await this.#dependencies.fencing.diverge(
       `this node holds operations from LSN ${forkLsn + 1} through ${end.lsn} that ${primary.name} ` +
         `(${primary.url}) does not have, and that this node did not write as a primary: ` +
         `to set them aside and follow, run shiplog rejoin ${url}`,
@@ -258,7 +262,7 @@ export class PrimarySearch {
       ) {
         continue;
       }
-      this.#parts.logger.info('the promotion that this node was promised to was given up', {
+      this.#dependencies.logger.info('the promotion that this node was promised to was given up', {
         epoch: vote.epoch.number,
         target: vote.targetUrl,
       });
@@ -281,7 +285,7 @@ export class PrimarySearch {
       return peer.history.find(epoch.id) === undefined;
     };
     if (!knowsNothing(target)) return false;
-    const { members } = this.#parts;
+    const { members } = this.#dependencies;
     const { nodeId } = this.#facts;
     return (
       !hasLostEpoch(target, epoch) ||
@@ -312,11 +316,11 @@ export class PrimarySearch {
     //
     // With an arbiter, the leader record decides between epochs instead, and the number must be higher than
     // its own.
-    const claims = this.#parts.claims();
+    const claims = this.#dependencies.claims();
     const number = Math.max(ended.nextEpoch.number, (claims?.recordedEpochNumber ?? 0) + 1);
-    const epoch = { number, id: randomId(this.#parts.environment.random) };
+    const epoch = { number, id: randomId(this.#dependencies.environment.random) };
     if (!(await this.#openAfterHandover(epoch, [...asked.values()]))) return;
-    this.#parts.logger.warn('the target has given up the switchover: this node takes writes again', {
+    this.#dependencies.logger.warn('the target has given up the switchover: this node takes writes again', {
       target: target.url,
       epoch: number,
     });

@@ -7,7 +7,7 @@ import { judgePeer } from './judge-peer.ts';
 import type { NodeFacts } from './node-facts.ts';
 import type { PeerState } from './peer-state.ts';
 
-export interface PrimaryStartParts {
+export interface PrimaryStartDependencies {
   readonly facts: NodeFacts;
   readonly following: Pick<Following, 'yieldToClone'>;
   readonly failover: Failover;
@@ -19,7 +19,7 @@ export interface PrimaryStartParts {
  * @returns the peers' states if they hold nothing against this node, and otherwise undefined.
  */
 export async function lookForRivals(
-  { facts, following, failover }: PrimaryStartParts,
+  { facts, following, failover }: PrimaryStartDependencies,
   waiting: LogOnce,
 ): Promise<readonly PeerState[] | undefined> {
   const { state } = facts;

@@ -79,7 +79,7 @@ const WORDS: Readonly<Record<PromotionKind, string>> = {
 /** How the wait for the end of the primary's epoch has ended. An error is the primary's refusal. */
 type HandoverOutcome = 'ended' | 'late' | 'silent' | ShiplogError;
 
-export interface PromotionParts {
+export interface PromotionDependencies {
   readonly environment: Environment;
   readonly logger: Logger;
   readonly role: Pick<Role, 'fail'>;
@@ -92,16 +92,20 @@ export interface PromotionParts {
 }
 
 export class Promotion {
-  readonly #parts: PromotionParts;
+  readonly #dependencies: PromotionDependencies;
   readonly #facts: NodeFacts;
   readonly #failover: Failover;
   readonly #options: PromoteOptions;
   readonly #emit: (event: PromoteEvent) => void;
 
-  constructor(parts: PromotionParts, options: PromoteOptions, emit: (event: PromoteEvent) => void) {
-    this.#parts = parts;
-    this.#facts = parts.facts;
-    this.#failover = parts.failover;
+  constructor(
+    dependencies: PromotionDependencies,
+    options: PromoteOptions,
+    emit: (event: PromoteEvent) => void,
+  ) {
+    this.#dependencies = dependencies;
+    this.#facts = dependencies.facts;
+    this.#failover = dependencies.failover;
     this.#options = options;
     this.#emit = emit;
   }
@@ -117,7 +121,7 @@ export class Promotion {
       if (refusal !== null) return this.#refuse(refusal);
       await this.#failover.exclusivelySoon(PROMOTING, () => this.#execute(judged));
     } catch (error) {
-      if (isFailedAssertion(error)) this.#parts.role.fail(error);
+      if (isFailedAssertion(error)) this.#dependencies.role.fail(error);
       this.#refuse(this.#refusalFrom(error));
       // This node may have voted for itself before the error. Wake `Failover`, which will either finish the
       // promotion or withdraw that vote.
@@ -145,7 +149,7 @@ export class Promotion {
    * notice a dead primary until its stream times out.
    */
   async #judgeAfterSilence(): Promise<JudgedPromotion> {
-    const { clock } = this.#parts.environment;
+    const { clock } = this.#dependencies.environment;
     const endMs = clock.monotonicMs() + LIMITS.primarySilentMs + LIMITS.heartbeatIntervalMs;
     for (;;) {
       const judged = this.#judge(await this.#askEveryone(), false);
@@ -166,12 +170,12 @@ export class Promotion {
   async #askEveryone(): Promise<Asked> {
     const { peerUrls, upstreamUrl, nodeId } = this.#facts;
     const peerState = this.#facts.peerState();
-    const reading = this.#parts.claims?.read();
+    const reading = this.#dependencies.claims?.read();
     const members = new Map(peerState.members.map((member) => [member.nodeId, member]));
     members.set(peerState.nodeId, { nodeId: peerState.nodeId, name: peerState.name, url: peerState.url });
     for (const state of [peerState, ...this.#failover.strangers]) this.#addMembers(members, state);
     const mayBeForgotten =
-      this.#parts.claims === undefined && peerState.state !== 'primary' && !peerState.isFollowing;
+      this.#dependencies.claims === undefined && peerState.state !== 'primary' && !peerState.isFollowing;
     const otherUrls = [
       ...peerUrls,
       ...(upstreamUrl === null ? [] : [upstreamUrl]),
@@ -243,8 +247,8 @@ export class Promotion {
       ...asked,
       primaryNodeId: this.#primaryNodeId(own, asked.answers),
       fenceReason: this.#facts.fenceReason,
-      refutation: this.#parts.claims?.refutation,
-      isToldToStop: this.#parts.claims?.isToldToStop,
+      refutation: this.#dependencies.claims?.refutation,
+      isToldToStop: this.#dependencies.claims?.isToldToStop,
       tableDamage: this.#facts.tableDamage,
       keepsStep: this.#facts.keepsStep,
       isArchiveContested: this.#facts.isArchiveContested,
@@ -310,7 +314,7 @@ export class Promotion {
   async #switchOver(primary: PeerState, asked: Asked): Promise<void> {
     const { members, answers } = asked;
     const { force, acceptLoss } = this.#options;
-    if (!force || !isAccepted('unknown', acceptLoss)) await this.#parts.claims?.requireWritable();
+    if (!force || !isAccepted('unknown', acceptLoss)) await this.#dependencies.claims?.requireWritable();
     // The primary refuses a number that it has used for a promotion, even for one that it has given up.
     const vote = this.#newVote('switchover', answers, primary.promisedMax);
     await this.#failover.book.cast(vote);
@@ -318,7 +322,7 @@ export class Promotion {
     const waiting = new AbortController();
     const waits = [this.#awaitHandover(primary, vote, waiting.signal)];
     // A primary that dies in the middle must not hold up the takeover, which needs this promotion to end.
-    const { claims } = this.#parts;
+    const { claims } = this.#dependencies;
     if (claims !== undefined) waits.push(claims.untilTakeoverIsDue(waiting.signal).then(() => 'silent'));
     const outcome = await Promise.race(waits).finally(() => waiting.abort());
     if (outcome === 'ended') return await this.#open('switchover', vote, asked, null, []);
@@ -348,9 +352,12 @@ export class Promotion {
         return error;
       }
       signal.throwIfAborted();
-      this.#parts.logger.warn('no answer to the handover; waiting for the end of the epoch in the log', {
-        reason: messageOf(error),
-      });
+      this.#dependencies.logger.warn(
+        'no answer to the handover; waiting for the end of the epoch in the log',
+        {
+          reason: messageOf(error),
+        },
+      );
     }
     signal.throwIfAborted();
     this.#step('catching-up', 'copying the rest of the log from the old primary');
@@ -359,12 +366,12 @@ export class Promotion {
 
   async #isEndedInTime(epochId: string, signal: AbortSignal): Promise<boolean> {
     const deadline = deadlineAfter(
-      this.#parts.environment.clock,
+      this.#dependencies.environment.clock,
       CATCH_UP_TIMEOUT_MS,
       () => new Error('the deadline'),
     );
     try {
-      await this.#parts.epochs.untilEnded(epochId, AbortSignal.any([signal, deadline.signal]));
+      await this.#dependencies.epochs.untilEnded(epochId, AbortSignal.any([signal, deadline.signal]));
       return true;
     } catch {
       return false;
@@ -377,7 +384,7 @@ export class Promotion {
     const isPrimary = this.#facts.state === 'primary';
     const vote = this.#newVote('failover', before);
     await this.#failover.book.cast(vote);
-    if (!isPrimary) await this.#parts.following.pause();
+    if (!isPrimary) await this.#dependencies.following.pause();
     this.#step(
       'collecting-promises',
       'asking the other replicas to stop replicating and report their positions',
@@ -522,7 +529,7 @@ export class Promotion {
     const number = nextEpochNumber(this.#facts, this.#failover.book, [...numbers, usedNumber]);
     return {
       kind,
-      epoch: { number, id: randomId(this.#parts.environment.random) },
+      epoch: { number, id: randomId(this.#dependencies.environment.random) },
       targetNodeId: own.nodeId,
       targetUrl: own.url,
     };
@@ -585,7 +592,7 @@ export class Promotion {
   }
 
   #step(step: PromotionStep, message: string): void {
-    this.#parts.logger.info('promotion', { step, detail: message });
+    this.#dependencies.logger.info('promotion', { step, detail: message });
     this.#emit({ type: 'step', step, message });
   }
 
@@ -597,7 +604,10 @@ export class Promotion {
   }
 
   #refuse(refusal: PromotionRefusal): void {
-    this.#parts.logger.warn('the promotion was refused', { code: refusal.code, reason: refusal.message });
+    this.#dependencies.logger.warn('the promotion was refused', {
+      code: refusal.code,
+      reason: refusal.message,
+    });
     this.#emit({ type: 'refused', ...refusal });
   }
 }

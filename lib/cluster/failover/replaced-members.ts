@@ -5,7 +5,7 @@ import type { NodeFacts } from './node-facts.ts';
 import type { PeerQuestions } from './peer-questions.ts';
 import type { PeerState } from './peer-state.ts';
 
-export interface ReplacedMembersParts {
+export interface ReplacedMembersDependencies {
   readonly logger: Logger;
   readonly facts: NodeFacts;
   readonly members: MemberList;
@@ -14,13 +14,13 @@ export interface ReplacedMembersParts {
 }
 
 export class ReplacedMembers {
-  readonly #parts: ReplacedMembersParts;
+  readonly #dependencies: ReplacedMembersDependencies;
   readonly #facts: NodeFacts;
   #term: { readonly epochId: string | null; readonly lsn: number } | undefined;
 
-  constructor(parts: ReplacedMembersParts) {
-    this.#parts = parts;
-    this.#facts = parts.facts;
+  constructor(dependencies: ReplacedMembersDependencies) {
+    this.#dependencies = dependencies;
+    this.#facts = dependencies.facts;
   }
 
   /**
@@ -38,7 +38,7 @@ export class ReplacedMembers {
    * - The witness reports the new id. The restored node then asks the new id too.
    */
   async remove(peers: readonly PeerState[]): Promise<void> {
-    const { members, logger } = this.#parts;
+    const { members, logger } = this.#dependencies;
     // With an arbiter, `RecordKeeper` removes the old id, after it has taken that id out of the leader
     // record.
     if (this.#facts.state !== 'primary' || this.#facts.recordedIds !== null) return;
@@ -64,7 +64,10 @@ export class ReplacedMembers {
       if (witnesses.length < 2) continue;
       // Before removing the old member, check that its replacement really runs at the old member's URL. Call
       // that URL, and see which node id answers.
-      if (successor !== own && !holdsAll((await this.#parts.peers.askStates([url])).get(successor.nodeId))) {
+      if (
+        successor !== own &&
+        !holdsAll((await this.#dependencies.peers.askStates([url])).get(successor.nodeId))
+      ) {
         continue;
       }
       // Keep the old member if it is still receiving the log from this primary. In that case the old member
@@ -76,7 +79,7 @@ export class ReplacedMembers {
         url,
         formerNodeId: nodeId,
       });
-      await this.#parts.dropMember(nodeId);
+      await this.#dependencies.dropMember(nodeId);
     }
   }
 

@@ -17,7 +17,7 @@ import type { Fencing } from './fencing.ts';
 import type { Following } from './following.ts';
 import type { NodeFacts } from './node-facts.ts';
 
-export interface SuccessionParts {
+export interface SuccessionDependencies {
   readonly logger: Logger;
   readonly facts: NodeFacts;
   readonly fencing: Pick<Fencing, 'untilIdle'>;
@@ -54,13 +54,16 @@ export type SuccessionOutcome =
  * @throws if the disk fails or the node stops. The next poll or start then finishes or withdraws the
  *   promotion.
  */
-export async function succeed(parts: SuccessionParts, candidacy: Candidacy): Promise<SuccessionOutcome> {
-  const { logger, facts, epochs } = parts;
+export async function succeed(
+  dependencies: SuccessionDependencies,
+  candidacy: Candidacy,
+): Promise<SuccessionOutcome> {
+  const { logger, facts, epochs } = dependencies;
   const { epoch, consent, lostCount = 0 } = candidacy;
-  const claims = parts.claims();
+  const claims = dependencies.claims();
   let overridden: string | undefined;
   try {
-    if (claims !== undefined) overridden = await claimAndWait(parts, claims, candidacy);
+    if (claims !== undefined) overridden = await claimAndWait(dependencies, claims, candidacy);
   } catch (error) {
     if (isShiplogError(error, 'promotion-refused')) return { kind: 'refused', error };
     throw error;
@@ -82,7 +85,7 @@ export async function succeed(parts: SuccessionParts, candidacy: Candidacy): Pro
   const acceptedLoss = typeof consent?.acceptLoss === 'number' ? consent.acceptLoss : null;
   await epochs.openEpoch(kind, epoch, kind === 'forced' ? acceptedLoss : 0, candidacy.onWaiting);
   // The periodic polls reach any member that misses this announcement.
-  void parts.announce();
+  void dependencies.announce();
   return { kind, warnings: [...warnings] };
 }
 
@@ -92,7 +95,7 @@ export async function succeed(parts: SuccessionParts, candidacy: Candidacy): Pro
  * @throws ShiplogError `promotion-refused`.
  */
 async function claimAndWait(
-  { facts, following, fencing }: SuccessionParts,
+  { facts, following, fencing }: SuccessionDependencies,
   claims: EpochClaims,
   { kind, epoch, peers, swap, consent, isStillAble }: Candidacy,
 ): Promise<string | undefined> {

@@ -5,7 +5,7 @@
 import type { DataDirectory } from '../../storage/directory/data-directory.ts';
 import type { FullDiskPolicy } from '../full-disk-policy.ts';
 
-export interface EarlyMarkParts {
+export interface EarlyMarkDependencies {
   readonly directory: Pick<DataDirectory, 'identity' | 'changeIdentity' | 'hasSaved'>;
   /** Returns the id of the log's current epoch. */
   readonly epochId: () => string | undefined;
@@ -13,18 +13,18 @@ export interface EarlyMarkParts {
 }
 
 export class EarlyMark {
-  readonly #parts: EarlyMarkParts;
+  readonly #dependencies: EarlyMarkDependencies;
   /** The epoch that an earlier process has marked, until this process may go on in it. */
   #inheritedEpochId: string | undefined;
 
-  constructor(parts: EarlyMarkParts) {
-    this.#parts = parts;
-    this.#inheritedEpochId = parts.directory.identity.earlyEpochId;
+  constructor(dependencies: EarlyMarkDependencies) {
+    this.#dependencies = dependencies;
+    this.#inheritedEpochId = dependencies.directory.identity.earlyEpochId;
   }
 
   /** True if an earlier process may have given out the next LSNs of the current epoch. */
   get isInherited(): boolean {
-    return this.#inheritedEpochId !== undefined && this.#inheritedEpochId === this.#parts.epochId();
+    return this.#inheritedEpochId !== undefined && this.#inheritedEpochId === this.#dependencies.epochId();
   }
 
   /** Call this once it is certain that no member has a group which this node's log lacks. */
@@ -34,8 +34,8 @@ export class EarlyMark {
 
   /** Returns true if the current epoch's mark is durable. Otherwise it begins to save the mark. */
   ensure(): boolean {
-    const { directory, fullDisk } = this.#parts;
-    const earlyEpochId = this.#parts.epochId();
+    const { directory, fullDisk } = this.#dependencies;
+    const earlyEpochId = this.#dependencies.epochId();
     const change = { kind: 'note', facts: { earlyEpochId } } as const;
     if (directory.identity.earlyEpochId === earlyEpochId) return directory.hasSaved(change);
     fullDisk.trySaveInBackground('note that this node streams early', () => directory.changeIdentity(change));
@@ -44,7 +44,7 @@ export class EarlyMark {
 
   /** Removes the mark, unless it is inherited. Call this only after the log was closed without a failure. */
   async remove(): Promise<void> {
-    const { directory, fullDisk } = this.#parts;
+    const { directory, fullDisk } = this.#dependencies;
     const { earlyEpochId } = directory.identity;
     if (earlyEpochId === undefined || earlyEpochId === this.#inheritedEpochId) return;
     await fullDisk.trySave('note that every streamed group is synced', () =>

@@ -24,7 +24,7 @@ import type { HistoryListener, HistoryRequest } from '../past/past-api.ts';
 import type { Past } from '../past/past.ts';
 import { hashOfValue } from '../../protocol/renewal.ts';
 
-export interface KeyHistoryParts {
+export interface KeyHistoryDependencies {
   readonly past: Past;
   readonly table: Pick<VisibleTable, 'storedRow' | 'renewedValues'>;
   /** The memory for the values that are found in one stretch of the log. */
@@ -40,19 +40,19 @@ interface FoundWrite {
 }
 
 export class KeyHistory {
-  readonly #parts: KeyHistoryParts;
+  readonly #dependencies: KeyHistoryDependencies;
   readonly #request: HistoryRequest;
   readonly #listener: HistoryListener;
   #count = 0;
 
-  constructor(parts: KeyHistoryParts, request: HistoryRequest, listener: HistoryListener) {
-    this.#parts = parts;
+  constructor(dependencies: KeyHistoryDependencies, request: HistoryRequest, listener: HistoryListener) {
+    this.#dependencies = dependencies;
     this.#request = request;
     this.#listener = listener;
   }
 
   async list(): Promise<Omit<HistoryDone, 'type'>> {
-    const { past } = this.#parts;
+    const { past } = this.#dependencies;
     const { until, limit } = this.#request;
     const sinceMs = await past.beginningMs();
     let lsn: number | undefined = until === undefined ? past.headLsn : await past.lsnOf('until', until);
@@ -67,7 +67,7 @@ export class KeyHistory {
 
   /** Lists the last writes up to `lsn`. Returns the LSN at which the search goes on, if it does. */
   async #listBackFrom(lsn: number): Promise<number | undefined> {
-    const { past } = this.#parts;
+    const { past } = this.#dependencies;
     this.#listener.onProgress(past.positionOf(lsn));
     const row = await this.#rowAt(lsn);
     const throughLsn = row?.lsn ?? lsn;
@@ -90,7 +90,7 @@ export class KeyHistory {
 
   /** Returns the key's row as of `lsn`, if the table or a snapshot shows it. */
   async #rowAt(lsn: number): Promise<StoredRow | undefined> {
-    const { past, table } = this.#parts;
+    const { past, table } = this.#dependencies;
     const { key } = this.#request;
     const current = table.storedRow(key);
     if (current !== undefined && current.lsn <= lsn) return current;
@@ -103,7 +103,7 @@ export class KeyHistory {
 
   /** Returns the highest LSN up to `lsn` that a snapshot or the log covers. */
   #lastKnownLsn(lsn: number): number | undefined {
-    const { spans, snapshots } = this.#parts.past;
+    const { spans, snapshots } = this.#dependencies.past;
     const spanLsn = spans.findLast(({ afterLsn }) => afterLsn < lsn)?.throughLsn ?? 0;
     const snapshotLsn = snapshots.findLast((snapshot) => snapshot.lsn <= lsn)?.lsn ?? 0;
     return Math.max(Math.min(spanLsn, lsn), snapshotLsn) || undefined;
@@ -114,7 +114,7 @@ export class KeyHistory {
    * @returns the LSN at which the search goes on.
    */
   async #listSpan(span: LogSpan): Promise<number> {
-    const { past, bytesMax } = this.#parts;
+    const { past, bytesMax } = this.#dependencies;
     const bounds = boundsOfKey(this.#request.key);
     const countMax = this.#request.limit - this.#count;
     const reached = past.positionOf(span.throughLsn);
@@ -152,7 +152,7 @@ export class KeyHistory {
 
   /** Finds a renewal's value. That fails if its put is gone, and the key changed before another copy was made. */
   async #valueOf({ renewal, lsn }: RenewedRow): Promise<Value | undefined> {
-    const kept = this.#parts.table.renewedValues.get(renewal);
+    const kept = this.#dependencies.table.renewedValues.get(renewal);
     if (kept !== undefined) return kept;
     for await (const value of this.#valuesAround(lsn)) {
       if (value !== undefined && hashOfValue(value) === renewal.valueHash) return value;
@@ -162,7 +162,7 @@ export class KeyHistory {
 
   /** Yields the key's values in the table, in the snapshots around `lsn`, and in the log up to the later one. */
   async *#valuesAround(lsn: number): AsyncGenerator<Value | undefined> {
-    const { past, table } = this.#parts;
+    const { past, table } = this.#dependencies;
     const { key } = this.#request;
     const bounds = boundsOfKey(key);
     yield table.storedRow(key)?.value;
@@ -188,20 +188,20 @@ export class KeyHistory {
   }
 
   #entryOf({ lsn, isExpiry, wallMs }: FoundWrite, row: StoredRow | null): HistorySet | HistoryRemoval {
-    const time = this.#parts.past.formatTime(wallMs);
+    const time = this.#dependencies.past.formatTime(wallMs);
     if (row !== null) return this.#setOf(row, time);
     return { type: isExpiry ? 'expire' : 'delete', position: this.#positionOf(lsn), time };
   }
 
   #setOf({ lsn, value, expiresAtMs }: StoredRow, time: string | null): HistorySet {
     const expires = expiresAtMs !== null && {
-      expires: formatDeadline(this.#parts.past.timeOfDay(expiresAtMs)),
+      expires: formatDeadline(this.#dependencies.past.timeOfDay(expiresAtMs)),
     };
     return { type: 'set', position: this.#positionOf(lsn), time, ...valueDocumentOf(value), ...expires };
   }
 
   #positionOf(lsn: number): string {
-    return formatPosition(this.#parts.past.positionOf(lsn));
+    return formatPosition(this.#dependencies.past.positionOf(lsn));
   }
 }
 

@@ -16,7 +16,7 @@ import type { VisibleTable } from '../../storage/table/visible-table.ts';
 import type { Listed } from './key-listing.ts';
 import type { KeyRemoval } from '../write-api.ts';
 
-export interface RemovalParts {
+export interface RemovalDependencies {
   /**
    * The source for listing the keys to delete. SQLite (`store`) must have caught up with the log, or the
    * listing would miss recently written keys.
@@ -56,12 +56,15 @@ const PAGES_PER_TURN = 32;
  */
 const STORE_TURN_MS_MAX = 1_000;
 
-export async function* deleteKeys(parts: RemovalParts, range: KeyRange): AsyncGenerator<KeyRemoval, void> {
-  const { table, clock, deleteFound } = parts;
+export async function* deleteKeys(
+  dependencies: RemovalDependencies,
+  range: KeyRange,
+): AsyncGenerator<KeyRemoval, void> {
+  const { table, clock, deleteFound } = dependencies;
   let progress: KeyRemoval = { deleted: 0, position: null };
   const inFlight: Promise<KeyRemoval>[] = [];
   const endFirst = async (): Promise<KeyRemoval> => (progress = sumOf(progress, await inFlight.shift()!));
-  for await (const { keys, foundAtLsn } of batchesOf(parts, range)) {
+  for await (const { keys, foundAtLsn } of batchesOf(dependencies, range)) {
     const deletion = whileOverloaded(clock, () =>
       deleteFound(keys, (key) => !table.hasChanged(key, foundAtLsn)),
     );
@@ -73,8 +76,11 @@ export async function* deleteKeys(parts: RemovalParts, range: KeyRange): AsyncGe
   while (inFlight.length > 0) yield await endFirst();
 }
 
-async function* batchesOf(parts: RemovalParts, range: KeyRange): AsyncGenerator<FoundBatch, void> {
-  const { store, nowMs } = parts.listed;
+async function* batchesOf(
+  dependencies: RemovalDependencies,
+  range: KeyRange,
+): AsyncGenerator<FoundBatch, void> {
+  const { store, nowMs } = dependencies.listed;
   const pageAfter = (after?: string, throughLsn?: number): Promise<KeyPage> => {
     const bounds = boundsOf({ ...range, ...(after !== undefined && { after }) });
     return store.keyPage({
@@ -106,7 +112,7 @@ async function* batchesOf(parts: RemovalParts, range: KeyRange): AsyncGenerator<
       yield { keys: entries.slice(at, at + BATCH_KEYS).map(({ key }) => key), foundAtLsn: lsn };
     }
     if (isLast) return;
-    if (next === undefined) lastPageOfTurn += await pauseForStore(parts);
+    if (next === undefined) lastPageOfTurn += await pauseForStore(dependencies);
     page = await (next ?? readNext());
   }
 }
@@ -115,7 +121,7 @@ async function* batchesOf(parts: RemovalParts, range: KeyRange): AsyncGenerator<
  * Lets SQLite apply the deletes, and returns how many pages may follow before the next pause. While SQLite is
  * behind, that is one page. Its backlog would otherwise grow to minutes, and all listings wait for it.
  */
-async function pauseForStore({ table, clock }: RemovalParts): Promise<number> {
+async function pauseForStore({ table, clock }: RemovalDependencies): Promise<number> {
   const { lsn } = table.visible;
   const deadline = deadlineAfter(clock, STORE_TURN_MS_MAX, () => new Error('the store takes too long'));
   try {

@@ -23,7 +23,7 @@ import type { BatchEvaluator } from './batch-evaluator.ts';
 import { type BatchPlan, planBatch } from './batch-plan.ts';
 import { RowChanged } from './table-rows.ts';
 
-export interface EvaluationBatchParts {
+export interface EvaluationBatchDependencies {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Pick<Metrics, 'redisEvaluationSeconds'>;
@@ -34,7 +34,7 @@ export interface EvaluationBatchParts {
 }
 
 export class EvaluationBatch {
-  readonly #parts: EvaluationBatchParts;
+  readonly #dependencies: EvaluationBatchDependencies;
   /** The calls that have no answer yet. */
   #calls: readonly RedisCall[];
   /** The stored keys that the batch reserves before each attempt. */
@@ -45,8 +45,8 @@ export class EvaluationBatch {
    */
   readonly #barrierKeys = new Set<string>();
 
-  constructor(calls: readonly RedisCall[], parts: EvaluationBatchParts) {
-    this.#parts = parts;
+  constructor(calls: readonly RedisCall[], dependencies: EvaluationBatchDependencies) {
+    this.#dependencies = dependencies;
     this.#calls = calls;
     this.#reservedKeys = new Set(calls.flatMap(({ storedKeys }) => storedKeys));
   }
@@ -56,7 +56,7 @@ export class EvaluationBatch {
     try {
       for (let attemptCount = 0; attemptCount < REDIS_LIMITS.attemptsMax; attemptCount += 1) {
         const isReplayed = (call: RedisCall): boolean =>
-          (call.mayHaveRecord || attemptCount > 0) && this.#parts.commits.replay(call);
+          (call.mayHaveRecord || attemptCount > 0) && this.#dependencies.commits.replay(call);
         const isSuspended = (call: RedisCall): boolean =>
           call instanceof RegisteredWaiter && call.suspendIfUnresponsive();
         this.#calls = this.#calls.filter(
@@ -82,7 +82,7 @@ export class EvaluationBatch {
 
   /** Evaluates and commits the batch once. Returns false if it has to be retried. */
   async #attempt(): Promise<boolean> {
-    const { clock, reservations, commits } = this.#parts;
+    const { clock, reservations, commits } = this.#dependencies;
     // Reserve the keys before raising the write barrier. The barrier could otherwise block the write of the
     // client whose reservation this batch is waiting for.
     const reservation = await reservations.take([...this.#reservedKeys]);
@@ -121,7 +121,7 @@ export class EvaluationBatch {
   }
 
   async #plan(engine: Engine): Promise<BatchPlan> {
-    const { clock, metrics, scripts, evaluator } = this.#parts;
+    const { clock, metrics, scripts, evaluator } = this.#dependencies;
     const scripted = this.#scriptedWrites;
     scripts.checkBans(scripted);
     const isOnTrial = !scripts.areProven(scripted);
@@ -143,7 +143,8 @@ export class EvaluationBatch {
   async #recover(error: unknown): Promise<void> {
     const waiters = this.#waiters;
     const calls = this.#calls.filter((call) => !(call instanceof RegisteredWaiter));
-    const run = (part: readonly RedisCall[]): Promise<void> => new EvaluationBatch(part, this.#parts).run();
+    const run = (part: readonly RedisCall[]): Promise<void> =>
+      new EvaluationBatch(part, this.#dependencies).run();
     if (isShiplogError(error) && refusalOf(error) === undefined) {
       for (const call of calls) call.reject(error);
       for (const waiter of waiters) waiter.noteInDoubt();
@@ -166,18 +167,18 @@ export class EvaluationBatch {
   async #recoverWaiters(waiters: readonly RegisteredWaiter[], error: unknown): Promise<void> {
     if (waiters.length <= 1) return this.#decline(waiters, error);
     const older = waiters.slice(0, waiters.length >> 1);
-    await new EvaluationBatch(older, this.#parts).run();
+    await new EvaluationBatch(older, this.#dependencies).run();
     if (older.some(({ isDeclined }) => isDeclined)) return;
-    await new EvaluationBatch(waiters.slice(older.length), this.#parts).run();
+    await new EvaluationBatch(waiters.slice(older.length), this.#dependencies).run();
   }
 
   async #decline(calls: readonly RedisCall[], error: unknown): Promise<void> {
     const reason = this.#reasonFor(error);
-    await Promise.all(calls.map((call) => this.#parts.commits.decline(call, reason)));
+    await Promise.all(calls.map((call) => this.#dependencies.commits.decline(call, reason)));
   }
 
   #reasonFor(error: unknown): DeclineReason {
-    const { logger, scripts } = this.#parts;
+    const { logger, scripts } = this.#dependencies;
     if (error instanceof Declined) return error.reason;
     if (error instanceof ScriptEnded && this.#scriptedWrites.length > 0) {
       const shas = scripts.ban(this.#scriptedWrites);

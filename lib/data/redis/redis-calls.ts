@@ -21,7 +21,7 @@ import { PrimaryScripts } from './primary-scripts.ts';
 import { Declined, RedisCall, type RedisOutcome } from './redis-call.ts';
 import { BatchCommits, type CommitHost } from './batch-commits.ts';
 import { BatchEvaluator } from './batch-evaluator.ts';
-import { EvaluationBatch, type EvaluationBatchParts } from './evaluation-batch.ts';
+import { EvaluationBatch, type EvaluationBatchDependencies } from './evaluation-batch.ts';
 import { BatchScheduler } from './batch-scheduler.ts';
 
 export interface RedisHost extends CommitHost {
@@ -39,7 +39,7 @@ export interface RedisHost extends CommitHost {
 
 export class RedisCalls {
   readonly #host: RedisHost;
-  readonly #parts: EvaluationBatchParts;
+  readonly #dependencies: EvaluationBatchDependencies;
   readonly #scheduler: BatchScheduler<RedisCall>;
   readonly #polls: WaitQueuePolls;
 
@@ -47,7 +47,7 @@ export class RedisCalls {
     const { clock, random, logger, metrics, reservations, isOpenFor } = host;
     const scripts = new PrimaryScripts(clock);
     this.#host = host;
-    this.#parts = {
+    this.#dependencies = {
       clock,
       logger,
       metrics,
@@ -59,7 +59,7 @@ export class RedisCalls {
     this.#scheduler = new BatchScheduler(clock, {
       keysOf: (call) => waitQueues.keysOf(call),
       run: (members, keys) =>
-        waitQueues.runBatch(members, keys, (calls) => new EvaluationBatch(calls, this.#parts).run()),
+        waitQueues.runBatch(members, keys, (calls) => new EvaluationBatch(calls, this.#dependencies).run()),
     });
     const waitQueues: WaitQueues = new WaitQueues(
       clock,
@@ -73,7 +73,7 @@ export class RedisCalls {
       clock,
       random,
       waitQueues,
-      commits: this.#parts.commits,
+      commits: this.#dependencies.commits,
       isOpenFor,
       waiterOf,
     });
@@ -93,7 +93,7 @@ export class RedisCalls {
     } catch (error) {
       if (!(error instanceof Declined)) throw error;
       call = new RedisCall(write, []);
-      void this.#parts.commits.decline(call, error.reason);
+      void this.#dependencies.commits.decline(call, error.reason);
     }
     const outcome = await call.outcome;
     if (outcome.declined === undefined) {
@@ -104,7 +104,7 @@ export class RedisCalls {
 
   stop(): Promise<void> {
     this.#polls.endAll();
-    return this.#parts.evaluator.stop();
+    return this.#dependencies.evaluator.stop();
   }
 
   /**
@@ -129,7 +129,7 @@ export class RedisCalls {
     const isKnown =
       version === EVALUATOR_VERSION && transactions.every(({ commands }) => commands.every(isCommand));
     if (!isKnown) throw new Declined('closed');
-    const { scripts } = this.#parts;
+    const { scripts } = this.#dependencies;
     scripts.checkBans([write]);
     scripts.learn(write);
     return transactions.map(({ commands, watched, seed, respVersion, audience, isDivisible }) => ({

@@ -17,7 +17,7 @@ import { type PastSnapshot, storedRowOf } from '../past/archived-past.ts';
 import { visitWrites } from '../past/logged-writes.ts';
 import type { Past } from '../past/past.ts';
 
-export interface PageRestorerParts {
+export interface PageRestorerDependencies {
   readonly engine: Engine;
   readonly clock: Clock;
   readonly past: Past;
@@ -37,7 +37,7 @@ export interface RestoredPages {
 }
 
 export class PageRestorer {
-  readonly #parts: PageRestorerParts;
+  readonly #dependencies: PageRestorerDependencies;
   readonly #mended = new Set<string>();
   /** The pages of the current level that are not found yet. */
   #missing = new Set<string>();
@@ -45,8 +45,8 @@ export class PageRestorer {
   #unwritten: PutOperation[] = [];
   #unwrittenLength = 0;
 
-  constructor(parts: PageRestorerParts) {
-    this.#parts = parts;
+  constructor(dependencies: PageRestorerDependencies) {
+    this.#dependencies = dependencies;
   }
 
   /**
@@ -69,7 +69,7 @@ export class PageRestorer {
   }
 
   async #searchTable(level: readonly string[]): Promise<void> {
-    const { engine, clock } = this.#parts;
+    const { engine, clock } = this.#dependencies;
     for (let start = 0; start < level.length; start += TURN_PAGES) {
       const keys = level.slice(start, start + TURN_PAGES);
       await engine.prefetchFromDisk(keys);
@@ -79,7 +79,7 @@ export class PageRestorer {
   }
 
   async #searchSnapshot(): Promise<void> {
-    for await (const rows of this.#parts.base?.rows(boundsAround(this.#missing)) ?? []) {
+    for await (const rows of this.#dependencies.base?.rows(boundsAround(this.#missing)) ?? []) {
       for (const row of rows) {
         const key = row.key.toString();
         if (this.#missing.has(key)) {
@@ -90,7 +90,7 @@ export class PageRestorer {
   }
 
   async #searchLog(): Promise<void> {
-    const { past, base } = this.#parts;
+    const { past, base } = this.#dependencies;
     const span = { afterLsn: base?.lsn ?? 0, throughLsn: past.headLsn };
     const bounds = boundsAround(this.#missing);
     for await (const batch of past.batches(span)) {
@@ -126,7 +126,7 @@ export class PageRestorer {
     const pages = this.#unwritten;
     this.#unwritten = [];
     this.#unwrittenLength = 0;
-    if (pages.length > 0) await this.#parts.commit(pages);
+    if (pages.length > 0) await this.#dependencies.commit(pages);
   }
 }
 

@@ -34,9 +34,9 @@ import type { Past } from '../past/past.ts';
 import { ChangedKeys } from './changed-keys.ts';
 import { traceEviction } from './eviction-trace.ts';
 import { findLastChanges } from './last-changes.ts';
-import { BATCH_KEYS, UndoWriter, type UndoWriterParts, type UndoneKey } from './undo-writer.ts';
+import { BATCH_KEYS, UndoWriter, type UndoWriterDependencies, type UndoneKey } from './undo-writer.ts';
 
-export type UndoParts = Omit<UndoWriterParts, 'base'>;
+export type UndoDependencies = Omit<UndoWriterDependencies, 'base'>;
 
 interface UndoPlan {
   /** The snapshot to start from, or undefined for the empty table at LSN 0. */
@@ -52,7 +52,7 @@ export class UndoRun implements RunningUndo {
   phase: RunningUndo['phase'] = 'reading';
   operationsRead = 0;
   lastChanges: readonly RangeChange[] = [];
-  readonly #parts: UndoParts;
+  readonly #dependencies: UndoDependencies;
   readonly #request: UndoRequest;
   readonly #base: PastSnapshot | undefined;
   readonly #writer: UndoWriter;
@@ -61,19 +61,23 @@ export class UndoRun implements RunningUndo {
   /** The large collections in the key range that had a page written or deleted between `to` and `until`. */
   readonly #pagedRoots = new Set<string>();
 
-  private constructor(parts: UndoParts, request: UndoRequest, { base, toLsn, untilLsn }: UndoPlan) {
-    this.#parts = parts;
+  private constructor(
+    dependencies: UndoDependencies,
+    request: UndoRequest,
+    { base, toLsn, untilLsn }: UndoPlan,
+  ) {
+    this.#dependencies = dependencies;
     this.#request = request;
     this.#base = base;
-    this.#writer = new UndoWriter({ ...parts, base }, request);
-    this.to = parts.past.positionOf(toLsn);
-    this.toWallMs = parts.past.wallMsOf(request.to);
-    this.until = parts.past.positionOf(untilLsn);
+    this.#writer = new UndoWriter({ ...dependencies, base }, request);
+    this.to = dependencies.past.positionOf(toLsn);
+    this.toWallMs = dependencies.past.wallMsOf(request.to);
+    this.until = dependencies.past.positionOf(untilLsn);
   }
 
   /** Finds the request's moments in the log, and checks that the past is known back to there. */
-  static async prepare(parts: UndoParts, request: UndoRequest): Promise<UndoRun> {
-    const { past } = parts;
+  static async prepare(dependencies: UndoDependencies, request: UndoRequest): Promise<UndoRun> {
+    const { past } = dependencies;
     past.refuseDisputed('to', request.to);
     const nowMs = past.timeOfDay(past.nowMs);
     const toWallMs = past.wallMsOf(request.to);
@@ -99,7 +103,7 @@ export class UndoRun implements RunningUndo {
         `"until" refers to log position ${until}, expected it after "to", which refers to position ${to}`,
       );
     }
-    return new UndoRun(parts, request, { base: await past.baseOf(toLsn), toLsn, untilLsn });
+    return new UndoRun(dependencies, request, { base: await past.baseOf(toLsn), toLsn, untilLsn });
   }
 
   get keysFound(): number {
@@ -123,13 +127,13 @@ export class UndoRun implements RunningUndo {
   }
 
   get positionBefore(): Position {
-    const { past } = this.#parts;
+    const { past } = this.#dependencies;
     const { written } = this.#writer;
     return past.positionOf(written === undefined ? past.headLsn : written.firstLsn - 1);
   }
 
   get position(): Position {
-    const { past } = this.#parts;
+    const { past } = this.#dependencies;
     return past.positionOf(this.#writer.written?.lastLsn ?? past.headLsn);
   }
 
@@ -140,17 +144,21 @@ export class UndoRun implements RunningUndo {
     if (this.#writer.damagedRoots.length > 0) throw lackingPages(this.#writer.damagedRoots);
     const { isDryRun, durability } = this.#request;
     if (!isDryRun && this.#writer.written === undefined) {
-      await this.#parts.writes.acknowledgeUnchanged(this.#parts.engine, durability);
+      await this.#dependencies.writes.acknowledgeUnchanged(this.#dependencies.engine, durability);
     }
     if (changedCount(this.counts) > 0) return;
     this.phase = 'reading';
-    this.lastChanges = await findLastChanges(this.#parts.past, this.#request.range, this.#base?.lsn ?? 0);
+    this.lastChanges = await findLastChanges(
+      this.#dependencies.past,
+      this.#request.range,
+      this.#base?.lsn ?? 0,
+    );
   }
 
   /** Undoes as much of the range as fits into memory, and returns where the rest begins. */
   async #undoSlice(rest: KeyBounds): Promise<Uint8Array> {
-    const { engine } = this.#parts;
-    const keys = new ChangedKeys(rest, this.#parts);
+    const { engine } = this.#dependencies;
+    const keys = new ChangedKeys(rest, this.#dependencies);
     this.#earlierKeyCount = this.keysFound;
     this.#slice = keys;
     this.phase = 'reading';
@@ -190,7 +198,7 @@ export class UndoRun implements RunningUndo {
   }
 
   async #read(keys: ChangedKeys, span: LogSpan, visit: (write: LoggedWrite) => void): Promise<void> {
-    for await (const batch of this.#parts.past.batches(span)) {
+    for await (const batch of this.#dependencies.past.batches(span)) {
       visitWrites(batch, { span, bounds: withPages(keys.bounds) }, visit);
       this.operationsRead += batch.lastLsn - batch.firstLsn + 1;
       if (keys.isTooLarge) await keys.shrink();

@@ -14,12 +14,12 @@ import type { GuardedCommit } from '../../write/guarded-commit.ts';
 import type { UndoRequest } from '../past/past-api.ts';
 import type { WriteService } from '../write-service.ts';
 import type { ChangedKey } from './changed-keys.ts';
-import { PageRestorer, type PageRestorerParts, type RestoredPages } from './page-restorer.ts';
+import { PageRestorer, type PageRestorerDependencies, type RestoredPages } from './page-restorer.ts';
 import { sparesLocks } from './spared-locks.ts';
 import { type KeyFacts, type UndoDecision, decideUndo, unlessExpired } from './undo-decision.ts';
 import { UndoTally } from './undo-tally.ts';
 
-export interface UndoWriterParts extends Omit<PageRestorerParts, 'commit'> {
+export interface UndoWriterDependencies extends Omit<PageRestorerDependencies, 'commit'> {
   /** The memory for the keys and old values of one slice. */
   readonly bytesMax: number;
   readonly writes: Pick<
@@ -54,7 +54,7 @@ export class UndoWriter {
   readonly tally: UndoTally;
   /** The collections that the undo leaves unchanged, because one of their old pages can't be found. */
   readonly damagedRoots: string[] = [];
-  readonly #parts: UndoWriterParts;
+  readonly #dependencies: UndoWriterDependencies;
   readonly #request: UndoRequest;
   readonly #sparesLocks: boolean;
   #pending = new Map<string, PendingWrite>();
@@ -65,9 +65,9 @@ export class UndoWriter {
   #batch = { keyCount: 0, length: 0 };
   #written: { readonly firstLsn: number; readonly lastLsn: number } | undefined;
 
-  constructor(parts: UndoWriterParts, request: UndoRequest) {
-    this.tally = new UndoTally(parts.engine.timeOfDay.corrections);
-    this.#parts = parts;
+  constructor(dependencies: UndoWriterDependencies, request: UndoRequest) {
+    this.tally = new UndoTally(dependencies.engine.timeOfDay.corrections);
+    this.#dependencies = dependencies;
     this.#request = request;
     this.#sparesLocks = sparesLocks(request.range);
   }
@@ -80,7 +80,7 @@ export class UndoWriter {
   /** Takes up to `BATCH_KEYS` keys. Some of their writes may wait for the next call, or for `finish`. */
   async add(keys: readonly UndoneKey[]): Promise<void> {
     const lookedUp = keys.filter(({ changed }) => mayExist(changed)).map(({ changed }) => changed.key);
-    if (lookedUp.length > 0) await this.#parts.engine.prefetchFromDisk(lookedUp);
+    if (lookedUp.length > 0) await this.#dependencies.engine.prefetchFromDisk(lookedUp);
     for (const key of keys) {
       this.#decide(key);
       await this.#flushIfFull();
@@ -99,7 +99,7 @@ export class UndoWriter {
    * `finish`.
    */
   async mend(rootKeys: ReadonlySet<string>): Promise<void> {
-    const { engine, writes } = this.#parts;
+    const { engine, writes } = this.#dependencies;
     const keys = [...rootKeys.difference(this.#doneRoots)];
     while (keys.length > 0) {
       using hold = writes.holdPages();
@@ -117,7 +117,7 @@ export class UndoWriter {
   }
 
   #decide({ changed, old }: UndoneKey): void {
-    const { table } = this.#parts.engine;
+    const { table } = this.#dependencies.engine;
     const { key, isWrittenLater, isEvicted } = changed;
     const nowMs = table.nowMs();
     // `storedRow` leaves the row cache to the keys that clients read.
@@ -141,7 +141,7 @@ export class UndoWriter {
   }
 
   async #writeRoots(): Promise<void> {
-    const { writes } = this.#parts;
+    const { writes } = this.#dependencies;
     const roots = this.#roots;
     this.#roots = new Map();
     using hold = writes.holdPages();
@@ -164,7 +164,7 @@ export class UndoWriter {
   async #restorePages(roots: ReadonlyMap<string, Value>): Promise<RestoredPages> {
     const commit = async (pages: readonly PutOperation[]): Promise<unknown> =>
       this.#request.isDryRun || (await this.#commit(pages, () => true));
-    const restored = await new PageRestorer({ ...this.#parts, commit }).restore(roots);
+    const restored = await new PageRestorer({ ...this.#dependencies, commit }).restore(roots);
     this.damagedRoots.push(...restored.damaged);
     return restored;
   }
@@ -180,7 +180,7 @@ export class UndoWriter {
     this.#pending = new Map();
     this.#batch = { keyCount: 0, length: 0 };
     this.#request.signal.throwIfAborted();
-    if (pending.size === 0) return await nextTurn(this.#parts.clock);
+    if (pending.size === 0) return await nextTurn(this.#dependencies.clock);
     const operations = Array.from(pending.values(), ({ operation }) => operation);
     const written = new Set(
       await this.#commit(operations, (key, hasUnsyncedWrite) =>
@@ -196,7 +196,7 @@ export class UndoWriter {
     const { key, isWrittenLater, isEvicted } = changed;
     if (isWrittenLater || isEvicted) return false;
     // The queue lets a put pass an unsynced expiry. If the key is still alive, that expiry is an eviction.
-    return !hasUnsyncedWrite(key) || this.#parts.engine.table.get(key) === undefined;
+    return !hasUnsyncedWrite(key) || this.#dependencies.engine.table.get(key) === undefined;
   }
 
   /** Returns the operations that were written. The others have given way to a client's write. */
@@ -204,7 +204,7 @@ export class UndoWriter {
     operations: readonly DataOperation[],
     shouldWrite: GuardedCommit['shouldWrite'],
   ): Promise<readonly DataOperation[]> {
-    const { engine, clock, writes } = this.#parts;
+    const { engine, clock, writes } = this.#dependencies;
     const { durability, quotaName, signal } = this.#request;
     const guarded = { quotaName, operations, shouldWrite };
     signal.throwIfAborted();

@@ -100,7 +100,7 @@ export interface Evaluation extends Pick<
   readonly usesTime: boolean;
 }
 
-export interface EvaluationParts {
+export interface EvaluationOptions {
   /** The Lua interpreter. It is required if a transaction contains a script. */
   readonly interpreter?: Interpreter | undefined;
   readonly bounds?: Bounds | undefined;
@@ -140,7 +140,7 @@ const STILL_WAITING: Outcome = {
 export function evaluate(
   transactions: readonly Transaction[],
   rows: Rows,
-  { interpreter, bounds, afterCommand }: EvaluationParts = {},
+  { interpreter, bounds, afterCommand }: EvaluationOptions = {},
 ): Evaluation {
   const view = new View(rows, interpreter, bounds);
   let replyBytes = 0;

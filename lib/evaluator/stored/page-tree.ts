@@ -18,7 +18,7 @@ export type PageSource = (ids: readonly string[]) => readonly Bytes[] | undefine
 /**
  * What a `PageTree` needs to load and decode its pages. Both decoders throw a SyntaxError for a corrupt page.
  */
-export interface TreeParts<Leaf, Type extends MarkedType> {
+export interface TreeOptions<Leaf, Type extends MarkedType> {
   readonly key: Bytes;
   readonly type: Type;
   readonly source: PageSource;
@@ -47,15 +47,15 @@ export interface Branch<Leaf = unknown> {
 export class PageTree<Leaf, Type extends MarkedType = MarkedType> {
   readonly type: Type;
   readonly root: Branch<Leaf>;
-  readonly #parts: TreeParts<Leaf, Type>;
+  readonly #options: TreeOptions<Leaf, Type>;
 
   /** The methods throw a ReplyError if a page is damaged. */
   constructor(
-    parts: TreeParts<Leaf, Type>,
+    options: TreeOptions<Leaf, Type>,
     root: Index | { readonly members: Leaf; readonly count: number },
   ) {
-    this.type = parts.type;
-    this.#parts = parts;
+    this.type = options.type;
+    this.#options = options;
     if ('refs' in root) {
       const { height, refs } = root;
       const count = refs.reduce((sum, ref) => sum + ref.count, 0);
@@ -66,7 +66,7 @@ export class PageTree<Leaf, Type extends MarkedType = MarkedType> {
   }
 
   get cache(): ScoreCache | undefined {
-    return this.#parts.cache;
+    return this.#options.cache;
   }
 
   /**
@@ -120,7 +120,7 @@ export class PageTree<Leaf, Type extends MarkedType = MarkedType> {
   }
 
   #valuesOf(branches: readonly Branch<Leaf>[]): readonly Bytes[] | undefined {
-    return branches.length === 0 ? [] : this.#parts.source(branches.map(({ ref }) => ref!.id));
+    return branches.length === 0 ? [] : this.#options.source(branches.map(({ ref }) => ref!.id));
   }
 
   #fill(branch: Branch<Leaf>, value: Bytes): void {
@@ -129,7 +129,7 @@ export class PageTree<Leaf, Type extends MarkedType = MarkedType> {
       return;
     }
     this.#decoding(() => {
-      const index = this.#parts.decodeIndex(value);
+      const index = this.#options.decodeIndex(value);
       expectForm(index.height === branch.height);
       branch.children = branchesOf(index.refs, index.height - 1);
       this.cache?.addIndex(branch.ref!.id, index);
@@ -137,11 +137,11 @@ export class PageTree<Leaf, Type extends MarkedType = MarkedType> {
   }
 
   #decodeLeaf({ ref }: Branch<Leaf>, value: Bytes): Leaf {
-    return this.#decoding(() => this.#parts.decodeLeaf(value, ref!.id));
+    return this.#decoding(() => this.#options.decodeLeaf(value, ref!.id));
   }
 
   #decoding<Result>(decode: () => Result): Result {
-    return decodingOf(this.#parts.key, this.type, decode);
+    return decodingOf(this.#options.key, this.type, decode);
   }
 }
 

@@ -21,7 +21,7 @@ const SLOW_COUNT_MIN = 10;
 const SPACE_REMEDY = 'make room on the disk, or enlarge it';
 const SPEED_REMEDY = 'stop other programs that keep the disk busy, or replace the disk';
 
-export interface DiskChecksParts {
+export interface DiskChecksDependencies {
   readonly environment: Pick<Environment, 'clock' | 'disk'>;
   readonly path: string;
   readonly generation: Pick<GenerationSlot, 'engine'>;
@@ -31,7 +31,7 @@ export interface DiskChecksParts {
 }
 
 export class DiskChecks implements CheckSource {
-  readonly #parts: DiskChecksParts;
+  readonly #dependencies: DiskChecksDependencies;
   readonly #space: LastTrial;
   readonly #speed: LastTrial;
   /** The number of samples since the latest probe began. */
@@ -40,15 +40,15 @@ export class DiskChecks implements CheckSource {
   #slowCount = 0;
   #refusalCount = 0;
 
-  constructor(parts: DiskChecksParts) {
-    const { clock } = parts.environment;
-    this.#parts = parts;
+  constructor(dependencies: DiskChecksDependencies) {
+    const { clock } = dependencies.environment;
+    this.#dependencies = dependencies;
     this.#space = new LastTrial({ name: 'disk-space', clock, validMs: VALID_MS });
     this.#speed = new LastTrial({ name: 'disk-speed', clock, validMs: VALID_MS });
   }
 
   checks(): readonly Check[] {
-    const ailment = this.#parts.ailment();
+    const ailment = this.#dependencies.ailment();
     return [
       ailment === 'disk-full'
         ? triedCheck('disk-space', { cause: AILMENTS[ailment], remedy: SPACE_REMEDY })
@@ -87,7 +87,7 @@ export class DiskChecks implements CheckSource {
   }
 
   async #trySpace(): Promise<void> {
-    const { environment, path, generation } = this.#parts;
+    const { environment, path, generation } = this.#dependencies;
     const freeBytes = await environment.disk.freeBytes(path);
     const { engine } = generation;
     // A small table on a small disk needs no more room than a second copy of itself.
@@ -107,7 +107,7 @@ export class DiskChecks implements CheckSource {
   }
 
   async #trySpeed(): Promise<void> {
-    const { environment, writeProbe } = this.#parts;
+    const { environment, writeProbe } = this.#dependencies;
     const startMs = environment.clock.monotonicMs();
     await writeProbe.write();
     if (environment.clock.monotonicMs() - startMs < SLOW_MS) {

@@ -17,7 +17,7 @@ import { FOREIGN_LOCK_REMEDY, FOREIGN_LOCKS } from '../../storage/table/foreign-
 import type { GenerationSlot } from '../generation-slot.ts';
 import type { NodeOptions } from '../node-options.ts';
 
-export interface StateChecksParts {
+export interface StateChecksDependencies {
   readonly node: Pick<NodeOptions, 'environment' | 'version'>;
   readonly directory: Pick<DataDirectory, 'identity'>;
   readonly members: Pick<MemberList, 'all'>;
@@ -28,20 +28,20 @@ export interface StateChecksParts {
 }
 
 export class StateChecks implements CheckSource {
-  readonly #parts: StateChecksParts;
+  readonly #dependencies: StateChecksDependencies;
   readonly #replication: LastingFailure;
   readonly #tableLock: LastingFailure;
 
-  constructor(parts: StateChecksParts) {
-    this.#parts = parts;
+  constructor(dependencies: StateChecksDependencies) {
+    this.#dependencies = dependencies;
     this.#replication = new LastingFailure({
       name: 'replication',
-      clock: parts.node.environment.clock,
-      failure: () => (commitsWrites(parts.role.state) ? this.#absentMembers() : this.#lostPrimary()),
+      clock: dependencies.node.environment.clock,
+      failure: () => (commitsWrites(dependencies.role.state) ? this.#absentMembers() : this.#lostPrimary()),
     });
     this.#tableLock = new LastingFailure({
       name: 'table-lock',
-      clock: parts.node.environment.clock,
+      clock: dependencies.node.environment.clock,
       failure: () => this.#foreignLock(),
     });
   }
@@ -52,7 +52,7 @@ export class StateChecks implements CheckSource {
       triedCheck('versions', this.#otherVersions()),
       triedCheck('log-format', this.#outdatedFollowers()),
       triedCheck('table', this.#damage()),
-      this.#parts.generation.engine?.isLockedOut === true
+      this.#dependencies.generation.engine?.isLockedOut === true
         ? triedCheck('table-lock', this.#foreignLock())
         : this.#tableLock.sample(),
       triedCheck('salvage', this.#waitingSalvage()),
@@ -66,7 +66,7 @@ export class StateChecks implements CheckSource {
   }
 
   #absentMembers(): CheckFailure | undefined {
-    const { members, directory } = this.#parts;
+    const { members, directory } = this.#dependencies;
     const presentIds = new Set([directory.identity, ...this.#connected()].map(({ nodeId }) => nodeId));
     const absent = members.all.filter(({ nodeId }) => !presentIds.has(nodeId));
     if (absent.length === 0) return undefined;
@@ -77,7 +77,7 @@ export class StateChecks implements CheckSource {
   }
 
   #lostPrimary(): CheckFailure | undefined {
-    const { directory, role, upstream } = this.#parts;
+    const { directory, role, upstream } = this.#dependencies;
     const { fence } = directory.identity;
     if (fence !== null) {
       const mayRejoin = fence.kind === 'diverged' && fence.isForeign !== true;
@@ -103,7 +103,7 @@ export class StateChecks implements CheckSource {
   }
 
   #otherVersions(): CheckFailure | undefined {
-    const own = this.#parts.node.version;
+    const own = this.#dependencies.node.version;
     const others = this.#connected()
       .filter(({ version }) => version !== own)
       .map(({ name, version }) => `${name} runs ${version ?? 'an earlier release'}`);
@@ -115,7 +115,7 @@ export class StateChecks implements CheckSource {
   }
 
   #outdatedFollowers(): CheckFailure | undefined {
-    const names = this.#parts.generation.downstream?.sender.outdatedFollowers.names ?? [];
+    const names = this.#dependencies.generation.downstream?.sender.outdatedFollowers.names ?? [];
     if (names.length === 0) return undefined;
     return {
       cause: `its log is too new for ${names.join(', ')}, where reads get old values`,
@@ -124,7 +124,7 @@ export class StateChecks implements CheckSource {
   }
 
   #damage(): CheckFailure | undefined {
-    const finding = this.#parts.generation.engine?.tableHealth.finding;
+    const finding = this.#dependencies.generation.engine?.tableHealth.finding;
     if (finding?.isSound !== false) return undefined;
     return {
       cause: finding.reason ?? 'its table is damaged',
@@ -133,12 +133,12 @@ export class StateChecks implements CheckSource {
   }
 
   #foreignLock(): CheckFailure | undefined {
-    const lock = this.#parts.generation.engine?.store.foreignLock;
+    const lock = this.#dependencies.generation.engine?.store.foreignLock;
     return lock && { cause: FOREIGN_LOCKS[lock], remedy: FOREIGN_LOCK_REMEDY };
   }
 
   #waitingSalvage(): CheckFailure | undefined {
-    if (this.#parts.salvage.pending.length === 0) return undefined;
+    if (this.#dependencies.salvage.pending.length === 0) return undefined;
     return {
       cause: 'it keeps operations that a failover left behind',
       remedy: 'decide about them with shiplog salvage, on its machine',
@@ -146,6 +146,9 @@ export class StateChecks implements CheckSource {
   }
 
   #connected(): readonly Follower[] {
-    return this.#parts.generation.downstream?.followers.all.filter(({ streamId }) => streamId !== null) ?? [];
+    return (
+      this.#dependencies.generation.downstream?.followers.all.filter(({ streamId }) => streamId !== null) ??
+      []
+    );
   }
 }

@@ -16,7 +16,7 @@ import type { GatewayStats } from '../observe/gateway-stats.ts';
 import type { Database } from '../store/database.ts';
 import type { TransactionQueue } from '../transactions/transaction-queue.ts';
 
-export interface FollowParts {
+export interface FollowDependencies {
   readonly clock: Clock;
   readonly queue: TransactionQueue;
   readonly stats: GatewayStats;
@@ -35,18 +35,18 @@ const FOLLOW_MS = 3_600_000;
 const RETRY_MS = 1_000;
 
 export class FollowedCalls {
-  readonly #parts: FollowParts;
+  readonly #dependencies: FollowDependencies;
   readonly #callers = new Set<Caller>();
   /** The unfinished work of `putBack` and `insist`, which `close` waits for. */
   readonly #pending = new Set<Promise<unknown>>();
   #hasGivenUp = false;
 
-  constructor(parts: FollowParts) {
-    this.#parts = parts;
+  constructor(dependencies: FollowDependencies) {
+    this.#dependencies = dependencies;
   }
 
   start(transaction: Transaction, database: Database, role: QueueRole = 'worker'): FollowedCall {
-    const { clock, queue } = this.#parts;
+    const { clock, queue } = this.#dependencies;
     const caller = new Caller(clock, FOLLOW_MS, () => {});
     caller.role = role;
     caller.noteProgress();
@@ -98,7 +98,7 @@ export class FollowedCalls {
 
   /** Waits for the writes of `putBack` and `insist` to finish, and cancels them after the timeout. */
   async close(timeoutMs: number): Promise<void> {
-    const timer = this.#parts.clock.setTimer(timeoutMs, () => {
+    const timer = this.#dependencies.clock.setTimer(timeoutMs, () => {
       this.#hasGivenUp = true;
       for (const caller of this.#callers) caller.hangUp();
     });
@@ -112,7 +112,7 @@ export class FollowedCalls {
   }
 
   async #repeat(transaction: Transaction, database: Database, role: QueueRole): Promise<Reply[]> {
-    const { clock, warn } = this.#parts;
+    const { clock, warn } = this.#dependencies;
     const endMs = clock.monotonicMs() + FOLLOW_MS;
     for (;;) {
       try {
@@ -132,7 +132,7 @@ export class FollowedCalls {
    * Retries the command that pushes an element back, for example until an outage ends or a quota has room.
    */
   async #return(first: FollowedCall, argv: Argv, database: Database): Promise<void> {
-    const { clock, stats, warn } = this.#parts;
+    const { clock, stats, warn } = this.#dependencies;
     for (let call = first; ; call = this.start({ commands: [argv] }, database)) {
       try {
         const [reply] = await call.replies;
@@ -149,8 +149,8 @@ export class FollowedCalls {
   }
 
   #noteLoss(cause: unknown): void {
-    this.#parts.stats.counts.lostElements += 1;
-    this.#parts.warn(`an element that a blocked command has taken may be lost: ${messageOf(cause)}`);
+    this.#dependencies.stats.counts.lostElements += 1;
+    this.#dependencies.warn(`an element that a blocked command has taken may be lost: ${messageOf(cause)}`);
   }
 }
 

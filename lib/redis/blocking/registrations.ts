@@ -20,12 +20,12 @@ import {
   emptyPoll,
 } from '../../protocol/wait-queue-document.ts';
 import type { RedisRequest } from '../../protocol/redis-document.ts';
-import type { GroupParts } from '../transactions/group-parts.ts';
+import type { GroupDependencies } from '../transactions/group-dependencies.ts';
 import { requestHeadOf } from '../transactions/primary-run.ts';
 import type { TransactionQueue } from '../transactions/transaction-queue.ts';
 import type { BlockedCommand } from './blocked-command.ts';
 
-export interface RegistrationParts extends GroupParts {
+export interface RegistrationDependencies extends GroupDependencies {
   readonly client: Pick<GatewayClient, 'newRegistrationId' | 'pollWaitQueues' | 'resolveRegistration'>;
   readonly queue: Pick<TransactionQueue, 'hasAbandoned'>;
   /** Aborts when the gateway closes. */
@@ -89,7 +89,7 @@ const BACKOFF_MS = 10_000;
 const LONE_FAILURES_MAX = 5;
 
 export class Registrations {
-  readonly #parts: RegistrationParts;
+  readonly #dependencies: RegistrationDependencies;
   readonly #registrations = new Map<string, Registration>();
   /** The registrations that have not been sent in the current session. */
   #unsent = new Set<Registration>();
@@ -105,13 +105,13 @@ export class Registrations {
   #isRecovering = false;
   #isPollDue = false;
 
-  constructor(parts: RegistrationParts) {
-    this.#parts = parts;
+  constructor(dependencies: RegistrationDependencies) {
+    this.#dependencies = dependencies;
   }
 
   /** Registers a blocked command on the primary, and returns a function that withdraws it. */
   register(command: BlockedCommand, { startMs, onEnd, countExtraWaiters }: RegistrationOwner): () => void {
-    const id = this.#parts.client.newRegistrationId();
+    const id = this.#dependencies.client.newRegistrationId();
     const registration: Registration = {
       id,
       dequeues: command.dequeues,
@@ -162,13 +162,13 @@ export class Registrations {
     database,
     version,
   }: BlockedCommand): Promise<RedisRequest | undefined> {
-    const { clock, cluster, queue } = this.#parts;
+    const { clock, cluster, queue } = this.#dependencies;
     if (clock.monotonicMs() < this.#backoffEndsMs || sizeOfArgv(argv) > COMMAND_BYTES_MAX) return undefined;
     // A disconnected client's write to these keys may still be in flight, and must not be applied after a pop
     // that the client sends on a new connection. Only a non-blocking attempt waits for that write.
     if (dequeues && queue.hasAbandoned(database, keys)) return undefined;
     if (!(await cluster.primaryRoute.isOpen())) return undefined;
-    const head = requestHeadOf(database, this.#parts, await cluster.allowsPages());
+    const head = requestHeadOf(database, this.#dependencies, await cluster.allowsPages());
     const transaction = { commands: [argv], watched: [], seed: 0, respVersion: version };
     return { ...head, role: 'worker', transactions: [transaction] };
   }
@@ -181,11 +181,11 @@ export class Registrations {
   #pollSoon(): void {
     if (this.#isPollDue) return;
     this.#isPollDue = true;
-    this.#parts.clock.defer(() => {
+    this.#dependencies.clock.defer(() => {
       this.#isPollDue = false;
       const { id, unansweredCount } = this.#session;
       const hasNews = id !== undefined && this.#unsent.size + this.#withdrawals.length > 0;
-      if (this.#registrations.size === 0 || this.#isRecovering || this.#parts.closed.aborted) return;
+      if (this.#registrations.size === 0 || this.#isRecovering || this.#dependencies.closed.aborted) return;
       if (unansweredCount === 0 || (hasNews && unansweredCount < UNANSWERED_MAX)) {
         void this.#poll(this.#session);
       }
@@ -210,7 +210,7 @@ export class Registrations {
   }
 
   #nextPoll(session: string): WaitQueuePoll {
-    const nowMs = this.#parts.clock.monotonicMs();
+    const nowMs = this.#dependencies.clock.monotonicMs();
     const registrations: RegistrationDocument[] = [];
     let bytes = 0;
     for (const registration of this.#unsent) {
@@ -240,7 +240,7 @@ export class Registrations {
   }
 
   #send(poll: WaitQueuePoll, request: RedisRequest): Promise<WaitQueueAnswer | undefined> {
-    const { client, closed } = this.#parts;
+    const { client, closed } = this.#dependencies;
     return client.pollWaitQueues(JSON.stringify({ ...request, transactions: [], line: poll }), {
       signal: closed,
     });
@@ -275,7 +275,7 @@ export class Registrations {
   }
 
   #backOff(durationMs: number): void {
-    this.#backoffEndsMs = this.#parts.clock.monotonicMs() + durationMs;
+    this.#backoffEndsMs = this.#dependencies.clock.monotonicMs() + durationMs;
   }
 
   /**
@@ -289,7 +289,7 @@ export class Registrations {
       if (registration.sentCount === 0 || !registration.dequeues) this.#end(registration, 'declined');
     }
     await work();
-    if (this.#registrations.size > 0) await sleep(this.#parts.clock, RETRY_MS);
+    if (this.#registrations.size > 0) await sleep(this.#dependencies.clock, RETRY_MS);
     this.#isRecovering = false;
   }
 
@@ -298,7 +298,7 @@ export class Registrations {
    * does not support registrations but can respond from their idempotency records.
    */
   async #resolveEach(): Promise<void> {
-    const { client, closed } = this.#parts;
+    const { client, closed } = this.#dependencies;
     this.#backOff(BACKOFF_MS);
     for (const { id, request, sentCount } of [...this.#registrations.values()]) {
       if (sentCount === 0) continue;
@@ -312,9 +312,11 @@ export class Registrations {
   async #noteFailure(error: unknown): Promise<void> {
     this.#backOff(refusalOf(error) === 'request' ? BACKOFF_MS : AFTER_FAILURE_MS);
     if (this.#registrations.size === 0) return;
-    this.#loneFailureCount = (await this.#parts.cluster.takesWrites()) ? this.#loneFailureCount + 1 : 0;
+    this.#loneFailureCount = (await this.#dependencies.cluster.takesWrites())
+      ? this.#loneFailureCount + 1
+      : 0;
     if (this.#loneFailureCount < LONE_FAILURES_MAX) return;
-    this.#parts.warn(
+    this.#dependencies.warn(
       `blocked commands have lost their places, and maybe an element each: ${messageOf(error)}`,
     );
     for (const registration of this.#registrations.values()) this.#end(registration, 'declined');

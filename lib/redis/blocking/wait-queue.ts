@@ -19,7 +19,7 @@ import { type FollowedCalls, isRefusal, lacksSpace } from './followed-calls.ts';
 import type { RegistrationEnd, Registrations } from './registrations.ts';
 import type { QueueOfWaiter, Waiter } from './waiter.ts';
 
-export interface WaitQueueParts {
+export interface WaitQueueDependencies {
   readonly clock: Clock;
   /** The gateway's timeout for ordinary, non-blocking commands. */
   readonly timeoutMs: number;
@@ -60,7 +60,7 @@ const ATTEMPTS_MAX = 256;
 
 export class WaitQueue implements QueueOfWaiter {
   readonly command: BlockedCommand;
-  readonly #parts: WaitQueueParts;
+  readonly #dependencies: WaitQueueDependencies;
   readonly #host: WaitQueueHost;
   /** The oldest waiter comes first. */
   readonly #waiters = new Set<Waiter>();
@@ -88,9 +88,9 @@ export class WaitQueue implements QueueOfWaiter {
   #servedCount = 0;
   #isBalanceDue = false;
 
-  constructor(command: BlockedCommand, parts: WaitQueueParts, host: WaitQueueHost) {
+  constructor(command: BlockedCommand, dependencies: WaitQueueDependencies, host: WaitQueueHost) {
     this.command = command;
-    this.#parts = parts;
+    this.#dependencies = dependencies;
     this.#host = host;
     this.#phase = command.isFirstAttempt ? 'polling' : 'registering';
   }
@@ -130,7 +130,7 @@ export class WaitQueue implements QueueOfWaiter {
   drain(waiter: Waiter): void {
     if (this.command.blocking.delivers !== true) return waiter.resolve(undefined);
     this.#isDraining = true;
-    waiter.expireAt(this.#parts.clock.monotonicMs());
+    waiter.expireAt(this.#dependencies.clock.monotonicMs());
     this.balanceSoon();
   }
 
@@ -226,14 +226,14 @@ export class WaitQueue implements QueueOfWaiter {
     const { database, blocking } = this.command;
     const undos = this.#undelivered.splice(0).map((reply) => blocking.undo!(stringsOf(reply)));
     this.#isReturning = true;
-    void this.#parts.followedCalls.putBack(undos.reverse(), database).then(() => {
+    void this.#dependencies.followedCalls.putBack(undos.reverse(), database).then(() => {
       this.#isReturning = false;
       this.balanceSoon();
     });
   }
 
   #register(owner: Waiter): void {
-    const withdraw = this.#parts.registrations.register(this.command, {
+    const withdraw = this.#dependencies.registrations.register(this.command, {
       startMs: owner.startMs,
       onEnd: (end) => this.#endRegistration(registration, end),
       countExtraWaiters: () =>
@@ -255,7 +255,7 @@ export class WaitQueue implements QueueOfWaiter {
 
   #startNonBlocking(): void {
     const { database, version, commands } = this.command;
-    const { replies, withdraw } = this.#parts.followedCalls.start({ commands, version }, database);
+    const { replies, withdraw } = this.#dependencies.followedCalls.start({ commands, version }, database);
     const [oldest] = this.#waiters;
     const owner = this.#waiters.values().find(({ ticket }) => ticket > this.#emptyTicket) ?? oldest!;
     const attempt: Attempt = { owner, isNonBlocking: true, ticket: this.#ticketCount, withdraw };
@@ -289,7 +289,9 @@ export class WaitQueue implements QueueOfWaiter {
   #failNonBlocking({ owner }: Attempt, error: unknown): void {
     if (isRefusal(error) && this.#waiters.has(owner)) return owner.reject(error);
     if (lacksSpace(error)) {
-      this.#parts.warn(`a blocked command waits, because its pop has failed with the error ${error.code}`);
+      this.#dependencies.warn(
+        `a blocked command waits, because its pop has failed with the error ${error.code}`,
+      );
     }
     this.#pause();
   }
@@ -317,7 +319,7 @@ export class WaitQueue implements QueueOfWaiter {
     if (this.#phase === 'pausing') return;
     this.#phase = 'pausing';
     this.#nonBlockingMax = 1;
-    this.#pauseTimer = this.#parts.clock.setTimer(this.#host.pauseMs, () => {
+    this.#pauseTimer = this.#dependencies.clock.setTimer(this.#host.pauseMs, () => {
       this.#phase = this.command.isFirstAttempt ? 'polling' : 'registering';
       this.balanceSoon();
     });

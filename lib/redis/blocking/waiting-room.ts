@@ -11,7 +11,7 @@ import { GATEWAY_LIMITS } from '../limits.ts';
 import type { Database } from '../store/database.ts';
 import { Alarms } from './alarms.ts';
 import type { BlockedCommand } from './blocked-command.ts';
-import { WaitQueue, type WaitQueueHost, type WaitQueueParts } from './wait-queue.ts';
+import { WaitQueue, type WaitQueueHost, type WaitQueueDependencies } from './wait-queue.ts';
 import { Waiter } from './waiter.ts';
 
 /**
@@ -24,7 +24,7 @@ const ATTEMPTS_PER_MS_MAX = 4;
 const GRACE_MS = 250;
 
 export class WaitingRoom implements WaitQueueHost {
-  readonly #parts: WaitQueueParts;
+  readonly #dependencies: WaitQueueDependencies;
   readonly #alarms: Alarms;
   /** All wait queues with their names. A queue that is private to one client has no name. */
   readonly #names = new Map<WaitQueue, string | undefined>();
@@ -35,9 +35,9 @@ export class WaitingRoom implements WaitQueueHost {
   readonly #heldUp = new Set<WaitQueue>();
   readonly #resolved = new Broadcast();
 
-  constructor(parts: WaitQueueParts) {
-    this.#parts = parts;
-    this.#alarms = new Alarms(parts.clock);
+  constructor(dependencies: WaitQueueDependencies) {
+    this.#dependencies = dependencies;
+    this.#alarms = new Alarms(dependencies.clock);
   }
 
   get waiterCount(): number {
@@ -60,10 +60,10 @@ export class WaitingRoom implements WaitQueueHost {
     const { timeoutMs, delivers } = command.blocking;
     // If XREADGROUP replied nil while an entry was in flight, the entry would stay pending. So its grace
     // period is long enough for a failover.
-    const graceMs = delivers ? this.#parts.timeoutMs : GRACE_MS;
+    const graceMs = delivers ? this.#dependencies.timeoutMs : GRACE_MS;
     const waiter = new Waiter(
       this.#alarms,
-      { startMs: this.#parts.clock.monotonicMs(), timeoutMs, graceMs },
+      { startMs: this.#dependencies.clock.monotonicMs(), timeoutMs, graceMs },
       interrupted,
     );
     waitQueue.add(waiter);
@@ -86,7 +86,7 @@ export class WaitingRoom implements WaitQueueHost {
    */
   async close(timeoutMs: number): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
-    const timer = this.#parts.clock.setTimer(timeoutMs, resolve);
+    const timer = this.#dependencies.clock.setTimer(timeoutMs, resolve);
     const check = (): void => void (this.#inDoubt.size === 0 && resolve());
     this.#resolved.listen(check);
     check();
@@ -139,7 +139,7 @@ export class WaitingRoom implements WaitQueueHost {
         `ERR the blocked commands of a gateway may wait for at most ${blockedKeysMax} keys`,
       );
     }
-    const waitQueue = new WaitQueue(command, this.#parts, this);
+    const waitQueue = new WaitQueue(command, this.#dependencies, this);
     for (const key of keys) this.#waitQueueCounts.set(key, (this.#waitQueueCounts.get(key) ?? 0) + 1);
     this.#names.set(waitQueue, name);
     if (name !== undefined) this.#waitQueues.set(name, waitQueue);

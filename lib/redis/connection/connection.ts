@@ -18,7 +18,7 @@ import { claimOf, hasGivenUp } from './half-close.ts';
 import type { MemoryBudget, MemoryHolder } from './memory-budget.ts';
 import { ReplyOutbox } from './reply-outbox.ts';
 
-export interface ConnectionParts extends GatewayContext {
+export interface ConnectionDependencies extends GatewayContext {
   readonly timeoutMs: number;
   readonly budget: MemoryBudget;
 }
@@ -49,7 +49,7 @@ const AFTER_REFUSAL_MS = 2_000;
 
 export class Connection implements ConnectionControl, MemoryHolder {
   readonly #socket: Socket;
-  readonly #parts: ConnectionParts;
+  readonly #dependencies: ConnectionDependencies;
   readonly #session: Session;
   readonly #inbox = new CommandInbox();
   readonly #outbox: ReplyOutbox;
@@ -74,17 +74,17 @@ export class Connection implements ConnectionControl, MemoryHolder {
   #drainTimer: Timer | undefined;
   #silenceTimer: Timer | undefined;
 
-  constructor(socket: Socket, id: number, parts: ConnectionParts) {
+  constructor(socket: Socket, id: number, dependencies: ConnectionDependencies) {
     this.#socket = socket;
-    this.#parts = parts;
+    this.#dependencies = dependencies;
     this.#outbox = new ReplyOutbox(socket);
-    this.#startedMs = parts.clock.monotonicMs();
-    const caller = new Caller(parts.clock, parts.timeoutMs, (bytes) => {
+    this.#startedMs = dependencies.clock.monotonicMs();
+    const caller = new Caller(dependencies.clock, dependencies.timeoutMs, (bytes) => {
       this.#rowBytes = bytes;
       this.#account();
     });
-    this.#session = new Session(parts, id, caller, this);
-    parts.budget.add(this);
+    this.#session = new Session(dependencies, id, caller, this);
+    dependencies.budget.add(this);
     socket.on('data', (chunk: Buffer) => this.#receive(chunk));
     socket.on('drain', () => this.resume());
     socket.on('end', () => this.#onInputEnd());
@@ -142,7 +142,7 @@ export class Connection implements ConnectionControl, MemoryHolder {
       return void this.#heldMessages.push(() => this.pushShared(encoded, onSent));
     }
     if (!this.#socket.writable) return onSent();
-    this.#parts.stats.counts.sentBytes += encoded.length;
+    this.#dependencies.stats.counts.sentBytes += encoded.length;
     this.#outbox.sendShared(encoded, onSent);
   }
 
@@ -151,7 +151,7 @@ export class Connection implements ConnectionControl, MemoryHolder {
    */
   drain(): void {
     this.#apply('drain');
-    this.#endIfQuietIn(this.#startedMs + LONG_IDLE_MS - this.#parts.clock.monotonicMs());
+    this.#endIfQuietIn(this.#startedMs + LONG_IDLE_MS - this.#dependencies.clock.monotonicMs());
   }
 
   /** Closes the connection once the running commands have finished. */
@@ -168,9 +168,11 @@ export class Connection implements ConnectionControl, MemoryHolder {
 
   endUnlessUsed(refusal: string): void {
     if (this.hasMoreInput) return;
-    this.#silenceTimer = this.#parts.clock.setTimer(AFTER_REFUSAL_MS, () => {
+    this.#silenceTimer = this.#dependencies.clock.setTimer(AFTER_REFUSAL_MS, () => {
       if (!readsInput(this.#phase)) return;
-      this.#parts.warn(`closed a connection that stayed silent after its EXEC was refused: ${refusal}`);
+      this.#dependencies.warn(
+        `closed a connection that stayed silent after its EXEC was refused: ${refusal}`,
+      );
       this.end();
     });
   }
@@ -187,8 +189,8 @@ export class Connection implements ConnectionControl, MemoryHolder {
   }
 
   evict(reason: string): void {
-    this.#parts.stats.counts.evictedConnections += 1;
-    this.#parts.warn(`closed a connection: ${reason}`);
+    this.#dependencies.stats.counts.evictedConnections += 1;
+    this.#dependencies.warn(`closed a connection: ${reason}`);
     // Destroy the socket at once only if the client is not reading. Any other client first gets error replies
     // for its running commands, because without a reply it would resend them.
     if (this.#socket.writableNeedDrain) this.#socket.destroy();
@@ -201,20 +203,20 @@ export class Connection implements ConnectionControl, MemoryHolder {
     if (before === 'open') this.#interruption.abort(event);
     if (this.#phase === before || (this.#phase !== 'abandoned' && this.#phase !== 'closed')) return;
     this.#session.caller.hangUp();
-    this.#parts.queue.release(this.#session.caller);
+    this.#dependencies.queue.release(this.#session.caller);
     if (this.#phase !== 'closed') return;
     assert(!this.#isServing, 'a connection closes after its last command');
-    this.#parts.subscriptions.forget(this.#session.subscriber);
+    this.#dependencies.subscriptions.forget(this.#session.subscriber);
     this.#session.tracker.stop();
-    this.#parts.budget.remove(this);
+    this.#dependencies.budget.remove(this);
     this.#ended.resolve();
   }
 
   #receive(chunk: Buffer): void {
     if (!readsInput(this.#phase)) return;
     this.#silenceTimer?.cancel();
-    this.#parts.stats.counts.receivedBytes += chunk.length;
-    this.#inbox.push(chunk.toString('latin1'), this.#parts.clock.monotonicMs());
+    this.#dependencies.stats.counts.receivedBytes += chunk.length;
+    this.#inbox.push(chunk.toString('latin1'), this.#dependencies.clock.monotonicMs());
     void this.#serve();
     this.#account();
   }
@@ -224,7 +226,7 @@ export class Connection implements ConnectionControl, MemoryHolder {
     if (this.#phase === 'half-closed') return;
     this.#apply('half-close');
     if (!this.#isServing) return void this.#serve();
-    const closedMs = this.#parts.clock.monotonicMs();
+    const closedMs = this.#dependencies.clock.monotonicMs();
     if (hasGivenUp({ lastInputMs: this.#inbox.lastInputMs, startedMs: this.#startedMs, closedMs })) {
       this.#apply('abandon');
     } else if (this.#phase !== 'abandoned') {
@@ -236,9 +238,9 @@ export class Connection implements ConnectionControl, MemoryHolder {
     this.#onInputEnd();
     this.resume();
     if (!this.#isServing) return this.#finish();
-    this.#parts.clock.setTimer(AFTER_CLOSE_MS, () => {
+    this.#dependencies.clock.setTimer(AFTER_CLOSE_MS, () => {
       if (!this.#isServing) return;
-      this.#parts.warn('dropped the commands of a client that left without waiting for them');
+      this.#dependencies.warn('dropped the commands of a client that left without waiting for them');
       this.#apply('abandon');
     });
   }
@@ -251,12 +253,12 @@ export class Connection implements ConnectionControl, MemoryHolder {
     const { caller, multi, databaseIndex } = this.#session;
     const unread = this.isEnding ? [] : this.#inbox.peekAll(GATEWAY_LIMITS.commandBytesMax);
     const waiting = [...this.#halves.flat(), ...(multi?.commands ?? []), ...unread];
-    const claim = claimOf({ running: this.#running, waiting, databaseIndex }, this.#parts.databases);
-    if (claim !== undefined) this.#parts.queue.setPlaceholder(caller, claim);
+    const claim = claimOf({ running: this.#running, waiting, databaseIndex }, this.#dependencies.databases);
+    if (claim !== undefined) this.#dependencies.queue.setPlaceholder(caller, claim);
   }
 
   #releaseKeysIfRead(): void {
-    const { clock, queue } = this.#parts;
+    const { clock, queue } = this.#dependencies;
     this.#halfClosedReplyMs ??= clock.monotonicMs();
     if (clock.monotonicMs() - this.#halfClosedReplyMs < RESET_MS_MAX) return;
     clock.defer(() => {
@@ -308,7 +310,7 @@ export class Connection implements ConnectionControl, MemoryHolder {
       if (!joins) break;
       if (dataCommandOf(next.argv).flags.includes('script_runner')) scriptCount += 1;
     }
-    this.#startedMs = this.#parts.clock.monotonicMs();
+    this.#startedMs = this.#dependencies.clock.monotonicMs();
     this.#running = commands;
     if (session.multi !== undefined && commands.some((argv) => nameOf(argv) === 'exec')) {
       this.#running = session.multi.commands;
@@ -320,13 +322,13 @@ export class Connection implements ConnectionControl, MemoryHolder {
   /** Runs commands and sends their replies. A pipeline that fails as a whole is split in half for a retry. */
   async #execute(commands: readonly Argv[]): Promise<void> {
     const session = this.#session;
-    const { budget, clock } = this.#parts;
+    const { budget, clock } = this.#dependencies;
     // Pause only if both the socket's send buffer and the memory budget are full. Many clients send a whole
     // pipeline before they read, so pausing for a full socket alone could deadlock.
     while (budget.isFull && this.#socket.writableNeedDrain) await this.#relieved.next();
     const startMs = clock.monotonicMs();
     const lastName = nameOf(commands.at(-1)!);
-    if (this.#parts.commands.has(lastName)) session.noteCommand(lastName, startMs);
+    if (this.#dependencies.commands.has(lastName)) session.noteCommand(lastName, startMs);
     const run = session.tracker.begin(commands);
     const replies =
       commands.length === 1
@@ -359,14 +361,14 @@ export class Connection implements ConnectionControl, MemoryHolder {
       return this.evict(`its client has not read ${GATEWAY_LIMITS.outputBytesMax} bytes of replies`);
     }
     const encoded = replies.map((reply) => encodeReply(reply, this.#session.version)).join('');
-    this.#parts.stats.counts.sentBytes += encoded.length;
+    this.#dependencies.stats.counts.sentBytes += encoded.length;
     if (encoded !== '') this.#outbox.send(encoded);
     if (this.#phase === 'half-closed') this.#releaseKeysIfRead();
     this.#account();
   }
 
   #count(commands: readonly Argv[], replies: readonly Reply[], durationMs: number): void {
-    const { stats, commands: known } = this.#parts;
+    const { stats, commands: known } = this.#dependencies;
     for (const [index, argv] of commands.entries()) {
       const name = nameOf(argv);
       const hasFailed = isErrorReply(replies[index]!);
@@ -377,7 +379,7 @@ export class Connection implements ConnectionControl, MemoryHolder {
 
   /** Reports this connection's memory use to the budget, and pauses or resumes reading from the socket. */
   #account(): void {
-    const { budget } = this.#parts;
+    const { budget } = this.#dependencies;
     const inputBytes = this.#inbox.heldBytes;
     const workBytes = this.#runningBytes + this.#rowBytes + this.#session.heldBytes;
     const bytes = inputBytes + workBytes + this.#outbox.heldBytes;
@@ -389,9 +391,9 @@ export class Connection implements ConnectionControl, MemoryHolder {
 
   #endIfQuietIn(delayMs: number): void {
     this.#drainTimer?.cancel();
-    this.#drainTimer = this.#parts.clock.setTimer(delayMs, () =>
+    this.#drainTimer = this.#dependencies.clock.setTimer(delayMs, () =>
       // Let the event loop deliver any input that has already arrived before checking for idleness.
-      this.#parts.clock.defer(() => {
+      this.#dependencies.clock.defer(() => {
         if (!this.#isServing && !this.hasMoreInput && !this.#session.isInTransaction) this.end();
       }),
     );
@@ -401,15 +403,15 @@ export class Connection implements ConnectionControl, MemoryHolder {
     this.#send([{ error }]);
     this.#halves.length = 0;
     this.#apply('end');
-    this.#parts.warn(`closed a connection: ${error}`);
+    this.#dependencies.warn(`closed a connection: ${error}`);
   }
 
   #finish(): void {
-    this.#parts.queue.release(this.#session.caller);
+    this.#dependencies.queue.release(this.#session.caller);
     if (this.#socket.destroyed) this.#apply('close');
     if (!this.#socket.writable) return;
     this.#outbox.flush();
-    const linger = this.#parts.clock.setTimer(LINGER_MS, () => this.#socket.destroy());
+    const linger = this.#dependencies.clock.setTimer(LINGER_MS, () => this.#socket.destroy());
     this.#socket.end().once('close', () => linger.cancel());
   }
 }

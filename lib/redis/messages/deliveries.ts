@@ -9,7 +9,7 @@ import type { Bytes, RespVersion } from '../../evaluator/resp/reply.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import { type Subscriber, encodePush } from './subscriber.ts';
 
-export interface DeliveryParts {
+export interface DeliveryDependencies {
   readonly clock: Clock;
   /** The limit for the unread messages of all subscribers together. */
   readonly bytesMax: number;
@@ -31,7 +31,7 @@ const SHARED_BYTES_MIN = 16 * KIB;
 const PENDING_BYTES_MAX = 4 * MIB;
 
 export class Deliveries {
-  readonly #parts: DeliveryParts;
+  readonly #dependencies: DeliveryDependencies;
   /**
    * Each subscriber's buffered small messages, which are written at the end of this turn of the event loop.
    */
@@ -43,8 +43,8 @@ export class Deliveries {
   #pendingBytes = 0;
   #isFlushDue = false;
 
-  constructor(parts: DeliveryParts) {
-    this.#parts = parts;
+  constructor(dependencies: DeliveryDependencies) {
+    this.#dependencies = dependencies;
   }
 
   send(subscribers: Iterable<Subscriber>, items: Bytes[]): void {
@@ -59,7 +59,7 @@ export class Deliveries {
     if (this.#pendingBytes > PENDING_BYTES_MAX) return this.flush();
     if (this.#isFlushDue) return;
     this.#isFlushDue = true;
-    this.#parts.clock.defer(() => this.flush());
+    this.#dependencies.clock.defer(() => this.flush());
   }
 
   /** Immediately writes the subscriber's buffered messages, followed by `encoded`. */
@@ -104,7 +104,7 @@ export class Deliveries {
   }
 
   #evictSlowest(): void {
-    const { bytesMax, onEvicted } = this.#parts;
+    const { bytesMax, onEvicted } = this.#dependencies;
     const { unreadBytesMax } = GATEWAY_LIMITS;
     let ownBytes = 0;
     for (const subscriber of this.#lagging) {

@@ -9,7 +9,7 @@ import type { Cluster } from '../store/cluster.ts';
 import { MessageWatch } from './message-watch.ts';
 import type { Subscriptions } from './subscriptions.ts';
 
-export interface FeedParts {
+export interface FeedDependencies {
   readonly clock: Clock;
   /**
    * A separate cluster client for watches, so that a watch that switches nodes does not redirect reads too.
@@ -29,16 +29,16 @@ export interface FeedParts {
 const IDLE_MS = 60_000;
 
 export class MessageFeed {
-  readonly #parts: FeedParts;
+  readonly #dependencies: FeedDependencies;
   #watch: MessageWatch | undefined;
   #starting: Promise<void> | undefined;
   #isRunning = false;
   #idleTimer: Timer | undefined;
   #wasUsed = false;
 
-  constructor(parts: FeedParts) {
-    this.#parts = parts;
-    parts.closed.addEventListener('abort', () => this.#stop());
+  constructor(dependencies: FeedDependencies) {
+    this.#dependencies = dependencies;
+    dependencies.closed.addEventListener('abort', () => this.#stop());
   }
 
   /** True while the watch runs. A subscriber added now either gets every later message or is disconnected. */
@@ -60,7 +60,7 @@ export class MessageFeed {
 
   /** Waits up to `waitMs` until all messages published through this gateway were sent to its subscribers. */
   async untilDelivered(waitMs: number): Promise<void> {
-    const { clock, cluster, subscriptions } = this.#parts;
+    const { clock, cluster, subscriptions } = this.#dependencies;
     const position = cluster.channels.publishedPosition;
     if (position !== undefined && this.#watch?.hasReached(position) === false) {
       const deadline = deadlineAfter(clock, waitMs, () => new Error('the watch is behind'));
@@ -75,7 +75,7 @@ export class MessageFeed {
   }
 
   async #open(): Promise<void> {
-    const { clock, watchClient, cluster, subscriptions, closed } = this.#parts;
+    const { clock, watchClient, cluster, subscriptions, closed } = this.#dependencies;
     const { layout } = cluster.channels;
     // Get the current log position by reading from an in-sync node. Without a start position, a watch on a
     // lagging node would deliver messages that were published before the subscription.
@@ -102,7 +102,7 @@ export class MessageFeed {
   }
 
   #stopWhenIdle(): void {
-    const { clock, subscriptions } = this.#parts;
+    const { clock, subscriptions } = this.#dependencies;
     this.#idleTimer = clock.setTimer(IDLE_MS, () => {
       if (subscriptions.isEmpty && !this.#wasUsed) return this.#stop();
       this.#wasUsed = !subscriptions.isEmpty;
@@ -111,7 +111,7 @@ export class MessageFeed {
   }
 
   #lose(error: unknown): void {
-    const { cluster, subscriptions, warn } = this.#parts;
+    const { cluster, subscriptions, warn } = this.#dependencies;
     this.#stop();
     cluster.channels.forgetPosition();
     if (subscriptions.isEmpty) return;

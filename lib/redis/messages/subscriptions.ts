@@ -6,10 +6,10 @@ import type { Message } from '../../evaluator/stored/channel-layout.ts';
 import type { SubscriberCounts } from '../../evaluator/view/view.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import type { GatewayStats, SubscriptionFigures } from '../observe/gateway-stats.ts';
-import { Deliveries, type DeliveryParts } from './deliveries.ts';
+import { Deliveries, type DeliveryDependencies } from './deliveries.ts';
 import { type Subscriber, type SubscriptionKind, encodePush } from './subscriber.ts';
 
-export interface SubscriptionParts extends Omit<DeliveryParts, 'onEvicted'> {
+export interface SubscriptionDependencies extends Omit<DeliveryDependencies, 'onEvicted'> {
   readonly stats: GatewayStats;
 }
 
@@ -25,9 +25,12 @@ export class Subscriptions {
   };
   readonly #globs = new Map<Bytes, Glob>();
 
-  constructor({ stats, ...parts }: SubscriptionParts) {
+  constructor({ stats, ...dependencies }: SubscriptionDependencies) {
     this.#stats = stats;
-    this.#deliveries = new Deliveries({ ...parts, onEvicted: (subscriber) => this.forget(subscriber) });
+    this.#deliveries = new Deliveries({
+      ...dependencies,
+      onEvicted: (subscriber) => this.forget(subscriber),
+    });
   }
 
   get isEmpty(): boolean {

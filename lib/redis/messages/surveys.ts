@@ -17,7 +17,7 @@ import { passingOperations } from '../store/channels.ts';
 import type { Cluster } from '../store/cluster.ts';
 import { MessageWatch } from './message-watch.ts';
 
-export interface SurveyParts {
+export interface SurveyDependencies {
   readonly clock: Clock;
   readonly random: Random;
   readonly watchClient: Client;
@@ -50,7 +50,7 @@ const INTRODUCTION_MS = 500;
 const RETRY_MS = 2_000;
 
 export class Surveys {
-  readonly #parts: SurveyParts;
+  readonly #dependencies: SurveyDependencies;
   readonly #gatewayId: string;
   readonly #otherIds = new Set<string>();
   /** For each open broadcast question, by its id: the ids of the gateways that have not answered yet. */
@@ -60,10 +60,10 @@ export class Surveys {
   #phase: 'idle' | 'joining' | 'joined' | 'refused' = 'idle';
   #membership = new AbortController();
 
-  constructor(parts: SurveyParts) {
-    this.#parts = parts;
-    this.#gatewayId = randomId(parts.random);
-    parts.closed.addEventListener('abort', () => this.#membership.abort());
+  constructor(dependencies: SurveyDependencies) {
+    this.#dependencies = dependencies;
+    this.#gatewayId = randomId(dependencies.random);
+    dependencies.closed.addEventListener('abort', () => this.#membership.abort());
   }
 
   /** Announces this gateway to the other gateways, and starts answering their questions. */
@@ -78,7 +78,7 @@ export class Surveys {
 
   /** Broadcasts a question, and returns the answers of all live gateways. The local answer comes first. */
   async ask(question: Argv, options: CallOptions): Promise<Argv[]> {
-    const { cluster, answer, warn } = this.#parts;
+    const { cluster, answer, warn } = this.#dependencies;
     this.join();
     if (this.#phase !== 'refused') await cluster.writes.check();
     while (this.#phase === 'joining') await this.#changed.next(options.signal);
@@ -87,7 +87,7 @@ export class Surveys {
       warn(`PUBSUB and CLIENT LIST cover only this gateway, because its token may not write under ${prefix}`);
       return [answer(question)];
     }
-    const surveyId = randomId(this.#parts.random);
+    const surveyId = randomId(this.#dependencies.random);
     const survey: OwnSurvey = { answers: [], isComplete: false };
     this.#own.set(surveyId, survey);
     try {
@@ -101,7 +101,7 @@ export class Surveys {
 
   #start(delayMs = 0): void {
     this.#membership.abort();
-    if (this.#parts.closed.aborted) return;
+    if (this.#dependencies.closed.aborted) return;
     this.#membership = new AbortController();
     const { signal } = this.#membership;
     this.#phase = 'joining';
@@ -122,7 +122,7 @@ export class Surveys {
   }
 
   async #introduce(delayMs: number, signal: AbortSignal): Promise<void> {
-    const { clock, random, watchClient, cluster } = this.#parts;
+    const { clock, random, watchClient, cluster } = this.#dependencies;
     if (delayMs > 0) await sleep(clock, delayMs, signal);
     const watch = new MessageWatch({
       client: watchClient,
@@ -142,7 +142,7 @@ export class Surveys {
    * that serves Redis commands, and can never delay or fail a command.
    */
   async #send(notice: Omit<Notice, 'gatewayId'>, options: CallOptions): Promise<void> {
-    const { cluster, watchClient } = this.#parts;
+    const { cluster, watchClient } = this.#dependencies;
     const value = JSON.stringify({ ...notice, gatewayId: this.#gatewayId });
     await watchClient.batch(passingOperations({ key: cluster.channels.layout.surveyKey, value }), options);
   }
@@ -163,11 +163,11 @@ export class Surveys {
 
   #open(surveyId: string): void {
     this.#awaitedIds.set(surveyId, new Set(this.#otherIds));
-    this.#parts.clock.setTimer(ANSWER_MS, () => this.#complete(surveyId));
+    this.#dependencies.clock.setTimer(ANSWER_MS, () => this.#complete(surveyId));
   }
 
   #answer(surveyId: string, question: Argv): void {
-    const { answer, warn, closed } = this.#parts;
+    const { answer, warn, closed } = this.#dependencies;
     const sending = async (): Promise<void> =>
       this.#send({ kind: 'answer', surveyId, words: answer(question) }, { signal: closed });
     sending().catch((error: unknown) => {

@@ -6,7 +6,7 @@ import { setPauseTimer } from '../../env/time/ticks.ts';
 import { type GatewayReport, type HitCounts, REPORT_INTERVAL_MS } from '../../protocol/gateway-document.ts';
 import type { GatewayFigures } from './gateway-stats.ts';
 
-export interface ReportParts extends Pick<GatewayReport, 'id' | 'name' | 'prefix'> {
+export interface ReportDependencies extends Pick<GatewayReport, 'id' | 'name' | 'prefix'> {
   readonly clock: Clock;
   readonly figures: () => GatewayFigures;
   /** Aborts when the gateway closes. */
@@ -32,13 +32,13 @@ const REFUSED_MS = 60_000;
 const NO_HITS: HitCounts = { hits: 0, misses: 0 };
 
 export class GatewayReports {
-  readonly #parts: ReportParts;
+  readonly #dependencies: ReportDependencies;
   #recipients: readonly Recipient[] = [];
   /** Snapshots of the counters, one for each report of the last `WINDOW_MS`, oldest first. */
   readonly #totals: Totals[] = [{ uptimeMs: 0, commands: 0, keyspace: NO_HITS, nearCache: NO_HITS }];
 
-  constructor(parts: ReportParts) {
-    this.#parts = parts;
+  constructor(dependencies: ReportDependencies) {
+    this.#dependencies = dependencies;
   }
 
   /**
@@ -53,7 +53,7 @@ export class GatewayReports {
 
   /** Sends a report now, and further ones until the gateway closes. */
   start(): void {
-    const { clock, closed } = this.#parts;
+    const { clock, closed } = this.#dependencies;
     if (closed.aborted) return;
     const report = this.#nextReport();
     for (const recipient of this.#recipients) {
@@ -63,8 +63,8 @@ export class GatewayReports {
   }
 
   #nextReport(): GatewayReport {
-    const { id, name, prefix } = this.#parts;
-    const { uptimeMs, connections, commands, hits, misses, nearCache } = this.#parts.figures();
+    const { id, name, prefix } = this.#dependencies;
+    const { uptimeMs, connections, commands, hits, misses, nearCache } = this.#dependencies.figures();
     const calls = commands.values().reduce((sum, command) => sum + command.calls, 0);
     const now = { uptimeMs, commands: calls, keyspace: { hits, misses }, nearCache };
     this.#totals.push(now);
@@ -87,7 +87,7 @@ export class GatewayReports {
    * console, and the circuit breakers already log outages.
    */
   async #send(report: GatewayReport, recipient: Recipient): Promise<void> {
-    const { clock, closed } = this.#parts;
+    const { clock, closed } = this.#dependencies;
     const isRefused = await recipient.client.report(report, closed).then(
       (isTaken) => !isTaken,
       () => false,

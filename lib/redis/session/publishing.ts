@@ -14,7 +14,7 @@ import type { MessageFeed } from '../messages/message-feed.ts';
 import type { Subscriptions } from '../messages/subscriptions.ts';
 import type { Cluster } from '../store/cluster.ts';
 
-interface PublishingParts {
+interface PublishingDependencies {
   readonly clock: Clock;
   readonly cluster: Cluster;
   readonly feed: MessageFeed;
@@ -31,7 +31,7 @@ export function mayPublish(argv: Argv): boolean {
 }
 
 export async function executePublishing(
-  { context, caller }: { readonly context: PublishingParts; readonly caller: Caller },
+  { context, caller }: { readonly context: PublishingDependencies; readonly caller: Caller },
   transaction: Transaction,
   run: Run,
 ): Promise<TransactionResult> {
@@ -64,7 +64,7 @@ export async function executePublishing(
  * Returns a NOPERM message if `error` means that the gateway's access token does not cover the key prefix
  * used for pub/sub. Returns undefined for any other error.
  */
-export function channelRefusalOf({ cluster }: PublishingParts, error: unknown): Bytes | undefined {
+export function channelRefusalOf({ cluster }: PublishingDependencies, error: unknown): Bytes | undefined {
   if (!isShiplogError(error, 'prefix-required')) return undefined;
   const { prefix } = cluster.channels.layout;
   const covered = error.extra['prefixes'];

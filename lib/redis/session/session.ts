@@ -1,4 +1,4 @@
-import type { WaitQueueParts } from '../blocking/wait-queue.ts';
+import type { WaitQueueDependencies } from '../blocking/wait-queue.ts';
 import type { WaitingRoom } from '../blocking/waiting-room.ts';
 import type { Caller } from '../caller.ts';
 import type { DecodeCache } from '../../evaluator/stored/decode-cache.ts';
@@ -37,7 +37,7 @@ import { Tracker } from './tracker.ts';
 import { BlockingWorkers, QueueUse } from './worker-detection.ts';
 
 /** The services and settings that all client sessions of a gateway share. */
-export interface GatewayContext extends WaitQueueParts {
+export interface GatewayContext extends WaitQueueDependencies {
   readonly waitingRoom: WaitingRoom;
   readonly version: string;
   /** The gateway's human-readable name, as shown in CLIENT LIST. */

@@ -17,7 +17,7 @@ import type { GatewayStats } from '../observe/gateway-stats.ts';
 import { ReplyError, bytesOfText } from '../../evaluator/resp/reply.ts';
 import { isMisconfiguration } from './misconfiguration.ts';
 
-export interface BreakerParts {
+export interface BreakerDependencies {
   readonly clock: Clock;
   readonly log: GatewayLog;
   readonly stats: GatewayStats;
@@ -42,17 +42,17 @@ export class Outage extends ReplyError {}
 export class CircuitBreaker {
   readonly #subject: 'reads' | 'writes';
   readonly #probe: () => Promise<unknown>;
-  readonly #parts: BreakerParts;
+  readonly #dependencies: BreakerDependencies;
   #servedMs = -Infinity;
   #doubtSinceMs: number | undefined;
   #outage: Outage | undefined;
   #isProbing = false;
   #recheckedMs = -Infinity;
 
-  constructor(subject: 'reads' | 'writes', probe: () => Promise<unknown>, parts: BreakerParts) {
+  constructor(subject: 'reads' | 'writes', probe: () => Promise<unknown>, dependencies: BreakerDependencies) {
     this.#subject = subject;
     this.#probe = probe;
-    this.#parts = parts;
+    this.#dependencies = dependencies;
   }
 
   get isAvailable(): boolean {
@@ -71,7 +71,7 @@ export class CircuitBreaker {
 
   /** @throws Outage during an outage. */
   async check(): Promise<void> {
-    const { clock } = this.#parts;
+    const { clock } = this.#dependencies;
     if (!this.isAvailable && clock.monotonicMs() - this.#recheckedMs >= RECHECK_PAUSE_MS) {
       this.#recheckedMs = clock.monotonicMs();
       await Promise.race([this.#probeOnce(), sleep(clock, RECHECK_WAIT_MS)]);
@@ -81,11 +81,11 @@ export class CircuitBreaker {
 
   /** Starts a probe if no request has succeeded for `idleMs`. */
   probeIfIdle(idleMs: number): void {
-    if (this.#parts.clock.monotonicMs() - this.#servedMs >= idleMs) void this.#probeUntilServed();
+    if (this.#dependencies.clock.monotonicMs() - this.#servedMs >= idleMs) void this.#probeUntilServed();
   }
 
   async #observe<Result>(call: () => Promise<Result>, isProbe = false): Promise<Result> {
-    const startMs = this.#parts.clock.monotonicMs();
+    const startMs = this.#dependencies.clock.monotonicMs();
     try {
       const result = await call();
       this.#noteServed();
@@ -106,7 +106,7 @@ export class CircuitBreaker {
   }
 
   #noteServed(): void {
-    const { clock, log } = this.#parts;
+    const { clock, log } = this.#dependencies;
     this.#servedMs = clock.monotonicMs();
     if (!this.isAvailable) {
       const seconds = Math.round((this.#servedMs - this.#doubtSinceMs!) / 1_000);
@@ -117,7 +117,7 @@ export class CircuitBreaker {
   }
 
   #noteFailure(startMs: number, error: unknown, isProbe: boolean): void {
-    const { clock, log, stats, timeoutMs, closed } = this.#parts;
+    const { clock, log, stats, timeoutMs, closed } = this.#dependencies;
     if (closed.aborted) return;
     this.#doubtSinceMs = Math.min(this.#doubtSinceMs ?? Infinity, Math.max(startMs, this.#servedMs));
     void this.#probeUntilServed();
@@ -140,8 +140,8 @@ export class CircuitBreaker {
     this.#isProbing = true;
     do {
       await this.#probeOnce();
-      await sleep(this.#parts.clock, PROBE_PAUSE_MS);
-    } while (this.#doubtSinceMs !== undefined && !this.#parts.closed.aborted);
+      await sleep(this.#dependencies.clock, PROBE_PAUSE_MS);
+    } while (this.#doubtSinceMs !== undefined && !this.#dependencies.closed.aborted);
     this.#isProbing = false;
   }
 

@@ -23,7 +23,7 @@ import type { StagingAnswer, StagingStep } from '../../protocol/staging-document
 import { RESERVATION_MS_MAX, type ReservationRequest } from '../../protocol/reservation-document.ts';
 import type { NearCache } from '../near-cache/near-cache.ts';
 import { Channels } from './channels.ts';
-import { type BreakerParts, CircuitBreaker } from './circuit-breaker.ts';
+import { type BreakerDependencies, CircuitBreaker } from './circuit-breaker.ts';
 import { KeyClaims } from './key-claims.ts';
 import { KeyLayout } from '../../evaluator/stored/key-layout.ts';
 import { PrimaryRoute } from './primary-route.ts';
@@ -55,13 +55,13 @@ export class Cluster {
   readonly #routeCheck: RouteCheck;
   /** The gateway never stores this key, so a check for its absence passes. */
   readonly #absentKey: string;
-  readonly #parts: BreakerParts;
+  readonly #dependencies: BreakerDependencies;
 
   constructor(
     client: GatewayClient,
     nearCache: NearCache | undefined,
     gatewayPrefix: string,
-    parts: BreakerParts & { readonly warn: (message: string) => void },
+    dependencies: BreakerDependencies & { readonly warn: (message: string) => void },
   ) {
     // The token has to cover database 0. Probes never change this key.
     const probeKey = `${gatewayPrefix}0/`;
@@ -69,17 +69,17 @@ export class Cluster {
     this.#client = client;
     this.nearCache = nearCache;
     this.#absentKey = new KeyLayout(probeKey).hashedPrefix;
-    this.#parts = parts;
-    const options = { timeout: PROBE_TIMEOUT, signal: parts.closed };
+    this.#dependencies = dependencies;
+    const options = { timeout: PROBE_TIMEOUT, signal: dependencies.closed };
     const check = { check: probeKey, ifAbsent: true } as const;
-    this.reads = new CircuitBreaker('reads', () => client.getBytes(probeKey, options), parts);
-    this.writes = new CircuitBreaker('writes', () => client.batch([check], options), parts);
-    this.#routeCheck = new RouteCheck(() => client.probeRedisRoute(options), parts.clock);
-    this.primaryRoute = new PrimaryRoute(client, this.writes, this.#routeCheck, parts.clock);
+    this.reads = new CircuitBreaker('reads', () => client.getBytes(probeKey, options), dependencies);
+    this.writes = new CircuitBreaker('writes', () => client.batch([check], options), dependencies);
+    this.#routeCheck = new RouteCheck(() => client.probeRedisRoute(options), dependencies.clock);
+    this.primaryRoute = new PrimaryRoute(client, this.writes, this.#routeCheck, dependencies.clock);
     this.sequenceSupport = new SequenceSupport(
       () => client.factsOfEachNode(options),
-      parts.clock,
-      parts.warn,
+      dependencies.clock,
+      dependencies.warn,
     );
     this.#probeWhileIdle();
   }
@@ -141,7 +141,9 @@ export class Cluster {
    * fails.
    */
   notifyTransaction(step: StagingStep): void {
-    this.#client.stage(step, [], { timeout: PROBE_TIMEOUT, signal: this.#parts.closed }).catch(() => {});
+    this.#client
+      .stage(step, [], { timeout: PROBE_TIMEOUT, signal: this.#dependencies.closed })
+      .catch(() => {});
   }
 
   /**
@@ -205,7 +207,7 @@ export class Cluster {
 
   /** Tests whether the cluster accepts writes, by sending a batch that changes nothing. */
   takesWrites(): Promise<boolean> {
-    return this.countCopies(0, { timeout: PROBE_TIMEOUT, signal: this.#parts.closed }).then(
+    return this.countCopies(0, { timeout: PROBE_TIMEOUT, signal: this.#dependencies.closed }).then(
       () => true,
       () => false,
     );
@@ -234,14 +236,14 @@ export class Cluster {
    * expire anyway, and correctness depends only on the conditions of each write.
    */
   #changeReservation({ id, key }: GrantedReservation, change: ReservationRequest): void {
-    const options = { timeout: PROBE_TIMEOUT, signal: this.#parts.closed };
+    const options = { timeout: PROBE_TIMEOUT, signal: this.#dependencies.closed };
     this.#client
       .batchOnTerms([{ check: key, ifAbsent: true }], { keyReservation: { ...change, id } }, options)
       .catch(() => {});
   }
 
   #probeWhileIdle(): void {
-    const { clock, closed } = this.#parts;
+    const { clock, closed } = this.#dependencies;
     clock.setTimer(IDLE_PROBE_MS, () => {
       if (closed.aborted) return;
       this.reads.probeIfIdle(IDLE_PROBE_MS / 2);

@@ -29,7 +29,7 @@ const CURSOR_MAX = 10 ** 14 - 1;
 const STORE_WAIT_MS = 250;
 const STORED_POINT = /^(hashed|ordinary) (.*)$/s;
 
-export interface ScanCursorsParts {
+export interface ScanCursorsDependencies {
   readonly cluster: Cluster;
   readonly clock: Clock;
   readonly warn: (message: string) => void;
@@ -37,15 +37,15 @@ export interface ScanCursorsParts {
 
 export class ScanCursors {
   readonly prefix: string;
-  readonly #parts: ScanCursorsParts;
+  readonly #dependencies: ScanCursorsDependencies;
   /** The cursors that this gateway has issued most recently. Each counts as size 1. */
   readonly #recent = new LruCache<string, ScanPoint>(() => GATEWAY_LIMITS.cursorsMax);
   /** False after storing a cursor has failed or was too slow, until a cursor is stored successfully. */
   #canStore = true;
 
-  constructor(gatewayPrefix: string, parts: ScanCursorsParts) {
+  constructor(gatewayPrefix: string, dependencies: ScanCursorsDependencies) {
     this.prefix = `${gatewayPrefix}cursors/`;
-    this.#parts = parts;
+    this.#dependencies = dependencies;
   }
 
   async cursorOf(point: ScanPoint): Promise<string> {
@@ -54,7 +54,7 @@ export class ScanCursors {
     this.#recent.set(cursor, point, 1);
     const storing = this.#store(cursor, value);
     if (this.#canStore) {
-      const late = sleep(this.#parts.clock, STORE_WAIT_MS).then(() => false);
+      const late = sleep(this.#dependencies.clock, STORE_WAIT_MS).then(() => false);
       this.#canStore = await Promise.race([storing, late]);
     }
     return cursor;
@@ -72,7 +72,7 @@ export class ScanCursors {
   }
 
   async #store(cursor: string, value: string): Promise<boolean> {
-    const { cluster, warn } = this.#parts;
+    const { cluster, warn } = this.#dependencies;
     try {
       await cluster.write([{ set: this.prefix + cursor, value, ttl: '1h' }], { timeout: '1s' });
       this.#canStore = true;
@@ -85,7 +85,9 @@ export class ScanCursors {
 
   async #readPoint(cursor: string, options: CallOptions): Promise<ScanPoint | undefined> {
     try {
-      const stored = await this.#parts.cluster.read((client) => client.get(this.prefix + cursor, options));
+      const stored = await this.#dependencies.cluster.read((client) =>
+        client.get(this.prefix + cursor, options),
+      );
       const [, kind, after] = STORED_POINT.exec(stored ?? '') ?? [];
       return after === undefined ? undefined : { isHashed: kind === 'hashed', after };
     } catch (error) {

@@ -17,7 +17,7 @@ import type { Operation } from '../store/cluster.ts';
 import { planCommit } from '../store/commit-plan.ts';
 import type { FetchedRows } from '../store/database.ts';
 import { RemoteTransaction } from '../store/remote-transaction.ts';
-import type { GroupParts } from './group-parts.ts';
+import type { GroupDependencies } from './group-dependencies.ts';
 import type { GroupReservation } from './group-reservation.ts';
 import { type PendingTransaction, isAwaited, sendFor } from './pending-transaction.ts';
 
@@ -25,7 +25,7 @@ export type BulkEvaluation = Evaluation & { readonly bulk: BulkKeys };
 
 export interface BulkCommitOptions {
   readonly pending: PendingTransaction;
-  readonly parts: GroupParts;
+  readonly dependencies: GroupDependencies;
   readonly reservation: GroupReservation;
   readonly call: CallOptions;
   readonly noteProgress: () => void;
@@ -55,7 +55,7 @@ export class BulkCommit {
    * @throws PreconditionFailed, which also means that a key has changed; other errors of the client library.
    */
   async commit(rows: FetchedRows, evaluation: BulkEvaluation): Promise<boolean> {
-    const { cluster } = this.#options.parts;
+    const { cluster } = this.#options.dependencies;
     if (!(await cluster.allowsStaging())) return this.#commitWithoutLocks(rows, evaluation);
     if (changesLog(evaluation)) return this.#commitWithLocks(rows, evaluation);
 
@@ -77,7 +77,7 @@ export class BulkCommit {
   }
 
   async #commitWithLocks(rows: FetchedRows, evaluation: BulkEvaluation): Promise<boolean> {
-    const { pending, parts, call, onChanged } = this.#options;
+    const { pending, dependencies, call, onChanged } = this.#options;
     const { reads, writes, bulk } = evaluation;
     const transaction = (this.#transaction ??= await this.#begin());
     // The final batch carries its own writes, so its keys are staged only to be checked and locked.
@@ -94,7 +94,7 @@ export class BulkCommit {
     call.signal?.throwIfAborted();
     try {
       await sendFor(changesLog(evaluation) ? [pending] : [], () =>
-        parts.cluster.write(lastBatch, call, terms),
+        dependencies.cluster.write(lastBatch, call, terms),
       );
     } catch (error) {
       const { cause } = error as Error;
@@ -103,7 +103,7 @@ export class BulkCommit {
       this.#warn(reason);
       const guarded = this.#lastBatchOf(rows, evaluation);
       await this.#writeInSteps(bulk, () =>
-        parts.cluster.write(guarded, STEP_OPTIONS, { ...terms, transaction: transaction.writeStep }),
+        dependencies.cluster.write(guarded, STEP_OPTIONS, { ...terms, transaction: transaction.writeStep }),
       );
     }
     return true;
@@ -114,10 +114,16 @@ export class BulkCommit {
    * later could deadlock, because they might themselves be waiting for the transaction's locks.
    */
   async #begin(): Promise<RemoteTransaction> {
-    const { pending, parts, call, noteProgress } = this.#options;
+    const { pending, dependencies, call, noteProgress } = this.#options;
     const { database } = pending;
-    await parts.cluster.resolveInDoubt({ prefix: database.layout.prefix }, call);
-    return new RemoteTransaction({ clock: parts.clock, random: parts.random, database, call, noteProgress });
+    await dependencies.cluster.resolveInDoubt({ prefix: database.layout.prefix }, call);
+    return new RemoteTransaction({
+      clock: dependencies.clock,
+      random: dependencies.random,
+      database,
+      call,
+      noteProgress,
+    });
   }
 
   async #commitWithoutLocks(rows: FetchedRows, evaluation: BulkEvaluation): Promise<boolean> {
@@ -136,9 +142,9 @@ export class BulkCommit {
 
   /** Uploads the new collection pages that don't fit into the final batch, and returns the final batch. */
   async #prepareLastBatch(rows: FetchedRows, evaluation: Evaluation): Promise<Operation[]> {
-    const { pending, parts, call, noteProgress } = this.#options;
+    const { pending, dependencies, call, noteProgress } = this.#options;
     for (const makeBatch of planCommit(pending.database.layout, rows, evaluation).pagesAhead) {
-      await parts.cluster.write(makeBatch(), call, { transaction: this.#transaction?.writeStep });
+      await dependencies.cluster.write(makeBatch(), call, { transaction: this.#transaction?.writeStep });
       noteProgress();
     }
     return this.#lastBatchOf(rows, evaluation);
@@ -176,7 +182,9 @@ export class BulkCommit {
   }
 
   #warn(reason: string): void {
-    const { pending, parts } = this.#options;
-    parts.warn(`${describeTransaction(pending.transaction.commands)} is not atomic, because ${reason}`);
+    const { pending, dependencies } = this.#options;
+    dependencies.warn(
+      `${describeTransaction(pending.transaction.commands)} is not atomic, because ${reason}`,
+    );
   }
 }

@@ -15,7 +15,7 @@ import { GATEWAY_LIMITS } from '../limits.ts';
 import { planCommit } from '../store/commit-plan.ts';
 import type { Database, FetchedRows } from '../store/database.ts';
 import { BulkCommit } from './bulk-commit.ts';
-import type { GroupParts } from './group-parts.ts';
+import type { GroupDependencies } from './group-dependencies.ts';
 import { GroupReservation } from './group-reservation.ts';
 import { type PendingTransaction, isAwaited, mayFill, roleOf, sendFor } from './pending-transaction.ts';
 import { countItems, pauseIn, workOf } from './large-work.ts';
@@ -54,7 +54,7 @@ class TooHeavy extends Error {}
 
 export class OptimisticRun {
   readonly #transactions: readonly PendingTransaction[];
-  readonly #parts: GroupParts;
+  readonly #dependencies: GroupDependencies;
   readonly #options: CallOptions;
   readonly #database: Database;
   readonly #readSet: ReadSet;
@@ -76,20 +76,20 @@ export class OptimisticRun {
   /** All transactions must use the same database. */
   constructor(
     transactions: readonly PendingTransaction[],
-    parts: GroupParts,
+    dependencies: GroupDependencies,
     options: CallOptions,
     contention: Contention,
   ) {
     const { database, mayWrite } = transactions[0]!;
     this.#transactions = transactions;
-    this.#parts = parts;
+    this.#dependencies = dependencies;
     this.#options = options;
     this.#contention = contention;
     this.#database = database;
-    this.#readSet = new ReadSet(transactions, parts, options, this.#noteProgress);
+    this.#readSet = new ReadSet(transactions, dependencies, options, this.#noteProgress);
     const isWanted = mayWrite && contention.admitFollowers !== undefined;
     this.#reservation = new GroupReservation({
-      clock: parts.clock,
+      clock: dependencies.clock,
       database,
       call: options,
       isWanted,
@@ -102,7 +102,7 @@ export class OptimisticRun {
    * @throws SplitAndRetry; the errors of the client library.
    */
   async run(): Promise<boolean> {
-    const startMs = this.#parts.clock.monotonicMs();
+    const startMs = this.#dependencies.clock.monotonicMs();
     const outcome = await this.#runAttempts().finally(() => {
       this.#reservation.giveBack();
       this.#bulkCommit?.releaseLocks();
@@ -110,11 +110,11 @@ export class OptimisticRun {
     });
     if (outcome !== 'whole-read') return outcome === 'done';
     this.#isWholeRead = true;
-    return this.#parts.wholeReads.run(this.#transactions, this.#options.signal!, () => this.run());
+    return this.#dependencies.wholeReads.run(this.#transactions, this.#options.signal!, () => this.run());
   }
 
   #endLargeScript(startMs: number): void {
-    const { clock, longScriptThread, warn } = this.#parts;
+    const { clock, longScriptThread, warn } = this.#dependencies;
     longScriptThread.release();
     const durationMs = clock.monotonicMs() - startMs;
     if (durationMs < SLOW_SCRIPT_MS) return;
@@ -132,7 +132,7 @@ export class OptimisticRun {
   }
 
   async #runAttempts(): Promise<Outcome> {
-    const { clock, random } = this.#parts;
+    const { clock, random } = this.#dependencies;
     const { admitFollowers } = this.#contention;
     for (let conflictCount = 0; this.#transactions.some(isAwaited);) {
       this.#reservation.noteAttempt();
@@ -166,7 +166,7 @@ export class OptimisticRun {
   }
 
   async #read(): Promise<FetchedRows> {
-    const { cluster, leafBytes } = this.#parts;
+    const { cluster, leafBytes } = this.#dependencies;
     const rows = await this.#readSet.read();
     const { prefix } = this.#database.layout;
     const [isAllowed, allowsGroups] = await Promise.all([cluster.allowsPages(), cluster.allowsGroups()]);
@@ -182,7 +182,7 @@ export class OptimisticRun {
       (count, pending) => count + pending.transaction.commands.length,
       0,
     );
-    let nowUs = this.#parts.commandClock.reserve(rows.nowMs, commandCount);
+    let nowUs = this.#dependencies.commandClock.reserve(rows.nowMs, commandCount);
     const firstUs = (this.#firstUs ??= nowUs);
     for (;;) {
       const transactions = this.#transactions.filter(isAwaited);
@@ -215,7 +215,7 @@ export class OptimisticRun {
     transactions: readonly PendingTransaction[],
     rows: Omit<Rows, 'pages'>,
   ): Evaluation | Promise<Evaluation> | undefined {
-    const { scriptThread, longScriptThread, wholeReads } = this.#parts;
+    const { scriptThread, longScriptThread, wholeReads } = this.#dependencies;
     const readSet = this.#readSet;
     const inputs = transactions.map((pending) => pending.transaction);
     const { signal } = this.#options;
@@ -238,7 +238,7 @@ export class OptimisticRun {
    * limit.
    */
   async #countAsProgress(running: Promise<Evaluation>): Promise<Evaluation> {
-    const { clock } = this.#parts;
+    const { clock } = this.#dependencies;
     let timer: Timer;
     const note = (): void => {
       this.#noteProgress();
@@ -249,7 +249,7 @@ export class OptimisticRun {
   }
 
   #evaluateHere(transactions: readonly Transaction[], rows: Rows): Evaluation | undefined {
-    const { clock } = this.#parts;
+    const { clock } = this.#dependencies;
     const commands = transactions.flatMap((transaction) => transaction.commands);
     const weight = commands.reduce((sum, argv) => sum + argv.length, 0);
     if (weight > MAIN_THREAD_ARGUMENTS_MAX) return undefined;
@@ -262,7 +262,12 @@ export class OptimisticRun {
     try {
       return evaluate(
         transactions,
-        { ...rows, pages: this.#readSet.pages, isMainThread: true, scoreCache: this.#parts.scoreCache },
+        {
+          ...rows,
+          pages: this.#readSet.pages,
+          isMainThread: true,
+          scoreCache: this.#dependencies.scoreCache,
+        },
         { afterCommand },
       );
     } catch (error) {
@@ -286,12 +291,12 @@ export class OptimisticRun {
     rows: FetchedRows,
     evaluation: Evaluation,
   ): Promise<Outcome | undefined> {
-    const { cluster, sizeWatch } = this.#parts;
+    const { cluster, sizeWatch } = this.#dependencies;
     const { layout } = this.#database;
     const { reads, writes, messages, bulk } = evaluation;
     assert(!evaluation.isIncomplete, 'a void evaluation is never committed');
     const work = workOf(transactions, countItems(evaluation));
-    const pause = (): Promise<void> | undefined => pauseIn(this.#parts.clock, work);
+    const pause = (): Promise<void> | undefined => pauseIn(this.#dependencies.clock, work);
     await pause();
     if (!transactions.every(isAwaited)) return undefined;
     const sizeWarnings = checkSizes(rows, writes, sizeWatch.bytesMax);
@@ -340,7 +345,7 @@ export class OptimisticRun {
   #bulkCommitOf(pending: PendingTransaction): BulkCommit {
     return (this.#bulkCommit ??= new BulkCommit({
       pending,
-      parts: this.#parts,
+      dependencies: this.#dependencies,
       reservation: this.#reservation,
       call: this.#options,
       noteProgress: this.#noteProgress,
@@ -349,7 +354,7 @@ export class OptimisticRun {
   }
 
   #noteWrites({ writes }: Evaluation): void {
-    const { cluster, pageCache } = this.#parts;
+    const { cluster, pageCache } = this.#dependencies;
     for (const [key, item] of writes) {
       cluster.nearCache?.noteWrite(this.#database.layout.storedKey(key));
       if (item !== undefined) cluster.sequenceSupport.noteStored(item.value);
@@ -359,7 +364,7 @@ export class OptimisticRun {
   }
 
   #finish(transactions: readonly PendingTransaction[], { results, warnings, reports }: Evaluation): void {
-    const { stats, warn, dataReturns } = this.#parts;
+    const { stats, warn, dataReturns } = this.#dependencies;
     for (const warning of warnings) warn(warning);
     for (const [index, pending] of transactions.entries()) {
       stats.noteReads(reports[index]!);

@@ -12,7 +12,7 @@ import {
   encodeRole,
 } from '../../protocol/redis-document.ts';
 import type { Database } from '../store/database.ts';
-import type { GroupParts } from './group-parts.ts';
+import type { GroupDependencies } from './group-dependencies.ts';
 import { type PendingTransaction, isAwaited, mayFill, roleOf, sendFor } from './pending-transaction.ts';
 
 /**
@@ -22,11 +22,11 @@ import { type PendingTransaction, isAwaited, mayFill, roleOf, sendFor } from './
  */
 export async function runOnPrimary(
   given: readonly PendingTransaction[],
-  parts: GroupParts,
+  dependencies: GroupDependencies,
   options: CallOptions,
 ): Promise<boolean> {
   if (isTooLarge(given)) return false;
-  const { cluster } = parts;
+  const { cluster } = dependencies;
   const allowsPages = await cluster.allowsPages();
   let sendsScripts = false;
   for (;;) {
@@ -39,7 +39,7 @@ export async function runOnPrimary(
       anyKeyUnder: undeclaredPrefixOf(transactions),
       mayFill: mayFill(transactions),
     };
-    const request = requestOf(transactions, parts, { allowsPages, sendsScripts });
+    const request = requestOf(transactions, dependencies, { allowsPages, sendsScripts });
     const { answer, isRecorded, position } = await sendFor(transactions, () =>
       cluster.primaryRoute.send(request, terms, options),
     );
@@ -49,14 +49,14 @@ export async function runOnPrimary(
         else cluster.nearCache?.noteReadOnPrimary(key);
       }
       if (answer.hasMessages === true) cluster.channels.notePublished(position);
-      finish(transactions, answer, parts);
+      finish(transactions, answer, dependencies);
       return true;
     }
     for (const pending of transactions) pending.mayHaveWritten = false;
     if (answer.declined === 'unknown-script' && !sendsScripts) sendsScripts = true;
     else if (answer.declined !== 'undeclared-key' || !transactions.some(declaresWrites)) return false;
     else {
-      noteUndeclaredWrites(transactions, parts.scripts);
+      noteUndeclaredWrites(transactions, dependencies.scripts);
       // The script's undeclared writes could overtake a disconnected client's write that is still in flight.
       // Run it in the gateway, which learns the keys first and can wait for earlier writes to them.
       if (transactions.some((pending) => pending.isBesideAbandoned)) return false;
@@ -94,7 +94,7 @@ function undeclaredPrefixOf(transactions: readonly PendingTransaction[]): string
 /** Returns the fields that all requests for one database have in common. */
 export function requestHeadOf(
   { layout }: Database,
-  { cluster, leafBytes, sizeWatch }: GroupParts,
+  { cluster, leafBytes, sizeWatch }: GroupDependencies,
   allowsPages: boolean,
 ): Omit<RedisRequest, 'transactions'> {
   return {
@@ -109,13 +109,13 @@ export function requestHeadOf(
 
 function requestOf(
   transactions: readonly PendingTransaction[],
-  parts: GroupParts,
+  dependencies: GroupDependencies,
   { allowsPages, sendsScripts }: { readonly allowsPages: boolean; readonly sendsScripts: boolean },
 ): RedisRequest {
   return {
-    ...requestHeadOf(transactions[0]!.database, parts, allowsPages),
+    ...requestHeadOf(transactions[0]!.database, dependencies, allowsPages),
     ...encodeRole(roleOf(transactions)),
-    transactions: transactions.map((pending) => transactionOf(pending, parts.scripts)),
+    transactions: transactions.map((pending) => transactionOf(pending, dependencies.scripts)),
     scripts: sendsScripts ? sourcesOf(transactions) : undefined,
   };
 }
@@ -153,7 +153,7 @@ function sourcesOf(transactions: readonly PendingTransaction[]): Bytes[] {
 function finish(
   transactions: readonly PendingTransaction[],
   answer: RedisResults,
-  { stats, sizeWatch, warn }: GroupParts,
+  { stats, sizeWatch, warn }: GroupDependencies,
 ): void {
   const { results, takes: dequeues, removedBytes, warnings = [], sizeWarnings = [] } = answer;
   stats.noteReads(answer);

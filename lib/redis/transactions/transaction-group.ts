@@ -16,7 +16,7 @@ import type { Operation } from '../store/cluster.ts';
 import { RECORDER } from '../store/write-recorder.ts';
 import { SplitAndRetry } from '../../evaluator/resp/split-and-retry.ts';
 import { type PendingTransaction, isAwaited, mayFill, roleOf, sendFor } from './pending-transaction.ts';
-import type { GroupParts } from './group-parts.ts';
+import type { GroupDependencies } from './group-dependencies.ts';
 import { pauseIn, workOf } from './large-work.ts';
 import { OptimisticRun } from './optimistic-run.ts';
 import { runOnPrimary } from './primary-run.ts';
@@ -33,17 +33,21 @@ export interface Followers {
 
 export class TransactionGroup {
   readonly #transactions: readonly PendingTransaction[];
-  readonly #parts: GroupParts;
+  readonly #dependencies: GroupDependencies;
   readonly #followers: Followers;
   readonly #stopping = new AbortController();
   readonly #options: CallOptions;
 
-  constructor(transactions: readonly PendingTransaction[], parts: GroupParts, followers: Followers) {
+  constructor(
+    transactions: readonly PendingTransaction[],
+    dependencies: GroupDependencies,
+    followers: Followers,
+  ) {
     this.#followers = followers;
     this.#transactions = transactions;
-    this.#parts = parts;
+    this.#dependencies = dependencies;
     const deadlineMs = (): number => Math.max(...transactions.map(({ caller }) => caller.deadlineMs));
-    this.#options = optionsUntil(parts.clock, deadlineMs, this.#stopping.signal);
+    this.#options = optionsUntil(dependencies.clock, deadlineMs, this.#stopping.signal);
   }
 
   /** Runs the group, and resolves or rejects the result of each transaction. Never rejects. */
@@ -58,7 +62,9 @@ export class TransactionGroup {
   async tryTogether(): Promise<boolean> {
     try {
       if (await this.#tryPrimary(this.#transactions)) return true;
-      await new OptimisticRun(this.#transactions, this.#parts, this.#options, { attemptsMax: 1 }).run();
+      await new OptimisticRun(this.#transactions, this.#dependencies, this.#options, {
+        attemptsMax: 1,
+      }).run();
     } catch (error) {
       if (mayBeCausedByOneTransaction(error)) return false;
       for (const pending of this.#transactions) pending.result.reject(error);
@@ -78,7 +84,7 @@ export class TransactionGroup {
    * fails.
    */
   async #runInHalves(given: readonly PendingTransaction[]): Promise<void> {
-    const pausing = pauseIn(this.#parts.clock, workOf(given));
+    const pausing = pauseIn(this.#dependencies.clock, workOf(given));
     if (pausing !== undefined) await pausing;
     const transactions = given.filter(isAwaited);
     if (transactions.length === 0) return;
@@ -114,9 +120,9 @@ export class TransactionGroup {
    */
   async #runRecorded(pending: PendingTransaction): Promise<void> {
     const { caller, recorder } = pending;
-    const options = optionsUntil(this.#parts.clock, () => caller.deadlineMs, this.#stopping.signal);
+    const options = optionsUntil(this.#dependencies.clock, () => caller.deadlineMs, this.#stopping.signal);
     recorder!.isAttached = true;
-    await new OptimisticRun([pending], this.#parts, Object.assign(options, { [RECORDER]: recorder }), {
+    await new OptimisticRun([pending], this.#dependencies, Object.assign(options, { [RECORDER]: recorder }), {
       attemptsMax: attemptsMaxOf([pending]),
       // An empty callback enables key reservations without letting other transactions join.
       admitFollowers: () => {},
@@ -134,7 +140,7 @@ export class TransactionGroup {
   ): void {
     const warning = isDivisible ? undefined : limitWarning(commands, message);
     // Deduplicate warnings without their numbers, which differ from call to call.
-    if (warning !== undefined) this.#parts.warn(warning, warning.replaceAll(/ \d+ /g, ' '));
+    if (warning !== undefined) this.#dependencies.warn(warning, warning.replaceAll(/ \d+ /g, ' '));
   }
 
   async #runBlindly(transactions: PendingTransaction[]): Promise<void> {
@@ -149,7 +155,7 @@ export class TransactionGroup {
         }
       }
     }
-    const { cluster } = this.#parts;
+    const { cluster } = this.#dependencies;
     for (const operation of cluster.channels.operationsOf(messages)) operations.push(operation);
     const first = operations[0]!;
     // Blind writes never enqueue a job, so the role matters only if the client has logged in as a worker. A
@@ -176,7 +182,7 @@ export class TransactionGroup {
       }
     } catch (error) {
       if (transactions.length > 1 || !maySucceedOnView(transactions[0]!, error)) throw error;
-      await pauseIn(this.#parts.clock, workOf(transactions));
+      await pauseIn(this.#dependencies.clock, workOf(transactions));
       await this.#runOnView(transactions, false);
     }
   }
@@ -187,13 +193,17 @@ export class TransactionGroup {
    * @returns false if the gateway has to commit the transactions itself.
    */
   async #tryPrimary(transactions: readonly PendingTransaction[]): Promise<boolean> {
-    const { nearCache, primaryRoute } = this.#parts.cluster;
-    if (transactions.every(({ transaction }) => this.#parts.dataReturns.expects(transaction))) return false;
+    const { nearCache, primaryRoute } = this.#dependencies.cluster;
+    if (transactions.every(({ transaction }) => this.#dependencies.dataReturns.expects(transaction)))
+      return false;
     // Client tracking needs the keys that a script has read, and the primary does not report them.
     if (transactions.some((pending) => pending.hasScript && pending.caller.onScriptReads !== undefined)) {
       return false;
     }
-    if (this.#parts.scriptBatchKeys !== undefined && transactions.some((pending) => pending.hasScript)) {
+    if (
+      this.#dependencies.scriptBatchKeys !== undefined &&
+      transactions.some((pending) => pending.hasScript)
+    ) {
       return false;
     }
     if (!(await primaryRoute.isOpen())) return false;
@@ -201,9 +211,10 @@ export class TransactionGroup {
       keys.length > 0 && keys.every((key) => nearCache?.wants(database.layout.storedKey(key)) === true);
     if (transactions.every(isQuiet)) {
       const contention = { attemptsMax: GATEWAY_LIMITS.attemptsMax, onlyReads: true };
-      if (await new OptimisticRun(transactions, this.#parts, this.#options, contention).run()) return true;
+      if (await new OptimisticRun(transactions, this.#dependencies, this.#options, contention).run())
+        return true;
     }
-    return runOnPrimary(transactions, this.#parts, this.#options);
+    return runOnPrimary(transactions, this.#dependencies, this.#options);
   }
 
   /**
@@ -216,7 +227,7 @@ export class TransactionGroup {
     const admitFollowers = (): void => {
       if (isWholeGroup && !this.#stopping.signal.aborted) transactions.push(...this.#followers.admit());
     };
-    await new OptimisticRun(transactions, this.#parts, this.#options, {
+    await new OptimisticRun(transactions, this.#dependencies, this.#options, {
       attemptsMax: attemptsMaxOf(transactions),
       admitFollowers,
       noteProgress: this.#followers.noteProgress,

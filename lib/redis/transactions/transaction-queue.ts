@@ -15,7 +15,7 @@ import { TransactionGroup } from './transaction-group.ts';
 import { PendingTransaction } from './pending-transaction.ts';
 import { type KeyClaim, KeyQueues } from './key-queues.ts';
 import { ReturningCallers } from './returning-callers.ts';
-import type { GroupParts } from './group-parts.ts';
+import type { GroupDependencies } from './group-dependencies.ts';
 import { SEED_COUNT } from '../../evaluator/view/view.ts';
 
 /**
@@ -27,16 +27,16 @@ const SHARED_BATCH_BYTES = MIB / 4;
 const SHARED_COLLECTIONS_MAX = 32;
 
 export class TransactionQueue {
-  readonly #parts: GroupParts;
+  readonly #dependencies: GroupDependencies;
   readonly #keyQueues = new KeyQueues<PendingTransaction>();
   readonly #returning: ReturningCallers;
   readonly #running = new Map<PendingTransaction, TransactionGroup>();
   /** The transactions that may be able to start at the end of this turn of the event loop. */
   readonly #candidates = new Set<PendingTransaction>();
 
-  constructor(parts: GroupParts) {
-    this.#parts = parts;
-    this.#returning = new ReturningCallers(parts.clock);
+  constructor(dependencies: GroupDependencies) {
+    this.#dependencies = dependencies;
+    this.#returning = new ReturningCallers(dependencies.clock);
   }
 
   /**
@@ -55,7 +55,7 @@ export class TransactionQueue {
     caller: Caller,
     database: Database,
   ): { readonly result: Promise<TransactionResult>; readonly pending: Readonly<PendingTransaction> } {
-    const seed = Math.floor(this.#parts.random.uniform() * SEED_COUNT);
+    const seed = Math.floor(this.#dependencies.random.uniform() * SEED_COUNT);
     const pending = new PendingTransaction(
       {
         commands,
@@ -68,10 +68,10 @@ export class TransactionQueue {
       },
       caller,
       database,
-      this.#parts.clock.monotonicMs(),
+      this.#dependencies.clock.monotonicMs(),
     );
     pending.hasUndeclaredWrites =
-      pending.hasScript && commands.some((argv) => this.#parts.scripts.expectsUndeclaredWrites(argv));
+      pending.hasScript && commands.some((argv) => this.#dependencies.scripts.expectsUndeclaredWrites(argv));
     const result = caller.wait(
       () => this.#add(pending),
       () => this.#abandon(pending),
@@ -119,7 +119,7 @@ export class TransactionQueue {
   }
 
   #consider(pending: PendingTransaction): void {
-    if (this.#candidates.size === 0) this.#parts.clock.defer(() => this.#startCandidates());
+    if (this.#candidates.size === 0) this.#dependencies.clock.defer(() => this.#startCandidates());
     this.#candidates.add(pending);
   }
 
@@ -166,7 +166,7 @@ export class TransactionQueue {
   }
 
   async #run(transactions: PendingTransaction[]): Promise<void> {
-    const { clock } = this.#parts;
+    const { clock } = this.#dependencies;
     const startMs = clock.monotonicMs();
     await this.#groupOf(transactions).run();
     const release = (): void => transactions.forEach((pending) => this.#remove(pending));
@@ -188,7 +188,7 @@ export class TransactionQueue {
     const noteProgress = (): void => {
       for (const { caller } of this.#keyQueues.waitingBehind(transactions)) caller.noteProgress();
     };
-    const group = new TransactionGroup(transactions, this.#parts, { admit, noteProgress });
+    const group = new TransactionGroup(transactions, this.#dependencies, { admit, noteProgress });
     for (const pending of transactions) this.#running.set(pending, group);
     return group;
   }

@@ -26,7 +26,7 @@ import type { VisibleTable } from '../../storage/table/visible-table.ts';
 import type { GroupCommit } from '../group-commit.ts';
 import { type GuardedOutcome, commitGuarded } from '../guarded-commit.ts';
 
-export interface EvictionParts {
+export interface EvictionDependencies {
   readonly store: Pick<Store, 'evictionSlice'>;
   readonly table: Pick<
     VisibleTable,
@@ -74,11 +74,11 @@ const PAGES_PER_VICTIM_MAX = 8_192;
 const KEYS_PER_BATCH = 1_024;
 
 export class EvictionRound {
-  readonly #parts: EvictionParts;
+  readonly #dependencies: EvictionDependencies;
   readonly #options: RoundOptions;
 
-  constructor(parts: EvictionParts, options: RoundOptions) {
-    this.#parts = parts;
+  constructor(dependencies: EvictionDependencies, options: RoundOptions) {
+    this.#dependencies = dependencies;
     this.#options = options;
   }
 
@@ -87,7 +87,7 @@ export class EvictionRound {
    * so another run would evict the same amount again.
    */
   async run(): Promise<RoundOutcome> {
-    const { table } = this.#parts;
+    const { table } = this.#dependencies;
     const { bound, signal } = this.#options;
     const { samples, evictableBytes, ...spared } = await this.#survey();
     const { boundBytes } = bound;
@@ -117,7 +117,7 @@ export class EvictionRound {
    * deletes wait for the disk, because otherwise clients could write faster than keys are evicted.
    */
   async #sweep(victimsThroughLsn: number): Promise<void> {
-    const { groupCommit } = this.#parts;
+    const { groupCommit } = this.#dependencies;
     let deleting: Promise<unknown> = Promise.resolve();
     for await (const { victims, foundAtLsn } of this.#slices({ victimsThroughLsn })) {
       if (groupCommit.queueOperations >= QUEUED_OPERATIONS_MAX) await deleting;
@@ -131,7 +131,7 @@ export class EvictionRound {
   async *#slices(
     asked: Pick<EvictionSliceRequest, 'bytesPerSample' | 'victimsThroughLsn'>,
   ): AsyncGenerator<EvictionSlice & { readonly foundAtLsn: number }> {
-    const { store, table } = this.#parts;
+    const { store, table } = this.#dependencies;
     const { bound, signal } = this.#options;
     const { prefix, evictsAll, sparedTtlMs = SPARED_TTL_MS } = bound;
     for (let bounds = boundsOf({ prefix }); ;) {
@@ -155,7 +155,7 @@ export class EvictionRound {
    * collection is skipped, its pages are kept too.
    */
   async #delete(keys: readonly string[], foundAtLsn: number): Promise<void> {
-    const { table, groupCommit, clock } = this.#parts;
+    const { table, groupCommit, clock } = this.#dependencies;
     const { signal, onEvicted } = this.#options;
     const operations = keys.map((key) => ({ kind: 'delete', key, requestId: NO_REQUEST }) as const);
     const shouldWrite = (key: string): boolean => !signal.aborted && !table.hasChanged(key, foundAtLsn);

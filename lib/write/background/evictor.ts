@@ -17,7 +17,7 @@ import {
 } from '../../protocol/eviction-bound.ts';
 import { BackgroundTask, type PlannedPass } from './background-task.ts';
 import {
-  type EvictionParts,
+  type EvictionDependencies,
   EvictionRound,
   HEADROOM_SHARE,
   type SparedKeys,
@@ -25,7 +25,7 @@ import {
 } from './eviction-round.ts';
 import type { MeteredPrefixes } from './metered-prefixes.ts';
 
-export interface EvictorOptions extends EvictionParts {
+export interface EvictorOptions extends EvictionDependencies {
   readonly meters: Pick<MeteredPrefixes, 'choose' | 'sizeOf'>;
   readonly logger: Logger;
   /** Returns whether this node accepts writes now. */

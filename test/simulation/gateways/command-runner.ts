@@ -40,8 +40,8 @@ export class CommandRunner implements Disposable {
     const stats = new GatewayStats();
     const client = new GatewayLink(world, name) as unknown as GatewayClient;
     const closed = this.#closing.signal;
-    const breakerParts = { clock, log: { warn, info: warn }, stats, timeoutMs: TIMEOUT_MS, closed };
-    const cluster = new Cluster(client, undefined, prefix, { ...breakerParts, warn });
+    const breakerDependencies = { clock, log: { warn, info: warn }, stats, timeoutMs: TIMEOUT_MS, closed };
+    const cluster = new Cluster(client, undefined, prefix, { ...breakerDependencies, warn });
     // No command here runs a script, so this thread never starts.
     const thread = new ScriptThread(clock, GATEWAY_LIMITS.script);
     const scripts = new ScriptCache();

@@ -169,7 +169,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'cluster/arbitration/successor-wait.ts',
-        from: 'while (needsSuccessor(parts))',
+        from: 'while (needsSuccessor(dependencies))',
         to: 'while (false)',
       },
     ],

@@ -6,7 +6,7 @@ import { drillPlan } from './plans.ts';
 const WAL = 'storage/wal/wal.ts';
 const FAILOVER = 'cluster/failover/failover.ts';
 const TOLERATES_EARLY_GROUP =
-  'if (this.#parts.earlyMark.isInherited && mayHoldEarlyGroup(own, peer)) return false;';
+  'if (this.#dependencies.earlyMark.isInherited && mayHoldEarlyGroup(own, peer)) return false;';
 
 export const EARLY_MUTANTS: readonly Mutant[] = [
   {
@@ -63,7 +63,7 @@ export const EARLY_MUTANTS: readonly Mutant[] = [
       {
         file: FAILOVER,
         from: TOLERATES_EARLY_GROUP,
-        to: 'if (this.#parts.earlyMark.isInherited) return false;',
+        to: 'if (this.#dependencies.earlyMark.isInherited) return false;',
       },
       {
         file: 'cluster/arbitration/proof/proof-plan.ts',

@@ -443,7 +443,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'cluster/failover/failover-requests.ts',
-        from: '      await this.#parts.following.pause();\n      return peerAnswer(',
+        from: '      await this.#dependencies.following.pause();\n      return peerAnswer(',
         to: '      \n      return peerAnswer(',
       },
     ],
@@ -517,7 +517,7 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'cluster/failover/promotion.ts',
-        from: 'epoch: { number, id: randomId(this.#parts.environment.random) }',
+        from: 'epoch: { number, id: randomId(this.#dependencies.environment.random) }',
         to: "epoch: { number, id: number.toString(16).padStart(4, '0').padEnd(32, 'e') }",
       },
     ],
@@ -541,8 +541,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'cluster/failover/primary-search.ts',
-        from: 'await this.#parts.replacement.setAside(forkLsn, primary);',
-        to: 'await this.#parts.replacement.setAside(Math.min(end.lsn, primary.end.lsn), primary);',
+        from: 'await this.#dependencies.replacement.setAside(forkLsn, primary);',
+        to: 'await this.#dependencies.replacement.setAside(Math.min(end.lsn, primary.end.lsn), primary);',
       },
       {
         file: 'cluster/bootstrap/bootstrap.ts',

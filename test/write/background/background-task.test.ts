@@ -13,7 +13,7 @@ import { SeededRandom } from '../../support/seeded-random.ts';
 import { CommitUnderTest } from '../commit-under-test.ts';
 
 /** A job gets a clock of its own. So its timers can be counted, and a pass hangs while the store's time stands. */
-function partsOf({ gate: { store }, table, committer, groupCommit, warnings }: CommitUnderTest) {
+function dependenciesOf({ gate: { store }, table, committer, groupCommit, warnings }: CommitUnderTest) {
   const logger = { ...SILENT_LOGGER, warn: (message: string) => void warnings.push(message) };
   return { store, table, committer, groupCommit, logger, clock: new FakeClock(), isWritable: () => true };
 }
@@ -22,15 +22,20 @@ const UNREAD = { increment: () => {} };
 const BROKEN_METERS = { prefixSizes: new Map(), meterPrefixes: () => Promise.reject(new Error('I/O error')) };
 
 /** Each function returns a job, and the call that configures it if it has one. */
-const TASKS: Record<string, (parts: ReturnType<typeof partsOf>) => [BackgroundTask, (() => void)?]> = {
-  'the expirer': (parts) => [new Expirer({ ...parts, expired: UNREAD, onSecond: () => {} })],
-  'the sweeper': (parts) => [new PageSweeper({ ...parts, tidyRootsAt: () => undefined, swept: UNREAD })],
-  'the evictor': (parts) => {
-    const evictor = new Evictor({ ...parts, meters: new MeteredPrefixes(parts) });
+const TASKS: Record<
+  string,
+  (dependencies: ReturnType<typeof dependenciesOf>) => [BackgroundTask, (() => void)?]
+> = {
+  'the expirer': (dependencies) => [new Expirer({ ...dependencies, expired: UNREAD, onSecond: () => {} })],
+  'the sweeper': (dependencies) => [
+    new PageSweeper({ ...dependencies, tidyRootsAt: () => undefined, swept: UNREAD }),
+  ],
+  'the evictor': (dependencies) => {
+    const evictor = new Evictor({ ...dependencies, meters: new MeteredPrefixes(dependencies) });
     return [evictor, () => evictor.apply([{ prefix: 'cache/', boundBytes: 10, evictsAll: true }])];
   },
-  'the count for quotas': (parts) => {
-    const meters = new MeteredPrefixes({ ...parts, store: BROKEN_METERS });
+  'the count for quotas': (dependencies) => {
+    const meters = new MeteredPrefixes({ ...dependencies, store: BROKEN_METERS });
     return [meters, () => meters.choose('quotas', ['cache/'])];
   },
 };
@@ -52,9 +57,9 @@ for (const [name, create] of Object.entries(TASKS)) {
       for (let seed = 1; seed <= effort({ quick: 3, full: 20 }); seed += 1) {
         const random = new SeededRandom(seed);
         const test = await CommitUnderTest.create();
-        const parts = partsOf(test);
-        const { clock } = parts;
-        const [task, configure = () => {}] = create(parts);
+        const dependencies = dependenciesOf(test);
+        const { clock } = dependencies;
+        const [task, configure = () => {}] = create(dependencies);
         const steps: readonly (() => Promise<void> | void)[] = [
           () => task.wake(),
           configure,

@@ -30,7 +30,7 @@ export function objectionWindowMs(callMs: number): number {
   return OBJECTION_WINDOW_MS + OBJECTOR_CALL_COUNT * callMs;
 }
 
-export interface ChallengerParts {
+export interface ChallengerDependencies {
   readonly environment: Pick<Environment, 'clock' | 'random'>;
   readonly facts: Pick<NodeFacts, 'peerState'>;
   readonly register: Pick<RecordRegister, 'read' | 'reading'>;
@@ -44,15 +44,15 @@ interface Posted {
 }
 
 export class Challenger {
-  readonly #parts: ChallengerParts;
+  readonly #dependencies: ChallengerDependencies;
   #posted: Posted | undefined;
   #finding: Finding = { kind: 'pending' };
   /** The nonce of the other process's challenge for which this one has last waited. */
   #yieldedNonce: string | undefined;
   #readMs = Number.NEGATIVE_INFINITY;
 
-  constructor(parts: ChallengerParts) {
-    this.#parts = parts;
+  constructor(dependencies: ChallengerDependencies) {
+    this.#dependencies = dependencies;
   }
 
   /** A pass counts only while it is recent, because a node that has just come back may object at any time. */
@@ -75,7 +75,7 @@ export class Challenger {
   }
 
   async #post(): Promise<number> {
-    const { environment, facts, register, probe } = this.#parts;
+    const { environment, facts, register, probe } = this.#dependencies;
     // The first read verifies the arbiter, which would overwrite a challenge.
     const reading = hasVersion(register.reading) ? register.reading : await register.read();
     if (!hasVersion(reading)) {
@@ -107,7 +107,7 @@ export class Challenger {
 
   async #check(posted: Posted): Promise<number> {
     const { challenge, postedMs } = posted;
-    const { facts, probe } = this.#parts;
+    const { facts, probe } = this.#dependencies;
     const askedMs = this.#nowMs();
     const { message } = await probe.read();
     if (message?.nonce !== challenge.nonce) {
@@ -135,10 +135,10 @@ export class Challenger {
   #retryAfter(delayMs: number): number {
     this.#posted = undefined;
     this.#finding = { kind: 'pending' };
-    return delayMs + this.#parts.environment.random.uniform() * READ_INTERVAL_MS;
+    return delayMs + this.#dependencies.environment.random.uniform() * READ_INTERVAL_MS;
   }
 
   #nowMs(): number {
-    return this.#parts.environment.clock.monotonicMs();
+    return this.#dependencies.environment.clock.monotonicMs();
   }
 }

@@ -24,7 +24,7 @@ import { StreamDecoder } from '../../replication/stream-protocol.ts';
 const ATTEMPTS_MAX = 8;
 const ANSWER_MS_MAX = 2_000;
 
-export interface EarlyGroupRecoveryParts {
+export interface EarlyGroupRecoveryDependencies {
   readonly environment: { readonly transport: Transport; readonly clock: Clock };
   readonly logger: Logger;
   readonly facts: NodeFacts;
@@ -33,16 +33,16 @@ export interface EarlyGroupRecoveryParts {
 }
 
 export class EarlyGroupRecovery {
-  readonly #parts: EarlyGroupRecoveryParts;
+  readonly #dependencies: EarlyGroupRecoveryDependencies;
   #failureCount = 0;
 
-  constructor(parts: EarlyGroupRecoveryParts) {
-    this.#parts = parts;
+  constructor(dependencies: EarlyGroupRecoveryDependencies) {
+    this.#dependencies = dependencies;
   }
 
   /** Tries once to append what the holder has beyond this node's log. Fences this node if that can't work. */
   async attempt(holder: PeerState): Promise<void> {
-    const { logger, facts, failover } = this.#parts;
+    const { logger, facts, failover } = this.#dependencies;
     try {
       const activity = `fetching its last write from ${holder.name}`;
       await failover.exclusivelySoon({ kind: 'other', activity }, () => this.#recover(holder));
@@ -60,7 +60,7 @@ export class EarlyGroupRecovery {
   }
 
   async #recover(holder: PeerState): Promise<void> {
-    const { logger, facts, generation, failover } = this.#parts;
+    const { logger, facts, generation, failover } = this.#dependencies;
     const frames = await this.#fetchGroup(holder);
     if (facts.state !== 'proving') return;
     if (frames === undefined) return failover.fenceBehind(holder);
@@ -87,7 +87,7 @@ export class EarlyGroupRecovery {
 
   /** Reads the holder's log from the end of this node's own, as an anonymous reader that confirms nothing. */
   async *#framesOf(holder: PeerState): AsyncGenerator<ReceivedFrame> {
-    const { environment, facts } = this.#parts;
+    const { environment, facts } = this.#dependencies;
     const { end, history } = facts.peerState();
     const query = new URLSearchParams({
       after: String(end.lsn),

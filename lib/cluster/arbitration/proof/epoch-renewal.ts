@@ -16,7 +16,7 @@ import type { FailoverFile } from '../../record/failover-file.ts';
 import type { RecordRegister } from '../../record/record-register.ts';
 import { isEnding } from '../../role-machine.ts';
 
-export interface EpochRenewalParts {
+export interface EpochRenewalDependencies {
   readonly environment: { readonly random: Random };
   readonly directory: Pick<DataDirectory, 'identity' | 'isCopy'>;
   readonly facts: NodeFacts;
@@ -47,8 +47,11 @@ function mayHaveMore(peer: PeerState, own: PeerState): boolean {
 }
 
 /** Tries once to open a new epoch on a node in the state `proving`. The process must be proven. */
-export async function renewEpoch(parts: EpochRenewalParts, peers: readonly PeerState[]): Promise<void> {
-  const { environment, directory, facts, failover, file, register } = parts;
+export async function renewEpoch(
+  dependencies: EpochRenewalDependencies,
+  peers: readonly PeerState[],
+): Promise<void> {
+  const { environment, directory, facts, failover, file, register } = dependencies;
   // On a copy, or in another arbiter, winning a swap would not show that this node is still the primary.
   const isCopy = directory.isCopy || file.isCopiedSinceBinding(directory.identity);
   if (isCopy || file.formerArbiter !== undefined) return;

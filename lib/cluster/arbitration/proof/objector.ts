@@ -13,7 +13,7 @@ import type { Proof } from './proof.ts';
 /** An objection that has lost to another write is repeated soon, because the challenge may still stand. */
 const RETRY_MS = 100;
 
-export interface ObjectorParts {
+export interface ObjectorDependencies {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly facts: Pick<NodeFacts, 'peerState'>;
@@ -33,12 +33,12 @@ export interface ObjectionFacts {
 }
 
 export class Objector {
-  readonly #parts: ObjectorParts;
+  readonly #dependencies: ObjectorDependencies;
   /** The latest challenge, and when this node first saw it. */
   #seen: { readonly nonce: string; readonly seenMs: number } | undefined;
 
-  constructor(parts: ObjectorParts) {
-    this.#parts = parts;
+  constructor(dependencies: ObjectorDependencies) {
+    this.#dependencies = dependencies;
   }
 
   /** Returns the time until the next poll is due. */
@@ -47,13 +47,13 @@ export class Objector {
       if ((await this.#answer()) === 'conflict') return RETRY_MS;
     } catch (error) {
       // The reads of the leader record report an arbiter that is down.
-      this.#parts.logger.debug('the poll for a challenge has failed', { reason: messageOf(error) });
+      this.#dependencies.logger.debug('the poll for a challenge has failed', { reason: messageOf(error) });
     }
     return IDLE_INTERVAL_MS;
   }
 
   async #answer(): Promise<'done' | 'conflict'> {
-    const { clock, logger, facts, upstream, register, probe, proof } = this.#parts;
+    const { clock, logger, facts, upstream, register, probe, proof } = this.#dependencies;
     const entry = await probe.read();
     const challenge = entry.message;
     if (challenge?.kind !== 'challenge') return 'done';

@@ -7,15 +7,15 @@ import { type Clock, sleep } from '../../../env/time/clock.ts';
 import { mayHoldEarlyGroup } from '../../failover/early-group-holder.ts';
 import type { Fencing } from '../../failover/fencing.ts';
 import type { PeerState } from '../../failover/peer-state.ts';
-import { type PrimaryStartParts, lookForRivals } from '../../failover/primary-start.ts';
+import { type PrimaryStartDependencies, lookForRivals } from '../../failover/primary-start.ts';
 import type { MemberList } from '../../membership/member-list.ts';
 import type { EarlyMark } from '../../replication/early-mark.ts';
 import type { Role } from '../../role.ts';
 import { namesOf } from '../holder-plan.ts';
 import type { MemberReports } from '../member-reports.ts';
 import type { RecordKeeper } from '../record-keeper.ts';
-import { EarlyGroupRecovery, type EarlyGroupRecoveryParts } from './early-group-recovery.ts';
-import { type EpochRenewalParts, renewEpoch, membersInDoubt } from './epoch-renewal.ts';
+import { EarlyGroupRecovery, type EarlyGroupRecoveryDependencies } from './early-group-recovery.ts';
+import { type EpochRenewalDependencies, renewEpoch, membersInDoubt } from './epoch-renewal.ts';
 import type { Proof } from './proof.ts';
 
 /**
@@ -25,7 +25,8 @@ import type { Proof } from './proof.ts';
 const FIRST_READ_MS = 1_500;
 const ASK_AGAIN_MS = 250;
 
-export interface PrimaryRestartParts extends PrimaryStartParts, EpochRenewalParts, EarlyGroupRecoveryParts {
+export interface PrimaryRestartDependencies
+  extends PrimaryStartDependencies, EpochRenewalDependencies, EarlyGroupRecoveryDependencies {
   readonly environment: Environment;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -40,24 +41,27 @@ export interface PrimaryRestartParts extends PrimaryStartParts, EpochRenewalPart
 }
 
 export class PrimaryRestart {
-  readonly #parts: PrimaryRestartParts;
+  readonly #dependencies: PrimaryRestartDependencies;
   readonly #waiting: LogOnce;
   readonly #earlyGroup: EarlyGroupRecovery;
 
-  constructor(parts: PrimaryRestartParts) {
-    this.#parts = parts;
-    this.#waiting = new LogOnce(parts.logger, 'this node takes no writes yet: it may not be the primary');
-    this.#earlyGroup = new EarlyGroupRecovery(parts);
+  constructor(dependencies: PrimaryRestartDependencies) {
+    this.#dependencies = dependencies;
+    this.#waiting = new LogOnce(
+      dependencies.logger,
+      'this node takes no writes yet: it may not be the primary',
+    );
+    this.#earlyGroup = new EarlyGroupRecovery(dependencies);
   }
 
   /** Ends the state `starting`, in which the node has found no rival among these peers. */
   async begin(peers: readonly PeerState[]): Promise<void> {
-    const { clock, facts, role, members, register, reports, keeper, proof } = this.#parts;
+    const { clock, facts, role, members, register, reports, keeper, proof } = this.#dependencies;
     for (const peer of peers) reports.note(peer);
     const isAnyAway = members.all.some(
       ({ nodeId }) => nodeId !== facts.nodeId && peers.every((peer) => peer.nodeId !== nodeId),
     );
-    if (isAnyAway || this.#parts.hasArchive || this.#earlyGroupHolder(peers) !== undefined) {
+    if (isAnyAway || this.#dependencies.hasArchive || this.#earlyGroupHolder(peers) !== undefined) {
       await Promise.race([register.read(), sleep(clock, FIRST_READ_MS)]);
     }
     if (facts.state !== 'starting') return;
@@ -69,11 +73,11 @@ export class PrimaryRestart {
 
   /** Asks the peers again, and returns the time until the next call is due. */
   async prove(): Promise<number> {
-    const { facts, failover, reports, earlyMark } = this.#parts;
+    const { facts, failover, reports, earlyMark } = this.#dependencies;
     const isServing = facts.state !== 'proving';
     const peers = isServing
       ? await failover.peers.askOthers()
-      : await lookForRivals(this.#parts, this.#waiting);
+      : await lookForRivals(this.#dependencies, this.#waiting);
     const isUndecided = facts.state === 'proving' || facts.state === 'primary';
     if (peers !== undefined && isUndecided && failover.changeUnderWay?.kind !== 'promotion') {
       for (const peer of peers) reports.note(peer);
@@ -87,16 +91,16 @@ export class PrimaryRestart {
   async #resolveEarlyGroup(peers: readonly PeerState[]): Promise<void> {
     const holder = this.#earlyGroupHolder(peers);
     if (holder !== undefined) await this.#earlyGroup.attempt(holder);
-    else if (this.#parts.proof.isProven) await renewEpoch(this.#parts, peers);
+    else if (this.#dependencies.proof.isProven) await renewEpoch(this.#dependencies, peers);
   }
 
   #earlyGroupHolder(peers: readonly PeerState[]): PeerState | undefined {
-    const own = this.#parts.facts.peerState();
+    const own = this.#dependencies.facts.peerState();
     return peers.find((peer) => mayHoldEarlyGroup(own, peer));
   }
 
   #decide(peers: readonly PeerState[]): void {
-    const { facts, fencing, failover, keeper, proof } = this.#parts;
+    const { facts, fencing, failover, keeper, proof } = this.#dependencies;
     if (keeper.stepDownIfReplaced()) return;
     const plan = proof.attempt(peers);
     if (plan.kind === 'refuted') {
@@ -112,7 +116,7 @@ export class PrimaryRestart {
   }
 
   #resumeEpoch(peers: readonly PeerState[]): void {
-    const { facts, role, earlyMark } = this.#parts;
+    const { facts, role, earlyMark } = this.#dependencies;
     const inDoubt = earlyMark.isInherited ? membersInDoubt(facts, peers) : [];
     if (inDoubt.length > 0) {
       return this.#waiting.note(

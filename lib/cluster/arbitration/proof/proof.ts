@@ -22,13 +22,13 @@ import type { UpstreamLink } from '../../replication/upstream-link.ts';
 import { commitsWrites } from '../../role-machine.ts';
 import type { StepReadsApi } from '../../step/step-reads-api.ts';
 import type { MemberReports } from '../member-reports.ts';
-import { Challenger, type ChallengerParts } from './challenger.ts';
+import { Challenger, type ChallengerDependencies } from './challenger.ts';
 import { type Finding, type ProofPlan, planProof } from './proof-plan.ts';
 
 /** A start-up check ends if `planProof` has not asked for it for this long. */
 const TRIAL_IDLE_MS = 10_000;
 
-export interface ProofParts extends ChallengerParts {
+export interface ProofDependencies extends ChallengerDependencies {
   readonly node: Pick<ClusterOptions, 'restartGraceMs'>;
   readonly directory: Pick<DataDirectory, 'identity' | 'isCopy'>;
   readonly facts: NodeFacts;
@@ -58,14 +58,14 @@ interface Trial {
 export class Proof {
   /** Fires when this process has become proven, or a start-up check has begun. */
   readonly changes = new Broadcast();
-  readonly #parts: ProofParts;
+  readonly #dependencies: ProofDependencies;
   #isProven = false;
   #sampledRecord: FailoverRecord | null = null;
   #trial: Trial | undefined;
   #plan: ProofPlan | undefined;
 
-  constructor(parts: ProofParts) {
-    this.#parts = parts;
+  constructor(dependencies: ProofDependencies) {
+    this.#dependencies = dependencies;
   }
 
   get isProven(): boolean {
@@ -74,7 +74,7 @@ export class Proof {
 
   /** True if the primary that this node has last heard says that it is proven. */
   get isPrimaryProven(): boolean {
-    const { upstream, reports } = this.#parts;
+    const { upstream, reports } = this.#dependencies;
     const primaryId = upstream.lastHeartbeat?.path[0];
     return primaryId !== undefined && reports.latest(primaryId)?.isProven === true;
   }
@@ -95,7 +95,7 @@ export class Proof {
 
   /** Updates the proof from the node's state. Call it several times a second, and when the role changes. */
   sample(): void {
-    const { facts, register, step } = this.#parts;
+    const { facts, register, step } = this.#dependencies;
     // A replica loses its proof when the leader record drops it from the holders. A clone with the same node
     // id could become a holder next. This process would then find its id in the record, but lack acknowledged
     // writes.
@@ -113,7 +113,7 @@ export class Proof {
    * primary.
    */
   #isWanted({ wantedMs }: Trial): boolean {
-    const { facts, upstream } = this.#parts;
+    const { facts, upstream } = this.#dependencies;
     const hearsPrimary = facts.state === 'following' && upstream.primaryContactMs > wantedMs;
     return !hearsPrimary && this.#nowMs() - wantedMs <= TRIAL_IDLE_MS;
   }
@@ -132,7 +132,7 @@ export class Proof {
    * enough.
    */
   attempt(peers: readonly PeerState[]): ProofPlan {
-    const { node, directory, facts, file, register, hasArchive } = this.#parts;
+    const { node, directory, facts, file, register, hasArchive } = this.#dependencies;
     const record = register.known;
     if (this.#isProven || record === null) return { kind: 'proven' };
     if (this.#plan?.kind === 'refuted') return this.#plan;
@@ -159,7 +159,7 @@ export class Proof {
       this.#trial.wantedMs = nowMs;
       return;
     }
-    const challenger = new Challenger(this.#parts);
+    const challenger = new Challenger(this.#dependencies);
     this.#trial = { challenger, beganMs: nowMs, wantedMs: nowMs, archive: { kind: 'pending' } };
     this.changes.fire();
   }
@@ -172,7 +172,7 @@ export class Proof {
   }
 
   async checkArchive(): Promise<number> {
-    const { isArchiveAhead, stopping } = this.#parts;
+    const { isArchiveAhead, stopping } = this.#dependencies;
     const trial = this.#trial;
     if (trial?.archive.kind !== 'pending' && trial?.archive.kind !== 'unavailable') return IDLE_INTERVAL_MS;
     try {
@@ -186,6 +186,6 @@ export class Proof {
   }
 
   #nowMs(): number {
-    return this.#parts.environment.clock.monotonicMs();
+    return this.#dependencies.environment.clock.monotonicMs();
   }
 }

@@ -15,7 +15,7 @@ import { type NamedOutcome, WaitQueueSession } from './wait-queue-session.ts';
 import type { WaitQueues } from './wait-queues.ts';
 import type { RegisteredWaiter } from './registered-waiter.ts';
 
-export interface PollParts {
+export interface PollDependencies {
   readonly clock: Clock;
   readonly random: Random;
   readonly waitQueues: WaitQueues;
@@ -30,21 +30,21 @@ const ENTRY_BYTES = 2 * KIB;
 const FAILED: RedisOutcome = { text: '{"declined":"failed"}', isRecorded: false, lsn: undefined };
 
 export class WaitQueuePolls {
-  readonly #parts: PollParts;
+  readonly #dependencies: PollDependencies;
   readonly #sessions = new Map<string, WaitQueueSession>();
   /** The memory used by sessions and registered waiters, for each access token. */
   readonly #usedBytes = new WeakMap<KeyGrant, number>();
   #followed: { readonly engine: Engine; readonly stop: () => void } | undefined;
 
-  constructor(parts: PollParts) {
-    this.#parts = parts;
+  constructor(dependencies: PollDependencies) {
+    this.#dependencies = dependencies;
   }
 
   /** @throws ShiplogError `not-primary` or `overloaded`. */
   async answer(write: RedisWrite, poll: PollWrite): Promise<RedisOutcome> {
     const filling = this.#untilFillsShown(poll);
     if (filling !== undefined) await filling;
-    const { engine } = this.#parts.commits.target();
+    const { engine } = this.#dependencies.commits.target();
     if (this.#followed?.engine !== engine) this.endAll();
     const session = this.#sessions.get(poll.session);
     if (session === undefined || !(await session.takeTurn(poll.number))) {
@@ -52,11 +52,11 @@ export class WaitQueuePolls {
     }
     // If the gateway's token has changed, its waiters are withdrawn and it has to register them again. So no
     // waiter keeps the permissions of the old token.
-    const isOpen = this.#parts.isOpenFor(write);
+    const isOpen = this.#dependencies.isOpenFor(write);
     for (const waiter of session.waiters.values()) {
       if (!isOpen) waiter.cancel('closed');
       else if (waiter.write.grant !== write.grant) waiter.cancel('withdrawn');
-      this.#parts.waitQueues.resume(waiter);
+      this.#dependencies.waitQueues.resume(waiter);
     }
     for (const each of poll.places) this.#present(each, session, isOpen, engine);
     for (const id of poll.withdrawals) {
@@ -64,7 +64,7 @@ export class WaitQueuePolls {
       if (waiter !== undefined) waiter.cancel('withdrawn');
     }
     session.noteWaiterCounts(poll.crowds);
-    const { clock } = this.#parts;
+    const { clock } = this.#dependencies;
     const startMs = clock.monotonicMs();
     const outcomes = await session.nextOutcomes(poll);
     const answer = session.isEnded ? answerOf('', [], engine) : answerOf(poll.session, outcomes, engine);
@@ -80,7 +80,7 @@ export class WaitQueuePolls {
    * miss them: if it finds no element, it commits nothing, so no conflict check would catch its stale read.
    */
   #untilFillsShown({ places }: PollWrite): Promise<void> | undefined {
-    const { groupCommit } = this.#parts.commits.target();
+    const { groupCommit } = this.#dependencies.commits.target();
     const prefixes = new Set(places.map(({ write }) => write.document.prefix));
     if (!prefixes.values().some((prefix) => groupCommit.hasUnshownFill({ prefix }))) return undefined;
     return new Promise((resolve) => groupCommit.whenFlushed(resolve));
@@ -91,7 +91,7 @@ export class WaitQueuePolls {
     if (!this.#hasRoom(grant)) {
       throw new ShiplogError('overloaded', 'this token has too many blocked commands');
     }
-    const id = randomId(this.#parts.random);
+    const id = randomId(this.#dependencies.random);
     const onEnd = (): void => {
       this.#count(grant, -ENTRY_BYTES);
       this.#sessions.delete(id);
@@ -100,13 +100,13 @@ export class WaitQueuePolls {
       this.#followed = undefined;
     };
     this.#count(grant, ENTRY_BYTES);
-    this.#sessions.set(id, new WaitQueueSession(this.#parts.clock, onEnd));
+    this.#sessions.set(id, new WaitQueueSession(this.#dependencies.clock, onEnd));
     this.#followed ??= {
       engine,
       stop: engine.committer.onCommitted((batches) => {
         // A demoted primary drops its waiters. If it is promoted again, it must not serve waiters that
         // another primary has finished in the meantime.
-        if (this.#isPrimary()) this.#parts.waitQueues.noteCommit(batches);
+        if (this.#isPrimary()) this.#dependencies.waitQueues.noteCommit(batches);
         else this.endAll();
       }),
     };
@@ -119,7 +119,7 @@ export class WaitQueuePolls {
     isOpen: boolean,
     engine: Engine,
   ): void {
-    const { waitQueues, commits, waiterOf } = this.#parts;
+    const { waitQueues, commits, waiterOf } = this.#dependencies;
     const { id, write } = registration;
     if (session.waiters.has(id)) return;
     let call: RedisCall;
@@ -148,7 +148,7 @@ export class WaitQueuePolls {
 
   #isPrimary(): boolean {
     try {
-      return this.#parts.commits.target().engine === this.#followed?.engine;
+      return this.#dependencies.commits.target().engine === this.#followed?.engine;
     } catch {
       return false;
     }

@@ -103,7 +103,7 @@ export function describeBacklog(suite: BacklogSuite): void {
   });
 }
 
-interface Parts {
+interface Dependencies {
   readonly suite: BacklogSuite;
   readonly store: Store;
   readonly program: LibraryProgram;
@@ -115,7 +115,7 @@ interface Parts {
 
 async function workOff(
   library: Library,
-  { suite, store: { limit }, program, sender, client }: Parts,
+  { suite, store: { limit }, program, sender, client }: Dependencies,
 ): Promise<void> {
   const { size, sample } = suite;
   const states = Object.entries(library.shares);

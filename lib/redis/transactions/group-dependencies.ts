@@ -11,7 +11,7 @@ import type { SizeWatch } from './size-watch.ts';
 import type { WholeReads } from './whole-reads.ts';
 
 /** The dependencies that the gateway needs to run a group of transactions. */
-export interface GroupParts extends Pick<Environment, 'clock'>, ReadSources {
+export interface GroupDependencies extends Pick<Environment, 'clock'>, ReadSources {
   readonly cluster: Cluster;
   readonly scripts: ScriptCache;
   readonly scriptThread: ScriptThread;
