@@ -14,14 +14,14 @@ import { findCatalog, loadCatalogs } from '../archive/load-catalog.ts';
 import { spanOf } from '../archive/restore-plan.ts';
 import { type RestoreOrder, findLaterWriter } from '../archive/restore/restore-order.ts';
 import { ShiplogError, assert } from '../base/errors.ts';
-import { findCluster, readRecord } from '../cluster/arbitration/find-cluster.ts';
+import { findCluster, readLeaderRecord } from '../cluster/arbitration/find-cluster.ts';
 import { refuseIfAnswering, refuseIfObjecting } from '../cluster/arbitration/signs-of-life.ts';
 import { CALL_TIMEOUT_MS, callArbiter } from '../cluster/record/call-arbiter.ts';
 import {
-  type FailoverRecord,
+  type LeaderRecord,
   REPLACED_CLUSTERS_MAX,
-  encodeRecord,
-} from '../cluster/record/failover-record.ts';
+  encodeLeaderRecord,
+} from '../cluster/record/leader-record.ts';
 import { NEVER_PAUSED } from '../cluster/record/pause.ts';
 import { randomId } from '../env/random.ts';
 import { parsePosition } from '../protocol/position.ts';
@@ -55,7 +55,7 @@ export class OrderedRestore {
   async run(): Promise<string | undefined> {
     const node = this.#node;
     const { arbiter, environment } = node;
-    const found = arbiter && (await readRecord(node, arbiter));
+    const found = arbiter && (await readLeaderRecord(node, arbiter));
     const record = found?.record;
     if (record !== undefined && isCarriedOut(this.#order, record)) {
       const url = await findCluster(node, arbiter!, RESTORE_ADVICE);
@@ -79,7 +79,7 @@ export class OrderedRestore {
     return undefined;
   }
 
-  async #refuseVoidOrder(record: FailoverRecord | undefined): Promise<void> {
+  async #refuseVoidOrder(record: LeaderRecord | undefined): Promise<void> {
     const catalogs = await loadCatalogs(this.#node.archive!.store, { signal: this.#signal });
     const writer = findLaterWriter(this.#order, catalogs, record?.clusterId);
     if (writer !== undefined) {
@@ -123,13 +123,13 @@ export class OrderedRestore {
     return { current: restoredCurrent(generation!, table), time: table.time };
   }
 
-  async #reserve(version: string | null, old: FailoverRecord | undefined): Promise<void> {
+  async #reserve(version: string | null, old: LeaderRecord | undefined): Promise<void> {
     const { arbiter, environment, advertiseUrl } = this.#node;
     const { newClusterId, fromClusterId } = this.#order;
     const { nodeId } = this.#directory.identity;
     const replaced = new Set([fromClusterId, ...(old === undefined ? [] : clusterIdsIn(old))]);
     replaced.delete(newClusterId);
-    const text = encodeRecord({
+    const text = encodeLeaderRecord({
       clusterId: newClusterId,
       sequence: 0,
       nonce: randomId(environment.random),
@@ -150,16 +150,16 @@ export class OrderedRestore {
   }
 }
 
-function isCarriedOut({ newClusterId }: RestoreOrder, record: FailoverRecord): boolean {
+function isCarriedOut({ newClusterId }: RestoreOrder, record: LeaderRecord): boolean {
   const isOwnReservation = record.clusterId === newClusterId && record.epoch.number === 0;
   return !isOwnReservation && clusterIdsIn(record).includes(newClusterId);
 }
 
-function belongsToArchive(record: FailoverRecord, catalogs: readonly Catalog[]): boolean {
+function belongsToArchive(record: LeaderRecord, catalogs: readonly Catalog[]): boolean {
   return catalogs.some(({ clusterId }) => clusterIdsIn(record).includes(clusterId));
 }
 
-function clusterIdsIn({ clusterId, replaces = [] }: FailoverRecord): readonly string[] {
+function clusterIdsIn({ clusterId, replaces = [] }: LeaderRecord): readonly string[] {
   return [clusterId, ...replaces];
 }
 

@@ -10,7 +10,7 @@ import { isPrimary } from '../cluster/failover/find-clone.ts';
 import type { PeerQuestions } from '../cluster/failover/peer-questions.ts';
 import type { PeerState } from '../cluster/failover/peer-state.ts';
 import { CALL_TIMEOUT_MS, callArbiter } from '../cluster/record/call-arbiter.ts';
-import { type FailoverRecord, parseRecord } from '../cluster/record/failover-record.ts';
+import { type LeaderRecord, parseLeaderRecord } from '../cluster/record/leader-record.ts';
 import type { NodeOptions } from './node-options.ts';
 
 export interface RivalCluster {
@@ -30,7 +30,7 @@ export class RivalClusterSearch {
   readonly #peers: Pick<PeerQuestions, 'askStates'>;
   readonly #stopping: AbortSignal;
   /** Calls of the arbiter may cost money, so the search asks it only until it has answered. */
-  #record: FailoverRecord | 'none' | undefined;
+  #record: LeaderRecord | 'none' | undefined;
   #hasChallenged = false;
 
   constructor(node: NodeOptions, peers: Pick<PeerQuestions, 'askStates'>, stopping: AbortSignal) {
@@ -40,7 +40,7 @@ export class RivalClusterSearch {
   }
 
   async find(ownClusterId: string): Promise<RivalCluster | undefined> {
-    this.#record ??= await this.#readRecord().catch(this.#noteFailure);
+    this.#record ??= await this.#readLeaderRecord().catch(this.#noteFailure);
     const record = this.#record === 'none' ? undefined : this.#record;
     const urls = new Set([...this.#node.peers, ...(record?.urls ?? [])]);
     urls.delete(this.#node.advertiseUrl);
@@ -53,11 +53,11 @@ export class RivalClusterSearch {
     return this.#challenge(record.clusterId).catch(this.#noteFailure);
   }
 
-  async #readRecord(): Promise<FailoverRecord | 'none'> {
+  async #readLeaderRecord(): Promise<LeaderRecord | 'none'> {
     const { arbiter, environment } = this.#node;
     const stored =
       arbiter && (await callArbiter(environment.clock, CALL_TIMEOUT_MS, (signal) => arbiter.read(signal)));
-    const record = stored ? parseRecord(stored.text) : undefined;
+    const record = stored ? parseLeaderRecord(stored.text) : undefined;
     return typeof record === 'object' ? record : 'none';
   }
 

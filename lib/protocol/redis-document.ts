@@ -16,7 +16,7 @@ export const REDIS_BODY_BYTES_MAX = 1024 * 1024;
 export const LEAF_BYTES_MAX = 16 * 1024;
 
 /** With this header, the primary logs an idempotency record even if the request writes nothing. */
-export const RECORD_HEADER = 'shiplog-record';
+export const IDEMPOTENCY_RECORD_HEADER = 'shiplog-record';
 
 /** When a gateway evaluates commands itself and sends a batch, these two headers carry the `RoleFields`. */
 export const ROLE_HEADER = 'shiplog-queue-role';

@@ -23,7 +23,7 @@ const NO_RECORDS: readonly IdempotencyOperation[] = [];
  * retry is executed again.
  * @throws ShiplogError `batch-too-large` if the results of the increments don't fit the record.
  */
-export function recordsOf(
+export function idempotencyRecordsOf(
   { request, sharedBy, isBatch, failsForGood }: Commit,
   outcome: FinalOutcome,
 ): readonly IdempotencyOperation[] {

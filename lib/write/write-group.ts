@@ -23,7 +23,7 @@ import type { BoundGuard } from './queues/bound-guard.ts';
 import type { DiskGuard } from './queues/disk-guard.ts';
 import { mayConcernQueues } from './queues/queue-flow.ts';
 import type { Renewer } from './renewer.ts';
-import { recordsOf, replayedOutcome } from './stored-outcome.ts';
+import { idempotencyRecordsOf, replayedOutcome } from './stored-outcome.ts';
 
 /** A request in the queue. */
 export interface QueueEntry {
@@ -162,7 +162,7 @@ export class WriteGroup {
     if (refusal !== undefined && !commit.isBatch && !entry.onlyDeletes) throw refusal;
 
     const decision = this.#withStagedDeletes(commit, this.#keepPages(commit, entry.decide(this)));
-    const records = recordsOf(commit, decision.outcome);
+    const records = idempotencyRecordsOf(commit, decision.outcome);
     const recordPayload = records.length > 0 ? encodeOperations(records) : undefined;
     const bytes = decision.payload.length + (recordPayload?.length ?? 0);
     const frameBytes = bytes + (decision.staged?.bytes ?? 0);

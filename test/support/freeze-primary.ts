@@ -1,6 +1,6 @@
 /** Lets a test end the primary of a real pair at a moment at which its replica is sure to take over. */
 import { DirectoryStore } from '../../lib/arbiter/stores/directory-store.ts';
-import { type FailoverRecord, parseRecord } from '../../lib/cluster/record/failover-record.ts';
+import { type LeaderRecord, parseLeaderRecord } from '../../lib/cluster/record/leader-record.ts';
 import { createRealEnvironment } from '../../lib/env/real-environment.ts';
 import type { NodeStatus } from '../../lib/protocol/status-document.ts';
 import { eventually, pause } from './cluster.ts';
@@ -23,7 +23,7 @@ export async function freezePrimary({ primary, replica, arbiterDirectory }: Arbi
   await eventually(async () => {
     primary.signal('SIGSTOP');
     const entry = await store.get('record', AbortSignal.timeout(READ_TIMEOUT_MS));
-    const { holders, pause: recordedPause } = parseRecord(entry!.text!) as FailoverRecord;
+    const { holders, pause: recordedPause } = parseLeaderRecord(entry!.text!) as LeaderRecord;
     const { nodeId, state, failover } = await replica.status();
     if (state === 'primary') return true;
     if (holders.includes(nodeId) && !recordedPause.isPaused && failover!.isPossible) return true;

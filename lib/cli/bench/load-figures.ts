@@ -44,7 +44,7 @@ class OperationRecord {
   }
 }
 
-export class LoadRecord {
+export class LoadRecorder {
   readonly #reads = new OperationRecord();
   readonly #writes = new OperationRecord();
   readonly #errors = new Map<string, number>();

@@ -11,7 +11,7 @@ import { messageOf } from '../../base/errors.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
 import type { RawConnect } from '../../env/network/raw-connection.ts';
 import { LoadConnection, type UnansweredRequest } from './load-connection.ts';
-import { type LoadFigures, LoadRecord } from './load-figures.ts';
+import { type LoadFigures, LoadRecorder } from './load-figures.ts';
 import type { Protocol, RequestKind, RequestTemplate } from './protocol.ts';
 import { RateSchedule } from './rate-schedule.ts';
 import type { Workload } from './workload.ts';
@@ -74,7 +74,7 @@ const KINDS: readonly RequestKind[] = ['get', 'set', 'del'];
 export class LoadGenerator {
   readonly #options: LoadGeneratorOptions;
   readonly #templates: ReadonlyMap<RequestKind, RequestTemplate>;
-  readonly #record = new LoadRecord();
+  readonly #record = new LoadRecorder();
   readonly #open = new Set<LoadConnection>();
   /**
    * The connections that have room for another request, longest idle first. A connection with room for three

@@ -54,7 +54,10 @@ export function etcdEntryOf(piece: string): ForeignEntry {
  * Command-line options decide what happens to temporary keys, binary data and Consul's per-key flags.
  * @throws ChoiceNeededError if the entry needs such an option, and the user has not given it.
  */
-export function recordOf(entry: ForeignEntry, { choices, notices }: ReadContext): ImportRecord | undefined {
+export function importRecordOf(
+  entry: ForeignEntry,
+  { choices, notices }: ReadContext,
+): ImportRecord | undefined {
   const { leased, binary, flags } = choices;
   const { heldBy, hasFlags } = entry;
   const key = entry.key.toString();

@@ -3,7 +3,13 @@ import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
 import { ChoiceNeededError, type ReadContext } from './import-choices.ts';
 import { dotenvEntries } from './import-dotenv.ts';
-import { type ForeignEntry, consulEntryOf, etcdEntryOf, etcdPieces, recordOf } from './import-foreign.ts';
+import {
+  type ForeignEntry,
+  consulEntryOf,
+  etcdEntryOf,
+  etcdPieces,
+  importRecordOf,
+} from './import-foreign.ts';
 import { type ImportFormat, OBJECT_OF_OTHERS_HINT, foreignFormatOf } from './import-format.ts';
 import { jsonPieces } from './import-json.ts';
 import { withCsvQuoting } from './import-quotes.ts';
@@ -17,7 +23,7 @@ import type { KeyValue } from './key-value.ts';
 export const NAMED_FORMATS = ['consul', 'etcd', 'dotenv'] as const;
 export type NamedFormat = (typeof NAMED_FORMATS)[number];
 
-export type RecordFormat =
+export type ImportRecordFormat =
   | Exclude<ImportFormat, { kind: 'lines' | 'foreign' }>
   | { readonly kind: NamedFormat };
 
@@ -27,9 +33,9 @@ const DOTENV_LENGTH_MAX = 16 * MIB;
  * Yields the records in `text` as JSON lines, in order.
  * @throws ShiplogError for an unreadable record, after all earlier records have been yielded.
  */
-export async function* recordLines(
+export async function* importRecordLines(
   text: AsyncIterable<string>,
-  format: RecordFormat,
+  format: ImportRecordFormat,
   context: ReadContext,
 ): AsyncGenerator<Uint8Array, void> {
   let count = 0;
@@ -61,7 +67,7 @@ export async function* recordLines(
  */
 function recordsOf(
   text: AsyncIterable<string>,
-  format: RecordFormat,
+  format: ImportRecordFormat,
   context: ReadContext,
 ): AsyncIterable<Iterable<unknown>> {
   switch (format.kind) {
@@ -124,7 +130,7 @@ function foreignConverter(
     count += 1;
     const entry = entryOf(piece);
     try {
-      return recordOf(entry, context);
+      return importRecordOf(entry, context);
     } catch (error) {
       if (!(error instanceof ChoiceNeededError) || count > context.skip) throw error;
       context.notices.addLeftOut('by --skip', JSON.stringify(entry.key.toString()));

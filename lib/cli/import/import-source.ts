@@ -4,7 +4,7 @@ import { endingAfter } from '../../client/admin/export-download.ts';
 import type { ExportFooter } from '../../protocol/export-document.ts';
 import { type ImportChoices, ImportNotices } from './import-choices.ts';
 import { type ImportFormat, recognizeFormat } from './import-format.ts';
-import { type NamedFormat, recordLines } from './import-records.ts';
+import { type NamedFormat, importRecordLines } from './import-records.ts';
 import { commandLine } from '../terminal/command-line.ts';
 
 export interface ImportSourceOptions {
@@ -74,7 +74,7 @@ export class ImportSource {
       }
       this.#unit = 'record';
       const { choices = {}, skip = 0 } = this.#options;
-      yield* recordLines(decoded(whole), format, { choices, skip, notices: this.notices });
+      yield* importRecordLines(decoded(whole), format, { choices, skip, notices: this.notices });
     } finally {
       await source.return?.();
     }

@@ -10,7 +10,7 @@ import { type RestoreOrder, archivedLsnsOf } from '../../archive/restore/restore
 import { ShiplogError } from '../../base/errors.ts';
 import { refuseIfObjecting } from '../../cluster/arbitration/signs-of-life.ts';
 import { CALL_TIMEOUT_MS, callArbiter } from '../../cluster/record/call-arbiter.ts';
-import { type FailoverRecord, parseRecord } from '../../cluster/record/failover-record.ts';
+import { type LeaderRecord, parseLeaderRecord } from '../../cluster/record/leader-record.ts';
 import { randomId } from '../../env/random.ts';
 import type { Moment } from '../../protocol/moment.ts';
 import { formatPosition } from '../../protocol/position.ts';
@@ -89,7 +89,7 @@ async function readRecordOfDeadCluster(
   { terminal, environment, variables }: CommandContext,
   url: string,
   flags: FileFlags,
-): Promise<FailoverRecord | undefined> {
+): Promise<LeaderRecord | undefined> {
   const options = {
     arbiter: url,
     arbiterCredentialsFile: flags.bucketCredentialsFile,
@@ -101,7 +101,7 @@ async function readRecordOfDeadCluster(
   try {
     const stored = await callArbiter(environment.clock, CALL_TIMEOUT_MS, (timeout) => arbiter.read(timeout));
     if (stored === null) return undefined;
-    const record = parseRecord(stored.text);
+    const record = parseLeaderRecord(stored.text);
     if (typeof record === 'string') {
       throw new ShiplogError('bad-config', `${url} holds ${record}, expected the record of the lost cluster`);
     }
@@ -119,7 +119,7 @@ async function chooseSource(
   wanted: {
     readonly cluster: string | undefined;
     readonly moment: Moment | undefined;
-    readonly record: FailoverRecord | undefined;
+    readonly record: LeaderRecord | undefined;
   },
 ): Promise<RestoreOrder> {
   const { moment, record } = wanted;

@@ -13,7 +13,7 @@ import {
   kind,
   optional,
   preferred,
-  recordOf,
+  objectKindOf,
 } from '../calls/arguments.ts';
 import { CONNECT } from '../calls/signatures.ts';
 
@@ -40,7 +40,7 @@ export const CONSTRUCTORS = {
   },
 } as const satisfies Table;
 
-const KEYV_ENTRY = recordOf({
+const KEYV_ENTRY = objectKindOf({
   options: { key: ANY, value: ANY, ttl: ANY },
   hazards: WRITING,
   needsObject: true,
@@ -117,7 +117,7 @@ const LEVEL_ITERATION = {
   hazards: ['selection'],
   throws: true,
 } as const;
-const LEVEL_OPERATION = recordOf({
+const LEVEL_OPERATION = objectKindOf({
   ...LEVEL_WRITE,
   options: { type: ANY, key: ANY, value: ANY, ...LEVEL_WRITE.options },
 });

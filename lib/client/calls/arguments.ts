@@ -132,7 +132,7 @@ export function optional(required: Kind): Kind {
 }
 
 /** Returns the kind of an object whose fields are checked like options, wherever that object stands. */
-export function recordOf(signature: Signature): Kind {
+export function objectKindOf(signature: Signature): Kind {
   return (value, name) => void checkedOptions(name, signature, value);
 }
 

@@ -1,6 +1,6 @@
 /** Describes the request with which a gateway lets the primary evaluate its transactions. */
 import type { WaitQueueAnswer } from '../../protocol/wait-queue-document.ts';
-import { RECORD_HEADER, REDIS_ROUTE, type RedisResponse } from '../../protocol/redis-document.ts';
+import { IDEMPOTENCY_RECORD_HEADER, REDIS_ROUTE, type RedisResponse } from '../../protocol/redis-document.ts';
 import { unexpected } from '../errors.ts';
 import { type Call, askingForFill, document } from './calls.ts';
 
@@ -53,7 +53,7 @@ export function waitQueuePoll(body: string): Call<WaitQueueAnswer | undefined> {
  */
 export function registrationResolution(id: string, body: string): Call<RedisResult> {
   const call = redisCall(body, { keys: [], anyKeyUnder: undefined, mayFill: false });
-  return { ...call, idempotencyKey: id, headers: { ...call.headers, [RECORD_HEADER]: 'true' } };
+  return { ...call, idempotencyKey: id, headers: { ...call.headers, [IDEMPOTENCY_RECORD_HEADER]: 'true' } };
 }
 
 export function redisCall(body: string, { keys, anyKeyUnder, mayFill }: RedisTerms): Call<RedisResult> {
@@ -68,7 +68,7 @@ export function redisCall(body: string, { keys, anyKeyUnder, mayFill }: RedisTer
     anyKeyUnder,
     mayLackRoute: true,
     headersForRecord: (result) =>
-      (result as RedisResponse).isRecorded ? undefined : { [RECORD_HEADER]: 'true' },
+      (result as RedisResponse).isRecorded ? undefined : { [IDEMPOTENCY_RECORD_HEADER]: 'true' },
     read: (bytes, headers) => {
       const { answer, isRecorded = false } = plain.read(bytes, headers) ?? {};
       if (answer === undefined) unexpected('other JSON', 'an answer to Redis commands');

@@ -13,7 +13,7 @@ import {
   isText,
   kind,
   optional,
-  recordOf,
+  objectKindOf,
 } from './arguments.ts';
 
 type Table = Readonly<Record<string, Signature>>;
@@ -125,7 +125,7 @@ export const JSON_VIEW = {
   watch: { ...ITERATION, options: WATCH },
 } as const satisfies Table;
 
-const PROMOTION = recordOf({
+const PROMOTION = objectKindOf({
   options: { force: ANY, acceptLoss: ANY, isDryRun: ANY, expectKind: ANY },
   hazards: ['condition'],
 });
@@ -145,7 +145,7 @@ export const SINGLE_NODE = {
   countKeys: CLIENT.count,
   usage: { options: { prefix: PREFIX, delimiter: TEXT, limit: COUNT }, hazards: ['selection'] },
   deleteKeys: {
-    takes: { range: recordOf(CLIENT.clear) },
+    takes: { range: objectKindOf(CLIENT.clear) },
     options: { ack: ANY, ...NO_DRY_RUN },
     hazards: ['selection', 'condition'],
     throws: true,

@@ -12,7 +12,7 @@ import type { ArbiterCalls } from '../record/arbiter-calls.ts';
 import { CALL_TIMEOUT_MS } from '../record/call-arbiter.ts';
 import type { ProbeEntry } from '../record/probe-entry.ts';
 import { describeReading, hasVersion } from '../record/reading.ts';
-import type { RecordRegister } from '../record/record-register.ts';
+import type { LeaderRecordRegister } from '../record/leader-record-register.ts';
 import { objectionWindowMs } from './proof/challenger.ts';
 
 const NAME = 'arbiter';
@@ -25,7 +25,7 @@ const FAILED_INTERVAL_MS = 5_000;
 
 export interface ArbiterCheckDependencies {
   readonly environment: Pick<Environment, 'clock' | 'random'>;
-  readonly register: Pick<RecordRegister, 'reading'>;
+  readonly register: Pick<LeaderRecordRegister, 'reading'>;
   readonly probe: Pick<ProbeEntry, 'rewrite'>;
   readonly calls: Pick<ArbiterCalls, 'allowanceMs'>;
 }

@@ -2,8 +2,8 @@
  * Holds the components of automatic failover on one node. It exists only if the node has an arbiter.
  * ../README.md has the rules.
  *
- *   RecordRegister    reads and swaps the leader record
- *   RecordKeeper      on the primary: keeps the record's holders true, and decides for whom writes wait
+ *   LeaderRecordRegister    reads and swaps the leader record
+ *   LeaderRecordKeeper      on the primary: keeps the record's holders true, and decides for whom writes wait
  *   Takeover          on a replica: replaces a silent primary
  *   Resignation       on the primary: gives the role to a holder, before a stop or when it is unhealthy
  *   untilSuccessor    on the primary: delays a stop while the only possible successor catches up
@@ -39,7 +39,7 @@ import { type FailoverReport, isSuccessor } from '../record/failover-report.ts';
 import { AILMENTS, type Ailment } from '../record/fitness.ts';
 import { ProbeEntry } from '../record/probe-entry.ts';
 import { describeReading } from '../record/reading.ts';
-import { RecordRegister } from '../record/record-register.ts';
+import { LeaderRecordRegister } from '../record/leader-record-register.ts';
 import type { EarlyMark } from '../replication/early-mark.ts';
 import type { UpstreamLink } from '../replication/upstream-link.ts';
 import { commitsWrites, isEnding, isResuming } from '../role-machine.ts';
@@ -57,7 +57,7 @@ import { switchPause } from './pause-switch.ts';
 import { Objector } from './proof/objector.ts';
 import { PrimaryRestart } from './proof/primary-restart.ts';
 import { Proof, type ProofDependencies } from './proof/proof.ts';
-import { RecordKeeper } from './record-keeper.ts';
+import { LeaderRecordKeeper } from './leader-record-keeper.ts';
 import { surveyReplicas } from './replica-survey.ts';
 import { untilSuccessor } from './successor-wait.ts';
 import { Takeover } from './takeover.ts';
@@ -101,7 +101,7 @@ export class Arbitration {
   /** Fires when something has happened that a control task may have to act on. */
   readonly news = new Broadcast();
   readonly #dependencies: ArbitrationDependencies & SharedComponents;
-  readonly #keeper: RecordKeeper;
+  readonly #keeper: LeaderRecordKeeper;
   readonly #takeover: Takeover;
   readonly #monitor: FailoverMonitor;
   readonly #readiness: LastingFailure;
@@ -133,7 +133,7 @@ export class Arbitration {
     this.#stall = new WriteStall(clock, () =>
       this.#isToldToStop ? Math.max(calls.allowanceMs, STOP_ALLOWANCE_MS) : calls.allowanceMs,
     );
-    const register = new RecordRegister(basics);
+    const register = new LeaderRecordRegister(basics);
     this.awaited = new AwaitedHolders({
       // A primary that can't lead, or may not, is silent, so that a holder can replace it.
       isMuted: () => this.#isGivingUp || facts.ended !== undefined || isResuming(facts.state),
@@ -148,7 +148,7 @@ export class Arbitration {
     };
     const proof = new Proof(sources);
     const dependencies = { ...sources, awaited: this.awaited, proof };
-    const keeper = new RecordKeeper(dependencies);
+    const keeper = new LeaderRecordKeeper(dependencies);
     const takeover = new Takeover(dependencies);
     const claims = new EpochClaims({
       ...dependencies,
@@ -380,6 +380,6 @@ export class Arbitration {
 /** The components that `Arbitration` creates for its other components. */
 interface SharedComponents {
   readonly awaited: AwaitedHolders;
-  readonly register: RecordRegister;
+  readonly register: LeaderRecordRegister;
   readonly reports: MemberReports;
 }

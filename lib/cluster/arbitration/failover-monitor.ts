@@ -7,7 +7,7 @@ import type { NodeFacts } from '../failover/node-facts.ts';
 import type { FailoverFile } from '../record/failover-file.ts';
 import { isSuccessor } from '../record/failover-report.ts';
 import { AILMENTS, type Ailment } from '../record/fitness.ts';
-import type { RecordRegister } from '../record/record-register.ts';
+import type { LeaderRecordRegister } from '../record/leader-record-register.ts';
 import { commitsWrites } from '../role-machine.ts';
 import type { ArbiterCheck } from './arbiter-check.ts';
 import {
@@ -17,7 +17,7 @@ import {
   type ObstacleFacts,
 } from './failover-obstacles.ts';
 import type { Proof } from './proof/proof.ts';
-import type { RecordKeeper } from './record-keeper.ts';
+import type { LeaderRecordKeeper } from './leader-record-keeper.ts';
 import { type ReplicaSurveyDependencies, surveyReplicas } from './replica-survey.ts';
 import type { Takeover } from './takeover.ts';
 import type { WriteStall } from './write-stall.ts';
@@ -31,9 +31,9 @@ export interface FailoverMonitorDependencies extends ReplicaSurveyDependencies {
   readonly successorId: () => string | undefined;
   readonly facts: NodeFacts;
   readonly file: FailoverFile;
-  readonly register: RecordRegister;
+  readonly register: LeaderRecordRegister;
   readonly arbiterCheck: Pick<ArbiterCheck, 'writeFailure' | 'passedMs'>;
-  readonly keeper: Pick<RecordKeeper, 'waitReason'>;
+  readonly keeper: Pick<LeaderRecordKeeper, 'waitReason'>;
   readonly takeover: Pick<Takeover, 'barrier'>;
   readonly proof: Pick<Proof, 'isProven' | 'reason'>;
   readonly ailment: () => Ailment | undefined;

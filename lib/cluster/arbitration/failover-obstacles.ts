@@ -1,6 +1,6 @@
 /** Tells an operator why no node could take over now. This module is pure. */
 import type { FailoverStatus } from '../../protocol/failover-document.ts';
-import type { FailoverRecord } from '../record/failover-record.ts';
+import type { LeaderRecord } from '../record/leader-record.ts';
 import { isSuccessor } from '../record/failover-report.ts';
 import { type Pause, forbidsTakeover } from '../record/pause.ts';
 import { type Reading, describeReading } from '../record/reading.ts';
@@ -10,7 +10,7 @@ export type Obstacle = FailoverStatus['obstacles'][number];
 
 export interface ObstacleFacts {
   readonly reading: Reading;
-  readonly known: FailoverRecord | null;
+  readonly known: LeaderRecord | null;
   readonly pause: Pause;
   readonly swapFailure: string | undefined;
   readonly view: PrimaryView | UnprovenView | ReplicaView;
@@ -123,7 +123,7 @@ function whyNoSuccessor({ neverTakesOver, hasLease, report }: ReplicaFacts): str
     : 'is not yet recorded as having every acknowledged write';
 }
 
-function obstacleOnReplica(view: ReplicaView, record: FailoverRecord, pause: Pause): Obstacle | undefined {
+function obstacleOnReplica(view: ReplicaView, record: LeaderRecord, pause: Pause): Obstacle | undefined {
   if (view.isRecordIgnored) {
     return { kind: 'arbiter-differs', reason: 'the primary uses another arbiter, or none' };
   }

@@ -8,7 +8,7 @@ import { sleep } from '../../env/time/clock.ts';
 import { findUpstream } from '../bootstrap/peer-search.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
 import { CALL_TIMEOUT_MS, callArbiter } from '../record/call-arbiter.ts';
-import { type FailoverRecord, parseRecord } from '../record/failover-record.ts';
+import { type LeaderRecord, parseLeaderRecord } from '../record/leader-record.ts';
 
 /** The arbiter may be starting together with the nodes, so a node waits this long for it. */
 const WAIT_MS = 15_000;
@@ -25,7 +25,7 @@ export async function findCluster(
   arbiter: Arbiter,
   adviceAfterLoss: string,
 ): Promise<string | undefined> {
-  const record = (await readRecord(node, arbiter))?.record;
+  const record = (await readLeaderRecord(node, arbiter))?.record;
   if (record === undefined) return undefined;
   const urls = record.urls.filter((url) => url !== node.advertiseUrl);
   try {
@@ -52,7 +52,7 @@ export async function findFormerCluster(node: ClusterOptions): Promise<string | 
   if (arbiter === undefined) return undefined;
   try {
     const stored = await callArbiter(environment.clock, CALL_TIMEOUT_MS, (signal) => arbiter.read(signal));
-    const record = stored === null ? undefined : parseRecord(stored.text);
+    const record = stored === null ? undefined : parseLeaderRecord(stored.text);
     if (typeof record !== 'object' || !record.urls.includes(advertiseUrl)) return undefined;
     return await findUpstream(
       record.urls.filter((url) => url !== advertiseUrl),
@@ -68,13 +68,13 @@ export async function findFormerCluster(node: ClusterOptions): Promise<string | 
  * Reads the leader record for a node without data. Returns undefined if there is none.
  * @throws ShiplogError `no-primary` if the arbiter does not answer, or holds some other text.
  */
-export async function readRecord(
+export async function readLeaderRecord(
   node: ClusterOptions,
   arbiter: Arbiter,
-): Promise<{ readonly record: FailoverRecord; readonly version: string } | undefined> {
+): Promise<{ readonly record: LeaderRecord; readonly version: string } | undefined> {
   const stored = await readWithRetries(node, arbiter);
   if (stored === null) return undefined;
-  const record = parseRecord(stored.text);
+  const record = parseLeaderRecord(stored.text);
   if (typeof record === 'string') {
     throw new ShiplogError(
       'no-primary',

@@ -2,7 +2,7 @@
  * Decides which replicas the primary waits for, and which leader record it writes. All functions are pure.
  */
 import type { EpochRef } from '../../protocol/epoch-history.ts';
-import type { FailoverRecord } from '../record/failover-record.ts';
+import type { LeaderRecord } from '../record/leader-record.ts';
 import type { FailoverReport } from '../record/failover-report.ts';
 import { type Pause, isLaterPause } from '../record/pause.ts';
 import type { VersionedReading } from '../record/reading.ts';
@@ -37,7 +37,7 @@ export interface HolderFacts {
   readonly epoch: EpochRef;
   readonly reading: VersionedReading;
   /** The latest leader record that the primary knows. */
-  readonly known: FailoverRecord | null;
+  readonly known: LeaderRecord | null;
   readonly pause: Pause;
   readonly replicas: readonly ReplicaFacts[];
   /** True if a swap of this node may still happen, or may have happened unnoticed. */
@@ -61,7 +61,7 @@ export type HolderPlan =
  * does.
  */
 export function replicasToAwait(
-  record: FailoverRecord,
+  record: LeaderRecord,
   replicas: readonly ReplicaFacts[],
   mayGrow: boolean,
 ): readonly string[] {

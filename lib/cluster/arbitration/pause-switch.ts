@@ -9,7 +9,7 @@ import type { PeerState } from '../failover/peer-state.ts';
 import type { Member, MemberList } from '../membership/member-list.ts';
 import type { FailoverFile } from '../record/failover-file.ts';
 import { type Pause, isLaterPause } from '../record/pause.ts';
-import type { RecordRegister } from '../record/record-register.ts';
+import type { LeaderRecordRegister } from '../record/leader-record-register.ts';
 
 const ASK_AGAIN_MS = 100;
 /** A member that this node can't reach still learns of the change from its next report to the primary. */
@@ -21,7 +21,7 @@ export interface PauseSwitchDependencies {
   readonly members: Pick<MemberList, 'all'>;
   readonly failover: Pick<Failover, 'peers'>;
   readonly file: FailoverFile;
-  readonly register: RecordRegister;
+  readonly register: LeaderRecordRegister;
 }
 
 export async function switchPause(

@@ -8,7 +8,7 @@ import { sleep } from '../../env/time/clock.ts';
 import { askPeers } from '../bootstrap/peer-search.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
 import { ArbiterCalls } from '../record/arbiter-calls.ts';
-import type { FailoverRecord } from '../record/failover-record.ts';
+import type { LeaderRecord } from '../record/leader-record.ts';
 import { type Challenge, ProbeEntry, type ProbeMessage } from '../record/probe-entry.ts';
 import { READ_INTERVAL_MS, objectionWindowMs } from './proof/challenger.ts';
 
@@ -65,7 +65,7 @@ export async function challengeCluster(
  * @throws ShiplogError `bad-config` if the cluster lives.
  */
 export async function refuseIfAnswering(
-  { clusterId, urls }: FailoverRecord,
+  { clusterId, urls }: LeaderRecord,
   node: ClusterOptions,
 ): Promise<void> {
   const others = urls.filter((url) => url !== node.advertiseUrl);

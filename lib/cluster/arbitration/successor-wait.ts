@@ -8,7 +8,7 @@ import { TICK_MS } from '../../env/time/ticks.ts';
 import type { Failover } from '../failover/failover.ts';
 import type { FailoverFile } from '../record/failover-file.ts';
 import type { NodeFacts } from '../failover/node-facts.ts';
-import type { RecordRegister } from '../record/record-register.ts';
+import type { LeaderRecordRegister } from '../record/leader-record-register.ts';
 import { type ReplicaFacts, namesOf } from './holder-plan.ts';
 import { type ReplicaSurveyDependencies, surveyReplicas } from './replica-survey.ts';
 import { mayBecomeSuccessor } from './resignation-plan.ts';
@@ -21,7 +21,7 @@ export interface SuccessorWaitDependencies extends ReplicaSurveyDependencies {
   readonly facts: NodeFacts;
   readonly failover: Pick<Failover, 'peers'>;
   readonly file: Pick<FailoverFile, 'pause'>;
-  readonly register: Pick<RecordRegister, 'reading' | 'swapFailure'>;
+  readonly register: Pick<LeaderRecordRegister, 'reading' | 'swapFailure'>;
   readonly stall: Pick<WriteStall, 'reason'>;
   /** Returns the id of the node that the primary would hand over to now. */
   readonly successorId: () => string | undefined;

@@ -8,7 +8,7 @@ import { planClaim, type Swap } from '../failover/claim-plan.ts';
 import { isPrimary } from '../failover/find-clone.ts';
 import { judgePeer } from '../failover/judge-peer.ts';
 import type { PeerState } from '../failover/peer-state.ts';
-import type { FailoverRecord } from '../record/failover-record.ts';
+import type { LeaderRecord } from '../record/leader-record.ts';
 import { type Pause, forbidsTakeover } from '../record/pause.ts';
 import { type Reading, describeReading } from '../record/reading.ts';
 import { isResuming } from '../role-machine.ts';
@@ -57,7 +57,7 @@ export function planTakeover(facts: TakeoverFacts): TakeoverPlan {
   return { kind: 'take-over', judged: claim.judged, replicas: claim.replicas };
 }
 
-function isPrimaryAlive({ peers }: TakeoverFacts, record: FailoverRecord): boolean {
+function isPrimaryAlive({ peers }: TakeoverFacts, record: LeaderRecord): boolean {
   return peers.some((peer) =>
     isPrimary(peer)
       ? (peer.history.current?.number ?? 0) >= record.epoch.number && peer.failover?.isStuck !== true
@@ -65,7 +65,7 @@ function isPrimaryAlive({ peers }: TakeoverFacts, record: FailoverRecord): boole
   );
 }
 
-function reasonAgainst(facts: TakeoverFacts, record: FailoverRecord): string | undefined {
+function reasonAgainst(facts: TakeoverFacts, record: LeaderRecord): string | undefined {
   const { own, pause, isRecordIgnored } = facts;
   if (own.failover?.priority === 0) return `${own.name} has a failoverPriority of 0`;
   if (forbidsTakeover(pause, record.pause)) return 'automatic failover is paused';
@@ -85,7 +85,7 @@ function isProvingItself({ state, failover }: PeerState): boolean {
  * Returns true if another node is promoting itself, the primary is starting, or a holder is further, or as far
  * and of a higher priority.
  */
-function hasBetterSuccessor({ own, peers }: TakeoverFacts, record: FailoverRecord): boolean {
+function hasBetterSuccessor({ own, peers }: TakeoverFacts, record: LeaderRecord): boolean {
   return peers.some((peer) => {
     if (peer.promises.some(({ targetNodeId }) => targetNodeId === peer.nodeId)) return true;
     if (isResuming(peer.state)) return peer.nodeId === record.primary;

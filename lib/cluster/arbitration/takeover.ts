@@ -20,8 +20,8 @@ import type { PeerState } from '../failover/peer-state.ts';
 import type { Vote } from '../failover/vote-book.ts';
 import type { MemberList } from '../membership/member-list.ts';
 import type { FailoverFile } from '../record/failover-file.ts';
-import type { FailoverRecord } from '../record/failover-record.ts';
-import type { RecordRegister } from '../record/record-register.ts';
+import type { LeaderRecord } from '../record/leader-record.ts';
+import type { LeaderRecordRegister } from '../record/leader-record-register.ts';
 import type { UpstreamLink } from '../replication/upstream-link.ts';
 import { SUCCESSOR_WAIT_MS } from '../step/step-lease.ts';
 import type { AssertRule } from '../takeover-rules.ts';
@@ -47,7 +47,7 @@ export interface TakeoverDependencies {
   readonly proof: Pick<Proof, 'isProven' | 'attempt'>;
   readonly failover: Failover;
   readonly file: FailoverFile;
-  readonly register: RecordRegister;
+  readonly register: LeaderRecordRegister;
   readonly reports: MemberReports;
   readonly isToldToStop: () => boolean;
 }
@@ -144,7 +144,7 @@ export class Takeover {
   }
 
   /** A node that has just swapped itself in gets a whole timeout to open its epoch and be heard. */
-  #sinceClaimMs({ epoch, primary }: FailoverRecord): number {
+  #sinceClaimMs({ epoch, primary }: LeaderRecord): number {
     const own = this.#dependencies.facts.peerState();
     if (this.#recorded?.epochId !== epoch.id) this.#recorded = { epochId: epoch.id, seenMs: this.#nowMs() };
     const isNews = primary !== own.nodeId && own.history.find(epoch.id) === undefined;

@@ -3,12 +3,12 @@ import { messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Check, CheckSource } from '../../protocol/check-document.ts';
 import { LastTrial } from '../../protocol/last-trial.ts';
-import { IDLE_INTERVAL_MS, type RecordRegisterOptions } from '../record/record-register.ts';
+import { IDLE_INTERVAL_MS, type LeaderRecordRegisterOptions } from '../record/leader-record-register.ts';
 
 const INTERVAL_MS = 25_000;
 
 export interface WitnessCheckDependencies extends Pick<
-  RecordRegisterOptions,
+  LeaderRecordRegisterOptions,
   'arbiter' | 'environment' | 'calls'
 > {
   readonly logger: Logger;

@@ -3,7 +3,7 @@
  * the same rule. This module is pure.
  */
 import type { PeerState } from './peer-state.ts';
-import type { FailoverRecord } from '../record/failover-record.ts';
+import type { LeaderRecord } from '../record/leader-record.ts';
 import { type Reading, type VersionedReading, describeReading } from '../record/reading.ts';
 
 export interface ClaimFacts {
@@ -12,7 +12,7 @@ export interface ClaimFacts {
   readonly peers: readonly PeerState[];
   readonly reading: Reading;
   /** The latest leader record that this node knows. */
-  readonly known: FailoverRecord | null;
+  readonly known: LeaderRecord | null;
   /** True if the primary ends its epoch for this node, which then has the whole log. */
   readonly isSwitchover: boolean;
 }

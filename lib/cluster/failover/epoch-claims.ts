@@ -5,10 +5,10 @@
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
 import type { EpochRef } from '../../protocol/epoch-history.ts';
-import type { FailoverRecord } from '../record/failover-record.ts';
+import type { LeaderRecord } from '../record/leader-record.ts';
 import type { ProbeEntry } from '../record/probe-entry.ts';
 import { type VersionedReading, hasVersion } from '../record/reading.ts';
-import type { RecordRegister } from '../record/record-register.ts';
+import type { LeaderRecordRegister } from '../record/leader-record-register.ts';
 import type { UpstreamLink } from '../replication/upstream-link.ts';
 import { type ClaimFacts, planClaim, type Swap } from './claim-plan.ts';
 import type { NodeFacts } from './node-facts.ts';
@@ -22,7 +22,7 @@ export interface EpochClaimsDependencies {
   readonly clock: Clock;
   readonly facts: Pick<NodeFacts, 'peerState'>;
   readonly upstream: Pick<UpstreamLink, 'stop' | 'promisedUntilMs'>;
-  readonly register: RecordRegister;
+  readonly register: LeaderRecordRegister;
   readonly probe: Pick<ProbeEntry, 'testWrite'>;
   readonly proof: { readonly refutation: string | undefined };
   readonly takeover: { readonly isDue: boolean };
@@ -30,7 +30,7 @@ export interface EpochClaimsDependencies {
   /** Tries to show that this node's disk is neither rolled back nor a clone. Returns why that has failed. */
   readonly doubtOf: (peers: readonly PeerState[]) => string | undefined;
   /** Is told which leader record binds this node in its new epoch. Null means that none does. */
-  readonly keeper: { beginTerm(record: FailoverRecord | null): Promise<void> };
+  readonly keeper: { beginTerm(record: LeaderRecord | null): Promise<void> };
 }
 
 export interface Claim {

@@ -39,7 +39,7 @@ export class ReplacedMembers {
    */
   async remove(peers: readonly PeerState[]): Promise<void> {
     const { members, logger } = this.#dependencies;
-    // With an arbiter, `RecordKeeper` removes the old id, after it has taken that id out of the leader
+    // With an arbiter, `LeaderRecordKeeper` removes the old id, after it has taken that id out of the leader
     // record.
     if (this.#facts.state !== 'primary' || this.#facts.recordedIds !== null) return;
     const own = this.#facts.peerState();

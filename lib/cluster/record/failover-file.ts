@@ -9,13 +9,13 @@ import type { Disk } from '../../env/disk/disk.ts';
 import { DurableJsonFile, readValidatedJson } from '../../env/disk/durable-file.ts';
 import type { DataDirectory } from '../../storage/directory/data-directory.ts';
 import type { Identity } from '../../storage/directory/identity.ts';
-import { FAILOVER_RECORD, type FailoverRecord, isNewer } from './failover-record.ts';
+import { LEADER_RECORD, type LeaderRecord, isNewer } from './leader-record.ts';
 import { NEVER_PAUSED, PAUSE, type Pause, isLaterPause } from './pause.ts';
 
 interface Content {
   /** The URL of the arbiter that `record` and `binding` refer to. */
   readonly arbiter: string;
-  readonly record: FailoverRecord | null;
+  readonly record: LeaderRecord | null;
   readonly pause: Pause;
   readonly binding: Binding | null;
   /** The mark of `step/long-leases`. */
@@ -32,7 +32,7 @@ interface Binding {
 
 const CONTENT = v.object({
   arbiter: v.string(),
-  record: v.nullable(FAILOVER_RECORD),
+  record: v.nullable(LEADER_RECORD),
   pause: PAUSE,
   binding: v.nullable(v.object({ copiedMs: v.nullable(v.number()) })),
   hasLongLeases: v.optional(v.boolean()),
@@ -85,7 +85,7 @@ export class FailoverFile {
   /**
    * Returns the latest leader record of the given cluster that this node has read, written or been told of.
    */
-  recordOf(clusterId: string | null): FailoverRecord | null {
+  recordOf(clusterId: string | null): LeaderRecord | null {
     const { record } = this.#content;
     return record?.clusterId === clusterId ? record : null;
   }
@@ -119,7 +119,7 @@ export class FailoverFile {
   }
 
   /** Keeps a leader record of this node's cluster, unless a newer one is known. */
-  noteRecord(record: FailoverRecord): void {
+  noteRecord(record: LeaderRecord): void {
     const known = this.recordOf(record.clusterId);
     if (known === null || isNewer(record, known)) this.#content = { ...this.#content, record };
     this.notePause(record.pause);

@@ -2,7 +2,7 @@
 import * as v from 'valibot';
 import { LIMITS } from '../../base/limits.ts';
 import { ID, WHOLE_NUMBER } from '../../base/schema.ts';
-import { FAILOVER_RECORD, type FailoverRecord } from './failover-record.ts';
+import { LEADER_RECORD, type LeaderRecord } from './leader-record.ts';
 import { FITNESS, type Fitness } from './fitness.ts';
 import { PAUSE, type Pause } from './pause.ts';
 
@@ -12,7 +12,7 @@ export interface FailoverReport {
   /** The kind of the node's latest `Reading`. A later release may report a kind that this one lacks. */
   readonly reading: string;
   /** The latest leader record that the node knows. */
-  readonly record: FailoverRecord | null;
+  readonly record: LeaderRecord | null;
   /** The pause as it is on the node's disk. */
   readonly pause: Pause;
   /** True if the node's options, state and table would let it take over, and it is not about to stop. */
@@ -34,7 +34,7 @@ export interface FailoverReport {
 export const FAILOVER_REPORT: v.GenericSchema<unknown, FailoverReport> = v.object({
   arbiter: v.pipe(v.string(), v.maxLength(2_048)),
   reading: v.pipe(v.string(), v.maxLength(32)),
-  record: v.nullable(FAILOVER_RECORD),
+  record: v.nullable(LEADER_RECORD),
   pause: PAUSE,
   mayTakeOver: v.boolean(),
   isStuck: v.boolean(),

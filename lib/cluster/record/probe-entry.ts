@@ -7,7 +7,7 @@ import * as v from 'valibot';
 import { ID, WHOLE_NUMBER, validated } from '../../base/schema.ts';
 import { randomId } from '../../env/random.ts';
 import { MEMBER_NAME } from '../membership/member-list.ts';
-import type { RecordRegisterOptions } from './record-register.ts';
+import type { LeaderRecordRegisterOptions } from './leader-record-register.ts';
 
 const REASON_LENGTH_MAX = 500;
 /** Other nodes may write the entry at the same moment, so a test of the arbiter has several attempts. */
@@ -44,11 +44,11 @@ export interface ProbeReading {
 }
 
 export class ProbeEntry {
-  readonly #options: Pick<RecordRegisterOptions, 'arbiter' | 'environment' | 'calls'>;
+  readonly #options: Pick<LeaderRecordRegisterOptions, 'arbiter' | 'environment' | 'calls'>;
   /** The latest challenge, and when this node first read it. */
   #seen: { readonly nonce: string; readonly seenMs: number } | undefined;
 
-  constructor(options: Pick<RecordRegisterOptions, 'arbiter' | 'environment' | 'calls'>) {
+  constructor(options: Pick<LeaderRecordRegisterOptions, 'arbiter' | 'environment' | 'calls'>) {
     this.#options = options;
   }
 

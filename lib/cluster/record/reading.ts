@@ -1,12 +1,12 @@
 /** Classifies what a node has found in the arbiter. This module is pure. */
 import type { StoredText } from '../../arbiter/arbiter.ts';
-import { type FailoverRecord, isNewer, parseRecord } from './failover-record.ts';
+import { type LeaderRecord, isNewer, parseLeaderRecord } from './leader-record.ts';
 
 /** A reading with a version, on which a node can swap. */
 export type VersionedReading =
-  | { readonly kind: 'current'; readonly record: FailoverRecord; readonly version: string }
+  | { readonly kind: 'current'; readonly record: LeaderRecord; readonly version: string }
   /** The leader record is older than one that this node knows, so the arbiter has gone back in time. */
-  | { readonly kind: 'outdated'; readonly record: FailoverRecord; readonly version: string }
+  | { readonly kind: 'outdated'; readonly record: LeaderRecord; readonly version: string }
   | { readonly kind: 'absent'; readonly version: null };
 
 export type Reading =
@@ -24,10 +24,10 @@ export type Reading =
 export function judgeStored(
   stored: StoredText | null,
   clusterId: string,
-  known: FailoverRecord | null,
+  known: LeaderRecord | null,
 ): Reading {
   if (stored === null) return { kind: 'absent', version: null };
-  const record = parseRecord(stored.text);
+  const record = parseLeaderRecord(stored.text);
   if (typeof record === 'string') return { kind: 'foreign', reason: record };
   if (record.replaces?.includes(clusterId)) {
     const reason = `the record of cluster ${record.clusterId}, which was restored in place of this one`;

@@ -3,7 +3,7 @@ import { ShiplogError } from '../../base/errors.ts';
 import type { PollWrite } from '../../data/write-api.ts';
 import { type WaitQueuePoll, emptyPoll } from '../../protocol/wait-queue-document.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
-import { RECORD_HEADER, REDIS_BODY_BYTES_MAX } from '../../protocol/redis-document.ts';
+import { IDEMPOTENCY_RECORD_HEADER, REDIS_BODY_BYTES_MAX } from '../../protocol/redis-document.ts';
 import { UsualAnswer, writtenKind } from '../answer/data-answer.ts';
 import { rangeOf } from '../answer/json-value.ts';
 import { redisRequestIn } from '../request/redis-request.ts';
@@ -58,7 +58,7 @@ function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
     document,
     request: call.idempotentRequestOf([body!])!,
     // A replica may repeat a forwarded request, and the gateway would not know of that attempt.
-    needsRecord: head.isForwarded || head.headers[RECORD_HEADER] !== undefined,
+    needsRecord: head.isForwarded || head.headers[IDEMPOTENCY_RECORD_HEADER] !== undefined,
     poll: line && pollOf(line),
     onResult: ({ text, isRecorded, ack, position, evaluationMs, declined, heldMs = 0 }) => {
       request.redis = { evaluationMs, declined };

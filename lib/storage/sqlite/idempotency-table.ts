@@ -14,7 +14,7 @@ export const DEFAULT_IDEMPOTENCY_BOUNDS: IdempotencyBounds = {
   countMax: LIMITS.idempotencyKeysMax,
 };
 
-export interface LoggedRecord {
+export interface LoggedIdempotencyRecord {
   readonly lsn: number;
   readonly requestId: Buffer;
   readonly fingerprint: Buffer;
@@ -22,7 +22,10 @@ export interface LoggedRecord {
 }
 
 /** Yields the idempotency records of a payload. It decodes one at a time, to keep memory use low. */
-export function* loggedRecordsIn(payload: Buffer, firstLsn: number): Generator<LoggedRecord, void> {
+export function* idempotencyRecordsIn(
+  payload: Buffer,
+  firstLsn: number,
+): Generator<LoggedIdempotencyRecord, void> {
   const operation = new OperationCursor(payload);
   for (let lsn = firstLsn; operation.next(); lsn += 1) {
     if (!operation.isIdempotencyRecord) continue;
@@ -57,9 +60,13 @@ export class IdempotencyTable {
    * Inserts idempotency records and removes old ones. The caller must have a transaction open.
    * @param wallMs the timestamp of the transaction's last operation, by the primary's clock.
    */
-  write(records: Iterable<LoggedRecord>, wallMs: number, sleeps: Pick<ShortSleeps, 'count'>): void {
+  write(
+    records: Iterable<LoggedIdempotencyRecord>,
+    wallMs: number,
+    sleeps: Pick<ShortSleeps, 'count'>,
+  ): void {
     let addedCount = 0;
-    let group: LoggedRecord[] = [];
+    let group: LoggedIdempotencyRecord[] = [];
     for (const record of records) {
       addedCount += 1;
       sleeps.count(1);
@@ -73,7 +80,7 @@ export class IdempotencyTable {
     }
   }
 
-  #insert(records: readonly LoggedRecord[], wallMs: number): void {
+  #insert(records: readonly LoggedIdempotencyRecord[], wallMs: number): void {
     const { replace, insertMany } = this.#statements ?? this.#open();
     const isDone =
       records.length === ROWS_PER_STATEMENT &&
@@ -127,7 +134,7 @@ function insertOf(onConflict: 'REPLACE' | 'IGNORE', rows: number): string {
   );
 }
 
-function valuesOf(records: readonly LoggedRecord[], wallMs: number): readonly unknown[] {
+function valuesOf(records: readonly LoggedIdempotencyRecord[], wallMs: number): readonly unknown[] {
   const values: unknown[] = [];
   for (const { lsn, requestId, fingerprint, outcome } of records) {
     values.push(lsn, requestId, fingerprint, outcome, wallMs);

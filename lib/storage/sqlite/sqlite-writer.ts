@@ -10,7 +10,7 @@ import type { IdempotencyBounds } from '../table/idempotency-bounds.ts';
 import { RollingDigest } from '../table/rolling-digest.ts';
 import type { RowHints } from './row-hints.ts';
 import type { RowsCheck } from '../table/store.ts';
-import { IdempotencyTable, loggedRecordsIn } from './idempotency-table.ts';
+import { IdempotencyTable, idempotencyRecordsIn } from './idempotency-table.ts';
 import { LastWrites } from './last-writes.ts';
 import { ShortSleeps } from './short-sleeps.ts';
 import {
@@ -289,7 +289,7 @@ export class SqliteWriter {
       hasPage ||= operation.isPagePut;
     }
     if (hasPage) allowPages(this.#database);
-    this.#records.write(loggedRecordsIn(bytes, after.lsn + 1), wallMs, this.#sleeps);
+    this.#records.write(idempotencyRecordsIn(bytes, after.lsn + 1), wallMs, this.#sleeps);
     const lastRowId = this.#lastRowId.get() ?? 0;
     // For a large table, sort the keys first. Each page of the key index is then read and written only once,
     // however small the page cache is.

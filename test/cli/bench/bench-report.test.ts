@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { PassThrough } from 'node:stream';
 import { LatencyHistogram } from '../../../lib/cli/bench/latency-histogram.ts';
-import { LoadRecord } from '../../../lib/cli/bench/load-figures.ts';
+import { LoadRecorder } from '../../../lib/cli/bench/load-figures.ts';
 import {
   type BenchDocument,
   lagRow,
@@ -11,7 +11,7 @@ import {
 import { LoadBar } from '../../../lib/cli/bench/load-bar.ts';
 
 describe('the report of a bench', () => {
-  function documentOf(record: LoadRecord, others: Partial<BenchDocument> = {}): BenchDocument {
+  function documentOf(record: LoadRecorder, others: Partial<BenchDocument> = {}): BenchDocument {
     const options = {
       url: 'http://node',
       connections: 1,
@@ -32,8 +32,8 @@ describe('the report of a bench', () => {
     };
   }
 
-  function answered(reads: number, writes: number): LoadRecord {
-    const record = new LoadRecord();
+  function answered(reads: number, writes: number): LoadRecorder {
+    const record = new LoadRecorder();
     for (let count = 1; count <= reads; count += 1) record.answer('get', count, false);
     for (let count = 1; count <= writes; count += 1) record.answer('set', count * 10, false);
     return record;

@@ -1,6 +1,6 @@
 /** A memory cluster with an arbiter, and the questions that tests ask about it. */
 import { expect } from 'chai';
-import { type FailoverRecord, parseRecord } from '../../../lib/cluster/record/failover-record.ts';
+import { type LeaderRecord, parseLeaderRecord } from '../../../lib/cluster/record/leader-record.ts';
 import type { WriteResult } from '../../../lib/data/write-api.ts';
 import type { NodeOptions } from '../../../lib/node/node-options.ts';
 import type { AckLevel } from '../../../lib/protocol/ack-level.ts';
@@ -32,8 +32,8 @@ export class ArbitratedCluster extends MemoryCluster {
     return machine;
   }
 
-  get record(): FailoverRecord {
-    return parseRecord(this.arbiter.stored!.text) as FailoverRecord;
+  get record(): LeaderRecord {
+    return parseLeaderRecord(this.arbiter.stored!.text) as LeaderRecord;
   }
 
   /** The names of the running nodes that take writes. */

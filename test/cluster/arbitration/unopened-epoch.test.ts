@@ -1,12 +1,12 @@
 import { expect } from 'chai';
-import { encodeRecord } from '../../../lib/cluster/record/failover-record.ts';
+import { encodeLeaderRecord } from '../../../lib/cluster/record/leader-record.ts';
 import { FaultyFile, stateOf } from '../failover/three-nodes.ts';
 import { ArbitratedCluster } from './arbitrated-cluster.ts';
 
 /** Leaves the record as a primary does that claims a further epoch, and crashes before it opens that. */
 function claimNextEpoch({ arbiter, record }: ArbitratedCluster): void {
   const epoch = { number: record.epoch.number + 1, id: 'e'.repeat(32) };
-  arbiter.overwrite(encodeRecord({ ...record, epoch, sequence: record.sequence + 1 }));
+  arbiter.overwrite(encodeLeaderRecord({ ...record, epoch, sequence: record.sequence + 1 }));
 }
 
 describe('nodes that restart while the record names an epoch that never began', () => {

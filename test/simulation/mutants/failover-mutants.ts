@@ -3,7 +3,7 @@ import type { Mutant } from './mutant.ts';
 import { WITH_ARBITER, drillPlan } from './plans.ts';
 
 const HOLDER_PLAN = 'cluster/arbitration/holder-plan.ts';
-const RECORD_KEEPER = 'cluster/arbitration/record-keeper.ts';
+const RECORD_KEEPER = 'cluster/arbitration/leader-record-keeper.ts';
 const TAKEOVER_PLAN = 'cluster/arbitration/takeover-plan.ts';
 const LEASE_GRANTER = 'cluster/step/lease-granter.ts';
 
@@ -156,12 +156,12 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
     story: 'a node that loses a swap sends the same record again, on the version of the winner',
     edits: [
       {
-        file: 'cluster/record/record-register.ts',
-        from: 'arbiter.compareAndSwap(judged.version, encodeRecord(record), signal)',
+        file: 'cluster/record/leader-record-register.ts',
+        from: 'arbiter.compareAndSwap(judged.version, encodeLeaderRecord(record), signal)',
         to:
-          'arbiter.compareAndSwap(judged.version, encodeRecord(record), signal).then(async (first) => ' +
+          'arbiter.compareAndSwap(judged.version, encodeLeaderRecord(record), signal).then(async (first) => ' +
           "first.kind === 'swapped' ? first : " +
-          'arbiter.compareAndSwap((await arbiter.read(signal))?.version ?? null, encodeRecord(record), signal))',
+          'arbiter.compareAndSwap((await arbiter.read(signal))?.version ?? null, encodeLeaderRecord(record), signal))',
       },
     ],
     plan: RACE_FOR_THE_RECORD,

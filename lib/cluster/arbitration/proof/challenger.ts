@@ -12,7 +12,7 @@ import { isPrimary } from '../../failover/find-clone.ts';
 import type { NodeFacts } from '../../failover/node-facts.ts';
 import type { Challenge, ProbeEntry } from '../../record/probe-entry.ts';
 import { describeReading, hasVersion } from '../../record/reading.ts';
-import { IDLE_INTERVAL_MS, type RecordRegister } from '../../record/record-register.ts';
+import { IDLE_INTERVAL_MS, type LeaderRecordRegister } from '../../record/leader-record-register.ts';
 import type { Finding } from './proof-plan.ts';
 
 /** This covers two polls of the other nodes, and a heartbeat that a replica awaits before it objects. */
@@ -33,7 +33,7 @@ export function objectionWindowMs(callMs: number): number {
 export interface ChallengerDependencies {
   readonly environment: Pick<Environment, 'clock' | 'random'>;
   readonly facts: Pick<NodeFacts, 'peerState'>;
-  readonly register: Pick<RecordRegister, 'read' | 'reading'>;
+  readonly register: Pick<LeaderRecordRegister, 'read' | 'reading'>;
   readonly probe: ProbeEntry;
 }
 

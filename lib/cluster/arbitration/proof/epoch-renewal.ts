@@ -13,7 +13,7 @@ import type { PeerState } from '../../failover/peer-state.ts';
 import type { Vote } from '../../failover/vote-book.ts';
 import type { Member } from '../../membership/member-list.ts';
 import type { FailoverFile } from '../../record/failover-file.ts';
-import type { RecordRegister } from '../../record/record-register.ts';
+import type { LeaderRecordRegister } from '../../record/leader-record-register.ts';
 import { isEnding } from '../../role-machine.ts';
 
 export interface EpochRenewalDependencies {
@@ -22,7 +22,7 @@ export interface EpochRenewalDependencies {
   readonly facts: NodeFacts;
   readonly failover: Failover;
   readonly file: Pick<FailoverFile, 'formerArbiter' | 'isCopiedSinceBinding'>;
-  readonly register: Pick<RecordRegister, 'read'>;
+  readonly register: Pick<LeaderRecordRegister, 'read'>;
 }
 
 /**

@@ -6,7 +6,7 @@ import { isPrimary } from '../../failover/find-clone.ts';
 import type { NodeFacts } from '../../failover/node-facts.ts';
 import type { PeerState } from '../../failover/peer-state.ts';
 import type { Challenge, ProbeEntry } from '../../record/probe-entry.ts';
-import { IDLE_INTERVAL_MS, type RecordRegister } from '../../record/record-register.ts';
+import { IDLE_INTERVAL_MS, type LeaderRecordRegister } from '../../record/leader-record-register.ts';
 import type { UpstreamLink } from '../../replication/upstream-link.ts';
 import type { Proof } from './proof.ts';
 
@@ -18,7 +18,7 @@ export interface ObjectorDependencies {
   readonly logger: Logger;
   readonly facts: Pick<NodeFacts, 'peerState'>;
   readonly upstream: Pick<UpstreamLink, 'primaryContactMs'>;
-  readonly register: Pick<RecordRegister, 'known'>;
+  readonly register: Pick<LeaderRecordRegister, 'known'>;
   readonly probe: ProbeEntry;
   readonly proof: Pick<Proof, 'isProven' | 'isPrimaryProven'>;
 }

@@ -13,7 +13,7 @@ import type { EarlyMark } from '../../replication/early-mark.ts';
 import type { Role } from '../../role.ts';
 import { namesOf } from '../holder-plan.ts';
 import type { MemberReports } from '../member-reports.ts';
-import type { RecordKeeper } from '../record-keeper.ts';
+import type { LeaderRecordKeeper } from '../leader-record-keeper.ts';
 import { EarlyGroupRecovery, type EarlyGroupRecoveryDependencies } from './early-group-recovery.ts';
 import { type EpochRenewalDependencies, renewEpoch, membersInDoubt } from './epoch-renewal.ts';
 import type { Proof } from './proof.ts';
@@ -35,7 +35,7 @@ export interface PrimaryRestartDependencies
   readonly fencing: Pick<Fencing, 'fence'>;
   readonly earlyMark: Pick<EarlyMark, 'isInherited' | 'resolve'>;
   readonly reports: Pick<MemberReports, 'note'>;
-  readonly keeper: Pick<RecordKeeper, 'resumeTerm' | 'stepDownIfReplaced'>;
+  readonly keeper: Pick<LeaderRecordKeeper, 'resumeTerm' | 'stepDownIfReplaced'>;
   readonly proof: Proof;
   readonly hasArchive: boolean;
 }

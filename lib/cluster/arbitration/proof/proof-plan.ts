@@ -6,7 +6,7 @@
 import { isPrimary } from '../../failover/find-clone.ts';
 import { judgePeer } from '../../failover/judge-peer.ts';
 import type { PeerState } from '../../failover/peer-state.ts';
-import type { FailoverRecord } from '../../record/failover-record.ts';
+import type { LeaderRecord } from '../../record/leader-record.ts';
 import { namesOf } from '../holder-plan.ts';
 
 /** The result so far of one half of the start-up check: the challenge, or the comparison with the archive. */
@@ -23,7 +23,7 @@ export interface ProofFacts {
   /** The ids of the peers that stream from this process. */
   readonly followerIds: readonly string[];
   /** The latest leader record that this node knows. */
-  readonly record: FailoverRecord;
+  readonly record: LeaderRecord;
   /**
    * True if this process has read the leader record from the arbiter. Otherwise it may be as old as the disk.
    */

@@ -16,8 +16,8 @@ import type { ClusterOptions } from '../../cluster-options.ts';
 import type { NodeFacts } from '../../failover/node-facts.ts';
 import type { PeerState } from '../../failover/peer-state.ts';
 import type { FailoverFile } from '../../record/failover-file.ts';
-import type { FailoverRecord } from '../../record/failover-record.ts';
-import { IDLE_INTERVAL_MS, type RecordRegister } from '../../record/record-register.ts';
+import type { LeaderRecord } from '../../record/leader-record.ts';
+import { IDLE_INTERVAL_MS, type LeaderRecordRegister } from '../../record/leader-record-register.ts';
 import type { UpstreamLink } from '../../replication/upstream-link.ts';
 import { commitsWrites } from '../../role-machine.ts';
 import type { StepReadsApi } from '../../step/step-reads-api.ts';
@@ -35,7 +35,7 @@ export interface ProofDependencies extends ChallengerDependencies {
   readonly upstream: Pick<UpstreamLink, 'lastHeartbeat' | 'primaryContactMs'>;
   readonly step: Pick<StepReadsApi, 'isSure'>;
   readonly file: Pick<FailoverFile, 'isCopiedSinceBinding'>;
-  readonly register: RecordRegister;
+  readonly register: LeaderRecordRegister;
   readonly reports: Pick<MemberReports, 'latest'>;
   readonly hasArchive: boolean;
   /** Resolves with true if the archive has writes that this node's log lacks. */
@@ -60,7 +60,7 @@ export class Proof {
   readonly changes = new Broadcast();
   readonly #dependencies: ProofDependencies;
   #isProven = false;
-  #sampledRecord: FailoverRecord | null = null;
+  #sampledRecord: LeaderRecord | null = null;
   #trial: Trial | undefined;
   #plan: ProofPlan | undefined;
 

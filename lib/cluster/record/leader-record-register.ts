@@ -11,7 +11,7 @@ import { randomId } from '../../env/random.ts';
 import type { MemberList } from '../membership/member-list.ts';
 import type { ArbiterCalls } from './arbiter-calls.ts';
 import type { FailoverFile } from './failover-file.ts';
-import { type FailoverRecord, RECORD_URLS_MAX, encodeRecord } from './failover-record.ts';
+import { type LeaderRecord, LEADER_RECORD_URLS_MAX, encodeLeaderRecord } from './leader-record.ts';
 import { type Reading, type VersionedReading, judgeStored } from './reading.ts';
 
 /** A verification takes several calls. */
@@ -23,7 +23,7 @@ export const IDLE_INTERVAL_MS = 2_000;
 /** An unfit arbiter is verified again this often, because an operator may have replaced the store. */
 const UNFIT_INTERVAL_MS = 30_000;
 
-export interface RecordRegisterOptions {
+export interface LeaderRecordRegisterOptions {
   readonly arbiter: Arbiter;
   readonly environment: Pick<Environment, 'clock' | 'random'>;
   readonly file: FailoverFile;
@@ -38,11 +38,11 @@ interface FailedSwap {
   readonly atMs: number;
 }
 
-export class RecordRegister {
-  readonly #options: RecordRegisterOptions;
+export class LeaderRecordRegister {
+  readonly #options: LeaderRecordRegisterOptions;
   #reading: Reading = { kind: 'down', reason: 'this node has not read it yet' };
   #readMs = Number.NEGATIVE_INFINITY;
-  #knownAtRead: FailoverRecord | null = null;
+  #knownAtRead: LeaderRecord | null = null;
   /** The time at which the call that is under way began. */
   #calledMs: number | undefined;
   #hasReadRecord = false;
@@ -53,7 +53,7 @@ export class RecordRegister {
   /** The number of reads and swaps that are under way or waiting for their turn. */
   #pendingCount = 0;
 
-  constructor(options: RecordRegisterOptions) {
+  constructor(options: LeaderRecordRegisterOptions) {
     this.#options = options;
   }
 
@@ -63,7 +63,7 @@ export class RecordRegister {
   }
 
   /** The latest leader record that this node knows, from any source. */
-  get known(): FailoverRecord | null {
+  get known(): LeaderRecord | null {
     return this.#options.file.recordOf(this.#options.facts.clusterId);
   }
 
@@ -124,16 +124,18 @@ export class RecordRegister {
    */
   swap(
     judged: VersionedReading,
-    epoch: FailoverRecord['epoch'],
+    epoch: LeaderRecord['epoch'],
     replicas: readonly string[],
-  ): Promise<FailoverRecord | undefined> {
+  ): Promise<LeaderRecord | undefined> {
     return this.#inTurn(async () => {
       const { arbiter, calls, environment, file } = this.#options;
       const record = this.#nextRecord(judged, epoch, replicas);
       try {
         // Only one of two equal swaps can take effect. If the other reports a conflict, the nonce decides.
         const result = await this.#timed(
-          calls.runHedged((signal) => arbiter.compareAndSwap(judged.version, encodeRecord(record), signal)),
+          calls.runHedged((signal) =>
+            arbiter.compareAndSwap(judged.version, encodeLeaderRecord(record), signal),
+          ),
         );
         if (result.kind === 'swapped') {
           file.noteRecord(record);
@@ -153,9 +155,9 @@ export class RecordRegister {
 
   #nextRecord(
     judged: VersionedReading,
-    { number, id }: FailoverRecord['epoch'],
+    { number, id }: LeaderRecord['epoch'],
     replicas: readonly string[],
-  ): FailoverRecord {
+  ): LeaderRecord {
     const { environment, file, facts, members } = this.#options;
     const replacedSequence = judged.kind === 'absent' ? 0 : judged.record.sequence;
     const holders = [facts.nodeId, ...replicas];
@@ -170,7 +172,7 @@ export class RecordRegister {
       primary: facts.nodeId,
       holders,
       pause: file.pause,
-      urls: holdersFirst.slice(0, RECORD_URLS_MAX).map(({ url }) => url),
+      urls: holdersFirst.slice(0, LEADER_RECORD_URLS_MAX).map(({ url }) => url),
       ...(this.known?.replaces && { replaces: this.known.replaces }),
     };
   }

@@ -14,9 +14,9 @@ import type { RoleChange } from '../failover/change-lock.ts';
 import type { Fencing } from '../failover/fencing.ts';
 import type { NodeFacts } from '../failover/node-facts.ts';
 import type { FailoverFile } from '../record/failover-file.ts';
-import { type FailoverRecord, isNewer } from '../record/failover-record.ts';
+import { type LeaderRecord, isNewer } from '../record/leader-record.ts';
 import { type VersionedReading, describeReading, hasVersion } from '../record/reading.ts';
-import type { RecordRegister } from '../record/record-register.ts';
+import type { LeaderRecordRegister } from '../record/leader-record-register.ts';
 import { commitsWrites } from '../role-machine.ts';
 import type { AssertRule } from '../takeover-rules.ts';
 import { assertHolderSwap } from './assert-swap.ts';
@@ -24,14 +24,14 @@ import { type HolderFacts, planHolders, replicasToAwait } from './holder-plan.ts
 import type { Proof } from './proof/proof.ts';
 import { type ReplicaSurveyDependencies, nameOf, surveyReplicas } from './replica-survey.ts';
 
-export interface RecordKeeperDependencies extends ReplicaSurveyDependencies {
+export interface LeaderRecordKeeperDependencies extends ReplicaSurveyDependencies {
   readonly assertRule: AssertRule;
   readonly logger: Logger;
   readonly directory: Pick<DataDirectory, 'identity'>;
   readonly facts: NodeFacts;
   readonly generation: Pick<CurrentGeneration, 'engine' | 'downstream'>;
   readonly file: FailoverFile;
-  readonly register: RecordRegister;
+  readonly register: LeaderRecordRegister;
   readonly proof: Pick<Proof, 'accept' | 'isProven'>;
   readonly fencing: Pick<Fencing, 'fence'>;
   readonly failover: { readonly changeUnderWay: RoleChange | undefined; wake(): void };
@@ -41,16 +41,16 @@ export interface RecordKeeperDependencies extends ReplicaSurveyDependencies {
 
 type Knowledge =
   /** This node's own `record` is in force, and no other swap of this node can take effect. */
-  | { readonly kind: 'certain'; readonly record: FailoverRecord }
+  | { readonly kind: 'certain'; readonly record: LeaderRecord }
   /** A swap on `version` may take effect. After a restart, the version is undefined until the first swap. */
   | { readonly kind: 'doubt'; readonly version?: string | null };
 
-export class RecordKeeper {
-  readonly #dependencies: RecordKeeperDependencies;
+export class LeaderRecordKeeper {
+  readonly #dependencies: LeaderRecordKeeperDependencies;
   #knowledge: Knowledge = { kind: 'doubt' };
   #waitReason: string | undefined;
 
-  constructor(dependencies: RecordKeeperDependencies) {
+  constructor(dependencies: LeaderRecordKeeperDependencies) {
     this.#dependencies = dependencies;
   }
 
@@ -92,7 +92,7 @@ export class RecordKeeper {
    *   The
    * primary then waits for no holder until it has written a record.
    */
-  async beginTerm(record: FailoverRecord | null): Promise<void> {
+  async beginTerm(record: LeaderRecord | null): Promise<void> {
     const { file, awaited, proof } = this.#dependencies;
     proof.accept();
     this.#knowledge = record === null ? { kind: 'doubt' } : { kind: 'certain', record };
@@ -240,7 +240,7 @@ export class RecordKeeper {
   /**
    * Takes a leader record of this node as certain. This releases the writes that waited for a removed holder.
    */
-  #adopt(record: FailoverRecord): void {
+  #adopt(record: LeaderRecord): void {
     const { logger, members, file } = this.#dependencies;
     this.#knowledge = { kind: 'certain', record };
     file.setBinding({ copiedMs: this.#copiedMs });
@@ -265,6 +265,6 @@ export class RecordKeeper {
   }
 }
 
-function replicasOf({ holders, primary }: FailoverRecord): readonly string[] {
+function replicasOf({ holders, primary }: LeaderRecord): readonly string[] {
   return holders.filter((nodeId) => nodeId !== primary);
 }

@@ -10,7 +10,7 @@ import type { EpochRef } from '../../protocol/epoch-history.ts';
 import { MEMBER_URL } from '../membership/member-list.ts';
 import { PAUSE, type Pause } from './pause.ts';
 
-export interface FailoverRecord {
+export interface LeaderRecord {
   readonly clusterId: string;
   /** Rises with every swap, so that a node notices a leader record that was restored from a backup. */
   readonly sequence: number;
@@ -30,10 +30,10 @@ export interface FailoverRecord {
 }
 
 const FORMAT = 1;
-export const RECORD_URLS_MAX = 16;
+export const LEADER_RECORD_URLS_MAX = 16;
 export const REPLACED_CLUSTERS_MAX = 16;
 
-export const FAILOVER_RECORD: v.GenericSchema<unknown, FailoverRecord> = v.pipe(
+export const LEADER_RECORD: v.GenericSchema<unknown, LeaderRecord> = v.pipe(
   v.object({
     clusterId: ID,
     sequence: WHOLE_NUMBER,
@@ -42,13 +42,13 @@ export const FAILOVER_RECORD: v.GenericSchema<unknown, FailoverRecord> = v.pipe(
     primary: ID,
     holders: v.pipe(v.array(ID), v.maxLength(LIMITS.membersMax)),
     pause: PAUSE,
-    urls: v.pipe(v.array(v.pipe(v.string(), v.regex(MEMBER_URL))), v.maxLength(RECORD_URLS_MAX)),
+    urls: v.pipe(v.array(v.pipe(v.string(), v.regex(MEMBER_URL))), v.maxLength(LEADER_RECORD_URLS_MAX)),
     replaces: v.optional(v.pipe(v.array(ID), v.maxLength(REPLACED_CLUSTERS_MAX))),
   }),
   v.check(({ primary, holders }) => holders.includes(primary) && new Set(holders).size === holders.length),
 );
 
-export function encodeRecord(record: FailoverRecord): string {
+export function encodeLeaderRecord(record: LeaderRecord): string {
   return JSON.stringify({ format: FORMAT, ...record });
 }
 
@@ -56,7 +56,7 @@ export function encodeRecord(record: FailoverRecord): string {
  * Returns the leader record, or a phrase that says what the text is instead. The phrase quotes nothing from
  * it.
  */
-export function parseRecord(text: string): FailoverRecord | string {
+export function parseLeaderRecord(text: string): LeaderRecord | string {
   let content: unknown;
   try {
     content = JSON.parse(text);
@@ -66,14 +66,14 @@ export function parseRecord(text: string): FailoverRecord | string {
   const format = validated(v.object({ format: WHOLE_NUMBER }), content)?.format;
   if (format === undefined) return 'a text that is not a record of Shiplog';
   if (format !== FORMAT) return `a record of format ${format}, and this release reads format ${FORMAT}`;
-  return validated(FAILOVER_RECORD, content) ?? 'a damaged record';
+  return validated(LEADER_RECORD, content) ?? 'a damaged record';
 }
 
 /**
  * Returns true if `record` comes after `other`. The epoch decides first, because a node that takes over on a
  * restored leader record continues that record's low sequence number.
  */
-export function isNewer(record: FailoverRecord, other: FailoverRecord): boolean {
+export function isNewer(record: LeaderRecord, other: LeaderRecord): boolean {
   return record.epoch.number === other.epoch.number
     ? record.sequence > other.sequence
     : record.epoch.number > other.epoch.number;

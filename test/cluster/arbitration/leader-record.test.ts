@@ -1,10 +1,10 @@
 import { readFileSync } from 'node:fs';
 import { expect } from 'chai';
 import {
-  type FailoverRecord,
-  encodeRecord,
-  parseRecord,
-} from '../../../lib/cluster/record/failover-record.ts';
+  type LeaderRecord,
+  encodeLeaderRecord,
+  parseLeaderRecord,
+} from '../../../lib/cluster/record/leader-record.ts';
 import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
 import { MemoryArbiter } from '../../support/memory-arbiter.ts';
 import { ArbitratedCluster, obstaclesOf, reasonsOf } from './arbitrated-cluster.ts';
@@ -13,7 +13,7 @@ const GOLDEN = readFileSync(
   new URL('../../fixtures/format-1/failover-record.txt', import.meta.url),
   'utf8',
 ).trimEnd();
-const RECORD: FailoverRecord = {
+const RECORD: LeaderRecord = {
   clusterId: 'c'.repeat(32),
   sequence: 7,
   nonce: '1'.repeat(32),
@@ -27,21 +27,21 @@ const RECORD: FailoverRecord = {
 describe("the arbiter's record", () => {
   describe('as a text', () => {
     it('is written and read in format 1', () => {
-      expect(encodeRecord(RECORD)).to.equal(GOLDEN);
-      expect(parseRecord(GOLDEN)).to.deep.equal(RECORD);
+      expect(encodeLeaderRecord(RECORD)).to.equal(GOLDEN);
+      expect(parseLeaderRecord(GOLDEN)).to.deep.equal(RECORD);
     });
 
     it('may have fields of a later release', () => {
-      expect(parseRecord(JSON.stringify({ format: 1, ...RECORD, more: true }))).to.deep.equal(RECORD);
+      expect(parseLeaderRecord(JSON.stringify({ format: 1, ...RECORD, more: true }))).to.deep.equal(RECORD);
     });
 
     it('is refused with the reason if it is anything else', () => {
       const changed = (change: object): string => JSON.stringify({ format: 1, ...RECORD, ...change });
-      expect(parseRecord('hello')).to.equal('a text that is not JSON');
-      expect(parseRecord('null')).to.equal('a text that is not a record of Shiplog');
-      expect(parseRecord(changed({ format: 2 }))).to.match(/^a record of format 2/);
+      expect(parseLeaderRecord('hello')).to.equal('a text that is not JSON');
+      expect(parseLeaderRecord('null')).to.equal('a text that is not a record of Shiplog');
+      expect(parseLeaderRecord(changed({ format: 2 }))).to.match(/^a record of format 2/);
       for (const change of [{ sequence: -1 }, { holders: [] }, { primary: 'a' }, { urls: ['file:///'] }]) {
-        expect(parseRecord(changed(change))).to.equal('a damaged record');
+        expect(parseLeaderRecord(changed(change))).to.equal('a damaged record');
       }
     });
   });
