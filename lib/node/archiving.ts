@@ -3,7 +3,7 @@ import { loadCatalog } from '../archive/load-catalog.ts';
 import { Archiver } from '../archive/upload/archiver.ts';
 import { furthestPointOf } from '../archive/upload/find-resume-point.ts';
 import { unreachable } from '../base/errors.ts';
-import type { LogHolder } from '../cluster/replication/log-holder.ts';
+import type { LogRetainer } from '../cluster/replication/log-retainer.ts';
 import type { HeartbeatFrame } from '../cluster/replication/stream-protocol.ts';
 import { type RoleState, commitsWrites } from '../cluster/role-machine.ts';
 import type { ArchiveAnnouncement, ArchiveStatus } from '../protocol/archive-document.ts';
@@ -16,7 +16,7 @@ export interface ArchivingOptions extends ArchiveStandbyOptions {
   readonly isToldWhatToKeep: () => boolean;
 }
 
-export class Archiving implements LogHolder {
+export class Archiving implements LogRetainer {
   readonly #options: ArchivingOptions;
   readonly #standby: ArchiveStandby;
   /** The archiver of this node's latest epoch as the primary. It may have ended. */

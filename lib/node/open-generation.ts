@@ -6,7 +6,7 @@
  */
 import type { ArchiveOptions } from '../archive/archive-options.ts';
 import { Downstream, type DownstreamOptions } from '../cluster/replication/downstream.ts';
-import { neededAfterLsn } from '../cluster/replication/log-holder.ts';
+import { neededAfterLsn } from '../cluster/replication/log-retainer.ts';
 import type { HeartbeatFrame } from '../cluster/replication/stream-protocol.ts';
 import { type Check, triedCheck } from '../protocol/check-document.ts';
 import type { EpochRef } from '../protocol/epoch-history.ts';
@@ -423,9 +423,9 @@ export class OpenGeneration {
    */
   get #logNeeds(): LogNeeds {
     if (this.#downstream === undefined) return KEEP_ALL;
-    const { logHolders } = this.#downstream;
+    const { logRetainers } = this.#downstream;
     return {
-      neededAfterLsn: neededAfterLsn(this.archiving ? [...logHolders, this.archiving] : logHolders),
+      neededAfterLsn: neededAfterLsn(this.archiving ? [...logRetainers, this.archiving] : logRetainers),
       readAfterLsn: this.#downstream.sender.neededAfterLsn,
     };
   }

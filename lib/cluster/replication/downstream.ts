@@ -10,7 +10,7 @@
  *                                                      └─▶ FollowerRetention   how much log they still need
  *
  * `membership.confirmedMembers` and `leases.minAppliedLsn` decide when a write may be acknowledged.
- * `logHolders` decides which log may be deleted.
+ * `logRetainers` decides which log may be deleted.
  */
 import { LIMITS } from '../../base/limits.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
@@ -23,7 +23,7 @@ import { LeaseGranter, type LeaseGranterOptions } from '../step/lease-granter.ts
 import { ConfirmationIntake } from './confirmation-intake.ts';
 import { FollowerRetention, type FollowerRetentionOptions } from './follower-retention.ts';
 import { FollowerTable } from '../membership/follower-table.ts';
-import type { LogHolder } from './log-holder.ts';
+import type { LogRetainer } from './log-retainer.ts';
 import { LogSender, type LogSenderOptions } from './log-sender.ts';
 import { RollCalls } from './roll-calls.ts';
 
@@ -65,7 +65,7 @@ export class Downstream {
    * These objects keep log segments from being deleted while followers need them. There are two: one keeps
    * what open streams have yet to send, and one keeps what followers have yet to confirm.
    */
-  readonly logHolders: readonly LogHolder[];
+  readonly logRetainers: readonly LogRetainer[];
   readonly #clock: Clock;
   readonly #onSweep: (() => void) | undefined;
   #sweepTimer: Timer | undefined;
@@ -99,7 +99,7 @@ export class Downstream {
       leases,
       rollCalls,
     });
-    this.logHolders = [sender, new FollowerRetention({ ...options, followers, membership })];
+    this.logRetainers = [sender, new FollowerRetention({ ...options, followers, membership })];
     this.#clock = options.clock;
     this.#onSweep = options.onSweep;
     this.#scheduleSweep();

@@ -1,7 +1,7 @@
 import type { Wal } from '../../storage/wal/wal.ts';
 import type { Membership } from '../membership/membership.ts';
 import type { FollowerTable } from '../membership/follower-table.ts';
-import { type LogHolder, lowestLsn } from './log-holder.ts';
+import { type LogRetainer, lowestLsn } from './log-retainer.ts';
 
 export interface FollowerRetentionOptions {
   readonly wal: Pick<Wal, 'start'>;
@@ -15,7 +15,7 @@ export interface FollowerRetentionOptions {
 }
 
 /** Retains the log that members and other followers have not confirmed yet, even while they are offline. */
-export class FollowerRetention implements LogHolder {
+export class FollowerRetention implements LogRetainer {
   readonly #options: FollowerRetentionOptions;
 
   constructor(options: FollowerRetentionOptions) {

@@ -23,7 +23,7 @@ import type { Member, MemberList } from '../membership/member-list.ts';
 import type { LeaseGranter } from '../step/lease-granter.ts';
 import type { FollowerTable } from '../membership/follower-table.ts';
 import type { FollowerIdentity } from '../membership/follower.ts';
-import { type LogHolder, lowestLsn } from './log-holder.ts';
+import { type LogRetainer, lowestLsn } from './log-retainer.ts';
 import { OutdatedFollowers } from './outdated-followers.ts';
 import { OutgoingStream } from './outgoing-stream.ts';
 import type { RollCalls } from './roll-calls.ts';
@@ -74,7 +74,7 @@ const NO_CONFIRMATIONS_HINT =
   'it reads the log, but its confirmations do not arrive: if there is a proxy in between, ' +
   'turn off its buffering of requests (nginx: proxy_request_buffering off; proxy_http_version 1.1)';
 
-export class LogSender implements LogHolder {
+export class LogSender implements LogRetainer {
   readonly outdatedFollowers: OutdatedFollowers;
   readonly #options: LogSenderOptions;
   readonly #streams = new Map<string, OutgoingStream>();

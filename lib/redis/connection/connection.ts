@@ -15,7 +15,7 @@ import { type ConnectionControl, Session, type GatewayContext } from '../session
 import { CommandInbox } from './command-inbox.ts';
 import { type Phase, type PhaseEvent, nextPhase, readsInput, startsCommands } from './connection-phase.ts';
 import { claimOf, hasGivenUp } from './half-close.ts';
-import type { MemoryBudget, MemoryHolder } from './memory-budget.ts';
+import type { MemoryBudget, MemoryConsumer } from './memory-budget.ts';
 import { ReplyOutbox } from './reply-outbox.ts';
 
 export interface ConnectionDependencies extends GatewayContext {
@@ -47,7 +47,7 @@ const LONG_IDLE_MS = 1_000;
  */
 const AFTER_REFUSAL_MS = 2_000;
 
-export class Connection implements ConnectionControl, MemoryHolder {
+export class Connection implements ConnectionControl, MemoryConsumer {
   readonly #socket: Socket;
   readonly #dependencies: ConnectionDependencies;
   readonly #session: Session;

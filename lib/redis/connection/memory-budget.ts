@@ -5,7 +5,7 @@
  */
 import type { Clock, Timer } from '../../env/time/clock.ts';
 
-export interface MemoryHolder {
+export interface MemoryConsumer {
   /** Called when the total memory use has fallen below the limit again. */
   resume(): void;
   /** Called to free the connection's memory. The implementation must close the connection. */
@@ -18,7 +18,7 @@ const OVERDRAFT_FACTOR = 1.5;
 export class MemoryBudget {
   readonly bytesMax: number;
   readonly #clock: Clock;
-  readonly #held = new Map<MemoryHolder, number>();
+  readonly #held = new Map<MemoryConsumer, number>();
   #totalBytes = 0;
   #eviction: Timer | undefined;
 
@@ -35,20 +35,20 @@ export class MemoryBudget {
     return this.#totalBytes > this.bytesMax;
   }
 
-  add(holder: MemoryHolder): void {
-    this.#held.set(holder, 0);
+  add(consumer: MemoryConsumer): void {
+    this.#held.set(consumer, 0);
   }
 
-  remove(holder: MemoryHolder): void {
-    this.#forget(holder);
+  remove(consumer: MemoryConsumer): void {
+    this.#forget(consumer);
     this.#enforce(OVERDRAFT_FACTOR * this.bytesMax);
   }
 
   /** Records a connection's memory use. If the total is far too high, the largest connections are closed. */
-  note(holder: MemoryHolder, bytes: number): void {
-    const before = this.#held.get(holder);
+  note(consumer: MemoryConsumer, bytes: number): void {
+    const before = this.#held.get(consumer);
     if (before === undefined) return;
-    this.#held.set(holder, bytes);
+    this.#held.set(consumer, bytes);
     this.#totalBytes += bytes - before;
     this.#enforce(OVERDRAFT_FACTOR * this.bytesMax);
   }
@@ -60,18 +60,20 @@ export class MemoryBudget {
     } else if (this.#eviction !== undefined) {
       this.#eviction.cancel();
       this.#eviction = undefined;
-      this.#clock.defer(() => this.#held.forEach((_bytes, holder) => holder.resume()));
+      this.#clock.defer(() => this.#held.forEach((_bytes, consumer) => consumer.resume()));
     }
   }
 
   #evictLargest(): void {
-    const [holder] = [...this.#held].reduce((largest, each) => (each[1] > largest[1] ? each : largest));
-    this.#forget(holder);
-    holder.evict(`it held most of the ${this.bytesMax} bytes that --memory allows for commands and replies`);
+    const [consumer] = [...this.#held].reduce((largest, each) => (each[1] > largest[1] ? each : largest));
+    this.#forget(consumer);
+    consumer.evict(
+      `it held most of the ${this.bytesMax} bytes that --memory allows for commands and replies`,
+    );
   }
 
-  #forget(holder: MemoryHolder): void {
-    this.#totalBytes -= this.#held.get(holder) ?? 0;
-    this.#held.delete(holder);
+  #forget(consumer: MemoryConsumer): void {
+    this.#totalBytes -= this.#held.get(consumer) ?? 0;
+    this.#held.delete(consumer);
   }
 }

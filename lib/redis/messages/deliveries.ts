@@ -20,7 +20,7 @@ export interface DeliveryDependencies {
 /** A large message, and the subscribers whose sockets still need it. */
 interface SharedMessage {
   readonly bytes: Buffer;
-  readonly holders: Set<Subscriber>;
+  readonly recipients: Set<Subscriber>;
 }
 
 const SHARED_BYTES_MIN = 16 * KIB;
@@ -88,19 +88,19 @@ export class Deliveries {
   #encode(items: Bytes[], version: RespVersion): Bytes | SharedMessage {
     const encoded = encodePush(items, version);
     if (encoded.length < SHARED_BYTES_MIN) return encoded;
-    return { bytes: Buffer.from(encoded, 'latin1'), holders: new Set() };
+    return { bytes: Buffer.from(encoded, 'latin1'), recipients: new Set() };
   }
 
   #sendShared(subscriber: Subscriber, message: SharedMessage): void {
     this.sendNow(subscriber, '');
     this.#shared.add(message);
-    message.holders.add(subscriber);
+    message.recipients.add(subscriber);
     subscriber.outlet.pushShared(message.bytes, () => this.#release(subscriber, message));
   }
 
   #release(subscriber: Subscriber, message: SharedMessage): void {
-    message.holders.delete(subscriber);
-    if (message.holders.size === 0) this.#shared.delete(message);
+    message.recipients.delete(subscriber);
+    if (message.recipients.size === 0) this.#shared.delete(message);
   }
 
   #evictSlowest(): void {
@@ -127,8 +127,8 @@ export class Deliveries {
   /** Returns the subscribers that are behind, each with the bytes that it has not read. */
   #slowestFirst(): [Subscriber, number][] {
     const unread = new Map(this.#lagging.values().map((each) => [each, each.outlet.unsentBytes]));
-    for (const { bytes, holders } of this.#shared) {
-      for (const holder of holders) unread.set(holder, (unread.get(holder) ?? 0) + bytes.length);
+    for (const { bytes, recipients } of this.#shared) {
+      for (const recipient of recipients) unread.set(recipient, (unread.get(recipient) ?? 0) + bytes.length);
     }
     return [...unread].sort(([, one], [, other]) => other - one);
   }

@@ -7,7 +7,7 @@ import type { Clock, Timer } from '../../env/time/clock.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
 import type { NearCache } from './near-cache.ts';
 
-export interface KeyHolder {
+export interface KeyTracker {
   /**
    * Tells the client that these keys may have changed. They are no longer tracked until it reads them again.
    */
@@ -19,7 +19,7 @@ export interface TrackedKey {
   readonly storedKey: string;
   /** The key's name as Redis clients see it, without the database prefix. */
   readonly name: Bytes;
-  readonly holders: Set<KeyHolder>;
+  readonly trackers: Set<KeyTracker>;
   /** The number of running commands that read the key. */
   readerCount: number;
   state: 'unconfirmed' | 'leased' | 'ended';
@@ -36,7 +36,7 @@ const LEASE_WAIT_MS = 400;
 const EXPIRY_WAIT_MS_MAX = 86_400_000;
 /** The approximate memory overhead of a tracked key, and (below) of each client that tracks it. */
 const KEY_BYTES = 400;
-const HOLDER_BYTES = 100;
+const TRACKER_BYTES = 100;
 
 export class TrackedKeys {
   bytes = 0;
@@ -67,7 +67,7 @@ export class TrackedKeys {
     if (!passesNearCache && this.#nearCache.lifetimeMsOf(storedKey) === undefined) return undefined;
     let key = this.#keys.get(storedKey);
     if (key === undefined) {
-      key = { storedKey, name, holders: new Set(), readerCount: 0, state: 'unconfirmed' };
+      key = { storedKey, name, trackers: new Set(), readerCount: 0, state: 'unconfirmed' };
       this.#keys.set(storedKey, key);
       this.bytes += bytesOf(key);
     }
@@ -81,17 +81,17 @@ export class TrackedKeys {
   }
 
   /** Records that a client has cached the key. The key must not be in the state `ended`. */
-  hold(key: TrackedKey, holder: KeyHolder): void {
-    if (!key.holders.has(holder)) this.bytes += HOLDER_BYTES;
-    key.holders.add(holder);
+  hold(key: TrackedKey, tracker: KeyTracker): void {
+    if (!key.trackers.has(tracker)) this.bytes += TRACKER_BYTES;
+    key.trackers.add(tracker);
     if (key.state === 'unconfirmed' && !this.#unconfirmed.has(key)) {
       this.#unconfirmed.set(key, this.#clock.monotonicMs() + LEASE_WAIT_MS);
     }
     this.#scheduleCheck();
   }
 
-  release(key: TrackedKey, holder: KeyHolder): void {
-    if (key.holders.delete(holder)) this.bytes -= HOLDER_BYTES;
+  release(key: TrackedKey, tracker: KeyTracker): void {
+    if (key.trackers.delete(tracker)) this.bytes -= TRACKER_BYTES;
     this.#dropIfUnused(key);
   }
 
@@ -141,33 +141,33 @@ export class TrackedKeys {
 
   #end(storedKeys: Iterable<string>): void {
     if (this.#keys.size === 0) return;
-    const byHolder = new Map<KeyHolder, TrackedKey[]>();
+    const byTracker = new Map<KeyTracker, TrackedKey[]>();
     for (const storedKey of storedKeys) {
       const key = this.#keys.get(storedKey);
       if (key === undefined) continue;
-      for (const holder of key.holders) {
-        if (!byHolder.has(holder)) byHolder.set(holder, []);
-        byHolder.get(holder)!.push(key);
+      for (const tracker of key.trackers) {
+        if (!byTracker.has(tracker)) byTracker.set(tracker, []);
+        byTracker.get(tracker)!.push(key);
       }
       this.#drop(key);
     }
-    for (const [holder, keys] of byHolder) holder.invalidate(keys);
+    for (const [tracker, keys] of byTracker) tracker.invalidate(keys);
   }
 
   #dropIfUnused(key: TrackedKey): void {
-    if (key.state !== 'ended' && key.readerCount === 0 && key.holders.size === 0) this.#drop(key);
+    if (key.state !== 'ended' && key.readerCount === 0 && key.trackers.size === 0) this.#drop(key);
   }
 
   #drop(key: TrackedKey): void {
     this.bytes -= bytesOf(key);
     key.state = 'ended';
-    key.holders.clear();
+    key.trackers.clear();
     key.expiry?.cancel();
     this.#keys.delete(key.storedKey);
     this.#unconfirmed.delete(key);
   }
 }
 
-function bytesOf({ storedKey, name, holders }: TrackedKey): number {
-  return KEY_BYTES + storedKey.length + name.length + HOLDER_BYTES * holders.size;
+function bytesOf({ storedKey, name, trackers }: TrackedKey): number {
+  return KEY_BYTES + storedKey.length + name.length + TRACKER_BYTES * trackers.size;
 }

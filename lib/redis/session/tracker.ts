@@ -16,7 +16,7 @@ import type { Argv } from '../../evaluator/resp/argv.ts';
 import type { Caller } from '../caller.ts';
 import { type Subscriber, encodePush } from '../messages/subscriber.ts';
 import type { Version } from '../near-cache/copies.ts';
-import type { KeyHolder, TrackedKey, TrackedKeys } from '../near-cache/tracked-keys.ts';
+import type { KeyTracker, TrackedKey, TrackedKeys } from '../near-cache/tracked-keys.ts';
 import type { Database } from '../store/database.ts';
 import { ANY_VERSION, type RecordedWrite, WriteRecorder } from '../store/write-recorder.ts';
 
@@ -98,7 +98,7 @@ const SOON_MS = 100;
 /** With NOLOOP, the longest time that an invalidation is delayed while the client's own write is running. */
 const OWN_WRITE_MS = 400;
 
-export class Tracker implements KeyHolder {
+export class Tracker implements KeyTracker {
   /** The options of CLIENT TRACKING ON, or undefined while tracking is off. */
   options: TrackingOptions | undefined;
   /** True after CLIENT CACHING, until the end of the next command or transaction. */

@@ -4,7 +4,7 @@ import { LIMITS } from '../../../lib/base/limits.ts';
 import type { TransportRequest, TransportResponse } from '../../../lib/env/network/transport.ts';
 import { encodeConfirmation } from '../../../lib/cluster/replication/confirmation.ts';
 import { Downstream } from '../../../lib/cluster/replication/downstream.ts';
-import { neededAfterLsn } from '../../../lib/cluster/replication/log-holder.ts';
+import { neededAfterLsn } from '../../../lib/cluster/replication/log-retainer.ts';
 import { LEASE_MS } from '../../../lib/cluster/step/step-lease.ts';
 import { MemberList } from '../../../lib/cluster/membership/member-list.ts';
 import { StreamDecoder, type StreamRecord } from '../../../lib/cluster/replication/stream-protocol.ts';
@@ -259,7 +259,7 @@ describe('Downstream', () => {
       },
     ]) {
       await leave();
-      expect(neededAfterLsn(downstream.logHolders), 'nobody reads').to.equal(null);
+      expect(neededAfterLsn(downstream.logRetainers), 'nobody reads').to.equal(null);
       expect(downstream.followers.all.every((follower) => follower.streamId === null)).to.be.true;
       expect(disk.openFiles).to.deep.equal(open);
     }
@@ -478,11 +478,11 @@ describe('Downstream', () => {
   it('retains log for open streams, and for members that have not connected yet', async () => {
     const { test, clock, serve, downstream, wal, members } = await downstreamUnderTest();
     for (let index = 0; index < 5; index += 1) await clock.until(test.put(`k${index}`, 'v'));
-    expect(neededAfterLsn(downstream.logHolders)).to.equal(null);
+    expect(neededAfterLsn(downstream.logRetainers)).to.equal(null);
     const stream = reader(await serve('after=3'));
-    expect(neededAfterLsn(downstream.logHolders)).to.equal(3);
+    expect(neededAfterLsn(downstream.logRetainers)).to.equal(3);
     await clock.until(members.add({ nodeId: nodeId(7), name: 'away', url: 'http://away' }));
-    expect(neededAfterLsn(downstream.logHolders)).to.equal(wal.start.lsn);
+    expect(neededAfterLsn(downstream.logRetainers)).to.equal(wal.start.lsn);
     await stream.leave();
   });
 });
