@@ -6,7 +6,7 @@
  */
 import type { ArchiveOptions } from '../archive/archive-options.ts';
 import { probeStore } from '../archive/checks/probe-store.ts';
-import { RepeatedTrial, type TrialResult, trialPeriodMs } from '../archive/checks/repeated-trial.ts';
+import { RepeatedProbe, type ProbeResult, probePeriodMs } from '../archive/checks/repeated-probe.ts';
 import { clusterFolder, epochName, parseObject } from '../archive/format/object-names.ts';
 import { getOrDamage } from '../archive/object-store.ts';
 import type { ArchiveSource } from '../archive/upload/archive-source.ts';
@@ -44,7 +44,7 @@ export function missingArchiveCheck({ url }: ArchiveAnnouncement): Check {
 export class ArchiveStandby {
   readonly #options: ArchiveStandbyOptions;
   readonly #closing = new AbortController();
-  readonly #trial: RepeatedTrial;
+  readonly #repeatedProbe: RepeatedProbe;
   readonly #fillFailure: LogOnce;
   /** The value of `Identity.archivedIn` that stands for this cluster in this archive. */
   readonly #place: string;
@@ -56,11 +56,11 @@ export class ArchiveStandby {
   constructor(options: ArchiveStandbyOptions) {
     const { archive, source, directory } = options;
     this.#options = options;
-    this.#trial = new RepeatedTrial({
+    this.#repeatedProbe = new RepeatedProbe({
       name: CHECK_NAME,
       clock: source.environment.clock,
       logger: source.logger,
-      pauseMsMax: trialPeriodMs(archive.intervalMs),
+      pauseMsMax: probePeriodMs(archive.intervalMs),
       signal: this.#closing.signal,
     });
     this.#fillFailure = new LogOnce(source.logger, 'can not close a gap in the archive; trying again');
@@ -69,13 +69,13 @@ export class ArchiveStandby {
   }
 
   check(): Check {
-    return this.#trial.check();
+    return this.#repeatedProbe.check();
   }
 
   /** Call it repeatedly while this node is a primary that stores objects in the archive. */
   noteArchiving(): void {
     this.#remember();
-    if (!this.#options.awaitsRecord()) this.#trial.startIfDue(() => this.#probe());
+    if (!this.#options.awaitsRecord()) this.#repeatedProbe.startIfDue(() => this.#probe());
   }
 
   /** Call it for each heartbeat of the primary that this node follows. */
@@ -86,9 +86,9 @@ export class ArchiveStandby {
     const name = announced === undefined ? epochName(source.clusterId, epoch) : announced.storedName;
     if (name === undefined || parseObject({ name, sizeBytes: 0 })?.clusterId !== source.clusterId) return;
     if (announced?.url === archive.store.url) this.#remember();
-    if (announced?.url !== this.#primaryUrl) this.#trial.hurry();
+    if (announced?.url !== this.#primaryUrl) this.#repeatedProbe.hurry();
     this.#primaryUrl = announced?.url;
-    this.#trial.startIfDue(() => this.#probeIfShared(name));
+    this.#repeatedProbe.startIfDue(() => this.#probeIfShared(name));
     if (announced?.gapBeforeLsn !== undefined) this.#fillIfDue(announced.gapBeforeLsn);
   }
 
@@ -109,7 +109,7 @@ export class ArchiveStandby {
   }
 
   /** URLs prove nothing: two may lead to one store, and one path may lead to a disk on each machine. */
-  async #probeIfShared(storedName: string): Promise<TrialResult> {
+  async #probeIfShared(storedName: string): Promise<ProbeResult> {
     const { store } = this.#options.archive;
     const { signal } = this.#closing;
     if ((await getOrDamage(store, storedName, signal)) === null) {
@@ -124,7 +124,7 @@ export class ArchiveStandby {
     return await this.#probe();
   }
 
-  async #probe(): Promise<TrialResult> {
+  async #probe(): Promise<ProbeResult> {
     const { archive, source, directory } = this.#options;
     const failure = await probeStore({
       store: archive.store,
@@ -133,7 +133,7 @@ export class ArchiveStandby {
       nowMs: source.nowMs(),
       signal: this.#closing.signal,
     });
-    return { failure, pauseMs: trialPeriodMs(archive.intervalMs) };
+    return { failure, pauseMs: probePeriodMs(archive.intervalMs) };
   }
 
   #fillIfDue(beforeLsn: number): void {

@@ -6,7 +6,7 @@
 import type { Check } from '../../protocol/check-document.ts';
 import type { Catalog } from '../catalog.ts';
 import { ReadBack } from '../checks/read-back.ts';
-import { RepeatedTrial, type TrialResult, trialPeriodMs } from '../checks/repeated-trial.ts';
+import { RepeatedProbe, type ProbeResult, probePeriodMs } from '../checks/repeated-probe.ts';
 import { missingObject } from '../format/object-errors.ts';
 import { manifestName, snapshotFolder } from '../format/object-names.ts';
 import { loadCatalog, turnIfLarge } from '../load-catalog.ts';
@@ -27,7 +27,7 @@ const REMEDY =
 export class ArchiveAudit {
   readonly #term: ArchiveTerm;
   readonly #survey: Pick<ArchiveSurvey, 'request'>;
-  readonly #trial: RepeatedTrial;
+  readonly #repeatedProbe: RepeatedProbe;
   readonly #readBack: ReadBack;
   #loss: string | undefined;
   #needsSnapshot = false;
@@ -40,11 +40,11 @@ export class ArchiveAudit {
     const { archive, source, checker, signal } = term;
     this.#term = term;
     this.#survey = survey;
-    this.#trial = new RepeatedTrial({
+    this.#repeatedProbe = new RepeatedProbe({
       name: 'archive-restore',
       clock: source.environment.clock,
       logger: source.logger,
-      pauseMsMax: PERIOD_COUNT_MAX * trialPeriodMs(archive.intervalMs),
+      pauseMsMax: PERIOD_COUNT_MAX * probePeriodMs(archive.intervalMs),
       signal,
     });
     this.#readBack = new ReadBack(checker);
@@ -60,7 +60,7 @@ export class ArchiveAudit {
   }
 
   check(): Check {
-    const check = this.#trial.check();
+    const check = this.#repeatedProbe.check();
     if (this.#loss !== undefined) return { ...check, verdict: 'failed', cause: this.#loss, remedy: REMEDY };
     const { catalog, run } = this.#term.progress;
     if (catalog === undefined || run?.base !== undefined) return check;
@@ -73,10 +73,10 @@ export class ArchiveAudit {
 
   startIfDue(): void {
     if (this.#needsSnapshot || this.#term.progress.run?.base === undefined) return;
-    this.#trial.startIfDue(() => this.#run());
+    this.#repeatedProbe.startIfDue(() => this.#run());
   }
 
-  async #run(): Promise<TrialResult | undefined> {
+  async #run(): Promise<ProbeResult | undefined> {
     const { archive, source, progress, checker, signal } = this.#term;
     let listing = await this.#list();
     if (this.#loss !== undefined) await checker.forgetMended(listing.catalog, signal);
@@ -129,7 +129,7 @@ export class ArchiveAudit {
   }
 
   #pauseMs({ objects }: Catalog): number {
-    const periodMs = trialPeriodMs(this.#term.archive.intervalMs);
+    const periodMs = probePeriodMs(this.#term.archive.intervalMs);
     const doubledMs = (count: number): number => UNSETTLED_PAUSE_MS_MIN * 2 ** (count - 1);
     // A store that spoils every snapshot must not get one after the other.
     if (this.#lossCount > 0) return Math.min(doubledMs(this.#lossCount), PERIOD_COUNT_MAX * periodMs);

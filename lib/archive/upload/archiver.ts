@@ -263,10 +263,10 @@ export class Archiver {
     if (nowMs >= this.#nextRoundMs || (isUrgent && this.#failure.reason === undefined)) this.#startRound();
     this.#snapshots.wake();
     this.#startSnapshotIfDue();
-    this.#startTrialsIfDue();
+    this.#startProbesIfDue();
   }
 
-  #startTrialsIfDue(): void {
+  #startProbesIfDue(): void {
     if (!this.isRunning || this.#term.isFinishing() || this.#survey.isDue || this.isContested) return;
     this.#onArchiving();
     this.#audit.startIfDue();
@@ -287,7 +287,7 @@ export class Archiver {
       this.#round = undefined;
       this.#snapshots.wake();
       this.#startSnapshotIfDue();
-      this.#startTrialsIfDue();
+      this.#startProbesIfDue();
     });
   }
 

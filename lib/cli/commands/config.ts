@@ -6,7 +6,7 @@ import { OPTION_NAMES, isLive, urlOf } from '../../server/config/schema.ts';
 import { expiryOf, isForUrl, namesInCertificate, readTls } from '../../server/config/tls-files.ts';
 import { EXPIRY_NOTICE_DAYS, daysUntil } from '../../server/config/tls-reloader.ts';
 import { countScopes, describeScopes, parseTokens, tokenWarnings } from '../../server/config/token-file.ts';
-import { refusalOf } from '../../server/config/trial-handshake.ts';
+import { refusalOf } from '../../server/config/handshake-probe.ts';
 import type { TlsCredentials, TlsIdentity } from '../../env/network/tls-credentials.ts';
 import { CertificateGuard } from '../../http/access/certificate-guard.ts';
 import type { AccessToken } from '../../protocol/access-token.ts';

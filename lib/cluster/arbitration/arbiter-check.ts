@@ -6,7 +6,7 @@ import { messageOf } from '../../base/errors.ts';
 import type { Environment } from '../../env/environment.ts';
 import { TICK_MS } from '../../env/time/ticks.ts';
 import type { Check } from '../../protocol/check-document.ts';
-import { LastTrial } from '../../protocol/last-trial.ts';
+import { LastProbe } from '../../protocol/last-probe.ts';
 import { LastingFailure } from '../../protocol/lasting-failure.ts';
 import type { ArbiterCalls } from '../record/arbiter-calls.ts';
 import { CALL_TIMEOUT_MS } from '../record/call-arbiter.ts';
@@ -33,7 +33,7 @@ export interface ArbiterCheckDependencies {
 export class ArbiterCheck {
   readonly #dependencies: ArbiterCheckDependencies;
   readonly #reads: LastingFailure;
-  readonly #writes: LastTrial;
+  readonly #writes: LastProbe;
   #errorCount = 0;
   #passedMs = Number.NEGATIVE_INFINITY;
   #writeFailure: string | undefined;
@@ -42,7 +42,7 @@ export class ArbiterCheck {
     const { environment, register } = dependencies;
     const { clock } = environment;
     this.#dependencies = dependencies;
-    this.#writes = new LastTrial({ name: NAME, clock, validMs: 3 * INTERVAL_MS });
+    this.#writes = new LastProbe({ name: NAME, clock, validMs: 3 * INTERVAL_MS });
     this.#reads = new LastingFailure({
       name: NAME,
       clock,

@@ -2,7 +2,7 @@
 import { messageOf } from '../../base/errors.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Check, CheckSource } from '../../protocol/check-document.ts';
-import { LastTrial } from '../../protocol/last-trial.ts';
+import { LastProbe } from '../../protocol/last-probe.ts';
 import { IDLE_INTERVAL_MS, type LeaderRecordRegisterOptions } from '../record/leader-record-register.ts';
 
 const INTERVAL_MS = 25_000;
@@ -16,13 +16,13 @@ export interface WitnessCheckDependencies extends Pick<
 
 export class WitnessCheck implements CheckSource {
   readonly #dependencies: WitnessCheckDependencies;
-  readonly #trial: LastTrial;
+  readonly #lastProbe: LastProbe;
   /** This is false if the arbiter is no witness, or does not show its checks to this node. */
   #isVisible: boolean;
 
   constructor(dependencies: WitnessCheckDependencies) {
     this.#dependencies = dependencies;
-    this.#trial = new LastTrial({
+    this.#lastProbe = new LastProbe({
       name: 'witness',
       clock: dependencies.environment.clock,
       validMs: 3 * INTERVAL_MS,
@@ -31,7 +31,7 @@ export class WitnessCheck implements CheckSource {
   }
 
   checks(): readonly Check[] {
-    return this.#isVisible ? [this.#trial.check] : [];
+    return this.#isVisible ? [this.#lastProbe.check] : [];
   }
 
   /** Returns the time until the next call is due. */
@@ -43,9 +43,9 @@ export class WitnessCheck implements CheckSource {
       this.#isVisible = failures !== undefined;
       const first = failures?.[0];
       if (first === undefined) {
-        this.#trial.pass();
+        this.#lastProbe.pass();
       } else {
-        this.#trial.fail({
+        this.#lastProbe.fail({
           cause: `on the witness, ${first.cause}`,
           remedy: `on the witness, ${first.remedy}`,
         });

@@ -85,7 +85,7 @@ export class ControlLoop {
       running: new Set(this.#running.keys()),
       arbitration: arbitration && {
         isProven: arbitration.proof.isProven,
-        isOnTrial: arbitration.proof.isOnTrial,
+        isInStartupCheck: arbitration.proof.isInStartupCheck,
         ailment: arbitration.ailment,
       },
     };

@@ -38,7 +38,7 @@ export interface DutyFacts {
 export interface ArbitrationFacts {
   readonly isProven: boolean;
   /** True if this process wants to lead, and its peers alone can't prove it. */
-  readonly isOnTrial: boolean;
+  readonly isInStartupCheck: boolean;
   readonly ailment: Ailment | undefined;
 }
 
@@ -72,8 +72,11 @@ export function nextDueMs(duty: Duty, nowMs: number, pauseMs: number): number {
   return isRoutine ? lastTickMs(dueMs) : dueMs;
 }
 
-function dutiesWithArbiter(state: RoleState, { isProven, isOnTrial, ailment }: ArbitrationFacts): Duty[] {
-  const duties: Duty[] = isOnTrial ? ['object', 'challenge', 'check-archive'] : ['object'];
+function dutiesWithArbiter(
+  state: RoleState,
+  { isProven, isInStartupCheck, ailment }: ArbitrationFacts,
+): Duty[] {
+  const duties: Duty[] = isInStartupCheck ? ['object', 'challenge', 'check-archive'] : ['object'];
   if (state === 'proving') return [...duties, 'prove'];
   if (!commitsWrites(state)) return [...duties, 'take-over'];
   if (!isProven) return [...duties, 'prove'];

@@ -85,16 +85,21 @@ export class BatchEvaluator {
   }
 
   /**
-   * @param isOnTrial true if one of the scripts is on probation: it has yet to complete within the limits.
+   * @param isOnProbation true if one of the scripts is on probation: it has yet to complete within the limits.
    * @throws the errors of `TableRows` and of `ScriptThread.evaluate`.
    */
-  async evaluate(calls: readonly RedisCall[], engine: Engine, isOnTrial: boolean): Promise<EvaluatedBatch> {
+  async evaluate(
+    calls: readonly RedisCall[],
+    engine: Engine,
+    isOnProbation: boolean,
+  ): Promise<EvaluatedBatch> {
     const prefetching = engine.prefetchFromDisk(calls.flatMap(({ storedKeys }) => storedKeys));
     if (prefetching !== undefined) await prefetching;
     // The rows are read only once a thread is free, so that they have the least time to change.
     const inThread = (thread: ScriptThread): Promise<EvaluatedBatch> =>
       evaluateIn(thread, this.#workOf(calls, engine), this.#derivedKeys);
-    if (calls.some(({ scriptCount }) => scriptCount > 0)) return this.#scriptThreads.use(isOnTrial, inThread);
+    if (calls.some(({ scriptCount }) => scriptCount > 0))
+      return this.#scriptThreads.use(isOnProbation, inThread);
     const evaluated = isHeavy(calls) ? undefined : this.#evaluateHere(this.#workOf(calls, engine));
     return evaluated ?? inThread(this.#commandThread);
   }

@@ -124,11 +124,11 @@ export class EvaluationBatch {
     const { clock, metrics, scripts, evaluator } = this.#dependencies;
     const scripted = this.#scriptedWrites;
     scripts.checkBans(scripted);
-    const isOnTrial = !scripts.areProven(scripted);
+    const isOnProbation = !scripts.areProven(scripted);
     const startMs = clock.monotonicMs();
     try {
-      const evaluated = await evaluator.evaluate(this.#calls, engine, isOnTrial);
-      if (isOnTrial) scripts.noteSuccess(scripted);
+      const evaluated = await evaluator.evaluate(this.#calls, engine, isOnProbation);
+      if (isOnProbation) scripts.noteSuccess(scripted);
       return planBatch(this.#calls, evaluated);
     } finally {
       const durationMs = clock.monotonicMs() - startMs;

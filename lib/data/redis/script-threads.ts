@@ -10,7 +10,7 @@ import { REDIS_LIMITS } from './limits.ts';
 import { Declined } from './redis-call.ts';
 
 interface Waiter {
-  readonly isOnTrial: boolean;
+  readonly isOnProbation: boolean;
   readonly begin: (thread: ScriptThread) => void;
   readonly decline: (error: Declined) => void;
 }
@@ -21,8 +21,8 @@ export class ScriptThreads {
   readonly #free: ScriptThread[] = [];
   #waiters: Waiter[] = [];
   /** The thread that is running a script on probation, or is restarting after such a script was killed. */
-  #trialThread: ScriptThread | undefined;
-  #isTrialThreadRecovering = false;
+  #probationThread: ScriptThread | undefined;
+  #isProbationThreadRecovering = false;
   #state: 'unused' | 'running' | 'stopped' = 'unused';
 
   constructor(clock: Clock) {
@@ -33,13 +33,16 @@ export class ScriptThreads {
    * Runs `work` with exclusive use of a thread. The first call starts both threads.
    * @throws Declined if the script is on probation, and the thread for such scripts is restarting.
    */
-  async use<Result>(isOnTrial: boolean, work: (thread: ScriptThread) => Promise<Result>): Promise<Result> {
+  async use<Result>(
+    isOnProbation: boolean,
+    work: (thread: ScriptThread) => Promise<Result>,
+  ): Promise<Result> {
     if (this.#state === 'unused') {
       this.#state = 'running';
       for (const thread of this.#threads) this.#freeWhenReady(thread);
     }
     const thread = await new Promise<ScriptThread>((begin, decline) => {
-      this.#waiters.push({ isOnTrial, begin, decline });
+      this.#waiters.push({ isOnProbation, begin, decline });
       this.#assign();
     });
     try {
@@ -48,8 +51,8 @@ export class ScriptThreads {
       }
       return await work(thread);
     } catch (error) {
-      if (isOnTrial && error instanceof ScriptEnded) {
-        this.#isTrialThreadRecovering = true;
+      if (isOnProbation && error instanceof ScriptEnded) {
+        this.#isProbationThreadRecovering = true;
         this.#assign();
       }
       throw error;
@@ -69,9 +72,9 @@ export class ScriptThreads {
   #freeWhenReady(thread: ScriptThread): void {
     const starting = this.#state === 'stopped' ? [] : [thread.untilReady()];
     void Promise.allSettled(starting).then(() => {
-      if (this.#trialThread === thread) {
-        this.#trialThread = undefined;
-        this.#isTrialThreadRecovering = false;
+      if (this.#probationThread === thread) {
+        this.#probationThread = undefined;
+        this.#isProbationThreadRecovering = false;
       }
       this.#free.push(thread);
       this.#assign();
@@ -81,18 +84,20 @@ export class ScriptThreads {
   #assign(): void {
     // Decline scripts on probation while their thread restarts. If they waited, they would delay the later
     // writes that their gateways have to order behind them.
-    if (this.#isTrialThreadRecovering) {
-      for (const { isOnTrial, decline } of this.#waiters) {
-        if (isOnTrial) decline(new Declined('script-limit'));
+    if (this.#isProbationThreadRecovering) {
+      for (const { isOnProbation, decline } of this.#waiters) {
+        if (isOnProbation) decline(new Declined('script-limit'));
       }
-      this.#waiters = this.#waiters.filter(({ isOnTrial }) => !isOnTrial);
+      this.#waiters = this.#waiters.filter(({ isOnProbation }) => !isOnProbation);
     }
     while (this.#free.length > 0) {
-      const index = this.#waiters.findIndex(({ isOnTrial }) => !isOnTrial || this.#trialThread === undefined);
+      const index = this.#waiters.findIndex(
+        ({ isOnProbation }) => !isOnProbation || this.#probationThread === undefined,
+      );
       if (index === -1) return;
-      const { isOnTrial, begin } = this.#waiters.splice(index, 1)[0]!;
+      const { isOnProbation, begin } = this.#waiters.splice(index, 1)[0]!;
       const thread = this.#free.pop()!;
-      if (isOnTrial) this.#trialThread = thread;
+      if (isOnProbation) this.#probationThread = thread;
       begin(thread);
     }
   }

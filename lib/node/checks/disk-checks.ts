@@ -9,7 +9,7 @@ import { readableBytes } from '../../base/readable-units.ts';
 import { AILMENTS, type Ailment, AMPLE_SPACE_BYTES } from '../../cluster/record/fitness.ts';
 import type { Environment } from '../../env/environment.ts';
 import { type Check, type CheckSource, triedCheck } from '../../protocol/check-document.ts';
-import { LastTrial } from '../../protocol/last-trial.ts';
+import { LastProbe } from '../../protocol/last-probe.ts';
 import type { WriteProbe } from '../../storage/write-probe.ts';
 import type { GenerationSlot } from '../generation-slot.ts';
 
@@ -32,8 +32,8 @@ export interface DiskChecksDependencies {
 
 export class DiskChecks implements CheckSource {
   readonly #dependencies: DiskChecksDependencies;
-  readonly #space: LastTrial;
-  readonly #speed: LastTrial;
+  readonly #space: LastProbe;
+  readonly #speed: LastProbe;
   /** The number of samples since the latest probe began. */
   #sampleCount = INTERVAL_SAMPLES;
   #isTrying = false;
@@ -43,8 +43,8 @@ export class DiskChecks implements CheckSource {
   constructor(dependencies: DiskChecksDependencies) {
     const { clock } = dependencies.environment;
     this.#dependencies = dependencies;
-    this.#space = new LastTrial({ name: 'disk-space', clock, validMs: VALID_MS });
-    this.#speed = new LastTrial({ name: 'disk-speed', clock, validMs: VALID_MS });
+    this.#space = new LastProbe({ name: 'disk-space', clock, validMs: VALID_MS });
+    this.#speed = new LastProbe({ name: 'disk-speed', clock, validMs: VALID_MS });
   }
 
   checks(): readonly Check[] {
@@ -72,8 +72,8 @@ export class DiskChecks implements CheckSource {
   }
 
   async #try(): Promise<void> {
-    const failOn = (trial: LastTrial) => (error: unknown) =>
-      trial.fail({
+    const failOn = (lastProbe: LastProbe) => (error: unknown) =>
+      lastProbe.fail({
         cause: `its disk can't be tested: ${messageOf(error)}`,
         remedy: 'repair or replace the disk',
       });

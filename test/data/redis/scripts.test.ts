@@ -47,17 +47,17 @@ describe("the primary's scripts", () => {
 
   it('have a thread for the proven ones, however many are on probation (slow)', async () => {
     const threads = new ScriptThreads(new RealClock());
-    const trialsEnd = Promise.withResolvers<void>();
-    let trialCount = 0;
-    const trials = [1, 2, 3].map(() =>
+    const probationEnd = Promise.withResolvers<void>();
+    let probationCount = 0;
+    const probationRuns = [1, 2, 3].map(() =>
       threads.use(true, () => {
-        trialCount += 1;
-        return trialsEnd.promise;
+        probationCount += 1;
+        return probationEnd.promise;
       }),
     );
-    expect(await threads.use(false, () => Promise.resolve(trialCount))).to.equal(1);
-    trialsEnd.resolve();
-    await Promise.all(trials);
+    expect(await threads.use(false, () => Promise.resolve(probationCount))).to.equal(1);
+    probationEnd.resolve();
+    await Promise.all(probationRuns);
     await threads.stop();
   });
 

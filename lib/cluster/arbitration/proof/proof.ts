@@ -26,7 +26,7 @@ import { Challenger, type ChallengerDependencies } from './challenger.ts';
 import { type Finding, type ProofPlan, planProof } from './proof-plan.ts';
 
 /** A start-up check ends if `planProof` has not asked for it for this long. */
-const TRIAL_IDLE_MS = 10_000;
+const STARTUP_CHECK_IDLE_MS = 10_000;
 
 export interface ProofDependencies extends ChallengerDependencies {
   readonly node: Pick<ClusterOptions, 'restartGraceMs'>;
@@ -47,7 +47,7 @@ export interface ProofDependencies extends ChallengerDependencies {
  * The start-up check has two concurrent halves. A challenge in the arbiter lets other nodes object to this
  * process, and the archive shows whether this node's log lacks writes.
  */
-interface Trial {
+interface StartupCheck {
   readonly challenger: Challenger;
   readonly beganMs: number;
   /** The time at which `planProof` last asked for this start-up check. */
@@ -61,7 +61,7 @@ export class Proof {
   readonly #dependencies: ProofDependencies;
   #isProven = false;
   #sampledRecord: LeaderRecord | null = null;
-  #trial: Trial | undefined;
+  #startupCheck: StartupCheck | undefined;
   #plan: ProofPlan | undefined;
 
   constructor(dependencies: ProofDependencies) {
@@ -89,8 +89,8 @@ export class Proof {
     return this.#plan?.kind === 'refuted' ? this.#plan.reason : undefined;
   }
 
-  get isOnTrial(): boolean {
-    return this.#trial !== undefined;
+  get isInStartupCheck(): boolean {
+    return this.#startupCheck !== undefined;
   }
 
   /** Updates the proof from the node's state. Call it several times a second, and when the role changes. */
@@ -105,24 +105,24 @@ export class Proof {
     }
     this.#sampledRecord = register.known;
     if (facts.state === 'following' && step.isSure && this.isPrimaryProven) this.accept();
-    if (this.#trial && !this.#isWanted(this.#trial)) this.#trial = undefined;
+    if (this.#startupCheck && !this.#isWanted(this.#startupCheck)) this.#startupCheck = undefined;
   }
 
   /**
    * A node that hears a primary needs no start-up check, and its challenges would overwrite those of the
    * primary.
    */
-  #isWanted({ wantedMs }: Trial): boolean {
+  #isWanted({ wantedMs }: StartupCheck): boolean {
     const { facts, upstream } = this.#dependencies;
     const hearsPrimary = facts.state === 'following' && upstream.primaryContactMs > wantedMs;
-    return !hearsPrimary && this.#nowMs() - wantedMs <= TRIAL_IDLE_MS;
+    return !hearsPrimary && this.#nowMs() - wantedMs <= STARTUP_CHECK_IDLE_MS;
   }
 
   /** Marks this process as proven, and ends its start-up check. */
   accept(): void {
     if (this.#isProven) return;
     this.#isProven = true;
-    this.#trial = undefined;
+    this.#startupCheck = undefined;
     this.#plan = undefined;
     this.changes.fire();
   }
@@ -144,23 +144,24 @@ export class Proof {
       record,
       hasReadRecord: register.hasReadRecord,
       isCopy: directory.isCopy || file.isCopiedSinceBinding(directory.identity),
-      challenge: this.#trial?.challenger.finding ?? { kind: 'pending' },
-      archive: this.#trial?.archive ?? { kind: hasArchive ? 'pending' : 'passed' },
-      graceLeftMs: (this.#trial?.beganMs ?? nowMs) + (node.restartGraceMs ?? LIMITS.restartGraceMs) - nowMs,
+      challenge: this.#startupCheck?.challenger.finding ?? { kind: 'pending' },
+      archive: this.#startupCheck?.archive ?? { kind: hasArchive ? 'pending' : 'passed' },
+      graceLeftMs:
+        (this.#startupCheck?.beganMs ?? nowMs) + (node.restartGraceMs ?? LIMITS.restartGraceMs) - nowMs,
     });
     this.#plan = plan;
     if (plan.kind === 'proven') this.accept();
-    if (plan.kind === 'challenge') this.#continueTrial(nowMs);
+    if (plan.kind === 'challenge') this.#continueStartupCheck(nowMs);
     return plan;
   }
 
-  #continueTrial(nowMs: number): void {
-    if (this.#trial !== undefined) {
-      this.#trial.wantedMs = nowMs;
+  #continueStartupCheck(nowMs: number): void {
+    if (this.#startupCheck !== undefined) {
+      this.#startupCheck.wantedMs = nowMs;
       return;
     }
     const challenger = new Challenger(this.#dependencies);
-    this.#trial = { challenger, beganMs: nowMs, wantedMs: nowMs, archive: { kind: 'pending' } };
+    this.#startupCheck = { challenger, beganMs: nowMs, wantedMs: nowMs, archive: { kind: 'pending' } };
     this.changes.fire();
   }
 
@@ -168,19 +169,20 @@ export class Proof {
   // call.
 
   challenge(): Promise<number> | number {
-    return this.#trial?.challenger.advance() ?? 0;
+    return this.#startupCheck?.challenger.advance() ?? 0;
   }
 
   async checkArchive(): Promise<number> {
     const { isArchiveAhead, stopping } = this.#dependencies;
-    const trial = this.#trial;
-    if (trial?.archive.kind !== 'pending' && trial?.archive.kind !== 'unavailable') return IDLE_INTERVAL_MS;
+    const startupCheck = this.#startupCheck;
+    if (startupCheck?.archive.kind !== 'pending' && startupCheck?.archive.kind !== 'unavailable')
+      return IDLE_INTERVAL_MS;
     try {
-      trial.archive = (await isArchiveAhead(stopping))
+      startupCheck.archive = (await isArchiveAhead(stopping))
         ? { kind: 'refuted', reason: 'the archive has writes that this node lacks' }
         : { kind: 'passed' };
     } catch (error) {
-      trial.archive = { kind: 'unavailable', reason: messageOf(error) };
+      startupCheck.archive = { kind: 'unavailable', reason: messageOf(error) };
     }
     return IDLE_INTERVAL_MS;
   }

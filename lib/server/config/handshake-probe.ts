@@ -12,7 +12,7 @@ const NO_CLIENT =
   'a CA in clientCaFile has to sign it, for clients, too, ' +
   'and it has to name the scopes replication and client-write';
 
-export interface TrialOptions {
+export interface HandshakeProbeOptions {
   readonly identity: TlsIdentity;
   readonly cas: Pick<TlsCredentials, 'serverCas' | 'clientCas'>;
   /** The URL at which other nodes reach this node. */
@@ -33,7 +33,7 @@ export async function refusalOf({
   cas: { serverCas, clientCas },
   url,
   allowsNode,
-}: TrialOptions): Promise<string | undefined> {
+}: HandshakeProbeOptions): Promise<string | undefined> {
   const host = new URL(url).hostname.replace(/^\[|\]$/g, '');
   const shown = { cert: identity.certificates, key: identity.key };
   const [near, far] = duplexPair();

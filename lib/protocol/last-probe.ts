@@ -1,6 +1,6 @@
 import { type Check, type CheckFailure, triedCheck, untriedCheck } from './check-document.ts';
 
-export interface LastTrialOptions {
+export interface LastProbeOptions {
   readonly name: string;
   readonly clock: { monotonicMs(): number };
   /** How long a successful probe stays valid. A failure stands until the next probe. */
@@ -8,11 +8,11 @@ export interface LastTrialOptions {
 }
 
 /** Keeps the outcome of a check that is tried now and then. */
-export class LastTrial {
-  readonly #options: LastTrialOptions;
+export class LastProbe {
+  readonly #options: LastProbeOptions;
   #last: { readonly atMs: number; readonly failure: CheckFailure | undefined } | undefined;
 
-  constructor(options: LastTrialOptions) {
+  constructor(options: LastProbeOptions) {
     this.#options = options;
   }
 

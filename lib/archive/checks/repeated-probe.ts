@@ -4,7 +4,7 @@ import { LogOnce } from '../../env/observe/log-once.ts';
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import type { Check, CheckFailure } from '../../protocol/check-document.ts';
-import { LastTrial } from '../../protocol/last-trial.ts';
+import { LastProbe } from '../../protocol/last-probe.ts';
 
 /** A probe is repeated after this many of the archive's intervals, but within the bounds below. */
 const INTERVALS_PER_PERIOD = 60;
@@ -23,13 +23,13 @@ const OVERDUE_MS_MAX = 300_000;
 const STORE_REMEDY =
   "make sure that this node reaches the archive's store, and may write, read, list and delete there";
 
-export interface TrialResult {
+export interface ProbeResult {
   readonly failure?: CheckFailure | undefined;
   /** The time until the next probe, if this one has passed. */
   readonly pauseMs: number;
 }
 
-export interface RepeatedTrialOptions {
+export interface RepeatedProbeOptions {
   readonly name: string;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -38,12 +38,12 @@ export interface RepeatedTrialOptions {
   readonly signal: AbortSignal;
 }
 
-export function trialPeriodMs(intervalMs: number): number {
+export function probePeriodMs(intervalMs: number): number {
   return Math.min(Math.max(INTERVALS_PER_PERIOD * intervalMs, PERIOD_MS_MIN), PERIOD_MS_MAX);
 }
 
-export class RepeatedTrial {
-  readonly #last: LastTrial;
+export class RepeatedProbe {
+  readonly #last: LastProbe;
   readonly #clock: Clock;
   readonly #signal: AbortSignal;
   readonly #failureLog: LogOnce;
@@ -51,8 +51,8 @@ export class RepeatedTrial {
   #dueMs = 0;
   #isRunning = false;
 
-  constructor({ name, clock, logger, pauseMsMax, signal }: RepeatedTrialOptions) {
-    this.#last = new LastTrial({ name, clock, validMs: pauseMsMax + OVERDUE_MS_MAX });
+  constructor({ name, clock, logger, pauseMsMax, signal }: RepeatedProbeOptions) {
+    this.#last = new LastProbe({ name, clock, validMs: pauseMsMax + OVERDUE_MS_MAX });
     this.#clock = clock;
     this.#signal = signal;
     this.#failureLog = new LogOnce(logger, `the trial for ${name} fails`);
@@ -67,19 +67,19 @@ export class RepeatedTrial {
     this.#dueMs = 0;
   }
 
-  /** An error that `trial` throws counts as a failure of the store. A probe without a result is repeated. */
-  startIfDue(trial: () => Promise<TrialResult | undefined>): void {
+  /** An error that `probe` throws counts as a failure of the store. A probe without a result is repeated. */
+  startIfDue(probe: () => Promise<ProbeResult | undefined>): void {
     if (this.#isRunning || this.#clock.monotonicMs() < this.#dueMs) return;
     this.#isRunning = true;
     this.#dueMs = Infinity;
-    void trial().then(
+    void probe().then(
       (result) => this.#note(result),
       (error: unknown) =>
         this.#note({ failure: { cause: messageOf(error), remedy: STORE_REMEDY }, pauseMs: 0 }),
     );
   }
 
-  #note(result: TrialResult | undefined): void {
+  #note(result: ProbeResult | undefined): void {
     if (this.#signal.aborted) return;
     this.#isRunning = false;
     if (result === undefined) return this.hurry();
