@@ -222,7 +222,7 @@ export class Node implements NodeApi {
             path: directory.path,
             generation,
             writeProbe: this.#writeProbe,
-            ailment: () => arbitration?.ailment,
+            fault: () => arbitration?.fault,
           })
         : undefined;
     this.report = new NodeReport({

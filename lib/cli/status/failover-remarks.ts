@@ -16,10 +16,10 @@ export function remarksOnFailover(answers: readonly NodeAnswer[]): readonly stri
       .filter(({ kind }) => primaryObstacles.every((known) => known.kind !== kind))
       .map(({ reason }) => `automatic failover is not possible, according to ${name}: ${reason}`),
   );
-  const sicknesses = statuses.flatMap(({ name, failover }) =>
+  const faults = statuses.flatMap(({ name, failover }) =>
     failover!.sickness === undefined ? [] : [`${name} is unhealthy: ${failover!.sickness.reason}`],
   );
-  return [...sicknesses, ...ofPrimary, ...ofReplicas];
+  return [...faults, ...ofPrimary, ...ofReplicas];
 }
 
 /** Returns a line that says that automatic failover is ready, or undefined if any node doubts that. */

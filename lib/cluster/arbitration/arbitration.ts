@@ -36,7 +36,7 @@ import type { MemberList } from '../membership/member-list.ts';
 import { ArbiterCalls } from '../record/arbiter-calls.ts';
 import type { FailoverFile } from '../record/failover-file.ts';
 import { type FailoverReport, isSuccessor } from '../record/failover-report.ts';
-import { AILMENTS, type Ailment } from '../record/fitness.ts';
+import { HEALTH_FAULTS, type HealthFault } from '../record/fitness.ts';
 import { ProbeEntry } from '../record/probe-entry.ts';
 import { describeReading } from '../record/reading.ts';
 import { LeaderRecordRegister } from '../record/leader-record-register.ts';
@@ -178,7 +178,7 @@ export class Arbitration {
       keeper,
       takeover,
       stall: this.#stall,
-      ailment: () => this.ailment,
+      fault: () => this.fault,
     });
     this.#saveFailure = new LogOnce(logger, 'the state of automatic failover could not be saved');
     this.awaited.changes.listen(() => generation.downstream?.leases.publish());
@@ -248,7 +248,7 @@ export class Arbitration {
       isStuck: commitsWrites(facts.state) && (this.#isGivingUp || this.#stall.reason !== undefined),
       isProven: this.proof.isProven,
       priority: node.failoverPriority ?? LIMITS.failoverPriority,
-      fitness: { ailment: this.ailment ?? null, slowShare, freeBytes },
+      fitness: { ailment: this.fault ?? null, slowShare, freeBytes },
       isWriteRefused: this.arbiterCheck.writeFailure !== undefined,
       streamsFrom: this.#dependencies.upstream.streamsFrom,
     };
@@ -269,9 +269,9 @@ export class Arbitration {
   }
 
   /** Says why this node can't do the work of a primary, or is undefined if it is fit. */
-  get ailment(): Ailment | undefined {
+  get fault(): HealthFault | undefined {
     const lacksArbiter = this.#stall.reason !== undefined && this.#dependencies.register.isUnavailable;
-    return this.#disk.ailment ?? (lacksArbiter ? 'no-arbiter' : undefined);
+    return this.#disk.fault ?? (lacksArbiter ? 'no-arbiter' : undefined);
   }
 
   /** True if this node can't even end its epoch, so that only a takeover helps. */
@@ -322,7 +322,7 @@ export class Arbitration {
 
   #stallCause(): string {
     const { reading, swapFailure } = this.#dependencies.register;
-    if (this.#isGivingUp) return AILMENTS[this.#disk.ailment ?? 'disk-full'];
+    if (this.#isGivingUp) return HEALTH_FAULTS[this.#disk.fault ?? 'disk-full'];
     if (reading.kind !== 'current') return describeReading(reading);
     return (
       this.proof.reason ??

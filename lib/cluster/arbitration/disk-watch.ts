@@ -13,7 +13,7 @@ import type { DataDirectory } from '../../storage/directory/data-directory.ts';
 import type { WriteProbe } from '../../storage/write-probe.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
 import type { CurrentGeneration } from '../current-generation.ts';
-import { type Ailment, LOW_SPACE_BYTES, SLOW_SHARE_MIN } from '../record/fitness.ts';
+import { type HealthFault, LOW_SPACE_BYTES, SLOW_SHARE_MIN } from '../record/fitness.ts';
 
 const SLOW_WINDOW_SAMPLES = 10_000 / TICK_MS;
 const FREE_SPACE_INTERVAL_MS = 2_000;
@@ -51,7 +51,7 @@ export class DiskWatch {
     this.#failure = new LogOnce(dependencies.node.logger, 'the disk could not be tested');
   }
 
-  get ailment(): Ailment | undefined {
+  get fault(): HealthFault | undefined {
     if (this.isHung) return 'disk-hung';
     if (this.#isFull) return 'disk-full';
     if (this.#dependencies.generation.engine?.isLockedOut === true) return 'table-locked';

@@ -6,7 +6,7 @@ import type { ClusterOptions } from '../cluster-options.ts';
 import type { NodeFacts } from '../failover/node-facts.ts';
 import type { FailoverFile } from '../record/failover-file.ts';
 import { isSuccessor } from '../record/failover-report.ts';
-import { AILMENTS, type Ailment } from '../record/fitness.ts';
+import { HEALTH_FAULTS, type HealthFault } from '../record/fitness.ts';
 import type { LeaderRecordRegister } from '../record/leader-record-register.ts';
 import { commitsWrites } from '../role-machine.ts';
 import type { ArbiterCheck } from './arbiter-check.ts';
@@ -36,7 +36,7 @@ export interface FailoverMonitorDependencies extends ReplicaSurveyDependencies {
   readonly keeper: Pick<LeaderRecordKeeper, 'waitReason'>;
   readonly takeover: Pick<Takeover, 'barrier'>;
   readonly proof: Pick<Proof, 'isProven' | 'reason'>;
-  readonly ailment: () => Ailment | undefined;
+  readonly fault: () => HealthFault | undefined;
   readonly stall: Pick<WriteStall, 'reason'>;
 }
 
@@ -45,11 +45,11 @@ export class FailoverMonitor {
   /** The kinds of the current obstacles, and the time since which they have been the same. */
   #seen: { readonly kinds: string; readonly sinceMs: number } | undefined;
   #loggedKinds: string | undefined;
-  readonly #sickness: LogOnce;
+  readonly #faultLog: LogOnce;
 
   constructor(dependencies: FailoverMonitorDependencies) {
     this.#dependencies = dependencies;
-    this.#sickness = new LogOnce(dependencies.node.logger, 'this node is sick');
+    this.#faultLog = new LogOnce(dependencies.node.logger, 'this node is sick');
   }
 
   status(): FailoverStatus {
@@ -60,7 +60,7 @@ export class FailoverMonitor {
     // arbiter has recovered.
     const sinceMs = view.role === 'replica' ? arbiterCheck.passedMs : Number.NEGATIVE_INFINITY;
     const swapFailure = register.swapFailureSince(sinceMs) ?? arbiterCheck.writeFailure;
-    const ailment = this.#dependencies.ailment();
+    const fault = this.#dependencies.fault();
     const successorId = this.#dependencies.successorId();
     const obstacles = findObstacles({ reading, known, swapFailure, pause: file.pause, view });
     return {
@@ -69,7 +69,7 @@ export class FailoverMonitor {
       obstacles,
       isPaused: file.pause.isPaused,
       ...(successorId !== undefined && { successorId }),
-      ...(ailment !== undefined && { sickness: { kind: ailment, reason: AILMENTS[ailment] } }),
+      ...(fault !== undefined && { sickness: { kind: fault, reason: HEALTH_FAULTS[fault] } }),
       record: known && {
         sequence: known.sequence,
         epochNumber: known.epoch.number,
@@ -85,8 +85,8 @@ export class FailoverMonitor {
     if (this.#dependencies.facts.clusterId === null) return;
     const nowMs = environment.clock.monotonicMs();
     const { obstacles, sickness } = this.status();
-    if (sickness === undefined) this.#sickness.end();
-    else this.#sickness.note(sickness.reason);
+    if (sickness === undefined) this.#faultLog.end();
+    else this.#faultLog.note(sickness.reason);
     const kinds = obstacles.map(({ kind }) => kind).join(', ');
     if (this.#seen?.kinds !== kinds) this.#seen = { kinds, sinceMs: nowMs };
     if (kinds === this.#loggedKinds || nowMs - this.#seen.sinceMs < LASTING_MS) return;

@@ -17,7 +17,7 @@ import { Promotion, type PromotionDependencies } from '../failover/promotion.ts'
 import type { Member } from '../membership/member-list.ts';
 import type { FailoverFile } from '../record/failover-file.ts';
 import { isSuccessor } from '../record/failover-report.ts';
-import { AILMENTS, type Ailment, isClearlyFit } from '../record/fitness.ts';
+import { HEALTH_FAULTS, type HealthFault, isClearlyFit } from '../record/fitness.ts';
 import type { StepReadsApi } from '../step/step-reads-api.ts';
 import type { AssertRule } from '../takeover-rules.ts';
 import { type ResignationFacts, planResignation } from './resignation-plan.ts';
@@ -34,7 +34,7 @@ const STOP_ATTEMPTS_MAX = 3;
  */
 const IN_STEP_TIMEOUT_MS = 1_000;
 /** An unhealthy primary may need several slow writes to end its epoch. */
-const SICK_SWITCHOVER_TIMEOUT_MS = 20_000;
+const UNHEALTHY_SWITCHOVER_TIMEOUT_MS = 20_000;
 const RETRY_MS = 5_000;
 /** After a resignation because of a fault, neither of the two nodes begins another one for this long. */
 const COOLDOWN_MS = 180_000;
@@ -91,17 +91,17 @@ export class Resignation {
   }
 
   /** Resigns if a holder is clearly fitter. Returns the time until the next call is due. */
-  async becauseOf(ailment: Ailment): Promise<number> {
+  async becauseOf(fault: HealthFault): Promise<number> {
     const { node, logger, facts } = this.#dependencies;
     const successor = this.#choose('sickness');
     if (successor === undefined) return TICK_MS;
-    logger.warn('handing over to a fitter node', { successor: successor.name, reason: AILMENTS[ailment] });
+    logger.warn('handing over to a fitter node', { successor: successor.name, reason: HEALTH_FAULTS[fault] });
     try {
-      await this.#ask(successor, 'sickness', SICK_SWITCHOVER_TIMEOUT_MS);
+      await this.#ask(successor, 'sickness', UNHEALTHY_SWITCHOVER_TIMEOUT_MS);
       this.#failure.end();
     } catch (error) {
       this.#failure.note(error, { successor: successor.name });
-      if (ailment !== 'disk-full' || !isShiplogError(error, 'disk-full')) return RETRY_MS;
+      if (fault !== 'disk-full' || !isShiplogError(error, 'disk-full')) return RETRY_MS;
       logger.warn("this node can't end its epoch: it falls silent, so that a holder takes over");
       const silentMs = (node.failoverAfterMs ?? LIMITS.failoverAfterMs) + TAKEOVER_MS;
       this.#silence = { epochId: facts.term.lastEpochId, endMs: this.#nowMs() + silentMs };

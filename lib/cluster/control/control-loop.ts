@@ -86,7 +86,7 @@ export class ControlLoop {
       arbitration: arbitration && {
         isProven: arbitration.proof.isProven,
         isInStartupCheck: arbitration.proof.isInStartupCheck,
-        ailment: arbitration.ailment,
+        fault: arbitration.fault,
       },
     };
   }
@@ -134,7 +134,7 @@ export class ControlLoop {
       case 'take-over':
         return arbitration!.takeOver();
       case 'hand-over':
-        return arbitration!.resignation.becauseOf(arbitration!.ailment!);
+        return arbitration!.resignation.becauseOf(arbitration!.fault!);
       case 'prove':
         return arbitration!.restart.prove();
       case 'challenge':

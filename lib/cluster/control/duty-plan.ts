@@ -1,6 +1,6 @@
 /** Decides which control tasks a node runs to find, remain or replace the primary. This module is pure. */
 import { TICK_MS, lastTickMs } from '../../env/time/ticks.ts';
-import type { Ailment } from '../record/fitness.ts';
+import type { HealthFault } from '../record/fitness.ts';
 import { type RoleState, commitsWrites } from '../role-machine.ts';
 
 export type Duty =
@@ -39,7 +39,7 @@ export interface ArbitrationFacts {
   readonly isProven: boolean;
   /** True if this process wants to lead, and its peers alone can't prove it. */
   readonly isInStartupCheck: boolean;
-  readonly ailment: Ailment | undefined;
+  readonly fault: HealthFault | undefined;
 }
 
 /** Each of these control tasks may swap the leader record, so only one of them runs at a time. */
@@ -74,13 +74,13 @@ export function nextDueMs(duty: Duty, nowMs: number, pauseMs: number): number {
 
 function dutiesWithArbiter(
   state: RoleState,
-  { isProven, isInStartupCheck, ailment }: ArbitrationFacts,
+  { isProven, isInStartupCheck, fault }: ArbitrationFacts,
 ): Duty[] {
   const duties: Duty[] = isInStartupCheck ? ['object', 'challenge', 'check-archive'] : ['object'];
   if (state === 'proving') return [...duties, 'prove'];
   if (!commitsWrites(state)) return [...duties, 'take-over'];
   if (!isProven) return [...duties, 'prove'];
   // A primary whose disk hangs can't end its epoch. It is silent instead.
-  if (ailment !== undefined && ailment !== 'disk-hung') duties.push('hand-over');
+  if (fault !== undefined && fault !== 'disk-hung') duties.push('hand-over');
   return [...duties, 'keep-record'];
 }

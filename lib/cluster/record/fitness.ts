@@ -2,7 +2,7 @@
 import * as v from 'valibot';
 import { MIB } from '../../base/limits.ts';
 
-export const AILMENTS = {
+export const HEALTH_FAULTS = {
   'disk-hung': 'its disk hangs',
   'disk-full': 'its disk is full',
   'disk-slow': 'its disk takes half a second or more for a small write',
@@ -10,7 +10,7 @@ export const AILMENTS = {
   'no-arbiter': "it can't use the arbiter, and writes wait for that",
 } as const;
 
-export type Ailment = keyof typeof AILMENTS;
+export type HealthFault = keyof typeof HEALTH_FAULTS;
 
 export interface Fitness {
   /** The fault that makes the node unhealthy, or null. A later release may report an unknown fault. */

@@ -6,7 +6,7 @@
 import { messageOf } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { readableBytes } from '../../base/readable-units.ts';
-import { AILMENTS, type Ailment, AMPLE_SPACE_BYTES } from '../../cluster/record/fitness.ts';
+import { HEALTH_FAULTS, type HealthFault, AMPLE_SPACE_BYTES } from '../../cluster/record/fitness.ts';
 import type { Environment } from '../../env/environment.ts';
 import { type Check, type CheckSource, triedCheck } from '../../protocol/check-document.ts';
 import { LastProbe } from '../../protocol/last-probe.ts';
@@ -27,7 +27,7 @@ export interface DiskChecksDependencies {
   readonly generation: Pick<GenerationSlot, 'engine'>;
   readonly writeProbe: Pick<WriteProbe, 'write'>;
   /** Returns what the closer watch of a node with an arbiter has found. */
-  readonly ailment: () => Ailment | undefined;
+  readonly fault: () => HealthFault | undefined;
 }
 
 export class DiskChecks implements CheckSource {
@@ -48,13 +48,13 @@ export class DiskChecks implements CheckSource {
   }
 
   checks(): readonly Check[] {
-    const ailment = this.#dependencies.ailment();
+    const fault = this.#dependencies.fault();
     return [
-      ailment === 'disk-full'
-        ? triedCheck('disk-space', { cause: AILMENTS[ailment], remedy: SPACE_REMEDY })
+      fault === 'disk-full'
+        ? triedCheck('disk-space', { cause: HEALTH_FAULTS[fault], remedy: SPACE_REMEDY })
         : this.#space.check,
-      ailment === 'disk-hung' || ailment === 'disk-slow'
-        ? triedCheck('disk-speed', { cause: AILMENTS[ailment], remedy: SPEED_REMEDY })
+      fault === 'disk-hung' || fault === 'disk-slow'
+        ? triedCheck('disk-speed', { cause: HEALTH_FAULTS[fault], remedy: SPEED_REMEDY })
         : this.#speed.check,
     ];
   }
@@ -65,7 +65,7 @@ export class DiskChecks implements CheckSource {
     const isDue = this.#sampleCount >= INTERVAL_SAMPLES;
     const isSuspect = this.#slowCount > 0 && this.#slowCount < SLOW_COUNT_MIN;
     if (this.#isTrying) {
-      if (isDue) this.#speed.fail({ cause: AILMENTS['disk-hung'], remedy: SPEED_REMEDY });
+      if (isDue) this.#speed.fail({ cause: HEALTH_FAULTS['disk-hung'], remedy: SPEED_REMEDY });
     } else if (isDue || isSuspect) {
       void this.#try();
     }
@@ -116,7 +116,7 @@ export class DiskChecks implements CheckSource {
     }
     this.#slowCount += 1;
     if (this.#slowCount >= SLOW_COUNT_MIN) {
-      this.#speed.fail({ cause: AILMENTS['disk-slow'], remedy: SPEED_REMEDY });
+      this.#speed.fail({ cause: HEALTH_FAULTS['disk-slow'], remedy: SPEED_REMEDY });
     }
   }
 }

@@ -16,11 +16,11 @@ import { EARLY_GROUPS } from './strikes/early-groups.ts';
 import { OUTAGES } from './strikes/outages.ts';
 import { RESTARTS } from './strikes/restarts.ts';
 import { type Expectation, Scene, type Strike } from './strikes/scene.ts';
-import { HANDOVERS, SICKNESSES } from './strikes/sicknesses.ts';
+import { HANDOVERS, HEALTH_STRIKES } from './strikes/health-strikes.ts';
 import { STOPS } from './strikes/stops.ts';
 import { HEALING_MS, RECOVERY_MS } from './timing.ts';
 
-const STRIKES = { ...OUTAGES, ...RESTARTS, ...STOPS, ...SICKNESSES, ...HANDOVERS, ...EARLY_GROUPS };
+const STRIKES = { ...OUTAGES, ...RESTARTS, ...STOPS, ...HEALTH_STRIKES, ...HANDOVERS, ...EARLY_GROUPS };
 
 export type DrillName = keyof typeof STRIKES;
 

@@ -6,7 +6,7 @@ import { promote, stateOf } from '../failover/three-nodes.ts';
 import { ArbitratedCluster, writing } from './arbitrated-cluster.ts';
 
 /** A disk that a test can slow down, hang or fill. */
-class SickDisk {
+class FaultyDisk {
   syncMs = 0;
   isHung = false;
   isFull = false;
@@ -23,9 +23,9 @@ class SickDisk {
   }
 }
 
-async function pairWithSickDisks() {
+async function pairWithFaultyDisks() {
   const cluster = new ArbitratedCluster();
-  const [diskA, diskB] = [new SickDisk(), new SickDisk()];
+  const [diskA, diskB] = [new FaultyDisk(), new FaultyDisk()];
   const a = cluster.member('a', {}, diskA.options(cluster.clock));
   const b = cluster.member('b', { follow: a.url }, diskB.options(cluster.clock));
   for (const machine of [a, b]) await machine.start();
@@ -43,12 +43,12 @@ async function writeFor(cluster: ArbitratedCluster, durationMs: number): Promise
   }
 }
 
-const sicknessOf = (machine: Machine): string | undefined =>
+const faultOf = (machine: Machine): string | undefined =>
   machine.node.report.status().failover!.sickness?.kind;
 
 describe('an unhealthy primary', () => {
   it('resigns if its disk is slow, and then does not slow its successor down', async () => {
-    const { cluster, b, diskA } = await pairWithSickDisks();
+    const { cluster, b, diskA } = await pairWithFaultyDisks();
     diskA.syncMs = 700;
     await writeFor(cluster, 30_000);
     expect(cluster.primaries).to.deep.equal(['b']);
@@ -56,7 +56,7 @@ describe('an unhealthy primary', () => {
   });
 
   it('falls silent if its disk is too full to end the epoch', async () => {
-    const { cluster, b, diskA } = await pairWithSickDisks();
+    const { cluster, b, diskA } = await pairWithFaultyDisks();
     diskA.isFull = true;
     await writeFor(cluster, 8_000);
     await cluster.expectWritten(b, 'after');
@@ -64,7 +64,7 @@ describe('an unhealthy primary', () => {
   });
 
   it('is replaced if a quota refuses its rare writes, although the disk has room', async () => {
-    const { cluster, a, b, diskA } = await pairWithSickDisks();
+    const { cluster, a, b, diskA } = await pairWithFaultyDisks();
     diskA.isFull = true;
     expect(await cluster.write(a, 'first')).to.equal('disk-full');
     await cluster.clock.advance(40_000);
@@ -73,7 +73,7 @@ describe('an unhealthy primary', () => {
   });
 
   it('is replaced if its disk hangs before a write reaches the log', async () => {
-    const { cluster, a, b, diskA } = await pairWithSickDisks();
+    const { cluster, a, b, diskA } = await pairWithFaultyDisks();
     await writeFor(cluster, 3_000);
     diskA.isHung = true;
     void writing(a, 'hung', 'local');
@@ -81,7 +81,7 @@ describe('an unhealthy primary', () => {
   });
 
   it('does not feed the watchdog once it is replaced, if its disk still hangs', async () => {
-    const { cluster, a, b, diskA } = await pairWithSickDisks();
+    const { cluster, a, b, diskA } = await pairWithFaultyDisks();
     await cluster.clock.until(a.node.proveAlive());
     diskA.isHung = true;
     void writing(a, 'hung', 'local');
@@ -103,16 +103,16 @@ describe('an unhealthy primary', () => {
   });
 
   it('keeps its role if the replica is as unhealthy, and reports its fault', async () => {
-    const { cluster, a, diskA, diskB } = await pairWithSickDisks();
+    const { cluster, a, diskA, diskB } = await pairWithFaultyDisks();
     for (const disk of [diskA, diskB]) disk.syncMs = 700;
     await writeFor(cluster, 60_000);
-    expect([cluster.record.epoch.number, sicknessOf(a)]).to.deep.equal([1, 'disk-slow']);
+    expect([cluster.record.epoch.number, faultOf(a)]).to.deep.equal([1, 'disk-slow']);
     for (const disk of [diskA, diskB]) disk.syncMs = 0;
-    await cluster.until(() => sicknessOf(a) === undefined);
+    await cluster.until(() => faultOf(a) === undefined);
   });
 
   it('keeps its role after a short trouble of its disk', async () => {
-    const { cluster, diskA } = await pairWithSickDisks();
+    const { cluster, diskA } = await pairWithFaultyDisks();
     diskA.isFull = true;
     await writeFor(cluster, 1_000);
     diskA.isFull = false;
@@ -123,28 +123,24 @@ describe('an unhealthy primary', () => {
   });
 
   it('keeps its role during a pause, and while the arbiter takes no write of the replica', async () => {
-    const { cluster, a, diskA } = await pairWithSickDisks();
+    const { cluster, a, diskA } = await pairWithFaultyDisks();
     await cluster.clock.until(a.node.admin.setFailoverPaused(true));
     diskA.syncMs = 700;
     await writeFor(cluster, 15_000);
     cluster.arbiter.faults.set('b', 'read-only');
     await cluster.clock.until(a.node.admin.setFailoverPaused(false));
     await writeFor(cluster, 15_000);
-    expect([cluster.record.epoch.number, stateOf(a), sicknessOf(a)]).to.deep.equal([
-      1,
-      'primary',
-      'disk-slow',
-    ]);
+    expect([cluster.record.epoch.number, stateOf(a), faultOf(a)]).to.deep.equal([1, 'primary', 'disk-slow']);
   });
 
   it('gets the role back by no resignation for some minutes, but at once by a takeover', async () => {
-    const { cluster, a, b, diskA, diskB } = await pairWithSickDisks();
+    const { cluster, a, b, diskA, diskB } = await pairWithFaultyDisks();
     diskA.syncMs = 700;
     await writeFor(cluster, 20_000);
     diskA.syncMs = 0;
     diskB.syncMs = 700;
     await writeFor(cluster, 40_000);
-    expect([cluster.primaries, sicknessOf(b)]).to.deep.equal([['b'], 'disk-slow']);
+    expect([cluster.primaries, faultOf(b)]).to.deep.equal([['b'], 'disk-slow']);
     b.kill();
     expect(await cluster.untilWritesAreBack(a)).to.be.below(3_000);
   });

@@ -17,7 +17,7 @@ const STALLS_MS = 8_000;
 /** Leases adapt to a slow link within 10 s. A replica that was late then has to keep up for 5 s. */
 const ADAPTATION_MS = 22_000;
 
-export const SICKNESSES = {
+export const HEALTH_STRIKES = {
   'primary-disk-hangs': (scene) => ({
     ...scene.takeover(NOTICED_MS),
     end: allOf(scene.primary.hangDisk(), keepWriting(scene)),
