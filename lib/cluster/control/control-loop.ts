@@ -1,5 +1,5 @@
 /**
- * The loop that manages a node's role. Each iteration gathers facts, lets `planDuties` decide, and starts the
+ * The loop that manages a node's role. Each iteration gathers facts, lets `planControlTasks` decide, and starts the
  * control tasks that are due, such as polling the peers. ARCHITECTURE.md has a picture.
  *
  * An iteration never waits. The tasks run concurrently with the loop, so an unresponsive peer, arbiter or
@@ -15,7 +15,7 @@ import type { Arbitration } from '../arbitration/arbitration.ts';
 import type { Failover } from '../failover/failover.ts';
 import { isEnding } from '../role-machine.ts';
 import type { Role } from '../role.ts';
-import { type Duty, type DutyFacts, nextDueMs, planDuties } from './duty-plan.ts';
+import { type ControlTask, type ControlTaskFacts, nextDueMs, planControlTasks } from './control-task-plan.ts';
 
 export interface ControlLoopDependencies {
   readonly clock: Clock;
@@ -29,10 +29,10 @@ export interface ControlLoopDependencies {
 
 export class ControlLoop {
   readonly #dependencies: ControlLoopDependencies;
-  readonly #running = new Map<Duty, Promise<void>>();
+  readonly #running = new Map<ControlTask, Promise<void>>();
   /** The monotonic time at which each control task is due again. A task without an entry is due now. */
-  readonly #dueMs = new Map<Duty, number>();
-  readonly #failures = new Map<Duty, LogOnce>();
+  readonly #dueMs = new Map<ControlTask, number>();
+  readonly #failures = new Map<ControlTask, LogOnce>();
   #sampleDueMs = 0;
   #timer: Timer | undefined;
   #isTurnQueued = false;
@@ -59,11 +59,11 @@ export class ControlLoop {
     const { clock, role } = this.#dependencies;
     if (isEnding(role.state)) return;
     const nowMs = clock.monotonicMs();
-    const duties = planDuties(this.#gather(nowMs));
+    const tasks = planControlTasks(this.#gather(nowMs));
     let nextMs = this.#sampleDueMs;
-    for (const duty of duties) {
-      const dueMs = this.#dueMs.get(duty) ?? nowMs;
-      if (dueMs <= nowMs) this.#begin(duty);
+    for (const task of tasks) {
+      const dueMs = this.#dueMs.get(task) ?? nowMs;
+      if (dueMs <= nowMs) this.#begin(task);
       else nextMs = Math.min(nextMs, dueMs);
     }
     this.#timer?.cancel();
@@ -71,7 +71,7 @@ export class ControlLoop {
     this.#timer = clock.setTimer(Math.max(1, nextMs - clock.monotonicMs()), () => this.#wake());
   }
 
-  #gather(nowMs: number): DutyFacts {
+  #gather(nowMs: number): ControlTaskFacts {
     const { role, arbitration } = this.#dependencies;
     if (nowMs >= this.#sampleDueMs) {
       this.#sampleDueMs = endOfPauseMs(
@@ -91,39 +91,39 @@ export class ControlLoop {
     };
   }
 
-  #begin(duty: Duty): void {
-    this.#dueMs.set(duty, Number.POSITIVE_INFINITY);
-    const running = this.#attempt(duty).then((pauseMs) => {
-      this.#running.delete(duty);
-      const dueMs = nextDueMs(duty, this.#dependencies.clock.monotonicMs(), pauseMs);
+  #begin(task: ControlTask): void {
+    this.#dueMs.set(task, Number.POSITIVE_INFINITY);
+    const running = this.#attempt(task).then((pauseMs) => {
+      this.#running.delete(task);
+      const dueMs = nextDueMs(task, this.#dependencies.clock.monotonicMs(), pauseMs);
       // If an event has removed the task's due time meanwhile, the task is due again at once.
-      if (this.#dueMs.has(duty)) this.#dueMs.set(duty, dueMs);
+      if (this.#dueMs.has(task)) this.#dueMs.set(task, dueMs);
       this.#wake();
     });
-    this.#running.set(duty, running);
+    this.#running.set(task, running);
   }
 
   /** Performs a control task, and returns the time until it is due again. Never rejects. */
-  async #attempt(duty: Duty): Promise<number> {
+  async #attempt(task: ControlTask): Promise<number> {
     const { logger, role } = this.#dependencies;
     try {
-      const pauseMs = await this.#perform(duty);
-      this.#failures.delete(duty);
+      const pauseMs = await this.#perform(task);
+      this.#failures.delete(task);
       return pauseMs;
     } catch (error) {
       if (isFailedAssertion(error) && !isEnding(role.state)) role.fail(error);
       const failure =
-        this.#failures.get(duty) ??
+        this.#failures.get(task) ??
         new LogOnce(logger, 'a step of automatic failover did not succeed; trying again');
-      this.#failures.set(duty, failure);
-      if (!isEnding(role.state)) failure.note(error, { duty });
+      this.#failures.set(task, failure);
+      if (!isEnding(role.state)) failure.note(error, { duty: task });
       return TICK_MS;
     }
   }
 
-  #perform(duty: Duty): Promise<number> | number {
+  #perform(task: ControlTask): Promise<number> | number {
     const { failover, arbitration, runHousekeeping } = this.#dependencies;
-    switch (duty) {
+    switch (task) {
       case 'upkeep':
         runHousekeeping();
         return LIMITS.heartbeatIntervalMs;
@@ -151,8 +151,8 @@ export class ControlLoop {
   }
 
   /** Makes the given control tasks due, and schedules an iteration of the loop. */
-  #wake(...duties: readonly Duty[]): void {
-    for (const duty of duties) this.#dueMs.delete(duty);
+  #wake(...tasks: readonly ControlTask[]): void {
+    for (const task of tasks) this.#dueMs.delete(task);
     if (this.#isTurnQueued) return;
     this.#isTurnQueued = true;
     // After a stall of this process, timers fire before the sockets are read. Waiting messages come first.

@@ -3,7 +3,7 @@ import { TICK_MS, lastTickMs } from '../../env/time/ticks.ts';
 import type { HealthFault } from '../record/fitness.ts';
 import { type RoleState, commitsWrites } from '../role-machine.ts';
 
-export type Duty =
+export type ControlTask =
   /** Saves what a full disk has held up, renews the ack bound, and samples the node's checks. */
   | 'upkeep'
   /** Asks the peers for their states. A primary looks for a rival, and any other node for the primary. */
@@ -27,10 +27,10 @@ export type Duty =
   /** Answers the challenge of another process. */
   | 'object';
 
-export interface DutyFacts {
+export interface ControlTaskFacts {
   readonly state: RoleState;
   /** The control tasks that are still under way. */
-  readonly running: ReadonlySet<Duty>;
+  readonly running: ReadonlySet<ControlTask>;
   /** This is undefined if the node has no arbiter. */
   readonly arbitration: ArbitrationFacts | undefined;
 }
@@ -43,44 +43,44 @@ export interface ArbitrationFacts {
 }
 
 /** Each of these control tasks may swap the leader record, so only one of them runs at a time. */
-const SWAPPING: readonly Duty[] = ['keep-record', 'take-over'];
+const SWAPPING: readonly ControlTask[] = ['keep-record', 'take-over'];
 
 /** These control tasks go on in a healthy cluster, and it does no harm if they come up to a tick early. */
-const ROUTINE: readonly Duty[] = ['upkeep', 'poll', 'keep-record', 'object'];
+const ROUTINE: readonly ControlTask[] = ['upkeep', 'poll', 'keep-record', 'object'];
 
 /** Returns the control tasks that the node may begin now. */
-export function planDuties({ state, running, arbitration }: DutyFacts): readonly Duty[] {
-  const duties: Duty[] = ['upkeep', 'poll'];
+export function planControlTasks({ state, running, arbitration }: ControlTaskFacts): readonly ControlTask[] {
+  const tasks: ControlTask[] = ['upkeep', 'poll'];
   if (arbitration !== undefined) {
-    duties.push(...dutiesWithArbiter(state, arbitration), 'check-arbiter', 'check-witness');
+    tasks.push(...tasksWithArbiter(state, arbitration), 'check-arbiter', 'check-witness');
   }
-  const isSwapping = SWAPPING.some((duty) => running.has(duty));
-  return duties.filter((duty) => !running.has(duty) && !(isSwapping && SWAPPING.includes(duty)));
+  const isSwapping = SWAPPING.some((task) => running.has(task));
+  return tasks.filter((task) => !running.has(task) && !(isSwapping && SWAPPING.includes(task)));
 }
 
 /** Returns the monotonic time at which a control task is due again, after a pause of `pauseMs` from now. */
-export function nextDueMs(duty: Duty, nowMs: number, pauseMs: number): number {
+export function nextDueMs(task: ControlTask, nowMs: number, pauseMs: number): number {
   // Only routine pauses are aligned to ticks. Pauses with jitter, and those just before a takeover, stay
   // exact.
   const isRoutine =
-    duty === 'take-over'
+    task === 'take-over'
       ? pauseMs > TICK_MS
-      : pauseMs > 0 && pauseMs % TICK_MS === 0 && ROUTINE.includes(duty);
+      : pauseMs > 0 && pauseMs % TICK_MS === 0 && ROUTINE.includes(task);
   // Round up: a tiny fraction of a millisecond would vanish in the sum, and the task would run without a
   // pause.
   const dueMs = nowMs + Math.ceil(pauseMs);
   return isRoutine ? lastTickMs(dueMs) : dueMs;
 }
 
-function dutiesWithArbiter(
+function tasksWithArbiter(
   state: RoleState,
   { isProven, isInStartupCheck, fault }: ArbitrationFacts,
-): Duty[] {
-  const duties: Duty[] = isInStartupCheck ? ['object', 'challenge', 'check-archive'] : ['object'];
-  if (state === 'proving') return [...duties, 'prove'];
-  if (!commitsWrites(state)) return [...duties, 'take-over'];
-  if (!isProven) return [...duties, 'prove'];
+): ControlTask[] {
+  const tasks: ControlTask[] = isInStartupCheck ? ['object', 'challenge', 'check-archive'] : ['object'];
+  if (state === 'proving') return [...tasks, 'prove'];
+  if (!commitsWrites(state)) return [...tasks, 'take-over'];
+  if (!isProven) return [...tasks, 'prove'];
   // A primary whose disk hangs can't end its epoch. It is silent instead.
-  if (fault !== undefined && fault !== 'disk-hung') duties.push('hand-over');
-  return [...duties, 'keep-record'];
+  if (fault !== undefined && fault !== 'disk-hung') tasks.push('hand-over');
+  return [...tasks, 'keep-record'];
 }
