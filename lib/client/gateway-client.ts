@@ -47,8 +47,8 @@ const REPORT_TIMEOUT = '2s';
 
 export interface BatchTerms {
   /**
-   * Asks for a key reservation. If a condition of the batch fails, `reservationIn` reads the granted reservation
-   * from the `PreconditionFailed` error.
+   * Asks for a key reservation. If a condition of the batch fails, `reservationIn` reads the granted
+   * reservation from the `PreconditionFailed` error.
    */
   readonly keyReservation?: ReservationRequest | undefined;
   /** Lets the primary answer at `ack=memory`, if the batch is a fill. */

@@ -2,7 +2,8 @@
  * Executes clients' writes on the primary. Every write takes three steps:
  * 1. This service checks that the node is the primary, that all members can decode the write, and that there
  *    are enough replicas for the requested durability.
- * 2. `InvalidationGate` lets gateways drop their copies of the keys. `GroupCommit` then appends the write to the log and syncs it.
+ * 2. `InvalidationGate` lets gateways drop their copies of the keys. `GroupCommit` then appends the write to
+ *    the log and syncs it.
  * 3. `AckPolicy` waits for replicas, if the write asks for that.
  *
  * For speed, two common kinds of write use callbacks instead of promises: unconditional sets (`PlainSet`),

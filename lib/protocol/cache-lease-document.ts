@@ -58,8 +58,8 @@ export interface CacheLeaseUpdate {
   /** The cluster's time, in ms since 1970. */
   readonly timeMs: number;
   /**
-   * The gateway's budget for leased keys, as measured by `leasedKeyBytesOf`. Release 0.31 sends neither this field
-   * nor `isPenalized`.
+   * The gateway's budget for leased keys, as measured by `leasedKeyBytesOf`. Release 0.31 sends neither this
+   * field nor `isPenalized`.
    */
   readonly shareBytes?: number;
   /**

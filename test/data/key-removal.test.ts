@@ -30,8 +30,9 @@ describe('the pauses of a range delete', () => {
     };
     const deleteAll = async (): Promise<number> => {
       let total = 0;
-      for await (const { deleted } of deleteKeys(dependencies as unknown as RemovalDependencies, {}))
+      for await (const { deleted } of deleteKeys(dependencies as unknown as RemovalDependencies, {})) {
         total = deleted;
+      }
       return total;
     };
     expect(await clock.until(deleteAll())).to.equal(PAGE_COUNT);

@@ -1,4 +1,7 @@
-/** Lists the searches of cache-leases.pml. Each mutant lacks one safeguard of lib/write/cache-leases/README.md. */
+/**
+ * Lists the searches of cache-leases.pml. Each mutant lacks one safeguard of
+ * lib/write/cache-leases/README.md.
+ */
 import type { Search } from './search.ts';
 
 const MUTANT_STORIES = {

@@ -1,6 +1,6 @@
 /**
- * The loop that manages a node's role. Each iteration gathers facts, lets `planControlTasks` decide, and starts the
- * control tasks that are due, such as polling the peers. ARCHITECTURE.md has a picture.
+ * The loop that manages a node's role. Each iteration gathers facts, lets `planControlTasks` decide, and
+ * starts the control tasks that are due, such as polling the peers. ARCHITECTURE.md has a picture.
  *
  * An iteration never waits. The tasks run concurrently with the loop, so an unresponsive peer, arbiter or
  * disk delays only the task that needs it.

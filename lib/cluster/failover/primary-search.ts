@@ -127,8 +127,9 @@ export class PrimarySearch {
     // After voting for a failover to epoch N, a node may not follow a primary of an earlier epoch.
     await this.#releaseIfWithdrawn(asked, before);
     if (state === 'handed-over' && !this.#isOvertaken(peers)) await this.#takeBackIfWithdrawn(asked, before);
-    if (state === 'following' && !this.#facts.peerState().isFollowing)
+    if (state === 'following' && !this.#facts.peerState().isFollowing) {
       this.#dependencies.following.reconnect();
+    }
   }
 
   /**

@@ -85,7 +85,8 @@ export class BatchEvaluator {
   }
 
   /**
-   * @param isOnProbation true if one of the scripts is on probation: it has yet to complete within the limits.
+   * @param isOnProbation true if one of the scripts is on probation: it has yet to complete within the
+   * limits.
    * @throws the errors of `TableRows` and of `ScriptThread.evaluate`.
    */
   async evaluate(
@@ -98,8 +99,9 @@ export class BatchEvaluator {
     // The rows are read only once a thread is free, so that they have the least time to change.
     const inThread = (thread: ScriptThread): Promise<EvaluatedBatch> =>
       evaluateIn(thread, this.#workOf(calls, engine), this.#derivedKeys);
-    if (calls.some(({ scriptCount }) => scriptCount > 0))
+    if (calls.some(({ scriptCount }) => scriptCount > 0)) {
       return this.#scriptThreads.use(isOnProbation, inThread);
+    }
     const evaluated = isHeavy(calls) ? undefined : this.#evaluateHere(this.#workOf(calls, engine));
     return evaluated ?? inThread(this.#commandThread);
   }

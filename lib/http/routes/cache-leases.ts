@@ -1,4 +1,7 @@
-/** `POST /borrow` is the long poll of a gateway's near cache. protocol/cache-lease-document.ts describes its messages. */
+/**
+ * `POST /borrow` is the long poll of a gateway's near cache. protocol/cache-lease-document.ts describes its
+ * messages.
+ */
 import type { Router } from '@koa/router';
 import * as v from 'valibot';
 

@@ -149,8 +149,9 @@ export class OptimisticRun {
           `TRYAGAIN nothing was written: the keys changed during each of ${conflictCount} attempts`,
         );
       }
-      if (!this.#reservation.isHeld)
+      if (!this.#reservation.isHeld) {
         await sleep(clock, random.uniform() * Math.min(conflictCount, PAUSE_MS_MAX));
+      }
       // Nothing may join a long script, because only a transaction that runs alone may exceed the batch
       // limits.
       else if (!this.#usesLongThread) admitFollowers?.();

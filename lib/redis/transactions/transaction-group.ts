@@ -194,8 +194,9 @@ export class TransactionGroup {
    */
   async #tryPrimary(transactions: readonly PendingTransaction[]): Promise<boolean> {
     const { nearCache, primaryRoute } = this.#dependencies.cluster;
-    if (transactions.every(({ transaction }) => this.#dependencies.dataReturns.expects(transaction)))
+    if (transactions.every(({ transaction }) => this.#dependencies.dataReturns.expects(transaction))) {
       return false;
+    }
     // Client tracking needs the keys that a script has read, and the primary does not report them.
     if (transactions.some((pending) => pending.hasScript && pending.caller.onScriptReads !== undefined)) {
       return false;
@@ -211,8 +212,9 @@ export class TransactionGroup {
       keys.length > 0 && keys.every((key) => nearCache?.wants(database.layout.storedKey(key)) === true);
     if (transactions.every(isQuiet)) {
       const contention = { attemptsMax: GATEWAY_LIMITS.attemptsMax, onlyReads: true };
-      if (await new OptimisticRun(transactions, this.#dependencies, this.#options, contention).run())
+      if (await new OptimisticRun(transactions, this.#dependencies, this.#options, contention).run()) {
         return true;
+      }
     }
     return runOnPrimary(transactions, this.#dependencies, this.#options);
   }

@@ -68,8 +68,8 @@ const MEASURED_BYTES_MIN = 1 * MIB;
  */
 const SPARE_BYTES_MAX = 3 * BUFFER_BYTES;
 /**
- * During a shutdown, `applyRemaining` applies pending operations to the store for at most this long. It starts no
- * transaction after that.
+ * During a shutdown, `applyRemaining` applies pending operations to the store for at most this long. It
+ * starts no transaction after that.
  */
 const APPLY_REMAINING_MS_MAX = 2_000;
 /**

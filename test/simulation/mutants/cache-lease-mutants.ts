@@ -1,5 +1,6 @@
 /**
- * Takes away the rules under which a primary grants cache leases to gateways: see lib/write/cache-leases/README.md.
+ * Takes away the rules under which a primary grants cache leases to gateways: see
+ * lib/write/cache-leases/README.md.
  */
 import type { SimulationPlan } from '../plan.ts';
 import type { Edit, Mutant } from './mutant.ts';

@@ -175,8 +175,9 @@ export class Proof {
   async checkArchive(): Promise<number> {
     const { isArchiveAhead, stopping } = this.#dependencies;
     const startupCheck = this.#startupCheck;
-    if (startupCheck?.archive.kind !== 'pending' && startupCheck?.archive.kind !== 'unavailable')
+    if (startupCheck?.archive.kind !== 'pending' && startupCheck?.archive.kind !== 'unavailable') {
       return IDLE_INTERVAL_MS;
+    }
     try {
       startupCheck.archive = (await isArchiveAhead(stopping))
         ? { kind: 'refuted', reason: 'the archive has writes that this node lacks' }
