@@ -7,8 +7,8 @@ import { eventually } from '../support/cluster.ts';
 import { requires, skipNaming } from '../support/requires.ts';
 import type { NodeProcess } from '../support/node-process.ts';
 import { startLoneNode } from '../support/start-lone-node.ts';
-import { LOOP_DISK_REQUIREMENTS, LoopDisk } from '../torture/rig/loop-disk.ts';
-import { Workbench } from '../torture/rig/workbench.ts';
+import { LOOP_DISK_REQUIREMENTS, LoopDisk } from '../faults/torture/rig/loop-disk.ts';
+import { Workbench } from '../faults/torture/rig/workbench.ts';
 
 const VALUE_BYTES = 500_000;
 /** A disk of 120 MB must hold more than this many values. */

@@ -7,7 +7,7 @@ import packageJson from '../../package.json' with { type: 'json' };
 import type { StatusDocument } from '../../lib/client/admin/status-document.ts';
 import { fakePackage } from '../cli/init/fake-package.ts';
 import { rejectionOf } from '../env/rejection.ts';
-import { PROJECT } from '../package/user-machine.ts';
+import { PROJECT } from '../deployment/package/user-machine.ts';
 import { checkOut, isInHistory } from '../support/previous-version.ts';
 import { requires, skipNaming } from '../support/requires.ts';
 import { eventually } from './init/eventually.ts';

@@ -10,7 +10,7 @@ import { WriteThrottle } from '../../lib/storage/write-throttle.ts';
 import { ForkedPair } from '../cluster/bootstrap/forked-pair.ts';
 import { untilEqual } from '../cluster/failover/three-nodes.ts';
 import { UndoPair, del, engineOf, put } from '../data/past/undo-pair.ts';
-import { readSalvage } from '../scenarios/journal.ts';
+import { readSalvage } from '../faults/scenarios/journal.ts';
 import { executeSingle } from '../support/execute.ts';
 import { type Machine, MemoryCluster, handlerOf } from '../support/memory-cluster.ts';
 

@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import { MIB } from '../../lib/base/limits.ts';
 import { type NodeProcess, TestCluster } from '../support/cluster.ts';
 import { requires } from '../support/requires.ts';
-import { PeakMemory } from '../torture/checks/process-memory.ts';
+import { PeakMemory } from '../faults/torture/checks/process-memory.ts';
 import { type GatewayProcess, spawnGateway } from './gateway-process.ts';
 import { Wire } from './wire.ts';
 

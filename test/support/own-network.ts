@@ -16,7 +16,7 @@ export function launcherFor(paths: readonly string[]): readonly string[] {
 }
 
 function typesManual(path: string): boolean {
-  return path.endsWith('test/docs/docs.test.ts');
+  return path.endsWith('test/repository/docs/docs.test.ts');
 }
 
 /** A missing file is left for mocha to report. */

@@ -6,19 +6,19 @@ import type { Pace } from './work-queue.ts';
 const MOSTLY_IDLE =
   /\/(sqlite-store|snapshot-service|slow-clients|(slow-followers|steady-readers)\.long|(suites|haproxy|installed-chart)\.nightly)\.test\./;
 /** This file keeps two cores busy, and compares the rates of its clients. Other tests would distort those rates. */
-const EXCLUSIVE = 'test/torture/gateway/gateway.long.test.ts';
+const EXCLUSIVE = 'test/faults/torture/gateway/gateway.long.test.ts';
 /** These files take longest. They start first, in this order, so that the run does not end with one. */
 const LONGEST = [
   'test/redis/job-queues/backlog.nightly.test.ts',
-  'test/docs/docs.test.ts',
-  'test/package/installed-package.nightly.test.ts',
-  'test/torture/rows.long.test.ts',
-  'test/simulation/mutants/mutants.nightly.test.ts',
+  'test/repository/docs/docs.test.ts',
+  'test/deployment/package/installed-package.nightly.test.ts',
+  'test/faults/torture/rows.long.test.ts',
+  'test/faults/simulation/mutants/mutants.nightly.test.ts',
   'test/console/console.long.test.ts',
   'test/cluster/failover/any-step.long.test.ts',
   'test/bench/rows/rows.nightly.test.ts',
-  'test/simulation/campaign.long.test.ts',
-  'test/torture/checks/instrument.nightly.test.ts',
+  'test/faults/simulation/campaign.long.test.ts',
+  'test/faults/torture/checks/instrument.nightly.test.ts',
   'test/http/connection/differential.nightly.test.ts',
 ];
 /** These files put nodes under load, and judge their memory or their rates. */

@@ -4,7 +4,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { missingOf } from '../../support/requires.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
-import { findFreeNet } from '../../torture/rig/network-namespace.ts';
+import { findFreeNet } from '../../faults/torture/rig/network-namespace.ts';
 import type { Rig } from '../rows/rig.ts';
 
 /** The delay in each direction. */

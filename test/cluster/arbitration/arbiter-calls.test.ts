@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { ArbiterCalls } from '../../../lib/cluster/record/arbiter-calls.ts';
 import { sleep } from '../../../lib/env/time/clock.ts';
-import { ProcessClock } from '../../simulation/process-clock.ts';
+import { ProcessClock } from '../../faults/simulation/process-clock.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
 describe("a node's calls of the arbiter", () => {

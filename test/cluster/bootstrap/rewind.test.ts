@@ -3,7 +3,7 @@ import { ShiplogError } from '../../../lib/base/errors.ts';
 import { PeerCalls, peerAnswer } from '../../../lib/cluster/failover/peer-calls.ts';
 import { SalvageReader } from '../../../lib/cluster/salvage/salvage-reader.ts';
 import { type TransportHandler, readBody } from '../../../lib/env/network/transport.ts';
-import { readSalvage } from '../../scenarios/journal.ts';
+import { readSalvage } from '../../faults/scenarios/journal.ts';
 import { type Machine, clientTransport, handlerOf } from '../../support/memory-cluster.ts';
 import type { DiskCall, DiskFault } from '../../support/memory-disk.ts';
 import { asText } from '../../support/as-text.ts';

@@ -9,8 +9,8 @@ import type { PromoteEvent, PromoteOptions } from '../../../lib/protocol/promoti
 import { Node } from '../../../lib/node/node.ts';
 import type { NodeStatus } from '../../../lib/protocol/status-document.ts';
 import type { NodeOptions } from '../../../lib/node/node-options.ts';
-import { readSalvage } from '../../scenarios/journal.ts';
-import { nodeHandler } from '../../simulation/node-handler.ts';
+import { readSalvage } from '../../faults/scenarios/journal.ts';
+import { nodeHandler } from '../../faults/simulation/node-handler.ts';
 import { areAllEqual, digestOf } from '../../support/equal-nodes.ts';
 import { type DiskImage, type Machine, MemoryCluster } from '../../support/memory-cluster.ts';
 import type { DiskCall, DiskFault, MemoryDiskOptions } from '../../support/memory-disk.ts';

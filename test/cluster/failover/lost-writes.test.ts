@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { isShiplogError } from '../../../lib/base/errors.ts';
 import { sleep } from '../../../lib/env/time/clock.ts';
 import type { WriteResult } from '../../../lib/data/write-api.ts';
-import { readSalvage } from '../../scenarios/journal.ts';
+import { readSalvage } from '../../faults/scenarios/journal.ts';
 import { type Machine, MemoryCluster, handlerOf } from '../../support/memory-cluster.ts';
 import type { DiskCall } from '../../support/memory-disk.ts';
 import {

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { ShiplogError } from '../../../lib/base/errors.ts';
 import { SalvageReader } from '../../../lib/cluster/salvage/salvage-reader.ts';
-import { readSalvage } from '../../scenarios/journal.ts';
+import { readSalvage } from '../../faults/scenarios/journal.ts';
 import { type Machine, MemoryCluster, handlerOf } from '../../support/memory-cluster.ts';
 import { FaultyFile, promote, stateOf, threeNodes, threeNodesWithData, untilEqual } from './three-nodes.ts';
 import { executeSingle } from '../../support/execute.ts';

@@ -2,8 +2,8 @@
 import { type Clock, sleep } from '../../../lib/env/time/clock.ts';
 import type { Position } from '../../../lib/protocol/position.ts';
 import type { Node } from '../../../lib/node/node.ts';
-import { write } from '../../scenarios/client.ts';
-import type { ToldWrite } from '../../scenarios/journal.ts';
+import { write } from '../../faults/scenarios/client.ts';
+import type { ToldWrite } from '../../faults/scenarios/journal.ts';
 
 /** What a client writes through. */
 export interface Entrance {

@@ -2,8 +2,8 @@ import { expect } from 'chai';
 
 import { messageOf } from '../../../lib/base/errors.ts';
 import { sleep } from '../../../lib/env/time/clock.ts';
-import { nodeHandler } from '../../simulation/node-handler.ts';
-import { write } from '../../scenarios/client.ts';
+import { nodeHandler } from '../../faults/simulation/node-handler.ts';
+import { write } from '../../faults/scenarios/client.ts';
 import { type Machine, MemoryCluster } from '../../support/memory-cluster.ts';
 
 describe('a planned switchover', () => {

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import type { Watch } from '../../../lib/data/watch/watch-api.ts';
-import { StampedCalls } from '../../simulation/stamped-calls.ts';
+import { StampedCalls } from '../../faults/simulation/stamped-calls.ts';
 import type { Machine } from '../../support/memory-cluster.ts';
 import { ArbitratedCluster, writing } from '../arbitration/arbitrated-cluster.ts';
 

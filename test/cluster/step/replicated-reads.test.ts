@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { rejectionOf } from '../../env/rejection.ts';
-import { StampedCalls } from '../../simulation/stamped-calls.ts';
+import { StampedCalls } from '../../faults/simulation/stamped-calls.ts';
 import type { Machine } from '../../support/memory-cluster.ts';
 import { ArbitratedCluster, writing } from '../arbitration/arbitrated-cluster.ts';
 

@@ -6,7 +6,7 @@ import { BodyBudget } from '../../../lib/base/body-budget.ts';
 import { ShiplogError } from '../../../lib/base/errors.ts';
 import { KIB, LIMITS, MIB } from '../../../lib/base/limits.ts';
 import { formatPosition } from '../../../lib/protocol/position.ts';
-import { heldBuffersBytes } from '../../simulation/held-buffers.ts';
+import { heldBuffersBytes } from '../../faults/simulation/held-buffers.ts';
 import { asText } from '../../support/as-text.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { settled, until } from '../../support/until.ts';

@@ -4,8 +4,8 @@ import { mkdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { PROGRAM_DIRECTORY } from '../../support/program.ts';
-import type { NetworkNamespace } from '../../torture/rig/network-namespace.ts';
-import type { Workbench } from '../../torture/rig/workbench.ts';
+import type { NetworkNamespace } from '../../faults/torture/rig/network-namespace.ts';
+import type { Workbench } from '../../faults/torture/rig/workbench.ts';
 
 export const WORKSTATION_ADDRESS = '10.0.0.100';
 export const BRIDGE = 'switch';

@@ -1,7 +1,7 @@
 /** Reads the commands of the operator's pages, and adapts them to a test's site. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { PROJECT } from '../../package/user-machine.ts';
+import { PROJECT } from '../../deployment/package/user-machine.ts';
 import { BUCKET_ORIGIN } from './site-bucket.ts';
 
 const PAGES = ['docs/production.md', 'docs/operations.md', 'docs/incidents.md', 'docs/security.md'];

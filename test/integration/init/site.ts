@@ -5,11 +5,11 @@ import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { chmodSync, globSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { PROJECT } from '../../package/user-machine.ts';
+import { PROJECT } from '../../deployment/package/user-machine.ts';
 import { PROGRAM_DIRECTORY } from '../../support/program.ts';
 import type { Requirement } from '../../support/requires.ts';
-import { NetworkNamespace } from '../../torture/rig/network-namespace.ts';
-import { Workbench } from '../../torture/rig/workbench.ts';
+import { NetworkNamespace } from '../../faults/torture/rig/network-namespace.ts';
+import { Workbench } from '../../faults/torture/rig/workbench.ts';
 import { BRIDGE, Lan, macOf } from './lan.ts';
 
 export const SITE_REQUIREMENTS: readonly Requirement[] = [

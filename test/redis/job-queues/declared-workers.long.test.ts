@@ -3,7 +3,7 @@ import { expect } from 'chai';
 import { eventually } from '../../support/cluster.ts';
 import { requires } from '../../support/requires.ts';
 import { TestProcess } from '../../support/test-process.ts';
-import { LOOP_DISK_REQUIREMENTS } from '../../torture/rig/loop-disk.ts';
+import { LOOP_DISK_REQUIREMENTS } from '../../faults/torture/rig/loop-disk.ts';
 import { djangoPython } from '../gateway-process.ts';
 import { type Store, startWithFullDisks, startWithFullQuota, startWithRoom } from './backlog/stores.ts';
 import { linesOf } from './site.ts';

@@ -8,7 +8,7 @@ import { createSqliteDatabase, SqliteStore } from '../../../lib/storage/sqlite/s
 import { rewindDatabaseFile } from '../../../lib/storage/sqlite/table-rewind.ts';
 import { LogWriter, put, row } from '../../support/log-writer.ts';
 import { requires } from '../../support/requires.ts';
-import { attached, detached } from '../../torture/rig/strace.ts';
+import { attached, detached } from '../../faults/torture/rig/strace.ts';
 import { TEST_CLUSTER_ID } from './store-suite.ts';
 
 describe('a table that can not be written', () => {

@@ -7,7 +7,7 @@ import { Redis } from 'ioredis';
 import { eventually, pause } from '../../../support/cluster.ts';
 import { RedisServer } from '../../../support/redis-server.ts';
 import { requires } from '../../../support/requires.ts';
-import { LOOP_DISK_REQUIREMENTS } from '../../../torture/rig/loop-disk.ts';
+import { LOOP_DISK_REQUIREMENTS } from '../../../faults/torture/rig/loop-disk.ts';
 import type { WritePath } from '../../write-paths.ts';
 import { type Counts, LIBRARIES, type Library } from './libraries.ts';
 import { LibraryProgram } from './library-program.ts';

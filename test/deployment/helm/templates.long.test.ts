@@ -1,0 +1,200 @@
+/** What the chart renders for its values. These tests need Helm, but no API server. */
+import { execFileSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { load, loadAll } from 'js-yaml';
+import { composeConfig } from '../../../lib/server/config/load.ts';
+import type { Config } from '../../../lib/server/config/schema.ts';
+import { parseTokens } from '../../../lib/server/config/token-file.ts';
+import { requires } from '../../support/requires.ts';
+
+const PROJECT = join(import.meta.dirname, '../../..');
+const CHART = join(PROJECT, 'config/helm/shiplog');
+
+interface Manifest {
+  readonly kind: string;
+  readonly metadata: { readonly name: string };
+  readonly data?: Readonly<Record<string, string>>;
+  readonly spec?: { readonly template?: { readonly spec: { readonly containers: readonly Container[] } } };
+}
+
+interface Container {
+  readonly env: readonly { readonly name: string; readonly value?: string }[];
+}
+
+describe("the chart's templates", () => {
+  before(function () {
+    requires(this, 'helm');
+  });
+
+  it('give the nodes a valid configuration, in which pod 0 is the first primary', () => {
+    const config = configOfFirstPod(render());
+    expect(config.firstPrimary).to.equal(config.advertise);
+    expect(config.peers).to.have.length(3);
+    expect(config).to.include({ arbiter: 'kubernetes://prod/shop-shiplog', ackDefault: 'step' });
+    expect(config.allowedHosts).to.include.members([
+      'shop-shiplog',
+      'shop-shiplog.prod.svc.cluster.local',
+      'shop-shiplog-2.shop-shiplog-headless',
+    ]);
+  });
+
+  it('pass the bounds for eviction on, and restart no pod for them', () => {
+    const evict = ['redis/1/=2GiB,all', 'cache/=1GiB'];
+    const manifests = render({ evict });
+    expect(configOfFirstPod(manifests).evict).to.deep.equal(evict);
+    expect(find(manifests, 'StatefulSet')).to.deep.equal(find(render(), 'StatefulSet'));
+  });
+
+  it('add Redis gateways on request, which know all nodes', () => {
+    expect(find(render(), 'Deployment')).to.equal(undefined);
+    const manifests = render({ redis: { enabled: true }, tls: { existingSecret: 'tls' } });
+    const [gateway] = find(manifests, 'Deployment')!.spec!.template!.spec.containers;
+    expect(gateway!.env).to.deep.equal([
+      { name: 'SHIPLOG_URL', value: configOfFirstPod(manifests).peers.join() },
+    ]);
+  });
+
+  it('give the gateways a password, a certificate and a monitor of their own', () => {
+    const redis = { enabled: true, password: { existingSecret: 'word' }, tls: { existingSecret: 'pair' } };
+    const manifests = render({ redis, serviceMonitor: { enabled: true } });
+    const pod = find(manifests, 'Deployment')!.spec!.template!.spec;
+    expect(pod).to.nested.include({
+      'volumes[0].projected.sources[1].secret.name': 'word',
+      'volumes[0].projected.sources[2].secret.name': 'pair',
+    });
+    expect(pod.containers[0])
+      .to.have.property('args')
+      .that.includes.members(['--password-file=/etc/shiplog/password', '--key-file=/etc/shiplog/tls.key']);
+    expect(manifests.filter(({ kind }) => kind === 'ServiceMonitor')).to.have.length(2);
+  });
+
+  it('render the values that the manual shows', () => {
+    const manual = readFileSync(join(PROJECT, 'docs/kubernetes.md'), 'utf8');
+    const manifests = render(load(/```yaml\n(image:[^`]+)```/.exec(manual)![1]!) as object);
+    const config = configOfFirstPod(manifests);
+    expect(config).to.include({ ackMinimum: 'step', archive: 's3://backups/shop?region=eu-west-1' });
+    expect(config.firstPrimary)
+      .to.equal(config.advertise)
+      .and.match(/^https:/);
+    expect(containerOf(manifests)).to.nested.include({
+      'readinessProbe.httpGet.scheme': 'HTTPS',
+      'envFrom[0].secretRef.name': 'shiplog-bucket',
+    });
+    expect(find(manifests, 'ServiceMonitor')).to.nested.include({
+      'spec.endpoints[0].scheme': 'https',
+      'spec.endpoints[0].authorization.credentials.name': find(manifests, 'Secret')!.metadata.name,
+    });
+  });
+
+  it('make a token for each scope, and offer each under a key of its own', () => {
+    const { data } = find(render(), 'Secret')!;
+    const decode = (key: string): string => Buffer.from(data![key]!, 'base64').toString();
+    const tokens = parseTokens('tokens', decode('tokens'));
+    expect(new Set(tokens.map(({ secret }) => secret)).size).to.equal(5);
+    for (const { scope, secret } of tokens) expect(decode(scope)).to.equal(secret);
+  });
+
+  it('make no tokens if a Secret is named', () => {
+    const manifests = render({ tokens: { existingSecret: 'mine' } });
+    expect(find(manifests, 'Secret')).to.equal(undefined);
+    expect(JSON.stringify(podOf(manifests))).to.contain('"secretName":"mine"');
+  });
+
+  it('restart the pods for a new option, but not for more replicas or hosts', () => {
+    const pod = podOf(render());
+    expect(podOf(render({ replicas: 5, allowedHosts: ['shop.example.com'] }))).to.deep.equal(pod);
+    expect(podOf(render({ config: { cacheBytes: 1 << 28 } }))).not.to.deep.equal(pod);
+  });
+
+  it('annotate the service account, and restart the pods so that they get its role', () => {
+    const annotations = { 'eks.amazonaws.com/role-arn': 'arn:aws:iam::111122223333:role/shop' };
+    const manifests = render({ serviceAccount: { annotations } });
+    expect(find(manifests, 'ServiceAccount')!.metadata).to.deep.include({ annotations });
+    expect(podOf(manifests)).not.to.deep.equal(podOf(render()));
+  });
+
+  it('render the values of a release that had no value serviceAccount', () => {
+    expect(podOf(render({ serviceAccount: null }))).to.deep.equal(podOf(render()));
+  });
+
+  it('delay readiness only where Kubernetes makes no pause between pods', () => {
+    const containerOn = (version: string): Container =>
+      containerOf(render({ minReadySeconds: 40 }, 'shop', version));
+    expect(containerOn('1.33.5-eks-1')).to.have.nested.property('readinessProbe.initialDelaySeconds', 40);
+    expect(containerOn('1.34.0-gke.1')).not.to.have.nested.property('readinessProbe.initialDelaySeconds');
+  });
+
+  it("name no user or group with the manual's values for OpenShift", () => {
+    const manual = readFileSync(join(PROJECT, 'docs/kubernetes.md'), 'utf8');
+    const pod = podOf(render(load(/^podSecurityContext:.+/m.exec(manual)![0]) as object));
+    expect(JSON.stringify(pod)).not.to.match(/"(?:runAsUser|runAsGroup|fsGroup)"/);
+    expect(pod).to.have.nested.property('spec.securityContext.runAsNonRoot', true);
+  });
+
+  it('run neither a node nor a probe during maintenance', () => {
+    const container = containerOf(render({ maintenance: true }));
+    expect(container).to.deep.include({ command: ['sleep', 'infinity'] });
+    expect(container).not.to.have.any.keys('args', 'startupProbe', 'livenessProbe', 'readinessProbe');
+  });
+
+  it('make valid names from any name that Helm allows for a release', () => {
+    const manifests = render({}, `1.${'x'.repeat(51)}`);
+    for (const { metadata } of manifests) expect(metadata.name).to.match(/^[a-z][a-z\d-]{0,61}[a-z\d]$/);
+    expect(configOfFirstPod(manifests).peers).to.have.length(3);
+  });
+
+  for (const [values, message] of [
+    [{ replicaCount: 2 }, 'replicaCount'],
+    [{ replicas: 0 }, 'replicas'],
+    [{ allowedHosts: ['*.example.com'] }, 'allowedHosts'],
+    [{ archive: { url: 'backups/shop' } }, 'archive'],
+    [{ config: { newCluster: true } }, 'config.newCluster is an option that the chart decides'],
+  ] as const) {
+    it(`refuse ${JSON.stringify(values)}`, () => {
+      expect(() => render(values)).to.throw(message);
+    });
+  }
+
+  it('belong to a chart that is not older than the package', () => {
+    const chart = load(readFileSync(join(CHART, 'Chart.yaml'), 'utf8')) as Record<string, string>;
+    const { version } = JSON.parse(readFileSync(join(PROJECT, 'package.json'), 'utf8')) as {
+      version: string;
+    };
+    expect(chart['appVersion']).to.equal(chart['version']);
+    expect(chart['version']!.localeCompare(version, 'en', { numeric: true })).to.be.at.least(0);
+  });
+});
+
+function render(values: object = {}, release = 'shop', kubeVersion = '1.34.0'): readonly Manifest[] {
+  const flags = ['--namespace=prod', `--kube-version=${kubeVersion}`, '--values=-'];
+  const yaml = execFileSync('helm', ['template', release, CHART, ...flags], {
+    input: JSON.stringify(values),
+    encoding: 'utf8',
+    stdio: 'pipe',
+  });
+  return loadAll(yaml) as Manifest[];
+}
+
+function find(manifests: readonly Manifest[], kind: string): Manifest | undefined {
+  return manifests.find((manifest) => manifest.kind === kind);
+}
+
+function podOf(manifests: readonly Manifest[]) {
+  return find(manifests, 'StatefulSet')!.spec!.template!;
+}
+
+function containerOf(manifests: readonly Manifest[]): Container {
+  return podOf(manifests).spec.containers[0]!;
+}
+
+/** Loads the configuration as the node in pod 0 does. The only variable without a value is the pod's name. */
+function configOfFirstPod(manifests: readonly Manifest[]): Config {
+  const podName = `${find(manifests, 'StatefulSet')!.metadata.name}-0`;
+  const environment: Record<string, string> = {};
+  for (const { name, value = podName } of containerOf(manifests).env) {
+    environment[name] = value.replaceAll(/\$\((\w+)\)/g, (_, earlier: string) => environment[earlier]!);
+  }
+  return composeConfig({ environment, flags: {} }, find(manifests, 'ConfigMap')!.data!['config.json']).values;
+}

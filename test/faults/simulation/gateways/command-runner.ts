@@ -1,0 +1,105 @@
+/** The part of a gateway that runs commands, in a simulated world. It has no connections, scripts or near cache. */
+import type { GatewayClient } from '../../../../lib/client/gateway-client.ts';
+import { Caller } from '../../../../lib/redis/caller.ts';
+import { DataReturns } from '../../../../lib/redis/transactions/data-returns.ts';
+import { SizeWatch } from '../../../../lib/redis/transactions/size-watch.ts';
+import { GATEWAY_LIMITS } from '../../../../lib/redis/limits.ts';
+import { COMMAND_LIMITS } from '../../../../lib/evaluator/limits.ts';
+import { ScriptCache } from '../../../../lib/evaluator/lua/script-cache.ts';
+import { ScriptThread } from '../../../../lib/evaluator/run/script-thread.ts';
+import { GatewayStats } from '../../../../lib/redis/observe/gateway-stats.ts';
+import { type Reply, ReplyError, isNil, stringsOf } from '../../../../lib/evaluator/resp/reply.ts';
+import { Cluster } from '../../../../lib/redis/store/cluster.ts';
+import { Database } from '../../../../lib/redis/store/database.ts';
+import { KeyScans } from '../../../../lib/redis/store/key-scans.ts';
+import { PageCache } from '../../../../lib/redis/store/page-cache.ts';
+import { ScanCursors } from '../../../../lib/redis/store/scan-cursors.ts';
+import { CommandClock } from '../../../../lib/evaluator/run/command-clock.ts';
+import { TransactionQueue } from '../../../../lib/redis/transactions/transaction-queue.ts';
+import { WholeReads } from '../../../../lib/redis/transactions/whole-reads.ts';
+import type { Argv } from '../../../../lib/evaluator/resp/argv.ts';
+import type { TransactionResult } from '../../../../lib/evaluator/run/evaluate.ts';
+import { isProgramError } from '../simulated-machine.ts';
+import type { World } from '../world.ts';
+import { GatewayLink } from './gateway-link.ts';
+
+const TIMEOUT_MS = 3_000;
+
+export class CommandRunner implements Disposable {
+  readonly name: string;
+  readonly #world: World;
+  readonly #closing = new AbortController();
+  readonly #queue: TransactionQueue;
+  readonly #database: Database;
+
+  constructor(world: World, name: string, prefix: string) {
+    this.name = name;
+    this.#world = world;
+    const { clock } = world;
+    const warn = (): void => {};
+    const stats = new GatewayStats();
+    const client = new GatewayLink(world, name) as unknown as GatewayClient;
+    const closed = this.#closing.signal;
+    const breakerDependencies = { clock, log: { warn, info: warn }, stats, timeoutMs: TIMEOUT_MS, closed };
+    const cluster = new Cluster(client, undefined, prefix, { ...breakerDependencies, warn });
+    // No command here runs a script, so this thread never starts.
+    const thread = new ScriptThread(clock, GATEWAY_LIMITS.script);
+    const scripts = new ScriptCache();
+    this.#database = new Database(cluster, prefix);
+    this.#queue = new TransactionQueue({
+      clock,
+      random: world.countRandom.fork(),
+      stats,
+      warn,
+      cluster,
+      leafBytes: COMMAND_LIMITS.leafBytes,
+      scans: new KeyScans(new ScanCursors(prefix, { cluster, clock, warn })),
+      pageCache: new PageCache(() => 0),
+      sizeWatch: new SizeWatch(undefined, stats, warn),
+      scripts,
+      dataReturns: new DataReturns(scripts),
+      scriptThread: thread,
+      longScriptThread: thread,
+      wholeReads: new WholeReads(clock, thread, () => true),
+      commandClock: new CommandClock(clock),
+    });
+  }
+
+  /** Runs the commands as one transaction. Resolves with undefined if that fails, or if its outcome is unknown. */
+  async execute(commands: readonly Argv[]): Promise<TransactionResult> {
+    const world = this.#world;
+    const caller = new Caller(world.clock, TIMEOUT_MS, () => {});
+    caller.noteProgress();
+    try {
+      return (await this.#queue.execute({ commands }, caller, this.#database))?.map(decoded);
+    } catch (error) {
+      if (!(error instanceof ReplyError) && isProgramError(error)) {
+        world.violate('program-error', `gateway ${this.name}: ${(error as Error).stack}`);
+      }
+      return undefined;
+    } finally {
+      caller.hangUp();
+    }
+  }
+
+  [Symbol.dispose](): void {
+    this.#closing.abort();
+  }
+}
+
+/** The primary encodes the replies of the commands that it runs. No simulated command replies with an array. */
+function decoded(reply: Reply): Reply {
+  if (typeof reply !== 'object' || reply === null || !('encoded' in reply)) return reply;
+  if (isNil(reply)) return null;
+  const line = reply.encoded.slice(1, -'\r\n'.length);
+  switch (reply.encoded[0]) {
+    case '$':
+      return stringsOf(reply)[0]!;
+    case ':':
+      return Number(line);
+    case '+':
+      return { status: line };
+    default:
+      return { error: line };
+  }
+}

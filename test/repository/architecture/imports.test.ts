@@ -1,0 +1,325 @@
+import { readFileSync, readdirSync } from 'node:fs';
+import { dirname, join, relative, resolve } from 'node:path';
+import { expect } from 'chai';
+
+const PROJECT = resolve(import.meta.dirname, '../../..');
+const LIB = join(PROJECT, 'lib');
+
+interface Import {
+  readonly file: string;
+  readonly folder: string;
+  readonly specifier: string;
+  readonly isTypeOnly: boolean;
+}
+
+const FILES = readdirSync(LIB, { recursive: true, encoding: 'utf8' })
+  .filter((name) => name.endsWith('.ts'))
+  .map((name) => join(LIB, name));
+
+const IMPORTS: readonly Import[] = FILES.flatMap((file) => importsOf(file));
+const LAZY_PACKAGES: readonly Import[] = FILES.flatMap((file) => lazyPackagesOf(file));
+
+/** Homes of libraries and of node: modules that reach the outside world. */
+const HOMES: Readonly<Record<string, readonly string[]>> = {
+  koa: ['http'],
+  '@koa/router': ['http'],
+  'better-sqlite3': ['storage/sqlite', 'env'],
+  'js-yaml': ['env'],
+  chokidar: ['server/config'],
+  winston: ['env/observe'],
+  'prom-client': ['env/observe'],
+  commander: ['cli'],
+  'chrono-node': ['cli'],
+  'csv-parse': ['cli'],
+  ioredis: ['cli/import/redis'],
+  'cli-table3': ['cli'],
+  'cli-progress': ['cli'],
+  picocolors: ['cli', 'env/observe'],
+  'abstract-level': ['client/adapters'],
+  'express-session': ['client/adapters'],
+  unstorage: ['client/adapters'],
+  diff: ['console'],
+  uplot: ['console'],
+  'node:fs': ['env', 'storage/sqlite', 'cli', 'server/process', 'http', 'testing'],
+  'node:fs/promises': ['env', 'storage/sqlite', 'cli', 'testing'],
+  'node:http': ['env', 'http'],
+  'node:https': ['env', 'http'],
+  'node:tls': ['env', 'http', 'server/config'],
+  'node:net': ['env', 'http', 'cli/init', 'cli/redis', 'redis', 'testing'],
+  'node:worker_threads': ['storage/sqlite', 'evaluator/run'],
+  'lua-redis-wasm': ['evaluator/lua'],
+  'node:child_process': ['env', 'cli', 'testing'],
+  'node:perf_hooks': ['env', 'cli/bench'],
+};
+
+/**
+ * An import of them makes every start load much that few need: cli/terminal/drawing, env/network/node-http
+ * and http/app have them in other ways.
+ */
+const COSTLY = ['cli-progress', 'cli-table3', '@koa/router', 'node:http', 'node:https'];
+
+/**
+ * Calls that reach past the four interfaces of env. The folders are the libraries' own insides, and the
+ * client and the console, which run where env does not.
+ */
+const BANNED_CALLS: readonly { readonly pattern: RegExp; readonly except: readonly string[] }[] = [
+  {
+    pattern: /\bDate\.now\(|\bnew Date\(\)/,
+    except: ['env', 'client/time', 'client/adapters', 'console'],
+  },
+  { pattern: /\bperformance\.now\(/, except: ['env', 'storage/sqlite', 'client/time'] },
+  { pattern: /\bprocess\.hrtime\b/, except: ['env'] },
+  {
+    pattern: /(?<![.\w])set(Timeout|Interval|Immediate)\(/,
+    except: ['env', 'cli', 'client/time', 'client/adapters', 'console', 'testing'],
+  },
+  { pattern: /\bAbortSignal\.timeout\(/, except: ['console'] },
+  { pattern: /timers\/promises/, except: [] },
+  {
+    pattern: /\bMath\.random\(|\brandomBytes\(|\brandomUUID\(|\brandomInt\(|\bgetRandomValues\(/,
+    except: ['env', 'client/*', 'client/calls', 'client/routing', 'console'],
+  },
+  { pattern: /\bprocess\.(exit|on|once|kill)\(/, except: ['cli', 'server/process', 'testing'] },
+  { pattern: /\b(deflate|inflate|gzip|gunzip|brotliCompress|brotliDecompress)\(/, except: [] },
+  { pattern: /(?<![.\w])fetch\(/, except: ['testing'] },
+];
+
+describe('the architecture', () => {
+  const allowed = tableOfImports();
+
+  it('names every folder of lib in its table, and no other', () => {
+    expect([...allowed.keys()]).to.have.members(foldersIn(LIB));
+  });
+
+  it('holds: every folder imports only what the table in ARCHITECTURE.md allows', () => {
+    const inside = IMPORTS.filter((each) => each.specifier.startsWith('.'));
+    expect(inside.length).to.be.greaterThan(300);
+    const wrong = inside.filter((each) => {
+      const target = folderOf(resolve(dirname(each.file), each.specifier));
+      if (target === undefined || target === each.folder) return false;
+      const rule = allowed.get(each.folder)!;
+      return !rule.folders.has(target) && !(rule.typesOf.has(target) && each.isTypeOnly) && !rule.everything;
+    });
+    expect(wrong.map(shown)).to.deep.equal([]);
+  });
+
+  it('has no circle of imports', () => {
+    expect(findCircle().map((file) => relative(PROJECT, file))).to.deep.equal([]);
+  });
+
+  for (const [folder, layers] of tableOfLayers()) {
+    it(`has a place in the order for each subfolder of ${folder}`, () => {
+      expect(layers).to.have.members(foldersIn(join(LIB, folder)));
+    });
+
+    it(`stacks the subfolders of ${folder}, so that none imports a higher one`, () => {
+      const layerOf = (file: string): number =>
+        layers.findIndex((layer) => isIn(file, [`${folder}/${layer}`]));
+      const wrong = IMPORTS.filter(
+        ({ file, specifier }) =>
+          layerOf(file) >= 0 && layerOf(resolve(dirname(file), specifier)) > layerOf(file),
+      );
+      expect(wrong.map(shown)).to.deep.equal([]);
+    });
+  }
+
+  it('opens epochs in one place, which claims them first', () => {
+    const callers = FILES.filter((file) => readFileSync(file, 'utf8').includes('.openEpoch('));
+    expect(callers.map((file) => relative(LIB, file))).to.deep.equal(['cluster/failover/succession.ts']);
+  });
+
+  it('lets the Redis gateway use only the public client, and its poll for cache leases', () => {
+    const ofClient = IMPORTS.filter(
+      ({ folder, specifier }) => folder === 'redis' && specifier.includes('/client/'),
+    );
+    expect([...new Set(ofClient.map(({ specifier }) => specifier.split('/client/')[1]))]).to.have.members([
+      'index.ts',
+      'gateway-client.ts',
+    ]);
+  });
+
+  it('gives each library one home', () => {
+    const wrong = IMPORTS.filter((each) => {
+      const homes = HOMES[packageOf(each.specifier)];
+      return homes !== undefined && !isIn(each.file, homes);
+    });
+    expect(wrong.map(shown)).to.deep.equal([]);
+  });
+
+  it('imports nothing that every start would pay for, but types', () => {
+    const wrong = IMPORTS.filter(({ specifier, isTypeOnly }) => !isTypeOnly && COSTLY.includes(specifier));
+    expect(wrong.map(shown)).to.deep.equal([]);
+  });
+
+  it('starts a node without the code that runs Redis commands', () => {
+    const entries = [
+      'cli/main',
+      'cli/commands/serve',
+      'server/start-served-node',
+      'server/embedded/embedded-node',
+    ];
+    const loaded = filesLoadedBy(entries.map((entry) => join(LIB, `${entry}.ts`)));
+    expect(loaded).to.include(join(LIB, 'data/write-service.ts'));
+    const wrong = loaded.filter((file) => isIn(file, ['evaluator', 'data/redis', 'redis']));
+    expect(wrong.map((file) => relative(LIB, file))).to.deep.equal([]);
+  });
+
+  it("loads AWS's packages only on demand", () => {
+    const wrong = IMPORTS.filter(({ specifier }) => /^@(aws-sdk|smithy)\//.test(specifier));
+    expect(wrong.map(shown)).to.deep.equal([]);
+  });
+
+  it('uses every dependency, and no package that is not one', () => {
+    const manifest = JSON.parse(readFileSync(join(PROJECT, 'package.json'), 'utf8')) as Record<
+      'dependencies' | 'peerDependencies',
+      Record<string, string>
+    >;
+    const used = new Set(
+      [...IMPORTS, ...LAZY_PACKAGES]
+        .map((each) => packageOf(each.specifier))
+        .filter((name) => !name.startsWith('.') && !name.startsWith('node:')),
+    );
+    expect([...used].toSorted()).to.deep.equal(
+      Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies }).toSorted(),
+    );
+  });
+
+  for (const { pattern, except } of BANNED_CALLS) {
+    it(`keeps ${pattern.source} ${except.length === 0 ? 'out of lib' : `within ${except.join(', ')}`}`, () => {
+      const wrong = FILES.filter(
+        (file) => !isIn(file, except) && pattern.test(withoutComments(readFileSync(file, 'utf8'))),
+      );
+      expect(wrong.map((file) => relative(PROJECT, file))).to.deep.equal([]);
+    });
+  }
+
+  it('keeps state out of modules: several nodes live in one process', () => {
+    const wrong = FILES.filter(
+      (file) => /^(export )?(let|var) /m.test(readFileSync(file, 'utf8')) && folderOf(file) !== 'cli',
+    );
+    expect(wrong.map((file) => relative(PROJECT, file))).to.deep.equal([]);
+  });
+});
+
+interface Rule {
+  readonly folders: ReadonlySet<string>;
+  readonly typesOf: ReadonlySet<string>;
+  readonly everything: boolean;
+}
+
+/** Returns the rows of a table in ARCHITECTURE.md: the document is the rule. */
+function rowsOf(heading: string): readonly (readonly [folder: string, list: string])[] {
+  const paragraphs = readFileSync(join(PROJECT, 'ARCHITECTURE.md'), 'utf8').split('\n\n');
+  const table = paragraphs.find((paragraph) => paragraph.startsWith(heading))!;
+  return [...table.matchAll(/^\| ([a-z\d]+) \| (.+) \|$/gm)]
+    .slice(1)
+    .map(([, folder, list]) => [folder!, list!]);
+}
+
+/** Returns the subfolders of each folder that has an order, from the lowest to the highest. */
+function tableOfLayers(): ReadonlyMap<string, readonly string[]> {
+  return new Map(rowsOf('| folder | subfolders').map(([folder, list]) => [folder, list.split(', ')]));
+}
+
+function tableOfImports(): ReadonlyMap<string, Rule> {
+  return new Map(
+    rowsOf('| folder | may import |').map(([folder, list]) => [
+      folder,
+      {
+        folders: new Set(
+          list === 'nothing' ? [] : list.split(', ').filter((name) => /^[a-z\d]+$/.test(name)),
+        ),
+        typesOf: new Set([...list.matchAll(/([a-z\d]+) as types/g)].map((match) => match[1]!)),
+        everything: list === 'everything',
+      },
+    ]),
+  );
+}
+
+function foldersIn(directory: string): string[] {
+  return readdirSync(directory, { withFileTypes: true })
+    .filter((entry) => entry.isDirectory())
+    .map((entry) => entry.name);
+}
+
+function importsOf(file: string): Import[] {
+  const text = withoutComments(readFileSync(file, 'utf8'));
+  const statements = text.matchAll(/^\s*(?:import|export)\s+(type\s+)?(?:[^'";]*?\sfrom\s+)?'([^']+)'/gm);
+  return [...statements].map((match) => ({
+    file,
+    folder: folderOf(file)!,
+    specifier: match[2]!,
+    isTypeOnly: match[1] !== undefined,
+  }));
+}
+
+/** Returns the packages that a file loads with `import()`. */
+function lazyPackagesOf(file: string): Import[] {
+  const calls = withoutComments(readFileSync(file, 'utf8')).matchAll(
+    /await import\('(?!\.|node:)([^']+)'\)/g,
+  );
+  return [...calls].map((match) => ({
+    file,
+    folder: folderOf(file)!,
+    specifier: match[1]!,
+    isTypeOnly: false,
+  }));
+}
+
+function folderOf(path: string): string | undefined {
+  const inside = relative(LIB, path);
+  return inside.startsWith('..') ? undefined : inside.split('/')[0];
+}
+
+/** A folder includes its subfolders, unless it ends with a star. */
+function isIn(file: string, folders: readonly string[]): boolean {
+  const path = relative(LIB, file);
+  return folders.some((folder) => path.startsWith(`${folder}/`) || folder === `${dirname(path)}/*`);
+}
+
+/** Returns the entries, and all files that Node.js loads with them. */
+function filesLoadedBy(entries: readonly string[]): string[] {
+  const loaded = new Set(entries);
+  for (const file of loaded) {
+    for (const { specifier, isTypeOnly } of IMPORTS.filter((each) => each.file === file)) {
+      if (!isTypeOnly && specifier.startsWith('.')) loaded.add(resolve(dirname(file), specifier));
+    }
+  }
+  return [...loaded];
+}
+
+/** Returns the files of one circle of imports, or nothing if there is none. Imports of types count. */
+function findCircle(): readonly string[] {
+  const importsOfFile = Map.groupBy(
+    IMPORTS.filter(({ specifier }) => specifier.startsWith('.')),
+    ({ file }) => file,
+  );
+  const cleared = new Set<string>();
+  const visit = (file: string, path: readonly string[]): readonly string[] => {
+    if (path.includes(file)) return path.slice(path.indexOf(file));
+    if (cleared.has(file)) return [];
+    for (const { specifier } of importsOfFile.get(file) ?? []) {
+      const circle = visit(resolve(dirname(file), specifier), [...path, file]);
+      if (circle.length > 0) return circle;
+    }
+    cleared.add(file);
+    return [];
+  };
+  return FILES.map((file) => visit(file, [])).find((circle) => circle.length > 0) ?? [];
+}
+
+function packageOf(specifier: string): string {
+  if (specifier.startsWith('.') || specifier.startsWith('node:')) return specifier;
+  return specifier
+    .split('/')
+    .slice(0, specifier.startsWith('@') ? 2 : 1)
+    .join('/');
+}
+
+function withoutComments(text: string): string {
+  return text.replaceAll(/\/\*[\s\S]*?\*\//g, '').replaceAll(/(^|\s)\/\/.*$/gm, '$1');
+}
+
+function shown({ file, specifier }: Import): string {
+  return `${relative(PROJECT, file)} imports ${specifier}`;
+}
