@@ -83,5 +83,3 @@ export const sqliteStores = (idempotencyBounds?: IdempotencyBounds): StoreProvid
       : `${first ?? 'table and log do not fit together'}${findingCount > 1 ? `, and ${findingCount - 1} more findings` : ''}`;
   },
 });
-
-export const SQLITE_STORES: StoreProvider = sqliteStores();

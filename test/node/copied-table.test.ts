@@ -3,7 +3,7 @@ import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { readCurrent } from '../../lib/storage/directory/data-directory.ts';
-import { SQLITE_STORES } from '../../lib/storage/store-provider.ts';
+import { sqliteStores } from '../../lib/storage/store-provider.ts';
 import { DISK, NodeUnderTest, makeRoom } from '../storage/verify/data-directory-under-test.ts';
 
 describe('a table that was copied file by file', () => {
@@ -50,5 +50,5 @@ const put = (index: number, value: string) =>
   ({ kind: 'put', key: `key${String(index).padStart(3, '0')}`, value: value.padEnd(100, '.') }) as const;
 
 async function findDamage(path: string): Promise<string | undefined> {
-  return SQLITE_STORES.findDamage(DISK, (await readCurrent(DISK, path))!);
+  return sqliteStores().findDamage(DISK, (await readCurrent(DISK, path))!);
 }

@@ -12,7 +12,7 @@ import type { Operation } from '../../lib/protocol/operation.ts';
 import { type Generation, generationNamed } from '../../lib/storage/directory/data-directory.ts';
 import { RewindDirectory } from '../../lib/storage/directory/rewind-directory.ts';
 import { Engine } from '../../lib/storage/engine.ts';
-import { SQLITE_STORES } from '../../lib/storage/store-provider.ts';
+import { sqliteStores } from '../../lib/storage/store-provider.ts';
 import { ClusterTime } from '../../lib/storage/table/cluster-time.ts';
 import type { TableRewind } from '../../lib/storage/table/store.ts';
 import { verifyGeneration } from '../../lib/storage/verify/directory-verification.ts';
@@ -60,7 +60,7 @@ describe('an engine whose data is rewound', () => {
     room = await makeTemporaryDirectory();
     template = generationNamed(room.path, 'gen-000001');
     await disk.makeDirectory(template.walDirectory);
-    await SQLITE_STORES.create(template.databasePath, CLUSTER_ID);
+    await sqliteStores().create(template.databasePath, CLUSTER_ID);
     const engine = await openEngine(template);
     await beginEpoch(engine.wal, 1, (sources) => engine.committer.commit(sources));
     for (const operations of [
@@ -99,7 +99,7 @@ describe('an engine whose data is rewound', () => {
 
   it('has the old or the new state, and passes verification, whichever step was the last (slow)', async () => {
     const rewound = await copyOf(template);
-    await SQLITE_STORES.rewind(rewound.databasePath, rewind);
+    await sqliteStores().rewind(rewound.databasePath, rewind);
     const states = [await stateOf(await copyOf(template))];
     for (let count = 1, isDone = false; !isDone; count += 1) {
       const generation = await copyOf(rewound);
@@ -125,7 +125,7 @@ describe('an engine whose data is rewound', () => {
 
   it('leaves a table alone that has not gone beyond the fork', async () => {
     const generation = await copyOf(template);
-    await SQLITE_STORES.rewind(generation.databasePath, { ...rewind, point: { lsn: 10, chain: 0 } });
+    await sqliteStores().rewind(generation.databasePath, { ...rewind, point: { lsn: 10, chain: 0 } });
     expect(await stateOf(generation)).to.deep.equal(OLD_STATE);
   });
 });
@@ -176,7 +176,7 @@ function openEngine(generation: Generation): Promise<Engine> {
     node: {
       ...PARTS,
       environment: { ...PARTS, disk },
-      stores: SQLITE_STORES,
+      stores: sqliteStores(),
       cacheBytes: 0,
       checkpointOperations: 1_000,
       checkpointIntervalMs: 60_000,

@@ -66,11 +66,6 @@ export class ConfirmationEncoder {
   }
 }
 
-/** Encodes a full line, which every release reads. */
-export function encodeConfirmation(confirmation: Confirmation): Buffer {
-  return new ConfirmationEncoder({ takesShortLines: false }).encode(confirmation);
-}
-
 function isOnlyProgress(next: Confirmation, full: Confirmation): boolean {
   return (
     next.appliedLsn === next.durableLsn &&

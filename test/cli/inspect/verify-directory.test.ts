@@ -2,7 +2,7 @@ import { chown, mkdir, readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { expect } from 'chai';
 import { RealDisk } from '../../../lib/env/disk/real-disk.ts';
 import { EpochHistory } from '../../../lib/protocol/epoch-history.ts';
-import { SQLITE_STORES } from '../../../lib/storage/store-provider.ts';
+import { sqliteStores } from '../../../lib/storage/store-provider.ts';
 import {
   NodeUnderTest,
   contentsOf,
@@ -55,7 +55,7 @@ describe('shiplog verify DIRECTORY', () => {
     await node.stop();
     const { databasePath, walDirectory } = node.generation;
     const point = { lsn: 2, chain: 0 };
-    await SQLITE_STORES.rewind(databasePath, {
+    await sqliteStores().rewind(databasePath, {
       point,
       history: EpochHistory.EMPTY,
       keys: ['kept'],

@@ -1,11 +1,8 @@
 import { expect } from 'chai';
 
-import {
-  ConfirmationDecoder,
-  ConfirmationEncoder,
-  encodeConfirmation,
-} from '../../../lib/cluster/replication/confirmation.ts';
+import { ConfirmationDecoder, ConfirmationEncoder } from '../../../lib/cluster/replication/confirmation.ts';
 import type { Confirmation } from '../../../lib/cluster/membership/follower.ts';
+import { encodeConfirmation } from './encode-confirmation.ts';
 
 describe('ConfirmationDecoder', () => {
   it('keeps only the known fields of what a replica says about its table', () => {

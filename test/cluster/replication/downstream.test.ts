@@ -2,7 +2,6 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect } from 'chai';
 import { LIMITS } from '../../../lib/base/limits.ts';
 import type { TransportRequest, TransportResponse } from '../../../lib/env/network/transport.ts';
-import { encodeConfirmation } from '../../../lib/cluster/replication/confirmation.ts';
 import { Downstream } from '../../../lib/cluster/replication/downstream.ts';
 import { neededAfterLsn } from '../../../lib/cluster/replication/log-retainer.ts';
 import { LEASE_MS } from '../../../lib/cluster/step/step-lease.ts';
@@ -15,6 +14,7 @@ import { collectGarbage } from '../../support/collect-garbage.ts';
 import type { AckBound } from '../../../lib/protocol/ack-bound.ts';
 import { noMetrics } from '../../support/no-metrics.ts';
 import { SeededRandom } from '../../support/seeded-random.ts';
+import { encodeConfirmation } from './encode-confirmation.ts';
 
 const CLUSTER_ID = 'c1'.repeat(16);
 const nodeId = (index: number): string => index.toString(16).padStart(32, '0');

@@ -1,10 +1,11 @@
 import { expect } from 'chai';
 import { LEASE_MS, SUCCESSOR_WAIT_MS } from '../../../lib/cluster/step/step-lease.ts';
-import { ConfirmationDecoder, encodeConfirmation } from '../../../lib/cluster/replication/confirmation.ts';
+import { ConfirmationDecoder } from '../../../lib/cluster/replication/confirmation.ts';
 import { sleep } from '../../../lib/env/time/clock.ts';
 import { type Machine, handlerOf } from '../../support/memory-cluster.ts';
 import { ArbitratedCluster } from '../arbitration/arbitrated-cluster.ts';
 import { promote, promotionEvents } from '../failover/three-nodes.ts';
+import { encodeConfirmation } from '../replication/encode-confirmation.ts';
 
 describe('nodes with an arbiter on a slow link', () => {
   let cluster: ArbitratedCluster;

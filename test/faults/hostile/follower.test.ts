@@ -2,12 +2,12 @@
 import { expect } from 'chai';
 import { LIMITS } from '../../../lib/base/limits.ts';
 import type { TransportResponse } from '../../../lib/env/network/transport.ts';
-import { encodeConfirmation } from '../../../lib/cluster/replication/confirmation.ts';
 import { encodeControl } from '../../../lib/cluster/replication/stream-protocol.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { type Machine, MemoryCluster } from '../../support/memory-cluster.ts';
 import { EVIL_ID, EVIL_URL } from './hostile-upstream.ts';
 import { executeSingle } from '../../support/execute.ts';
+import { encodeConfirmation } from '../../cluster/replication/encode-confirmation.ts';
 
 describe('a hostile follower', () => {
   let cluster: MemoryCluster;

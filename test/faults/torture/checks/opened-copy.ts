@@ -10,7 +10,7 @@ import { readBody } from '../../../../lib/env/network/transport.ts';
 import { EXIT_CODES } from '../../../../lib/cli/exit-codes.ts';
 import { verifyDataDirectory } from '../../../../lib/cli/inspect/verify-directory.ts';
 import { Node } from '../../../../lib/node/node.ts';
-import { SQLITE_STORES } from '../../../../lib/storage/store-provider.ts';
+import { sqliteStores } from '../../../../lib/storage/store-provider.ts';
 import { SILENT_LOGGER } from '../../../../lib/env/observe/logger.ts';
 import { createTestContext } from '../../../cli/test-context.ts';
 import { noMetrics } from '../../../support/no-metrics.ts';
@@ -42,7 +42,7 @@ export async function openCopy(
     environment,
     logger: SILENT_LOGGER,
     metrics: noMetrics(),
-    stores: SQLITE_STORES,
+    stores: sqliteStores(),
     version: '0.0.0-torture',
     name: 'copy',
     dataDirectory: directory,
