@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { type Machine, MemoryCluster, handlerOf } from '../../support/memory-cluster.ts';
-import { promote, stateOf, threeNodes, threeNodesWithData, untilEqual, untilMembers } from './three-nodes.ts';
+import { promote, stateOf, threeNodesWithData, untilEqual, untilMembers } from './three-nodes.ts';
 import { executeSingle } from '../../support/execute.ts';
 
 describe('a replica that has voted for a target', () => {
@@ -91,7 +91,7 @@ describe('a replica that has voted for a target', () => {
 });
 
 /** `c` is promised to `b`, which is gone; the primary `a` goes on. */
-async function promisedToTheDead(): ReturnType<typeof threeNodes> {
+async function promisedToTheDead(): ReturnType<typeof threeNodesWithData> {
   const { cluster, a, b, c } = await threeNodesWithData();
   await cluster.clock.advance(3_000);
   // The primary can't be reached for a while, so somebody promotes b, which dies in the middle.
