@@ -19,8 +19,8 @@ export interface AckBoundKeeperOptions {
   /** Returns the epoch in which this node may write now, or undefined if it is not the primary. */
   readonly writableEpoch: () => EpochRef | undefined;
   /**
-   * Returns true if writes to this primary usually wait for replicas. If they don't, no ack bound is set,
-   * because the next write would withdraw it again.
+   * Returns true if writes to this primary usually wait for replicas. Otherwise the primary does not promise
+   * that its acknowledged writes are replicated, because the next write would withdraw the promise.
    */
   readonly awaitsReplicas: () => boolean;
   /** Called when a write for which `mayAcknowledge` returned false may be acknowledged. */
@@ -33,21 +33,25 @@ export interface AckBoundKeeperOptions {
  */
 const PAUSE_AFTER_LOCAL_MS = 10_000;
 /**
- * After a write that no replica has confirmed, the primary waits this long before it sets a new ack bound.
+ * After a write that no replica has confirmed, the primary waits this long before it promises again, on its
+ * disk, to acknowledge only replicated writes. Withdrawing the promise for another write costs a disk sync.
  */
 const PAUSE_AFTER_ALONE_MS = 500;
-/** The bound's `acknowledgedLsn` is brought up to date at most this often. */
+/** The primary saves its highest acknowledged LSN at most this often, because each save is a disk write. */
 const RENEWAL_MS = 5_000;
 
 export class AckBoundKeeper {
   readonly #options: AckBoundKeeperOptions;
   #acknowledgedLsn = 0;
   /**
-   * How long the next ack bound must be delayed because of recent unreplicated writes. `beginPause` converts
-   * this duration to a time, so that the write path need not read the clock.
+   * How long the primary must wait before it promises again to acknowledge only replicated writes.
+   * `beginPause` converts this duration to a time, so that the write path need not read the clock.
    */
   #owedPauseMs = 0;
-  /** No ack bound is set or renewed before this monotonic time. */
+  /**
+   * Before this monotonic time, the primary neither makes nor renews its promise to acknowledge only
+   * replicated writes.
+   */
   #nextChangeMs = Number.NEGATIVE_INFINITY;
   #renewedMs = Number.NEGATIVE_INFINITY;
   #isSetting = false;
@@ -58,8 +62,8 @@ export class AckBoundKeeper {
   }
 
   /**
-   * Call this before queueing a write that waits for no replica. It starts to remove the ack bound from the
-   * disk, and the write's commit waits for that removal.
+   * Call this before queueing a write that waits for no replica. It starts to remove from the disk the
+   * primary's promise to acknowledge only replicated writes. The write's commit waits for the removal.
    */
   noteLocalWrite(): void {
     this.#owedPauseMs = PAUSE_AFTER_LOCAL_MS;
@@ -76,7 +80,10 @@ export class AckBoundKeeper {
     return true;
   }
 
-  /** Postpones the next ack bound if there have been unreplicated writes. Call it about once a second. */
+  /**
+   * After unreplicated writes, postpones the primary's next promise to acknowledge only replicated writes.
+   * Call this method about once a second.
+   */
   beginPause(): void {
     if (this.#owedPauseMs === 0) return;
     const endMs = this.#options.clock.monotonicMs() + this.#owedPauseMs;
@@ -84,7 +91,10 @@ export class AckBoundKeeper {
     this.#owedPauseMs = 0;
   }
 
-  /** Sets or renews the bound if that is due. Call it whenever a replica has confirmed something. */
+  /**
+   * Makes or renews, when due, the primary's promise to acknowledge only replicated writes. Call this method
+   * whenever a replica has confirmed an LSN.
+   */
   refresh(): void {
     const { clock, file, writableEpoch, awaitsReplicas } = this.#options;
     const nowMs = clock.monotonicMs();
@@ -100,7 +110,10 @@ export class AckBoundKeeper {
     }
   }
 
-  /** Withdraws the ack bound for a write that no replica has confirmed. Returns true once that is on disk. */
+  /**
+   * Withdraws the primary's promise to acknowledge only replicated writes, so that an unreplicated write can
+   * be acknowledged. Returns true once the withdrawal is on disk.
+   */
   #withdrawForLoneWrite(): boolean {
     const { file, onWithdrawn } = this.#options;
     this.#owedPauseMs = Math.max(this.#owedPauseMs, PAUSE_AFTER_ALONE_MS);
@@ -108,13 +121,16 @@ export class AckBoundKeeper {
     const { withdrawal } = file;
     if (withdrawal !== undefined && withdrawal !== this.#awaitedWithdrawal) {
       this.#awaitedWithdrawal = withdrawal;
-      // If the withdrawal fails, the file stops the node, and that ends the waiting writes.
+      // Ignore a failed disk write here: `AckBoundFile` then stops the node, which ends the waiting writes.
       withdrawal.then(onWithdrawn, () => {});
     }
     return withdrawal === undefined;
   }
 
-  /** A write at `ack=local` may still be queued behind a slow disk. The bound must begin after it. */
+  /**
+   * Stores the primary's promise to acknowledge only replicated writes. It first waits for the queued writes,
+   * because the promise must not cover a write at `ack=local` that is still waiting for a slow disk.
+   */
   #setAfterQueuedWrites({ id: epochId }: EpochRef): void {
     const { clock, file, wal, groupCommit, writableEpoch } = this.#options;
     const nextChangeMs = this.#nextChangeMs;

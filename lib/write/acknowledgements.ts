@@ -65,7 +65,7 @@ export interface AcknowledgementsOptions {
    * `AckBoundKeeper`). After it has returned false, call `noteChange` to repeat the check.
    */
   readonly mayAcknowledge?: (lsn: number, isReplicated: boolean) => boolean;
-  /** Present if automatic failover is configured. */
+  /** The restrictions on acknowledging writes that apply if automatic failover is configured. */
   readonly failover?: FailoverLimits | undefined;
 }
 
@@ -75,7 +75,7 @@ export interface FailoverLimits {
    * Returns true if another node may have taken over. A write must then not be answered by this node alone.
    */
   readonly mayBeReplaced: () => boolean;
-  /** Says why no write can be acknowledged at the moment, if that is so. */
+  /** Returns the reason why the primary can't acknowledge any write at the moment, or undefined if it can. */
   readonly stallReason: () => string | undefined;
 }
 

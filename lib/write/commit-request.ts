@@ -70,9 +70,10 @@ export type WorkerWrite = 'declared' | 'dequeue' | 'bookkeeping';
  */
 export interface TightQuota {
   /**
-   * Returns the kind of worker's write that the request is, or undefined if it may not exceed the quota.
-   * @throws ShiplogError `quota-exceeded` if the request pushes to a list, and the quota has no room for
-   *   that.
+   * Classifies the request as a kind of write with which a queue worker may exceed the quota. Returns
+   * undefined for any other request.
+   * @throws ShiplogError `quota-exceeded` if the request pushes to a list, and the quota has no room for the
+   *   push.
    */
   review(change: PagedChange, origin: Origin): WorkerWrite | undefined;
 }
@@ -105,7 +106,7 @@ export interface Commit extends ResultCallbacks<CommitOutcome> {
   readonly sharedBy?: readonly SharingRequest[];
   /**
    * Set if the client's quota was used up when the write arrived. The write is then refused if it adds data.
-   * The queue decides that last, so a retry still gets the outcome of its first attempt.
+   * The write queue checks the quota last, so that a retry still gets the outcome of its first attempt.
    */
   readonly reachedQuota?: ReachedQuota | undefined;
   /**
@@ -121,8 +122,8 @@ export interface Commit extends ResultCallbacks<CommitOutcome> {
   /** Whether the Redis client is a worker or a producer of a job queue. Only Redis gateways set this. */
   readonly role?: QueueRole | undefined;
   /**
-   * The pages of a large collection, as the caller has already traversed them. With it, `PageKeeper` can
-   * verify that the deleted pages are unreferenced without traversing the whole tree again.
+   * The pages of a large collection, as the caller has already traversed them. The traversal lets
+   * `PageKeeper` verify that the deleted pages are unreferenced without traversing the whole tree again.
    */
   readonly walkedTree?: WalkedTree | undefined;
   /**
@@ -131,11 +132,14 @@ export interface Commit extends ResultCallbacks<CommitOutcome> {
    */
   readonly failsForGood?: ((index: number) => boolean) | undefined;
   /**
-   * Set if the request may be an asynchronous cache write. If the write queue treats it that way, it reports
-   * `accepted` at once, as if `awaitsSync` were false.
+   * Set if the request may qualify as an asynchronous cache write, which is acknowledged before it is on
+   * disk. If it qualifies, the write queue reports `accepted` at once, as if `awaitsSync` were false.
    */
   readonly fill?: Fill | undefined;
-  /** The key locks of the transaction that sent this request. They don't block it (see staging/README.md). */
+  /**
+   * The key locks of the transaction that sent this request. The request may write the locked keys, while
+   * other writers must wait (see staging/README.md).
+   */
   readonly ownLocks?: KeyLocks | undefined;
   /**
    * Returns the deletes that a large transaction has sent in advance, which commit atomically with this
@@ -152,7 +156,10 @@ export interface KeyLocks {
   isLocked(key: string): boolean;
 }
 
-/** Deletes that are checked and encoded already, so that the queue has no work for each of them. */
+/**
+ * The deletes that a large transaction has sent ahead of its commit. They are already checked and encoded, so
+ * that the write queue need not process them one by one.
+ */
 export interface StagedDeletes {
   readonly payloads: readonly Buffer[];
   readonly bytes: number;

@@ -80,7 +80,7 @@ export class GroupCommit {
   #queue: QueueEntry[] = [];
   #queueBytes = 0;
   #queueOperations = 0;
-  /** The group that is being synced. */
+  /** The group of writes that is being synced to disk. */
   #committing: WriteGroup | undefined;
   /**
    * True if a caller waits for the queued writes. False if all are cache writes that are already
@@ -91,7 +91,10 @@ export class GroupCommit {
   #endPause: (() => void) | undefined;
   #isRunning = false;
   #isClosed = false;
-  /** This is set only while the disk is nearly full. The queue updates it before it forms each group. */
+  /**
+   * The state of a nearly full disk, or undefined if the disk has room. The write queue updates this field
+   * before each group commit.
+   */
   #shortage: DiskShortage | undefined;
   #nextWarningMs = Number.NEGATIVE_INFINITY;
   readonly #becameIdle = new Broadcast();
@@ -403,7 +406,10 @@ export class GroupCommit {
   }
 }
 
-/** Unconditional puts are encoded at once, while the disk is still busy with the group before them. */
+/**
+ * Creates the write queue's entry for a request. Unconditional puts are encoded at once, so that the encoding
+ * overlaps with the disk sync of earlier writes.
+ */
 function entryOf(commit: PutsCommit | OperationsCommit): QueueEntry {
   if (commit.kind === 'puts') return new QueuedPuts(commit, commit.puts);
   const puts: PutOperation[] = [];

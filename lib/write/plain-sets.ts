@@ -23,9 +23,7 @@ export class PlainSets implements Commit, EncodedPuts {
   readonly request: AliasedRequest | undefined;
   readonly #committer: Committer;
   readonly #listeners: SyncListener[] = [];
-  /**
-   * The pool that the buffer comes from. Undefined if the buffer holds a single write that can't share it.
-   */
+  /** The pool that the buffer comes from. It is undefined if the buffer was allocated for a single write. */
   readonly #spare: SpareMemory | undefined;
   #bytes: Buffer;
   #length = 0;
@@ -62,7 +60,7 @@ export class PlainSets implements Commit, EncodedPuts {
 
   onResult(result: CommitOutcome): void {
     assert(result.outcome === 'written', 'a put without a condition is written');
-    // The log has made its own copy of the buffer.
+    // Return the buffer to the pool. Reusing it is safe, because the log has made its own copy.
     this.#spare?.give(this.#bytes);
     const { history } = this.#committer;
     let lsn = result.endLsn - this.#listeners.length;

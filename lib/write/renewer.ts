@@ -12,8 +12,8 @@ import type { VisibleTable } from '../storage/table/visible-table.ts';
 import type { Wal } from '../storage/wal/wal.ts';
 
 /**
- * A TTL change of a smaller value is logged with the value. Omitting it would save little, and would make
- * each node read the row.
+ * If a value is smaller than this, a change of its TTL is logged with the value. Omitting the value would
+ * save little, and would make each node read the row.
  */
 const RENEWED_BYTES_MIN = 256;
 

@@ -28,7 +28,7 @@ import { idempotencyRecordsOf, replayedOutcome } from './stored-outcome.ts';
 /** A request in the queue. */
 export interface QueueEntry {
   readonly commit: Commit;
-  /** About how many bytes the request takes in the log, without the values of touched keys. */
+  /** About how many bytes the request takes in the log, without the values of keys whose TTL it changes. */
   readonly bytes: number;
   readonly operationCount: number;
   readonly onlyDeletes: boolean;
@@ -43,10 +43,10 @@ export interface QueueEntry {
 
 export interface Decision {
   readonly outcome: FinalOutcome;
-  /** The operations for the log, of which there may be none. */
+  /** The encoded operations to append to the log. The buffer is empty if the request writes nothing. */
   readonly payload: Buffer;
   readonly operationCount: number;
-  /** The same operations as objects, if the entry has them. Otherwise the group decodes them on demand. */
+  /** The operations of `payload` as objects, if available. Otherwise `WriteGroup` decodes them on demand. */
   readonly operations?: readonly DataOperation[];
   /** The keys of the large collections that the request changes without leaving unreferenced pages. */
   readonly tidyRoots?: ReadonlySet<string>;
@@ -58,7 +58,10 @@ export interface WriteGroupOptions {
   readonly pageKeeper: PageKeeper;
   readonly boundGuard: BoundGuard;
   readonly diskGuard: DiskGuard;
-  /** @throws ShiplogError `outdated-member` unless every reader of the log knows large frames. */
+  /**
+   * Checks that all readers of the log, such as replicas, run a release that supports large log frames.
+   * @throws ShiplogError `outdated-member` if a reader is too old.
+   */
   readonly admitLargeFrame: () => void;
   /**
    * Removes unchanged values from logged TTL changes. Without it, each TTL change is logged with the full
@@ -96,7 +99,10 @@ export class WriteGroup {
   #hasStagedDeletes = false;
   /** The last write of each key, except for the writes that are still in `#unindexed`. */
   readonly #lastWrites = new Map<string, { readonly operation: DataOperation; readonly lsn: number }>();
-  /** Writes are indexed only when a key is looked up, so a group of plain sets decodes nothing. */
+  /**
+   * The writes that are not yet in `#lastWrites`. They are added only when a key is looked up, so that a
+   * group commit of unconditional puts decodes nothing.
+   */
   readonly #unindexed: { readonly decision: Decision; readonly afterLsn: number }[] = [];
   /** The idempotency records that this group logs, by request id. */
   readonly #records = new Map<string, IdempotencyRecord>();
@@ -197,7 +203,10 @@ export class WriteGroup {
     for (const { commit } of this.#waiting) commit.onFailed(error);
   }
 
-  /** An empty group takes a write of any size. */
+  /**
+   * Returns true if a write fits in this group commit. An empty group accepts any size, because an oversized
+   * write could otherwise never commit.
+   */
   #hasRoom(bytes: number): boolean {
     if (this.#hasStagedDeletes) return false;
     return this.#bytes === 0 || this.#bytes + bytes <= LIMITS.groupBytesMax;
@@ -226,7 +235,10 @@ export class WriteGroup {
     };
   }
 
-  /** @throws ShiplogError `batch-too-large`. */
+  /**
+   * Adds the deletes that a large transaction has sent ahead of its commit.
+   * @throws ShiplogError `batch-too-large`.
+   */
   #withStagedDeletes({ stagedDeletes }: Commit, decision: Decision): Decision {
     if (stagedDeletes === undefined || decision.outcome.outcome !== 'written') return decision;
     const staged = stagedDeletes(decision.payload.length);
@@ -234,7 +246,10 @@ export class WriteGroup {
     return unwritten({ outcome: 'precondition-failed', index: 0, currentLsn: null, endLsn: this.afterLsn });
   }
 
-  /** @throws ShiplogError `disk-full`. */
+  /**
+   * Checks whether the request may be written while the disk is nearly full.
+   * @throws ShiplogError `disk-full`.
+   */
   #keepReserve(entry: QueueEntry, decision: Decision, bytes: number): void {
     const shortage = this.#shortage;
     const { isBatch, isMerged = false, role } = entry.commit;
@@ -248,7 +263,10 @@ export class WriteGroup {
     );
   }
 
-  /** @throws ShiplogError `evictable-queue` or `quota-exceeded`. */
+  /**
+   * Rejects a request that creates a queue where it could be evicted, or that exceeds a storage quota.
+   * @throws ShiplogError `evictable-queue` or `quota-exceeded`.
+   */
   #keepLimits(commit: Commit, decision: Decision): void {
     const { isBatch, reachedQuota, tightQuota } = commit;
     const { boundGuard } = this.#options;

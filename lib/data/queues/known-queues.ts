@@ -21,8 +21,8 @@ export const QUEUES_MAX = 100;
  */
 const KEPT_MAX: Readonly<Record<QueueType, number>> = { list: 30, zset: 15, stream: 15 };
 /**
- * Between two measurements, newly written collections are tracked until there are this many. Job queues are
- * still added up to twice this number.
+ * Between two reports of queue lengths, newly written collections are tracked until there are this many.
+ * Collections that are known to be job queues have twice this limit, so that others can't crowd them out.
  */
 const CANDIDATES_MAX = 400;
 /**

@@ -23,8 +23,8 @@ interface QueueTimer {
   readonly type: QueueType;
   readonly length: number;
   /**
-   * Since when jobs have waited without any being dequeued. A stream has the earliest time of its consumer
-   * groups.
+   * The time since which the queue has had waiting jobs but no dequeue. For a stream, this is the time of the
+   * consumer group that has stalled longest.
    */
   readonly sinceMs: number;
   /** The timers of the consumer groups that have undelivered entries, by JSON-encoded group name. */
@@ -67,8 +67,9 @@ export class StallTimers {
   }
 
   /**
-   * Returns the timer that says since when no job was dequeued, or undefined if no job waits. A queue that
-   * has not been written since monitoring began counts as stalled since that time.
+   * Returns the queue's stall timer, which records how long jobs have waited without a dequeue. Returns
+   * undefined if no job waits. If the queue's last write predates monitoring, the stall's real start is
+   * unknown, so the timer counts from the start of monitoring.
    */
   timerOf(queue: NamedQueue): QueueTimer | undefined {
     const row = this.#engine.table.get(queue.key);

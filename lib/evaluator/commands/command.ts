@@ -39,7 +39,10 @@ export interface CommandSpec {
   readonly flags: readonly CommandFlag[];
   /** Says which arguments are keys. By default, the first argument is the only key. */
   readonly keys?: KeyRange | ((args: Argv) => Argv);
-  /** If `keys` is a function, `COMMAND` reports these keys, whose positions don't depend on the arguments. */
+  /**
+   * The key positions that Redis' `COMMAND` reports when `keys` is a function. The range covers only keys
+   * that are always at the same position, such as the destination of ZUNIONSTORE.
+   */
   readonly fixedKeys?: KeyRange;
 }
 
@@ -87,8 +90,8 @@ export interface Blocking {
    */
   readonly undo?: (taken: Argv) => Argv;
   /**
-   * True for XREADGROUP, which marks entries as delivered. That can't be undone. The blocked command fails if
-   * its key is deleted.
+   * True for XREADGROUP, which marks entries as delivered. A delivery can't be undone if the client
+   * disconnects. The blocked command fails if its key is deleted.
    */
   readonly delivers?: true;
   /**

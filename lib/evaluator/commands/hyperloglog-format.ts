@@ -115,7 +115,9 @@ function decodeSparse(body: Buffer): Uint8Array {
   return registers;
 }
 
-/** Returns undefined if the registers need the dense encoding. */
+/**
+ * Encodes a HyperLogLog's registers in the sparse format. Returns undefined if they need the dense format.
+ */
 function encodeSparse(registers: Uint8Array): Buffer | undefined {
   const codes = [];
   for (let index = 0; index < REGISTER_COUNT;) {

@@ -12,7 +12,7 @@ const HASH_SEED = 0xadc83b19n;
 const HASH_FACTOR = 0xc6a4a7935bd1e995n;
 const COUNT_MAX = 2n ** 63n - 1n;
 
-/** Returns whether a register has changed. */
+/** Adds an element to a HyperLogLog, and returns whether a register has changed. */
 export function addElement(registers: Uint8Array, element: Bytes): boolean {
   const hash = murmurHash64A(element);
   const index = Number(BigInt.asUintN(INDEX_BITS, hash));
@@ -25,7 +25,7 @@ export function addElement(registers: Uint8Array, element: Bytes): boolean {
   return true;
 }
 
-/** Raises each register to at least that of the other HyperLogLog. Returns how many have changed. */
+/** Merges `other` into `registers` by keeping the maximum of each register. Returns how many have changed. */
 export function raiseRegisters(registers: Uint8Array, other: Uint8Array): number {
   let raisedCount = 0;
   for (let index = 0; index < REGISTER_COUNT; index += 1) {

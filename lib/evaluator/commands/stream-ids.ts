@@ -11,8 +11,8 @@ export type StreamId = bigint;
 const PART_BITS = 64n;
 const PART_MAX = (1n << PART_BITS) - 1n;
 /**
- * The first probes of a search for an id skip this many entries from the end where the id is expected. The
- * search then interpolates, and falls back to binary search after `GUESSES_MAX` probes.
+ * When a stream is searched for an id, the first probes skip this many entries, starting at the end where the
+ * id is expected. The search then interpolates, and falls back to binary search after `GUESSES_MAX` probes.
  */
 const END_STEPS = [0, 7, 55];
 const GUESSES_MAX = 12;

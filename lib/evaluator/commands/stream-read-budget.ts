@@ -17,8 +17,8 @@ export class StreamReadBudget {
   }
 
   /**
-   * Deducts the size of the pages of up to `count` entries from the budget, before they are read. Returns the
-   * index after the last entry that fits.
+   * Deducts the size of the pages of up to `count` entries from the bytes that the command may still read.
+   * Returns the index after the last entry that fits.
    */
   takeRange(stream: Sequence, start: number, count: number): number {
     const { end, bytes } = stream.fit(start, Math.min(stream.size, start + count), this.#pageBytes);
@@ -26,7 +26,7 @@ export class StreamReadBudget {
     return end;
   }
 
-  /** Deducts an entry from the reply budget. Returns false once the budget is exceeded. */
+  /** Counts a stream entry towards the reply's size limit. Returns false once the limit is exceeded. */
   takeEntry(entry: Reply): boolean {
     this.#replyBytes -= sizeOfReply(entry);
     return this.#replyBytes >= 0;

@@ -20,9 +20,9 @@ import { StringDraft } from './string-draft.ts';
 import type { View } from '../view/view.ts';
 
 interface SetOptions {
-  /** At most one of NX, XX and IFEQ. */
+  /** The command's condition option, if it has one: NX, XX or IFEQ. */
   condition?: Option;
-  /** At most one of EX, PX, EXAT, PXAT, KEEPTTL and PERSIST. */
+  /** The command's TTL option, if it has one: EX, PX, EXAT, PXAT, KEEPTTL or PERSIST. */
   lifetime?: Option;
   get?: Option;
 }
@@ -185,7 +185,7 @@ function setRange(view: View, [key, offsetText, part]: Arguments): Reply {
   return part === '' ? view.draft(key, StringDraft).length : writePart(view, key, offset, part);
 }
 
-/** Returns the string's new length. */
+/** Writes bytes into a string value at an offset, and returns the string's new length. */
 function writePart(view: View, key: Bytes, offset: number, part: Bytes): number {
   const value = view.draft(key, StringDraft);
   value.write(offset, part);

@@ -15,8 +15,8 @@ interface Run extends Script {
   readonly view: View;
   respVersion: RespVersion;
   /**
-   * The number of consecutive `redis.call`s that have found no further key to fetch. It is counted only after
-   * the script has accessed unfetched data.
+   * After a script has accessed unfetched data, it keeps running only to reveal more keys to fetch. This
+   * counts its consecutive `redis.call`s that have revealed none, so that it can be aborted.
    */
   idleCallCount: number;
   /** The exception that aborted the script: an internal error, or an exceeded limit. */

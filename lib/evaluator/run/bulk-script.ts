@@ -16,18 +16,21 @@ interface KeySources {
   /** All rows that were available to the script, including those fetched while it ran. */
   readonly items: Rows['items'];
   /**
-   * The rows that the main thread read before the script started. The final write batch can check only these
-   * rows for conflicts.
+   * The rows that the main thread read before the script started. The write request that commits the script
+   * can check only these rows for conflicts.
    */
   readonly given: Rows['items'];
   readonly declared: readonly Bytes[];
 }
 
-/** The final write batch of a commit has room for this many operations on the pages of large collections. */
+/**
+ * A script with too many keys for one write request commits in several. The final, atomic request has room
+ * for this many operations on the pages of large collections.
+ */
 export const PAGE_OPERATIONS_MAX = 4_000;
 /**
- * If a script reads too many keys to check them all in the final write batch, this many of the first are
- * checked. A script usually starts with the keys from which it finds all the others.
+ * If a script reads more keys than its commit request can check for conflicts, that request checks the first
+ * keys read, up to this number. A script usually starts with the keys from which it finds all the others.
  */
 const FIRST_KEYS = 256;
 
@@ -38,8 +41,8 @@ export function fitsBatch(evaluation: Evaluation, batchKeysMax: number): boolean
 }
 
 /**
- * Splits a large script's result. The keys of the final atomic batch stay in `reads` and `writes`, and all
- * other keys move to `bulk`.
+ * Splits the result of a script that uses more keys than one write request may contain. The keys for the
+ * final, atomic request stay in `reads` and `writes`, and all other keys move to `bulk`.
  */
 export function divideBulk(evaluation: Evaluation, sources: KeySources, batchKeysMax: number): Evaluation {
   const { reads, writes, removals, isIncomplete } = evaluation;
@@ -70,8 +73,8 @@ export function isOnlyRemoved(key: Bytes, { reads, writes, removals }: Evaluatio
 }
 
 /**
- * Returns how many keys fit in the final write batch. Each published message uses two operations. Each new
- * page uses one, up to a limit beyond which pages are written in advance.
+ * Returns how many keys fit in the write request that commits a script. Each published message uses two
+ * operations. Each new page uses one, up to a limit beyond which pages are written in advance.
  */
 function roomForKeys({ writes, messages }: Evaluation, batchKeysMax: number): number {
   const pageCount = writes.values().reduce((count, item) => count + (item?.pages?.size ?? 0), 0);

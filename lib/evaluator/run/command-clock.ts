@@ -1,6 +1,9 @@
 import type { Clock } from '../../env/time/clock.ts';
 
-/** TIME normally never goes backwards. It does if the cluster's clock falls behind it by more than this. */
+/**
+ * The reply of TIME goes backwards only if the cluster's clock falls more than this far behind the last
+ * timestamp that a command was given.
+ */
 const LEAD_US_MAX = 1_000_000;
 
 /**

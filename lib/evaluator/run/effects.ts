@@ -8,7 +8,7 @@ import type { Evaluation } from './evaluate.ts';
 
 export type Effect = { readonly dependency: Dependency | undefined } & (
   | { readonly kind: 'check' | 'del' }
-  /** Without `ttlMs`, the key never expires. */
+  /** A `touch` changes only the key's TTL. Without `ttlMs`, the key never expires. */
   | { readonly kind: 'touch'; readonly ttlMs: number | undefined }
   | { readonly kind: 'set'; readonly value: Bytes; readonly ttlMs: number | 'keep' | undefined }
 );

@@ -92,8 +92,8 @@ export interface Evaluation extends Pick<
   /** The number of rows and SCAN or KEYS results that the commands needed, but that had not been fetched. */
   readonly unreadCount: number;
   /**
-   * The keys that don't fit in one atomic write batch, if any. `reads`, `writes` and `removals` omit these
-   * keys.
+   * If a script uses more keys than one write request may contain, this holds the excess keys, which are sent
+   * in separate requests. `reads`, `writes` and `removals` omit them.
    */
   readonly bulk?: BulkKeys;
   readonly hasWholeRead: boolean;

@@ -7,7 +7,10 @@ import { COMMAND_LIMITS } from '../limits.ts';
 import type { Bytes } from '../resp/reply.ts';
 import type { Dependency, Rows, View } from '../view/view.ts';
 
-/** The keys of a large script that don't fit in the final atomic batch of its commit. */
+/**
+ * The keys of a script that exceed the store's limit on keys per write request. They are sent separately from
+ * the request that commits the script.
+ */
 export interface BulkKeys {
   readonly parts: readonly KeyPart[];
   /** The approximate total number of keys that the script used. */

@@ -29,8 +29,8 @@ export interface ScriptRequest extends NamedTransactions {
   readonly rows: Rows & {
     readonly pages?: ReadonlyMap<string, Bytes>;
     /**
-     * If true, DEL blocks to fetch its rows. The primary sets this, because its local reads cost less than
-     * running the script again.
+     * If true, a DEL in a script blocks the worker thread until the keys' rows are fetched. The primary sets
+     * this option, because its local reads cost less than running the script again.
      */
     readonly waitsForDeletes?: boolean;
   };
@@ -40,7 +40,10 @@ export interface ScriptRequest extends NamedTransactions {
    * this many times for rows and key listings, and without limit for pages.
    */
   readonly waitsMax: number | undefined;
-  /** If set, the transaction may use more keys than fit in one atomic write batch (see bulk-script.ts). */
+  /**
+   * If set, the transaction may use more keys than the store accepts in one write request (see
+   * bulk-script.ts).
+   */
   readonly bulk: BulkRequest | undefined;
 }
 

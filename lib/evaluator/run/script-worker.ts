@@ -31,8 +31,8 @@ const scoreCache = new ScoreCache(scoreCacheSizes);
 const writtenPages = new LruCache<string, Bytes>(() => WRITTEN_PAGE_BYTES_MAX);
 const scripts = new ReceivedScripts();
 /**
- * The rows of the last script that used too many keys for one write batch. They are kept for its retry, by
- * `BulkRequest.id`.
+ * The rows of the last script that used more keys than one write request may contain, by `BulkRequest.id`.
+ * They are kept so that a retry of the script need not fetch them all again.
  */
 const bulkItems = new Map<string, Map<Bytes, StoredItem | undefined>>();
 

@@ -9,7 +9,7 @@ type Position = readonly [index: number, offset: number];
 const CHUNK_ITEMS_MAX = 512;
 
 export class ChunkedList<Item> {
-  /** No chunk is empty. */
+  /** The list's items in order, divided into chunks. No chunk is empty. */
   #chunks: Item[][];
   #size: number;
 

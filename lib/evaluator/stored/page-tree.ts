@@ -30,7 +30,7 @@ export interface TreeOptions<Leaf, Type extends MarkedType> {
 
 /** A node of a collection's tree: a page, or the root, which is stored under the collection's own key. */
 export interface Branch<Leaf = unknown> {
-  /** A leaf has the height 0. */
+  /** The number of tree levels below this node, which is 0 for a leaf. */
   readonly height: number;
   /**
    * The entry for this page in its parent's stored index. It is undefined for the root and for a new page.

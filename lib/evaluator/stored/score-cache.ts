@@ -105,7 +105,7 @@ export class ScoreCache {
   }
 }
 
-/** @param members must be in rank order. */
+/** Builds the cached form of a sorted set's leaf page. `members` must be in rank order. */
 export function sortedLeafOf(members: readonly Scored[]): SortedLeaf {
   const run = new SortedRun(members);
   return { scores: run.scores, lowest: members[0]!, highest: members.at(-1)!, run };

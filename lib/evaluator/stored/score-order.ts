@@ -67,8 +67,8 @@ export class ScoreOrder {
   #hasUnreadChanges = true;
   #queryCount = 0;
   /**
-   * The number of members that queries have requested since the first access to an unfetched page. It sizes
-   * the prefetch.
+   * The number of members that queries have requested since the first access to an unfetched page. The count
+   * determines how many pages are prefetched for the retry.
    */
   #missedCount = 0;
 
@@ -187,8 +187,8 @@ export class ScoreOrder {
       const [last] = this.#sliceOf({ span, offset: reach - 1, count: 1, isReversed });
       const near = upTo(last?.[1]);
       const branches = this.#unreadAround(near);
-      // Each subtree has at least one member with its first score. So the first `reach` members lie no
-      // further than the `reach`-th of these scores, and subtrees that start later can be skipped.
+      // The query needs only the first `reach` members. Take each subtree's first score in query order: each
+      // belongs to a member, so a subtree that starts after the `reach`-th such score can be skipped.
       const firstScores = branches
         .map(({ ref }) => (isReversed ? ref!.maxScore : ref!.minScore))
         .filter((score) => has(near, score));

@@ -102,7 +102,7 @@ export function decodeElement(line: Bytes): Bytes {
 
 export interface StreamEntry {
   readonly id: Bytes;
-  /** Each field's name is followed by its value. */
+  /** The stream entry's field names and values, alternating. */
   readonly fields: readonly Bytes[];
 }
 

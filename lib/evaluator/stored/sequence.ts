@@ -31,8 +31,8 @@ import {
 import { type Line, TreeWriter, type WrittenCollection, entriesMaxFor } from './tree-writer.ts';
 
 /**
- * The size of the ends and the index in a list's or stream's root value, relative to a normal page. They are
- * kept small because every write logs the whole root.
+ * A list or stream keeps its first elements, its last elements and its page index in its root value. Each may
+ * take this share of a normal page's size. The share is small because every write logs the whole root.
  */
 const ROOT_SHARE = 1 / 4;
 const ROOT_ENTRIES_MIN = 2;
@@ -180,8 +180,8 @@ export class Sequence {
     const isSmall = (): boolean => sizeOfLines(front) + sizeOfLines(back) <= 2 * endBytes;
     if (this.#middle.size > 0 || (mayBeginPaging && !isSmall())) this.#spill(front, back, endBytes);
     const writer = new TreeWriter(this.#middle.tree, {
-      // A leaf may be up to twice as large as an end in the root, so that an end that has just overflowed
-      // fits in one leaf.
+      // The root value holds the first and last elements, up to `endBytes` at each end. A leaf page may be
+      // twice as large, so that the elements of an end that has just overflowed fit in one leaf.
       leafBytes: Math.min(2 * endBytes, Math.ceil(pageBytesMax * ROOT_SHARE)),
       entriesMax: entriesMaxFor(pageBytes),
       rootEntriesMax: Math.max(ROOT_ENTRIES_MIN, entriesMaxFor(pageBytesMax) * ROOT_SHARE),
@@ -219,8 +219,9 @@ export class Sequence {
   }
 
   /**
-   * Moves the elements of an oversized end from the root value into pages. The outermost element stays in the
-   * root unless it is large, so that the moved elements fit in one leaf instead of slightly overflowing it.
+   * Moves elements into pages when the root value holds too many of the first or last elements. The outermost
+   * element stays in the root unless it is large, so that the moved elements fit in one leaf instead of
+   * slightly overflowing it.
    */
   #spill(front: Bytes[], back: Bytes[], leafBytes: number): void {
     const keptCount = (outermost: Bytes): number => (outermost.length < leafBytes / 2 ? 1 : 0);

@@ -41,8 +41,8 @@ export interface NameSpan {
 }
 
 /**
- * `earliest` uses insertion sort, so it skips its filtering if it would have to keep more sorted runs than
- * this.
+ * Before a merge, `earliest` drops the sorted leaves that can't contribute to the result. It skips this step
+ * if it would keep more than this many leaves, because its insertion sort would be too slow.
  */
 const EARLIEST_MAX = 1_024;
 

@@ -102,7 +102,7 @@ export class TreeWriter<Leaf> {
     let height = Math.max(1, root.height);
     let refs = root.height === 0 ? pack(this.#leaves.itemsOf(root), this.#leaves) : this.#rewrite(root);
     // While the root has a single child, move that child's entries into the root, if they are known to fit.
-    // If the root's capacity is below a page's, that is known only for a newly written child.
+    // If the root's capacity is below a page's, only a newly written child is known to fit.
     for (; refs.length === 1 && height > 1 && this.#fitsRoot(refs[0]!); height -= 1) {
       refs = this.#dissolveIndex(refs[0]!, height - 1);
     }

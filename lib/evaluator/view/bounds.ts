@@ -64,8 +64,8 @@ export function checkReplyBytes({ bounds }: Bounded, replyBytes: number): void {
 }
 
 /**
- * Rejects values and messages that are too large for one write batch, before memory is spent on sending them
- * to the store.
+ * Rejects values and messages that together exceed the size limit of one write request, before memory is
+ * spent on sending them to the store.
  * @throws SplitAndRetry.
  */
 export function checkFitsBatch({ writes, messages }: Bounded): void {

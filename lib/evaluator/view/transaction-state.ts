@@ -44,7 +44,10 @@ export class TransactionState {
   hasTaken = false;
   /** True if the transaction has run a command such as LPOP or LMOVE, even if it found no element. */
   hasPopped = false;
-  /** The total size of the elements removed from lists and sorted sets, and the last one. LTRIM is ignored. */
+  /**
+   * The total size of the elements removed from lists and sorted sets, and the last element removed. LTRIM is
+   * ignored.
+   */
   removed: { readonly bytes: number; readonly last: Bytes } | undefined;
   /** The keys in the commands' arguments. It is undefined unless the transaction has a script. */
   readonly #declaredKeys: ReadonlySet<Bytes> | undefined;

@@ -123,8 +123,8 @@ export interface Rows extends Caches {
   /** Tries to fetch the rows that a DEL is about to delete into `items`, synchronously. */
   readonly awaitDeletedRows?: (keys: Argv) => void;
   /**
-   * True in the thread that serves client connections. Commands that need many pages are not given them
-   * there, and must be retried in a worker thread.
+   * True in the thread that serves client connections. A command that needs many pages would stall other
+   * clients, so it must be retried in a worker thread.
    */
   readonly isMainThread?: boolean;
   /**
@@ -225,8 +225,8 @@ export class View {
   /** The keys of changed strings in `#drafts` that have not been encoded into `writes` yet. */
   readonly #unencodedDrafts = new Set<Bytes>();
   /**
-   * Each collection's member count when a command last accessed it. `saveMembers` derives from it how many
-   * members were added or removed.
+   * Each collection's member count when a command last accessed it. `saveMembers` compares it with the new
+   * count to find how many members were added or removed.
    */
   readonly #sizesBefore = new Map<Bytes, number>();
   /** How many bytes each written value contributes to the memory estimate `heldBytes`. */

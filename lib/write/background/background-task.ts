@@ -12,7 +12,7 @@ export interface PlannedPass {
    * env/time/ticks.ts).
    */
   readonly meetsTicks: boolean;
-  /** Does the work. It handles its own failures. */
+  /** Runs one pass of the background task. The function must handle its own errors. */
   readonly run: () => Promise<void> | void;
 }
 
@@ -46,7 +46,7 @@ export abstract class BackgroundTask {
     return this.#stopping.signal;
   }
 
-  /** Plans the next pass now, in place of a pending one. */
+  /** Schedules the background task's next pass now, and cancels any pass that was already scheduled. */
   protected replan(): void {
     if (this.stopping.aborted) return;
     this.#timer?.cancel();

@@ -52,7 +52,7 @@ interface BoundState {
 const INTERVAL_MS = 100;
 /**
  * The measured size of a prefix omits writes that SQLite has not applied yet. If those writes could exceed
- * the size limit by this share, the evictor asks for a shorter backlog.
+ * the size limit by this share, the evictor asks for them to be applied sooner.
  */
 const LAG_SHARE = 0.1;
 /**

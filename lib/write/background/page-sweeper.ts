@@ -40,7 +40,8 @@ export interface PageSweeperOptions {
 interface Pass {
   readonly roots: PagedRoots;
   /**
-   * Pages written after this LSN are not deleted yet, because the root that references them may still arrive.
+   * Pages written after this LSN are not deleted yet, because their collection's root, which will reference
+   * them, may still arrive.
    */
   readonly throughLsn: number;
   /** The unreferenced pages to delete in the next batch, each with the LSN at which it was written. */

@@ -18,7 +18,8 @@ export class PagedRoots {
   /** The collections that may have unreferenced pages, each with the LSN of its last change. */
   readonly #suspects = new Map<string, number>();
   /**
-   * Changes through this LSN were not tracked, so a full scan is needed. Undefined once that scan has begun.
+   * Changes to large collections through this LSN were not tracked, so garbage collection must scan all
+   * collections. The field is undefined once the scan has begun.
    */
   #missedLsn: number | undefined;
 

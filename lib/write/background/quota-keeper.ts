@@ -3,7 +3,7 @@
  * transaction, so rejections begin a little late. Replicas measure the sizes too, so a new primary knows them
  * at once.
  *
- * Workers of job queues may exceed a quota by a margin, so that they can drain a full queue (see
+ * Workers of job queues may exceed a quota by a limited amount, so that they can drain a full queue (see
  * ../queues/README.md).
  */
 import { ShiplogError } from '../../base/errors.ts';
@@ -31,7 +31,10 @@ interface QuotaState extends Quota {
   refusals: number;
   nextWarningMs: number;
   period: Period;
-  /** The bytes that bookkeeping writes, such as heartbeats, have added since `hasSpareRoom` became false. */
+  /**
+   * The bytes that workers' small writes, such as heartbeats, have added while usage was far above the quota
+   * (see `hasSpareRoom`).
+   */
   overdraftBytes: number;
   readonly takenJobs: TakenJobs;
 }
@@ -46,9 +49,9 @@ interface Period {
 
 const WARNING_INTERVAL_MS = 60_000;
 /**
- * At a full quota, a client may still write this many bytes of unreferenced pages per period, because
- * removing members may rewrite a whole collection. Pages that stay unreferenced are deleted within one
- * period.
+ * At a full quota, a client may still write this many bytes of a collection's pages ahead of its root in each
+ * `PERIOD_MS`, because removing members may rewrite the whole collection. Pages that no root references are
+ * deleted within the same time.
  */
 const AHEAD_BYTES_PER_PERIOD = 128 * MIB;
 const PERIOD_MS = 20_000;
@@ -60,24 +63,25 @@ const TIGHT_SHARE = 0.8;
 const PUSH_SHARE = 0.9;
 const DEQUEUE_EXCESS_SHARE = 0.1;
 /**
- * The minimum margin by which workers may exceed a quota. Size measurements lag, so producers alone could
- * overrun a margin that is only a percentage of a small quota.
+ * Queue workers may exceed even a small storage quota by this many bytes, so that they can drain their
+ * queues. A percentage alone could be used up by producers, because size measurements lag behind writes.
  */
 const DEQUEUE_EXCESS_BYTES_MIN = 64 * MIB;
 /**
- * Workers may exceed a quota by a margin. Until this share of the margin is used, they may enqueue any number
- * of jobs. After that, they may only store as many as were dequeued.
+ * Queue workers get extra space beyond a storage quota. Until this share of the extra space is used, they may
+ * enqueue any number of jobs. Above this share, they may only store as many jobs as were dequeued.
  */
 const SPARE_EXCESS_SHARE = 0.5;
 /**
- * Workers may exceed a quota by a margin. Clients that are configured as workers may write anything until
- * this share of the margin is used. The remainder is reserved for dequeues, which lead to free space.
+ * Queue workers get extra space beyond a storage quota. Clients that are configured as workers may write
+ * anything until this share of the extra space is used. The remainder is reserved for dequeues, because
+ * finishing jobs frees space.
  */
 const DECLARED_EXCESS_SHARE = 0.75;
 /**
- * Bookkeeping writes, such as workers' heartbeats, may add this much after `hasSpareRoom` has become false.
- * Moving many scheduled jobs at once can use up that room until their old pages are garbage-collected, and
- * heartbeats must not fail meanwhile.
+ * Workers' small writes, such as heartbeats, may still add this many bytes when usage is far above the quota
+ * (see `hasSpareRoom`). Moving many scheduled jobs at once can raise usage that far until their old pages are
+ * garbage-collected, and heartbeats must not fail meanwhile.
  */
 const OVERDRAFT_BYTES_MAX = 4 * MIB;
 
@@ -203,8 +207,8 @@ export class QuotaKeeper {
       aheadBytes > AHEAD_BYTES_PER_PERIOD;
     if ((growth.addedBytes > 0 && !mayAdd) || isBeyondAllowance) throw this.#refuse(state, usedBytes, FULL);
     state.overdraftBytes = overdraftBytes;
-    // Each dequeue resets the allowance for bookkeeping writes, because each job may store a status and a
-    // result.
+    // At a full quota, workers may add only `BOOKKEEPING_BYTES_MAX` of small writes such as job statuses.
+    // Restart the byte count at each dequeue, because each job may need to store a status and a result.
     state.period = {
       ...period,
       aheadBytes,
@@ -229,7 +233,8 @@ export class QuotaKeeper {
 }
 
 /**
- * Workers may exceed a quota by a margin. Returns the used share of that margin, negative below the quota.
+ * Queue workers get extra space beyond a storage quota, so that they can drain their queues. Returns the
+ * share of the extra space that is in use, which is negative below the quota.
  */
 function excessShareOf({ quotaBytes }: Quota, usedBytes: number): number {
   return (usedBytes - quotaBytes) / Math.max(DEQUEUE_EXCESS_SHARE * quotaBytes, DEQUEUE_EXCESS_BYTES_MIN);

@@ -15,24 +15,24 @@ import {
  */
 const PENALTY_MS = 10_000;
 /**
- * A write may wait this long for a gateway to confirm an invalidation. Any further delay is added to the
- * gateway's debt, and at `DEBT_MS_MAX` the gateway is denied a lease for a while.
+ * A write may wait this long for a gateway to confirm a cache invalidation, at no cost to the gateway. The
+ * primary adds up any further delay, and at `DEBT_MS_MAX` it stops the gateway from caching for a while.
  */
 const FREE_WAIT_MS = 50;
 const DEBT_MS_MAX = 250;
 /**
- * One delayed write counts against a gateway by at most this much, because the primary itself may have
- * stalled.
+ * The primary adds up how long each gateway's cache delays writes, in order to penalize slow gateways. One
+ * write adds at most this much, because the primary itself may have stalled.
  */
 const CHARGE_MS_MAX = 150;
 /**
- * Each cache hit offsets this much of the write delay that a gateway has caused. It is about the time that a
- * node needs to read one key.
+ * The primary adds up how long each gateway's cache delays writes, and subtracts this much for each cache
+ * hit. It is about the time that the hit saves a node.
  */
 const REPAID_MS_PER_HIT = 0.01;
 /**
- * The write delay that is held against a gateway decays by this share of the elapsed time, except during a
- * penalty.
+ * The primary adds up how long each gateway's cache delays writes. The total shrinks by this share of the
+ * elapsed time, so that old delays are forgiven, except while the gateway is barred from caching.
  */
 const REPAID_TIME_SHARE = 0.01;
 /** A gateway that has not polled for this long, which is longer than a lease, is idle or dead. */
@@ -56,7 +56,10 @@ export class Account {
   leaseEndsMs = -Infinity;
   /** The memory that the primary uses to track this gateway's requested and leased keys. */
   bytes = 0;
-  /** True once the primary has logged the warning that this gateway has used up its share of the memory. */
+  /**
+   * True once the primary has logged the warning that this gateway has used up its share of the memory for
+   * tracking cached keys.
+   */
   wasFull = false;
   readonly #clock: Clock;
   /** The keys that the gateway has asked to cache, and for which it has had no response yet. */
@@ -178,7 +181,7 @@ export class Account {
     });
   }
 
-  /** Ends the wait of `untilNews`. */
+  /** Wakes the gateway's long poll, if it is waiting in `untilNews`. */
   wake(): void {
     this.#wake?.();
     this.#wake = undefined;

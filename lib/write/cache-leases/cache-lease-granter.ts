@@ -43,7 +43,8 @@ export interface CacheLeaseTerms {
    */
   hasMark(): boolean;
   /**
-   * Returns true if the flag that this node has granted cache leases is on disk. If not, starts to write it.
+   * Returns true if the data directory records that this node may have granted cache leases. Otherwise it
+   * starts to write that flag, which a restarted node needs in order to wait for the leases to expire.
    */
   ensureMark(): boolean;
 }
@@ -125,8 +126,8 @@ export class CacheLeaseGranter {
     }
     const startsOver = poll.basisId === undefined;
     const continues = !startsOver && known?.basisId === poll.basisId && poll.number === known.lastNumber + 1;
-    // Process the poll's confirmations even if the poll is rejected below. A primary that is stepping down or
-    // stopping waits for them.
+    // Process the invalidations that the gateway confirms, even if its poll is rejected below. A primary that
+    // is stepping down or stopping waits for these confirmations.
     let offence;
     if (known !== undefined && (startsOver || continues)) {
       offence = known.notePoll(poll);
@@ -143,8 +144,9 @@ export class CacheLeaseGranter {
     account.basisId = basisId;
     metrics.nearCacheHits.increment(poll.hits);
     this.#takeOffers(account, poll.offers);
-    // Respond at once if the gateway has just been penalized, so that it releases its lease. Do the same if
-    // it is shrinking its cache, and probably has more evicted keys to report.
+    // Respond at once if the gateway has just been barred from caching for delaying writes, so that it
+    // releases its lease. Do the same if it is shrinking its cache, and probably has more evicted keys to
+    // report.
     const isUrgent =
       offence === 'slow' || (poll.returns.length === POLL_KEYS_MAX && poll.offers.length === 0);
     return await this.#answer(account, poll, isUrgent);
@@ -189,7 +191,8 @@ export class CacheLeaseGranter {
   }
 
   /**
-   * Registers a new gateway. At the limit, it replaces a gateway without a lease, or else returns undefined.
+   * Registers a new caching gateway. If too many are registered, the new gateway replaces one that has no
+   * lease. Returns undefined if none can be replaced.
    */
   #open(poll: CacheLeasePoll): Account | undefined {
     if (this.#accounts.size >= GATEWAYS_MAX) {

@@ -53,11 +53,14 @@ export interface WriteBarrier {
 }
 
 interface HeldWrite {
-  /** Undefined for a write barrier, whose write is still being computed. */
+  /**
+   * The waiting write. It is undefined for a write barrier, which blocks keys for a write that is still being
+   * computed.
+   */
   write: CommitRequest | undefined;
   /**
-   * Set only for a write barrier. Called once, when no invalidation, lock or earlier write blocks the
-   * barrier.
+   * A write barrier blocks keys for a write that is still being computed. Only a barrier has this callback,
+   * which is called once, when no invalidation, lock or earlier write is in the barrier's way.
    */
   onFree?: (() => void) | undefined;
   readonly ownLocks: KeyLocks | undefined;
@@ -97,7 +100,7 @@ export class InvalidationGate {
     return this.#held.length > 0;
   }
 
-  /** The operations that wait here or in the queue. */
+  /** The number of operations that are in the write queue, or are waiting to enter it. */
   get queueOperations(): number {
     return this.#options.groupCommit.queueOperations + this.#heldKeys.size;
   }
@@ -161,7 +164,10 @@ export class InvalidationGate {
     return this.#locks.values().some((locks) => locks.isLocked(key));
   }
 
-  /** Works like `GroupCommit.whenFlushed`, and also waits for the writes that are held now. */
+  /**
+   * Calls back once all current writes have their results, including writes that still wait for a cache
+   * invalidation or a lock.
+   */
   whenFlushed(callback: () => void): void {
     const { groupCommit, clock } = this.#options;
     if (this.holdsWrites) this.#flushWaiters.push({ sinceMs: clock.monotonicMs(), callback });

@@ -42,7 +42,8 @@ export class FillRules {
   }
 
   /**
-   * Narrows a read to the keys that may be written asynchronously. Returns undefined if it has no such keys.
+   * Returns the part of a read's keys or prefix for which asynchronous cache writes are enabled, or undefined
+   * if there is no such part.
    */
   covered(read: ReadKeys): ReadKeys | undefined {
     if ('keys' in read) {

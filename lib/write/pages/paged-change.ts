@@ -64,7 +64,7 @@ export class PagedChange {
     this.#existsBefore = existsBefore;
   }
 
-  /** The request is atomic, so only its last write of each key counts. */
+  /** The request's last write of each key. Earlier writes don't matter, because the request is atomic. */
   get lastWrites(): Iterable<DataOperation> {
     return this.#lastWrites.values();
   }

@@ -23,7 +23,10 @@ export class BoundGuard {
     this.#prefixes = bounds.filter(({ evictsAll }) => evictsAll).map(({ prefix }) => prefix);
   }
 
-  /** @throws ShiplogError `evictable-queue`. */
+  /**
+   * Rejects a request that creates a list or stream under a prefix where any key may be evicted.
+   * @throws ShiplogError `evictable-queue`.
+   */
   review(change: PagedChange): void {
     for (const key of change.writtenKeys) {
       if (!isSequence(change.rowAfter(key)?.value)) continue;

@@ -21,7 +21,10 @@ export interface ReviewedBatch {
 export class DiskGuard {
   readonly #takenJobs = new TakenJobs();
 
-  /** @throws ShiplogError `disk-full`. */
+  /**
+   * Rejects a batch unless it may use the space that is left on a nearly full disk.
+   * @throws ShiplogError `disk-full`.
+   */
   review(batch: ReviewedBatch, shortage: DiskShortage): void {
     const { change, isMerged, role, onlyDeletes, groupBytes, nowMs } = batch;
     const flow = flowOf(change);
@@ -48,8 +51,9 @@ export class DiskGuard {
 }
 
 /**
- * A request that combines several transactions may use the disk's reserve only if it adds no data, because
- * any other write could be bundled with a dequeue. A rejected request is split in half and retried.
+ * A request that combines several transactions may use the disk space that is reserved for queue workers only
+ * if it adds no data, because any other write could be bundled with a dequeue. A rejected request is split in
+ * half and retried.
  */
 function mergedUseOf(change: PagedChange, { listKeys, listGain }: QueueFlow): ReserveUse | undefined {
   const drains = listKeys.length === 0 || listGain < 0;

@@ -15,8 +15,8 @@ const DEQUEUE_MEMORY_MS = 600_000;
 
 export class TakenJobs {
   /**
-   * How many dequeued jobs may still be stored again. Lists and sorted sets have separate allowances, so that
-   * pushes to lists can't use up the allowance for retries, which go to sorted sets.
+   * How many dequeued jobs workers may still store again at a full quota or disk. Lists and sorted sets are
+   * counted separately, so that pushes to lists can't crowd out retries, which go to sorted sets.
    */
   readonly #counts = { list: 0, sorted: 0 };
   #lastDequeueMs = -Infinity;

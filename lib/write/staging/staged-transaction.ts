@@ -53,7 +53,8 @@ export class StagedTransaction implements KeyLocks {
   }
 
   /**
-   * Checks the conditions of a part, and keeps its deletes if they all hold. Its keys must be locked.
+   * Checks the conditions in one chunk (part) of a large transaction. If they all hold, it keeps the chunk's
+   * deletes for the commit. The chunk's keys must be locked.
    * @param versions the current version of each operation's key.
    * @returns the indexes of the operations whose conditions do not hold.
    */
@@ -73,7 +74,8 @@ export class StagedTransaction implements KeyLocks {
       freedBytes += version.bytes;
     }
     if (attempt > this.#attempt) this.#beginAttempt(attempt);
-    // A request that was delayed in a proxy may belong to an earlier attempt.
+    // Check the attempt number, because a request that was delayed in a proxy may belong to an earlier
+    // attempt of the transaction.
     if (changed.length === 0 && attempt === this.#attempt && !this.#parts.has(part)) {
       const payload = encodeOperations(deletes);
       this.#parts.set(part, { payload, operationCount: deletes.length, freedBytes });
@@ -82,7 +84,9 @@ export class StagedTransaction implements KeyLocks {
     return changed;
   }
 
-  /** Returns true if every part of this attempt has arrived, and has passed its conditions. */
+  /**
+   * Returns true if all chunks of this attempt of the transaction have arrived, and their conditions held.
+   */
   isComplete(attempt: number, partCount: number): boolean {
     return attempt === this.#attempt && partCount === this.#parts.size;
   }

@@ -1,6 +1,7 @@
 /**
- * Holds the transactions that gateways send in parts, because they have more keys than one batch takes. The
- * transactions live only in memory, so one that does not commit leaves no trace. README.md explains the design.
+ * Holds the transactions that gateways send in parts, because they have more keys than one atomic write
+ * request may contain. The transactions live only in memory, so one that does not commit leaves no trace.
+ * README.md explains the design.
  */
 import { ShiplogError, expectedError } from '../../base/errors.ts';
 import { LIMITS, MIB } from '../../base/limits.ts';
@@ -30,13 +31,19 @@ export interface StagingOptions {
 
 interface OpenTransaction {
   readonly transaction: StagedTransaction;
-  /** Locks keep out only the writes of this primary, so they mean nothing in a later epoch. */
+  /**
+   * The epoch (the primary's term) in which the transaction began. Its locks block only writes on this
+   * primary, so they are invalid in a later epoch.
+   */
   readonly epochId: string;
   readonly startMs: number;
   timeout?: Timer;
 }
 
-/** The memory for all transactions together. The largest script that a gateway allows fits. */
+/**
+ * The memory limit for all large transactions that are waiting to commit. It is high enough for the largest
+ * script that a gateway allows.
+ */
 const BYTES_MAX = 384 * MIB;
 const TRANSACTIONS_MAX = 64;
 
@@ -114,7 +121,7 @@ export class StagingArea {
     return transaction;
   }
 
-  /** Releases a transaction's locks, and forgets its parts. */
+  /** Releases a transaction's locks, and discards the deletes that it has sent ahead of its commit. */
   #end(id: string): void {
     const open = this.#open.get(id);
     if (open === undefined) return;
@@ -132,8 +139,8 @@ export class StagingArea {
   }
 
   /**
-   * Prevents deadlocks by the wound-wait scheme: a transaction waits for older ones, and aborts the younger ones that
-   * are in its way. That applies to keys and to memory alike.
+   * Prevents deadlocks by the wound-wait scheme: a transaction waits for older ones, and aborts the younger
+   * ones that are in its way. The rule applies whether they compete for keys or for memory.
    * @returns false if the transaction has to wait.
    */
   #tryLock(own: StagedTransaction, keys: readonly string[]): boolean {
@@ -200,7 +207,10 @@ export class StagingArea {
   }
 }
 
-/** Staged deletes skip the checks of the write queue. That is safe for all keys but the pages of large collections. */
+/**
+ * Validates an operation that a large transaction sends ahead of its commit. Deletes sent this way skip the
+ * write queue's checks, which is safe for all keys except the pages of large collections.
+ */
 function checkStageable({ operation: { kind, key } }: ConditionalOperation): void {
   if ((kind === 'check' || kind === 'delete') && !isPageKey(key)) return;
   throw new ShiplogError(

@@ -96,7 +96,8 @@ function checkAfterScripts(module: EmscriptenModule, check: () => void): void {
     try {
       return evaluate(...args);
     } finally {
-      // An error from `check` deliberately replaces a WebAssembly trap, because it explains the trap's cause.
+      // If the script crashed with a WebAssembly trap, an error from `check` deliberately replaces the trap,
+      // because the error names the cause, such as a stack overflow.
       check();
     }
   };
