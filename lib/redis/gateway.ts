@@ -72,7 +72,7 @@ export interface GatewayOptions extends GatewaySettings {
   readonly leafBytes?: number | undefined;
   /**
    * The maximum number of keys that a script commits in one batch. Tests set a tiny limit, so that ordinary
-   * scripts exercise the code for very large scripts.
+   * scripts exercise the code that commits a script's writes in several requests.
    */
   readonly scriptBatchKeys?: number | undefined;
   /** Overrides the size of the caches for collection pages. Tests set a tiny size to force evictions. */
@@ -89,11 +89,14 @@ const DRAIN_MS = 3_000;
  */
 const ABORT_GRACE = '1s';
 /**
- * The page cache and the near cache may each use this share of the memory that is not taken by buffered
- * commands and replies.
+ * The gateway's caches of collection pages and of frequently read keys may each use this share of the memory
+ * that is not taken by buffered commands and replies.
  */
 const CACHE_SHARE = 0.25;
-/** The size limit of the cache of decoded collections, as a fraction of the near cache's size limit. */
+/**
+ * The size limit of the cache of decoded collections, as a fraction of the size limit of the near cache (the
+ * gateway's cache of frequently read keys).
+ */
 const DECODED_SHARE = 0.25;
 /**
  * Unread pub/sub messages may use this share of the memory budget. The remainder ensures that slow

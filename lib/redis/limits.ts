@@ -40,7 +40,7 @@ export const GATEWAY_LIMITS = {
    * separate thread, so that they don't delay short scripts.
    */
   longScript: { lua: { stepsMax: 200_000_000, memoryMib: 256 }, msMax: 10_000 },
-  /** The time limit for a script that uses more keys than fit in one write batch. */
+  /** The time limit for a script that uses more keys than the primary accepts in one write request. */
   bulkScriptMsMax: 60_000,
   /**
    * The time limit for the thread that runs large reads, such as HGETALL of a big hash. It can be generous,

@@ -22,7 +22,10 @@ export interface CommitHost {
   readonly clock: Clock;
   readonly metrics: Pick<Metrics, 'redisDeclined'>;
   readonly queueActivity: QueueActivity;
-  /** @throws ShiplogError `not-primary`, or `outdated-member` unless all members know these operations. */
+  /**
+   * Returns what the primary needs to commit writes.
+   * @throws ShiplogError `not-primary`, or `outdated-member` if a node is too old to support `operations`.
+   */
   readonly writable: (operations: readonly RequestedOperation[]) => WriteTarget;
   /**
    * Called before each write. @throws ShiplogError if there are too few replicas for the requested

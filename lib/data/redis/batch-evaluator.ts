@@ -31,8 +31,8 @@ interface Work {
   readonly commandCount: number;
   readonly table: TableRows;
   /**
-   * The evaluator's input. It shares its maps with `table`, so it includes every row that `table` reads
-   * later.
+   * The rows that the commands are evaluated against. The maps are shared with `table`, so rows that `table`
+   * reads later appear here too.
    */
   readonly rows: ScriptRequest['rows'];
 }
@@ -61,8 +61,8 @@ const BOUNDS = { replyBytesMax, heldBytesMax, keysMax };
  */
 const WAITS_BY_RUN = [8, 8, Infinity, Infinity, Infinity];
 /**
- * Extra row fetches allowed for each script. BullMQ needs six to finish a job, trim an old job and get the
- * next.
+ * For each script in a batch, the worker thread may fetch this many more rows from the main thread. The
+ * number suits BullMQ, whose script needs six fetches to finish a job, trim an old job and get the next job.
  */
 const WAITS_PER_SCRIPT = 7;
 
@@ -85,8 +85,8 @@ export class BatchEvaluator {
   }
 
   /**
-   * @param isOnProbation true if one of the scripts is on probation: it has yet to complete within the
-   * limits.
+   * Runs the calls' commands against the table, without committing their writes.
+   * @param isOnProbation true if one of the scripts has yet to complete within the primary's resource limits.
    * @throws the errors of `TableRows` and of `ScriptThread.evaluate`.
    */
   async evaluate(
@@ -96,7 +96,8 @@ export class BatchEvaluator {
   ): Promise<EvaluatedBatch> {
     const prefetching = engine.prefetchFromDisk(calls.flatMap(({ storedKeys }) => storedKeys));
     if (prefetching !== undefined) await prefetching;
-    // The rows are read only once a thread is free, so that they have the least time to change.
+    // Read the rows only once a thread is free. Reading earlier would give concurrent writes more time to
+    // change the rows, which forces a retry.
     const inThread = (thread: ScriptThread): Promise<EvaluatedBatch> =>
       evaluateIn(thread, this.#workOf(calls, engine), this.#derivedKeys);
     if (calls.some(({ scriptCount }) => scriptCount > 0)) {
@@ -212,7 +213,8 @@ async function evaluateIn(
     table.readPages(miss.key, miss.pageIds);
     return { pages: new Map(miss.pageIds.map((id) => [id, table.pages.get(id)!])) };
   };
-  // Another evaluation would repeat every script, so a batch with more scripts may fetch more rows on demand.
+  // A thread that exceeds its limit on row fetches has to run all scripts of the batch again. That costs more
+  // with more scripts, so the limit grows with the number of scripts.
   const scriptCount = calls.reduce((count, call) => count + call.scriptCount, 0);
   for (const waitCount of WAITS_BY_RUN) {
     const waitsMax = waitCount + WAITS_PER_SCRIPT * scriptCount;

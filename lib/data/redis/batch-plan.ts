@@ -20,17 +20,27 @@ import { Declined, type RedisCall } from './redis-call.ts';
 import type { EvaluatedBatch } from './batch-evaluator.ts';
 
 export interface BatchPlan {
-  /** The batch's first request. All calls in the batch have the same token and ack level. */
+  /**
+   * The batch's first request. All calls in the batch have the same access token, and require the same number
+   * of replica acknowledgements.
+   */
   readonly write: RedisWrite;
-  /** The calls that get a response. Waiters that stay blocked are not included. */
+  /**
+   * The calls that get a response. Blocking commands, such as BRPOP, that have found no element are not
+   * included.
+   */
   readonly calls: readonly RedisCall[];
-  /** Never empty. Each row that the commands have read has a condition, which detects concurrent changes. */
+  /**
+   * The operations to commit (at least one). Each row that the commands have read has a condition, which
+   * detects concurrent changes.
+   */
   readonly operations: readonly ConditionalOperation[];
   readonly answers: readonly PlannedAnswer[];
   /** The stored keys that the batch changes, excluding the keys of collection pages. */
   readonly writtenKeys: readonly string[];
   /**
-   * The keys under which pub/sub messages are logged. They leave no rows, so they need no key reservation.
+   * The keys under which pub/sub messages are logged. Messages leave no rows and so can't conflict, which is
+   * why the batch need not reserve their keys.
    */
   readonly messageKeys: readonly string[];
   readonly flows: readonly KeyFlow[];
@@ -85,8 +95,9 @@ export function noChange({ prefix }: KeyLayout): readonly ConditionalOperation[]
 }
 
 /**
- * Checks that scripts wrote only their declared keys, if the gateway has assumed so. The gateway has ordered
- * the request against its other writes by those keys alone.
+ * Checks that scripts wrote only their declared keys, if the gateway's request relies on that. The gateway
+ * has ordered the request against its other writes by the declared keys alone, so a write to another key
+ * could be applied out of order.
  * @throws Declined if a script wrote another key.
  */
 function checkDeclarations(calls: readonly RedisCall[], { evaluation }: EvaluatedBatch): void {

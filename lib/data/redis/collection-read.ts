@@ -34,7 +34,10 @@ class Prefetching extends Error {
   }
 }
 
-/** A read restarts after each prefetch. This many prefetches are enough to reach the tree's first leaves. */
+/**
+ * Limits how often a collection read pauses to load pages from disk in the background, because the read
+ * restarts after each pause. The limit is enough to descend the collection's tree to its first leaves.
+ */
 const PREFETCHES_MAX = 6;
 /**
  * Limits the bytes that one request reads. An intact tree stays below the limit even with the largest
@@ -94,8 +97,9 @@ function readOnce(
   if (type === 'string') return undefined;
   const source = (ids: readonly string[]): Bytes[] => readPages(ids.map((id) => pageKeyOf(key, id)));
   const page = readMemberPage({ key: bytesOfText(key), type, value, source }, request);
-  // The CLI of release 0.33.0 reads whole streams with this limit, and copying a stream with its `get | set`
-  // would lose the consumer groups. This error makes its `get` print the raw stored value instead.
+  // The CLI of release 0.33.0, which is recognized by its page size, does not read a stream's consumer
+  // groups. Copying a stream with that CLI would lose the groups. The error makes its `get` command print the
+  // raw stored value instead.
   if (page.groupsCursor !== undefined && request.limit === PAGE_MEMBERS_MAX && request.groups !== true) {
     const message = `${JSON.stringify(key)} has consumer groups: to read it whole, use release 0.34.0 or later`;
     throw new ShiplogError('damages-collection', message);

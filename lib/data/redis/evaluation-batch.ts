@@ -37,11 +37,14 @@ export class EvaluationBatch {
   readonly #dependencies: EvaluationBatchDependencies;
   /** The calls that have no answer yet. */
   #calls: readonly RedisCall[];
-  /** The stored keys that the batch reserves before each attempt. */
+  /**
+   * The stored keys that the batch reserves before each attempt, so that competing gateway transactions wait
+   * instead of causing a conflict.
+   */
   readonly #reservedKeys: Set<string>;
   /**
-   * The stored keys involved in earlier conflicts. A write barrier blocks other writes to them during the
-   * retry.
+   * The stored keys involved in this batch's earlier conflicts. Other writes to the keys are blocked during
+   * the retry, so that the conflict does not repeat.
    */
   readonly #barrierKeys = new Set<string>();
 
@@ -51,7 +54,10 @@ export class EvaluationBatch {
     this.#reservedKeys = new Set(calls.flatMap(({ storedKeys }) => storedKeys));
   }
 
-  /** Resolves or rejects every call, except the waiters that stay blocked. Never rejects. */
+  /**
+   * Resolves or rejects every call, except the blocking commands (such as BRPOP) that find no element. Never
+   * rejects.
+   */
   async run(): Promise<void> {
     try {
       for (let attemptCount = 0; attemptCount < REDIS_LIMITS.attemptsMax; attemptCount += 1) {
@@ -83,8 +89,9 @@ export class EvaluationBatch {
   /** Evaluates and commits the batch once. Returns false if it has to be retried. */
   async #attempt(): Promise<boolean> {
     const { clock, reservations, commits } = this.#dependencies;
-    // Reserve the keys before raising the write barrier. The barrier could otherwise block the write of the
-    // client whose reservation this batch is waiting for.
+    // Reserve the keys first, and only then block other writes to them with a barrier. In the opposite order,
+    // the batch could wait for another client's reservation while blocking the write that would end that
+    // reservation.
     const reservation = await reservations.take([...this.#reservedKeys]);
     let barrier: WriteBarrier | undefined;
     try {
@@ -93,16 +100,17 @@ export class EvaluationBatch {
       if (barrier !== undefined) await barrier.ready;
       const startMs = clock.monotonicMs();
       const plan = await this.#plan(target.engine);
-      // Check for writes as well as replies: an XREADGROUP that stays blocked may still have created its
-      // consumer.
+      // There is nothing to commit if the batch has neither replies nor writes. Writes count separately,
+      // because an XREADGROUP that stays blocked may still have created its consumer.
       if (plan.calls.length + plan.writtenKeys.length === 0) return true;
       // An element that is popped for a dead gateway is lost. So check that each gateway is alive, and
-      // otherwise retry without its waiters.
+      // otherwise retry without the dead gateway's blocked commands.
       const checks = plan.calls
         .filter((call) => call instanceof RegisteredWaiter)
         .map((waiter) => waiter.mayBeServedAt(startMs));
       if (checks.length > 0 && (await Promise.all(checks)).includes(false)) return false;
-      // A gateway's session may have ended in the meantime and cancelled its waiters. Retry without them.
+      // A gateway may have disconnected during the evaluation, which cancels its blocked commands. Retry the
+      // batch without the cancelled commands, so that no element is popped for them.
       if (plan.calls.some(({ isAnswered }) => isAnswered)) return false;
       const undeclared = plan.writtenKeys.filter((key) => !this.#reservedKeys.has(key));
       for (const key of undeclared) this.#reservedKeys.add(key);
@@ -161,8 +169,9 @@ export class EvaluationBatch {
   }
 
   /**
-   * Bisects a failed batch of waiters. The waiter that fails is declined, and its gateway pops the element
-   * itself. Newer waiters stay blocked, because they would fail on the same element.
+   * Bisects a failed batch of blocked commands to find the command that fails. The primary tells that
+   * command's gateway to pop the element itself. Newer commands stay blocked, because they would fail on the
+   * same element.
    */
   async #recoverWaiters(waiters: readonly RegisteredWaiter[], error: unknown): Promise<void> {
     if (waiters.length <= 1) return this.#decline(waiters, error);

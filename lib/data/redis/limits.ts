@@ -6,7 +6,10 @@ import { KIB, MIB } from '../../base/limits.ts';
  */
 export const REDIS_LIMITS = {
   callsMax: 64,
-  /** At most this many blocked commands join a batch because they wait for its keys. */
+  /**
+   * A batch that uses a key also serves the commands (such as BRPOP) that are blocked on the key, up to this
+   * many.
+   */
   batchedWaitersMax: 128,
   /** Limits the memory of all blocked commands that are registered with one access token. */
   registrationBytesPerTokenMax: 128 * MIB,
@@ -15,12 +18,18 @@ export const REDIS_LIMITS = {
   attemptsMax: 5,
   /** Limits the total size of the rows and collection pages that a batch reads. */
   readBytesMax: 4 * MIB,
-  /** Replies are stored in idempotency records, which must fit into one log frame with the batch's writes. */
+  /**
+   * Limits the total size of a batch's replies. Replies are stored in idempotency records, which must fit
+   * into one log frame with the batch's writes.
+   */
   replyBytesMax: 128 * KIB,
   /** Limits the data that a batch creates in memory, and the values and pages that it writes. */
   heldBytesMax: 4 * MIB,
   keysMax: 2_048,
-  /** A batch that exceeds one of these limits moves from the main thread to a worker thread. */
+  /**
+   * A batch that exceeds one of these limits moves from the main thread to a worker thread, so that it does
+   * not stall the primary's other requests.
+   */
   mainThread: { commandBytesMax: 64 * KIB, readBytesMax: 128 * KIB, pagesMax: 32, msMax: 5 },
   mainThreadScoreCache: { indexBytes: 2 * MIB, scoreBytes: 64 * KIB, nameBytes: 256 * KIB },
   scriptThread: {

@@ -44,10 +44,16 @@ class TooLargeToSort extends Error {}
 const SCANNED_BYTES_MAX = MIB;
 /** The fixed cost that each member adds to the scanned bytes, because even an empty member takes time. */
 const MEMBER_OVERHEAD_BYTES = 64;
-/** A sorted set's leaves are not ordered by score, so sorting may have to read one leaf for each result. */
+/**
+ * Limits the pages that one request reads to list a sorted set by score. The pages are not ordered by score,
+ * so sorting may have to read one page for each result.
+ */
 const SORTED_PAGES_MAX = 320;
 const SORTED_MEMBERS_MAX = 100_000;
-/** A search sorts the whole set again for each request, so it has a lower limit. */
+/**
+ * The largest sorted set that a text search returns in score order. The limit is low, because each search
+ * request sorts the whole set again.
+ */
 const SEARCHED_SORTED_MEMBERS_MAX = 20_000;
 const SLICE_LINES_MAX = 1_024;
 const SHOWN_GROUPS_MAX = 100;

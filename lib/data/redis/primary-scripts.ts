@@ -18,7 +18,8 @@ interface Conduct {
 
 const PROVEN: Conduct = { banMs: 0, banEndsMs: -Infinity };
 /**
- * The first ban is short, because the cause may have been a stalled machine or another script in the batch.
+ * A script that exceeds a resource limit is banned from the primary for a while. The first ban is short,
+ * because the cause may have been a stalled machine or another script in the batch.
  */
 const BAN_MS_MIN = 2_000;
 const BAN_MS_MAX = 600_000;
@@ -28,7 +29,10 @@ const CONDUCTS_MAX = 4_096;
 export class PrimaryScripts {
   readonly #clock: Clock;
   readonly #cache = new ScriptCache();
-  /** The ban status of recently run scripts, keyed by token namespace and SHA-1. Each counts as size 1. */
+  /**
+   * The ban status of recently run scripts, keyed by token namespace and SHA-1. The cache limits the number
+   * of entries, not their bytes.
+   */
   readonly #conducts = new LruCache<string, Conduct>(() => CONDUCTS_MAX);
 
   constructor(clock: Clock) {

@@ -148,8 +148,9 @@ function checkAdmission({ write, scriptCount, queueKeys, storedKeys }: RedisCall
   if (scriptCount > REDIS_LIMITS.scriptsMax || storedKeys.length > REDIS_LIMITS.keysMax) {
     throw new Declined('too-large');
   }
-  // If the response is lost, the gateway resolves the in-doubt request with an empty write to one of its
-  // keys, or to the database prefix if it has none. The token must allow that write.
+  // If the response is lost, the gateway finds out whether the request was applied by sending an empty write
+  // to one of the request's keys, or to the database prefix if there are no keys. The token must allow that
+  // write.
   if (!queueKeys.every((key) => write.grant.covers(key))) throw new Declined('token');
   for (const key of storedKeys) write.noteKey(key);
 }

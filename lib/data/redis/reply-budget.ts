@@ -11,8 +11,8 @@ const LOW_SPACE_RECORD_BYTES_MAX = 128;
 
 /**
  * Limits the disk space that replies use in idempotency records. A node keeps a bounded number of records, so
- * each record gets a fixed allowance. Larger replies draw on a shared reserve, which refills over the
- * records' retention period.
+ * each record may use `BYTES_PER_RECORD` bytes. Larger replies draw on a shared reserve, which refills over
+ * the records' retention period.
  */
 export class ReplyBudget {
   readonly #clock: Clock;

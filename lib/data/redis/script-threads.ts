@@ -20,7 +20,10 @@ export class ScriptThreads {
   /** The idle threads, as a stack: the most recently used thread has the warmest caches. */
   readonly #free: ScriptThread[] = [];
   #waiters: Waiter[] = [];
-  /** The thread that is running a script on probation, or is restarting after such a script was killed. */
+  /**
+   * The thread that is running a script on probation (a script that has yet to complete within the resource
+   * limits), or is restarting because that script was killed.
+   */
   #probationThread: ScriptThread | undefined;
   #isProbationThreadRecovering = false;
   #state: 'unused' | 'running' | 'stopped' = 'unused';
@@ -31,7 +34,8 @@ export class ScriptThreads {
 
   /**
    * Runs `work` with exclusive use of a thread. The first call starts both threads.
-   * @throws Declined if the script is on probation, and the thread for such scripts is restarting.
+   * @throws Declined if the script has yet to complete within the resource limits (`isOnProbation`), and the
+   * thread for unproven scripts is restarting.
    */
   async use<Result>(
     isOnProbation: boolean,
@@ -82,8 +86,9 @@ export class ScriptThreads {
   }
 
   #assign(): void {
-    // Decline scripts on probation while their thread restarts. If they waited, they would delay the later
-    // writes that their gateways have to order behind them.
+    // While the thread for unproven scripts restarts, tell the gateways to run unproven scripts themselves. A
+    // gateway keeps its writes in order, so a script that waited here would also delay the gateway's later
+    // writes.
     if (this.#isProbationThreadRecovering) {
       for (const { isOnProbation, decline } of this.#waiters) {
         if (isOnProbation) decline(new Declined('script-limit'));

@@ -4,7 +4,10 @@ import type { Reply, RespVersion } from '../../evaluator/resp/reply.ts';
 import type { Argv } from '../../evaluator/resp/argv.ts';
 import type { Database } from '../store/database.ts';
 
-/** A blocking command without its client. Clients whose commands differ only in the timeout can share it. */
+/**
+ * A blocking command (such as BRPOP), without any per-client state. Clients whose commands differ only in the
+ * timeout can share one instance.
+ */
 export class BlockedCommand {
   readonly argv: Argv;
   readonly blocking: Blocking;
@@ -52,7 +55,10 @@ export class BlockedCommand {
     return keysOf(dataCommandOf(this.argv), this.argv);
   }
 
-  /** The commands that one non-blocking attempt runs: this command, and any reads needed to resolve `$`. */
+  /**
+   * The commands that one non-blocking attempt runs: this command, and any reads needed to turn XREAD's `$`
+   * into the stream's last id.
+   */
   get commands(): readonly Argv[] {
     return [this.argv, ...(this.blocking.pinning?.reads ?? [])];
   }

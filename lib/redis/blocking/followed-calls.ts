@@ -30,14 +30,17 @@ export interface FollowedCall {
   readonly withdraw: () => void;
 }
 
-/** How long the gateway retries a call. This is safe, because nodes keep idempotency records much longer. */
+/**
+ * How long the gateway retries a call. A retry can't apply a write twice, because nodes keep idempotency
+ * records much longer than this.
+ */
 const FOLLOW_MS = 3_600_000;
 const RETRY_MS = 1_000;
 
 export class FollowedCalls {
   readonly #dependencies: FollowDependencies;
   readonly #callers = new Set<Caller>();
-  /** The unfinished work of `putBack` and `insist`, which `close` waits for. */
+  /** The writes that are still being retried so that a popped job is not lost. `close` waits for them. */
   readonly #pending = new Set<Promise<unknown>>();
   #hasGivenUp = false;
 
@@ -71,7 +74,8 @@ export class FollowedCalls {
   }
 
   /**
-   * Pushes undelivered elements back by running these commands in order, and retries until they succeed.
+   * Pushes back elements that were popped for clients that no longer wait. It runs the `undos` commands in
+   * order, and retries them until they succeed.
    * @returns a promise that resolves after the first attempt. Pops must not wait for the retries, because if
    * a quota is full, only pops can free the space that the retries need.
    */

@@ -40,14 +40,19 @@ export interface RegistrationDependencies extends GroupDependencies {
  */
 export type RegistrationEnd = { readonly reply: Reply } | 'empty' | 'lapsed' | 'declined';
 
-/** What a registration needs from the wait queue that created it. */
+/**
+ * A registration is a blocked command that the gateway has sent to the primary to wait there. This interface
+ * links it to the gateway's queue of clients that wait for the result.
+ */
 export interface RegistrationOwner {
   readonly startMs: number;
-  /** Called exactly once, and always asynchronously, when the registration ends. */
+  /**
+   * Called exactly once, and always asynchronously, when the blocked command stops waiting on the primary.
+   */
   readonly onEnd: (end: RegistrationEnd) => void;
   /**
-   * Returns how many additional blocked clients, without their own registration, this registration
-   * represents.
+   * Returns how many more clients are blocked on the same command in the gateway without being registered on
+   * the primary themselves.
    */
   readonly countExtraWaiters: () => number;
 }
@@ -56,7 +61,10 @@ interface Registration extends RegistrationOwner {
   readonly id: string;
   readonly dequeues: boolean;
   request?: RedisRequest;
-  /** The number of sessions in which this registration was sent. */
+  /**
+   * How often the blocked command was sent to a primary. It is sent again whenever polling restarts, as after
+   * a failure.
+   */
   sentCount: number;
   isWithdrawn: boolean;
 }
@@ -68,30 +76,34 @@ interface Session {
   unansweredCount: number;
 }
 
-/** Limits the polls in flight. Responses that wait for replication may overlap with the open long poll. */
+/**
+ * Limits the gateway's concurrent polls of the primary. Several are needed, because responses to earlier
+ * polls may still be waiting for replication while the next long poll is open.
+ */
 const UNANSWERED_MAX = 4;
 const POLL_BYTES = 128 * KIB;
 /**
- * Larger commands are not registered. JSON escaping can grow them sevenfold, and a poll must fit one request.
+ * The size limit for a blocked command that is sent to the primary in a poll. JSON escaping can grow a
+ * command sevenfold, and a poll must fit one request.
  */
 const COMMAND_BYTES_MAX = 64 * KIB;
 const RETRY_MS = 250;
 /**
- * After a failed poll, the gateway registers no new commands for this long. If the cluster does not accept
- * registrations at all, the longer back-off below applies.
+ * After a failed poll, the gateway registers no new blocked commands on the primary for this long. If the
+ * cluster does not accept registrations at all, the longer back-off below applies.
  */
 const AFTER_FAILURE_MS = 1_000;
 const BACKOFF_MS = 10_000;
 /**
- * The gateway drops its registrations after this many consecutive polls have failed while ordinary writes
- * succeed. That happens if a proxy blocks the polls.
+ * The gateway drops the blocked commands that it has registered on the primary after this many consecutive
+ * polls have failed while ordinary writes succeed. That happens if a proxy blocks the polls.
  */
 const LONE_FAILURES_MAX = 5;
 
 export class Registrations {
   readonly #dependencies: RegistrationDependencies;
   readonly #registrations = new Map<string, Registration>();
-  /** The registrations that have not been sent in the current session. */
+  /** The blocked commands that have not been sent to the primary in the current polling session. */
   #unsent = new Set<Registration>();
   #withdrawals: string[] = [];
   #session: Session = { id: undefined, pollCount: 0, unansweredCount: 0 };
@@ -165,7 +177,8 @@ export class Registrations {
     const { clock, cluster, queue } = this.#dependencies;
     if (clock.monotonicMs() < this.#backoffEndsMs || sizeOfArgv(argv) > COMMAND_BYTES_MAX) return undefined;
     // A disconnected client's write to these keys may still be in flight, and must not be applied after a pop
-    // that the client sends on a new connection. Only a non-blocking attempt waits for that write.
+    // that the client sends on a new connection. A pop that is registered on the primary would not wait for
+    // the write, so poll with non-blocking pops, which do wait.
     if (dequeues && queue.hasAbandoned(database, keys)) return undefined;
     if (!(await cluster.primaryRoute.isOpen())) return undefined;
     const head = requestHeadOf(database, this.#dependencies, await cluster.allowsPages());
@@ -257,8 +270,9 @@ export class Registrations {
   #noteOutcome(id: string, outcome: RegistrationOutcome): void {
     const registration = this.#registrations.get(id);
     if (registration === undefined) return;
-    // If a registration was resent only to be withdrawn, the primary has not checked whether its keys are
-    // empty.
+    // A null outcome confirms that the blocked command was cancelled. It proves that the keys are empty only
+    // if the command was sent once, because the primary does not check the keys of a resent, cancelled
+    // command.
     if (outcome === null) return this.#end(registration, registration.sentCount > 1 ? 'lapsed' : 'empty');
     if ('results' in outcome) {
       const reply = outcome.results[0]![0]!;
@@ -279,8 +293,8 @@ export class Registrations {
   }
 
   /**
-   * Ends the session after a failure, and drops the registrations that can't have popped anything. Polling is
-   * paused while `work` runs.
+   * Ends the polling session after a failure, and drops the blocked commands that can't have popped anything.
+   * Polling is paused while `work` runs.
    */
   async #recover(work: () => Promise<void>): Promise<void> {
     this.#isRecovering = true;
@@ -294,8 +308,9 @@ export class Registrations {
   }
 
   /**
-   * Asks for the outcome of each registration separately. This is for a primary of an older release, which
-   * does not support registrations but can respond from their idempotency records.
+   * Asks for the outcome of each blocked command separately. This is for a primary of an older release, which
+   * does not support polls for blocked commands, but can tell from its idempotency records whether a command
+   * has popped an element.
    */
   async #resolveEach(): Promise<void> {
     const { client, closed } = this.#dependencies;

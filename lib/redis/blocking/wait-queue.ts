@@ -30,7 +30,10 @@ export interface WaitQueueDependencies {
 
 /** What a wait queue needs from the `WaitingRoom` that owns it. */
 export interface WaitQueueHost {
-  /** The polling interval: the pause after a non-blocking attempt has found nothing. */
+  /**
+   * The polling interval: how long the gateway waits before it tries a blocked command again after finding no
+   * element.
+   */
   readonly pauseMs: number;
   /**
    * Returns true if this queue must not pop yet, because another queue may push an element back to its keys.
@@ -44,17 +47,23 @@ export interface WaitQueueHost {
 
 interface Attempt {
   /**
-   * The waiter for which the attempt was started. It determines the attempt's priority, and receives any
-   * error.
+   * The blocked client for which this attempt to pop was started. The client's arrival time determines the
+   * attempt's priority, and the client receives any error.
    */
   readonly owner: Waiter;
   readonly isNonBlocking: boolean;
-  /** If the attempt finds nothing, all waiters up to this sequence number have seen the keys empty. */
+  /**
+   * Blocked clients are numbered in arrival order. If this attempt finds no element, the clients up to this
+   * number may get a nil reply when they time out.
+   */
   ticket: number;
   withdraw(): void;
 }
 
-/** The usual limit on a queue's registrations. It grows while the primary serves many of them at once. */
+/**
+ * The usual limit on how many copies of its blocking command a wait queue registers on the primary. The limit
+ * grows while the primary delivers many elements at once.
+ */
 const REGISTRATIONS_MIN = 16;
 const ATTEMPTS_MAX = 256;
 
@@ -65,23 +74,28 @@ export class WaitQueue implements QueueOfWaiter {
   /** The oldest waiter comes first. */
   readonly #waiters = new Set<Waiter>();
   readonly #expired = new Set<Waiter>();
-  /** The active registrations on the primary, oldest first. */
+  /** The copies of the blocking command that are waiting on the primary, oldest first. */
   #standing: Attempt[] = [];
   /**
-   * The attempts that will finish soon: non-blocking attempts, and registrations that are being withdrawn.
+   * The pop requests that will finish soon: non-blocking pops, and blocking pops that are being cancelled on
+   * the primary.
    */
   readonly #ending = new Set<Attempt>();
   /** Popped elements that no client was left to receive, in the order in which they were popped. */
   readonly #undelivered: Reply[] = [];
   #isReturning = false;
   /**
-   * True if the gateway is shutting down, and the queue's only client just awaits the result of its attempt.
+   * True if the gateway is shutting down, and the queue's only client just awaits the result of its request
+   * in flight.
    */
   #isDraining = false;
   #phase: 'registering' | 'polling' | 'pausing';
   #pauseTimer: Timer | undefined;
   #ticketCount = 0;
-  /** The sequence number of the newest waiter that had arrived when the keys were last found empty. */
+  /**
+   * The sequence number of the newest blocked client that had arrived when the keys were last found empty.
+   * Clients up to this number may get a nil reply when they time out.
+   */
   #emptyTicket = 0;
   #registrationsMax = REGISTRATIONS_MIN;
   #nonBlockingMax = 1;
@@ -141,8 +155,8 @@ export class WaitQueue implements QueueOfWaiter {
   }
 
   /**
-   * Schedules a pass that answers timed-out waiters, and starts or withdraws attempts to match the remaining
-   * waiters. It runs in a microtask, so one pass handles all results of a poll.
+   * Schedules a pass that answers timed-out clients, and starts or cancels pop requests to match the number
+   * of clients that are still blocked. It runs in a microtask, so one pass handles all results of a poll.
    */
   balanceSoon(): void {
     if (this.#isBalanceDue) return;
@@ -163,8 +177,8 @@ export class WaitQueue implements QueueOfWaiter {
   }
 
   /**
-   * Replies nil to waiters that have timed out. The keys must have been empty since the waiter arrived, and
-   * enough waiters must remain to receive whatever the outstanding attempts pop.
+   * Replies nil to blocked clients that have timed out. The keys must have been found empty after the client
+   * arrived, and enough clients must remain to receive the elements of the pops in flight.
    */
   #answerExpired(): void {
     const { dequeues, isFirstAttempt } = this.command;
@@ -199,14 +213,16 @@ export class WaitQueue implements QueueOfWaiter {
   }
 
   /**
-   * Withdraws surplus registrations. If a timed-out waiter still needs proof that the keys are empty, at
-   * least one registration is withdrawn, because the primary's response provides that proof.
+   * Cancels blocking pops on the primary that no client needs any more. A timed-out client may get nil only
+   * if the keys are known to be empty. If a client still needs that proof, at least one pop is cancelled,
+   * because the primary's response provides the proof.
    */
   #withdrawAttempts(): void {
     const surplus = this.#standing.length - (this.#waiters.size - this.#expired.size);
     const needsEmptyCheck = this.#expired.size > 0 && this.#ending.size === 0 && this.#standing.length > 0;
     for (let count = Math.max(surplus, Number(needsEmptyCheck)); count > 0; count -= 1) {
-      // Prefer a registration whose client has timed out or is gone. Otherwise index -1 selects the newest.
+      // Prefer to cancel a pop whose client has timed out or is gone. Otherwise index -1 selects the newest
+      // pop.
       const index = this.#standing.findIndex(({ owner }) => owner.isExpired || !this.#waiters.has(owner));
       const registration = this.#standing.splice(index, 1)[0]!;
       registration.ticket = this.#ticketCount;
@@ -218,8 +234,8 @@ export class WaitQueue implements QueueOfWaiter {
   }
 
   /**
-   * Pushes undelivered elements back. It waits until no attempt is outstanding, so that they keep their
-   * order.
+   * Pushes back elements that were popped when no client was left to receive them. It waits until no pop is
+   * in flight, so that the elements return in their original order.
    */
   #returnUndelivered(): void {
     if (this.#undelivered.length === 0 || this.#attemptCount > 0) return;
@@ -283,8 +299,8 @@ export class WaitQueue implements QueueOfWaiter {
   }
 
   /**
-   * Handles a failed non-blocking attempt. After a failover, an outage or a full disk, the client stays
-   * blocked.
+   * Handles a failed attempt to run the blocked command. After a failover, an outage or a full disk, the
+   * client stays blocked.
    */
   #failNonBlocking({ owner }: Attempt, error: unknown): void {
     if (isRefusal(error) && this.#waiters.has(owner)) return owner.reject(error);

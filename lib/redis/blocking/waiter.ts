@@ -23,7 +23,8 @@ export interface WaitTimes {
 /** However short a command's timeout is, the cluster gets this long to report whether there is an element. */
 const FIRST_ATTEMPT_MS = 1_000;
 /**
- * Longer timeouts are rounded up to a multiple of this, as in Redis, so that one timer serves many clients.
+ * A blocked command's deadline is rounded up to a multiple of this unless its timeout is short, as in Redis,
+ * so that one timer serves many clients.
  */
 const GRID_MS = 100;
 const GRID_TIMEOUT_MS_MIN = 500;
@@ -31,8 +32,8 @@ const GRID_TIMEOUT_MS_MIN = 500;
 export class Waiter implements Sleeper {
   readonly startMs: number;
   /**
-   * True if the timeout is long enough to assume that an unanswered registration means that the keys are
-   * empty.
+   * True if the command's timeout is so long that the primary would have delivered any existing element by
+   * then. At the timeout, the gateway can then reply nil without asking the primary.
    */
   readonly waitsLong: boolean;
   /** The wait queue sets this field and `ticket`, the waiter's sequence number in the queue. */

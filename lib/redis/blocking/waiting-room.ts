@@ -15,8 +15,8 @@ import { WaitQueue, type WaitQueueHost, type WaitQueueDependencies } from './wai
 import { Waiter } from './waiter.ts';
 
 /**
- * The polling interval while no waiter is registered on the primary. With very many wait queues the interval
- * grows, which limits the total polling rate.
+ * The interval at which the gateway retries a blocked command that can't wait on the primary. With very many
+ * wait queues the interval grows, which limits the total polling rate.
  */
 const PAUSE_MS = 200;
 const ATTEMPTS_PER_MS_MAX = 4;
@@ -58,8 +58,8 @@ export class WaitingRoom implements WaitQueueHost {
     if (interrupted.aborted) return Promise.resolve(undefined);
     const waitQueue = this.#waitQueueOf(command);
     const { timeoutMs, delivers } = command.blocking;
-    // If XREADGROUP replied nil while an entry was in flight, the entry would stay pending. So its grace
-    // period is long enough for a failover.
+    // If XREADGROUP replied nil while an entry was in flight, the entry would stay pending. So after its
+    // timeout, XREADGROUP waits for a request in flight long enough to outlast a failover.
     const graceMs = delivers ? this.#dependencies.timeoutMs : GRACE_MS;
     const waiter = new Waiter(
       this.#alarms,
@@ -71,8 +71,8 @@ export class WaitingRoom implements WaitQueueHost {
   }
 
   /**
-   * Waits until undelivered elements have been pushed back to the keys that these commands pop. Returns
-   * undefined if there is nothing to wait for.
+   * Waits until elements that were popped for clients that no longer wait have been pushed back to the keys
+   * that these commands pop. Returns undefined if there is nothing to wait for.
    */
   untilResolved(database: Database, commands: readonly Argv[]): Promise<void> | undefined {
     if (this.#inDoubt.size === 0 || !this.#mayComeBack(database, namedKeysOf(commands.filter(isPop)))) {
@@ -82,7 +82,8 @@ export class WaitingRoom implements WaitQueueHost {
   }
 
   /**
-   * Waits up to the timeout for undelivered elements to be pushed back. Call this when no client is blocked.
+   * Waits up to the timeout for popped elements that no client has received to be pushed back. Call this when
+   * no client is blocked.
    */
   async close(timeoutMs: number): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();

@@ -25,7 +25,10 @@ export interface ConnectionDependencies extends GatewayContext {
 
 const PIPELINE_COMMANDS_MAX = 512;
 const PIPELINE_BYTES_MAX = MIB;
-/** A connection that buffers less than this keeps reading input even when the memory budget is exhausted. */
+/**
+ * A connection that buffers less than this keeps reading input even when the memory budget is exhausted, so
+ * that clients with small commands are still served.
+ */
 const SMALL_BYTES = 16 * KIB;
 /**
  * A fully closed socket answers data with a TCP reset. So if no reset arrives within this time after a reply,
@@ -222,7 +225,8 @@ export class Connection implements ConnectionControl, MemoryConsumer {
   }
 
   #onInputEnd(): void {
-    // This method runs for both `end` and `close`. Only the first event shows how long the client waited.
+    // This method runs for both `end` and `close`. Only the first event shows how long the client waited for
+    // a reply, from which the gateway guesses whether the client has timed out.
     if (this.#phase === 'half-closed') return;
     this.#apply('half-close');
     if (!this.#isServing) return void this.#serve();
@@ -246,8 +250,8 @@ export class Connection implements ConnectionControl, MemoryConsumer {
   }
 
   /**
-   * Puts a placeholder in the per-key queues for the unanswered writes of a half-closed client. If the client
-   * has in fact timed out and reconnected, its newer writes then can't overtake the old ones.
+   * Reserves a position in each key's write queue for the unanswered writes of a half-closed client. If the
+   * client has in fact timed out and reconnected, its newer writes then can't overtake the old ones.
    */
   #setPlaceholder(): void {
     const { caller, multi, databaseIndex } = this.#session;

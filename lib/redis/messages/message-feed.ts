@@ -41,7 +41,10 @@ export class MessageFeed {
     dependencies.closed.addEventListener('abort', () => this.#stop());
   }
 
-  /** True while the watch runs. A subscriber added now either gets every later message or is disconnected. */
+  /**
+   * True while the gateway streams pub/sub messages from the cluster. A subscriber added now either gets
+   * every later message or is disconnected.
+   */
   get isRunning(): boolean {
     return this.#isRunning;
   }

@@ -32,7 +32,10 @@ export class MessageWatch {
   readonly #advanced = new Broadcast();
   #stream = new AbortController();
   #position: string | undefined;
-  /** The log position of the last received batch, or the start position. Heartbeats don't advance it. */
+  /**
+   * The log position of the last received batch, or the start position. Heartbeats don't advance it, so the
+   * watch can fall back on it if a failover discards a heartbeat's position.
+   */
   #lastMessagePosition: string | undefined;
   #hasStarted = false;
   #isStopped = false;

@@ -51,7 +51,8 @@ const COPY_SHARE_MAX = 1 / 8;
 /** The maximum number of cached keys. The primary must track each cached key of every gateway. */
 const COPIES_MAX = 100_000;
 /**
- * One poll requests cache leases for about this much data at most, because the primary has to read each row.
+ * One poll asks the primary for permission to cache at most about this much data, because the primary has to
+ * read each row to confirm that it is current.
  */
 const OFFERED_BYTES_MAX = 4 * MIB;
 /** After each poll of the primary, this many cache entries are checked for expiry. */
@@ -63,7 +64,10 @@ export class Copies {
   readonly #copies = new Map<string, Copy>();
   readonly #wantedKeys = new Set<string>();
   readonly #returnedKeys = new Set<string>();
-  /** The memory that the primary needs to track cache leases for all entries of this cache. */
+  /**
+   * The memory that the primary needs to remember which keys this gateway has cached, so that it can send
+   * invalidations.
+   */
   #leasedKeyBytes = 0;
   #shareBytes = Infinity;
   #unswept: Iterator<[string, Copy], undefined> | undefined;
@@ -76,7 +80,10 @@ export class Copies {
     return this.#copies.size;
   }
 
-  /** Returns a key's cached row and counts a hit, but only if the primary has granted a lease on the key. */
+  /**
+   * Returns a key's cached row and counts a hit, but only if the primary has granted a lease on the key (a
+   * promise to invalidate the entry before the key is written).
+   */
   get(key: string): Row | undefined {
     const copy = this.#copies.get(key);
     if (copy?.state !== 'leased') return undefined;
@@ -169,7 +176,8 @@ export class Copies {
       offers.push({ key, position: item?.position ?? null, deadlineMs: item?.deadlineMs ?? null });
       offeredBytes += bytesOf(key, copy.row);
       this.#wantedKeys.delete(key);
-      // The new lease replaces the key's old lease. Cancel any queued release, which would end the new lease.
+      // The cache lease that is being requested replaces any old lease on the key. Cancel any queued release,
+      // which would end the new lease.
       this.#returnedKeys.delete(key);
     }
     const returns = [...this.#returnedKeys].slice(0, POLL_KEYS_MAX);

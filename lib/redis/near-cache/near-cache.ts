@@ -46,7 +46,8 @@ export interface NearCacheFigures {
 }
 
 /**
- * The cache stops serving a key this long before its TTL ends. The primary sends no invalidation on expiry.
+ * The cache stops serving a key this long before its TTL ends. The primary sends no invalidation on expiry,
+ * so the gateway must itself avoid serving an expired key.
  */
 const DEADLINE_MARGIN_MS = 2_000;
 /** If the cache is unused for this long, the gateway gives up its lease and stops polling the primary. */
@@ -66,7 +67,10 @@ export class NearCache {
   readonly #counts = { hits: 0, misses: 0, recalls: 0 };
   #phase: 'idle' | 'polling' | 'paused' | 'closed' = 'idle';
   #pollCount = 0;
-  /** The number of the last poll sent before the cluster's URLs changed. Its response is ignored. */
+  /**
+   * The number of the last poll sent before the cluster's URLs changed. Its response is ignored, because it
+   * may come from another cluster.
+   */
   #lastObsoletePoll = 0;
   #reportedHits = 0;
   /**
@@ -158,8 +162,8 @@ export class NearCache {
   }
 
   /**
-   * Removes the key's cache entry unless it has the given version. The primary does not invalidate entries
-   * that are not leased yet, so they may be stale.
+   * Removes the key's cache entry unless it has the given version. The primary does not invalidate an entry
+   * until it has granted the entry's cache lease, so a new entry may be stale.
    */
   keepOnly(key: string, version: Version): void {
     if (this.versionOf(key) !== version) this.#copies.giveBack(key);
@@ -174,7 +178,10 @@ export class NearCache {
     return this.#hasLeaseAt(this.#usedMs);
   }
 
-  /** Counts a read of the key by commands that ran on the primary and turned out to write nothing. */
+  /**
+   * Counts a read of the key by commands that ran on the primary and turned out to write nothing. The count
+   * decides whether the gateway caches the key.
+   */
   noteReadOnPrimary(key: string): void {
     this.#readCounts.noteWithoutRow(key);
   }

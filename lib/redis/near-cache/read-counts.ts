@@ -9,10 +9,14 @@ const KEY_END_LENGTH = 16;
  * the key was cached without getting a hit.
  *
  * The minimum excludes sessions and counters, which are read only once or twice between writes. The first
- * wasted attempt does not raise the threshold, because that happens to hot keys too.
+ * entry without a hit does not raise the threshold, because even a hot key is sometimes written right after
+ * it is cached.
  */
 const READS_BEFORE_OFFER = [3, 3, 12, 48, 192] as const;
-/** With this many hits, a cache entry has saved more round trips than its lease and invalidation cost. */
+/**
+ * With this many hits, caching a key has paid off: the hits have saved more round trips than it took to
+ * register the entry with the primary and to invalidate it.
+ */
 const PAYING_HITS = 3;
 
 /**

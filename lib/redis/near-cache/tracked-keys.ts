@@ -28,8 +28,9 @@ export interface TrackedKey {
 
 const CHECK_INTERVAL_MS = 100;
 /**
- * A tracked key is invalidated if the primary has not granted its cache lease within this time. The lease
- * request must first wait for the current long poll, which takes up to half of this time.
+ * A key under CLIENT TRACKING is invalidated unless the primary grants a cache lease (a promise to report the
+ * key's next write) within this time. The lease request must first wait for the current long poll, which
+ * takes up to half of this time.
  */
 const LEASE_WAIT_MS = 400;
 /** A timer can't wait for weeks, so a tracked key with a longer TTL is invalidated early, after this time. */
@@ -43,7 +44,10 @@ export class TrackedKeys {
   readonly #clock: Clock;
   readonly #nearCache: NearCache | undefined;
   readonly #keys = new Map<string, TrackedKey>();
-  /** The tracked keys that still wait for a cache lease, each with the time at which the wait times out. */
+  /**
+   * The keys under CLIENT TRACKING for which the primary has not yet promised invalidations, each with the
+   * time at which the gateway stops waiting for the promise.
+   */
   readonly #unconfirmed = new Map<TrackedKey, number>();
   #isCheckDue = false;
 

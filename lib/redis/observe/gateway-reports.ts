@@ -27,7 +27,10 @@ interface Totals {
 }
 
 const WINDOW_MS = 60_000;
-/** The delay before the next report to a node that has rejected a report, as older nodes and proxies do. */
+/**
+ * The delay before the next report to a node that has rejected a report, as older nodes and proxies do. It is
+ * long, because the next report will probably be rejected too.
+ */
 const REFUSED_MS = 60_000;
 const NO_HITS: HitCounts = { hits: 0, misses: 0 };
 

@@ -15,7 +15,8 @@ interface Selection {
 }
 
 /**
- * A flush deletes this many keys per batch. Nodes of every release accept that, even with the longest keys.
+ * A flush deletes this many keys per batch. Nodes of every release accept a batch of this size, even with the
+ * longest keys.
  */
 const FLUSH_PAGE_KEYS = 4_000;
 
@@ -31,7 +32,8 @@ export async function executeInParts(
   const isWrite = command.flags.includes('write');
   const replies: Reply[] = [];
   const atomicKeysMax = isWrite ? LIMITS.batchOperationsMax : LIMITS.readKeysMax;
-  // With too many keys to be atomic anyway, use small chunks, which delay other clients only briefly.
+  // If the keys don't fit into one request, the command can't be atomic anyway. Then use small chunks, which
+  // delay other clients only briefly.
   let partSize: number = keys.length > atomicKeysMax ? COMMAND_LIMITS.partKeys : atomicKeysMax;
   let replyBytes = 0;
   for (let start = 0; start < keys.length;) {

@@ -196,7 +196,8 @@ function repliesFrom(
   decoder: Rows['decoder'],
 ): Reply[] | undefined {
   const { pageCache, scoreCache } = context;
-  // Of the paging options, reads use only `prefix`, which identifies a sorted set in the score cache.
+  // Of the paging options, reads use only `prefix`, which identifies a sorted set in the cache of sorted-set
+  // scores.
   const paging = { isAllowed: false, leafBytes: 0, prefix: database.layout.prefix };
   const rows = { items, nowMs: 0, pages: pageCache, isMainThread: true, decoder, scoreCache, paging };
   const { results, missingPages, reports } = evaluate([{ commands }], rows);

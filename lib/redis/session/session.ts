@@ -63,8 +63,8 @@ export interface GatewayContext extends WaitQueueDependencies {
   readonly hasOnlyWorkers: boolean;
   /**
    * The connections that have sent blocking pops, for each database. Connections that logged in as `worker`
-   * (`declared`) are tracked separately, so that their pops don't give worker privileges to other
-   * connections.
+   * (`declared`) are tracked separately, so that their pops don't give other connections the right to wait
+   * out outages or to use reserved space.
    */
   readonly workers: Readonly<Record<'declared' | 'detected', WeakMap<Database, BlockingWorkers>>>;
   readonly stats: GatewayStats;
@@ -155,7 +155,8 @@ export class Session {
   isAuthenticated: boolean;
   user: 'default' | 'worker' = 'default';
   /**
-   * True once the client has sent HELLO or CLIENT SETINFO. Used to recognize phpredis, which sends neither.
+   * True once the client has sent HELLO or CLIENT SETINFO. The gateway uses this flag to recognize phpredis,
+   * which sends neither, and which hangs after a failed EXEC.
    */
   hasIntroducedItself = false;
   watched = new Map<Bytes, string | undefined>();

@@ -64,8 +64,8 @@ export interface TrackedRun {
 
 interface Reads {
   /**
-   * The keys that the commands may read, by name. The value is undefined if no cache lease can cover the
-   * read, so that the gateway might not learn of the key's next change.
+   * The keys that the commands may read, by name. The value is undefined if the gateway can't count on the
+   * primary to report the key's next change.
    */
   readonly keys: Map<Bytes, TrackedKey | undefined>;
   /** The keys to track once the commands finish. Keys that a Lua script reads are added when it has run. */

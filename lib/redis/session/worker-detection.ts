@@ -18,7 +18,10 @@ import type { PendingTransaction } from '../transactions/pending-transaction.ts'
 const PUSHES = new Set(['lpush', 'rpush', 'xadd']);
 /** A connection is considered to poll a queue if it has sent two pops within this many recent commands. */
 const POLL_COMMANDS = 64;
-/** A write within this many commands after removing an element may count as a worker moving a job. */
+/**
+ * A write within this many commands after the connection removed a queue element may count as moving that
+ * job, rather than adding a new job. Moving a job may use reserved space when a quota is full.
+ */
 const STORE_COMMANDS = 8;
 /** A requeued job may be this many times its original size, because queue libraries add fields to it. */
 const JOB_GROWTH_FACTOR = 1.5;
@@ -28,8 +31,9 @@ const POPPED_KEY_BYTES_MAX = 256;
 const NOTE_MS = 2_000;
 const COUNTED_JOBS_MAX = 128;
 /**
- * A connection that is repeatedly denied the workers' reserved space, at shorter intervals than this, is
- * treated as a sender of new jobs. It stays denied, so that workers can still requeue their jobs.
+ * When a quota is full, some space is reserved for workers that requeue jobs. A connection that is denied
+ * this space again within this time is taken for a producer of new jobs. It stays denied, so that it can't
+ * use up the space.
  */
 const SENDER_MS = 10_000;
 
@@ -39,11 +43,17 @@ export class QueueUse {
   #hasPopped = false;
   readonly #poppedKeys = new Set<Bytes>();
   #commandCount = 0;
-  /** This field and the next two hold the value of `#commandCount` at the time of the event. */
+  /**
+   * The value of `#commandCount` at the connection's last pop. The next two fields hold its value at the pop
+   * before that, and at the last removal of an element.
+   */
   #lastPop = -Infinity;
   #previousPop = -Infinity;
   #lastRemoval = -Infinity;
-  /** The bytes that the connection may write with worker privileges, earned by removing queue elements. */
+  /**
+   * How many bytes the connection may write into the space that a full quota reserves for requeued jobs.
+   * Removing queue elements increases the amount.
+   */
   #creditBytes = 0;
   #hasStoredSinceRemoval = false;
 
@@ -81,8 +91,9 @@ export class QueueUse {
     if (dequeue === undefined) return;
     if (dequeue !== 'removed') this.notePop(keys);
     if (dequeue === 'asked') return;
-    // Credit accumulates only over consecutive removals. Otherwise a rate limiter, which alternately removes
-    // and adds entries, could save up enough credit to enqueue a new job beyond the quota.
+    // Removed bytes earn credit for writing beyond a full quota. Credit accumulates only over consecutive
+    // removals. Otherwise a rate limiter, which alternately removes and adds entries, could save up enough
+    // credit to enqueue a new job beyond the quota.
     if (this.#hasStoredSinceRemoval || !this.#hasJustRemoved) this.#creditBytes = 0;
     this.#creditBytes += JOB_GROWTH_FACTOR * Math.max(0, removedBytes - storedBytesOf(transaction.commands));
     this.#hasStoredSinceRemoval = false;
@@ -122,7 +133,7 @@ export class BlockingWorkers {
   readonly #connections = new Set<AbortSignal>();
   #lastJobMs = -Infinity;
   #jobCount = 0;
-  /** The last time at which `redeemJob` returned false for each connection. */
+  /** For each connection, the last time at which it was denied the space reserved for job-queue workers. */
   readonly #refusedMs = new WeakMap<QueueUse, number>();
 
   constructor(clock: Clock) {
@@ -149,8 +160,8 @@ export class BlockingWorkers {
   }
 
   /**
-   * Returns true if a write that was rejected for lack of space may be retried with worker privileges. Each
-   * job that a blocking pop has delivered allows one retry.
+   * Returns true if a write that was rejected for lack of space may be retried in the space reserved for
+   * job-queue workers. Each job that a blocking pop has delivered allows one retry.
    */
   redeemJob(connection: QueueUse): boolean {
     const nowMs = this.#clock.monotonicMs();

@@ -1,5 +1,6 @@
 /**
- * Deletes a chunk of the keys that a large script has deleted, if the script can't be committed atomically.
+ * Deletes one chunk of the keys that a Lua script has deleted. It is used if the script has too many keys for
+ * one request, and can't be committed atomically.
  */
 import { LIMITS } from '../../base/limits.ts';
 import { type CallOptions, PreconditionFailed } from '../../client/index.ts';

@@ -27,7 +27,10 @@ export interface BreakerDependencies {
 }
 
 const PROBE_PAUSE_MS = 250;
-/** A request may fail up to this long before its timeout, if there is no time left for another retry. */
+/**
+ * A request may fail up to this long before its timeout, if there is no time left for another retry. The
+ * circuit breaker treats such a failure as a full timeout.
+ */
 const EARLY_END_MS = 1_000;
 /**
  * During an outage, one command every `RECHECK_PAUSE_MS` starts a probe and waits this long for it, so that
@@ -122,8 +125,8 @@ export class CircuitBreaker {
     this.#doubtSinceMs = Math.min(this.#doubtSinceMs ?? Infinity, Math.max(startMs, this.#servedMs));
     void this.#probeUntilServed();
     const doubtMs = clock.monotonicMs() - this.#doubtSinceMs;
-    // Ignore a configuration error if a request has succeeded since the probe began: the settings may be
-    // newer.
+    // Ignore a configuration error if a request has succeeded since the probe began: the configuration may
+    // have been fixed in the meantime.
     const isLasting = isProbe && startMs >= this.#servedMs && isMisconfiguration(error);
     if (!isLasting && doubtMs < Math.max(timeoutMs / 2, timeoutMs - EARLY_END_MS)) return;
 

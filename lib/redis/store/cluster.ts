@@ -34,7 +34,10 @@ import { RECORDER, type WriteRecorder } from './write-recorder.ts';
 
 export type Operation = BatchOperation<string | Uint8Array> | BatchCheck;
 
-/** Long enough for the client library to give up on an unresponsive node and try another. */
+/**
+ * The timeout of a health check of the cluster. It is long enough for the client library to give up on an
+ * unresponsive node and try another.
+ */
 const PROBE_TIMEOUT = '3s';
 /** A gateway without traffic reads a key this often, so that PING and the metrics know of an outage. */
 const IDLE_PROBE_MS = 4_000;
@@ -45,7 +48,7 @@ const REPEATS_MAX = 2;
 export class Cluster {
   readonly reads: CircuitBreaker;
   readonly writes: CircuitBreaker;
-  /** This is undefined if the near cache is turned off. */
+  /** The gateway's in-memory cache of frequently read keys, or undefined if the cache is turned off. */
   readonly nearCache: NearCache | undefined;
   readonly primaryRoute: PrimaryRoute;
   readonly channels: Channels;
@@ -63,7 +66,8 @@ export class Cluster {
     gatewayPrefix: string,
     dependencies: BreakerDependencies & { readonly warn: (message: string) => void },
   ) {
-    // The token has to cover database 0. Probes never change this key.
+    // Health checks use a key in database 0, which the gateway's access token must cover anyway. They never
+    // change the key.
     const probeKey = `${gatewayPrefix}0/`;
     this.channels = new Channels(gatewayPrefix);
     this.#client = client;
@@ -106,8 +110,8 @@ export class Cluster {
   }
 
   /**
-   * Returns the cluster's time. This usually needs no request, so it does not count as a success for the
-   * breaker.
+   * Returns the cluster's time. Getting the time usually needs no request, so the circuit breaker must not
+   * take it as a sign that the cluster is up.
    */
   async nowMs(): Promise<number> {
     if (!this.reads.isAvailable) await this.reads.check();
@@ -131,14 +135,17 @@ export class Cluster {
     return this.#client.allMembersKnow('staging');
   }
 
-  /** Sends a part of a large transaction. */
+  /**
+   * Uploads one part of a transaction that has too many keys for one request. The primary locks the part's
+   * keys.
+   */
   stage(step: StagingStep, operations: readonly Operation[], options: CallOptions): Promise<StagingAnswer> {
     return this.writes.run(() => this.#client.stage(step, operations, options)).catch(rethrowForSplit);
   }
 
   /**
-   * Renews or aborts a large transaction. Errors are ignored: the locks then expire, and a later commit
-   * fails.
+   * Renews or aborts a transaction that is being uploaded to the primary in several requests. Errors are
+   * ignored: its key locks then expire, and a later commit fails.
    */
   notifyTransaction(step: StagingStep): void {
     this.#client
@@ -193,7 +200,8 @@ export class Cluster {
     const checks = [{ check: this.#absentKey, ifAbsent: true }] as const;
     const { ack } = await this.write(checks, options);
     let count = typeof ack === 'number' ? ack : 0;
-    // The default ack level may report fewer replicas than really have the writes, so try higher levels.
+    // A write waits only for the configured number of replicas, although more may have the data. So ask for
+    // one more acknowledgement at a time, until a request fails.
     try {
       for (; count < wantedCount; count += 1) {
         await this.#client.batch(checks, { ack: count + 1, timeout: COPIES_TIMEOUT, signal: options.signal });

@@ -18,7 +18,10 @@ export interface CommitPlan {
    * can't reach the pages until the final batch commits. Each batch is built lazily, to spread the CPU work.
    */
   readonly pagesAhead: readonly (() => Operation[])[];
-  /** The final batch, which commits only if the rows that the commands have read are unchanged. */
+  /**
+   * The batch that commits the transaction. It is sent last, and succeeds only if the rows that the commands
+   * have read are unchanged.
+   */
   readonly guarded: readonly Operation[];
 }
 
@@ -28,7 +31,8 @@ interface NewPage {
 }
 
 /**
- * New pages up to this total size go into the final batch. More would delay other clients' writes too long.
+ * New collection pages up to this total size are sent in the request that commits the transaction. More pages
+ * are uploaded in advance, because one large request would delay other clients' writes too long.
  */
 const GUARDED_PAGE_BYTES_MAX = 4 * MIB;
 const PART_BYTES = MIB;
@@ -48,8 +52,9 @@ export function planCommit(layout: KeyLayout, rows: Rows, evaluation: Evaluation
     item?.replacedIds?.forEach((id) => replacedKeys.push(layout.pageKey(key, id)));
   }
   const goAhead = inParts(pages, GUARDED_PAGE_BYTES_MAX).length > 1;
-  // The primary may garbage-collect uploaded pages before the final batch arrives. It removes the oldest
-  // first, so checking the first few is enough, unless it might accept a root whose pages are missing.
+  // The primary may garbage-collect pages that were uploaded in advance, so the commit checks that they still
+  // exist. The oldest pages are collected first, so checking the first few is enough. An old primary does not
+  // itself verify a collection's pages, and gets as many checks as fit.
   const checkedCount = mayAcceptMissingPages(rows) ? PAGE_OPERATIONS_MAX : COMMAND_LIMITS.partPages;
   const forPages = goAhead
     ? pages.slice(0, checkedCount).map(({ key }): Operation => ({ check: key, ifMatch: '*' }))

@@ -14,9 +14,12 @@ import { checkKeyCount, checkReadBytes, isTooLarge, rethrowForSplit } from './re
 export interface ReadRequest {
   readonly keys: Argv;
   readonly needsValues: boolean;
-  /** The most keys allowed. Up to `LIMITS.readKeysMax`, the read must also fit into a single request. */
+  /**
+   * The maximum number of keys to read. If it is at most `LIMITS.readKeysMax`, the read is never split, and
+   * fails if the values don't fit into one response.
+   */
   readonly keysMax: number;
-  /** If this is true, the read does not count towards caching its keys. */
+  /** If true, the read is left out of the read counts that decide which keys the gateway caches. */
   readonly skipsNearCache?: boolean;
   /** Called with the number of bytes read so far, for memory accounting. */
   readonly hold?: (bytes: number) => void;
@@ -183,7 +186,8 @@ export class Database {
       if (storedKeys.length > 1) {
         return client[mayBeStale ? 'staleEntries' : 'entriesBytes'](storedKeys, options);
       }
-      // Without a timeout of its own, the read shares its request with those of other transactions.
+      // Pass no timeout, because the client library merges a read with other transactions' reads into one
+      // request only if the read has no timeout of its own.
       return [await client.entryBytes(storedKeys[0]!, { signal: options.signal })];
     });
   }

@@ -48,8 +48,8 @@ export class KeyspaceCensus {
   async #refresh(): Promise<void> {
     const startMs = this.#clock.monotonicMs();
     this.#dueMs = Infinity;
-    // Errors keep the old counts: the token may not cover every database, and INFO reports an outage
-    // elsewhere.
+    // After an error, keep the previous key counts instead of failing INFO: the access token may not cover
+    // every database, and INFO reports an outage elsewhere.
     const indexes = await this.#databases.usedIndexes({}).catch(() => [...this.#counts.keys()]);
     const counts = new Map<number, KeyspaceCount>();
     let hasCounted = false;

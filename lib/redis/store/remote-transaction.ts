@@ -21,7 +21,10 @@ export interface RemoteTransactionOptions extends Pick<Environment, 'clock' | 'r
 }
 
 const RENEWAL_INTERVAL_MS = STAGING_IDLE_MS / 6;
-/** The pause before a part is sent again, if an older transaction has locked one of its keys. */
+/**
+ * The pause before the gateway resends a chunk of a transaction's keys, if an older transaction has locked
+ * one of the keys.
+ */
 const BLOCKED_RETRY_MS = 50;
 
 export class RemoteTransaction {
@@ -37,25 +40,30 @@ export class RemoteTransaction {
     this.#keepRenewing();
   }
 
-  /** The step to attach to the final batch. It commits what the last call of `stage` has uploaded. */
+  /**
+   * The request field that makes a write batch commit this transaction, including what the last call of
+   * `stage` has uploaded.
+   */
   get commitStep(): WritingStep {
     return { id: this.#id, step: 'commit', attempt: this.#attempt, partCount: this.#partCount };
   }
 
-  /** The step to attach to a batch that has to write keys which this transaction has locked. */
+  /** The request field that lets a write batch change keys which this transaction has locked. */
   get writeStep(): WritingStep {
     return { id: this.#id, step: 'write' };
   }
 
   /**
-   * Locks the keys of these parts. The parts replace those of earlier calls, whose keys stay locked.
+   * Uploads a script's keys to the primary in chunks (`parts`), and locks them there. The chunks replace the
+   * chunks of earlier calls, whose keys stay locked.
    * @returns the keys that have changed since the script read them.
    */
   async stage(parts: readonly KeyPart[]): Promise<Bytes[]> {
     const { layout } = this.#options.database;
     this.#attempt += 1;
     this.#partCount = Math.max(1, parts.length);
-    // The first part opens the transaction, so a script that has read nothing sends an empty one.
+    // The primary opens the transaction when the first chunk of keys arrives. So send an empty chunk if the
+    // script has read no keys.
     if (parts.length === 0) await this.#stagePart(0, []);
     const changedKeys: Bytes[] = [];
     for (const [partIndex, part] of parts.entries()) {

@@ -5,15 +5,18 @@
 import type { RouteState } from '../../client/gateway-client.ts';
 import type { Clock } from '../../env/time/clock.ts';
 
-/** Unless the route is open at all URLs, the gateway probes again after this time. */
+/** Unless `POST /redis` was reachable through every node URL, the gateway probes again after this time. */
 const RECHECK_MS = 10_000;
-/** Commands wait this long for the first probe. If it takes longer, the gateway evaluates them itself. */
+/**
+ * Commands wait this long for the first check of whether the primary is reachable at `POST /redis`. If the
+ * check takes longer, the gateway evaluates the commands itself.
+ */
 const WAIT_MS = 1_000;
 
 export class RouteCheck {
   readonly #probe: () => Promise<readonly RouteState[]>;
   readonly #clock: Clock;
-  /** Whether the route is usable. Undefined until a probe has reached a node. */
+  /** Whether `POST /redis` is usable. Undefined until a probe has reached a node. */
   #isPassed: boolean | undefined;
   #dueMs = -Infinity;
   /** Resolves when the running probe has ended, or has taken too long to wait for. */
@@ -25,7 +28,8 @@ export class RouteCheck {
   }
 
   /**
-   * Returns true if the route is usable. It starts a probe if one is due, and uses the last result meanwhile.
+   * Returns true if `POST /redis` is usable. It starts a probe if one is due, and uses the last result
+   * meanwhile.
    */
   async isPassed(): Promise<boolean> {
     if (this.#clock.monotonicMs() >= this.#dueMs) this.#probing ??= this.#startProbe();
@@ -53,9 +57,10 @@ export class RouteCheck {
 
   #note(states: readonly RouteState[]): void {
     this.#probing = undefined;
-    // An outage says nothing about the route, so the next command probes again.
+    // If no node was reachable, it is still unknown whether `POST /redis` works. Cache no result, so that the
+    // next command probes again.
     if (states.every((state) => state === 'unreachable')) return;
-    // A retry may go to any URL, so the route is unusable if even one URL blocks it.
+    // A retry may go to any URL, so `POST /redis` is unusable if even one URL blocks it.
     this.#isPassed = !states.includes('closed');
     const isCertain = states.every((state) => state === 'open');
     this.#dueMs = isCertain ? Infinity : this.#clock.monotonicMs() + RECHECK_MS;

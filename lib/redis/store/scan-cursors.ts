@@ -21,7 +21,10 @@ export interface ScanPoint {
 
 export const START: ScanPoint = { isHashed: false };
 
-/** Lua prints a number with up to 14 digits exactly. */
+/**
+ * SCAN cursors have at most 14 digits, because a Lua script would round a longer number when converting it to
+ * a string.
+ */
 const CURSOR_MAX = 10 ** 14 - 1;
 /**
  * SCAN waits up to this long for its cursor to be stored, because the next SCAN may reach another gateway.
@@ -38,7 +41,10 @@ export interface ScanCursorsDependencies {
 export class ScanCursors {
   readonly prefix: string;
   readonly #dependencies: ScanCursorsDependencies;
-  /** The cursors that this gateway has issued most recently. Each counts as size 1. */
+  /**
+   * The cursors that this gateway has issued most recently. The cache limits the number of entries, not their
+   * bytes.
+   */
   readonly #recent = new LruCache<string, ScanPoint>(() => GATEWAY_LIMITS.cursorsMax);
   /** False after storing a cursor has failed or was too slow, until a cursor is stored successfully. */
   #canStore = true;

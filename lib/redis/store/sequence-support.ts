@@ -33,7 +33,7 @@ export class SequenceSupport {
 
   /**
    * Call this for each value that the gateway commits itself. Commands that the primary evaluates need no
-   * check, because it evaluates none while any node is too old.
+   * check, because the primary evaluates no commands while any node is too old for lists and streams.
    */
   noteStored(value: Bytes): void {
     if (!isSequenceType(typeOf(value)) || this.#clock.monotonicMs() < this.#dueMs) return;

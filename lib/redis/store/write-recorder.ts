@@ -26,7 +26,7 @@ export class WriteRecorder {
   /** The writes by their stored keys. An unknown version is undefined. */
   readonly writes = new Map<string, RecordedWrite>();
   /**
-   * Stays false if the commands ran without this recorder, for example in a batch shared with another client.
+   * True if the client's writes were recorded here. It stays false if the commands ran without this recorder.
    */
   isAttached = false;
 

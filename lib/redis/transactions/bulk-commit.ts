@@ -1,5 +1,5 @@
 /**
- * Commits a script that has used more keys than fit into one batch.
+ * Commits a script that has used more keys than the primary accepts in one write request (a batch).
  *
  * The gateway uploads (*stages*) all keys to the primary, which locks them and reports those that have
  * changed. If any has, the script runs again with the locks held, so it succeeds even on busy keys. A final
@@ -34,7 +34,8 @@ export interface BulkCommitOptions {
 }
 
 /**
- * Once a non-atomic commit has begun, it continues even if the client disconnects or the primary fails over.
+ * The request options for a script that is committed in several requests. They have a long timeout and no
+ * abort signal, so that a client disconnect or a failover does not leave the commit half done.
  */
 const STEP_OPTIONS: CallOptions = { timeout: '30s' };
 
@@ -80,7 +81,8 @@ export class BulkCommit {
     const { pending, dependencies, call, onChanged } = this.#options;
     const { reads, writes, bulk } = evaluation;
     const transaction = (this.#transaction ??= await this.#begin());
-    // The final batch carries its own writes, so its keys are staged only to be checked and locked.
+    // The writes to the keys in `reads` are sent later, in the request that commits. So upload the keys
+    // without their writes here, only to have the primary check and lock them.
     const batchParts = keyPartsOf(reads.keys(), rows.items, { reads, writes: new Map() });
     const changedKeys = await transaction.stage([...batchParts, ...bulk.parts]);
     onChanged(changedKeys);
@@ -110,8 +112,9 @@ export class BulkCommit {
   }
 
   /**
-   * Starts the staged transaction after all earlier writes to the database have finished. Waiting for them
-   * later could deadlock, because they might themselves be waiting for the transaction's locks.
+   * Opens a multi-request transaction on the primary, after all earlier writes to the database have finished.
+   * Waiting for the writes later could deadlock, because they might themselves be waiting for the
+   * transaction's locks.
    */
   async #begin(): Promise<RemoteTransaction> {
     const { pending, dependencies, call, noteProgress } = this.#options;
@@ -154,7 +157,8 @@ export class BulkCommit {
     const { layout, cluster } = this.#options.pending.database;
     const { guarded } = planCommit(layout, rows, evaluation);
     const operations = [...guarded, ...cluster.channels.operationsOf(evaluation.messages)];
-    // A batch can't be empty. The gateway never stores this key, so the check passes.
+    // A batch can't be empty, so fall back on a check that always passes: the absence of a key that the
+    // gateway never stores.
     return operations.length > 0 ? operations : [{ check: layout.hashedPrefix, ifAbsent: true }];
   }
 

@@ -1,7 +1,8 @@
 /**
  * Remembers which kinds of transaction both wrote and returned stored data the last time they ran. The
- * primary declines those, to keep the data out of its idempotency records, so the gateway saves the round
- * trip and runs them itself. A transaction's *kind* is the list of its command names and script hashes.
+ * primary refuses to run such transactions, to keep the data out of its idempotency records, so the gateway
+ * saves the round trip and runs them itself. A transaction's *kind* is the list of its command names and
+ * script hashes.
  */
 import { nameOf } from '../../evaluator/commands/command.ts';
 import { type ScriptCache, isEval } from '../../evaluator/lua/script-cache.ts';
@@ -12,7 +13,10 @@ const NAMES_MAX = 16;
 
 export class DataReturns {
   readonly #scripts: ScriptCache;
-  /** The kinds of transaction that the primary is expected to decline, oldest first. */
+  /**
+   * The command sequences that last time both wrote and returned stored data, oldest first. The primary
+   * refuses to run such transactions, so the gateway runs them itself.
+   */
   readonly #kinds = new Set<string>();
 
   constructor(scripts: ScriptCache) {

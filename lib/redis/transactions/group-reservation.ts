@@ -19,19 +19,28 @@ export interface GroupReservationOptions {
   readonly clock: Clock;
   readonly database: Database;
   readonly call: CallOptions;
-  /** If false, the group never asks the primary to reserve keys. */
+  /**
+   * If true, the transactions ask the primary to reserve their keys after a conflict, so that other writers
+   * can't starve the retry.
+   */
   readonly isWanted: boolean;
   readonly terms: () => BatchTerms;
 }
 
-/** The pages of a large collection take about this long to fetch and to rewrite. */
+/**
+ * A key is reserved for this much longer if it holds a large collection, because the retry needs about this
+ * long to fetch and rewrite the collection's pages.
+ */
 const PAGES_MS = 50;
 const HELD_KEYS_MAX = 256;
 const RENEWAL_INTERVAL_MS = RESERVATION_MS_MAX / 4;
 
 export class GroupReservation {
   readonly #options: GroupReservationOptions;
-  /** The gateway-local key locks that the group holds, by stored key. */
+  /**
+   * The key locks that this group of transactions holds against other groups in the same gateway, by stored
+   * key.
+   */
   readonly #claims = new Map<string, Claim>();
   #granted: GrantedReservation | undefined;
   #attemptStartMs = 0;
@@ -47,7 +56,8 @@ export class GroupReservation {
   }
 
   /**
-   * Marks the start of an attempt. The attempt's duration determines how long a reservation the retry needs.
+   * Marks the start of an attempt. After a conflict, the attempt's duration determines for how long the
+   * primary should reserve the keys for the retry.
    */
   noteAttempt(): void {
     this.#attemptStartMs = this.#options.clock.monotonicMs();
@@ -99,8 +109,8 @@ export class GroupReservation {
       const item = items.get(key);
       return item === undefined ? { check, ifAbsent: true } : { check, ifMatch: item.position };
     });
-    // The primary grants a reservation only when a batch fails, so add a check that contradicts the first
-    // check.
+    // The primary reserves keys only for the retry of a batch whose condition has failed. So force a failure
+    // with a check that contradicts the first check.
     const check = database.layout.storedKey(keys[0]!);
     const contradiction =
       items.get(keys[0]!) === undefined ? { check, ifMatch: '*' } : { check, ifAbsent: true as const };
@@ -132,7 +142,8 @@ export class GroupReservation {
 
   /**
    * Releases the key reservation and the local locks. Other gateways would otherwise wait until the
-   * reservation expires. Their clients might disconnect meanwhile, and leave more unused reservations behind.
+   * reservation expires. The waiting clients might disconnect meanwhile, and their own reservations would
+   * then go unused and delay still more writers.
    */
   giveBack(): void {
     if (this.#granted !== undefined) this.#options.database.cluster.releaseReservation(this.#granted);

@@ -24,7 +24,10 @@ export interface KeyClaim {
 export interface QueuedTransaction extends KeyClaim {
   /** Identifies the client connection that sent the transaction. */
   readonly caller: object;
-  /** `KeyQueues` sets this field and the next two. */
+  /**
+   * The transaction's sequence number, which orders the per-key queues. `KeyQueues` sets this field and the
+   * next two.
+   */
   ticket: number;
   isRunning: boolean;
   isBesideAbandoned: boolean;
@@ -48,13 +51,16 @@ const GROUP_TRANSACTIONS_MAX = 256;
 export class KeyQueues<Pending extends QueuedTransaction> {
   readonly #queues = new Map<string, (Pending | Placeholder)[]>();
   readonly #placeholders = new Map<object, Placeholder>();
-  /** The placeholders for commands that may write any key, such as FLUSHDB, by connection. */
+  /**
+   * The queue positions reserved for half-closed connections whose remaining commands may write any key, as
+   * FLUSHDB does.
+   */
   readonly #wildcards = new Map<object, Placeholder>();
   /** The running transactions that may have written, and whose clients have timed out or disconnected. */
   readonly #abandoned = new Set<Pending>();
   /**
-   * The transactions that are blocked by a placeholder or an abandoned transaction outside their own key
-   * queues.
+   * The transactions that wait for an earlier write of a disconnected or timed-out client. They share no
+   * declared key with that write, but might still conflict with it, for example through a script.
    */
   readonly #heldBack = new Set<Pending>();
   #ticketCount = 0;
@@ -94,7 +100,10 @@ export class KeyQueues<Pending extends QueuedTransaction> {
     return [...advanced, ...this.#heldBack];
   }
 
-  /** Removes a connection's placeholder, if it has one. Returns the transactions that this may unblock. */
+  /**
+   * Removes the queue positions reserved for a half-closed connection, if there are any. Returns the
+   * transactions that this may unblock.
+   */
   release(caller: object): Pending[] {
     const placeholder = this.#placeholders.get(caller);
     if (placeholder === undefined) return [];
@@ -111,7 +120,10 @@ export class KeyQueues<Pending extends QueuedTransaction> {
     return keys.some((key) => this.#queues.get(key)?.some(isAbandoned));
   }
 
-  /** Returns a promise for each placeholder ahead of this connection, which resolves when it is removed. */
+  /**
+   * Returns a promise for each half-closed connection whose remaining writes must run before the writes of
+   * `caller`. Each promise resolves when its connection gives up its position in the queues.
+   */
   placeholdersAhead(caller: object): Promise<void>[] {
     const ticket = this.#placeholders.get(caller)?.ticket ?? Infinity;
     const ahead = [...this.#placeholders.values()].filter((placeholder) => placeholder.ticket < ticket);
@@ -173,7 +185,10 @@ export class KeyQueues<Pending extends QueuedTransaction> {
     return added;
   }
 
-  /** Returns true if an entry outside the transaction's own key queues blocks it, and updates `#heldBack`. */
+  /**
+   * Returns true if the transaction must wait for a disconnected or timed-out client's write that may
+   * conflict with it through undeclared keys. Also updates `#heldBack`.
+   */
   #holdBack(pending: Pending): boolean {
     if (this.#placeholders.size + this.#abandoned.size + this.#heldBack.size === 0) return false;
     const isHeldBack = this.#meetsPlaceholder(pending) || this.#meetsAbandoned(pending);
@@ -183,7 +198,8 @@ export class KeyQueues<Pending extends QueuedTransaction> {
   }
 
   /**
-   * Returns true if an earlier placeholder blocks the transaction because one of the two may write any key.
+   * Returns true if the transaction must wait for the earlier commands of a half-closed connection, because
+   * either side may write any key (as FLUSHDB does).
    */
   #meetsPlaceholder(pending: Pending): boolean {
     // Half-closed connections that may write any key don't wait for each other. A steady stream of them would

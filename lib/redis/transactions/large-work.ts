@@ -12,8 +12,8 @@ export interface Work {
 }
 
 /**
- * Yielding for one event loop turn would be too short, because another client's read needs a round trip to a
- * node.
+ * A large transaction pauses this long between its steps, to let other clients run. Yielding for one event
+ * loop turn would be too short, because another client's read needs a round trip to a node.
  */
 const PAUSE_MS = 10;
 

@@ -26,27 +26,37 @@ import { ReadSet } from './read-set.ts';
 export interface Contention {
   readonly attemptsMax: number;
   /**
-   * Adds the transactions that have queued behind the group to its next attempt. Groups on unrelated keys
-   * omit this function, which also disables key reservations: one busy key would delay the whole group.
+   * Adds the transactions that have queued on the same keys to the group's next attempt. A group of
+   * transactions on unrelated keys omits this function. It then does not reserve keys on the primary either,
+   * because waiting for one busy key would delay the whole group.
    */
   readonly admitFollowers?: (() => void) | undefined;
   /** Restarts the timeouts of the transactions that are queued behind the group. */
   readonly noteProgress?: (() => void) | undefined;
-  /** If true, the run gives up as soon as it finds that the transactions would write. */
+  /**
+   * If true, the run gives up as soon as it finds that the transactions would write, so that the caller can
+   * send them to the primary instead.
+   */
   readonly onlyReads?: boolean | undefined;
 }
 
 /**
- * The result of one attempt. An incomplete attempt lacked some rows or had to wait for a lock, and is
- * repeated without counting as a conflict. `whole-read` moves the work to the thread for large reads.
+ * The result of one attempt. A `void` attempt lacked some rows or had to wait for a lock, and is repeated
+ * without counting as a conflict. `whole-read` moves the work to the thread for large reads.
  */
 type Outcome = 'done' | 'given-up' | 'whole-read' | 'void' | 'conflict';
 
 const PAUSE_MS_MAX = 10;
 const PROGRESS_INTERVAL_MS = 500;
-/** Slower scripts cause a warning, because an application's lock commonly expires after 30 seconds. */
+/**
+ * The gateway warns of a script that takes longer than this, because its client may hold a lock, which
+ * commonly expires after 30 seconds.
+ */
 const SLOW_SCRIPT_MS = 20_000;
-/** Commands with more arguments than this in total go straight to a worker thread. */
+/**
+ * Commands with more arguments than this in total go straight to a worker thread, because they would block
+ * the main thread for too long.
+ */
 const MAIN_THREAD_ARGUMENTS_MAX = 10_000;
 
 /** Thrown to abort an evaluation in the main thread, so that it can restart in a worker thread. */
@@ -60,13 +70,16 @@ export class OptimisticRun {
   readonly #readSet: ReadSet;
   readonly #contention: Contention;
   readonly #reservation: GroupReservation;
-  /** The time of the first evaluation since the last conflict. */
+  /**
+   * The value of TIME in the first evaluation since the last conflict. Repeated evaluations can reuse it, so
+   * that a script that builds keys from TIME asks for the same keys.
+   */
   #firstUs: number | undefined;
   #isWholeRead = false;
   #bulkCommit: BulkCommit | undefined;
   /**
-   * Restarts the clients' timeouts. They should detect a failing cluster, not end large work that makes
-   * progress.
+   * Restarts the clients' timeouts. The timeouts exist to detect a failing cluster, and should not abort a
+   * large transaction that is making progress.
    */
   readonly #noteProgress = (): void => {
     for (const { caller } of this.#transactions.filter(isAwaited)) caller.noteProgress();
@@ -152,8 +165,8 @@ export class OptimisticRun {
       if (!this.#reservation.isHeld) {
         await sleep(clock, random.uniform() * Math.min(conflictCount, PAUSE_MS_MAX));
       }
-      // Nothing may join a long script, because only a transaction that runs alone may exceed the batch
-      // limits.
+      // Let queued transactions join the retry, unless it runs a long script. The script may need more keys
+      // than fit into one request, which is allowed only for a transaction that runs alone.
       else if (!this.#usesLongThread) admitFollowers?.();
     }
     return 'done';
@@ -193,8 +206,9 @@ export class OptimisticRun {
       // keys from TIME would then ask for a new key in each attempt, so reuse the first attempt's time.
       if (evaluation.usesTime && nowUs !== firstUs && readSet.fallsShortOf(evaluation)) nowUs = firstUs;
       else if (readSet.growFor(evaluation)) {
-        // The final run of a very large script takes seconds, during which a busy key is sure to change, so
-        // reserve its keys. The earlier runs only discover keys, and need not block other writers.
+        // A script with very many keys runs several times: early runs discover its keys, and the final run is
+        // committed. The final run takes seconds, in which another writer would surely change a busy key. So
+        // reserve the keys for the final run only.
         if (readSet.isCutShort) this.#reservation.giveBack();
         else if (evaluation.bulk !== undefined && !this.#holdsLocks) await this.#holdKeys(rows, evaluation);
         return readSet.isBulkRead && !this.#isWholeRead ? 'whole-read' : 'void';
@@ -235,8 +249,9 @@ export class OptimisticRun {
   }
 
   /**
-   * Keeps restarting the clients' timeouts while a script runs. Its thread has its own, possibly longer, time
-   * limit.
+   * Keeps restarting the clients' command timeouts while a Lua script runs, so that a slow script is not
+   * mistaken for an unresponsive cluster. The script still can't run forever, because the worker thread
+   * enforces a separate time limit.
    */
   async #countAsProgress(running: Promise<Evaluation>): Promise<Evaluation> {
     const { clock } = this.#dependencies;
@@ -285,7 +300,7 @@ export class OptimisticRun {
 
   /**
    * Commits an evaluation. Returns undefined if a client stopped waiting before the writes were sent. The
-   * remaining transactions must then be evaluated again without that client's.
+   * remaining transactions must then be evaluated again without that client's transaction.
    */
   async #commit(
     transactions: readonly PendingTransaction[],
@@ -309,14 +324,16 @@ export class OptimisticRun {
         return 'conflict';
       }
     } else if (changesLog(evaluation) || needsChecks) {
-      // Release any locks from an earlier, larger attempt of this script, or they would block its own batch.
+      // An earlier attempt of this script may have locked keys on the primary. Release the locks, because
+      // they would block the ordinary write that this attempt sends.
       this.#bulkCommit?.releaseLocks();
       await pause();
       const { pagesAhead, guarded } = planCommit(layout, rows, evaluation);
       await pause();
       const claiming = this.#reservation.claim(Array.from(writes.keys(), (key) => layout.storedKey(key)));
-      // Another group is writing these keys, so wait and then read them again. Starting a new attempt also
-      // keeps the wait out of the measured time that determines the length of a key reservation.
+      // Other transactions of this gateway are writing the same keys, so wait for them and start a new
+      // attempt. A new attempt also restarts the stopwatch that decides for how long keys are reserved after
+      // a conflict, so the wait does not inflate that time.
       if (claiming !== undefined) return claiming.then(() => 'void');
       // Reserve the keys before uploading pages, because a conflict in the final batch would waste the
       // upload.
@@ -342,7 +359,10 @@ export class OptimisticRun {
     return 'done';
   }
 
-  /** Returns the committer for a script that is too large for one batch. Such a script always runs alone. */
+  /**
+   * Returns the object that commits a script with more keys than one write request may hold. Such a script is
+   * never grouped with other transactions.
+   */
   #bulkCommitOf(pending: PendingTransaction): BulkCommit {
     return (this.#bulkCommit ??= new BulkCommit({
       pending,

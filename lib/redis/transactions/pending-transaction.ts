@@ -28,7 +28,10 @@ export class PendingTransaction implements QueuedTransaction {
   readonly mayWrite: boolean;
   readonly mayWriteAnyKey: boolean;
   readonly hasScript: boolean;
-  /** The writes of each command, if no command needs a read. */
+  /**
+   * The writes of each command, if all commands can be applied without reading first, like a plain SET.
+   * Otherwise undefined.
+   */
   readonly blindWrites: readonly (readonly BlindWrite[])[] | undefined;
   /** True once the transaction's writes have been sent. It is reset if they are definitely rejected. */
   mayHaveWritten = false;
@@ -37,12 +40,14 @@ export class PendingTransaction implements QueuedTransaction {
   /** True once the client has timed out or disconnected. The writes must not be sent after that. */
   isAbandoned = false;
   /**
-   * True if the scripts may write undeclared keys or publish. Otherwise the primary declines them if they do.
+   * True if the transaction's scripts are expected to publish, or to write keys that are not in KEYS. If it
+   * is false and a script does so anyway, the primary refuses to commit the transaction.
    */
   hasUndeclaredWrites = false;
   /**
-   * True if a write whose client had stopped waiting was still in flight when this transaction started.
-   * Writes to undeclared keys could overtake that write.
+   * True if a write whose client had stopped waiting was still in flight when this transaction started. The
+   * per-key queues order only declared keys, so a script's write to an undeclared key could overtake the
+   * older write.
    */
   isBesideAbandoned = false;
   /** Whether the transaction has dequeued elements, or tried to. It is set together with the result. */

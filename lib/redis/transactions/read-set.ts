@@ -24,7 +24,8 @@ import { PageReplaced, ReadPages } from './read-pages.ts';
 import type { ListingRequest, ListingResult, Rows, StoredItem } from '../../evaluator/view/view.ts';
 
 /**
- * Values are fetched up front for a script with at most this many keys. With more, it may only delete them.
+ * Values are fetched up front for a script with at most this many keys. A script with more keys might just
+ * delete them, so their values are fetched only if it asks for them.
  */
 const FEW_KEYS = 8;
 /**
@@ -33,23 +34,28 @@ const FEW_KEYS = 8;
  */
 const GROWTHS_MAX = 4;
 /**
- * A script that needs this many page fetches counts as long. A single lookup needs one fetch for each level
- * of a collection's tree, and a write may also need a neighbouring page.
+ * A script that needs this many page fetches moves to the thread for long scripts. A single lookup needs one
+ * fetch for each level of a collection's tree, and a write may also need a neighbouring page.
  */
 const PAGE_MISSES_MAX = 6;
-/** A script that reads more page data than this moves to the thread for long scripts. */
+/**
+ * A script that reads more page data than this moves to the thread for long scripts, so that it does not
+ * delay short scripts.
+ */
 const SHORT_SCRIPT_BYTES = MIB;
 /**
- * If more than this many keys are only deleted, they are read in a separate request, without their values.
+ * If more than this many keys are only deleted, they are read in a separate request, without their values, to
+ * avoid transferring data that no command needs.
  */
 const FEW_REMOVALS = 64;
 /**
- * A long script's first run fetches this many rows on demand. After that, it only collects the missing keys.
+ * In its first run, a long script may pause this many times to fetch a missing row. Further missing keys are
+ * only collected, and then fetched together for the next run, which saves round trips.
  */
 const FIRST_WAITS_MAX = 64;
 /**
- * The factor by which the limits on fetched rows and on missing keys grow from one run of a script to the
- * next.
+ * A script is run again until all rows that it needs are loaded. The limits on how many rows one run may
+ * fetch or report as missing grow by this factor, so that few runs are needed.
  */
 const RUN_GROWTH = 16;
 
@@ -57,15 +63,18 @@ export interface ReadSources {
   readonly random: Random;
   readonly scans: KeyScans;
   readonly pageCache: PageCache;
-  /** Tests set this tiny limit, so that ordinary scripts take the path for large ones. */
+  /**
+   * Overrides how many keys a script may commit in one request. Tests set a tiny limit, so that ordinary
+   * scripts exercise the multi-request commit.
+   */
   readonly scriptBatchKeys?: number | undefined;
 }
 
 export class ReadSet {
   readonly pages: ReadPages;
   /**
-   * True if the last evaluation was stopped at the limit on missing keys, so the script may need even more
-   * keys.
+   * True if the script's last run was stopped because it had asked for too many keys that were not loaded.
+   * The script may then need further keys that are not known yet.
    */
   isCutShort = false;
   readonly #transactions: readonly PendingTransaction[];
@@ -82,8 +91,8 @@ export class ReadSet {
   readonly #scriptBatchKeys: number | undefined;
   #changedKeys: readonly Bytes[] = [];
   /**
-   * Whether reads first wait for this gateway's writes in flight. False once a large script holds locks,
-   * because those writes may themselves be waiting for the locks.
+   * Whether reads first wait for this gateway's writes in flight. False once a script has locked its keys on
+   * the primary, because the writes in flight may themselves be waiting for the locks.
    */
   #awaitsWrites = true;
   #bulkId: string | undefined;
@@ -91,8 +100,8 @@ export class ReadSet {
   #waitsMax = FIRST_WAITS_MAX;
   #unreadMax: number = LIMITS.readKeysMax;
   /**
-   * The number and total size of the rows fetched on demand. For a very large script, its thread retains
-   * them.
+   * The number and total size of the rows fetched on demand. They count as used memory, because the worker
+   * thread keeps them between the runs of a script with very many keys.
    */
   #kept = { count: 0, bytes: 0 };
   #needsValues: boolean;
@@ -100,8 +109,8 @@ export class ReadSet {
   #pageMissCount = 0;
   #rowBytes = 0;
   /**
-   * True if the latest evaluation fetched rows on demand. Those rows are not a snapshot, so it must be
-   * repeated.
+   * True if the latest evaluation fetched rows on demand. Rows fetched at different times are not a
+   * consistent snapshot, so the evaluation must be repeated.
    */
   #hasFetched = false;
   readonly #listings = new Map<string, ListingResult>();
@@ -151,16 +160,16 @@ export class ReadSet {
   }
 
   /**
-   * True if the work may span several requests. That is allowed only for a single transaction that can't be
-   * split.
+   * True if the keys may be read and committed in several requests. Only a single atomic transaction may do
+   * so, because a group or a pipeline can be split into smaller transactions instead.
    */
   get #allowsParts(): boolean {
     return this.#transactions.length === 1 && this.#transactions[0]!.transaction.isDivisible !== true;
   }
 
   /**
-   * True if a single read-only command, such as SUNION, reads more keys than one batch could check for
-   * changes. It then does not see a consistent snapshot.
+   * True if a single read-only command, such as SUNION, reads more keys than one request could check for
+   * concurrent changes. The command then does not see a consistent snapshot.
    */
   get isBulkRead(): boolean {
     if (this.#keys.size <= LIMITS.batchOperationsMax || this.#transactions.length > 1) return false;
@@ -211,8 +220,9 @@ export class ReadSet {
     const keyCount = this.#keys.size + this.#removedKeys.size;
     for (const key of unread) (hasManyRemovals && removed.has(key) ? this.#removedKeys : this.#keys).add(key);
     const hasGrown = this.#keys.size + this.#removedKeys.size > keyCount;
-    // Rows fetched on demand normally force another run. A script too large for one batch is the exception:
-    // its thread keeps the rows, and the primary checks them at commit.
+    // Rows that a script fetched one by one are not a consistent snapshot, so the script normally runs again
+    // on rows that are read together. A script with more keys than one request may hold (`bulk`) can't get a
+    // snapshot. Instead, the primary checks at commit that its rows are unchanged.
     const hasMissed =
       hasGrown || missingListings.size > 0 || (bulk ? evaluation.isIncomplete : this.#hasFetched);
     const hasScript = this.#transactions.some((pending) => pending.hasScript);
@@ -229,7 +239,10 @@ export class ReadSet {
     return hasMissed || lacksValues || unknownRoots.size > 0;
   }
 
-  /** Call this when a large script has locked its keys. Its next run reads the changed ones again. */
+  /**
+   * Call this when the primary has locked a script's keys. The script's next run reads `changedKeys` again,
+   * because they were written before they were locked.
+   */
   noteLocked(changedKeys: readonly Bytes[]): void {
     this.#changedKeys = changedKeys;
     this.#awaitsWrites = false;
@@ -277,8 +290,9 @@ export class ReadSet {
     if ('pageIds' in miss) {
       await this.pages.load(miss.key, miss.root, miss.pageIds).catch((error: unknown) => {
         if (!(error instanceof PageReplaced)) throw error;
-        // Let the evaluation end as incomplete, which keeps the keys it has discovered. The next attempt
-        // reads the collection's new root.
+        // A concurrent write has replaced a page of the collection. Don't throw, because that would discard
+        // the list of keys that the script has asked for so far. The next attempt reads the collection's new
+        // version.
         this.#replacedKeys.add(miss.key);
       });
       this.#hold(this.#rowBytes);
@@ -304,7 +318,8 @@ export class ReadSet {
 
   /**
    * Adjusts the limits for a script's next run. If the script hit the limit on missing keys, that limit
-   * grows. If it found only a few, it probably follows a chain of keys, so it may fetch more rows on demand.
+   * grows. If only a few keys were missing, each row probably names the next key, so the script may fetch
+   * more rows on demand.
    */
   #adaptTo({ unreadCount, bulk }: Evaluation): void {
     this.#exceedsBatch ||= bulk !== undefined && bulk.keyCount > COMMAND_LIMITS.partKeys;
@@ -353,7 +368,8 @@ export class ReadSet {
       this.#listedBytes += sizeOfArgv(result.keys);
       this.#hold(0);
     } catch (error) {
-      // A wrong cursor is the error of one command. An outage fails the whole transaction.
+      // An error such as an invalid SCAN cursor becomes the reply of that one command. An outage fails the
+      // whole transaction.
       if (!(error instanceof ReplyError && cluster.reads.isAvailable)) throw error;
       result = { error: error.message };
     }

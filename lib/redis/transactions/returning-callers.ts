@@ -1,5 +1,6 @@
 /**
- * Briefly delays the next group on a busy key, so that the key's clients can share one request.
+ * Briefly delays the next group of transactions on a busy key, so that the key's clients can share one
+ * request.
  *
  * A gateway has one request in flight for each key. If the next group started immediately, a producer and a
  * worker would alternate, each waiting for the other's request. So a finished group keeps its keys for a
@@ -25,16 +26,20 @@ interface Visit {
 
 const WAIT_MS_MAX = 10;
 /**
- * With more transactions than this, the next group is not delayed. Batching is then good enough, and some
- * clients can work while the request of the others is in flight.
+ * The gateway briefly delays a request on a busy key to batch more transactions, but not if more than this
+ * many are waiting or expected. Batches are then large enough, and some clients can work while the other
+ * clients' request is in flight.
  */
 const TRANSACTIONS_MAX = 16;
-/** Only this many keys of a transaction are compared with those of the client's previous transaction. */
+/**
+ * To predict whether a client will use the same key again, the gateway compares the keys of its consecutive
+ * transactions. It compares only this many keys, to bound the cost.
+ */
 const KEYS_MAX = 32;
 
 export class ReturningCallers {
   readonly #clock: Clock;
-  /** The timing of each transaction. Each client is also a key, for the timing of its latest transaction. */
+  /** Maps each transaction to its timing, and each client to the timing of its latest transaction. */
   readonly #visits = new WeakMap<object, Visit>();
 
   constructor(clock: Clock) {
@@ -62,8 +67,8 @@ export class ReturningCallers {
     durationMs: number,
     release: () => void,
   ): void {
-    // A client that joins in time saves one request's duration, but the delay costs every other client. So
-    // the more transactions are queued, the shorter the delay.
+    // Delaying the next request lets a client add its next command and save a round trip, but makes all
+    // queued clients wait. So the more transactions are queued, the shorter the delay.
     const waitMs = Math.min(
       WAIT_MS_MAX,
       (durationMs * transactions.length) / (2 * transactions.length + waitingCount),

@@ -21,7 +21,10 @@ import { pauseIn, workOf } from './large-work.ts';
 import { OptimisticRun } from './optimistic-run.ts';
 import { runOnPrimary } from './primary-run.ts';
 
-/** Commands that need not be atomic are split after this many conflicts. */
+/**
+ * Commands that need not be atomic, such as a pipeline, are split after this many conflicts, because fewer
+ * keys are less likely to conflict.
+ */
 const DIVISIBLE_ATTEMPTS_MAX = 5;
 
 /** The transactions that are queued behind a running group. */
@@ -89,7 +92,8 @@ export class TransactionGroup {
     const transactions = given.filter(isAwaited);
     if (transactions.length === 0) return;
     const isRecorded = transactions.some((pending) => pending.recorder !== undefined);
-    // NOLOOP tracking needs to know which client wrote each key, so these transactions can't share a batch.
+    // CLIENT TRACKING NOLOOP needs to know which client wrote each key, so a NOLOOP client's transaction
+    // can't share a batch.
     if (isRecorded && transactions.length > 1) return this.#runEachHalf(transactions);
     try {
       if (isRecorded) return await this.#runRecorded(transactions[0]!);
@@ -124,7 +128,8 @@ export class TransactionGroup {
     recorder!.isAttached = true;
     await new OptimisticRun([pending], this.#dependencies, Object.assign(options, { [RECORDER]: recorder }), {
       attemptsMax: attemptsMaxOf([pending]),
-      // An empty callback enables key reservations without letting other transactions join.
+      // Keys are reserved after a conflict only if this callback is set. It does nothing, because no other
+      // client's transaction may join the retry.
       admitFollowers: () => {},
       noteProgress: this.#followers.noteProgress,
     }).run();
@@ -144,7 +149,7 @@ export class TransactionGroup {
   }
 
   async #runBlindly(transactions: PendingTransaction[]): Promise<void> {
-    // These loops cost a fraction of `flat`, and every SET comes through here.
+    // Use plain loops, which are several times faster than `Array.flat`, because every SET runs this code.
     const operations: Operation[] = [];
     const messages: Message[] = [];
     for (const { blindWrites, database } of transactions) {
@@ -158,12 +163,14 @@ export class TransactionGroup {
     const { cluster } = this.#dependencies;
     for (const operation of cluster.channels.operationsOf(messages)) operations.push(operation);
     const first = operations[0]!;
-    // Blind writes never enqueue a job, so the role matters only if the client has logged in as a worker. A
-    // single-set request can't carry a role, so that client's writes always go in a batch.
+    // The role tells the primary whether a write may use the space reserved for job-queue workers. Writes
+    // that need no read never enqueue a job, so only a client that logged in as `worker` needs a role. Its
+    // writes always go in a batch, because the request for a single SET has no field for the role.
     const role = roleOf(transactions) === 'declared' ? 'declared' : undefined;
     const maySendAlone = operations.length === 1 && role === undefined;
     try {
-      // A node refuses an oversized set in the middle of its upload, which could look like a lost connection.
+      // Send an oversized value in a batch, to get a clear error. A node would reject a single-key request in
+      // the middle of the upload, which could look like a lost connection.
       if (maySendAlone && 'set' in first && first.value.length <= LIMITS.valueBytesMax) {
         await sendFor(transactions, () => cluster.set(first.set, first.value, first.ttl, this.#options));
         return transactions[0]!.result.resolve([OK]);
@@ -247,9 +254,10 @@ function mayBeCausedByOneTransaction(error: unknown): boolean {
 }
 
 /**
- * Returns true if a failed blind write should be retried through the evaluator. The evaluator produces
- * Redis's error messages for counters, and supports the lowest 64-bit integer, which a node's counters don't.
- * It also merges writes to the same key, which may make them fit into a batch.
+ * Returns true if a failed write that was sent without reading its key (such as INCR) should be retried
+ * through the command evaluator. The evaluator produces Redis's error messages for counters, and supports the
+ * lowest 64-bit integer, which a node's counters don't. It also merges writes to the same key, which may make
+ * them fit into a batch.
  */
 function maySucceedOnView({ transaction }: PendingTransaction, error: unknown): boolean {
   if (error instanceof SplitAndRetry) return transaction.isDivisible !== true;

@@ -80,8 +80,8 @@ export class TransactionQueue {
   }
 
   /**
-   * Adds a placeholder for this client's writes. Other clients' later writes to these keys wait until
-   * `release`.
+   * Reserves a position in the per-key queues for a client's remaining writes. Other clients' later writes to
+   * the keys in `claim` wait until `release` is called.
    */
   setPlaceholder(caller: Caller, claim: KeyClaim): void {
     this.#considerAll(this.#keyQueues.setPlaceholder(caller, claim));
@@ -221,7 +221,8 @@ export class TransactionQueue {
 }
 
 /**
- * Returns true for a write that needs a read. Only those are worth delaying: blind writes are batched anyway.
+ * Returns true for a write that has to read first, such as LPUSH. Only such writes are worth delaying to form
+ * larger batches, because writes that need no read, such as SET, are batched anyway.
  */
 function isEvaluatedWrite(pending: PendingTransaction): boolean {
   return pending.mayWrite && pending.blindWrites === undefined;

@@ -6,27 +6,32 @@ import type { DeclineReason } from '../../../protocol/redis-document.ts';
 import type { RegistrationWrite } from '../../write-api.ts';
 import { RedisCall } from '../redis-call.ts';
 
-/** What a registered waiter needs from the `WaitQueueSession` of its gateway. */
+/** What a blocked command (such as BRPOP) on the primary needs from the `WaitQueueSession` of its gateway. */
 export interface WaiterSession {
   readonly isUnresponsive: boolean;
   sinceMsOf(waitedMs: number): number;
   wasAliveAt(monotonicMs: number): Promise<boolean>;
 }
 
-/** Why a waiter should end without a reply: the primary declines it, or its gateway has withdrawn it. */
+/**
+ * Why a blocked command ends without a reply: the primary refuses to run the command, or its gateway has
+ * cancelled it.
+ */
 type CancelReason = DeclineReason | 'withdrawn';
 
 type State = 'idle' | 'scheduled' | 'running' | 'rescheduled';
 type StateEvent = 'wake' | 'start' | 'finish';
 
 const TRANSITIONS: Readonly<Record<State, Partial<Record<StateEvent, State>>>> = {
-  // Blocked until a key changes. It can start without being woken, by joining another call's batch.
+  // The blocked command waits for one of its keys to change. It can also go straight to `running`, if another
+  // request on the same key is evaluated and takes the command into its batch.
   idle: { wake: 'scheduled', start: 'running' },
-  // Queued in the scheduler for an evaluation batch.
+  // The blocked command is queued in the scheduler, and will be evaluated in an upcoming batch.
   scheduled: { start: 'running' },
-  // Part of a running batch.
+  // The blocked command is being evaluated as part of a batch.
   running: { wake: 'rescheduled', finish: 'idle' },
-  // Part of a running batch, and already queued for another because it was woken in the meantime.
+  // The blocked command is being evaluated, and one of its keys may have changed since the evaluation began.
+  // So the command is already queued to be evaluated again.
   rescheduled: { finish: 'scheduled' },
 };
 
@@ -42,12 +47,17 @@ export class RegisteredWaiter extends RedisCall {
   readonly sinceMs: number;
   readonly #session: WaiterSession;
   #state: State = 'idle';
-  /** Suspension is independent of the state: it begins during a batch, and the gateway's next poll ends it. */
+  /**
+   * True while the blocked command is skipped because its gateway is unresponsive. The flag is separate from
+   * `#state`, because it is set during a batch and stays set until the gateway's next poll.
+   */
   #isSuspended = false;
   #cancelReason: CancelReason | undefined;
   /** True once the command has found no element and blocked. */
   #hasWaited = false;
-  /** True if the waiter was scheduled to check its keys, and its batch has not completed that check. */
+  /**
+   * True if the blocked command was due to check its keys for an element, and the check has not completed.
+   */
   #isCheckPending = false;
   #waiterCount = 1;
 
@@ -69,17 +79,23 @@ export class RegisteredWaiter extends RedisCall {
     return this.#state === 'scheduled' || this.#state === 'rescheduled';
   }
 
-  /** Batches skip a suspended waiter until its gateway polls again. It keeps its position in the queues. */
+  /**
+   * True while the blocked command is skipped because its gateway has stopped polling. The command keeps its
+   * position in the wait queues of its keys.
+   */
   get isSuspended(): boolean {
     return this.#isSuspended;
   }
 
-  /** True if the waiter's last batch did not establish whether there is a reply for it. */
+  /**
+   * True if the blocked command must be evaluated again, because its last evaluation did not establish
+   * whether it has a reply.
+   */
   get needsRetry(): boolean {
     return !this.isAnswered && (this.#isCheckPending || this.mayHaveRecord);
   }
 
-  /** The number of blocked clients that this registration represents, as last reported by its gateway. */
+  /** The number of clients that are blocked on this command, as last reported by their gateway. */
   get waiterCount(): number {
     return this.#waiterCount;
   }
@@ -99,8 +115,8 @@ export class RegisteredWaiter extends RedisCall {
    * Prepares the command for evaluation in a batch. @param keys the keys from which it may pop in that batch.
    */
   enterBatch(keys: Argv): void {
-    // A new waiter is tried once even if it is already withdrawn. Otherwise a command with a short timeout
-    // could return nil although its list has elements.
+    // A new blocking command is tried once even if its gateway has already cancelled it. Otherwise a command
+    // with a short timeout could return nil although its list has elements.
     const reason = this.#cancelReason;
     const dequeuesNothing = reason !== undefined && (reason !== 'withdrawn' || this.mayHaveRecord);
     const dueAttempt = this.#hasWaited ? 'again' : 'first';
@@ -117,7 +133,10 @@ export class RegisteredWaiter extends RedisCall {
     this.#endIfCancelled();
   }
 
-  /** Ends the waiter without a reply. If an evaluation is running or scheduled, it may still get a reply. */
+  /**
+   * Ends the blocked command without a reply. If an evaluation is running or scheduled, the command may still
+   * get a reply.
+   */
   cancel(reason: CancelReason): void {
     this.#cancelReason ??= reason;
     this.#endIfCancelled();
@@ -128,23 +147,23 @@ export class RegisteredWaiter extends RedisCall {
   }
 
   /**
-   * Suspends the waiter if it would pop an element for an unresponsive gateway. Returns true if it is
-   * suspended.
+   * Suspends the blocked command if it would pop an element for an unresponsive gateway, where the element
+   * could be lost. Returns true if the command is suspended.
    */
   suspendIfUnresponsive(): boolean {
     return (this.#isSuspended ||= this.#dequeues && this.#session.isUnresponsive);
   }
 
   /**
-   * Resolves with false if the command would pop an element for a gateway that may have died before this
-   * time.
+   * Resolves with false if the command would pop an element for a gateway that may have died before
+   * `monotonicMs`.
    */
   async mayBeServedAt(monotonicMs: number): Promise<boolean> {
     return !this.#dequeues || this.#session.wasAliveAt(monotonicMs);
   }
 
   /**
-   * Notes that the waiter stays blocked: there is no element for it, and no idempotency record of an earlier
+   * Notes that the command stays blocked: there is no element for it, and no idempotency record of an earlier
    * pop.
    */
   noteWaiting(): void {

@@ -25,14 +25,17 @@ export interface PollDependencies {
   readonly waiterOf: (write: RegistrationWrite, session: WaitQueueSession) => RegisteredWaiter;
 }
 
-/** The estimated memory overhead of a session or a registered waiter, excluding its request. */
+/**
+ * The estimated memory overhead of a gateway's polling session or of one blocked command, excluding its
+ * request.
+ */
 const ENTRY_BYTES = 2 * KIB;
 const FAILED: RedisOutcome = { text: '{"declined":"failed"}', isRecorded: false, lsn: undefined };
 
 export class WaitQueuePolls {
   readonly #dependencies: PollDependencies;
   readonly #sessions = new Map<string, WaitQueueSession>();
-  /** The memory used by sessions and registered waiters, for each access token. */
+  /** The memory used by gateways' polling sessions and blocked commands, for each access token. */
   readonly #usedBytes = new WeakMap<KeyGrant, number>();
   #followed: { readonly engine: Engine; readonly stop: () => void } | undefined;
 
@@ -50,8 +53,8 @@ export class WaitQueuePolls {
     if (session === undefined || !(await session.takeTurn(poll.number))) {
       return answerOf(this.#open(write.grant, engine), [], engine);
     }
-    // If the gateway's token has changed, its waiters are withdrawn and it has to register them again. So no
-    // waiter keeps the permissions of the old token.
+    // If the gateway's access token has changed, cancel its blocked commands, so that no command keeps the
+    // permissions of the old token. The gateway then registers the commands again.
     const isOpen = this.#dependencies.isOpenFor(write);
     for (const waiter of session.waiters.values()) {
       if (!isOpen) waiter.cancel('closed');
@@ -76,8 +79,9 @@ export class WaitQueuePolls {
   }
 
   /**
-   * Waits until acknowledged asynchronous cache writes are visible to reads. A new waiter could otherwise
-   * miss them: if it finds no element, it commits nothing, so no conflict check would catch its stale read.
+   * Waits until cache writes that were acknowledged before their commit are visible to reads. A new blocking
+   * command could otherwise miss an acknowledged write: a command that finds no element commits nothing, so
+   * no conflict check would catch its stale read.
    */
   #untilFillsShown({ places }: PollWrite): Promise<void> | undefined {
     const { groupCommit } = this.#dependencies.commits.target();
@@ -104,8 +108,8 @@ export class WaitQueuePolls {
     this.#followed ??= {
       engine,
       stop: engine.committer.onCommitted((batches) => {
-        // A demoted primary drops its waiters. If it is promoted again, it must not serve waiters that
-        // another primary has finished in the meantime.
+        // A demoted primary drops its blocked commands. If it is promoted again, it must not serve commands
+        // that another primary has finished in the meantime.
         if (this.#isPrimary()) this.#dependencies.waitQueues.noteCommit(batches);
         else this.endAll();
       }),
@@ -139,8 +143,9 @@ export class WaitQueuePolls {
     }
     call.outcome.then(
       (outcome) => session.noteOutcome(id, outcome),
-      // A demoted primary can't tell whether the waiter has popped an element, so it ends the session and the
-      // gateway asks the new primary. After any other error, the gateway runs the command itself.
+      // A demoted primary can't tell whether the blocked command has popped an element, so it ends the
+      // gateway's polling session and the gateway asks the new primary. After any other error, the gateway
+      // runs the command itself.
       (error: unknown) =>
         isShiplogError(error, 'not-primary') ? session.end() : session.noteOutcome(id, FAILED),
     );
@@ -164,8 +169,9 @@ export class WaitQueuePolls {
 }
 
 /**
- * Builds the response to a poll. An outcome without its own LSN gets the latest visible LSN. Like a read, it
- * is then held back while this node can't be sure that it is still the primary.
+ * Builds the response to a gateway's poll for the results of its blocked commands. A result that wrote
+ * nothing gets the latest visible LSN, so that the response is delayed, like a read, while this node can't be
+ * sure that it is still the primary.
  */
 function answerOf(session: string, outcomes: readonly NamedOutcome[], engine: Engine): RedisOutcome {
   const lsns = outcomes.map(([, { lsn }]) => (typeof lsn === 'number' ? lsn : engine.visibleLsn));

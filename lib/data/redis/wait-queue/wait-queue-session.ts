@@ -12,13 +12,19 @@ import type { RegisteredWaiter, WaiterSession } from './registered-waiter.ts';
 
 export type NamedOutcome = readonly [id: string, outcome: RedisOutcome];
 
-/** Once a poll's response exceeds this size, the remaining outcomes wait for the next poll. */
+/**
+ * Once a poll's response exceeds this size, the remaining results of blocked commands wait for the next poll.
+ */
 const ANSWER_BYTES = 256 * KIB;
 /**
- * Start times of waiters that differ by less than this are put down to network jitter: arrival order wins.
+ * Blocked commands whose start times differ by less than this are served in arrival order, because the
+ * difference may be just network jitter.
  */
 const JITTER_MS = 50;
-/** A poll proves for this long that its gateway is alive, so a busy queue needs no extra liveness checks. */
+/**
+ * The primary assumes that a gateway is alive for this long after its last poll. Frequent pops for the
+ * gateway then need no extra round trip to check that it is alive.
+ */
 const ALIVE_MS = 100;
 /**
  * A gateway polls again right after each response. It counts as unresponsive after this long without a poll.
@@ -26,7 +32,7 @@ const ALIVE_MS = 100;
 const NEXT_POLL_TIMEOUT_MS = 500;
 
 export class WaitQueueSession implements WaiterSession {
-  /** The registered waiters that have not finished, by id. */
+  /** The gateway's blocked commands that have not finished, by id. */
   readonly waiters = new Map<string, RegisteredWaiter>();
   isEnded = false;
   /** True while the gateway's next poll is overdue. */
@@ -67,9 +73,9 @@ export class WaitQueueSession implements WaiterSession {
   }
 
   /**
-   * Resolves with true if the gateway polled shortly before this time, or later. An open connection proves
-   * nothing, because a proxy or a frozen process keeps it open. So this method may respond to the pending
-   * long poll early, and wait for the gateway's next poll.
+   * Resolves with true if the gateway polled shortly before `monotonicMs`, or later. An open connection
+   * proves nothing, because a proxy or a frozen process keeps it open. So this method may respond to the
+   * pending long poll early, and wait for the gateway's next poll.
    */
   async wasAliveAt(monotonicMs: number): Promise<boolean> {
     while (this.#lastPollMs < monotonicMs - ALIVE_MS) {
@@ -81,8 +87,9 @@ export class WaitQueueSession implements WaiterSession {
   }
 
   /**
-   * Converts the time that a new waiter has already waited into a start time on this node's clock. Small
-   * differences are rounded away, so that varying network delays can't reorder two waiters.
+   * Converts the time that a blocked command has already waited in its gateway into a start time on this
+   * node's clock. Small differences are rounded away, so that varying network delays can't reorder two
+   * commands.
    */
   sinceMsOf(waitedMs: number): number {
     const sinceMs = this.#clock.monotonicMs() - waitedMs;
@@ -124,8 +131,9 @@ export class WaitQueueSession implements WaiterSession {
   }
 
   /**
-   * Ends the session and drops its waiters. The gateway registers them again in a new session. A waiter that
-   * has already popped an element then gets its reply from its idempotency record.
+   * Ends the gateway's polling session and drops its blocked commands. The gateway registers them again in a
+   * new session. A command that has already popped an element then gets its reply from its idempotency
+   * record.
    */
   end(): void {
     if (this.isEnded) return;

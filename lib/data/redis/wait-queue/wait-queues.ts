@@ -14,7 +14,7 @@ import type { RedisCall } from '../redis-call.ts';
 import type { BatchScheduler } from '../batch-scheduler.ts';
 import { RegisteredWaiter } from './registered-waiter.ts';
 
-/** If a waiter's evaluation batch fails, the waiter is evaluated again after this delay. */
+/** If the evaluation of a blocked command fails, the primary evaluates the command again after this delay. */
 const RETRY_MS = 250;
 
 export class WaitQueues {
@@ -55,7 +55,10 @@ export class WaitQueues {
     if (waiter.wake()) this.#scheduler.add(waiter);
   }
 
-  /** Reactivates a suspended waiter, and retries its command in case elements have arrived meanwhile. */
+  /**
+   * Reactivates a blocked command that was skipped while its gateway was unresponsive, and retries the
+   * command in case elements have arrived meanwhile.
+   */
   resume(waiter: RegisteredWaiter): void {
     if (!waiter.isSuspended) return;
     waiter.resume();
@@ -63,8 +66,8 @@ export class WaitQueues {
   }
 
   /**
-   * Retries the waiters of every key that these committed writes change, including writes made over plain
-   * HTTP.
+   * Retries the commands that are blocked on every key that these committed writes change, including writes
+   * made over plain HTTP.
    */
   noteCommit(batches: readonly Batch[]): void {
     if (this.#waitQueues.size === 0) return;
@@ -81,7 +84,8 @@ export class WaitQueues {
   }
 
   /**
-   * Returns the keys that a batch must lock for this call: the call's keys, and those of waiters it may wake.
+   * Returns the keys that a batch must lock for this call: the call's keys, and the keys of the blocked
+   * commands that the call may unblock.
    */
   keysOf({ queueKeys }: RedisCall): readonly string[] {
     if (!queueKeys.some((key) => this.#waitQueues.has(key))) return queueKeys;
@@ -114,8 +118,8 @@ export class WaitQueues {
   }
 
   /**
-   * Selects the waiters that join a batch, each with the keys from which it may pop. No waiter overtakes an
-   * older waiter on the same key.
+   * Selects the blocked commands that join a batch, each with the keys from which it may pop. No command
+   * overtakes an older command on the same key.
    */
   #waitersFor(
     members: readonly RedisCall[],
