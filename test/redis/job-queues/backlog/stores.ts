@@ -7,6 +7,7 @@ import { type Flags, type NodeProcess, TestCluster, eventually, pause } from '..
 import { LAUNCHER } from '../../../support/program.ts';
 import type { RedisServer } from '../../../support/redis-server.ts';
 import { LoopDisk } from '../../../faults/torture/rig/loop-disk.ts';
+import { within } from '../../../faults/torture/rig/within.ts';
 import { Workbench } from '../../../faults/torture/rig/workbench.ts';
 import { outputOf, spawnGateway } from '../../gateway-process.ts';
 import { NODE_FLAGS, type WritePath } from '../../write-paths.ts';
@@ -96,6 +97,10 @@ export async function startWithFullDisks(options: StoreOptions): Promise<Store> 
   return { ...store, limit: { code: 'disk-full', fill, empty } };
 }
 
+const USAGE_DELAY_MS_MAX = 30_000;
+const USAGE_POLL_MS = 50;
+const REFILLS_MAX = 2;
+
 /** An operator's keys take the part of the quota that the libraries' jobs leave. */
 export async function startWithFullQuota(options: StoreOptions): Promise<Store> {
   const cluster = await createCluster(options);
@@ -104,7 +109,7 @@ export async function startWithFullQuota(options: StoreOptions): Promise<Store> 
   const primary = cluster.nodes[0]!;
   const leftMiB = async (): Promise<number> => quotaMiB - (await primary.status()).quotas[0]!.usedBytes / MIB;
   const keys: string[] = [];
-  async function fill(): Promise<void> {
+  async function fill(refillCount = 0): Promise<void> {
     const missingMiB = await leftMiB();
     if (missingMiB <= 0) return;
     // A small backlog can't free the excess, so its quota stays full to the end.
@@ -112,7 +117,11 @@ export async function startWithFullQuota(options: StoreOptions): Promise<Store> 
       keys.push(`redis/ballast/${keys.length}`);
       await primary.set(keys.at(-1)!, 'b'.repeat(MIB));
     }
-    await eventually(async () => (await leftMiB()) <= 0);
+    // The sweep of a purged queue may free more than the ballast has added, so the quota can need more.
+    if (!(await within(USAGE_DELAY_MS_MAX, async () => (await leftMiB()) <= 0, USAGE_POLL_MS))) {
+      expect(refillCount, 'the times that the quota was filled again').to.be.below(REFILLS_MAX);
+      await fill(refillCount + 1);
+    }
   }
   async function empty(): Promise<void> {
     for (const key of keys) await primary.delete(key);
