@@ -135,7 +135,7 @@ export class KeyQueues<Pending extends QueuedTransaction> {
    * running, and returns them in order. The group is empty if `first` can't start yet.
    */
   startGroup(first: Pending): Pending[] {
-    assert(!first.isRunning, 'a job starts once');
+    assert(!first.isRunning, 'a transaction starts once');
     return this.#grow([], [first]);
   }
 
@@ -235,7 +235,7 @@ export class KeyQueues<Pending extends QueuedTransaction> {
     for (const key of entry.queueKeys) {
       const queue = this.#queues.get(key)!;
       const index = queue.indexOf(entry);
-      assert(index !== -1, 'a place is in the queue of each of its keys');
+      assert(index !== -1, 'an entry is in the queue of each of its keys');
       queue.splice(index, 1);
       const head = queue[0];
       if (head === undefined) this.#queues.delete(key);

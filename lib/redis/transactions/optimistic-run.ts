@@ -41,10 +41,10 @@ export interface Contention {
 }
 
 /**
- * The result of one attempt. A `void` attempt lacked some rows or had to wait for a lock, and is repeated
+ * The result of one attempt. An `incomplete` attempt lacked some rows or had to wait for a lock, and is repeated
  * without counting as a conflict. `whole-read` moves the work to the thread for large reads.
  */
-type Outcome = 'done' | 'given-up' | 'whole-read' | 'void' | 'conflict';
+type Outcome = 'done' | 'given-up' | 'whole-read' | 'incomplete' | 'conflict';
 
 const PAUSE_MS_MAX = 10;
 const PROGRESS_INTERVAL_MS = 500;
@@ -152,7 +152,7 @@ export class OptimisticRun {
       const rows = await this.#read();
       await pauseIn(clock, workOf(this.#transactions, rows.items.size));
       const outcome = await this.#attempt(rows).catch((error: unknown) => this.#conflictOf(error, rows));
-      if (outcome === 'void') continue;
+      if (outcome === 'incomplete') continue;
       if (outcome !== 'conflict') return outcome;
       this.#firstUs = undefined;
       conflictCount += 1;
@@ -211,7 +211,7 @@ export class OptimisticRun {
         // reserve the keys for the final run only.
         if (readSet.isCutShort) this.#reservation.giveBack();
         else if (evaluation.bulk !== undefined && !this.#holdsLocks) await this.#holdKeys(rows, evaluation);
-        return readSet.isBulkRead && !this.#isWholeRead ? 'whole-read' : 'void';
+        return readSet.isBulkRead && !this.#isWholeRead ? 'whole-read' : 'incomplete';
       } else if (evaluation.hasWholeRead) return 'whole-read';
       else if (evaluation.missingPages.size > 0) await readSet.fetchPages(rows, evaluation);
       else if (changesLog(evaluation) && this.#contention.onlyReads === true) return 'given-up';
@@ -310,7 +310,7 @@ export class OptimisticRun {
     const { cluster, sizeWatch } = this.#dependencies;
     const { layout } = this.#database;
     const { reads, writes, messages, bulk } = evaluation;
-    assert(!evaluation.isIncomplete, 'a void evaluation is never committed');
+    assert(!evaluation.isIncomplete, 'an incomplete evaluation is never committed');
     const work = workOf(transactions, countItems(evaluation));
     const pause = (): Promise<void> | undefined => pauseIn(this.#dependencies.clock, work);
     await pause();
@@ -334,7 +334,7 @@ export class OptimisticRun {
       // Other transactions of this gateway are writing the same keys, so wait for them and start a new
       // attempt. A new attempt also restarts the stopwatch that decides for how long keys are reserved after
       // a conflict, so the wait does not inflate that time.
-      if (claiming !== undefined) return claiming.then(() => 'void');
+      if (claiming !== undefined) return claiming.then(() => 'incomplete');
       // Reserve the keys before uploading pages, because a conflict in the final batch would waste the
       // upload.
       if (pagesAhead.length > 0 && !(await this.#holdKeys(rows, evaluation))) return 'conflict';

@@ -125,7 +125,7 @@ export async function sendFor<Result>(
   transactions: readonly PendingTransaction[],
   send: () => Promise<Result>,
 ): Promise<Result> {
-  assert(transactions.every(isAwaited), 'no batch holds the writes of an abandoned job');
+  assert(transactions.every(isAwaited), 'no batch holds the writes of an abandoned transaction');
   for (const pending of transactions) pending.mayHaveWritten = true;
   try {
     return await send();

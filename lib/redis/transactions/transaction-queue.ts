@@ -208,7 +208,7 @@ export class TransactionQueue {
     }
     assert(
       pending.isRunning || !pending.mayHaveWritten || !pending.mayWrite,
-      'only a job that has started can have written',
+      'only a transaction that has started can have written',
     );
     return pending.mayHaveWritten || pending.hasWrittenPart;
   }

@@ -128,7 +128,7 @@ export class RegisteredWaiter extends RedisCall {
     this.#transition('start');
   }
 
-  leaveRound(): void {
+  leaveBatch(): void {
     this.#transition('finish');
     this.#endIfCancelled();
   }

@@ -150,7 +150,7 @@ export class WaitQueues {
   }
 
   #leaveBatch(waiter: RegisteredWaiter): void {
-    waiter.leaveRound();
+    waiter.leaveBatch();
     if (waiter.needsRetry) this.#clock.setTimer(RETRY_MS, () => this.#makeDue(waiter));
   }
 
