@@ -34,9 +34,9 @@ export interface AckPolicy {
     timeoutError: () => ShiplogError,
   ): Promise<number>;
   /**
-   * Like `reached`, but for a request that wrote nothing, and whose response depends on the log through
-   * `lsn`. Replicas may have confirmed that LSN before a failover, so they must also confirm that this node
-   * is still their primary.
+   * Like `reached`, but for a request that wrote nothing, and only read the data as of `lsn`. The replicas
+   * must also confirm that this node is still their primary. Otherwise a deposed primary could return stale
+   * data, relying on confirmations of `lsn` from before the failover.
    */
   stillReached(
     lsn: number,

@@ -31,8 +31,8 @@ export interface ConfirmedMember {
 /** A leadership check: it asks the replicas whether this node is still their primary. */
 export interface RollCall {
   /**
-   * Returns how many replicas have confirmed this node as their primary since the check began. It counts only
-   * replicas that may also confirm writes.
+   * Returns how many replicas have confirmed this node as their primary since the leadership check began. A
+   * replica counts only if its confirmations of writes would count too.
    */
   answerCount(): number;
 }
@@ -54,15 +54,17 @@ export interface AcknowledgementsOptions {
    */
   readonly minAppliedLsn: () => number;
   /**
-   * Returns true if no other node can have become the primary, because the replicas that may take over still
-   * hold leases from this node. If the leases have expired, it updates `minAppliedLsn`.
+   * Returns true if this node is certainly still the primary: the replicas that could take over hold
+   * unexpired read leases from it. Otherwise it brings `minAppliedLsn` up to date, because leases may have
+   * expired before their timer has fired.
    */
   readonly checkLeases: () => boolean;
   /** Asks the replicas whether this node is still their primary. Call `noteChange` after each response. */
   readonly beginRollCall: () => RollCall;
   /**
-   * A final check that can delay the acknowledgement of a write that has reached its ack level (see
-   * `AckBoundKeeper`). After it has returned false, call `noteChange` to repeat the check.
+   * Returns false to delay the acknowledgement of a write that has reached its ack level. The primary may
+   * have recorded on its disk that it acknowledges only replicated writes, and must withdraw that record
+   * before it acknowledges an unreplicated one (see `AckBoundKeeper`). Call `noteChange` to repeat the check.
    */
   readonly mayAcknowledge?: (lsn: number, isReplicated: boolean) => boolean;
   /** The restrictions on acknowledging writes that apply if automatic failover is configured. */
@@ -72,7 +74,8 @@ export interface AcknowledgementsOptions {
 /** The limits that automatic failover puts on the writes of a primary. */
 export interface FailoverLimits {
   /**
-   * Returns true if another node may have taken over. A write must then not be answered by this node alone.
+   * Returns true if another node may have become the primary. Even a write that asks only for local
+   * durability must then wait for replicas.
    */
   readonly mayBeReplaced: () => boolean;
   /** Returns the reason why the primary can't acknowledge any write at the moment, or undefined if it can. */
@@ -86,14 +89,15 @@ export class Acknowledgements implements AckPolicy {
   /** Each level has a list of waiters, sorted by LSN. */
   readonly #waiting = new Map<ReplicaLevel, AcknowledgementWaiter[]>();
   /**
-   * For each ack level, the requests that wait for replicas to confirm that this node is still the primary,
-   * oldest first. They then move to `#waiting`.
+   * For each ack level, the requests that wrote nothing and wait for replicas to confirm that this node is
+   * still the primary, oldest first. Afterwards, they wait in `#waiting` until the data that they read is
+   * replicated.
    */
   readonly #awaitingRollCall = new Map<ReplicaLevel, RollCallWaiter[]>();
   #lastWaitMs = Number.NEGATIVE_INFINITY;
   /**
-   * The highest LSN that any replica has confirmed. It is a shortcut: a write with a higher LSN must wait in
-   * any case, so there is no need to count its confirmations.
+   * The highest LSN that any replica has confirmed. No replica has confirmed a write above it, so `add` can
+   * make such a write wait without checking each replica.
    */
   #heldLsn = Number.POSITIVE_INFINITY;
   readonly #timer: SharedTimer<AcknowledgementWaiter>;
@@ -295,9 +299,10 @@ export class Acknowledgements implements AckPolicy {
     const others = this.waiterCount === 0 ? 0 : this.#options.others().length;
     for (const [level, waiters] of this.#lists) {
       for (const waiter of waiters.splice(0)) {
-        // `heldBy` replicas are known to have every write. So a write succeeds if it needs at most `heldBy`
-        // replicas. If `heldBy` is 0, every write fails, even in a cluster of one node. A write at the level
-        // `step` waits for every up-to-date replica. Any replica may be up to date, so treat `step` as `all`.
+        // `heldBy` replicas have the whole log, so a write succeeds if it needs no more replicas than that.
+        // With 0, every write fails, even in a cluster of one node.
+        // The ack level `step` requires every up-to-date replica. Any replica might be up to date, so require
+        // all of them.
         if (heldBy > 0 && replicasOf(level === 'step' ? 'all' : level, others) <= heldBy) {
           waiter.onReached(heldBy);
         } else {

@@ -98,7 +98,10 @@ export class GroupCommit {
   #shortage: DiskShortage | undefined;
   #nextWarningMs = Number.NEGATIVE_INFINITY;
   readonly #becameIdle = new Broadcast();
-  /** The callbacks of `whenFlushed`, each with the entry that was the last in the queue. */
+  /**
+   * The pending callbacks of `whenFlushed`. Each waits for `last`, the newest write that was queued when the
+   * callback was registered.
+   */
   #flushWaiters: { readonly last: QueueEntry | undefined; readonly callback: () => void }[] = [];
 
   constructor(options: GroupCommitOptions) {
@@ -154,8 +157,8 @@ export class GroupCommit {
       return commit.onResult({ outcome: 'accepted', isWritten: commit.fill!.keys.map(() => true) });
     }
     this.#hurry();
-    // A client that does not wait for the disk sync is acknowledged right away, if its write is a single put
-    // that no later check can reject.
+    // A client may ask to be acknowledged before the disk sync. Allow that only for a single unconditional
+    // put that no later check, such as a quota, can reject. All other writes are answered after their commit.
     if (commit.awaitsSync || commit.isBatch || !(entry instanceof QueuedPuts)) return;
     if (
       (commit.request ?? commit.reachedQuota ?? this.#shortage?.refusal) === undefined &&
@@ -251,8 +254,9 @@ export class GroupCommit {
   }
 
   /**
-   * Delays the disk sync briefly while only asynchronous cache writes are queued. The delay ends as soon as a
-   * caller waits for the queue.
+   * Delays the disk sync briefly, so that more writes can share it. This applies only while all queued writes
+   * are cache writes that are already acknowledged. The delay ends as soon as a caller needs the sync, for
+   * example for an ordinary write.
    */
   async #pause(): Promise<void> {
     const { clock } = this.#options;
@@ -288,7 +292,7 @@ export class GroupCommit {
     }
   }
 
-  /** Moves as many entries as fit from the queue into a new group. */
+  /** Removes from the queue as many writes as fit into one disk sync, and returns them as a group. */
   #formGroup(): WriteGroup {
     const group = new WriteGroup(this.#options, this.#options.committer.endLsn, this.#shortage);
     let takenCount = 0;
@@ -357,8 +361,9 @@ export class GroupCommit {
   }
 
   /**
-   * Returns the keys of the large collections that the batch ending at `lastLsn` changed without leaving
-   * unreferenced pages. The result is available only while that batch is being committed.
+   * Returns the keys of the large collections that the write batch ending at `lastLsn` changed without
+   * leaving garbage, that is, stored pages that the collection no longer uses. The garbage collector can
+   * ignore those changes. The result is available only while the batch is being committed.
    */
   tidyRootsAt(lastLsn: number): ReadonlySet<string> | undefined {
     return this.#committing?.tidyRoots.get(lastLsn);

@@ -21,8 +21,9 @@ export const QUEUES_MAX = 100;
  */
 const KEPT_MAX: Readonly<Record<QueueType, number>> = { list: 30, zset: 15, stream: 15 };
 /**
- * Between two reports of queue lengths, newly written collections are tracked until there are this many.
- * Collections that are known to be job queues have twice this limit, so that others can't crowd them out.
+ * Each list, sorted set or stream that is written becomes a candidate for the next report of queue lengths,
+ * until this many are tracked. Known job queues are added up to twice this limit, so that other collections
+ * can't crowd them out.
  */
 const CANDIDATES_MAX = 400;
 /**
@@ -79,8 +80,8 @@ export class KnownQueues {
 
   /**
    * Returns the current lengths of the tracked queues.
-   * @param shown queues to include whatever their length. A queue whose jobs are consumed at once is never
-   *   stored.
+   * @param shown queues to report even if they are empty. If blocked workers pop each job as it is pushed,
+   *   the queue's key is never stored, so neither a scan nor a commit would reveal the queue.
    * @throws the error of the initial scan, if it has failed.
    */
   measure(shown: readonly NamedQueue[]): QueuesDocument {

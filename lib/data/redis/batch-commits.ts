@@ -70,9 +70,11 @@ export class BatchCommits {
   }
 
   /**
-   * Commits a batch's operations and idempotency records through the write queue, and responds to its calls.
-   * @param engine the storage engine from which the batch has read.
-   * @returns undefined on success. After a conflict, nothing is written, and it returns the changed keys.
+   * Commits the writes and idempotency records of requests that were evaluated together, and responds to each
+   * request.
+   * @param engine the storage engine from which the commands have read.
+   * @returns undefined on success. If a concurrent write conflicts, nothing is written, and the result lists
+   *   the conflicting key, if there is one.
    * @throws Declined; the errors of `Writes.execute`.
    */
   async commit(
@@ -152,8 +154,8 @@ export class BatchCommits {
       if (!call.write.needsRecord) {
         return call.resolve({ text, isRecorded: false, lsn: undefined, declined: reason });
       }
-      // This commit writes no data, so it only conflicts if another attempt of the request was recorded
-      // first.
+      // Store the refusal in the request's idempotency record. The commit changes no key, so a conflict can
+      // only mean that a duplicate of this request has stored its record first.
       const isRepeated = (await this.commit(plan, this.target().engine, undefined, reason)) !== undefined;
       if (isRepeated && !this.replay(call)) {
         throw new ShiplogError('overloaded', 'the request has a twin; try again');

@@ -25,8 +25,8 @@ export interface RedisOutcome {
   readonly text: string;
   readonly isRecorded: boolean;
   /**
-   * The last LSN on which the response depends. It is `fill` for an asynchronous cache write, which has no
-   * LSN yet, and undefined if the response does not depend on the log.
+   * The last LSN on which the response depends, or undefined if it does not depend on the log. The value
+   * `fill` stands for a cache write that is acknowledged before it is logged, and so has no LSN yet.
    */
   readonly lsn: number | 'fill' | undefined;
   readonly declined?: DeclineReason | undefined;
@@ -71,7 +71,8 @@ export class RedisCall implements BatchMember {
     this.transactions = transactions;
     this.keys = [...keys];
     this.storedKeys = this.keys.map((key) => layout.storedKey(key));
-    // Scripts that declare no keys share one queue, because they might conflict if they ran concurrently.
+    // Requests on the same key are queued behind each other. Scripts that declare no keys might conflict too,
+    // so they all queue under the database's prefix.
     this.queueKeys = keys.size > 0 ? this.storedKeys : [layout.prefix];
   }
 

@@ -10,9 +10,9 @@ const RESERVE_BYTES = 128 * MIB;
 const LOW_SPACE_RECORD_BYTES_MAX = 128;
 
 /**
- * Limits the disk space that replies use in idempotency records. A node keeps a bounded number of records, so
- * each record may use `BYTES_PER_RECORD` bytes. Larger replies draw on a shared reserve, which refills over
- * the records' retention period.
+ * Limits the disk space for the replies that are stored in idempotency records to answer retries. Each reply
+ * may use `BYTES_PER_RECORD` bytes, which is safe because the number of records is bounded. Any excess comes
+ * from a shared token bucket, which refills over the time for which records are kept.
  */
 export class ReplyBudget {
   readonly #clock: Clock;

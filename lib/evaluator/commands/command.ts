@@ -78,8 +78,8 @@ export interface Blocking {
   readonly type: QueueType;
   readonly keys: Argv;
   /**
-   * The arguments with which to retry the command. Pops set their timeout to 0 here, so that commands which
-   * differ only in their timeouts have equal arguments.
+   * The arguments with which to retry the command. Pops set their timeout to 0 here, so that clients whose
+   * commands differ only in the timeout can share one wait queue.
    */
   readonly args: Argv;
   /** How long the command may block. Infinity means that it has no timeout. */
@@ -104,8 +104,8 @@ export interface Blocking {
 export interface Pinning {
   readonly reads: readonly Argv[];
   /**
-   * Takes the replies to the commands in `reads`, and returns the arguments for all retries of the blocked
-   * command.
+   * Returns the command's arguments with placeholders resolved, for use in all retries. For example, XREAD's
+   * `$` becomes the stream's last id. `replies` holds the replies to the commands in `reads`.
    */
   readonly pin: (replies: readonly Reply[]) => Argv;
 }

@@ -15,8 +15,9 @@ interface Run extends Script {
   readonly view: View;
   respVersion: RespVersion;
   /**
-   * After a script has accessed unfetched data, it keeps running only to reveal more keys to fetch. This
-   * counts its consecutive `redis.call`s that have revealed none, so that it can be aborted.
+   * The number of consecutive `redis.call`s that have asked for no new key. A script that has accessed
+   * unfetched data will be run again, and continues only to reveal more keys to fetch. It is aborted when
+   * this count exceeds `IDLE_CALLS_MAX`.
    */
   idleCallCount: number;
   /** The exception that aborted the script: an internal error, or an exceeded limit. */
@@ -89,9 +90,9 @@ function answerCall(run: Run, argv: Argv): ReplyValue {
 /**
  * Runs a script's command, and returns its reply, or `END_OF_RUN` to abort the script.
  *
- * An unfetched page aborts the script at once. After an unfetched key, the script continues as long as it
- * reveals more keys to fetch, up to a limit. The keys are then fetched together, instead of with one round
- * trip each.
+ * If the command needs data that has not been fetched from the store, the script must run again later. If a
+ * key is missing, the script first continues for a while, to reveal more keys that can be fetched in the same
+ * round trip. If a page of a large collection is missing, the script is aborted at once.
  */
 function replyOrEnd(run: Run, argv: Argv): Reply {
   const { view } = run;

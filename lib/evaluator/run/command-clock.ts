@@ -1,8 +1,9 @@
 import type { Clock } from '../../env/time/clock.ts';
 
 /**
- * The reply of TIME goes backwards only if the cluster's clock falls more than this far behind the last
- * timestamp that a command was given.
+ * If the cluster's clock is set back, the timestamps of commands keep increasing, and so run ahead of it. If
+ * they are more than this many microseconds ahead, they jump back to the clock's time. Only then does the
+ * reply of TIME go backwards.
  */
 const LEAD_US_MAX = 1_000_000;
 

@@ -31,8 +31,9 @@ const scoreCache = new ScoreCache(scoreCacheSizes);
 const writtenPages = new LruCache<string, Bytes>(() => WRITTEN_PAGE_BYTES_MAX);
 const scripts = new ReceivedScripts();
 /**
- * The rows of the last script that used more keys than one write request may contain, by `BulkRequest.id`.
- * They are kept so that a retry of the script need not fetch them all again.
+ * Caches the values that the latest very large script has read, so that a retry need not fetch them all
+ * again. A script is very large if its keys don't fit into one write request. The outer map's key is
+ * `BulkRequest.id`.
  */
 const bulkItems = new Map<string, Map<Bytes, StoredItem | undefined>>();
 

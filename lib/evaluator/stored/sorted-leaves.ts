@@ -10,8 +10,8 @@ import type { Members } from './stored-value.ts';
 type Leaf = Branch<Members>;
 
 /**
- * Leaves are read and cached in batches of this size, so that a command which hits a read limit still warms
- * the cache.
+ * A sorted set's leaf pages are read and cached this many at a time. If a command exceeds a read limit
+ * partway through, the pages read so far are then already cached for later commands.
  */
 const BATCH_LEAVES = 128;
 
@@ -33,7 +33,10 @@ export class SortedLeaves {
     return this.#lookUp(leaves, (leaf) => this.#decoded.get(leaf) ?? this.#cache?.scoresOf(leaf.ref!.id));
   }
 
-  /** Returns the members of each leaf in rank order, or undefined if a page has not been fetched. */
+  /**
+   * Returns one sorted run per leaf page: the page's members, ordered by score. Returns undefined if one of
+   * the pages has not been fetched from the store yet.
+   */
   runsOf(leaves: readonly Leaf[]): SortedRun[] | undefined {
     return this.#lookUp(
       leaves,
@@ -42,8 +45,8 @@ export class SortedLeaves {
   }
 
   /**
-   * Collects all cache hits before it decodes the misses. Otherwise, in a set larger than the cache, each
-   * miss would evict a leaf that is needed next.
+   * Looks up all the leaf pages in the cache first, and only then decodes and caches the missing ones. If the
+   * sorted set is larger than the cache, caching a page earlier could evict one that is yet to be looked up.
    */
   #lookUp<Found>(leaves: readonly Leaf[], find: (leaf: Leaf) => Found | undefined): Found[] | undefined {
     const hits = leaves.map(find);

@@ -36,33 +36,41 @@ export interface WaitQueueHost {
    */
   readonly pauseMs: number;
   /**
-   * Returns true if this queue must not pop yet, because another queue may push an element back to its keys.
+   * Returns true if this queue must not pop yet. Another wait queue may have popped from the same key for a
+   * client that has left. That element must be pushed back first, so that the elements stay in order.
    */
   isHeldUp(waitQueue: WaitQueue): boolean;
-  /** Called after the queue has processed all pending events. */
+  /**
+   * Called after each pass of `WaitQueue.balanceSoon`, which answers clients and starts or cancels pops. The
+   * host can then drop a finished queue, and resume other queues that had to wait for this one.
+   */
   noteBalanced(waitQueue: WaitQueue): void;
-  /** Moves an XREAD client to the shared queue for its command, after its first attempt has found nothing. */
+  /**
+   * Each client's XREAD first runs separately, to resolve arguments such as `$`. If it finds nothing, this
+   * method moves the client to the queue of all clients that are blocked on the same resolved command.
+   */
   readmit(waiter: Waiter, command: BlockedCommand, replies: readonly Reply[]): void;
 }
 
 interface Attempt {
   /**
-   * The blocked client for which this attempt to pop was started. The client's arrival time determines the
-   * attempt's priority, and the client receives any error.
+   * The blocked client for which this pop was started. The primary serves blocking pops in the order in which
+   * their owners arrived. An error goes to the owner, but a popped element goes to the oldest client.
    */
   readonly owner: Waiter;
   readonly isNonBlocking: boolean;
   /**
-   * Blocked clients are numbered in arrival order. If this attempt finds no element, the clients up to this
-   * number may get a nil reply when they time out.
+   * The sequence number of the newest blocked client when this pop was started or, for a blocking pop,
+   * cancelled. If the pop finds no element, the keys were empty after that client arrived. That client and
+   * all older ones may then get nil when they time out.
    */
   ticket: number;
   withdraw(): void;
 }
 
 /**
- * The usual limit on how many copies of its blocking command a wait queue registers on the primary. The limit
- * grows while the primary delivers many elements at once.
+ * However many clients wait, a queue normally keeps at most this many blocking pops open on the primary. This
+ * is the limit's lowest value: it grows while the primary delivers many elements at once.
  */
 const REGISTRATIONS_MIN = 16;
 const ATTEMPTS_MAX = 256;
@@ -74,7 +82,10 @@ export class WaitQueue implements QueueOfWaiter {
   /** The oldest waiter comes first. */
   readonly #waiters = new Set<Waiter>();
   readonly #expired = new Set<Waiter>();
-  /** The copies of the blocking command that are waiting on the primary, oldest first. */
+  /**
+   * The requests that are blocked on the primary on behalf of this queue's clients, oldest first. All run the
+   * same command, such as BRPOP.
+   */
   #standing: Attempt[] = [];
   /**
    * The pop requests that will finish soon: non-blocking pops, and blocking pops that are being cancelled on
@@ -85,8 +96,8 @@ export class WaitQueue implements QueueOfWaiter {
   readonly #undelivered: Reply[] = [];
   #isReturning = false;
   /**
-   * True if the gateway is shutting down, and the queue's only client just awaits the result of its request
-   * in flight.
+   * True if the gateway is shutting down, and this queue's XREADGROUP client only waits for the result of the
+   * request in flight (see `drain`).
    */
   #isDraining = false;
   #phase: 'registering' | 'polling' | 'pausing';
@@ -138,8 +149,9 @@ export class WaitQueue implements QueueOfWaiter {
   }
 
   /**
-   * Ends a wait because the gateway is shutting down. A pop ends at once, because its element can be pushed
-   * back. XREADGROUP can't be undone, so its client first waits for the result of the current attempt.
+   * Unblocks a client because the gateway is shutting down. A client that pops is released at once: if an
+   * element still arrives for it, the gateway pushes it back. XREADGROUP can't be undone, so its client first
+   * waits for the result of the request in flight.
    */
   drain(waiter: Waiter): void {
     if (this.command.blocking.delivers !== true) return waiter.resolve(undefined);
@@ -156,7 +168,8 @@ export class WaitQueue implements QueueOfWaiter {
 
   /**
    * Schedules a pass that answers timed-out clients, and starts or cancels pop requests to match the number
-   * of clients that are still blocked. It runs in a microtask, so one pass handles all results of a poll.
+   * of clients that are still blocked. The pass runs in a microtask, so that it runs only once if the primary
+   * delivers many results in one response.
    */
   balanceSoon(): void {
     if (this.#isBalanceDue) return;
@@ -177,8 +190,9 @@ export class WaitQueue implements QueueOfWaiter {
   }
 
   /**
-   * Replies nil to blocked clients that have timed out. The keys must have been found empty after the client
-   * arrived, and enough clients must remain to receive the elements of the pops in flight.
+   * Replies nil to blocked clients that have timed out, on two conditions:
+   * - The keys were found empty after the client arrived. Otherwise nil could be the wrong reply.
+   * - Each pop in flight still has a client left to receive its element.
    */
   #answerExpired(): void {
     const { dequeues, isFirstAttempt } = this.command;
@@ -213,16 +227,17 @@ export class WaitQueue implements QueueOfWaiter {
   }
 
   /**
-   * Cancels blocking pops on the primary that no client needs any more. A timed-out client may get nil only
-   * if the keys are known to be empty. If a client still needs that proof, at least one pop is cancelled,
-   * because the primary's response provides the proof.
+   * Cancels blocking pops on the primary that no client needs any more.
+   *
+   * A timed-out client may get nil only once the keys are known to be empty. If a client is waiting for that,
+   * at least one pop is cancelled, because the primary then reports whether the pop has found anything.
    */
   #withdrawAttempts(): void {
     const surplus = this.#standing.length - (this.#waiters.size - this.#expired.size);
     const needsEmptyCheck = this.#expired.size > 0 && this.#ending.size === 0 && this.#standing.length > 0;
     for (let count = Math.max(surplus, Number(needsEmptyCheck)); count > 0; count -= 1) {
-      // Prefer to cancel a pop whose client has timed out or is gone. Otherwise index -1 selects the newest
-      // pop.
+      // Prefer to cancel a pop whose client has timed out or is gone. If there is none, `findIndex` returns
+      // -1, which makes `splice` remove the newest pop.
       const index = this.#standing.findIndex(({ owner }) => owner.isExpired || !this.#waiters.has(owner));
       const registration = this.#standing.splice(index, 1)[0]!;
       registration.ticket = this.#ticketCount;
@@ -314,7 +329,8 @@ export class WaitQueue implements QueueOfWaiter {
 
   #handOut(reply: Reply, { owner }: Attempt): void {
     if (isErrorReply(reply)) {
-      // As in Redis, a command that is already blocked stays blocked if its only key changes type.
+      // Check whether the client was already blocked before this error. As in Redis, such a client stays
+      // blocked if its only key changes type, whereas a newly arrived client gets the WRONGTYPE error.
       const hasWaited =
         owner.ticket <= this.#emptyTicket || (!this.command.dequeues && !this.command.isFirstAttempt);
       const isIgnored =

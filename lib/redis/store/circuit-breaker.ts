@@ -100,8 +100,9 @@ export class CircuitBreaker {
   }
 
   #noteError(startMs: number, error: unknown, isProbe: boolean): void {
-    // A 403 may only mean that the token is read-only, or does not cover some database. But every valid token
-    // can read the probe's key, so a probe decides whether a forbidden read means an outage.
+    // A 403 need not mean an outage: the token may just be read-only, or lack access to one database. So
+    // after a forbidden read, send a probe. It reads a key that every valid token may read, and only its
+    // failure counts.
     const isForbiddenRead = this.#subject === 'reads' && isShiplogError(error) && error.status === 403;
     if (isForbiddenRead && !isProbe) void this.#probeUntilServed();
     else if (!isForbiddenRead && isOwnFault(error)) this.#noteServed();
@@ -161,8 +162,9 @@ function isOwnFault(error: unknown): boolean {
 }
 
 /**
- * Returns the cause to report during an outage. It unwraps `outcome-unknown`, because a command that the
- * breaker rejects has certainly written nothing.
+ * Returns the error that commands report during an outage. An `outcome-unknown` error is replaced by its
+ * cause: it would suggest that the command may have run, but the breaker rejects commands without sending
+ * them.
  */
 function causeOf(error: unknown): { readonly code: string; readonly message: string } {
   if (!isShiplogError(error)) return { code: 'timeout', message: 'no answer came in time' };

@@ -26,7 +26,8 @@ export class WriteRecorder {
   /** The writes by their stored keys. An unknown version is undefined. */
   readonly writes = new Map<string, RecordedWrite>();
   /**
-   * True if the client's writes were recorded here. It stays false if the commands ran without this recorder.
+   * Set when the gateway starts to run the client's commands with this recorder. If it stays false, an empty
+   * `writes` does not prove that the client wrote nothing.
    */
   isAttached = false;
 

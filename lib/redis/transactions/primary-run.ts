@@ -57,8 +57,9 @@ export async function runOnPrimary(
     else if (answer.declined !== 'undeclared-key' || !transactions.some(declaresWrites)) return false;
     else {
       noteUndeclaredWrites(transactions, dependencies.scripts);
-      // The script's undeclared writes could overtake a disconnected client's write that is still in flight.
-      // Run it in the gateway, which learns the keys first and can wait for earlier writes to them.
+      // The script writes keys that are not in its KEYS. An older write to such a key may still be in flight
+      // if its client has stopped waiting, and the script must not overtake it. In that case, run the script
+      // in the gateway, which learns all its keys before it commits, and can wait for older writes to them.
       if (transactions.some((pending) => pending.isBesideAbandoned)) return false;
     }
   }
@@ -82,7 +83,10 @@ function noteUndeclaredWrites(transactions: readonly PendingTransaction[], scrip
   for (const source of sourcesOf(transactions)) scripts.noteUndeclaredWrite(source);
 }
 
-/** Returns the prefix under which the transactions may write keys that they don't declare. */
+/**
+ * Returns a key prefix that covers the writes to keys that the commands don't name, if there may be any. A
+ * script may write any key of its database, and PUBLISH writes under the prefix for pub/sub channels.
+ */
 function undeclaredPrefixOf(transactions: readonly PendingTransaction[]): string | undefined {
   const { layout, cluster } = transactions[0]!.database;
   if (transactions.some((pending) => pending.hasUndeclaredWrites || pending.keys.length === 0)) {

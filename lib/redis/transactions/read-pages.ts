@@ -13,7 +13,9 @@ import { SplitAndRetry } from '../../evaluator/resp/split-and-retry.ts';
 import type { StoredItem } from '../../evaluator/view/view.ts';
 
 /**
- * Thrown if another writer has replaced a page since the collection's root was read. It counts as a conflict.
+ * A large collection is stored as a root key that references separately stored pages. This error is thrown if
+ * a page is gone because another writer has changed the collection since its root was read. The gateway
+ * handles it like any write conflict.
  */
 export class PageReplaced extends Error {}
 
@@ -53,8 +55,8 @@ export class ReadPages {
         checkPageBytes(this.bytes);
       });
       if (lacking.every((id) => this.byId.has(id))) return;
-      // A page is missing. If the collection's root has changed, the cause is a concurrent write and not
-      // damage.
+      // A page is missing, so read the version of the collection's key again. If it has changed, a concurrent
+      // write has replaced the page, and the collection is not damaged.
       const request = { keys: [key], needsValues: false, keysMax: LIMITS.readKeysMax };
       const { items } = await this.#database.read(request, this.#options);
       if (items.get(key)?.position !== root.position) throw new PageReplaced();

@@ -26,9 +26,9 @@ interface Visit {
 
 const WAIT_MS_MAX = 10;
 /**
- * The gateway briefly delays a request on a busy key to batch more transactions, but not if more than this
- * many are waiting or expected. Batches are then large enough, and some clients can work while the other
- * clients' request is in flight.
+ * The gateway briefly delays a request on a busy key, so that more transactions can share it. It skips the
+ * delay if more than this many transactions are queued or expected. Requests are then large enough, and it is
+ * better to let some clients work while the others' request is in flight.
  */
 const TRANSACTIONS_MAX = 16;
 /**
@@ -39,7 +39,10 @@ const KEYS_MAX = 32;
 
 export class ReturningCallers {
   readonly #clock: Clock;
-  /** Maps each transaction to its timing, and each client to the timing of its latest transaction. */
+  /**
+   * The keys and timing of each transaction. The map also has an entry for each client, which points to the
+   * `Visit` of that client's latest transaction.
+   */
   readonly #visits = new WeakMap<object, Visit>();
 
   constructor(clock: Clock) {
@@ -67,8 +70,9 @@ export class ReturningCallers {
     durationMs: number,
     release: () => void,
   ): void {
-    // Delaying the next request lets a client add its next command and save a round trip, but makes all
-    // queued clients wait. So the more transactions are queued, the shorter the delay.
+    // If the next request to the cluster is delayed, the clients that were just answered can get their next
+    // commands into it. But the delay also holds up the queued transactions, so the more there are, the
+    // shorter it is.
     const waitMs = Math.min(
       WAIT_MS_MAX,
       (durationMs * transactions.length) / (2 * transactions.length + waitingCount),

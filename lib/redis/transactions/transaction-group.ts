@@ -1,6 +1,7 @@
 /**
- * Runs a group of pending transactions as one batch. If all are blind writes, which need no read, they are
- * sent directly. Otherwise the primary evaluates them, or the gateway does in an `OptimisticRun`.
+ * Commits a group of clients' transactions together. If none needs to read a key (a blind write, such as a
+ * plain SET), the gateway sends the writes straight to the store. Otherwise the primary evaluates the
+ * commands. As a fallback, the gateway evaluates them with optimistic concurrency control (`OptimisticRun`).
  */
 import { refusalOf } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -22,14 +23,17 @@ import { OptimisticRun } from './optimistic-run.ts';
 import { runOnPrimary } from './primary-run.ts';
 
 /**
- * Commands that need not be atomic, such as a pipeline, are split after this many conflicts, because fewer
- * keys are less likely to conflict.
+ * The limit on attempts for commands that need not be atomic, such as a pipeline. After this many conflicts
+ * with other writers, the commands are split into smaller parts, which are less likely to conflict.
  */
 const DIVISIBLE_ATTEMPTS_MAX = 5;
 
 /** The transactions that are queued behind a running group. */
 export interface Followers {
-  /** Moves the transactions that wait only for this group into the group, and returns them. */
+  /**
+   * Adds queued transactions to the running group, so that they share its next retry, and returns them. A
+   * transaction qualifies only if it waits for nothing but this group.
+   */
   readonly admit: () => readonly PendingTransaction[];
   readonly noteProgress: () => void;
 }
@@ -76,7 +80,8 @@ export class TransactionGroup {
   }
 
   /**
-   * Stops the group if all its clients have stopped waiting. A request in flight gets a short time to finish.
+   * Aborts these transactions if none of their clients waits for a reply any more. A request that was already
+   * sent to the cluster gets a short time to finish.
    */
   stopIfAbandoned(): void {
     if (this.#transactions.every((pending) => pending.isAbandoned)) this.#stopping.abort();
@@ -92,8 +97,8 @@ export class TransactionGroup {
     const transactions = given.filter(isAwaited);
     if (transactions.length === 0) return;
     const isRecorded = transactions.some((pending) => pending.recorder !== undefined);
-    // CLIENT TRACKING NOLOOP needs to know which client wrote each key, so a NOLOOP client's transaction
-    // can't share a batch.
+    // A client with CLIENT TRACKING NOLOOP gets no invalidations for its own writes. To tell them from other
+    // clients' writes, split the transactions until that client's transaction runs alone.
     if (isRecorded && transactions.length > 1) return this.#runEachHalf(transactions);
     try {
       if (isRecorded) return await this.#runRecorded(transactions[0]!);
@@ -128,8 +133,9 @@ export class TransactionGroup {
     recorder!.isAttached = true;
     await new OptimisticRun([pending], this.#dependencies, Object.assign(options, { [RECORDER]: recorder }), {
       attemptsMax: attemptsMaxOf([pending]),
-      // Keys are reserved after a conflict only if this callback is set. It does nothing, because no other
-      // client's transaction may join the retry.
+      // This callback normally adds other clients' transactions to a retry, but this transaction must run
+      // alone. Pass a no-op, because without a callback `OptimisticRun` would not reserve the keys on the
+      // primary after a conflict.
       admitFollowers: () => {},
       noteProgress: this.#followers.noteProgress,
     }).run();
@@ -144,7 +150,8 @@ export class TransactionGroup {
     { message }: SplitAndRetry,
   ): void {
     const warning = isDivisible ? undefined : limitWarning(commands, message);
-    // Deduplicate warnings without their numbers, which differ from call to call.
+    // The second argument identifies duplicate warnings. It omits the numbers, which differ from call to
+    // call.
     if (warning !== undefined) this.#dependencies.warn(warning, warning.replaceAll(/ \d+ /g, ' '));
   }
 
@@ -163,14 +170,15 @@ export class TransactionGroup {
     const { cluster } = this.#dependencies;
     for (const operation of cluster.channels.operationsOf(messages)) operations.push(operation);
     const first = operations[0]!;
-    // The role tells the primary whether a write may use the space reserved for job-queue workers. Writes
-    // that need no read never enqueue a job, so only a client that logged in as `worker` needs a role. Its
-    // writes always go in a batch, because the request for a single SET has no field for the role.
+    // The role tells the primary whether a write may use the space reserved for job-queue workers. These
+    // writes (SET, INCR and the like) never enqueue a job, so the only role that matters is `declared`: the
+    // client logged in as `worker`. Only a batch request can carry a role, even for a single SET.
     const role = roleOf(transactions) === 'declared' ? 'declared' : undefined;
     const maySendAlone = operations.length === 1 && role === undefined;
     try {
-      // Send an oversized value in a batch, to get a clear error. A node would reject a single-key request in
-      // the middle of the upload, which could look like a lost connection.
+      // Send a lone SET as a single-key request, unless its value is too large. A node would reject that
+      // request in the middle of the upload, which could look like a lost connection. The batch request below
+      // gets a clear error instead.
       if (maySendAlone && 'set' in first && first.value.length <= LIMITS.valueBytesMax) {
         await sendFor(transactions, () => cluster.set(first.set, first.value, first.ttl, this.#options));
         return transactions[0]!.result.resolve([OK]);
@@ -195,9 +203,10 @@ export class TransactionGroup {
   }
 
   /**
-   * Has the primary evaluate transactions that may write. If their keys are read often and rarely written,
-   * they probably write nothing (like SET NX on an existing key), so the near cache is tried first.
-   * @returns false if the gateway has to commit the transactions itself.
+   * Sends transactions that may write to the primary for evaluation. If their keys are often read and rarely
+   * written, they probably write nothing (like SET NX on an existing key), so the gateway first tries to
+   * answer them from its own cache.
+   * @returns false if the gateway has to evaluate and commit the transactions itself.
    */
   async #tryPrimary(transactions: readonly PendingTransaction[]): Promise<boolean> {
     const { nearCache, primaryRoute } = this.#dependencies.cluster;
@@ -227,9 +236,10 @@ export class TransactionGroup {
   }
 
   /**
-   * Evaluates transactions on the primary if possible, and otherwise in the gateway. Queued transactions may
-   * join a retry, with two exceptions: in a bisected group they would overtake the second half, and a stopped
-   * group sends no more requests.
+   * Evaluates transactions on the primary if possible, and otherwise in the gateway. If the gateway retries
+   * after a conflict, newer transactions on the same keys may join the retry, unless the group was aborted.
+   * @param isWholeGroup false if these may be only some of the group's transactions. Newer transactions must
+   *   not join then, because they would overtake the rest of the group.
    */
   async #runOnView(transactions: PendingTransaction[], isWholeGroup: boolean): Promise<void> {
     if (transactions[0]!.mayWrite && (await this.#tryPrimary(transactions))) return;
@@ -254,10 +264,11 @@ function mayBeCausedByOneTransaction(error: unknown): boolean {
 }
 
 /**
- * Returns true if a failed write that was sent without reading its key (such as INCR) should be retried
- * through the command evaluator. The evaluator produces Redis's error messages for counters, and supports the
- * lowest 64-bit integer, which a node's counters don't. It also merges writes to the same key, which may make
- * them fit into a batch.
+ * Writes such as INCR are first sent as native store operations. Returns true if such a write has failed, and
+ * should be retried through the Redis command evaluator, which can do more:
+ * - It produces Redis's error messages for counters.
+ * - It supports the lowest 64-bit integer, which the store's counters don't.
+ * - It merges writes to the same key, so an oversized transaction may then fit into one request.
  */
 function maySucceedOnView({ transaction }: PendingTransaction, error: unknown): boolean {
   if (error instanceof SplitAndRetry) return transaction.isDivisible !== true;

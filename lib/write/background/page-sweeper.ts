@@ -40,8 +40,8 @@ export interface PageSweeperOptions {
 interface Pass {
   readonly roots: PagedRoots;
   /**
-   * Pages written after this LSN are not deleted yet, because their collection's root, which will reference
-   * them, may still arrive.
+   * Only pages written up to this LSN may be deleted. A newer page may just seem unused: a writer may store
+   * pages first, and only then update the collection to reference them.
    */
   readonly throughLsn: number;
   /** The unreferenced pages to delete in the next batch, each with the LSN at which it was written. */
@@ -55,13 +55,14 @@ interface Tree extends WalkedTree {
 }
 
 /**
- * The time between two passes. A writer has at least this long to reference a page that it has written, and
- * an unreferenced page is deleted within two intervals.
+ * The time between two garbage collections. After a writer has stored a page, it has at least this long to
+ * make the collection reference the page. An unreferenced page is deleted within two intervals.
  */
 const INTERVAL_MS = 8_000;
 const KEYS_PER_LISTING = 1_024;
 /**
- * Pages are deleted in small batches, because the commit reads each page to check that it was not rewritten.
+ * One commit deletes at most this many unused pages. The number is small, because the commit must read each
+ * page to check that no client has written it again in the meantime.
  */
 const PAGES_PER_BATCH = 128;
 const WORK_MS_MAX = 10;
@@ -73,7 +74,10 @@ export class PageSweeper extends BackgroundTask {
    * The subscription to commits that tracks which collections have changed. It exists only on the primary.
    */
   #following: { readonly roots: PagedRoots; readonly stop: () => void } | undefined;
-  /** The key range that the full scan for large collections has yet to cover. The next pass resumes there. */
+  /**
+   * While the sweeper scans all keys to find the large collections, this is the key range that remains. If an
+   * error interrupts the scan, it later resumes from here.
+   */
   #unscanned: KeyBounds | undefined;
 
   constructor(options: PageSweeperOptions) {
@@ -83,7 +87,7 @@ export class PageSweeper extends BackgroundTask {
     this.wake();
   }
 
-  /** There is no garbage to collect until the table has stored a page of a large collection. */
+  /** Schedules the next garbage collection, unless the store has never held a page of a large collection. */
   protected plan(): PlannedPass | undefined {
     const { store, table } = this.#options;
     if (!store.hasHadPages) return undefined;
@@ -103,8 +107,8 @@ export class PageSweeper extends BackgroundTask {
       await this.#sweep({ roots, throughLsn, orphans: new Map(), lastPauseMs: clock.monotonicMs() });
       this.#warning.end();
     } catch (error) {
-      // Only warn. The collection stays marked for inspection, so the next pass finds its unreferenced pages
-      // again.
+      // A warning is enough. The sweeper remembers a collection until it has found it free of garbage, so the
+      // next pass retries the work that failed.
       if (this.#mayGoOn) this.#warning.note(error);
     }
   }
@@ -132,8 +136,8 @@ export class PageSweeper extends BackgroundTask {
       this.#unscanned = boundsOf({});
     }
     while (this.#unscanned !== undefined && this.#mayGoOn) {
-      // With `PAGE_MARK` as the delimiter, the listing returns one entry per collection instead of one per
-      // page.
+      // A page's key begins with its collection's key and `PAGE_MARK`. With that mark as the delimiter, the
+      // listing returns one entry per collection instead of one per page.
       const { lsn, entries, isLast } = await this.#listPages(this.#unscanned, PAGE_MARK);
       const roots = entries.map(({ key }) => key.slice(0, -PAGE_MARK.length));
       for (const root of roots) pass.roots.suspect(root, lsn);
@@ -144,8 +148,8 @@ export class PageSweeper extends BackgroundTask {
   }
 
   /**
-   * Finds a collection's unreferenced pages, and queues them for deletion. The collection stays marked for
-   * inspection until a pass finds no unreferenced page, however recently written.
+   * Finds the stored pages that a collection no longer references, and queues them for deletion. If there are
+   * any, even ones that are too new to delete, the next pass inspects the collection again.
    */
   async #inspect(pass: Pass, root: string): Promise<void> {
     const { table } = this.#options;
@@ -160,12 +164,14 @@ export class PageSweeper extends BackgroundTask {
       for (const { key, lsn, expiresAtMs } of listing.entries) {
         const { rootKey } = splitPageKey(key);
         if (expiresAtMs !== null) continue;
-        // The page may belong to another collection, whose key happens to begin with the listed prefix.
+        // The listing may include pages of another collection, whose key happens to begin with `prefix`.
+        // Schedule that collection for an inspection of its own.
         if (rootKey !== root && rootKey !== tree?.rootKey) pass.roots.suspect(rootKey, listing.lsn);
         if (rootKey !== tree?.rootKey) tree = this.#treeOf(rootKey);
         if (!tree.isComplete || tree.keys.has(key)) continue;
-        // The listing and the tree were read at different times, so skip a page that has changed in between.
-        // If that change left garbage, it has marked the collection for another inspection.
+        // The stored pages and the collection's references were read at different times, so a page that was
+        // written in between may wrongly seem unused. Skip it: any write that may leave garbage triggers
+        // another inspection of its collection.
         if (lsn! > tree.lsn || table.hasChanged(key, listing.lsn)) continue;
         hasOrphan = true;
         if (lsn! <= pass.throughLsn) pass.orphans.set(key, lsn!);
@@ -173,7 +179,8 @@ export class PageSweeper extends BackgroundTask {
       }
       await this.#pause(pass);
       if (listing.isLast) {
-        // Delete a large tree's unreferenced pages now. A later batch would have to traverse the tree again.
+        // Before a page is deleted, the commit checks that its collection does not reference it. For a large
+        // collection, delete now, so that the check can reuse `tree` instead of traversing the pages again.
         if (tree !== undefined && tree.keys.size > PAGES_PER_BATCH) await this.#deleteOrphans(pass, tree);
         const hasPages = first.entries.length > 0 || hasIndex(table.storedRow(root)?.value);
         if (!hasOrphan) pass.roots.clear(root, first.lsn, hasPages);
@@ -198,8 +205,8 @@ export class PageSweeper extends BackgroundTask {
   }
 
   /**
-   * Returns the pages that a collection references. An expired collection keeps them until its root is
-   * deleted.
+   * Returns the pages that the collection at the key `root` references. The pages of an expired collection
+   * still count as referenced until that key is actually deleted.
    */
   #treeOf(root: string): Tree {
     const valueOf = (key: string): Value | undefined => this.#options.table.storedRow(key)?.value;

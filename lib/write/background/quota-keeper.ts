@@ -42,29 +42,33 @@ interface QuotaState extends Quota {
 /** The bytes that were accepted in spite of a full quota, in the time window that ends at `untilMs`. */
 interface Period {
   readonly untilMs: number;
-  /** The size of the collection pages that were written before the root that will reference them. */
+  /**
+   * The bytes of collection pages that were uploaded in advance. A client may write a large collection's new
+   * pages first, and update the collection's key to reference them in a later request.
+   */
   readonly aheadBytes: number;
   readonly bookkeepingBytes: number;
 }
 
 const WARNING_INTERVAL_MS = 60_000;
 /**
- * At a full quota, a client may still write this many bytes of a collection's pages ahead of its root in each
- * `PERIOD_MS`, because removing members may rewrite the whole collection. Pages that no root references are
- * deleted within the same time.
+ * Removing members from a large collection may rewrite all its pages, which the client uploads before it
+ * switches the collection over to them. To allow such removals at a full quota, this many bytes of pages may
+ * be uploaded in each `PERIOD_MS`. Pages that stay unused are garbage-collected within the same time.
  */
 const AHEAD_BYTES_PER_PERIOD = 128 * MIB;
 const PERIOD_MS = 20_000;
 /**
- * Once this share of a quota is used, dequeued jobs are counted. Workers can then still put those jobs back
- * when other pushes begin to be rejected.
+ * From this share of a quota on, the primary counts the jobs that workers dequeue. When pushes are rejected
+ * later (at `PUSH_SHARE`), workers may still store that many jobs, for example to retry them.
  */
 const TIGHT_SHARE = 0.8;
 const PUSH_SHARE = 0.9;
 const DEQUEUE_EXCESS_SHARE = 0.1;
 /**
- * Queue workers may exceed even a small storage quota by this many bytes, so that they can drain their
- * queues. A percentage alone could be used up by producers, because size measurements lag behind writes.
+ * Queue workers may exceed a storage quota by a percentage, but at least by this many bytes, so that they can
+ * drain their queues. Usage is measured with a delay, so producers can overshoot a quota. With a small quota,
+ * that overshoot could use up the whole percentage.
  */
 const DEQUEUE_EXCESS_BYTES_MIN = 64 * MIB;
 /**
@@ -79,9 +83,9 @@ const SPARE_EXCESS_SHARE = 0.5;
  */
 const DECLARED_EXCESS_SHARE = 0.75;
 /**
- * Workers' small writes, such as heartbeats, may still add this many bytes when usage is far above the quota
- * (see `hasSpareRoom`). Moving many scheduled jobs at once can raise usage that far until their old pages are
- * garbage-collected, and heartbeats must not fail meanwhile.
+ * Queue workers' small writes, such as heartbeats, may add this many bytes even when usage is far above the
+ * quota (see `hasSpareRoom`). Usage can spike that high when many scheduled jobs are moved at once, because
+ * their old copies count until they are garbage-collected. Heartbeats must not fail meanwhile.
  */
 const OVERDRAFT_BYTES_MAX = 4 * MIB;
 
@@ -179,8 +183,9 @@ export class QuotaKeeper {
       if (isDequeue(flow) || storesTakenJob()) return 'dequeue';
       return isBookkeeping(change) ? 'bookkeeping' : undefined;
     }
-    // A request that combines several transactions passes only if it shortens the lists overall. Otherwise
-    // one client's pop could hide another's push, or let an unrelated write exceed the quota.
+    // The quota is nearly or completely used up. Reject a request that combines several transactions, unless
+    // it shortens the lists overall. Don't grant it a dequeue's right to exceed the quota either: one
+    // client's pop would then cover for another client's push or unrelated write.
     if (isMerged) {
       if (flow.listGain < 0) return undefined;
     } else {
@@ -207,8 +212,9 @@ export class QuotaKeeper {
       aheadBytes > AHEAD_BYTES_PER_PERIOD;
     if ((growth.addedBytes > 0 && !mayAdd) || isBeyondAllowance) throw this.#refuse(state, usedBytes, FULL);
     state.overdraftBytes = overdraftBytes;
-    // At a full quota, workers may add only `BOOKKEEPING_BYTES_MAX` of small writes such as job statuses.
-    // Restart the byte count at each dequeue, because each job may need to store a status and a result.
+    // At a full quota, workers' small writes, such as job statuses, are limited to `BOOKKEEPING_BYTES_MAX`
+    // per period. A dequeue resets their byte count, because each new job may need to store a status and a
+    // result.
     state.period = {
       ...period,
       aheadBytes,

@@ -31,8 +31,8 @@ const CHARGE_MS_MAX = 150;
  */
 const REPAID_MS_PER_HIT = 0.01;
 /**
- * The primary adds up how long each gateway's cache delays writes. The total shrinks by this share of the
- * elapsed time, so that old delays are forgiven, except while the gateway is barred from caching.
+ * Old delays are gradually forgiven: the total time for which a gateway has delayed writes shrinks by this
+ * share of the elapsed time (10 ms per second). It does not shrink while the gateway is barred from caching.
  */
 const REPAID_TIME_SHARE = 0.01;
 /** A gateway that has not polled for this long, which is longer than a lease, is idle or dead. */
@@ -47,8 +47,9 @@ export type Offence = 'lease-ran-out' | 'slow';
 export class Account {
   readonly name: string;
   /**
-   * Identifies the epoch and the clock correction under which the gateway's cached keys are valid. Undefined
-   * once all keys are revoked, until the gateway starts over with an empty cache.
+   * The generation of the gateway's cache. A new epoch, or a clock correction that moves expiry times, begins
+   * a new generation and so invalidates all cached keys. Undefined after the primary has revoked all keys,
+   * until the gateway starts over with an empty cache.
    */
   basisId: string | undefined;
   lastNumber = 0;
@@ -64,12 +65,15 @@ export class Account {
   readonly #clock: Clock;
   /** The keys that the gateway has asked to cache, and for which it has had no response yet. */
   readonly #offers = new Map<string, Offer>();
-  /** The requested keys that the next poll response will allow the gateway to cache. */
+  /**
+   * The keys that the primary has agreed to let the gateway cache, but has not told the gateway about yet.
+   */
   readonly #accepted = new Set<string>();
   /**
-   * The keys that the gateway may have cached, each with the time after which it can't serve the cached
-   * value. The time is Infinity until the key is invalidated, and then the end of the current lease. Later
-   * leases don't extend it, because the response that renews a lease also delivers the invalidation.
+   * Maps each key that the gateway may have cached to the time until which it may serve the cached value.
+   * That is Infinity while the value is current. An invalidation lowers it to the end of the gateway's
+   * current lease. A renewal of the lease does not extend it, because the gateway gets the invalidation with
+   * the renewal.
    */
   readonly #leasedKeys = new Map<string, number>();
   readonly #unsentInvalidations = new Set<string>();
@@ -80,7 +84,10 @@ export class Account {
    */
   #awaitedSinceMs = Infinity;
   #awaitedUntilMs = Infinity;
-  /** How long this gateway's cache has recently delayed writes, minus the time that its hits have saved. */
+  /**
+   * How long writes have recently waited for this gateway to confirm invalidations, minus a credit for its
+   * cache hits. At `DEBT_MS_MAX`, the gateway is barred from caching for a while.
+   */
   #debtMs = 0;
   #penaltyEndsMs = -Infinity;
   #wake: (() => void) | undefined;
@@ -107,8 +114,9 @@ export class Account {
   }
 
   /**
-   * Processes a gateway's poll, which confirms the invalidations last sent and lists the keys that it has
-   * evicted. If the gateway is now penalized for delaying writes, returns the reason.
+   * Processes a gateway's poll. By polling, the gateway confirms the invalidations in the previous response,
+   * and reports the keys that it has evicted. If it has confirmed too slowly, it is barred from caching for a
+   * while, and this method returns the reason.
    */
   notePoll({ number, basisId, wantsLease, returns, hits }: CacheLeasePoll): Offence | undefined {
     const offence = this.#settleWait(hits);
@@ -128,7 +136,10 @@ export class Account {
     return offence;
   }
 
-  /** Registers the gateway's request to cache a key. From now on, a write of the key cancels the request. */
+  /**
+   * Registers the gateway's request to cache a key. If the key is written before the primary responds, the
+   * request is cancelled, because the gateway's value is then stale.
+   */
   addOffer(offer: Offer): void {
     this.#forget(offer.key);
     this.#offers.set(offer.key, offer);
@@ -169,7 +180,10 @@ export class Account {
     return untilMs;
   }
 
-  /** Resolves when there is a granted key or an invalidation to send to the gateway, or after `waitMs`. */
+  /**
+   * Holds the gateway's long poll open for up to `waitMs`, until the primary has something to send:
+   * permission to cache a key, or an invalidation.
+   */
   untilNews(waitMs: number): Promise<void> {
     if (this.#unsentInvalidations.size + this.#accepted.size > 0) return Promise.resolve();
     return new Promise((resolve) => {

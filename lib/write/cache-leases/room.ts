@@ -36,7 +36,8 @@ export function shareOf(account: Account, accounts: readonly Account[], roomByte
     leftBytes -= bytes;
     sharerCount -= 1;
   }
-  // A gateway of release 0.31 does not shrink its cache to its share, so the total needs a limit too.
+  // Also limit the share by the memory that is actually free. Gateways of release 0.31 don't shrink their
+  // caches when their shares shrink, so the shares alone would not bound the total.
   const freeBytes = OVERDRAFT * roomBytes - bytesOf(accounts);
   return Math.floor(Math.min(leftBytes / sharerCount, account.bytes + freeBytes));
 }

@@ -8,8 +8,8 @@ import type { QueueFlow } from './queue-flow.ts';
 
 const COUNTED_JOBS_MAX = 256;
 /**
- * For this long after a dequeue, a request that does not say whether it comes from a worker or a producer is
- * treated as a worker's.
+ * A request may not say whether it comes from a worker or a producer. For this long after any job was
+ * dequeued, such a request is treated as a worker's, and may use the space that is reserved for workers.
  */
 const DEQUEUE_MEMORY_MS = 600_000;
 
@@ -23,8 +23,8 @@ export class TakenJobs {
 
   /** Counts the jobs that a request removes. */
   note({ listGain, sortedGain, sortedLoss }: QueueFlow, nowMs: number): void {
-    // One batch may remove a job from a sorted set and push an unrelated job to a list. Count the two types
-    // separately, so that the push does not cancel out the removal.
+    // One request may remove a job from a sorted set and push an unrelated job to a list. So compute the net
+    // removals from lists and from sorted sets separately, or the push would cancel out the removal.
     const count = Math.max(0, -listGain) + Math.max(0, sortedLoss - sortedGain);
     if (count === 0) return;
     this.#lastDequeueMs = nowMs;
@@ -33,9 +33,9 @@ export class TakenJobs {
   }
 
   /**
-   * Returns true if the request may store jobs in the space that is reserved for workers.
-   * @param hasSpareRoom true while so much of that space is free that workers may store more jobs than they
-   *   dequeued.
+   * Returns true if the request may store jobs in the space that is reserved for job-queue workers. Normally,
+   * workers may store only as many jobs there as they have dequeued.
+   * @param hasSpareRoom true if plenty of the reserved space is free, which lifts that limit.
    */
   admits(flow: QueueFlow, role: QueueRole | undefined, nowMs: number, hasSpareRoom: boolean): boolean {
     const pushCount = Math.max(0, flow.listGain) + flow.streamGain;

@@ -17,13 +17,14 @@ export type NamedOutcome = readonly [id: string, outcome: RedisOutcome];
  */
 const ANSWER_BYTES = 256 * KIB;
 /**
- * Blocked commands whose start times differ by less than this are served in arrival order, because the
- * difference may be just network jitter.
+ * The primary estimates when each command began to block, in order to serve the oldest first. Estimates that
+ * differ by less than this may be network jitter, so such commands keep the order in which they reached the
+ * primary.
  */
 const JITTER_MS = 50;
 /**
- * The primary assumes that a gateway is alive for this long after its last poll. Frequent pops for the
- * gateway then need no extra round trip to check that it is alive.
+ * Before the primary pops an element for a gateway, it checks that the gateway is alive. A poll from the
+ * gateway counts as proof for this long, so that frequent pops need no extra round trip.
  */
 const ALIVE_MS = 100;
 /**
@@ -73,9 +74,10 @@ export class WaitQueueSession implements WaiterSession {
   }
 
   /**
-   * Resolves with true if the gateway polled shortly before `monotonicMs`, or later. An open connection
-   * proves nothing, because a proxy or a frozen process keeps it open. So this method may respond to the
-   * pending long poll early, and wait for the gateway's next poll.
+   * Resolves with true if the gateway was alive at about `monotonicMs`, as shown by a poll that arrived
+   * shortly before that time, or later. An older long poll that is still open is no proof, because a proxy or
+   * a frozen process keeps connections open. So this method may end that poll early, to see whether the
+   * gateway sends another.
    */
   async wasAliveAt(monotonicMs: number): Promise<boolean> {
     while (this.#lastPollMs < monotonicMs - ALIVE_MS) {
@@ -131,9 +133,9 @@ export class WaitQueueSession implements WaiterSession {
   }
 
   /**
-   * Ends the gateway's polling session and drops its blocked commands. The gateway registers them again in a
-   * new session. A command that has already popped an element then gets its reply from its idempotency
-   * record.
+   * Ends the gateway's session and drops its blocked commands, which the gateway then sends again in a new
+   * session. An element that was popped but not yet delivered is not lost: the resent command gets the
+   * original reply from its idempotency record.
    */
   end(): void {
     if (this.isEnded) return;

@@ -84,8 +84,8 @@ export class WaitQueues {
   }
 
   /**
-   * Returns the keys that a batch must lock for this call: the call's keys, and the keys of the blocked
-   * commands that the call may unblock.
+   * Returns the keys to lock while this request is evaluated: its own keys, and all keys of the blocked
+   * commands that it may unblock, such as the destination of a waiting BLMOVE.
    */
   keysOf({ queueKeys }: RedisCall): readonly string[] {
     if (!queueKeys.some((key) => this.#waitQueues.has(key))) return queueKeys;
@@ -101,8 +101,9 @@ export class WaitQueues {
   }
 
   /**
-   * Runs an evaluation batch with these calls and the oldest waiters on their keys.
-   * @param run receives the ordinary calls first, and then the waiters, oldest first.
+   * Evaluates the requests in `members` together with the oldest commands that are blocked on their keys. An
+   * LPUSH can thus serve a waiting BRPOP in the same commit.
+   * @param run receives the ordinary requests first, and then the blocked commands, oldest first.
    */
   async runBatch(
     members: readonly RedisCall[],

@@ -75,8 +75,8 @@ export default async function createModule(options: EmscriptenOptions): Promise<
   guard.set(GUARD);
   checkAfterScripts(module, () => {
     if (!GUARD.equals(guard)) throw new Error("it has overflowed Lua's C stack");
-    // Throw again, because lua-redis-wasm turns an out-of-memory error during `redis.call` into an error
-    // reply.
+    // If memory ran out during a `redis.call`, lua-redis-wasm has caught the exception and turned it into an
+    // error reply. Throw it again, so that the script fails.
     if (isOutOfMemory) throw outOfMemory(module);
   });
   return module;
