@@ -42,7 +42,10 @@ export const COMMAND_LIMITS = {
    * between.
    */
   partKeys: 1_000,
-  /** The number of a collection's pages to handle per request. This many leaf pages hold up to 1 MiB. */
+  /**
+   * When many pages of a large collection are fetched or checked, one request covers this many of them. That
+   * is up to 1 MiB of leaf pages.
+   */
   partPages: 64,
   /**
    * The sizes of each thread's cache of decoded sorted sets. `scoreBytes` fits the scores of the largest

@@ -1,9 +1,11 @@
 /**
- * Maintains the primary's ack bound: a promise on its disk that it acknowledges only writes that a replica
- * has confirmed (see protocol/ack-bound.ts).
+ * Maintains the primary's *ack bound*: a record on its disk which promises that, after a given LSN, it
+ * acknowledges only writes that a replica has confirmed. If an unforced failover discards writes after that
+ * LSN, the record shows that no client was told that they succeeded (see protocol/ack-bound.ts).
  *
- * The primary sets a bound while all its writes wait for replicas. It withdraws the bound before it logs a
- * write at `ack=local` or `ack=memory`, and before it acknowledges a write that no replica has confirmed.
+ * The primary keeps the record while all its writes wait for replicas. It removes (withdraws) the record
+ * before it logs a write that waits for no replica (`ack=local` or `ack=memory`), and before it acknowledges
+ * a write that no replica has confirmed.
  */
 import type { Clock } from '../env/time/clock.ts';
 import type { EpochRef } from '../protocol/epoch-history.ts';
@@ -19,11 +21,14 @@ export interface AckBoundKeeperOptions {
   /** Returns the epoch in which this node may write now, or undefined if it is not the primary. */
   readonly writableEpoch: () => EpochRef | undefined;
   /**
-   * Returns true if writes to this primary usually wait for replicas. Otherwise the primary does not promise
-   * that its acknowledged writes are replicated, because the next write would withdraw the promise.
+   * Returns true if writes to this primary usually wait for replicas. Only then is it worth recording on disk
+   * that all acknowledged writes are replicated: otherwise the next write would remove that record again.
    */
   readonly awaitsReplicas: () => boolean;
-  /** Called when a write for which `mayAcknowledge` returned false may be acknowledged. */
+  /**
+   * Called once the ack bound has been removed from the disk. The unreplicated writes for which
+   * `mayAcknowledge` returned false can then be acknowledged.
+   */
   readonly onWithdrawn: () => void;
 }
 
@@ -37,20 +42,23 @@ const PAUSE_AFTER_LOCAL_MS = 10_000;
  * disk, to acknowledge only replicated writes. Withdrawing the promise for another write costs a disk sync.
  */
 const PAUSE_AFTER_ALONE_MS = 500;
-/** The primary saves its highest acknowledged LSN at most this often, because each save is a disk write. */
+/**
+ * The ack bound file also holds the highest LSN that the primary has acknowledged to clients. The primary
+ * updates that LSN at most this often, because each update is a disk write.
+ */
 const RENEWAL_MS = 5_000;
 
 export class AckBoundKeeper {
   readonly #options: AckBoundKeeperOptions;
   #acknowledgedLsn = 0;
   /**
-   * How long the primary must wait before it promises again to acknowledge only replicated writes.
-   * `beginPause` converts this duration to a time, so that the write path need not read the clock.
+   * The pause that an unreplicated write has requested, during which the primary stores no new ack bound.
+   * `beginPause` later turns it into the deadline `#nextChangeMs`, so that writes need not read the clock.
    */
   #owedPauseMs = 0;
   /**
-   * Before this monotonic time, the primary neither makes nor renews its promise to acknowledge only
-   * replicated writes.
+   * The monotonic time at which the pause after an unreplicated write ends. Until then, `refresh` does not
+   * write the ack bound file.
    */
   #nextChangeMs = Number.NEGATIVE_INFINITY;
   #renewedMs = Number.NEGATIVE_INFINITY;
@@ -62,8 +70,9 @@ export class AckBoundKeeper {
   }
 
   /**
-   * Call this before queueing a write that waits for no replica. It starts to remove from the disk the
-   * primary's promise to acknowledge only replicated writes. The write's commit waits for the removal.
+   * Call this before queueing a write that waits for no replica. Such a write would contradict the ack bound,
+   * the on-disk record that all acknowledged writes are replicated. So this method starts to remove the
+   * record, and the write's commit waits for the removal.
    */
   noteLocalWrite(): void {
     this.#owedPauseMs = PAUSE_AFTER_LOCAL_MS;
@@ -81,8 +90,8 @@ export class AckBoundKeeper {
   }
 
   /**
-   * After unreplicated writes, postpones the primary's next promise to acknowledge only replicated writes.
-   * Call this method about once a second.
+   * If there was an unreplicated write since the last call, starts the pause during which `refresh` does not
+   * write the ack bound file. Call this method about once a second.
    */
   beginPause(): void {
     if (this.#owedPauseMs === 0) return;
@@ -92,8 +101,9 @@ export class AckBoundKeeper {
   }
 
   /**
-   * Makes or renews, when due, the primary's promise to acknowledge only replicated writes. Call this method
-   * whenever a replica has confirmed an LSN.
+   * Records on disk that the primary now acknowledges only replicated writes, unless it has recently had an
+   * unreplicated one. If that record (the ack bound) exists, this periodically updates its highest
+   * acknowledged LSN. Call this method whenever a replica has confirmed an LSN.
    */
   refresh(): void {
     const { clock, file, writableEpoch, awaitsReplicas } = this.#options;
@@ -121,15 +131,17 @@ export class AckBoundKeeper {
     const { withdrawal } = file;
     if (withdrawal !== undefined && withdrawal !== this.#awaitedWithdrawal) {
       this.#awaitedWithdrawal = withdrawal;
-      // Ignore a failed disk write here: `AckBoundFile` then stops the node, which ends the waiting writes.
+      // If the disk write fails, `AckBoundFile` stops the node, which also ends the client requests that are
+      // waiting for it. So the error needs no handling here.
       withdrawal.then(onWithdrawn, () => {});
     }
     return withdrawal === undefined;
   }
 
   /**
-   * Stores the primary's promise to acknowledge only replicated writes. It first waits for the queued writes,
-   * because the promise must not cover a write at `ack=local` that is still waiting for a slow disk.
+   * Records on disk that writes after the current end of the log are acknowledged only once replicated. It
+   * first waits until the queued writes are logged. Otherwise a queued write that waits for no replica
+   * (`ack=local`) could be logged after that point, and make the record untrue.
    */
   #setAfterQueuedWrites({ id: epochId }: EpochRef): void {
     const { clock, file, wal, groupCommit, writableEpoch } = this.#options;

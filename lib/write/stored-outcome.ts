@@ -19,8 +19,8 @@ type StorableOutcome = Exclude<FinalOutcome, { readonly outcome: 'not-counted' }
 const NO_RECORDS: readonly IdempotencyOperation[] = [];
 
 /**
- * Returns the idempotency records to log after a request's writes. A rejected increment has none, so its
- * retry is executed again.
+ * Returns the idempotency records to log after a request's writes. A request whose increment failed (for
+ * example, on a value that is not a number) gets no record, so a retry executes it again.
  * @throws ShiplogError `batch-too-large` if the results of the increments don't fit the record.
  */
 export function idempotencyRecordsOf(
@@ -61,8 +61,8 @@ function singleFormOf(outcome: StorableOutcome): RequestOutcome {
 }
 
 /**
- * Returns the outcome for a retry.
- * @param first the idempotency record that the first attempt stored, in either form.
+ * Rebuilds the outcome of a request's first attempt, so that a retry gets the same response.
+ * @param first the idempotency record that the first attempt stored, for a batch or a single-key write.
  * @throws ShiplogError `idempotency-key-reused` if the record belongs to a different request.
  */
 export function replayedOutcome(request: IdempotentRequest, first: IdempotencyRecord): FinalOutcome {
@@ -74,7 +74,8 @@ export function replayedOutcome(request: IdempotentRequest, first: IdempotencyRe
   }
   const written = stored.written ?? (stored.absent === true ? '0' : '1');
   const counts = stored.count === undefined ? stored.counts : { 0: stored.count };
-  // In the log, the request's writes come directly before its idempotency record, so count back from there.
+  // The idempotency record does not store the LSNs of the request's writes. But the writes directly precede
+  // it in the log, and `written` has a 1 for each, so count back from the record's own LSN.
   let lsn = first.lsn - written.replaceAll('0', '').length - 1;
   return {
     outcome: 'written',

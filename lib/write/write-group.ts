@@ -48,7 +48,10 @@ export interface Decision {
   readonly operationCount: number;
   /** The operations of `payload` as objects, if available. Otherwise `WriteGroup` decodes them on demand. */
   readonly operations?: readonly DataOperation[];
-  /** The keys of the large collections that the request changes without leaving unreferenced pages. */
+  /**
+   * The keys of the large collections (stored as trees of pages) that need no garbage collection after this
+   * request, because the request itself deletes every page that it makes obsolete.
+   */
   readonly tidyRoots?: ReadonlySet<string>;
   readonly staged?: StagedDeletes;
 }
@@ -64,8 +67,8 @@ export interface WriteGroupOptions {
    */
   readonly admitLargeFrame: () => void;
   /**
-   * Removes unchanged values from logged TTL changes. Without it, each TTL change is logged with the full
-   * value.
+   * Shrinks the log record of a write that changes only a key's TTL, by omitting the key's value. If
+   * undefined, such writes are logged with the full value.
    */
   readonly renewer?: Renewer | undefined;
 }
@@ -82,8 +85,8 @@ const NO_BYTES = Buffer.alloc(0);
 export class WriteGroup {
   readonly frames: Frame[] = [];
   /**
-   * The large collections that each batch changes without leaving unreferenced pages, by the batch's last
-   * LSN.
+   * For each batch request, by its last LSN: the keys of the large collections that it has changed and that
+   * need no garbage collection (see `Decision.tidyRoots`).
    */
   readonly tidyRoots = new Map<number, ReadonlySet<string>>();
   /** The end of the log before this group. */
@@ -93,8 +96,9 @@ export class WriteGroup {
   #endLsn: number;
   #bytes = 0;
   /**
-   * True once the group contains the deletes of a large transaction. They are too many to index, so later
-   * requests could not see them, and must wait for the next group.
+   * True once the group contains the deletes of a multi-request transaction. They are too many to add to
+   * `#lastWrites`, so `get` would still return the deleted rows. Later requests must therefore wait for the
+   * next group commit.
    */
   #hasStagedDeletes = false;
   /** The last write of each key, except for the writes that are still in `#unindexed`. */
@@ -213,7 +217,8 @@ export class WriteGroup {
   }
 
   /**
-   * Checks the request's writes to large collections, and removes the writes that `PageKeeper` says to skip.
+   * Protects large collections, which are stored as trees of pages. A write that would damage a tree is
+   * dropped from the request, or fails the request. Deletes of pages of a pinned collection are dropped too.
    */
   #keepPages(commit: Commit, decision: Decision): Decision {
     const { outcome, payload } = decision;
@@ -297,8 +302,9 @@ export class WriteGroup {
   }
 
   /**
-   * Fails a combined write, and returns true, if one of its requests already has an idempotency record. The
-   * failure is reported only once reads can see that record.
+   * Checks a write that combines several clients' requests. If one of them is a retry of a request that has
+   * already run, this fails the whole write and returns true. It reports the failure only once that request's
+   * idempotency record is visible to reads, so that the caller can look up the original outcome.
    */
   #failIfRepeated(commit: Commit, requests: readonly SharingRequest[]): boolean {
     for (const { request } of requests) {
@@ -323,8 +329,9 @@ export class WriteGroup {
   }
 
   /**
-   * Responds before the disk sync, for a client that does not wait for it. A failure that depends on this
-   * group's writes still waits, because it may reveal the LSN of a write that is not durable yet.
+   * Responds before the disk sync, for a client that has not asked for durability. The exception is a request
+   * that failed because of an unsynced write in this group, for example on a version check. Its response may
+   * contain that write's LSN, which a crash could still discard, so it waits for the sync.
    */
   #answerEarly(commit: Commit, outcome: FinalOutcome): void {
     if (outcome.outcome === 'written') commit.onResult(acceptedOf(outcome));
@@ -355,16 +362,17 @@ export class WriteGroup {
   }
 
   /**
-   * Appends a large transaction's deletes. They go after the batch's idempotency record, because a retry
-   * computes the LSNs of the batch's own writes by counting back from that record.
+   * Appends the deletes that a multi-request transaction has uploaded before its commit request. They go
+   * after that request's idempotency record. The request's own writes must directly precede the record,
+   * because the response to a retry derives their LSNs from the record's LSN.
    */
   #appendStaged({ payloads, operationCount }: StagedDeletes, frame: Frame): void {
     for (const payload of payloads) frame.payloads.push(payload);
     frame.operationCount += operationCount;
     this.#endLsn += operationCount;
     this.#hasStagedDeletes = true;
-    // Log this group's TTL changes with their full values. Removing the values would mean scanning every
-    // delete.
+    // `Renewer` normally scans the group's operations to strip the values from writes that change only a TTL.
+    // Turn that off for this group, because it would also have to scan all these deletes.
     this.#options.renewer?.endGroup();
   }
 

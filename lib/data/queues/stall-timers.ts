@@ -1,9 +1,10 @@
 /**
  * Measures for how long each queue has had waiting jobs while none was dequeued.
  *
- * The timers follow the commits, so they also see what a gateway, an import or an undo writes. The timer of a
- * list or sorted set restarts when the key gets shorter. The timer of a consumer group restarts when its last
- * delivered id changes, which trimming the stream does not do. An empty queue has no timer.
+ * The timers are updated from the node's committed writes, so they see changes from every source, including
+ * gateways, imports and undos. The timer of a list or sorted set restarts when it gets shorter. The timer of
+ * a stream's consumer group restarts when its last delivered id changes, so trimming the stream does not
+ * count as a dequeue. An empty queue has no timer.
  */
 import type { Clock } from '../../env/time/clock.ts';
 import { countMembers, groupsBehindIn } from '../../protocol/collection-mark.ts';
@@ -23,8 +24,8 @@ interface QueueTimer {
   readonly type: QueueType;
   readonly length: number;
   /**
-   * The time since which the queue has had waiting jobs but no dequeue. For a stream, this is the time of the
-   * consumer group that has stalled longest.
+   * The time since which the queue has had waiting jobs but no dequeue. A stream has one such time per
+   * consumer group, and this is the earliest of them.
    */
   readonly sinceMs: number;
   /** The timers of the consumer groups that have undelivered entries, by JSON-encoded group name. */

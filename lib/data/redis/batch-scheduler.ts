@@ -82,7 +82,10 @@ export function planBatches<Call extends BatchMember>(
 ): { readonly batches: Call[][]; readonly waiting: Call[] } {
   const batches: Call[][] = [];
   const waiting: Call[] = [];
-  /** For each key, the list that holds the latest call on that key: a new batch, or `waiting`. */
+  /**
+   * Where the latest call on each key was put: into one of `batches`, or into `waiting`. The next call on
+   * that key must join the same batch or wait, so that the calls stay in order.
+   */
   const lists = new Map<string, Call[]>();
   const listFor = (call: Call): Call[] => {
     if (keysOf(call).some((key) => busyKeys.has(key))) return waiting;

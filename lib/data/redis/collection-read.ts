@@ -1,6 +1,6 @@
 /**
- * Reads one page of a collection's members from the local table, on any node. The rows are read
- * synchronously, so they form a consistent snapshot.
+ * Serves one request of a paginated read of a Redis collection, such as a hash or a list. Any node can do so
+ * from its own table. The rows are read synchronously, so they form a consistent snapshot.
  */
 import { ShiplogError } from '../../base/errors.ts';
 import { KIB, MIB } from '../../base/limits.ts';
@@ -97,9 +97,9 @@ function readOnce(
   if (type === 'string') return undefined;
   const source = (ids: readonly string[]): Bytes[] => readPages(ids.map((id) => pageKeyOf(key, id)));
   const page = readMemberPage({ key: bytesOfText(key), type, value, source }, request);
-  // The CLI of release 0.33.0, which is recognized by its page size, does not read a stream's consumer
-  // groups. Copying a stream with that CLI would lose the groups. The error makes its `get` command print the
-  // raw stored value instead.
+  // The CLI of release 0.33.0 does not read consumer groups, so copying a stream with it would lose them. It
+  // is recognized by asking for `PAGE_MEMBERS_MAX` members and no groups. Fail its request, which makes its
+  // `get` command print the raw stored value instead.
   if (page.groupsCursor !== undefined && request.limit === PAGE_MEMBERS_MAX && request.groups !== true) {
     const message = `${JSON.stringify(key)} has consumer groups: to read it whole, use release 0.34.0 or later`;
     throw new ShiplogError('damages-collection', message);
@@ -108,8 +108,9 @@ function readOnce(
 }
 
 /**
- * Splits a stored key into a prefix and a Redis key name. A node does not know which prefixes the gateways
- * use. Unless the key is hashed, that does not matter: every split addresses the same row.
+ * Splits a stored key into a prefix and a Redis key name. A node does not know the gateways' prefixes, so it
+ * splits at the first slash: wherever the split is, the two parts join to the same stored key. A key stored
+ * under the SHA-256 of its name is different: it shows its exact prefix, and the name comes from its value.
  */
 function redisKeyOf(key: string, value: Value): RedisKey | undefined {
   const hashedUnder = prefixOfHashedKey(key);

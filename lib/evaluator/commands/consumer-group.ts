@@ -193,8 +193,8 @@ export class ConsumerGroup {
   }
 
   /**
-   * The index in the stream at which this group's data starts. It is negative, because groups are stored
-   * before the first entry, which has index 0.
+   * The index of this group's first consumer or pending entry. These share one sequence with the stream's
+   * entries, and come before the first entry, which has index 0. So their indexes are negative.
    */
   get #start(): number {
     const { groups } = this.stream.metadata!;
@@ -257,8 +257,9 @@ export class ConsumerGroup {
   }
 
   /**
-   * Removes and inserts stored consumers or pending entries, like `Array.splice`. This shifts the indexes of
-   * the items before them, because those indexes count backwards from the stream's first entry.
+   * Removes and inserts stored consumers or pending entries, like `Array.splice`. Their indexes are negative,
+   * and count backwards from the stream's first entry. So unlike in an array, the items before the change get
+   * new indexes, and those after it keep theirs.
    */
   #splice(
     part: 'consumerCount' | 'pendingCount',

@@ -227,8 +227,8 @@ function blockingOfRead(args: Arguments): Blocking | undefined {
   if (timeoutMs === undefined) return undefined;
   const pinnedId = (id: Bytes, lastEntries: Reply): Bytes => {
     const [[lastId] = ['0']] = Array.isArray(lastEntries) ? (lastEntries as [Bytes][]) : [];
-    // XREAD with `+` blocks only on an empty stream. The id then becomes 0, so that all new entries are
-    // returned.
+    // Replace `$` with the stream's current last id, so that retries return what was added since. Replace `+`
+    // (the last entry) with 0 if the stream is empty, so that retries return all new entries.
     return id === '$' || (id === '+' && lastId === '0') ? lastId : id;
   };
   const pinning = {

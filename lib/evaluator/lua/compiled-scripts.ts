@@ -18,8 +18,8 @@ export class CompiledScripts {
   #bytes = 0;
 
   /**
-   * Returns the arguments for `compile` in run-script.lua. The source is empty if the script is already
-   * compiled.
+   * Returns the arguments for `compile` in run-script.lua: the script's source, and the number under which
+   * Lua caches the compiled script. The source is empty if the script is already compiled.
    */
   argumentsFor(body: Bytes): readonly [source: Bytes, number: string] {
     const known = this.#numbers.get(body);

@@ -135,7 +135,10 @@ export function isCount(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0;
 }
 
-/** Validates a counter that a client can set to a 64-bit value, so it need not be a safe integer. */
+/**
+ * Returns true for a non-negative integer, even above `Number.MAX_SAFE_INTEGER`. Clients can set counters
+ * such as a group's ENTRIESREAD to 64-bit values.
+ */
 function isAmount(value: unknown): value is number {
   return Number.isInteger(value) && (value as number) >= 0;
 }

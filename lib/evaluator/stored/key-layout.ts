@@ -39,9 +39,9 @@ export class KeyLayout {
   }
 
   /**
-   * Returns whether a collection under this key can be split into pages. The key must leave room for the
-   * suffix of page keys. It also must not be stored as a hash: the value then starts with the original key,
-   * and nodes would not recognize it as a collection's root.
+   * Returns whether a collection under this key can be split into pages. Each page is stored under the key
+   * plus a suffix, which must fit the limit on key length. Keys stored under their SHA-256 don't qualify:
+   * their value starts with the original key, so nodes would not see that it references pages.
    */
   hasRoomForPages(key: Bytes): boolean {
     return key.length + PAGE_SUFFIX_BYTES <= this.#keyBytesMax && this.isOrdinary(key);

@@ -134,14 +134,16 @@ export class MemberMap<Type extends CollectionType = CollectionType> {
   }
 
   /**
-   * Returns candidates for a scan: more than `count` members whose checksums are at least `checksum`, or all
-   * that remain. It reads whole leaves, so members with lower checksums may be included.
+   * Returns candidates for HSCAN, SSCAN or ZSCAN, which visit members in the order of their names' checksums.
+   * The result has more than `count` members from `checksum` onwards, or all that remain. It consists of
+   * whole leaf pages, so it may also include members before `checksum`.
    */
   entriesFrom(checksum: number, count: number): Member<Type>[] {
     return this.#entriesOf((level) => {
       const start = indexFor(level, checksum);
       let end = start + 1;
-      // Don't count the first subtree, because all its members may have checksums below `checksum`.
+      // Add subtrees until they hold more than `count` members. The one at `start` is included but not
+      // counted, because all its members may come before the scan's cursor, `checksum`.
       for (let taken = 0; taken <= count && end < level.length; end += 1) taken += level[end]!.count;
       return level.slice(start, end);
     });

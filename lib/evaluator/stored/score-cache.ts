@@ -26,16 +26,18 @@ export interface SortedLeaf extends LeafScores {
 }
 
 /**
- * The size limits of a `ScoreCache`. Keep them small in a main thread: it detects expensive commands by how
- * many pages they read, and cache hits would hide those reads.
+ * The size limits of a `ScoreCache`. Keep them small in the main thread, which moves a command to a worker
+ * thread if the command reads too many pages. Cache hits don't count as reads, so a large cache would let an
+ * expensive command block the main thread.
  */
 export interface ScoreCacheSizes {
   readonly indexBytes: number;
   readonly scoreBytes: number;
   readonly nameBytes: number;
   /**
-   * The limit for the encoded members of recently written leaves. A main thread caches none, because a
-   * member's name may be a slice that keeps a connection's whole input in memory.
+   * The size limit for caching the encoded members of recently written leaf pages. Set it only in worker
+   * threads. In the main thread, a member's name may be a substring of a connection's input, and caching the
+   * name would keep all that input in memory.
    */
   readonly lineBytes?: number;
 }
@@ -54,8 +56,8 @@ export class ScoreCache {
     this.#indexes = new LruCache(() => indexBytes);
     this.#lines = new LruCache(() => lineBytes);
     this.#runs = new LruCache(() => nameBytes);
-    // When a leaf's scores are evicted, evict its `SortedRun` too, which would otherwise keep the scores in
-    // memory.
+    // When a leaf page's scores are evicted, evict its members from `#runs` too. They reference the same
+    // array of scores, so its memory would otherwise not be freed.
     this.#scores = new LruCache(
       () => scoreBytes,
       (_, id) => this.#runs.delete(id),

@@ -49,8 +49,8 @@ interface KnownLeaf {
 export const ALL_SCORES: Span = { minScore: -Infinity, maxScore: Infinity };
 
 /**
- * Each query searches the unchanged leaves one by one. After this many queries, it is cheaper to merge the
- * leaves into the in-memory sorted list.
+ * The first this many queries on a sorted set search its unchanged leaf pages one by one. Later queries copy
+ * the members of the pages that they need into one sorted list, which is cheaper to search repeatedly.
  */
 const MERGED_QUERIES_MAX = 64;
 
@@ -60,15 +60,15 @@ export class ScoreOrder {
   #sorted = new ChunkedList<Scored>();
   #unread: readonly Branch[];
   /**
-   * The tree nodes already processed: leaves whose members are in `#sorted`, and index nodes that were
-   * replaced by their children in `#unread`.
+   * The pages that queries no longer have to visit: leaf pages whose members were copied into `#sorted`, and
+   * index pages whose children have replaced them in `#unread`.
    */
   readonly #read = new Set<Branch>();
   #hasUnreadChanges = true;
   #queryCount = 0;
   /**
-   * The number of members that queries have requested since the first access to an unfetched page. The count
-   * determines how many pages are prefetched for the retry.
+   * Zero until a query needs a page that has not been fetched, which forces the commands to run again. From
+   * then on, it counts the members that queries ask for, so that enough pages are fetched for the rerun.
    */
   #missedCount = 0;
 
@@ -92,8 +92,9 @@ export class ScoreOrder {
   }
 
   /**
-   * Records that a lookup by member name hit an unfetched page. A pop can find its member in the cache, and
-   * miss the page only when it removes the member.
+   * Records that a lookup by member name needed a page that has not been fetched, so that later queries start
+   * to prefetch. The queries may not notice this themselves: ZPOPMIN can find the lowest member in the cache
+   * of decoded pages, and needs the page itself only to remove that member.
    */
   noteMissingPage(): void {
     this.#missedCount ||= 1;
@@ -157,10 +158,12 @@ export class ScoreOrder {
   }
 
   /**
-   * Requests pages in advance, once a query has hit an unfetched page and the evaluation must be repeated
-   * anyway. Further pops remove nothing in that state, so they would all request the same page, and each
-   * would need its own retry. Instead, this requests the pages for all pops so far, whenever their number has
-   * doubled.
+   * Prefetches pages instead of answering a query. It is used once an earlier query has needed an unfetched
+   * page, so that the commands must run again anyway.
+   *
+   * Consider a script that calls ZPOPMIN in a loop. Without the page, the pops remove nothing, so they would
+   * all request that same page, and each further page would cost another rerun. So this method adds up the
+   * members that the queries ask for, and requests the pages for all of them whenever the sum has doubled.
    */
   #readAhead(selection: Selection): [] {
     const before = this.#missedCount;
@@ -187,8 +190,9 @@ export class ScoreOrder {
       const [last] = this.#sliceOf({ span, offset: reach - 1, count: 1, isReversed });
       const near = upTo(last?.[1]);
       const branches = this.#unreadAround(near);
-      // The query needs only the first `reach` members. Take each subtree's first score in query order: each
-      // belongs to a member, so a subtree that starts after the `reach`-th such score can be skipped.
+      // The query needs only the first `reach` members. Suppose that `reach` is 2, and three subtrees start
+      // at the scores 1, 5 and 9. Then at least two members score 5 or less, so the third subtree can be
+      // skipped.
       const firstScores = branches
         .map(({ ref }) => (isReversed ? ref!.maxScore : ref!.minScore))
         .filter((score) => has(near, score));
@@ -198,8 +202,8 @@ export class ScoreOrder {
   }
 
   /**
-   * Descends into the subtrees that `choose` returns, and returns their unchanged leaves with the scores.
-   * Returns undefined if a page has not been fetched.
+   * Returns the leaf pages that a query must search in addition to `#sorted`, each with its scores. `choose`
+   * selects the subtrees to enter at each level. Returns undefined if a page has not been fetched.
    */
   #descend(choose: () => readonly Branch[]): readonly KnownLeaf[] | undefined {
     const leaves = this.#descendToLeaves(choose);
@@ -217,7 +221,10 @@ export class ScoreOrder {
     return [];
   }
 
-  /** Loads the index pages that `choose` returns, level by level, until `choose` returns only leaves. */
+  /**
+   * Walks down the sorted set's tree of pages, and returns the leaves that a query needs. At each level,
+   * `choose` selects the subtrees to enter. Returns undefined if a page has not been fetched.
+   */
   #descendToLeaves(choose: () => readonly Branch[]): readonly Branch[] | undefined {
     this.#readChanges();
     let branches = choose();
@@ -228,8 +235,9 @@ export class ScoreOrder {
   }
 
   /**
-   * Runs a range query over the in-memory list and the given leaves. It first finds the result's score range
-   * from the scores alone, so that it needs member names only from leaves with scores in that range.
+   * Runs a range query over the in-memory sorted list and the given leaf pages. Member names are costly to
+   * decode, so it first uses the scores alone to find the result's lowest and highest score. It then reads
+   * names only from the pages that have scores in that range.
    * @returns undefined if a page has not been fetched.
    */
   #merge(selection: Selection, leaves: readonly KnownLeaf[]): Scored[] | undefined {
@@ -256,8 +264,9 @@ export class ScoreOrder {
   }
 
   /**
-   * Moves the members of changed leaves into the in-memory sorted list. Queries can't rely on stored score
-   * ranges for changed nodes, or for the root, which has none. These nodes are already loaded.
+   * Copies the members of changed leaf pages into the in-memory sorted list. Queries normally find a page by
+   * the score range stored in its parent, but that range is outdated once the page has changed. The root has
+   * no parent, so it is treated as changed. All these pages are already loaded.
    */
   #readChanges(): void {
     while (this.#hasUnreadChanges) {
@@ -317,8 +326,8 @@ export class ScoreOrder {
 }
 
 /**
- * Returns an equivalent range query with the narrowest possible score range, or undefined if its result is
- * empty.
+ * Shrinks a query's score range to the scores of the first and last member that it will return, and adjusts
+ * its offset so that the result stays the same. Returns undefined if the result is empty.
  * @param slices all scores within the query's current range.
  */
 function narrow(selection: Selection, slices: readonly ScoreSlice[]): Selection | undefined {
@@ -377,8 +386,8 @@ function scoresWithin(scores: Float64Array, { minScore, maxScore }: Span): Score
 }
 
 /**
- * Drops the leaves that start too late to contribute to the first `offset + count` members. Many leaves may
- * start with the same score, so their first members are compared by name too.
+ * Drops the leaf pages whose first member already sorts after the `offset + count` members that the query
+ * needs. Many pages may start with the same score, so ties are broken by member name.
  */
 function withoutLateLeaves(leaves: readonly KnownLeaf[], selection: Selection): KnownLeaf[] {
   const firstOf = ({ known }: KnownLeaf): Scored => (selection.isReversed ? known.highest : known.lowest);

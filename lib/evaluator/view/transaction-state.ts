@@ -36,7 +36,10 @@ export class TransactionState {
   seed: number;
   /** True if the transaction has changed a key or published a message. */
   hasWritten = false;
-  /** True if the transaction has a script, and has published or may have changed an undeclared key. */
+  /**
+   * True if the transaction has a script, and has either published a message or tried to write a key that the
+   * commands' arguments (such as EVAL's KEYS) don't name.
+   */
   hasUndeclaredWrites = false;
   /** The error message of the last command that exceeded one of Shiplog's own limits. */
   metLimit: Bytes | undefined;
@@ -49,7 +52,10 @@ export class TransactionState {
    * ignored.
    */
   removed: { readonly bytes: number; readonly last: Bytes } | undefined;
-  /** The keys in the commands' arguments. It is undefined unless the transaction has a script. */
+  /**
+   * The keys that the commands name in their arguments, such as EVAL's KEYS. Only a script can write other
+   * keys, so this is undefined for a transaction without a script.
+   */
   readonly #declaredKeys: ReadonlySet<Bytes> | undefined;
 
   constructor({ subscriberCounts, declaredKeys, seed = 0 }: TransactionInputs = {}) {

@@ -14,8 +14,8 @@ export class BlockedCommand {
   readonly database: Database;
   readonly version: RespVersion;
   /**
-   * True for the first attempt of a read-only command (XREAD). That attempt runs separately for each client,
-   * on any node, because an argument such as `$` refers to the moment at which the command arrived.
+   * True until a blocking XREAD has checked its streams once. Clients can't share that first check, because
+   * `$` means the stream's last id at the moment when each client's command arrived. It may run on any node.
    */
   readonly isFirstAttempt: boolean;
 
@@ -38,8 +38,9 @@ export class BlockedCommand {
   }
 
   /**
-   * True if the reply may go to any client that sent the same command. XREADGROUP is never shared: its
-   * entries go to the client that asked, and stay pending if that client disconnects.
+   * True if the gateway may run the command on behalf of all clients that are blocked on it, and choose the
+   * recipient of the reply afterwards. That never applies to XREADGROUP: its entries go to the client that
+   * asked, and stay pending if that client disconnects.
    */
   get isShared(): boolean {
     return !this.isFirstAttempt && this.blocking.delivers !== true;
@@ -64,8 +65,9 @@ export class BlockedCommand {
   }
 
   /**
-   * Returns the command to use after the first attempt has found nothing, with `$` replaced by a fixed id.
-   * @param replies the replies to the extra reads in `commands`.
+   * Returns the command to retry after a blocking XREAD has found nothing at first. It replaces `$` with the
+   * stream's last id at that time, so that retries return the entries added since.
+   * @param replies the replies to the reads in `commands` that fetch each stream's last entry.
    */
   afterFirstAttempt(replies: readonly Reply[]): BlockedCommand {
     const { pinning, ...blocking } = this.blocking;

@@ -1,7 +1,9 @@
 /**
- * Runs transactions that must outlive a client's connection: non-blocking attempts of blocked commands,
- * pushes that return undelivered elements, and writes with which workers record popped jobs. Once such a
- * transaction is sent, the gateway waits for its outcome even if the client disconnects.
+ * Runs transactions whose outcome the gateway must learn even if the client disconnects, because a queued job
+ * could otherwise be lost:
+ * - The non-blocking attempts, such as pops, that the gateway makes for blocked commands such as BRPOP.
+ * - The pushes that put an element back if its client has left before receiving it.
+ * - The writes with which a worker records a job that it has just popped.
  */
 import { messageOf, refusalOf } from '../../base/errors.ts';
 import { type ShiplogError, isShiplogError } from '../../client/index.ts';

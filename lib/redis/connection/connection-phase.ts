@@ -10,7 +10,10 @@ export type Phase =
   | 'half-closed'
   /** The commands that are running finish, and no others start. */
   | 'ending'
-  /** The commands that are running fail at once, and write nothing more. */
+  /**
+   * The gateway has given up on the connection. Its running commands fail at once, and send no more writes to
+   * the cluster.
+   */
   | 'abandoned'
   /** The socket is closed, and no command runs. */
   | 'closed';

@@ -96,8 +96,8 @@ export class Cluster {
   }
 
   /**
-   * Runs a read. It retries `PositionLost`, which follows a restore, because Redis clients can't handle that
-   * error.
+   * Runs a read, and retries it after `PositionLost`. That error means that the cluster no longer has a write
+   * that this gateway has seen, as after a restore from a backup. Redis clients have no way to handle it.
    */
   async read<Result>(call: (client: GatewayClient) => Promise<Result>): Promise<Result> {
     for (let repeats = 0; ; repeats += 1) {
@@ -110,8 +110,9 @@ export class Cluster {
   }
 
   /**
-   * Returns the cluster's time. Getting the time usually needs no request, so the circuit breaker must not
-   * take it as a sign that the cluster is up.
+   * Returns the cluster's time. The client library usually computes it without a request, so the call does
+   * not go through `reads.run`: the circuit breaker would mistake its success for proof that the cluster is
+   * up.
    */
   async nowMs(): Promise<number> {
     if (!this.reads.isAvailable) await this.reads.check();
@@ -119,8 +120,8 @@ export class Cluster {
   }
 
   /**
-   * Returns true if the cluster can store collections as pages. Call this right after `nowMs` or
-   * `primaryRoute.isOpen`, which cache the answer.
+   * Returns true if the cluster allows large collections to be split into pages. Call this right after
+   * `nowMs` or `primaryRoute.isOpen`: they cache the cluster's status, so that this call needs no request.
    */
   allowsPages(): Promise<boolean> {
     return this.#client.allowsFormat('pages');
@@ -154,8 +155,8 @@ export class Cluster {
   }
 
   /**
-   * Sends a batch. The client library holds it back until earlier writes to its keys can no longer be
-   * applied.
+   * Sends a batch of operations as one atomic write. If an earlier write to the same keys has an unknown
+   * outcome, the client library first makes sure that it can't be applied after this batch.
    * @throws SplitAndRetry if the operations are too many or too large for one batch.
    */
   async write(
@@ -164,7 +165,8 @@ export class Cluster {
     terms: BatchTerms = {},
   ): Promise<BatchWritten> {
     checkKeyCount(operations.length, LIMITS.batchOperationsMax);
-    // Batches that publish to the same channel are sent concurrently, so that they can share a disk sync.
+    // A Pub/Sub message is a write to its channel's key. `anyKeyUnder` lets the client library send such
+    // writes without waiting for each other, so that messages to one channel can share a disk sync.
     const anyKeyUnder = this.channels.hasMessages(operations) ? this.channels.layout.prefix : undefined;
     const written = await this.writes
       .run(() => this.#client.batchOnTerms(operations.map(inJsonForm), { ...terms, anyKeyUnder }, options))
@@ -231,8 +233,8 @@ export class Cluster {
     options: CallOptions,
   ): Promise<void> {
     if (this.writes.isAvailable) return this.#client.settle(keys, options);
-    // During an outage, succeed if the keys have no in-doubt write, which needs no request. Otherwise fail
-    // fast.
+    // The cluster is not accepting writes. If no write to these keys has an unknown outcome, the call below
+    // needs no request, and succeeds within its 1 ms. Otherwise let the circuit breaker fail fast.
     await this.#client.settle(keys, { timeout: '1ms' }).catch(async () => {
       await this.writes.check();
       await this.#client.settle(keys, options);

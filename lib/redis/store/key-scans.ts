@@ -1,4 +1,7 @@
-/** Lists keys for SCAN and KEYS: first those stored under their own names, then those stored under a hash. */
+/**
+ * Lists keys for SCAN and KEYS. Ordinary keys come first. Then come the keys that are stored under the
+ * SHA-256 of their name, such as very long or binary ones.
+ */
 import type { CallOptions } from '../../client/index.ts';
 import { typeOf } from '../../evaluator/stored/stored-value.ts';
 import { Glob } from '../../evaluator/commands/glob.ts';

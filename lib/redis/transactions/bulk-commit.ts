@@ -34,8 +34,8 @@ export interface BulkCommitOptions {
 }
 
 /**
- * The request options for a script that is committed in several requests. They have a long timeout and no
- * abort signal, so that a client disconnect or a failover does not leave the commit half done.
+ * The options for each request of a script that is committed non-atomically, in several requests. The commit
+ * should not stop halfway, so the timeout outlasts a failover, and a client's disconnect aborts nothing.
  */
 const STEP_OPTIONS: CallOptions = { timeout: '30s' };
 
@@ -60,7 +60,9 @@ export class BulkCommit {
     if (!(await cluster.allowsStaging())) return this.#commitWithoutLocks(rows, evaluation);
     if (changesLog(evaluation)) return this.#commitWithLocks(rows, evaluation);
 
-    // Locking needs write access. A read-only script must also work without it, and then runs without locks.
+    // The script has only read. Locking its keys makes the reads atomic, but needs write access to the
+    // primary. If the gateway has no such access, accept the script's result without locks, and log a
+    // warning.
     try {
       if (cluster.writes.isAvailable) return await this.#commitWithLocks(rows, evaluation);
     } catch (error) {
@@ -81,15 +83,15 @@ export class BulkCommit {
     const { pending, dependencies, call, onChanged } = this.#options;
     const { reads, writes, bulk } = evaluation;
     const transaction = (this.#transaction ??= await this.#begin());
-    // The writes to the keys in `reads` are sent later, in the request that commits. So upload the keys
-    // without their writes here, only to have the primary check and lock them.
+    // `reads` has the keys that fit into the final commit request, and `bulk` has the rest. The final request
+    // carries its own writes, so upload its keys without writes here, only to have them checked and locked.
     const batchParts = keyPartsOf(reads.keys(), rows.items, { reads, writes: new Map() });
     const changedKeys = await transaction.stage([...batchParts, ...bulk.parts]);
     onChanged(changedKeys);
     if (changedKeys.length > 0) return false;
 
-    // The keys are locked, but can still expire. So keep the condition on each key that gets a new value,
-    // because that value may be derived from an old value that has expired since.
+    // Locks stop other writers, but a locked key can still expire. So each key that the script has read and
+    // then set keeps its version check in the commit: its new value may be derived from an expired one.
     const conditions = new Map(reads.entries().filter(([key]) => writes.get(key) !== undefined));
     const lastBatch = await this.#prepareLastBatch(rows, { ...evaluation, reads: conditions });
     const terms = { role: pending.role, transaction: transaction.commitStep };
@@ -112,9 +114,9 @@ export class BulkCommit {
   }
 
   /**
-   * Opens a multi-request transaction on the primary, after all earlier writes to the database have finished.
-   * Waiting for the writes later could deadlock, because they might themselves be waiting for the
-   * transaction's locks.
+   * Opens a multi-request transaction on the primary. It first resolves this gateway's earlier writes to the
+   * database whose outcome is unknown. Doing that after locking keys could deadlock: the transaction would
+   * wait for a write that is itself waiting for one of the locks.
    */
   async #begin(): Promise<RemoteTransaction> {
     const { pending, dependencies, call, noteProgress } = this.#options;
@@ -143,7 +145,10 @@ export class BulkCommit {
     return true;
   }
 
-  /** Uploads the new collection pages that don't fit into the final batch, and returns the final batch. */
+  /**
+   * Returns the operations of the request that commits the script. If the script has written more pages of
+   * large collections than fit into that request, this method first uploads the excess pages.
+   */
   async #prepareLastBatch(rows: FetchedRows, evaluation: Evaluation): Promise<Operation[]> {
     const { pending, dependencies, call, noteProgress } = this.#options;
     for (const makeBatch of planCommit(pending.database.layout, rows, evaluation).pagesAhead) {
@@ -157,15 +162,18 @@ export class BulkCommit {
     const { layout, cluster } = this.#options.pending.database;
     const { guarded } = planCommit(layout, rows, evaluation);
     const operations = [...guarded, ...cluster.channels.operationsOf(evaluation.messages)];
-    // A batch can't be empty, so fall back on a check that always passes: the absence of a key that the
-    // gateway never stores.
+    // The primary rejects a request without operations. If there are none, send a condition that always
+    // holds: that the key `hashedPrefix`, which the gateway never writes, is absent.
     return operations.length > 0 ? operations : [{ check: layout.hashedPrefix, ifAbsent: true }];
   }
 
   /**
-   * Commits a script non-atomically, in several batches. If the script only removes data, the deletes come
-   * first, so that running it again after a crash finds the remaining keys. Any other script may have moved
-   * data out of the deleted keys, so those are deleted last, and only if they are unchanged.
+   * Commits a script non-atomically: its deletes go in several requests, and `sendValues` sends the other
+   * writes. The order limits the harm of a crash in between:
+   * - If the script only removes data, the deletes come first. A set that lists the keys to delete, for
+   *   example, then survives the crash, so that a rerun finds the remaining keys.
+   * - Any other script may have moved data out of the deleted keys. They are deleted last, and only if they
+   *   are unchanged, so that no data is lost.
    */
   async #writeInSteps(bulk: BulkKeys, sendValues: () => Promise<unknown>): Promise<void> {
     const { pending, call } = this.#options;

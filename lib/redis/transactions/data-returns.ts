@@ -1,8 +1,10 @@
 /**
- * Remembers which kinds of transaction both wrote and returned stored data the last time they ran. The
- * primary refuses to run such transactions, to keep the data out of its idempotency records, so the gateway
- * saves the round trip and runs them itself. A transaction's *kind* is the list of its command names and
- * script hashes.
+ * Predicts which transactions will both write and return stored data, from what the same kind of transaction
+ * did last time. A transaction's *kind* is the list of its command names and script hashes.
+ *
+ * The primary declines such transactions (except those that remove members, such as pops): it logs the
+ * replies of writes to answer retries, so the returned data would be copied into the log. The prediction lets
+ * the gateway run them itself at once, which saves a round trip.
  */
 import { nameOf } from '../../evaluator/commands/command.ts';
 import { type ScriptCache, isEval } from '../../evaluator/lua/script-cache.ts';
@@ -27,7 +29,10 @@ export class DataReturns {
     return this.#kinds.size > 0 && this.#kinds.has(this.#kindOf(transaction));
   }
 
-  /** Updates the prediction from a transaction that the gateway has run itself. */
+  /**
+   * Records whether a transaction that the gateway has run both wrote and returned stored data. `expects`
+   * then predicts the same for transactions with the same commands.
+   */
   note(transaction: Transaction, { hasWritten, returnsData }: TransactionReport): void {
     if (hasWritten && returnsData) this.#kinds.add(this.#kindOf(transaction));
     else if (this.#kinds.size > 0) this.#kinds.delete(this.#kindOf(transaction));

@@ -38,13 +38,16 @@ const RENEWAL_INTERVAL_MS = RESERVATION_MS_MAX / 4;
 export class GroupReservation {
   readonly #options: GroupReservationOptions;
   /**
-   * The key locks that this group of transactions holds against other groups in the same gateway, by stored
-   * key.
+   * The gateway-local key locks that this group of transactions holds, by stored key. They make other groups
+   * in the same gateway wait before writing these keys.
    */
   readonly #claims = new Map<string, Claim>();
   #granted: GrantedReservation | undefined;
   #attemptStartMs = 0;
-  /** The timer that renews the key reservation. Only reservations of the maximum duration are renewed. */
+  /**
+   * The timer that keeps the key reservation on the primary from expiring during slow work. It runs only if
+   * the gateway has asked for the longest allowed reservation, `RESERVATION_MS_MAX`.
+   */
   #renewal: Timer | undefined;
 
   constructor(options: GroupReservationOptions) {
@@ -93,8 +96,9 @@ export class GroupReservation {
   }
 
   /**
-   * Reserves the keys that the commands declare or store, before slow work that a conflict would waste.
-   * Returns false if one of the keys has already changed.
+   * Asks the primary to hold off other writers before a slow commit, whose work a conflict would waste. Of
+   * the keys that the commands have read, it reserves those that are in `declaredKeys` or get a new value.
+   * Returns false if one of them has changed since it was read.
    */
   async hold(declaredKeys: readonly Bytes[], { items }: Rows, evaluation: Evaluation): Promise<boolean> {
     const { database, isWanted } = this.#options;
@@ -109,8 +113,8 @@ export class GroupReservation {
       const item = items.get(key);
       return item === undefined ? { check, ifAbsent: true } : { check, ifMatch: item.position };
     });
-    // The primary reserves keys only for the retry of a batch whose condition has failed. So force a failure
-    // with a check that contradicts the first check.
+    // There is no request that just reserves keys: the primary reserves them only when a conditional write
+    // fails, to protect its retry. So force a failure, by adding the opposite of the first condition.
     const check = database.layout.storedKey(keys[0]!);
     const contradiction =
       items.get(keys[0]!) === undefined ? { check, ifMatch: '*' } : { check, ifAbsent: true as const };
@@ -124,8 +128,9 @@ export class GroupReservation {
   }
 
   /**
-   * Asks the primary to reserve the large collections among these rows. Otherwise a gateway with a cold cache
-   * could starve: other writers would keep replacing the pages while it is still fetching them.
+   * Asks the primary to hold off other writers of the large collections among these rows. Such a collection
+   * is stored as many pages. A gateway that has not cached them could otherwise retry forever, because other
+   * writers would keep replacing pages while it is still fetching them.
    */
   async askForRoots(rows: Rows): Promise<void> {
     const { database, isWanted } = this.#options;
@@ -141,9 +146,9 @@ export class GroupReservation {
   }
 
   /**
-   * Releases the key reservation and the local locks. Other gateways would otherwise wait until the
-   * reservation expires. The waiting clients might disconnect meanwhile, and their own reservations would
-   * then go unused and delay still more writers.
+   * Releases the key reservation on the primary, and the key locks in this gateway. Without the release,
+   * other gateways would wait until the reservation expires. Such delays can cascade: if their clients give
+   * up meanwhile, the keys are next reserved for retries that never come, which delays still more writers.
    */
   giveBack(): void {
     if (this.#granted !== undefined) this.#options.database.cluster.releaseReservation(this.#granted);

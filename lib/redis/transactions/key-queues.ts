@@ -25,13 +25,16 @@ export interface QueuedTransaction extends KeyClaim {
   /** Identifies the client connection that sent the transaction. */
   readonly caller: object;
   /**
-   * The transaction's sequence number, which orders the per-key queues. `KeyQueues` sets this field and the
-   * next two.
+   * The transaction's sequence number: lower numbers come first in the per-key queues. `KeyQueues` sets this
+   * field, `isRunning` and `isBesideAbandoned`.
    */
   ticket: number;
   isRunning: boolean;
   isBesideAbandoned: boolean;
-  /** Returns true if the two transactions might write the same key or channel without both declaring it. */
+  /**
+   * Returns true if the two transactions might conflict even without a key in common in `queueKeys`: both
+   * publish messages, or one has a script that may write keys outside its KEYS.
+   */
   mayMeet(other: this): boolean;
 }
 
@@ -121,8 +124,8 @@ export class KeyQueues<Pending extends QueuedTransaction> {
   }
 
   /**
-   * Returns a promise for each half-closed connection whose remaining writes must run before the writes of
-   * `caller`. Each promise resolves when its connection gives up its position in the queues.
+   * Returns a promise for each half-closed connection that still has writes to run ahead of those of
+   * `caller`. Each promise resolves when `release` is called for that connection.
    */
   placeholdersAhead(caller: object): Promise<void>[] {
     const ticket = this.#placeholders.get(caller)?.ticket ?? Infinity;
@@ -139,12 +142,15 @@ export class KeyQueues<Pending extends QueuedTransaction> {
     return this.#grow([], [first]);
   }
 
-  /** Marks the transactions that wait only for this running group as running too, and returns them. */
+  /**
+   * Adds to a group of running transactions the queued transactions that nothing outside the group blocks.
+   * Marks the added transactions as running, and returns them.
+   */
   extendGroup(running: readonly Pending[]): Pending[] {
     return this.#grow(running, []);
   }
 
-  /** Returns the transactions that are queued on the keys of a running group. */
+  /** Returns the waiting transactions that share a key with any of these running transactions. */
   waitingBehind(running: readonly Pending[]): Pending[] {
     const keys = new Set(running.flatMap(({ queueKeys }) => queueKeys));
     const entries = new Set(keys.values().flatMap((key) => this.#queues.get(key) ?? []));
@@ -186,8 +192,9 @@ export class KeyQueues<Pending extends QueuedTransaction> {
   }
 
   /**
-   * Returns true if the transaction must wait for a disconnected or timed-out client's write that may
-   * conflict with it through undeclared keys. Also updates `#heldBack`.
+   * Returns true if the transaction must wait for an earlier write of a disconnected or timed-out client. The
+   * two need not name the same key, because a script or FLUSHDB can write keys that it does not name. Also
+   * adds the transaction to `#heldBack`, or removes it.
    */
   #holdBack(pending: Pending): boolean {
     if (this.#placeholders.size + this.#abandoned.size + this.#heldBack.size === 0) return false;
@@ -198,12 +205,13 @@ export class KeyQueues<Pending extends QueuedTransaction> {
   }
 
   /**
-   * Returns true if the transaction must wait for the earlier commands of a half-closed connection, because
-   * either side may write any key (as FLUSHDB does).
+   * Returns true if the transaction must wait for a half-closed connection's earlier commands, even without a
+   * key in common. That is the case if the transaction or those commands may write any key, as FLUSHDB does.
    */
   #meetsPlaceholder(pending: Pending): boolean {
-    // Half-closed connections that may write any key don't wait for each other. A steady stream of them would
-    // otherwise run serially and pile up.
+    // If two half-closed connections both have a command that may write any key (such as FLUSHDB), neither
+    // waits for the other. A steady stream of such connections would otherwise run one at a time, and pile
+    // up.
     const ignoresWildcards = this.#wildcards.has(pending.caller);
     for (const [caller, { ticket }] of pending.mayWriteAnyKey ? this.#placeholders : this.#wildcards) {
       if (ticket <= pending.ticket && !(ignoresWildcards && this.#wildcards.has(caller))) return true;

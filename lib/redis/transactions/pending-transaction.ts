@@ -40,17 +40,21 @@ export class PendingTransaction implements QueuedTransaction {
   /** True once the client has timed out or disconnected. The writes must not be sent after that. */
   isAbandoned = false;
   /**
-   * True if the transaction's scripts are expected to publish, or to write keys that are not in KEYS. If it
-   * is false and a script does so anyway, the primary refuses to commit the transaction.
+   * True if the gateway expects the transaction's scripts to publish, or to write keys that are not in KEYS.
+   * If false, the gateway orders the transaction only against writes to its declared keys, so the primary
+   * declines to commit it if a script does either after all.
    */
   hasUndeclaredWrites = false;
   /**
-   * True if a write whose client had stopped waiting was still in flight when this transaction started. The
-   * per-key queues order only declared keys, so a script's write to an undeclared key could overtake the
-   * older write.
+   * True if, when this transaction started, a write of a timed-out or disconnected client was still in
+   * flight. A script in this transaction could overtake that write on a key outside its KEYS, because the
+   * per-key queues don't know about such keys.
    */
   isBesideAbandoned = false;
-  /** Whether the transaction has dequeued elements, or tried to. It is set together with the result. */
+  /**
+   * Whether the transaction has popped elements of a list or sorted set, removed them in another way, or
+   * found nothing to pop. It is undefined if none of these applies, and until the transaction has a result.
+   */
   dequeue: Dequeue | undefined;
   /** The total size of the dequeued elements, if it is known. */
   removedBytes: number | undefined;
@@ -104,8 +108,9 @@ export function isAwaited(pending: PendingTransaction): boolean {
 }
 
 /**
- * Returns true if these transactions only store cache entries. They may then be acknowledged before they are
- * durable, because losing them in a failover is harmless.
+ * Returns true if these transactions use no WATCH, and write only with the commands that cache libraries use,
+ * such as SET and EXPIRE. Only such writes can be *cache fills*, which are acknowledged before they are
+ * durable, because losing a cache entry in a failover is harmless.
  */
 export function mayFill(transactions: readonly PendingTransaction[]): boolean {
   return transactions.every(
@@ -118,8 +123,8 @@ export function roleOf(transactions: readonly PendingTransaction[]): QueueRole |
 }
 
 /**
- * Calls `send`, and tracks whether these transactions may have written. If a client times out while the
- * request is in flight, its outcome is unknown.
+ * Calls `send`, and sets `mayHaveWritten` on these transactions unless the request definitely fails. If a
+ * client times out meanwhile, the flag tells the gateway that the client's write may have been applied.
  */
 export async function sendFor<Result>(
   transactions: readonly PendingTransaction[],

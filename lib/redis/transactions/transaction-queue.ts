@@ -80,8 +80,8 @@ export class TransactionQueue {
   }
 
   /**
-   * Reserves a position in the per-key queues for a client's remaining writes. Other clients' later writes to
-   * the keys in `claim` wait until `release` is called.
+   * Reserves a position in the per-key queues for the writes that a client sent before it half-closed its
+   * connection. Other clients' later writes to the keys in `claim` wait until `release` is called.
    */
   setPlaceholder(caller: Caller, claim: KeyClaim): void {
     this.#considerAll(this.#keyQueues.setPlaceholder(caller, claim));

@@ -34,7 +34,9 @@ export interface CacheLeaseTerms {
    * node.
    */
   isOutwaited(): boolean;
-  /** Returns true if no other node can have taken over yet. */
+  /**
+   * Returns true if this node is sure to be up to date, because no other node can have become primary yet.
+   */
   isInStep(): boolean;
   /** Returns the highest LSN that all in-sync nodes have applied. */
   minAppliedLsn(): number;
@@ -144,9 +146,11 @@ export class CacheLeaseGranter {
     account.basisId = basisId;
     metrics.nearCacheHits.increment(poll.hits);
     this.#takeOffers(account, poll.offers);
-    // Respond at once if the gateway has just been barred from caching for delaying writes, so that it
-    // releases its lease. Do the same if it is shrinking its cache, and probably has more evicted keys to
-    // report.
+    // Answer the long poll at once in two cases:
+    // - The gateway has just been barred from caching, because its slow invalidations have delayed writes.
+    //   The response makes it release its lease.
+    // - The poll reports as many evicted keys as fit, and asks for no new ones. The gateway is shrinking its
+    //   cache, and probably has more to report in its next poll.
     const isUrgent =
       offence === 'slow' || (poll.returns.length === POLL_KEYS_MAX && poll.offers.length === 0);
     return await this.#answer(account, poll, isUrgent);
@@ -207,8 +211,9 @@ export class CacheLeaseGranter {
   }
 
   /**
-   * Registers the keys that a gateway asks to cache. They are granted or rejected only once all queued writes
-   * are visible, because those writes will trigger no invalidation any more.
+   * Registers the keys that a gateway asks to cache. Writes that are already queued for commit are past the
+   * step that invalidates caches, and could make these values stale unnoticed. So the primary waits until
+   * those writes are visible, and only then checks and grants each key.
    */
   #takeOffers(account: Account, offers: readonly Offer[]): void {
     if (offers.length === 0) return;
@@ -221,7 +226,8 @@ export class CacheLeaseGranter {
         account.wasFull = true;
         logger.warn("a gateway's near cache has filled its share of the memory", { gateway: account.name });
       }
-      // Each rejected key reduces `account.bytes`, so later keys may fit the gateway's memory budget.
+      // `account.bytes` already includes all the keys that the gateway asks to cache. Rejecting one subtracts
+      // its size, so the remaining keys may then fit the gateway's memory budget.
       for (const offer of offers) {
         account.decide(offer, account.bytes <= shareBytes && this.#isCurrent(offer));
       }
@@ -238,12 +244,13 @@ export class CacheLeaseGranter {
   }
 
   /**
-   * Returns true if the version of the key that the gateway has read is still current, and all in-sync nodes
-   * have it.
+   * Returns true if the value that a gateway asks to cache is still the key's latest version, and all in-sync
+   * nodes have applied that version.
    */
   #isCurrent({ key, position, deadlineMs }: Offer): boolean {
     const { table, history, timeOfDay } = this.#options.engine;
-    // A key that a large transaction has locked must not be cached: the commit will not invalidate it again.
+    // A multi-request transaction invalidates cached copies when it locks a key, and not again when it
+    // commits. A copy cached while the key is locked would therefore become stale.
     if (this.gate.isLocked(key)) return false;
     try {
       const row = table.get(key);

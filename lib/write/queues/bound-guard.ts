@@ -32,8 +32,8 @@ export class BoundGuard {
       if (!isSequence(change.rowAfter(key)?.value)) continue;
       const prefix = this.#prefixes.find((each) => key.startsWith(each));
       if (prefix === undefined || isSequence(change.rowBefore(key)?.value)) continue;
-      // Allow dequeues. Workers must be able to drain a queue that existed before eviction was configured,
-      // and they may move its jobs to a new list.
+      // Allow the new list if the request dequeues jobs, as LMOVE does. Workers must be able to drain a queue
+      // that existed before eviction was configured, even if they move each job to a new list.
       if (isDequeue(flowOf(change))) return;
       throw new ShiplogError(
         'evictable-queue',
