@@ -10,12 +10,12 @@ import type { Commit, CommitOutcome, PlainSetCommit, SyncListener } from './comm
 const SHARED_BYTES_INITIAL = 4 * KIB;
 
 /**
- * Encodes the unconditional single-key writes (sets) of many clients into one buffer, so that the queue
- * handles them as one request. An entry for each set would be too costly at a hundred thousand writes a
- * second.
+ * Encodes the unconditional single-key writes (sets) of many clients into one buffer, which the write queue
+ * handles as one request. Queuing each write separately would be too costly at a hundred thousand a second.
  *
- * A set with an idempotency key gets its own buffer, because it may turn out to be a retry, which must be
- * left out. So does the set of a large collection's root or page, which may be refused.
+ * The queue accepts or skips a buffer as a whole, so two kinds of write get their own buffer:
+ * - A write with an idempotency key. It may turn out to be a retry, which must not be applied again.
+ * - A write of a part (the root or a page) of a large collection. It may fail validation.
  */
 export class PlainSets implements Commit, EncodedPuts {
   readonly isBatch = false;

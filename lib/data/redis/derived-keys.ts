@@ -18,7 +18,10 @@ interface Derivation {
   readonly suffix: Bytes;
 }
 
-/** A script with more key suffixes than this probably builds them from data, so they can't be predicted. */
+/**
+ * The most suffixes (such as `:lock`) that are remembered for one script. A script that appends more to its
+ * declared keys probably computes them from data, so they would not predict its next run.
+ */
 const DERIVATIONS_MAX = 8;
 const ENTRY_BYTES = 256;
 
@@ -28,8 +31,10 @@ export class DerivedKeys {
   );
 
   /**
-   * Returns the undeclared keys that these EVAL commands will probably read. The predictions are dropped
-   * until `learn` renews them, so a predicted row that is too large can't fail the next evaluation too.
+   * Returns the keys that these EVAL commands will probably read without declaring them in KEYS.
+   *
+   * It also forgets the scripts' key suffixes, which `learn` records again after a successful run. Otherwise
+   * a predicted key whose value exceeds the read limit would make every later run of the script fail.
    */
   predict(evals: readonly Argv[]): Bytes[] {
     const predicted = evals.flatMap((argv) => {

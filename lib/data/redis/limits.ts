@@ -7,11 +7,14 @@ import { KIB, MIB } from '../../base/limits.ts';
 export const REDIS_LIMITS = {
   callsMax: 64,
   /**
-   * A batch that uses a key also serves the commands (such as BRPOP) that are blocked on the key, up to this
-   * many.
+   * When the primary evaluates commands on a key, it also retries the commands (such as BRPOP) that are
+   * blocked on that key. One batch includes at most this many blocked commands.
    */
   batchedWaitersMax: 128,
-  /** Limits the memory of all blocked commands that are registered with one access token. */
+  /**
+   * Gateways register their clients' blocked commands on the primary, where the commands wait for data. This
+   * limits the memory of those commands for each access token.
+   */
   registrationBytesPerTokenMax: 128 * MIB,
   scriptsMax: 256,
   /** How often the primary evaluates a batch if concurrent writes keep changing its keys. */
@@ -19,11 +22,11 @@ export const REDIS_LIMITS = {
   /** Limits the total size of the rows and collection pages that a batch reads. */
   readBytesMax: 4 * MIB,
   /**
-   * Limits the total size of a batch's replies. Replies are stored in idempotency records, which must fit
-   * into one log frame with the batch's writes.
+   * Limits the total size of a batch's replies. The primary logs the replies, so that a retried request gets
+   * the same reply. They must fit into one log record together with the batch's writes.
    */
   replyBytesMax: 128 * KIB,
-  /** Limits the data that a batch creates in memory, and the values and pages that it writes. */
+  /** Limits the estimated memory that a batch's commands use, including the values that they write. */
   heldBytesMax: 4 * MIB,
   keysMax: 2_048,
   /**
@@ -38,6 +41,9 @@ export const REDIS_LIMITS = {
     countsWaits: true,
     heapMibMax: 128,
   },
-  /** The worker thread for expensive commands. It runs no Lua, so the size limits above bound its work. */
+  /**
+   * The limits for the worker thread that runs expensive commands other than scripts. Unlike a script, such a
+   * command can only do as much work as the size limits above allow.
+   */
   commandThread: { msMax: 1_000, countsWaits: true, heapMibMax: 128 },
 } as const;

@@ -32,7 +32,10 @@ export interface StoredCollection {
 }
 
 interface Found {
-  /** The cursor that resumes a listing at this member. Members with equal cursors are returned together. */
+  /**
+   * The cursor that resumes a listing at this member. A cursor may be a hash of the member's name, so two
+   * members can share one. A response never ends between such members.
+   */
   readonly cursor: number | string;
   readonly parts: readonly (Bytes | number)[];
   readonly index?: number;
@@ -45,8 +48,8 @@ const SCANNED_BYTES_MAX = MIB;
 /** The fixed cost that each member adds to the scanned bytes, because even an empty member takes time. */
 const MEMBER_OVERHEAD_BYTES = 64;
 /**
- * Limits the pages that one request reads to list a sorted set by score. The pages are not ordered by score,
- * so sorting may have to read one page for each result.
+ * The most storage pages that one request may read to list a sorted set in score order. Members are not
+ * stored in score order, so each returned member may be on a different page.
  */
 const SORTED_PAGES_MAX = 320;
 const SORTED_MEMBERS_MAX = 100_000;
@@ -93,7 +96,8 @@ function pageOfSequence(sequence: Sequence, request: CollectionRequest): MemberP
 }
 
 /**
- * Returns a page of the stored lines that describe a stream's consumer groups. The cursor is a line offset.
+ * Returns one page of results from the state of a stream's consumer groups, which is stored as lines of JSON.
+ * The cursor holds the number of lines to skip.
  */
 function pageOfGroupLines(
   stream: Sequence,
@@ -184,8 +188,9 @@ function pageByScore({ key, value, source }: StoredCollection, request: Collecti
 }
 
 /**
- * Yields members in storage order. If the collection spans several pages, the cursor is the checksum of a
- * member's name, so it stays valid while other members are added or removed.
+ * Yields members in storage order, starting at the cursor `from`. A collection that spans several pages is
+ * ordered by a hash (checksum) of the members' names. Its cursor is such a hash, which unlike an offset stays
+ * valid while other members are added or removed.
  */
 function* membersAsStored(tree: MemberTree, from: number, branch = tree.root): Generator<Found, void> {
   tree.open([branch]);

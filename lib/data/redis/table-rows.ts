@@ -26,7 +26,7 @@ export class RowChanged extends Error {
 export class TableRows {
   readonly items = new Map<Bytes, StoredItem | undefined>();
   readonly pages = new Map<string, Bytes>();
-  /** The LSN of each item, or null for a missing key. */
+  /** For each key in `items`, the LSN of its last write, or null if the key does not exist. */
   readonly lsns = new Map<Bytes, number | null>();
   bytes = 0;
   readonly #engine: Engine;
@@ -40,8 +40,9 @@ export class TableRows {
   }
 
   /**
-   * Reads the row of a Redis key, once for each evaluation.
-   * @throws Declined if a read limit is exceeded; ShiplogError `prefix-required` if the token lacks access.
+   * Reads the row of a Redis key. Later calls for the same key return the first result.
+   * @throws Declined if the evaluation has read too many keys or bytes.
+   * @throws ShiplogError `prefix-required` if the request's access token does not cover the key.
    */
   read(key: Bytes): StoredItem | undefined {
     if (this.items.has(key)) return this.items.get(key);
@@ -59,9 +60,9 @@ export class TableRows {
   }
 
   /**
-   * Reads the rows that an incomplete evaluation needed but did not have.
-   * @param areCertain false if the final evaluation may not need all these keys. Keys that the token does not
-   * cover are then skipped instead of causing an error.
+   * Reads the rows of those keys that have not been read yet, so that the next run of the commands has them.
+   * @param areCertain false if the keys are only a guess at what the commands will need. A key that the
+   *   request's access token does not cover is then skipped instead of causing an error.
    */
   async readMissed(keys: readonly Bytes[], areCertain: boolean): Promise<void> {
     const isWanted = (key: Bytes): boolean => areCertain || this.#grant.covers(this.#layout.storedKey(key));

@@ -28,8 +28,9 @@ export class HyperLogLogDraft implements Draft {
   #registers: Uint8Array | undefined;
   #count: bigint | undefined;
   /**
-   * A lower bound on how much the sparse encoding can grow before it must become dense. It starts negative,
-   * to force a re-encoding, because Redis may have encoded the value differently.
+   * The sparse encoding can grow by at least this many bytes before it must switch to the dense encoding. The
+   * initial -1 makes the first change encode the value to measure it. The stored length is no guide, because
+   * the value may come from Redis, which can encode the same registers differently.
    */
   #spareBytes = -1;
 
@@ -79,9 +80,9 @@ export class HyperLogLogDraft implements Draft {
   }
 
   /**
-   * Records that registers have changed. Redis converts a value to the dense encoding, permanently, as soon
-   * as the sparse encoding is too large. To convert at the same command, this re-encodes whenever the limit
-   * may have been passed.
+   * Records that registers have changed. Redis switches a HyperLogLog to the dense encoding, permanently, as
+   * soon as the sparse encoding exceeds a size limit. To switch at exactly the same point, this method
+   * encodes the value and so learns its size whenever the changes may have exceeded that limit.
    */
   #noteChange(raisedCount: number, mustBeDense: boolean): void {
     this.#isEncoded = false;

@@ -17,8 +17,9 @@ export class StreamReadBudget {
   }
 
   /**
-   * Deducts the size of the pages of up to `count` entries from the bytes that the command may still read.
-   * Returns the index after the last entry that fits.
+   * Plans a read of up to `count` stream entries from the index `start`, and returns its end index
+   * (exclusive). A command may load only a limited number of bytes from storage. The range is shortened to
+   * fit that budget, and its size is deducted.
    */
   takeRange(stream: Sequence, start: number, count: number): number {
     const { end, bytes } = stream.fit(start, Math.min(stream.size, start + count), this.#pageBytes);

@@ -9,7 +9,10 @@ import type { View } from '../view/view.ts';
 /** Caps the warnings about unsupported commands, because a script can call any number of different names. */
 const WARNINGS_MAX = 100;
 
-/** Runs the command of a `redis.call`. @throws SplitAndRetry. */
+/**
+ * Runs the command that a Lua script has passed to `redis.call`.
+ * @throws SplitAndRetry if the script exceeds a limit, for example on memory.
+ */
 export function runFromScript(view: View, argv: Argv, isReadOnly: boolean): Reply {
   if (argv.length === 0) return { error: 'ERR Please specify at least one argument for this call' };
   // Check the memory limit first. A command may copy its arguments several times, and a single allocation far

@@ -1,10 +1,10 @@
 /**
- * Plans the commit of a script that uses more keys than fit in one atomic write batch. These functions are
- * pure.
+ * Plans the commit of a script that uses more keys than fit in one write request. These functions are pure.
  *
- * The final batch has the keys that the script declares in KEYS or stores values in, and more keys if they
- * fit. These are the *guarded* keys: the batch fails if any that the script read has changed. The remaining
- * keys were only read or deleted, and go into separate requests (see key-parts.ts).
+ * The last request commits the script. It has the keys that the script declares in KEYS or stores values in,
+ * and more keys if they fit. These are the *guarded* keys: the request fails if one of them has changed since
+ * the script read it. The script has only read or deleted the other keys, which go into separate requests
+ * (see key-parts.ts).
  */
 import type { Bytes } from '../resp/reply.ts';
 import { hasNotGrown } from '../view/size-limit.ts';
@@ -16,21 +16,22 @@ interface KeySources {
   /** All rows that were available to the script, including those fetched while it ran. */
   readonly items: Rows['items'];
   /**
-   * The rows that the main thread read before the script started. The write request that commits the script
-   * can check only these rows for conflicts.
+   * The rows that the main thread fetched before the script started in its worker thread. The main thread
+   * builds the commit request from these rows, so that request can check only them for concurrent changes.
    */
   readonly given: Rows['items'];
   readonly declared: readonly Bytes[];
 }
 
 /**
- * A script with too many keys for one write request commits in several. The final, atomic request has room
- * for this many operations on the pages of large collections.
+ * The maximum number of operations on pages in one write request. Pages are the rows across which a large
+ * collection is stored. The remainder of the request is left for the Redis keys themselves.
  */
 export const PAGE_OPERATIONS_MAX = 4_000;
 /**
- * If a script reads more keys than its commit request can check for conflicts, that request checks the first
- * keys read, up to this number. A script usually starts with the keys from which it finds all the others.
+ * If a script reads more keys than its commit request can check for conflicts, that request checks only this
+ * many, in the order in which they were read. The first keys matter most, because a script usually starts
+ * with a key that names the others, such as a list of job ids.
  */
 const FIRST_KEYS = 256;
 
@@ -73,8 +74,9 @@ export function isOnlyRemoved(key: Bytes, { reads, writes, removals }: Evaluatio
 }
 
 /**
- * Returns how many keys fit in the write request that commits a script. Each published message uses two
- * operations. Each new page uses one, up to a limit beyond which pages are written in advance.
+ * Returns how many keys fit in the write request that commits a script. The request holds `batchKeysMax`
+ * operations. Each Pub/Sub message takes two of them, and each new page of a large collection takes one.
+ * Pages take at most `PAGE_OPERATIONS_MAX`: if there are more, they are uploaded in earlier requests.
  */
 function roomForKeys({ writes, messages }: Evaluation, batchKeysMax: number): number {
   const pageCount = writes.values().reduce((count, item) => count + (item?.pages?.size ?? 0), 0);
@@ -100,8 +102,10 @@ function guardedKeys(
   const fits = (count: number): boolean => guarded.size + count <= room;
   if (fits(looked.length + removed.length)) return new Set([...guarded, ...looked, ...removed]);
   if (fits(looked.length)) return new Set([...guarded, ...looked]);
-  // If the script had all its data, choose only keys that the main thread has already read. Any other key
-  // would force another run, and on a busy queue each run starts with different keys.
+  // Not all keys that the script read fit in the commit request, so it checks only the first ones for
+  // conflicts. Checking a key that is not in `given` means fetching it and running the script again, so skip
+  // such keys unless the script must run again anyway (`isIncomplete`). Otherwise a script on a busy job
+  // queue could repeat forever, because each run reads the keys of different jobs.
   const first = fits(FIRST_KEYS) ? looked.slice(0, FIRST_KEYS) : [];
   return new Set([...guarded, ...first.filter((key) => isIncomplete || given.has(key))]);
 }

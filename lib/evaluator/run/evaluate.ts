@@ -39,8 +39,8 @@ export interface Transaction {
   readonly subscriberCounts?: SubscriberCounts | undefined;
   readonly wait?: Wait | undefined;
   /**
-   * If true, a TTL change conflicts with any concurrent write to the key. By default, the key only has to
-   * still exist.
+   * Affects commands such as EXPIRE, which change only a key's TTL (a "touch"). If true, the commit fails
+   * after any concurrent write to the key. By default, it fails only if the key no longer exists.
    */
   readonly guardsTouches?: boolean;
 }
@@ -56,13 +56,14 @@ export interface TransactionReport extends Readonly<Counts> {
   /** True if the transaction changed a key or published a message. */
   readonly hasWritten: boolean;
   /**
-   * True if the transaction has a script, and published a message or may have written a key that it did not
-   * declare.
+   * True if the transaction has a Lua script, and has effects beyond its declared keys (KEYS): it may have
+   * written another key, or it has published a Pub/Sub message.
    */
   readonly hasUndeclaredWrites: boolean;
   /**
-   * True if the transaction also acts as a read: its replies are longer than the usual statuses and counts of
-   * writes, and it did not remove or dequeue any member.
+   * True if the replies seem to contain data that was only read, such as the value of a GET. This is a
+   * heuristic: the replies are longer than a write's usual `OK` or count, and the transaction has not removed
+   * or dequeued a member, as a pop would.
    */
   readonly returnsData: boolean;
   readonly dequeue: Dequeue | undefined;
@@ -115,8 +116,8 @@ interface Outcome {
 }
 
 /**
- * The reply of a write command counts as a mere status up to this size. A longer reply counts as returning
- * data.
+ * The most bytes that a write command's usual reply, such as `OK` or a count, is assumed to take. A longer
+ * reply probably contains stored data (see `returnsData`).
  */
 const SHORT_REPLY_BYTES = 40;
 const STILL_WAITING: Outcome = {
@@ -158,7 +159,8 @@ export function evaluate(
     }
     return evaluationOf(view, outcomes);
   } catch (error) {
-    // Ignore a limit that was exceeded on incomplete data. The caller will fetch the data and evaluate again.
+    // The commands exceeded a limit, but they saw unfetched data as empty, and may behave differently with
+    // the real data. So ignore the error. The caller will fetch the data and evaluate again.
     if (error instanceof SplitAndRetry && view.hasMissingData) return evaluationOf(view, []);
     throw error;
   }
@@ -171,8 +173,8 @@ function runAll(
 ): Outcome[] {
   const outcomes = transactions.map(() => STILL_WAITING);
   const waiters = new Waiters(view, transactions, (index) => {
-    // A blocked command may be served between two commands of a pipeline, so restore the pipeline's state
-    // afterwards.
+    // This callback retries a blocked command such as BRPOP, possibly between two commands of another
+    // client's pipeline. Running it replaces `view.transaction`, so save the pipeline's value and restore it.
     const interrupted = view.transaction;
     const outcome = runTransaction(view, transactions[index]!, noteReply);
     view.transaction = interrupted;

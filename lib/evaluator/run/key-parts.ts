@@ -15,7 +15,11 @@ export interface BulkKeys {
   readonly parts: readonly KeyPart[];
   /** The approximate total number of keys that the script used. */
   readonly keyCount: number;
-  /** True if no key has grown, so that the script can't have moved data from one key to another. */
+  /**
+   * True if the script only removes data: each key that it writes is deleted, or is a collection that has not
+   * grown. The script then can't have moved data out of the deleted keys, so a non-atomic commit may safely
+   * delete them first.
+   */
   readonly onlyRemoves: boolean;
 }
 
@@ -25,8 +29,9 @@ export interface BulkKeys {
  */
 export interface KeyPart {
   /**
-   * What must be unchanged about the keys at the commit. Undefined if the script overwrote and then deleted
-   * them without reading them.
+   * The conflict check for these keys: whether their whole rows, or only their existence, must be unchanged
+   * at the commit. Undefined if no check is needed, because the script set and then deleted them without a
+   * read.
    */
   readonly dependency: Dependency | undefined;
   readonly isDeleted: boolean;
@@ -40,7 +45,10 @@ export interface KeyPart {
  */
 export type KeyAtPosition = readonly [key: Bytes, position?: string];
 
-/** Groups keys into request-sized parts. Any of `keys` that is in `writes` is treated as deleted. */
+/**
+ * Groups keys into parts that each fit in one request. Pass only keys that the script has read or deleted: a
+ * key with an entry in `writes` is assumed to be deleted.
+ */
 export function keyPartsOf(
   keys: Iterable<Bytes>,
   items: Rows['items'],
@@ -50,7 +58,7 @@ export function keyPartsOf(
     const item = reads.has(key) ? items.get(key) : undefined;
     return item === undefined ? [key] : [key, item.position];
   };
-  // A script may create a key and delete it again, which leaves nothing to write.
+  // No delete is needed for a key that the script found absent, then created, and then deleted again.
   const needsDelete = (key: Bytes): boolean =>
     writes.has(key) && (!reads.has(key) || items.get(key) !== undefined);
   const parts: KeyPart[] = [];

@@ -23,8 +23,8 @@ export interface ThreadSettings {
   /** The limits for the Lua interpreter. Without them, the thread does not load an interpreter. */
   readonly lua?: LuaLimits;
   /**
-   * The CPU time limit for each script. Unless `countsWaits` is set, it restarts whenever the script has
-   * waited for data.
+   * The CPU time limit for each script. By default, a script gets the full time again after each wait for
+   * data from the main thread. With `countsWaits`, the limit applies to the script's whole run.
    */
   readonly msMax: number;
   readonly countsWaits?: boolean;
@@ -36,8 +36,8 @@ export interface ThreadSettings {
 export interface EvaluationOptions {
   readonly signal?: AbortSignal | undefined;
   /**
-   * Fetches missing data while the worker blocks. `waitsMax` limits the number of fetches for rows, and is
-   * unlimited by default.
+   * Called when the commands need data that was not sent to the worker thread. The worker blocks until the
+   * data arrives. `waitsMax` limits how often it may wait for rows in this way (by default, without limit).
    */
   readonly fetch?: Fetch;
   readonly waitsMax?: number;
@@ -141,8 +141,9 @@ export class ScriptThread {
         const message = await this.#nextMessage(worker, late.promise);
         if (!('miss' in message)) return this.#evaluationIn(message, worker, failure);
         if (this.#settings.countsWaits !== true) deadline.cancel();
-        // If the fetch fails, send an empty response, so that the script finishes and its result is
-        // discarded. That is cheaper than restarting the thread.
+        // The worker is blocked until it gets a response, so send an empty one if the fetch fails. The script
+        // then finishes, and the caller gets the fetch's error instead of the result. That is cheaper than
+        // restarting the thread.
         const answer = await fetch!(message.miss).catch((error: unknown): Fetched => {
           failure = { error };
           return {};

@@ -24,7 +24,10 @@ export interface TreeOptions<Leaf, Type extends MarkedType> {
   readonly source: PageSource;
   readonly decodeLeaf: (stored: Bytes, id: string) => Leaf;
   readonly decodeIndex: (stored: Bytes) => Index;
-  /** The cache of decoded pages, for sorted sets only. Cached index pages are not requested from `source`. */
+  /**
+   * A cache of decoded pages, which only sorted sets use. The tree checks it for an inner node (an index
+   * page) before it asks `source` for that page.
+   */
   readonly cache?: ScoreCache | undefined;
 }
 

@@ -81,7 +81,10 @@ export interface Paging {
    * supports pages. A collection that already has pages keeps them.
    */
   readonly isAllowed: boolean;
-  /** False until all nodes support consumer groups. A stream that already has a group may still get more. */
+  /**
+   * Whether a stream may get its first consumer group. This is false until all nodes run a release that
+   * supports consumer groups. A stream that already has a group may get more in either case.
+   */
   readonly allowsGroups?: boolean;
   readonly leafBytes: number;
   /** The database's key prefix, which counts towards the length limit of stored keys. */
@@ -106,8 +109,8 @@ export interface Rows extends Caches {
   /** The time that TIME returns for the first command, in microseconds. It defaults to `nowMs`. */
   readonly nowUs?: number;
   /**
-   * The fetched results of SCAN and KEYS, keyed like `View.missingListings`. The commit does not check them
-   * for conflicts.
+   * The fetched results of SCAN and KEYS, by the JSON of their `ListingRequest`. A transaction commits even
+   * if such a result has changed in the meantime.
    */
   readonly listings?: ReadonlyMap<string, ListingResult>;
   /**
@@ -120,7 +123,7 @@ export interface Rows extends Caches {
    * this.
    */
   readonly awaitPages?: (key: Bytes, ids: readonly string[]) => void;
-  /** Tries to fetch the rows that a DEL is about to delete into `items`, synchronously. */
+  /** Tries to fetch the rows of a DEL's keys synchronously, and adds them to `items`. */
   readonly awaitDeletedRows?: (keys: Argv) => void;
   /**
    * True in the thread that serves client connections. A command that needs many pages would stall other
@@ -194,8 +197,8 @@ export class View {
   readonly warnings = new Set<Bytes>();
   readonly messages: Message[] = [];
   /**
-   * The changed keys whose blocked commands have yet to be retried. It is undefined if the evaluation has no
-   * blocked commands.
+   * The keys that have changed since blocked commands (such as BRPOP) were last retried. A command that waits
+   * for one of them may now succeed. Undefined if the evaluation includes no blocked commands.
    */
   changedKeys: Set<Bytes> | undefined;
   /** The state of the running transaction. `evaluate` replaces it for each transaction. */
@@ -211,8 +214,8 @@ export class View {
   /** True if TIME has been called. */
   usesTime = false;
   /**
-   * True if the commands need too many pages for the main thread, so that they must be retried in a worker
-   * thread.
+   * True if the commands read too much of a large collection for the main thread, as a read of the whole
+   * collection may. They must then be retried in a worker thread.
    */
   hasWholeRead = false;
   pageMissCount = 0;
@@ -253,8 +256,8 @@ export class View {
   }
 
   /**
-   * True once a script has accessed so many unfetched rows that it should be aborted, and retried after
-   * fetching them.
+   * True once a script has tried to read enough unfetched rows to fill a fetch (see `unreadMax`). The script
+   * should then be aborted, and run again when those rows have been fetched.
    */
   get hasFoundEnough(): boolean {
     return this.unread.size >= (this.#rows.unreadMax ?? LIMITS.readKeysMax);
@@ -444,8 +447,8 @@ export class View {
     this.transaction.noteWriteAttempt(key);
     const isWritten = this.writes.has(key);
     if (!isWritten) this.#noteRead(key, 'existence');
-    // Record an unfetched row as missing instead of fetching it now. Otherwise a script that deletes
-    // thousands of keys would need a round trip for each.
+    // If the row has not been fetched, only note its key. The caller fetches all such rows together, and runs
+    // the commands again. Fetching each row here could cost a script thousands of round trips.
     if (!isWritten && !this.#rows.items.has(key)) {
       this.unread.add(key);
       return false;

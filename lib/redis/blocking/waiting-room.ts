@@ -1,6 +1,8 @@
 /**
- * Owns all wait queues of a gateway's blocked clients. While an undelivered element may still be pushed back
- * to a key, it delays other pops of that key, so that elements stay in order.
+ * Manages the queues in which a gateway's clients wait during blocking commands such as BRPOP.
+ *
+ * If a client leaves while an element is being popped for it, the gateway pushes the element back. Other pops
+ * of that key are delayed until then, so that elements are delivered in order.
  */
 import { Broadcast } from '../../base/async/broadcast.ts';
 import { isPop } from '../../evaluator/commands/pops.ts';
@@ -15,8 +17,9 @@ import { WaitQueue, type WaitQueueHost, type WaitQueueDependencies } from './wai
 import { Waiter } from './waiter.ts';
 
 /**
- * The interval at which the gateway retries a blocked command that can't wait on the primary. With very many
- * wait queues the interval grows, which limits the total polling rate.
+ * A blocked command such as BRPOP normally waits on the primary until there is data. If the primary declines
+ * that, the gateway retries the command at this interval. The interval grows if very many different commands
+ * are blocked, to limit the total rate of retries.
  */
 const PAUSE_MS = 200;
 const ATTEMPTS_PER_MS_MAX = 4;
@@ -26,7 +29,10 @@ const GRACE_MS = 250;
 export class WaitingRoom implements WaitQueueHost {
   readonly #dependencies: WaitQueueDependencies;
   readonly #alarms: Alarms;
-  /** All wait queues with their names. A queue that is private to one client has no name. */
+  /**
+   * Maps each queue of blocked clients to its name, by which clients that send an identical command find and
+   * share the queue. The name is undefined if the queue can't be shared, as for XREADGROUP.
+   */
   readonly #names = new Map<WaitQueue, string | undefined>();
   readonly #waitQueues = new Map<string, WaitQueue>();
   /** The number of wait queues on each key. Keys include their database prefix. */
@@ -58,8 +64,10 @@ export class WaitingRoom implements WaitQueueHost {
     if (interrupted.aborted) return Promise.resolve(undefined);
     const waitQueue = this.#waitQueueOf(command);
     const { timeoutMs, delivers } = command.blocking;
-    // If XREADGROUP replied nil while an entry was in flight, the entry would stay pending. So after its
-    // timeout, XREADGROUP waits for a request in flight long enough to outlast a failover.
+    // When a command times out, a request to the primary may still be in flight for it. For XREADGROUP
+    // (`delivers`), that request may mark entries as delivered, and after a nil reply they would stay pending
+    // without the client having seen them. So XREADGROUP waits for the response long enough to outlast a
+    // failover.
     const graceMs = delivers ? this.#dependencies.timeoutMs : GRACE_MS;
     const waiter = new Waiter(
       this.#alarms,
@@ -71,8 +79,8 @@ export class WaitingRoom implements WaitQueueHost {
   }
 
   /**
-   * Waits until elements that were popped for clients that no longer wait have been pushed back to the keys
-   * that these commands pop. Returns undefined if there is nothing to wait for.
+   * Delays pop commands while an element may still be pushed back to one of their keys, because it was popped
+   * for a client that has since left. Returns undefined if the commands need not wait.
    */
   untilResolved(database: Database, commands: readonly Argv[]): Promise<void> | undefined {
     if (this.#inDoubt.size === 0 || !this.#mayComeBack(database, namedKeysOf(commands.filter(isPop)))) {

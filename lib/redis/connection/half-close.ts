@@ -16,8 +16,9 @@ import type { KeyClaim } from '../transactions/key-queues.ts';
  */
 const WAIT_MS_MIN = 50;
 /**
- * A client that closes during a long pipeline is assumed to have timed out only if the running commands have
- * taken this long.
+ * If the running commands have already taken this long when the client closes, the client is assumed to have
+ * timed out. This is the only test during a long pipeline, where the time since the client's last byte does
+ * not show how long it has waited for a reply.
  */
 const STALL_MS_MIN = 400;
 
@@ -34,15 +35,19 @@ export function hasGivenUp({ lastInputMs, startedMs, closedMs }: CloseTimes): bo
 }
 
 export interface UnansweredCommands {
-  /** The commands that are executing. Their transaction is already in the per-key queues. */
+  /**
+   * The commands that are executing. The gateway already makes later writes of their keys wait for them, so
+   * `claimOf` need not list those keys.
+   */
   readonly running: readonly Argv[];
   readonly waiting: readonly Argv[];
   readonly databaseIndex: number;
 }
 
 /**
- * Returns the keys that a half-closed connection has yet to write, so that later writes of these keys can be
- * made to wait. Returns undefined if none of its unanswered commands is a write.
+ * Returns the keys that a client's queued commands will still write after the client has closed its side of
+ * the connection. Newer writes of these keys must wait, or the older commands could overwrite them. Returns
+ * undefined if none of the client's unanswered commands is a write.
  */
 export function claimOf(
   { running, waiting, databaseIndex }: UnansweredCommands,

@@ -51,8 +51,9 @@ const COPY_SHARE_MAX = 1 / 8;
 /** The maximum number of cached keys. The primary must track each cached key of every gateway. */
 const COPIES_MAX = 100_000;
 /**
- * One poll asks the primary for permission to cache at most about this much data, because the primary has to
- * read each row to confirm that it is current.
+ * The approximate limit on the total size of the rows that the gateway asks permission to cache in one
+ * request. It bounds the work of the primary, which reads each row to confirm that the gateway's copy is
+ * current.
  */
 const OFFERED_BYTES_MAX = 4 * MIB;
 /** After each poll of the primary, this many cache entries are checked for expiry. */
@@ -112,8 +113,8 @@ export class Copies {
   }
 
   /**
-   * Returns whether this version of the row is already cached. If the entry has only the row's metadata, the
-   * value is added to it.
+   * Adds the row's value to a cache entry that has only the metadata of the same version, if the value fits.
+   * Returns whether the cache has that version of the key, with or without its value.
    */
   complete(key: string, row: Row): boolean {
     const copy = this.#copies.get(key);
@@ -138,7 +139,10 @@ export class Copies {
     return true;
   }
 
-  /** Removes a cache entry. The next poll tells the primary to release the key's lease. */
+  /**
+   * Removes a cache entry. If a lease was requested for it, the gateway's next poll of the primary releases
+   * the lease, so that the primary stops tracking the key.
+   */
   giveBack(key: string): void {
     if ((this.#copies.get(key)?.state ?? 'wanted') !== 'wanted') this.#returnedKeys.add(key);
     this.#drop(key);
@@ -163,7 +167,8 @@ export class Copies {
   }
 
   /**
-   * Dequeues the lease requests (`offers`) and lease releases (`returns`) for the next poll of the primary.
+   * Dequeues what the gateway's next poll has to tell the primary: the newly cached keys that need a lease
+   * (`offers`), and the keys that are no longer cached, whose leases can end (`returns`).
    */
   takeChanges(): Pick<CacheLeasePoll, 'offers' | 'returns'> {
     const offers: Offer[] = [];
@@ -176,8 +181,8 @@ export class Copies {
       offers.push({ key, position: item?.position ?? null, deadlineMs: item?.deadlineMs ?? null });
       offeredBytes += bytesOf(key, copy.row);
       this.#wantedKeys.delete(key);
-      // The cache lease that is being requested replaces any old lease on the key. Cancel any queued release,
-      // which would end the new lease.
+      // If the key was cached before, the release of its old lease may still be waiting to be sent. Cancel
+      // it: a release names only the key, so it would end the new lease, which replaces the old one anyway.
       this.#returnedKeys.delete(key);
     }
     const returns = [...this.#returnedKeys].slice(0, POLL_KEYS_MAX);
@@ -186,8 +191,9 @@ export class Copies {
   }
 
   /**
-   * Applies the lease grants and invalidations in the primary's response to a poll. Returns the number of
-   * leased entries that were invalidated.
+   * Applies the primary's response to a poll. Cache entries in `lent` have been granted a lease, and may now
+   * serve reads. Entries in `recalls` are invalidated, and are removed. Returns how many of the invalidated
+   * entries had a lease.
    */
   apply({ lent, recalls, timeMs, shareBytes = Infinity }: CacheLeaseUpdate): number {
     this.#shareBytes = shareBytes;

@@ -28,9 +28,9 @@ export interface TrackedKey {
 
 const CHECK_INTERVAL_MS = 100;
 /**
- * A key under CLIENT TRACKING is invalidated unless the primary grants a cache lease (a promise to report the
- * key's next write) within this time. The lease request must first wait for the current long poll, which
- * takes up to half of this time.
+ * After a client has cached a key, the gateway waits this long for the primary to agree to report the key's
+ * next write (a cache lease). Without a lease by then, it tells the client to drop the key. Up to half of
+ * this time can pass before the gateway even asks, because its previous long poll must return first.
  */
 const LEASE_WAIT_MS = 400;
 /** A timer can't wait for weeks, so a tracked key with a longer TTL is invalidated early, after this time. */
@@ -45,8 +45,8 @@ export class TrackedKeys {
   readonly #nearCache: NearCache | undefined;
   readonly #keys = new Map<string, TrackedKey>();
   /**
-   * The keys under CLIENT TRACKING for which the primary has not yet promised invalidations, each with the
-   * time at which the gateway stops waiting for the promise.
+   * The tracked keys that are waiting for a cache lease, without which the primary does not report their
+   * writes. Each maps to the time at which the gateway gives up, and tells the clients to drop the key.
    */
   readonly #unconfirmed = new Map<TrackedKey, number>();
   #isCheckDue = false;
@@ -62,9 +62,11 @@ export class TrackedKeys {
   }
 
   /**
-   * Registers a tracked read. Call this before a command reads the key, and `endRead` afterwards.
-   * @param passesNearCache is false if the read may bypass the near cache.
-   * @returns undefined if no cache lease can cover the read. The client must then be sent an invalidation.
+   * Call this before a client with CLIENT TRACKING reads the key, and `endRead` afterwards.
+   * @param passesNearCache true if the read is sure to go through the gateway's own cache, which asks the
+   *   primary to report the key's next write.
+   * @returns undefined if the gateway would not learn of that write. The caller must then send the client an
+   *   invalidation, so that it does not keep the value.
    */
   beginRead(storedKey: string, name: Bytes, passesNearCache: boolean): TrackedKey | undefined {
     if (this.#nearCache === undefined) return undefined;
@@ -84,7 +86,7 @@ export class TrackedKeys {
     this.#dropIfUnused(key);
   }
 
-  /** Records that a client has cached the key. The key must not be in the state `ended`. */
+  /** Records that a client has cached the key. `key` must not have been invalidated (the state `ended`). */
   hold(key: TrackedKey, tracker: KeyTracker): void {
     if (!key.trackers.has(tracker)) this.bytes += TRACKER_BYTES;
     key.trackers.add(tracker);
@@ -100,8 +102,9 @@ export class TrackedKeys {
   }
 
   /**
-   * Call this after this gateway has written keys. It invalidates the tracked keys that have no cache lease
-   * yet, because the primary sends invalidations only for leased keys.
+   * Call this after this gateway has written keys, to invalidate clients' cached copies of them. It handles
+   * only the keys that have no cache lease yet. For a key with a lease, the primary reports the write, and
+   * that report triggers the invalidation.
    */
   noteWrite(storedKeys: readonly string[]): void {
     this.#end(storedKeys.filter((key) => this.#nearCache?.lifetimeMsOf(key) === undefined));
@@ -132,8 +135,8 @@ export class TrackedKeys {
   }
 
   /**
-   * Marks a tracked key as leased. A key with a TTL gets a timer that invalidates it, because the primary
-   * sends no invalidation on expiry.
+   * Records that the primary has granted the key's cache lease, and so will report the key's next write. The
+   * primary does not report expiry, so a key with a TTL gets a timer that invalidates clients' copies.
    */
   #confirm(key: TrackedKey, lifetimeMs: number): void {
     key.state = 'leased';

@@ -10,8 +10,8 @@ import { SURVEY_COMMANDS } from './survey-commands.ts';
 import { TRANSACTION_COMMANDS } from './transaction-commands.ts';
 
 /**
- * All commands by name. Some, such as BRPOP, are listed twice: the later entry wins, and only adds a `serve`
- * handler to the definition in `DATA_COMMANDS`.
+ * All commands by name. Some, such as BRPOP, are both in `DATA_COMMANDS` and in one of the tables after it.
+ * The map keeps the later definition, which is the same except for an added `serve` handler.
  */
 export const COMMANDS: ReadonlyMap<string, Command> = new Map<string, Command>([
   ...DATA_COMMANDS,

@@ -120,8 +120,8 @@ function client(session: Session, [subcommand, ...args]: Arguments): Reply | Pro
 }
 
 /**
- * PING fails while the cluster can't serve reads, except for subscribers and job-queue workers, which would
- * give up after an error.
+ * Serves PING, which fails while the cluster can't serve reads. Pub/Sub subscribers and job-queue workers get
+ * a normal reply even then, because an error would make them give up instead of waiting out the outage.
  */
 async function servePing(session: Session, args: Argv): Promise<Reply> {
   const { subscriber, waitsInOutage } = session;

@@ -1,6 +1,6 @@
 /**
- * Deletes one chunk of the keys that a Lua script has deleted. It is used if the script has too many keys for
- * one request, and can't be committed atomically.
+ * The fallback for a Lua script that deletes too many keys to be committed atomically. The gateway then
+ * applies the deletes in several requests, and calls this module for each of them.
  */
 import { LIMITS } from '../../base/limits.ts';
 import { type CallOptions, PreconditionFailed } from '../../client/index.ts';

@@ -1,6 +1,6 @@
 /**
- * Turns the writes of an evaluation into batches, almost always a single conditional batch. This module is
- * pure.
+ * Plans the write requests (batches) that commit a Redis transaction. Almost always, one request is enough.
+ * This module is pure.
  */
 import { MIB } from '../../base/limits.ts';
 import { COMMAND_LIMITS } from '../../evaluator/limits.ts';
@@ -14,8 +14,9 @@ import { type KeyLayout, sendable } from '../../evaluator/stored/key-layout.ts';
 
 export interface CommitPlan {
   /**
-   * Batches that upload new collection pages in advance, if the pages don't fit into the final batch. Readers
-   * can't reach the pages until the final batch commits. Each batch is built lazily, to spread the CPU work.
+   * The write requests to send before the commit, if the new pages (parts of large collections) don't fit in
+   * the commit request. Readers can't reach these pages until the commit links them into their collections.
+   * Each request is built only when needed, to spread the CPU work.
    */
   readonly pagesAhead: readonly (() => Operation[])[];
   /**
@@ -52,9 +53,10 @@ export function planCommit(layout: KeyLayout, rows: Rows, evaluation: Evaluation
     item?.replacedIds?.forEach((id) => replacedKeys.push(layout.pageKey(key, id)));
   }
   const goAhead = inParts(pages, GUARDED_PAGE_BYTES_MAX).length > 1;
-  // The primary may garbage-collect pages that were uploaded in advance, so the commit checks that they still
-  // exist. The oldest pages are collected first, so checking the first few is enough. An old primary does not
-  // itself verify a collection's pages, and gets as many checks as fit.
+  // Until the commit, nothing references the pages that were uploaded in advance, so the primary may
+  // garbage-collect them. The commit therefore checks that they still exist. Checking the first few is
+  // enough, because the oldest pages are collected first. A primary of an older release would not notice a
+  // missing page by itself, so in that case the commit checks as many pages as fit in the request.
   const checkedCount = mayAcceptMissingPages(rows) ? PAGE_OPERATIONS_MAX : COMMAND_LIMITS.partPages;
   const forPages = goAhead
     ? pages.slice(0, checkedCount).map(({ key }): Operation => ({ check: key, ifMatch: '*' }))
@@ -69,8 +71,9 @@ export function planCommit(layout: KeyLayout, rows: Rows, evaluation: Evaluation
 }
 
 /**
- * Returns true if the primary may run release 0.31, which accepts a collection's root without verifying that
- * its pages exist. Consumer groups came later, so a cluster that supports them has no node of that release.
+ * Returns true if the primary may run release 0.31, which accepts a write of a large collection without
+ * verifying that the pages it references exist. `allowsGroups` serves as the version test: it is true only if
+ * all nodes support streams' consumer groups, which came after 0.31.
  */
 function mayAcceptMissingPages({ paging }: Rows): boolean {
   return paging?.allowsGroups !== true;

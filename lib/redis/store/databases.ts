@@ -7,8 +7,9 @@ import type { Cluster } from './cluster.ts';
 import { Database } from './database.ts';
 
 /**
- * Redis has 16 databases by default, so most applications use only those. If the gateway's token may not list
- * the databases that have keys, a flush or a count tries these 16.
+ * Redis has 16 databases by default, so most applications use only those. FLUSHALL and key counts normally
+ * ask the cluster which databases have keys. If the gateway's access token does not permit that, they try
+ * these 16, and any others that this gateway has opened.
  */
 const USUAL_COUNT = 16;
 const PAGE_KEYS = 1_000;
@@ -33,8 +34,9 @@ export class Databases {
   }
 
   /**
-   * Returns true if a stored key may belong to another gateway, whose prefix equals this database's prefix.
-   * Releases up to 0.30 had only 16 databases, so a second gateway could use a prefix such as `redis/42/`.
+   * Returns true if a key that appears to be in database `index` may belong to another gateway. For example,
+   * `redis/42/0/x` is the key `0/x` in database 42, but also the key `x` in database 0 of a gateway with the
+   * prefix `redis/42/`. Such a gateway may exist, because releases up to 0.30 had only 16 databases.
    */
   mayBeNeighbours(index: number, storedKey: string): boolean {
     if (index < USUAL_COUNT) return false;
@@ -43,7 +45,8 @@ export class Databases {
   }
 
   /**
-   * Resolves when every earlier write to any database has either been applied, or can no longer be applied.
+   * Waits until no earlier write to any database is in doubt, as a write is after a timeout. Each has then
+   * either been applied, or can no longer be applied.
    */
   resolveInDoubt(options: CallOptions): Promise<void> {
     return this.#cluster.resolveInDoubt({ prefix: this.#prefix }, options);

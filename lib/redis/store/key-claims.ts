@@ -1,10 +1,11 @@
 /**
- * Per-key locks within the gateway, so that only one transaction group at a time asks the primary to reserve
- * a key. Two groups can write the same key concurrently if a script has not declared it.
+ * A lock on keys within the gateway. The gateway commits transactions in groups, and a group may ask the
+ * primary to reserve a key, which makes other writers of the key wait. The lock lets only one group at a time
+ * do so. Two groups can write the same key concurrently if a script has not declared it in KEYS.
  *
- * Without these locks, the groups would deadlock until the reservation expires. One group's write would wait
- * on the primary for the reservation. The group that holds it could not send its own write, because the
- * client library sends the writes of a key in order.
+ * Without the lock, two groups could deadlock until the reservation expires. Suppose that A has reserved a
+ * key, and B's write of it is waiting on the primary. A then can't send its own write, because the client
+ * library sends the writes of a key in order, and B's has not finished.
  */
 export interface Claim {
   /** Resolves when earlier locks on the keys are released. Undefined if none of the keys was locked. */

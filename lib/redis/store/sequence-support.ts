@@ -32,8 +32,9 @@ export class SequenceSupport {
   }
 
   /**
-   * Call this for each value that the gateway commits itself. Commands that the primary evaluates need no
-   * check, because the primary evaluates no commands while any node is too old for lists and streams.
+   * Call this for each value that the gateway computes and writes itself. Commands that it forwards to the
+   * primary for execution need no check: the primary declines them while any node is too old for lists and
+   * streams.
    */
   noteStored(value: Bytes): void {
     if (!isSequenceType(typeOf(value)) || this.#clock.monotonicMs() < this.#dueMs) return;
@@ -42,7 +43,10 @@ export class SequenceSupport {
   }
 }
 
-/** Lists and streams came in the same release as `POST /redis`, so support for the route implies both. */
+/**
+ * Returns true if a node's status shows that some node is too old for lists and streams. It tests support for
+ * the route `POST /redis`, which came in the same release as these types.
+ */
 function showsOlderNode({ hasRedisRoute, lowestWriteLevel = Infinity }: StatusFacts): boolean {
   return hasRedisRoute !== true || lowestWriteLevel < WRITE_KINDS.redisCalls.level;
 }

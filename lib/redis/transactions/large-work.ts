@@ -26,7 +26,8 @@ export function pauseIn(clock: Clock, { startMs, itemCount }: Work): Promise<voi
 }
 
 /**
- * Estimates the size of these transactions. @param knownCount how many rows or pages they are known to use.
+ * Returns the earliest start time of these transactions, and the largest number of keys or commands in any.
+ * @param knownCount a lower bound for that number: how many rows or pages the caller knows them to use.
  */
 export function workOf(transactions: readonly PendingTransaction[], knownCount = 0): Work {
   let [startMs, itemCount] = [Infinity, knownCount];

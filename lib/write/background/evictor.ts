@@ -38,26 +38,27 @@ interface BoundState {
   readonly ending: AbortController;
   readonly warning: LogOnce;
   evictedKeys: number;
-  /** The size of the keys that were exempt in the last eviction run. */
+  /** The total size of the keys that the last eviction was not allowed to delete, such as locks. */
   spared: SparedKeys;
   isRunning: boolean;
   lastChange?: { readonly bytes: number; readonly atMs: number };
   /**
-   * The back-off after an unsuccessful eviction. It ends at `untilMs`, or when the prefix outgrows
-   * `untilBytes`.
+   * Set after an unsuccessful eviction, to delay the next one. The evictor tries again at the time `untilMs`,
+   * or as soon as the keys under the prefix take more than `untilBytes`.
    */
   pause?: { readonly untilMs: number; readonly untilBytes: number } | undefined;
 }
 
 const INTERVAL_MS = 100;
 /**
- * The measured size of a prefix omits writes that SQLite has not applied yet. If those writes could exceed
- * the size limit by this share, the evictor asks for them to be applied sooner.
+ * The fraction by which a prefix may exceed its size limit unnoticed, because its measured size omits the
+ * logged writes that SQLite has not applied yet. If the excess could be larger, the evictor asks for those
+ * writes to be applied sooner.
  */
 const LAG_SHARE = 0.1;
 /**
- * If the size of a prefix has not changed for this long, assume that none of the unapplied writes are under
- * it.
+ * A prefix whose measured size has not changed for this long counts as idle. The evictor then assumes that
+ * the writes which SQLite has yet to apply don't affect that prefix.
  */
 const ACTIVE_MS = 5_000;
 const PAUSE_MS_MIN = 5_000;
@@ -167,8 +168,9 @@ export class Evictor extends BackgroundTask {
   }
 
   /**
-   * Keeps SQLite's backlog of unapplied writes short while it could hide a large overrun of a size limit. The
-   * measured sizes omit the backlog, which can be several times as large as a small limit.
+   * Makes SQLite apply logged writes sooner if a prefix may be far over its size limit without the evictor
+   * noticing. That can happen because a prefix's measured size counts only applied writes, and the unapplied
+   * writes (the backlog) can be several times as large as a small limit.
    */
   #watchBacklog(): void {
     const { meters, table, clock, isWritable } = this.#options;

@@ -35,8 +35,8 @@ export interface ExpirerOptions {
 const INTERVAL_MS = 1_000;
 const KEYS_PER_BATCH = 512;
 /**
- * Limits how many batches of expired keys one SQLite query fetches. The query blocks the event loop, and this
- * limit keeps it to a few milliseconds.
+ * One SQLite query fetches at most this many times `KEYS_PER_BATCH` expired keys. The query blocks the event
+ * loop, and this limit keeps it to a few milliseconds.
  */
 const BATCHES_PER_ROUND_MAX = 16;
 
@@ -51,7 +51,10 @@ export class Expirer extends BackgroundTask {
     this.wake();
   }
 
-  /** The expirer has nothing to do until a key has had an expiry time. */
+  /**
+   * Schedules the next search for expired keys, unless no key has ever been given an expiry time. The first
+   * such write raises the table's `writeLevel`.
+   */
   protected plan(): PlannedPass | undefined {
     if (this.#options.table.writeLevel < WRITE_KINDS.expiry.level) return undefined;
     return { pauseMs: INTERVAL_MS, meetsTicks: true, run: () => this.#run() };
@@ -92,8 +95,8 @@ export class Expirer extends BackgroundTask {
   }
 
   /**
-   * Deletes the expired keys in `due`, and returns how many it deleted. The list reflects the data as of
-   * `foundAtLsn`, so keys that were written or deleted after that LSN are skipped.
+   * Deletes the expired keys in `due`, and returns how many it deleted. `foundAtLsn` is the log position at
+   * which they were found to be expired. A key that has been written or deleted since then is skipped.
    */
   async #delete(due: readonly DueKey[], foundAtLsn: number): Promise<number> {
     const { table, groupCommit, expired } = this.#options;

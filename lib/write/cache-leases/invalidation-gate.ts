@@ -32,12 +32,19 @@ export interface InvalidationGateOptions {
   readonly clock: Clock;
   readonly metrics: Pick<Metrics, 'recallWaits'>;
   readonly groupCommit: Pick<GroupCommit, 'execute' | 'whenFlushed' | 'queueOperations'>;
-  /** Returns the write queue's size limit. The same limit applies separately to the writes that wait here. */
+  /**
+   * Returns the size limit of the write queue. The writes that wait in this gate, before they enter that
+   * queue, may take the same number of bytes again.
+   */
   readonly queueBytesMax: () => number;
-  /** Returns false if no gateway can have a cached key. The keys of a write then need not be decoded. */
+  /**
+   * Returns false if no gateway can have any key in its cache. There is then nothing to invalidate, which
+   * saves extracting the keys from each write.
+   */
   readonly hasLeasedKeys: () => boolean;
   /**
-   * Invalidates these keys in all gateways' caches. Returns the unconfirmed invalidation that times out last.
+   * Asks all gateways to drop these keys from their caches. Returns undefined if no gateway has yet to
+   * confirm that. Otherwise returns the pending invalidation with the latest deadline.
    */
   readonly invalidate: (keys: readonly string[]) => PendingInvalidation | undefined;
 }
@@ -59,8 +66,8 @@ interface HeldWrite {
    */
   write: CommitRequest | undefined;
   /**
-   * A write barrier blocks keys for a write that is still being computed. Only a barrier has this callback,
-   * which is called once, when no invalidation, lock or earlier write is in the barrier's way.
+   * Set only for a write barrier (see `addBarrier`). It is called once, when the barrier's keys are no longer
+   * cached by a gateway, locked, or used by an earlier write that is waiting here.
    */
   onFree?: (() => void) | undefined;
   readonly ownLocks: KeyLocks | undefined;
@@ -76,7 +83,10 @@ interface PastWait extends InvalidationWait, Pick<HeldWrite, 'sinceMs'> {
 }
 
 const PAST_WAITS_MAX = 256;
-/** Used instead of a gateway's name when a write waits only for a write barrier or a lock. */
+/**
+ * The `gatewayName` of a write that is not waiting for any gateway to invalidate its cache, but only for
+ * another request's lock or write barrier.
+ */
 const NO_GATEWAY = '';
 
 export class InvalidationGate {
@@ -165,8 +175,8 @@ export class InvalidationGate {
   }
 
   /**
-   * Calls back once all current writes have their results, including writes that still wait for a cache
-   * invalidation or a lock.
+   * Calls back once every write submitted so far has succeeded or failed. This includes the writes that are
+   * still waiting here for a cache invalidation or a lock.
    */
   whenFlushed(callback: () => void): void {
     const { groupCommit, clock } = this.#options;
@@ -175,8 +185,8 @@ export class InvalidationGate {
   }
 
   /**
-   * Moves the writes that are no longer blocked to the write queue. For writes that are still blocked, it
-   * cancels any new requests of gateways to cache their keys.
+   * Checks all waiting writes again, and moves those that are no longer blocked to the write queue. The check
+   * repeats the invalidation of their keys, in case a gateway has since asked to cache one of them.
    */
   review(): void {
     if (this.holdsWrites) this.#reviewAll();
@@ -212,8 +222,11 @@ export class InvalidationGate {
   }
 
   /**
-   * Invalidates the keys in gateways' caches, and returns what blocks a write of them: the name of a gateway,
-   * `NO_GATEWAY` for a lock or a write barrier, or undefined if the write can proceed.
+   * Asks the gateways to drop these keys from their caches, and returns what a write of the keys must wait
+   * for:
+   * - a gateway's name, if this write or an earlier one needs that gateway to confirm an invalidation;
+   * - `NO_GATEWAY`, if another request has blocked a key with a lock or a write barrier;
+   * - undefined, if the write can proceed.
    */
   #obstacleOf(keys: readonly string[], ownLocks: KeyLocks | undefined): string | undefined {
     const open = this.#options.invalidate(keys);
@@ -224,7 +237,8 @@ export class InvalidationGate {
     for (const locks of this.#locks) {
       if (locks !== ownLocks && keys.some((key) => locks.isLocked(key))) return NO_GATEWAY;
     }
-    // The held writes may be waiting for this transaction's locks, so waiting behind them would be a deadlock.
+    // A write normally waits behind earlier writes of its keys. A transaction that holds locks skips them:
+    // they may be waiting for its locks, so waiting behind them would deadlock.
     if (ownLocks !== undefined) return undefined;
     const heldKey = this.holdsWrites ? keys.find((key) => this.#heldKeys.has(key)) : undefined;
     return heldKey === undefined ? undefined : this.#heldKeys.get(heldKey)!.gatewayName;

@@ -32,7 +32,10 @@ export class FillRules {
     return this.#bounds.length > 0;
   }
 
-  /** Sets the configured cache size limits. Only those with the flag `,async` allow asynchronous writes. */
+  /**
+   * Call this with the size limits that the option `evict` sets for key prefixes. Writes under a prefix may
+   * be asynchronous only if its limit has the flag `,async`.
+   */
   apply(bounds: readonly EvictionBound[]): void {
     this.#bounds = bounds.filter(({ isAsync }) => isAsync === true);
   }
@@ -42,8 +45,8 @@ export class FillRules {
   }
 
   /**
-   * Returns the part of a read's keys or prefix for which asynchronous cache writes are enabled, or undefined
-   * if there is no such part.
+   * Narrows a read to the keys that may be written asynchronously, or returns undefined if it has none. A
+   * listing of a prefix is returned unchanged if it could include such a key.
    */
   covered(read: ReadKeys): ReadKeys | undefined {
     if ('keys' in read) {
@@ -55,8 +58,9 @@ export class FillRules {
   }
 
   /**
-   * Returns a candidate for an asynchronous cache write, or undefined unless all operations put evictable
-   * keys. The write queue checks the remaining conditions.
+   * Checks whether a write could be acknowledged before it is on disk. Returns undefined unless all its
+   * operations put evictable keys. The write queue later calls the result's `isAllowed` for the conditions
+   * that can change, for example that the keys don't exist yet.
    */
   fillOf(operations: readonly ConditionalOperation[], request: AliasedRequest | undefined): Fill | undefined {
     const isPlain = ({ operation, condition }: ConditionalOperation): boolean =>
@@ -69,8 +73,9 @@ export class FillRules {
   }
 
   /**
-   * Returns true if the operation puts an evictable cache entry. Roots and pages of large collections are
-   * excluded, because `PageKeeper` may still reject them. So are lists and streams, which may hold jobs.
+   * Returns true if the operation puts an evictable cache entry. Lists and streams don't qualify, because
+   * they may hold jobs. Neither do the parts (root and pages) of a large collection, because their validation
+   * in `PageKeeper` could reject a write that has already been acknowledged.
    */
   #putsEvictable(operation: RequestedOperation): boolean {
     if (operation.kind !== 'put' && operation.kind !== 'timed-put') return false;
@@ -86,8 +91,8 @@ export class FillRules {
   }
 
   /**
-   * Returns true if the primary may acknowledge a write from memory. It may not if `ackMinimum` demands more,
-   * or if another node may have taken over.
+   * Returns true if the primary may acknowledge a write that is only in its memory. It may not if the option
+   * `ackMinimum` requires a disk sync or replication, or if another node may have become the primary.
    */
   #mayAnswerAlone(): boolean {
     const { ackPolicy, settings, isWritable } = this.#options;
@@ -95,8 +100,8 @@ export class FillRules {
   }
 
   /**
-   * Returns true if the key does not exist, and its last delete is as durable as an ordinary write. Otherwise
-   * a failover could bring the old value back.
+   * Returns true if the key does not exist, and any delete of it has reached the default durability (ack
+   * level). Otherwise a failover could lose both the delete and the new write, and bring the old value back.
    */
   #isAbsent(key: string): boolean {
     const { table, ackPolicy, settings } = this.#options;

@@ -1,6 +1,9 @@
 /** Tracks the keys of asynchronous cache writes that are acknowledged, but not yet visible to reads. */
 
-/** What a read depends on: the keys that it did not find, or the prefix that it lists. */
+/**
+ * Describes a read whose result could change when a new key becomes visible: the keys that it did not find,
+ * or the prefix whose keys it lists.
+ */
 export type ReadKeys = { readonly keys: readonly string[] } | { readonly prefix: string };
 
 export class UnshownFills<Entry> {
@@ -11,7 +14,10 @@ export class UnshownFills<Entry> {
     for (const key of keys) this.#entries.set(key, entry);
   }
 
-  /** Returns true if an acknowledged write is not yet visible. With `read`, only writes of its keys count. */
+  /**
+   * Returns true if some acknowledged write is not yet visible to reads. If `read` is given, only writes of
+   * the keys or the prefix in `read` count.
+   */
   has(read?: ReadKeys): boolean {
     if (read === undefined || this.#entries.size === 0) return this.#entries.size > 0;
     return 'keys' in read
@@ -19,7 +25,10 @@ export class UnshownFills<Entry> {
       : this.#entries.keys().some((key) => key.startsWith(read.prefix));
   }
 
-  /** Forgets the cache writes that are no longer in the write queue. Don't call this during a disk sync. */
+  /**
+   * Stops tracking the writes that have left the write queue. Don't call this during a disk sync: the writes
+   * that are being synced have left the queue, but are not yet visible to reads.
+   */
   keepOnly(queue: readonly Entry[]): void {
     if (this.#entries.size === 0) return;
     const queued = new Set(queue);

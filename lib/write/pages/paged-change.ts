@@ -18,8 +18,8 @@ export interface Growth {
   /** How many more bytes the keys and values take after the request than before, or 0 if they take no more. */
   readonly addedBytes: number;
   /**
-   * The size of the written pages that no root references yet. They count towards `addedBytes` in the later
-   * request that writes their collection's root.
+   * The size of the pages (parts of a large collection) that this request uploads in advance. They count
+   * towards `addedBytes` only in the later request that links them into their collection.
    */
   readonly aheadBytes: number;
 }
@@ -30,7 +30,8 @@ interface Row {
 }
 
 /**
- * Reads the rows as they are before the request, including rows that have expired but are not deleted yet.
+ * Gives access to the rows in their state before the write request. An expired row counts as existing until
+ * it has been deleted.
  */
 interface EarlierRows {
   readonly rowBefore: (key: string) => Row | undefined;
@@ -48,8 +49,10 @@ export class PagedChange {
   #growth: Growth | undefined;
 
   /**
-   * @param walkedTree an earlier traversal of a collection's pages, whose subtrees need not be read again.
-   * @param freedBytes the size of the rows that the request deletes in addition to `operations`.
+   * @param walkedTree the result of an earlier traversal of one collection's page tree. It saves reading the
+   *   same pages again.
+   * @param freedBytes the total size of any rows that the request deletes without listing them in
+   *   `operations`.
    */
   constructor(
     operations: readonly DataOperation[],
@@ -89,7 +92,10 @@ export class PagedChange {
     return last === undefined ? this.#existsBefore(key) : last.kind === 'put';
   }
 
-  /** Returns the pages that the request adds to a key's tree, and those that it takes out. */
+  /**
+   * A large collection is stored as a tree of pages. Returns the pages that the request adds to, and removes
+   * from, the collection at `rootKey`.
+   */
   treeOf(rootKey: string): ReturnType<typeof compareRoots> {
     let tree = this.#trees.get(rootKey);
     if (tree === undefined) {
@@ -102,8 +108,9 @@ export class PagedChange {
   }
 
   /**
-   * Returns false only if the page is certainly unreferenced after the request. This reads all index pages of
-   * its collection, except those that `walkedTree` covers.
+   * Returns true if a large collection may still reference this page after the request, and false if it
+   * certainly does not. This reads all inner nodes (index pages) of the collection's tree, except those that
+   * the earlier traversal `walkedTree` has read.
    */
   mayName(pageKey: string): boolean {
     const { rootKey } = splitPageKey(pageKey);
@@ -118,8 +125,9 @@ export class PagedChange {
   }
 
   /**
-   * Returns the written collections that need no garbage collection: the request deletes every page that they
-   * stop referencing, and writes only pages that they start to reference.
+   * Returns the keys of the large collections that this request writes without leaving unreferenced pages for
+   * the garbage collector. That is, the request deletes every page that it unlinks from the collection, and
+   * links in every page that it writes.
    */
   tidyRoots(): ReadonlySet<string> {
     const roots = new Set<string>();
@@ -137,8 +145,8 @@ export class PagedChange {
   }
 
   /**
-   * Returns how much data the request adds. A collection's page counts when the root starts or stops
-   * referencing it, not when the page itself is written or deleted.
+   * Returns how many bytes of data the request adds. A page (a part of a large collection) counts as added or
+   * freed when it is linked into or unlinked from its collection, not when its row is written or deleted.
    */
   growth(): Growth {
     return (this.#growth ??= this.#weigh());
@@ -161,8 +169,8 @@ export class PagedChange {
       if (kind === 'delete' || this.treeOf(rootKey).added.keys.has(key)) continue;
       aheadBytes += ownBytes;
     }
-    // Getting a freed page's size means reading the page, so stop once it is clear that the request adds no
-    // data.
+    // Subtract the sizes of the pages that the request removes from collections. Each size costs a read, so
+    // stop when the total reaches 0: a negative growth is reported as 0 anyway.
     for (const key of freedKeys.values().flatMap((keys) => keys)) {
       if (bytes <= 0) break;
       bytes -= bytesOf(key, this.rowBefore(key));

@@ -49,7 +49,8 @@ export class KeyReservations {
     this.#kept.delete(id);
     reservation.timer!.cancel();
     const further = keys.filter((key) => !reservation.keys.has(key));
-    // Waiting for an additional key while holding others could deadlock, so release the reservation instead.
+    // Another client holds or awaits one of the additional keys. Waiting for that key while holding the
+    // others could deadlock, so release the whole reservation instead.
     if (further.some((key) => this.#queues.has(key))) {
       this.end(reservation);
       return undefined;
@@ -66,8 +67,8 @@ export class KeyReservations {
   /**
    * Waits until all these keys can be reserved together. Resolves with undefined after a timeout, or if too
    * many clients wait. The caller then proceeds without a reservation.
-   * @throws ShiplogError `overloaded` if the wait times out behind a renewed reservation, because proceeding
-   *   would make that long transaction fail.
+   * @throws ShiplogError `overloaded` if the wait times out while a long transaction (one that has called
+   *   `renew`) holds a key. Writing that key anyway would make the long transaction fail with a conflict.
    */
   async take(keys: readonly string[]): Promise<KeyReservation | undefined> {
     if (this.#count >= RESERVATIONS_MAX) return undefined;

@@ -65,8 +65,9 @@ export class StagingArea {
   }
 
   /**
-   * Returns the fields to add to a batch, so that it bypasses its transaction's locks and, for a commit,
-   * includes the staged deletes.
+   * Returns the extra fields for a write request that belongs to a large transaction. `ownLocks` lets the
+   * request write the keys that the transaction has locked. The commit request also gets `stagedDeletes`, the
+   * deletes that the transaction has sent in advance.
    */
   commitFieldsOf(step: WritingStep): Pick<Commit, 'ownLocks' | 'stagedDeletes'> {
     this.#renew(step.id);
@@ -100,8 +101,8 @@ export class StagingArea {
     this.#renew(step.id);
     if (transaction === undefined || !this.#tryLock(transaction, keys)) return { isBlocked: true };
 
-    // Wait until the writes that were queued before the locks are visible, and gateways have dropped the keys
-    // to delete from their caches.
+    // The keys are locked now, but writes that were queued earlier may still change them. Wait until those
+    // writes are visible to reads, and until no gateway caches a key that this transaction will delete.
     const deletedKeys = keys.filter((_, index) => operations[index]!.operation.kind === 'delete');
     const barrier = gate.addBarrier(deletedKeys, transaction);
     await barrier.ready;
@@ -208,8 +209,9 @@ export class StagingArea {
 }
 
 /**
- * Validates an operation that a large transaction sends ahead of its commit. Deletes sent this way skip the
- * write queue's checks, which is safe for all keys except the pages of large collections.
+ * Validates an operation that a large transaction sends ahead of its commit. Only checks and deletes are
+ * allowed, and none of a page (a part of a large collection). The write queue must verify that a deleted page
+ * is no longer in use, but it does not inspect the deletes that were sent ahead.
  */
 function checkStageable({ operation: { kind, key } }: ConditionalOperation): void {
   if ((kind === 'check' || kind === 'delete') && !isPageKey(key)) return;
