@@ -64,8 +64,8 @@ export class Caller {
   #hasHungUp = false;
   #giveUp: (() => void) | undefined;
   /**
-   * The timer that checks the deadline. It never waits longer than the usual timeout, so consecutive commands
-   * can reuse it instead of setting a timer each.
+   * The timer that checks whether the running command has timed out. It is never set for longer than the
+   * usual command timeout, so it also fires in time for any later command, which then needs no new timer.
    */
   #timer: Timer | undefined;
 
@@ -162,9 +162,9 @@ export function optionsUntil(clock: Clock, deadlineMs: () => number, signal: Abo
 
 class OptionsUntil implements CallOptions {
   /**
-   * Defines `timeout` as an own property, so that `{ ...options }` copies it. All instances share this
-   * getter. V8 would keep a per-instance getter, and the command that it references, in memory until the next
-   * full garbage collection.
+   * The descriptor of the `timeout` property. It is defined on each instance, because `{ ...options }` does
+   * not copy from the prototype. The instances share one getter function to save memory: V8 would keep a
+   * per-instance getter, and the Redis command that it references, until the next full garbage collection.
    */
   static readonly #TIMEOUT = {
     enumerable: true,

@@ -1,7 +1,9 @@
 /**
- * Keeps unchanged values out of the log when only a key's TTL changes (a touch). A touch is processed as a
- * put with the full value, so that limits and quotas count the size that it has in every node's memory. Just
- * before it is logged, this class replaces the put with a renewal, a log record without the value.
+ * Keeps unchanged values out of the log when only a key's TTL changes (a touch).
+ *
+ * The primary first processes a touch as a put of the full value. Every node will hold that value in memory,
+ * so limits and quotas must count it. Just before the put is logged, this class replaces it with a renewal: a
+ * log record with the new expiry time, but without the value.
  */
 import { hashOfValue, replaceOperations } from '../protocol/renewal.ts';
 import type { OperationCursor } from '../protocol/operation-codec.ts';
@@ -12,8 +14,8 @@ import type { VisibleTable } from '../storage/table/visible-table.ts';
 import type { Wal } from '../storage/wal/wal.ts';
 
 /**
- * If a value is smaller than this, a change of its TTL is logged with the value. Omitting the value would
- * save little, and would make each node read the row.
+ * If a value is smaller than this, the log record for a change of its TTL repeats the value. Omitting it
+ * would save little space, and each node would have to read the value from its table to apply the record.
  */
 const RENEWED_BYTES_MIN = 256;
 
@@ -21,15 +23,18 @@ export interface RenewerOptions {
   readonly wal: Pick<Wal, 'segments' | 'history'>;
   readonly table: Pick<VisibleTable, 'get'>;
   /**
-   * Returns whether a TTL change may be logged without its value. If so, replicas that are too old to read
-   * that format are rejected from then on.
+   * Returns true if a TTL change may be logged as a renewal, a record that omits the value. Once this has
+   * returned true, the primary rejects replicas whose software is too old to read renewals.
    */
   readonly admitRenewal: () => boolean;
 }
 
 export class Renewer {
   readonly #options: RenewerOptions;
-  /** The rows whose TTL the current group commit changes, and whose values may be omitted from the log. */
+  /**
+   * The stored rows of the keys that get a new TTL in the current group commit. Only rows whose TTL change
+   * may be logged without repeating the value are included.
+   */
   readonly #rows = new Map<string, StoredRow>();
 
   constructor(options: RenewerOptions) {
@@ -58,10 +63,12 @@ export class Renewer {
   }
 
   /**
-   * A TTL change may omit the value only if the row was written at or after this LSN, that is, in the current
-   * log segment and epoch. The segment condition limits the old values that nodes must keep to the size of
-   * the log. The epoch condition lets a node that was rolled back after a failover replay the log without
-   * older rows.
+   * A TTL change may be logged without the value only if the row was last written at or after this LSN. That
+   * write is then both:
+   * - in the current log segment. Nodes keep a copy of each omitted value for readers of the log, and this
+   *   condition keeps the copies from outgrowing the log itself.
+   * - in the current epoch (the primary's term). A node that was rolled back after a failover can then replay
+   *   the TTL change without needing a row from an earlier epoch.
    */
   get #renewableFromLsn(): number {
     const { segments, history } = this.#options.wal;

@@ -31,8 +31,8 @@ interface Work {
   readonly commandCount: number;
   readonly table: TableRows;
   /**
-   * The rows that the commands are evaluated against. The maps are shared with `table`, so rows that `table`
-   * reads later appear here too.
+   * The input rows for the commands. `rows.items` and `rows.pages` are the same Map objects as in the `table`
+   * field above, so they also receive the rows that are read later through `table`.
    */
   readonly rows: ScriptRequest['rows'];
 }
@@ -55,14 +55,15 @@ export const HEAVY_COMMANDS: ReadonlySet<string> = new Set([
 const { replyBytesMax, heldBytesMax, keysMax } = REDIS_LIMITS;
 const BOUNDS = { replyBytesMax, heldBytesMax, keysMax };
 /**
- * How often a worker thread may block to fetch a row, in each successive evaluation of a batch. One fetch
- * costs about as much as a short script. So the first evaluations fetch only a few rows, and just collect the
- * other missing keys, which are then read together. All rows of one DEL count as one fetch.
+ * A batch is evaluated repeatedly until it has all its rows. Element n says how often the worker thread may
+ * pause in evaluation n to fetch a row from the main thread. A fetch costs about as much as a short script,
+ * so the first evaluations get only a few. Further missing rows are read together before the next evaluation.
+ * All rows of one DEL count as one fetch.
  */
 const WAITS_BY_RUN = [8, 8, Infinity, Infinity, Infinity];
 /**
- * For each script in a batch, the worker thread may fetch this many more rows from the main thread. The
- * number suits BullMQ, whose script needs six fetches to finish a job, trim an old job and get the next job.
+ * Each script in a batch adds this much to the limit on row fetches in `WAITS_BY_RUN`. The number suits
+ * BullMQ, whose script needs six fetches to finish a job, trim an old job and get the next job.
  */
 const WAITS_PER_SCRIPT = 7;
 
@@ -168,7 +169,7 @@ export class BatchEvaluator {
   }
 }
 
-/** A map that has every key, because it reads each on demand. */
+/** A lazy Map: `get` reads the key's row on demand, so `has` reports every key as loaded. */
 class ReadingMap extends Map<Bytes, StoredItem | undefined> {
   override readonly get: (key: Bytes) => StoredItem | undefined;
 
@@ -213,8 +214,8 @@ async function evaluateIn(
     table.readPages(miss.key, miss.pageIds);
     return { pages: new Map(miss.pageIds.map((id) => [id, table.pages.get(id)!])) };
   };
-  // A thread that exceeds its limit on row fetches has to run all scripts of the batch again. That costs more
-  // with more scripts, so the limit grows with the number of scripts.
+  // If the scripts need more rows than the worker thread may fetch on demand (`waitsMax`), the whole batch
+  // must run again. A rerun costs more with more scripts, so allow more fetches for each script.
   const scriptCount = calls.reduce((count, call) => count + call.scriptCount, 0);
   for (const waitCount of WAITS_BY_RUN) {
     const waitsMax = waitCount + WAITS_PER_SCRIPT * scriptCount;

@@ -108,8 +108,8 @@ export class RedisCalls {
   }
 
   /**
-   * Creates the waiter for a blocked command. @throws Declined unless the request is one valid blocking
-   * command.
+   * Creates the waiter for a blocked command.
+   * @throws Declined unless the request is one valid blocking command.
    */
   #waiterOf(registration: RegistrationWrite, session: WaiterSession): RegisteredWaiter {
     const [transaction, ...others] = this.#transactionsOf(registration.write);
@@ -121,8 +121,8 @@ export class RedisCalls {
   }
 
   /**
-   * Decodes a request's transactions. @throws Declined for an unknown version, command or script, or a banned
-   * script.
+   * Decodes a request's transactions.
+   * @throws Declined for an unknown version, command or script, or a banned script.
    */
   #transactionsOf(write: RedisWrite): Transaction[] {
     const { version, transactions } = write.document;
@@ -148,9 +148,9 @@ function checkAdmission({ write, scriptCount, queueKeys, storedKeys }: RedisCall
   if (scriptCount > REDIS_LIMITS.scriptsMax || storedKeys.length > REDIS_LIMITS.keysMax) {
     throw new Declined('too-large');
   }
-  // If the response is lost, the gateway finds out whether the request was applied by sending an empty write
-  // to one of the request's keys, or to the database prefix if there are no keys. The token must allow that
-  // write.
+  // The access token must cover `queueKeys`: the request's keys, or the database prefix if it has none. If
+  // the response is lost, the gateway sends an empty write to one of them, with the same idempotency key, to
+  // learn whether the request was applied.
   if (!queueKeys.every((key) => write.grant.covers(key))) throw new Declined('token');
   for (const key of storedKeys) write.noteKey(key);
 }

@@ -34,8 +34,9 @@ export class ScriptThreads {
 
   /**
    * Runs `work` with exclusive use of a thread. The first call starts both threads.
-   * @throws Declined if the script has yet to complete within the resource limits (`isOnProbation`), and the
-   * thread for unproven scripts is restarting.
+   * @param isOnProbation true if the script has never completed within the resource limits on this primary.
+   * @throws Declined if the script is on probation, and a thread is still restarting because an earlier
+   *   script on probation was killed.
    */
   async use<Result>(
     isOnProbation: boolean,
@@ -86,9 +87,9 @@ export class ScriptThreads {
   }
 
   #assign(): void {
-    // While the thread for unproven scripts restarts, tell the gateways to run unproven scripts themselves. A
-    // gateway keeps its writes in order, so a script that waited here would also delay the gateway's later
-    // writes.
+    // A script on probation was killed, and its thread is restarting. Decline the other scripts on probation,
+    // so that their gateways run them instead. A gateway keeps its writes in order, so a script that waited
+    // for the restart would also delay the gateway's later writes.
     if (this.#isProbationThreadRecovering) {
       for (const { isOnProbation, decline } of this.#waiters) {
         if (isOnProbation) decline(new Declined('script-limit'));

@@ -5,8 +5,9 @@ import type { Clock, Timer } from '../../env/time/clock.ts';
  */
 const STRETCH_MAX = 5;
 /**
- * The minimum wall-clock limit for a script. The main thread fetches each row that the script requests, and
- * is slow to do so after a failover. Restarting the script's thread would only add to the load.
+ * The minimum wall-clock limit for a script. It is generous, because a script waits for the main thread to
+ * fetch its rows, which is slow just after a failover. Aborting the script then would force a restart of its
+ * worker thread, and add to the load.
  */
 const ELAPSED_MS_MIN = 3_000;
 const RECHECK_MS_MIN = 10;

@@ -18,10 +18,10 @@ export interface Wait {
   readonly type: MarkedType | undefined;
   readonly keys: Argv;
   /**
-   * Whether to attempt the command at the start of the evaluation, before any transaction has run:
-   * - `first`: always. Only this initial attempt can fail because an awaited key has the wrong type.
-   * - `again`: only if one of the keys has the awaited type.
-   * - `none`: not until a key changes.
+   * Whether to try the blocked command before the other transactions of its batch run:
+   * - `first`: yes, because the command is new. Only this try can fail because a key has the wrong type.
+   * - `again`: the command has blocked before, so try it only if one of its keys now has the awaited type.
+   * - `none`: no. Try it only when the batch changes one of its keys.
    */
   readonly attempt: 'first' | 'again' | 'none';
 }
@@ -47,8 +47,8 @@ export class Waiters {
   }
 
   /**
-   * Runs the blocked commands that are due for an attempt at the start of the evaluation, before other
-   * transactions.
+   * Tries the blocked commands that may already have data (see `Wait.attempt`). Call this before running the
+   * other transactions of the batch.
    */
   serveDue(): void {
     for (const [index, wait] of this.#waits) {

@@ -1,6 +1,7 @@
 /**
- * Accesses the paged part of a list or stream by index. Each element is one line of JSON in a leaf page. Each
- * method loads only the pages that it needs.
+ * Accesses the elements of a large list or stream by position. All but the elements at its two ends are
+ * stored in a tree of pages, where each element is one line of JSON in a leaf page. Each method loads only
+ * the pages that it needs.
  */
 import type { Bytes } from '../resp/reply.ts';
 import type { Branch, PageTree } from './page-tree.ts';
@@ -37,7 +38,8 @@ export class LineTree {
     if (end <= 0 || start >= this.size) return [];
     const leaves = this.#leavesWithin(start, end);
     const branches = leaves.map(({ branch }) => branch);
-    // If only one leaf page is read, keep it decoded, because the command is likely to access it again.
+    // If the range lies within one leaf page, the command is likely to access that page again. So use `open`,
+    // which keeps the page decoded. It returns false if the page has not been fetched.
     if (branches.length === 1 && !this.tree.open(branches)) return [];
     const lines: Bytes[] = [];
     this.tree.read(branches).forEach((leaf, index) => {

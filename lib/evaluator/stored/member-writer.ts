@@ -37,8 +37,8 @@ export function writeMembers(
     const bytesMax = hasFewMembers ? LIMITS.valueBytesMax - 64 * KIB : unpagedBytesMax;
     if (!mayBeginPaging || value.length <= bytesMax) return withoutPages(value);
   }
-  // Don't merge the pages into one value after a removal. Merging rewrites the whole collection, and a
-  // removal must stay a small write in order to succeed on a full disk.
+  // A small collection can be merged from pages back into one value, but not by a write that shrinks it.
+  // Merging rewrites the whole collection, and a removal must stay a small write to succeed on a full disk.
   const mayMerge = root.height > 0 && queue !== undefined && !isPagedEarly && queue.addedBytes >= 0;
   const merges = mayMerge && pagedBytesOf(root) + queue.addedBytes <= MERGE_SHARE * unpagedBytesMax;
   if (merges) return mergePages(tree);
@@ -60,8 +60,8 @@ export function writeMembers(
 }
 
 /**
- * Merges a sorted set's pages into a single value. This is needed if the set has shrunk, or if release 0.34
- * split it at a smaller size.
+ * Converts a sorted set from a tree of pages back into a single value, because it is too small to need pages.
+ * Either the set has shrunk, or it was written by release 0.34, which split smaller sets into pages.
  */
 function mergePages(tree: MemberTree): WrittenCollection {
   const replacedIds: string[] = [];

@@ -16,8 +16,9 @@ import { type Index, decodeIndex, encodeIndex, isRoot } from './page-refs.ts';
 import { decodeBytes, encodeBytes, expectForm, textOf } from './stored-value.ts';
 
 /**
- * The root of a list or stream, which is stored under its own key. If it has no pages, all elements are in
- * `back`.
+ * The value that is stored under the key of a list or stream. In a large collection, `front` and `back` hold
+ * the first and last elements, and `index` points to the pages with the elements in between. A collection
+ * without pages has all its elements in `back`.
  */
 export interface SequenceRoot {
   readonly index: Index | undefined;

@@ -44,10 +44,11 @@ export function hasNotGrown(before: Bytes | undefined, after: Bytes): boolean {
 }
 
 /**
- * Checks the sizes of written collections. A collection that already exceeds its limit may still shrink.
- * @param givenBytesMax the configured limit. The default depends on whether the collection can be split into
- *   pages.
- * @returns a warning for each collection that has passed half of a limit.
+ * Checks the written collections against their size limits. A collection that already exceeds a limit may
+ * still be written, if the write does not make it larger.
+ * @param givenBytesMax the value of `--collection-size`, if set. The default depends on whether the
+ *   collection can be split into pages, or must be stored as one value.
+ * @returns a warning for each collection that has passed half of its limit on bytes or on members.
  * @throws CollectionTooLarge.
  */
 export function checkSizes(rows: Rows, writes: View['writes'], givenBytesMax: number | undefined): string[] {

@@ -18,8 +18,9 @@ interface BlockedClient {
 }
 
 /**
- * Writes the transaction. The command timeout starts only when the client half-closes its connection or the
- * gateway shuts down, and the write is retried even after that timeout.
+ * Runs the transaction that records a popped job. The client waits without a timeout, until it half-closes
+ * its connection or the gateway shuts down. Then the usual command timeout starts. That timeout only ends the
+ * client's wait: the gateway keeps retrying the write in the background.
  * @throws the errors of `FollowedCalls.insist` and of `Caller.wait`.
  */
 export async function writeTaskNote(

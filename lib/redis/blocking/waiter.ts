@@ -23,8 +23,8 @@ export interface WaitTimes {
 /** However short a command's timeout is, the cluster gets this long to report whether there is an element. */
 const FIRST_ATTEMPT_MS = 1_000;
 /**
- * A blocked command's deadline is rounded up to a multiple of this unless its timeout is short, as in Redis,
- * so that one timer serves many clients.
+ * The deadlines of blocked commands are rounded up to a multiple of this, so that one timer serves many
+ * clients. Redis's timeouts are similarly coarse. A timeout below `GRID_TIMEOUT_MS_MIN` is not rounded.
  */
 const GRID_MS = 100;
 const GRID_TIMEOUT_MS_MIN = 500;
@@ -32,8 +32,9 @@ const GRID_TIMEOUT_MS_MIN = 500;
 export class Waiter implements Sleeper {
   readonly startMs: number;
   /**
-   * True if the command's timeout is so long that the primary would have delivered any existing element by
-   * then. At the timeout, the gateway can then reply nil without asking the primary.
+   * True if the command's timeout leaves the primary enough time to deliver an element that already exists.
+   * If the primary has delivered none by the timeout, the gateway can assume that the keys are empty, and
+   * reply nil without asking again.
    */
   readonly waitsLong: boolean;
   /** The wait queue sets this field and `ticket`, the waiter's sequence number in the queue. */

@@ -33,8 +33,9 @@ export class MessageWatch {
   #stream = new AbortController();
   #position: string | undefined;
   /**
-   * The log position of the last received batch, or the start position. Heartbeats don't advance it, so the
-   * watch can fall back on it if a failover discards a heartbeat's position.
+   * The log position of the last received changes, or the start position. Unlike `#position`, it does not
+   * advance with the node's heartbeats. If a failover truncates the log before `#position`, the watch tries
+   * to resume from this earlier position.
    */
   #lastMessagePosition: string | undefined;
   #hasStarted = false;
@@ -87,8 +88,9 @@ export class MessageWatch {
       } catch (error) {
         if (signal.aborted) continue;
         if (error instanceof PositionLost && this.#position !== this.#lastMessagePosition) {
-          // A failover has discarded the end of the log, including the position of the last heartbeat. The
-          // position of the last message may have survived, so try to resume from there.
+          // A failover has truncated the log, so the position that the node's last heartbeat reported is
+          // gone. The last message came earlier and may still be in the log, so try to resume from its
+          // position.
           this.#position = this.#lastMessagePosition;
           continue;
         }
@@ -103,8 +105,8 @@ export class MessageWatch {
     const { client, selection } = this.#options;
     const onPosition = (position: string): void => this.#advanceTo(position);
     const batch: Change<Uint8Array>[] = [];
-    // `at(undefined)` ignores the log position that the client has seen so far, which may belong to another
-    // cluster's log.
+    // The client library normally requires a node to have reached the latest log position that it has seen.
+    // `at(undefined)` turns that off, because after a change of URLs the position may be another cluster's.
     const changes = client
       .at(undefined)
       .watchBytes({ ...selection, after: this.#position, onPosition, signal });
@@ -118,8 +120,9 @@ export class MessageWatch {
   }
 
   /**
-   * Delivers the messages in one batch of changes. A message is a set followed directly by a delete of the
-   * same key. A set alone, as an undo or an import may write it, is ignored.
+   * Delivers the pub/sub messages among the changes of one atomic write. A published message appears in the
+   * log as a put of a key, directly followed by its delete. A put without the delete, for example from a data
+   * import or an undo of writes, is not a message.
    */
   #passOn(batch: readonly Change<Uint8Array>[]): void {
     for (const [index, { key, value }] of batch.entries()) {

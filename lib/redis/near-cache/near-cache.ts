@@ -26,7 +26,10 @@ export interface NearCacheOptions extends Pick<CacheLeasePoll, 'borrowerId' | 'n
 /** The near cache's interface to CLIENT TRACKING: the keys that Redis clients are reading or have cached. */
 export interface Tracking {
   has(key: string): boolean;
-  /** Called with keys that clients must drop, because the gateway may not learn of their next change. */
+  /**
+   * Ends the tracking of these keys, which invalidates them in the Redis clients' caches. Called when the
+   * gateway has no cache lease on the keys any more, so the primary would not report their next change.
+   */
   end(keys: Iterable<string>): void;
 }
 
@@ -74,8 +77,9 @@ export class NearCache {
   #lastObsoletePoll = 0;
   #reportedHits = 0;
   /**
-   * An id from the primary's last response. Cache leases are valid only while it stays the same: it changes
-   * with a new epoch or a clock correction. If undefined, the next poll starts afresh, without any leases.
+   * The id under which the primary has granted the current cache leases. The primary changes the id after a
+   * failover or a clock correction, which invalidates all cached keys. If undefined, the gateway has no
+   * leases, and its next poll registers it with the primary afresh.
    */
   #basisId: string | undefined;
   #leaseEndsMs = -Infinity;
@@ -162,8 +166,8 @@ export class NearCache {
   }
 
   /**
-   * Removes the key's cache entry unless it has the given version. The primary does not invalidate an entry
-   * until it has granted the entry's cache lease, so a new entry may be stale.
+   * Drops the key from the cache unless the cached row has the given version. A newly cached row may be
+   * outdated, because the primary sends invalidations for a key only once it has granted a lease on it.
    */
   keepOnly(key: string, version: Version): void {
     if (this.versionOf(key) !== version) this.#copies.giveBack(key);
@@ -179,8 +183,8 @@ export class NearCache {
   }
 
   /**
-   * Counts a read of the key by commands that ran on the primary and turned out to write nothing. The count
-   * decides whether the gateway caches the key.
+   * Counts a read of the key that bypassed this cache, because the gateway forwarded the commands to the
+   * primary, where they wrote nothing. A key is cached once it has been read often enough.
    */
   noteReadOnPrimary(key: string): void {
     this.#readCounts.noteWithoutRow(key);
@@ -249,8 +253,8 @@ export class NearCache {
     const { clock } = this.#options;
     const isUsed = (): boolean => clock.monotonicMs() - this.#usedMs < IDLE_MS;
     this.#phase = 'polling';
-    // Counts consecutive failed polls. After a failure, the gateway registers with the primary afresh, and
-    // the success of that first poll does not reset the count.
+    // Counts the polls that have failed since the last successful regular poll. The poll that follows a
+    // failure only registers the gateway with the primary again, so its success does not reset the count.
     let failureCount = 0;
     const keepsFailing = (): boolean => failureCount >= FAILURES_BEFORE_PAUSE;
     const owesLease = (): boolean => this.#isPenalized && this.#hasLeaseAt(clock.monotonicMs());
@@ -260,8 +264,8 @@ export class NearCache {
       const isAnswered = await this.#poll(wantsLease);
       if (!isAnswered) failureCount += 1;
       else if (!startsOver) failureCount = 0;
-      // After a failed poll, register afresh at once: writes on the primary may be waiting to hear that the
-      // cache was cleared. Back off only if registering fails too, or polls keep failing.
+      // A failed poll clears the cache. Send the next poll at once to tell the primary so, because it may be
+      // delaying writes to keys that were cached. Back off only if that poll fails too, or failures recur.
       if (startsOver && (!isAnswered || keepsFailing())) await this.#pause();
       else if (!wantsLease && !isUsed() && this.#phase === 'polling') this.#phase = 'idle';
     }
@@ -297,8 +301,8 @@ export class NearCache {
   #send(wantsLease: boolean): Promise<CacheLeaseAnswer> {
     const { borrowerId, name, send } = this.#options;
     const basisId = this.#basisId;
-    // The first poll (without a `basisId`) may reach two nodes, so only later polls may request leases on
-    // keys.
+    // Request no keys in the first poll (the one without a `basisId`). The client library may resend a poll
+    // to another node, and a first poll, unlike later polls, could be accepted by both nodes.
     const changes = basisId === undefined ? { offers: [], returns: [] } : this.#copies.takeChanges();
     const hits = this.#counts.hits - this.#reportedHits;
     this.#reportedHits += hits;

@@ -79,16 +79,17 @@ export async function flushAll(session: Session): Promise<void> {
     session,
     indexes.map((index) => ownKeysOf(session, index)),
   );
-  // Delete the stored SCAN cursors too, because they contain key names. A 403 is harmless: an access token
-  // that may not delete cursors can't have stored any.
+  // The gateway stores its SCAN cursors in the cluster, and they contain key names, so delete them too.
+  // Ignore HTTP 403 (forbidden): an access token that may not delete cursors can't have stored any.
   await deleteUnder(session, [{ prefix: cursors.prefix }]).catch((error: unknown) => {
     if (!isShiplogError(error) || error.status !== 403) throw brokenOff(error);
   });
 }
 
 /**
- * Selects the keys that FLUSHALL deletes in one database. Keys that seem to belong to another gateway, whose
- * `--prefix` is nested in this gateway's, are spared, except in the client's selected database.
+ * Selects the keys that FLUSHALL deletes in one database. The database's prefix, such as `redis/42/`, may
+ * also be the `--prefix` of another gateway. So keys that look like another gateway's are kept, unless the
+ * client has selected this database.
  */
 function ownKeysOf({ context, databaseIndex }: Session, index: number): Selection {
   const { prefix } = context.databases.get(index).layout;

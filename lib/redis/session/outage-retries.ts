@@ -1,7 +1,8 @@
 /**
- * Runs a connection's transactions, and retries those of job-queue workers and publishers during a cluster
- * outage. Some writes that were rejected for lack of space are retried too. Waiting is better than failing
- * here: many workers exit on an error reply, and no end user waits for them. See ../README.md.
+ * Runs a connection's transactions. During a cluster outage, it retries the transactions of job-queue workers
+ * and pub/sub publishers. It also retries some writes that were rejected for lack of space. For a worker, a
+ * late reply is better than an error: many workers exit on an error reply, and no end user is waiting for a
+ * background job. See ../README.md.
  */
 import { refusalOf } from '../../base/errors.ts';
 import { isShiplogError } from '../../client/index.ts';

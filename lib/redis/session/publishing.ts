@@ -49,8 +49,8 @@ export async function executePublishing(
     if (refusal === undefined) throw error;
     context.warn(refusal);
     if (commands.some(isPublish)) throw new ReplyError(refusal);
-    // Nothing was written. Run the script again with PUBLISH raising the permission error, so that the script
-    // can catch it.
+    // A script has called PUBLISH, which the access token forbids, so the whole write was rejected. Rerun the
+    // script, and make its PUBLISH call raise the permission error, so that the script can catch it.
     return run({ ...transaction, subscriberCounts: { channels: [], patterns: [], refusal } });
   });
   if (needsSubscriberCounts || counts.some((count) => count > 0)) {

@@ -62,9 +62,10 @@ export interface GatewayContext extends WaitQueueDependencies {
   /** If true, every connection is treated as a job-queue worker, as if it had logged in as `worker`. */
   readonly hasOnlyWorkers: boolean;
   /**
-   * The connections that have sent blocking pops, for each database. Connections that logged in as `worker`
-   * (`declared`) are tracked separately, so that their pops don't give other connections the right to wait
-   * out outages or to use reserved space.
+   * The job-queue workers of each database, that is, the connections that have sent blocking pops. Their pops
+   * can earn other connections in the same set a worker's privileges: waiting through outages, and exceeding
+   * a full quota. Connections that logged in as `worker` (`declared`) form a separate set, so that ordinary
+   * connections gain nothing from their pops.
    */
   readonly workers: Readonly<Record<'declared' | 'detected', WeakMap<Database, BlockingWorkers>>>;
   readonly stats: GatewayStats;
@@ -94,7 +95,10 @@ export function sessionCommand(arity: number, serve: Serve, ...flags: readonly C
   return { arity, flags: ['noscript', 'no_multi', ...flags], keys: NO_KEYS, serve };
 }
 
-/** Defines a command that uses no key. Inside MULTI, it runs just before the commands that use keys. */
+/**
+ * Defines a command that uses no key. It may be queued in MULTI. EXEC runs such commands first, and then runs
+ * the block's other commands as a transaction.
+ */
 export function keylessCommand(arity: number, serve: Serve): Command {
   return { arity, flags: ['noscript'], keys: NO_KEYS, serve };
 }
@@ -118,9 +122,9 @@ export interface ConnectionControl extends Outlet {
   pushAtOnce(encoded: Bytes): void;
   quit(): void;
   /**
-   * Closes the connection unless the client sends more input soon. This frees a client that hangs after a
-   * failed EXEC. On closing, the EXEC's error (`refusal`) is logged, since the client may not have reported
-   * it.
+   * Closes the connection unless the client sends more input soon. phpredis hangs after a failed EXEC, and
+   * closing the connection unblocks it.
+   * @param refusal the EXEC's error. It is logged on closing, because the client may never report it.
    */
   endUnlessUsed(refusal: string): void;
 }

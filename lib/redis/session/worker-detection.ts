@@ -1,6 +1,7 @@
 /**
- * Guesses from a connection's commands whether it belongs to a job-queue worker that has not logged in as
- * `worker`. Workers wait out outages, and may use reserved space to requeue jobs. See ../README.md.
+ * Guesses from a connection's commands whether it belongs to a job-queue worker that has not logged in as the
+ * user `worker`. Workers have two privileges. During an outage, their commands wait instead of failing. When
+ * a storage quota is full, they may use reserved extra space to requeue jobs. See ../README.md.
  *
  * Commands alone can't distinguish a retried job from a new job, so these heuristics only keep the common
  * libraries working with their default settings. Don't add more: any other worker should log in as `worker`.
@@ -19,21 +20,24 @@ const PUSHES = new Set(['lpush', 'rpush', 'xadd']);
 /** A connection is considered to poll a queue if it has sent two pops within this many recent commands. */
 const POLL_COMMANDS = 64;
 /**
- * A write within this many commands after the connection removed a queue element may count as moving that
- * job, rather than adding a new job. Moving a job may use reserved space when a quota is full.
+ * A worker moves a job by removing it from one queue and then adding it to another. The addition counts as a
+ * move only within this many commands after the removal. Unlike a new job, a move may exceed a full quota.
  */
 const STORE_COMMANDS = 8;
 /** A requeued job may be this many times its original size, because queue libraries add fields to it. */
 const JOB_GROWTH_FACTOR = 1.5;
 const POPPED_KEYS_MAX = 128;
 const POPPED_KEY_BYTES_MAX = 256;
-/** A worker is expected to record a job as in progress within this time after popping it. */
+/**
+ * After popping a job, a worker such as Celery's writes a note that the job is in progress. The gateway
+ * expects that write within this time after the pop.
+ */
 const NOTE_MS = 2_000;
 const COUNTED_JOBS_MAX = 128;
 /**
- * When a quota is full, some space is reserved for workers that requeue jobs. A connection that is denied
- * this space again within this time is taken for a producer of new jobs. It stays denied, so that it can't
- * use up the space.
+ * When a quota is full, some space is reserved for workers that requeue jobs. A connection that was denied
+ * this space is treated as a producer of new jobs for this long, and each further denial restarts the period.
+ * So a producer that keeps retrying can't use up the workers' space.
  */
 const SENDER_MS = 10_000;
 
@@ -44,15 +48,15 @@ export class QueueUse {
   readonly #poppedKeys = new Set<Bytes>();
   #commandCount = 0;
   /**
-   * The value of `#commandCount` at the connection's last pop. The next two fields hold its value at the pop
-   * before that, and at the last removal of an element.
+   * When the connection last popped from a queue, as a value of `#commandCount`. Likewise, `#previousPop`
+   * marks the pop before that, and `#lastRemoval` the last command that actually removed an element.
    */
   #lastPop = -Infinity;
   #previousPop = -Infinity;
   #lastRemoval = -Infinity;
   /**
-   * How many bytes the connection may write into the space that a full quota reserves for requeued jobs.
-   * Removing queue elements increases the amount.
+   * The connection's allowance for requeuing jobs: how many bytes it may add to queues although the storage
+   * quota is full. The connection earns the allowance by removing queue elements.
    */
   #creditBytes = 0;
   #hasStoredSinceRemoval = false;
@@ -68,8 +72,9 @@ export class QueueUse {
   }
 
   /**
-   * Decides whether a transaction runs as a `worker`, which may use reserved space, or as a `sender` of new
-   * jobs. If it stores a job that was just removed, its size is deducted from `#creditBytes`.
+   * Classifies a transaction as coming from a job-queue `worker`, which may exceed a full quota, or from a
+   * `sender` of new jobs, which may not. If the transaction requeues a job that the connection has just
+   * removed, the job's size is deducted from the connection's allowance (`#creditBytes`).
    */
   claimRole(commands: readonly Argv[]): QueueRole {
     if (this.#hasJustRemoved && this.#spendCredit(storedBytesOf(commands))) return 'worker';
@@ -83,17 +88,17 @@ export class QueueUse {
   }
 
   /**
-   * Records a finished transaction's pops, and credits the removed bytes so that the connection can requeue
-   * the job. If the primary does not report the removed size, the credit is unlimited, so that no job is
-   * lost.
+   * Records what a finished transaction has removed from queues. The removed bytes raise `#creditBytes`, so
+   * that the connection can requeue the job even if the quota is full. If the primary does not report the
+   * removed size, the allowance is unlimited, because a rejected requeue would lose the job.
    */
   noteResult({ dequeue, keys, transaction, removedBytes = Infinity }: Readonly<PendingTransaction>): void {
     if (dequeue === undefined) return;
     if (dequeue !== 'removed') this.notePop(keys);
     if (dequeue === 'asked') return;
-    // Removed bytes earn credit for writing beyond a full quota. Credit accumulates only over consecutive
-    // removals. Otherwise a rate limiter, which alternately removes and adds entries, could save up enough
-    // credit to enqueue a new job beyond the quota.
+    // Reset the allowance for writing beyond a full quota, unless this removal closely follows another with
+    // no addition in between. Otherwise a rate limiter, which alternately removes and adds elements, could
+    // save up enough allowance for its connection to enqueue a new job beyond the quota.
     if (this.#hasStoredSinceRemoval || !this.#hasJustRemoved) this.#creditBytes = 0;
     this.#creditBytes += JOB_GROWTH_FACTOR * Math.max(0, removedBytes - storedBytesOf(transaction.commands));
     this.#hasStoredSinceRemoval = false;
@@ -161,7 +166,8 @@ export class BlockingWorkers {
 
   /**
    * Returns true if a write that was rejected for lack of space may be retried in the space reserved for
-   * job-queue workers. Each job that a blocking pop has delivered allows one retry.
+   * job-queue workers. The write might be requeuing a popped job, so one retry is granted for each job that a
+   * blocking pop has delivered in this database.
    */
   redeemJob(connection: QueueUse): boolean {
     const nowMs = this.#clock.monotonicMs();

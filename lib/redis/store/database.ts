@@ -15,11 +15,15 @@ export interface ReadRequest {
   readonly keys: Argv;
   readonly needsValues: boolean;
   /**
-   * The maximum number of keys to read. If it is at most `LIMITS.readKeysMax`, the read is never split, and
-   * fails if the values don't fit into one response.
+   * The read fails if it has more keys than this. A limit above `LIMITS.readKeysMax` (the most keys in one
+   * request) also allows splitting the read into several requests. Otherwise all values must fit one
+   * response.
    */
   readonly keysMax: number;
-  /** If true, the read is left out of the read counts that decide which keys the gateway caches. */
+  /**
+   * If true, rows read from a node are not added to the gateway's cache of frequently read keys (the near
+   * cache), and the read does not count towards a key's read frequency.
+   */
   readonly skipsNearCache?: boolean;
   /** Called with the number of bytes read so far, for memory accounting. */
   readonly hold?: (bytes: number) => void;
@@ -97,8 +101,8 @@ export class Database {
         copies.map(({ item }) => (needsValues ? item : item && { ...item, value: '' })),
       );
     }
-    // None of these keys had expired when it was read, so the transaction's time must precede every expiry
-    // time.
+    // Choose the time that the commands see as "now". Keep it before the earliest expiry among the rows, so
+    // that a key that was live when it was read does not appear expired.
     const nowMs = Math.min(await this.cluster.nowMs(), earliestDeadlineMs - 1);
     return { items, nowMs, isSnapshot: partCount <= 1 };
   }
@@ -141,8 +145,8 @@ export class Database {
     options: CallOptions,
     take: (start: number, items: readonly (StoredItem | undefined)[]) => void,
   ): Promise<void> {
-    // Use a single request if possible, because that gives a snapshot. If the keys don't fit, use small
-    // requests.
+    // Read all keys in one request if possible, because that gives a consistent snapshot. With too many keys
+    // for one request, there is no snapshot anyway, so read them in small chunks.
     const size = keys.length > LIMITS.readKeysMax ? COMMAND_LIMITS.partKeys : LIMITS.readKeysMax;
     const parts = { size, mayShrink: keysMax > LIMITS.readKeysMax, needsValues };
     return this.#readInParts(storedKeys, parts, options, (start, entries) => {

@@ -28,8 +28,8 @@ export class PageCache {
   }
 
   /**
-   * Evicts replaced pages early, so that a frequently written collection does not fill the cache with old
-   * pages.
+   * Records the pages that a write to a collection has made obsolete, and evicts all but the most recent of
+   * them. A frequently written collection would otherwise fill the cache with obsolete pages.
    */
   noteReplaced(ids: readonly string[]): void {
     this.#replacedIds.push(...ids);

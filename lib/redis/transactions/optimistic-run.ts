@@ -26,31 +26,33 @@ import { ReadSet } from './read-set.ts';
 export interface Contention {
   readonly attemptsMax: number;
   /**
-   * Adds the transactions that have queued on the same keys to the group's next attempt. A group of
-   * transactions on unrelated keys omits this function. It then does not reserve keys on the primary either,
-   * because waiting for one busy key would delay the whole group.
+   * Called before a retry, to add the transactions that have meanwhile queued for the same keys to the group.
+   * Undefined if the group's transactions use unrelated keys. Such a group also never asks the primary to
+   * reserve its keys, because waiting for one busy key would delay all its transactions.
    */
   readonly admitFollowers?: (() => void) | undefined;
   /** Restarts the timeouts of the transactions that are queued behind the group. */
   readonly noteProgress?: (() => void) | undefined;
   /**
-   * If true, the run gives up as soon as it finds that the transactions would write, so that the caller can
-   * send them to the primary instead.
+   * If true, `OptimisticRun.run` returns false as soon as it finds that the transactions would write. The
+   * caller can then have the primary execute them instead of the gateway.
    */
   readonly onlyReads?: boolean | undefined;
 }
 
 /**
- * The result of one attempt. An `incomplete` attempt lacked some rows or had to wait for a lock, and is repeated
- * without counting as a conflict. `whole-read` moves the work to the thread for large reads.
+ * The result of one attempt to read, evaluate and commit the transactions. Besides `done` and `conflict`:
+ * - `given-up`: the `onlyReads` option has stopped the attempt.
+ * - `whole-read`: the commands are too heavy for the main thread, and restart in the thread for large reads.
+ * - `incomplete`: rows were missing, or a key was locked. The retry does not count as a conflict.
  */
 type Outcome = 'done' | 'given-up' | 'whole-read' | 'incomplete' | 'conflict';
 
 const PAUSE_MS_MAX = 10;
 const PROGRESS_INTERVAL_MS = 500;
 /**
- * The gateway warns of a script that takes longer than this, because its client may hold a lock, which
- * commonly expires after 30 seconds.
+ * The gateway logs a warning if a script takes longer than this. Applications often run a script while they
+ * hold a Redis lock with a TTL of 30 seconds, which could expire before the script ends.
  */
 const SLOW_SCRIPT_MS = 20_000;
 /**
@@ -111,7 +113,8 @@ export class OptimisticRun {
   }
 
   /**
-   * Resolves the result of each transaction. Returns false if it gave up because of `onlyReads`.
+   * Runs the transactions, and resolves the `result` promise of each. Returns false instead if the
+   * `onlyReads` option is set, and the transactions turn out to write or to need the thread for long scripts.
    * @throws SplitAndRetry; the errors of the client library.
    */
   async run(): Promise<boolean> {
@@ -165,8 +168,8 @@ export class OptimisticRun {
       if (!this.#reservation.isHeld) {
         await sleep(clock, random.uniform() * Math.min(conflictCount, PAUSE_MS_MAX));
       }
-      // Let queued transactions join the retry, unless it runs a long script. The script may need more keys
-      // than fit into one request, which is allowed only for a transaction that runs alone.
+      // Let transactions that are queued on the same keys join the retry, except alongside a long script.
+      // Such a script may have to commit in several requests, which requires that it runs alone.
       else if (!this.#usesLongThread) admitFollowers?.();
     }
     return 'done';
@@ -202,13 +205,14 @@ export class OptimisticRun {
       const transactions = this.#transactions.filter(isAwaited);
       const evaluation = await this.#evaluate(transactions, { ...rows, nowUs });
       if (evaluation === undefined) return 'whole-read';
-      // Normally TIME returns a time after the latest read, so that no row is newer. But a script that builds
-      // keys from TIME would then ask for a new key in each attempt, so reuse the first attempt's time.
+      // Each attempt normally gets a fresh value for TIME, so that no row seems to come from the future. But
+      // a script that builds key names from TIME would then need another unloaded key in every attempt, and
+      // never finish. So if it used TIME and lacked data, evaluate it again with the first attempt's time.
       if (evaluation.usesTime && nowUs !== firstUs && readSet.fallsShortOf(evaluation)) nowUs = firstUs;
       else if (readSet.growFor(evaluation)) {
-        // A script with very many keys runs several times: early runs discover its keys, and the final run is
-        // committed. The final run takes seconds, in which another writer would surely change a busy key. So
-        // reserve the keys for the final run only.
+        // A script with very many keys runs several times: early runs discover its keys, and only the final
+        // run is committed. That run takes seconds, so reserve the keys for it, or another writer would
+        // surely change one. While keys are still being discovered (`isCutShort`), let other writers proceed.
         if (readSet.isCutShort) this.#reservation.giveBack();
         else if (evaluation.bulk !== undefined && !this.#holdsLocks) await this.#holdKeys(rows, evaluation);
         return readSet.isBulkRead && !this.#isWholeRead ? 'whole-read' : 'incomplete';
@@ -292,7 +296,10 @@ export class OptimisticRun {
     }
   }
 
-  /** Reserves the keys that the transactions declare or write. Returns false if one has already changed. */
+  /**
+   * Asks the primary to hold back other writers of the keys that the commands name or write. Returns false if
+   * one of these keys has changed since it was read.
+   */
   #holdKeys(rows: Rows, evaluation: Evaluation): Promise<boolean> {
     const declaredKeys = this.#transactions.flatMap((pending) => pending.keys);
     return this.#reservation.hold(declaredKeys, rows, evaluation);
@@ -316,8 +323,8 @@ export class OptimisticRun {
     await pause();
     if (!transactions.every(isAwaited)) return undefined;
     const sizeWarnings = checkSizes(rows, writes, sizeWatch.bytesMax);
-    // Rows from several requests are not a snapshot, so even a read-only transaction checks that they are
-    // unchanged.
+    // If the rows were read in several requests, a write may have come in between. So even a read-only
+    // transaction must then ask the primary to check that the rows are unchanged.
     const needsChecks = reads.size > 0 && !rows.isSnapshot && !this.#readSet.isBulkRead;
     if (bulk !== undefined) {
       if (!(await this.#bulkCommitOf(transactions[0]!).commit(rows, { ...evaluation, bulk }))) {
@@ -331,12 +338,12 @@ export class OptimisticRun {
       const { pagesAhead, guarded } = planCommit(layout, rows, evaluation);
       await pause();
       const claiming = this.#reservation.claim(Array.from(writes.keys(), (key) => layout.storedKey(key)));
-      // Other transactions of this gateway are writing the same keys, so wait for them and start a new
-      // attempt. A new attempt also restarts the stopwatch that decides for how long keys are reserved after
-      // a conflict, so the wait does not inflate that time.
+      // Other transactions of this gateway are writing the same keys, so wait for them. Then start a new
+      // attempt, so that the wait is not measured as work: after a conflict, the attempt's duration
+      // determines for how long the primary holds back other writers.
       if (claiming !== undefined) return claiming.then(() => 'incomplete');
-      // Reserve the keys before uploading pages, because a conflict in the final batch would waste the
-      // upload.
+      // A large write uploads collection pages ahead of the request that commits it. A conflict at the commit
+      // would waste that upload, so first reserve the keys against other writers.
       if (pagesAhead.length > 0 && !(await this.#holdKeys(rows, evaluation))) return 'conflict';
       for (const makeBatch of pagesAhead) {
         await cluster.write(makeBatch(), this.#options);

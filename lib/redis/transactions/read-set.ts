@@ -29,13 +29,15 @@ import type { ListingRequest, ListingResult, Rows, StoredItem } from '../../eval
  */
 const FEW_KEYS = 8;
 /**
- * A script that still lacks data after this many attempts probably follows a chain, where each row names the
- * next key. It then moves to the thread that fetches rows on demand.
+ * A script is rerun after the gateway has loaded the rows that it lacked. If that happens this many times,
+ * the script probably follows a chain in which each row names the next key. The script then moves to the
+ * thread for long scripts, which fetches missing rows while the script runs.
  */
 const GROWTHS_MAX = 4;
 /**
- * A script that needs this many page fetches moves to the thread for long scripts. A single lookup needs one
- * fetch for each level of a collection's tree, and a write may also need a neighbouring page.
+ * A script moves to the thread for long scripts once it has been rerun this many times to load missing pages
+ * of large collections. The limit leaves room for one ordinary access, which needs a rerun for each level of
+ * the collection's page tree, and for a write possibly another for a neighbouring page.
  */
 const PAGE_MISSES_MAX = 6;
 /**
@@ -49,8 +51,9 @@ const SHORT_SCRIPT_BYTES = MIB;
  */
 const FEW_REMOVALS = 64;
 /**
- * In its first run, a long script may pause this many times to fetch a missing row. Further missing keys are
- * only collected, and then fetched together for the next run, which saves round trips.
+ * In its first run, a long script may pause this many times while the gateway fetches a row for it. After
+ * that, the script continues without the missing rows. The gateway then fetches them all at once and reruns
+ * the script, which saves round trips.
  */
 const FIRST_WAITS_MAX = 64;
 /**
@@ -91,8 +94,8 @@ export class ReadSet {
   readonly #scriptBatchKeys: number | undefined;
   #changedKeys: readonly Bytes[] = [];
   /**
-   * Whether reads first wait for this gateway's writes in flight. False once a script has locked its keys on
-   * the primary, because the writes in flight may themselves be waiting for the locks.
+   * Whether a read first waits for this gateway's unfinished writes to the same keys. False once a script has
+   * locked its keys on the primary: those writes may be blocked by the locks, so waiting could deadlock.
    */
   #awaitsWrites = true;
   #bulkId: string | undefined;
@@ -100,8 +103,8 @@ export class ReadSet {
   #waitsMax = FIRST_WAITS_MAX;
   #unreadMax: number = LIMITS.readKeysMax;
   /**
-   * The number and total size of the rows fetched on demand. They count as used memory, because the worker
-   * thread keeps them between the runs of a script with very many keys.
+   * The number and total size of the rows that a script has fetched while running. They count against the
+   * memory budget, because the worker thread caches them for reruns if the script has very many keys.
    */
   #kept = { count: 0, bytes: 0 };
   #needsValues: boolean;
@@ -132,8 +135,8 @@ export class ReadSet {
     this.#scriptBatchKeys = scriptBatchKeys;
     this.#options = options;
     this.pages = new ReadPages(this.#database, pageCache, options);
-    // Read keys up front only for scripts and WATCH. Other commands are cheap to evaluate once without any
-    // rows, which shows which keys they really read.
+    // Prefetch keys only for transactions with a script or WATCH. The others first get a cheap dry run
+    // without any data, which reveals the keys that their commands really need to read.
     const foreseen = transactions.filter((pending) => pending.hasScript || pending.transaction.watched?.size);
     this.#keys = new Set(foreseen.flatMap((pending) => pending.keys));
     this.#hasManyScripts = foreseen.some(
@@ -145,8 +148,9 @@ export class ReadSet {
   }
 
   /**
-   * True if scripts should use the thread for long scripts: they read a lot, or restarting them for each
-   * missing row would take quadratic time.
+   * True if the scripts should run in the thread for long scripts, which fetches missing rows on demand. This
+   * applies if they read a lot of data, or keep asking for further rows. The ordinary thread would rerun a
+   * script from its start for each further row, which takes quadratic time.
    */
   get isForLongScript(): boolean {
     const growsSlowly = this.#growthCount >= GROWTHS_MAX || this.#pageMissCount >= PAGE_MISSES_MAX;
@@ -160,16 +164,16 @@ export class ReadSet {
   }
 
   /**
-   * True if the keys may be read and committed in several requests. Only a single atomic transaction may do
-   * so, because a group or a pipeline can be split into smaller transactions instead.
+   * True if the keys may be read and committed in several requests. This is a last resort for one transaction
+   * that must stay atomic. Several transactions, or a pipeline, are instead split up and retried separately.
    */
   get #allowsParts(): boolean {
     return this.#transactions.length === 1 && this.#transactions[0]!.transaction.isDivisible !== true;
   }
 
   /**
-   * True if a single read-only command, such as SUNION, reads more keys than one request could check for
-   * concurrent changes. The command then does not see a consistent snapshot.
+   * True if a single read-only command, such as SUNION, reads too many keys to verify in one request that
+   * they are unchanged. The gateway then skips that check, so the command may not see a consistent snapshot.
    */
   get isBulkRead(): boolean {
     if (this.#keys.size <= LIMITS.batchOperationsMax || this.#transactions.length > 1) return false;
@@ -184,8 +188,8 @@ export class ReadSet {
     this.#pageMissCount = 0;
     this.#hasFetched = false;
     const keysMax = this.#allowsParts ? LIMITS.batchOperationsMax : LIMITS.readKeysMax;
-    // Read the keys that are only deleted first, so that the other keys have less time to change before the
-    // commit.
+    // Start with the keys that the commands merely delete. Reading the other keys last leaves concurrent
+    // writers less time to change them before the commit, which would cause a conflict.
     const removed =
       this.#removedKeys.size > 0 && (await this.#read(this.#removedKeys, { needsValues: false, keysMax }));
     const kept = await this.#read(this.#keys, {
@@ -220,9 +224,10 @@ export class ReadSet {
     const keyCount = this.#keys.size + this.#removedKeys.size;
     for (const key of unread) (hasManyRemovals && removed.has(key) ? this.#removedKeys : this.#keys).add(key);
     const hasGrown = this.#keys.size + this.#removedKeys.size > keyCount;
-    // Rows that a script fetched one by one are not a consistent snapshot, so the script normally runs again
-    // on rows that are read together. A script with more keys than one request may hold (`bulk`) can't get a
-    // snapshot. Instead, the primary checks at commit that its rows are unchanged.
+    // Decide whether missing data forces another evaluation. Rows that a script fetched one by one normally
+    // do, because only rereading them together gives a consistent snapshot. The exception is a script with
+    // too many keys for one request (`bulk`): the primary instead checks at commit that its rows are
+    // unchanged.
     const hasMissed =
       hasGrown || missingListings.size > 0 || (bulk ? evaluation.isIncomplete : this.#hasFetched);
     const hasScript = this.#transactions.some((pending) => pending.hasScript);
@@ -240,8 +245,9 @@ export class ReadSet {
   }
 
   /**
-   * Call this when the primary has locked a script's keys. The script's next run reads `changedKeys` again,
-   * because they were written before they were locked.
+   * Call this when the primary has locked a script's keys against other writers.
+   * @param changedKeys the keys that others wrote after the script had read them, but before they were
+   *   locked. The script's next run reads them again.
    */
   noteLocked(changedKeys: readonly Bytes[]): void {
     this.#changedKeys = changedKeys;
@@ -249,8 +255,8 @@ export class ReadSet {
   }
 
   /**
-   * Fetches the collection pages that an evaluation needed but did not have. @throws the errors of
-   * `ReadPages.load`.
+   * Fetches the collection pages that an evaluation needed but did not have.
+   * @throws the errors of `ReadPages.load`.
    */
   async fetchPages({ items }: Rows, { missingPages }: Evaluation): Promise<void> {
     this.#pageMissCount += 1;
@@ -276,8 +282,9 @@ export class ReadSet {
   }
 
   /**
-   * Returns the evaluation options for a large read, such as HGETALL. The thread receives the pages that are
-   * in memory in chunks, and reports all other pages as missing, so that they can be fetched together.
+   * Returns the options for evaluating a large read, such as HGETALL, in a worker thread. The thread requests
+   * the collection's pages in chunks, but gets only those that the gateway has in memory. It reports the rest
+   * as missing, so that the gateway can fetch them from the cluster together.
    */
   optionsForWholeRead(): EvaluationOptions {
     const fetch: Fetch = async (miss) => ({
@@ -317,9 +324,10 @@ export class ReadSet {
   };
 
   /**
-   * Adjusts the limits for a script's next run. If the script hit the limit on missing keys, that limit
-   * grows. If only a few keys were missing, each row probably names the next key, so the script may fetch
-   * more rows on demand.
+   * Raises the limits for the next run of a script that asked for keys that were not loaded:
+   * - If the script was stopped for asking for too many such keys, it may ask for more (`#unreadMax`).
+   * - If it fetched rows on demand and left only a few keys missing, each row probably names the next key.
+   *   Such rows can't be loaded together, so the script may fetch more of them on demand (`#waitsMax`).
    */
   #adaptTo({ unreadCount, bulk }: Evaluation): void {
     this.#exceedsBatch ||= bulk !== undefined && bulk.keyCount > COMMAND_LIMITS.partKeys;

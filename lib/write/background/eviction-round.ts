@@ -1,13 +1,14 @@
 /**
- * Brings the keys under one prefix below their size limit (the bound), by evicting the least recently
- * written.
+ * Brings the keys under one prefix below their size limit (the bound), by evicting the least recently written
+ * keys.
  *
- * The table has no index by LSN, so an eviction run scans the prefix twice, in short slices:
+ * The LSN of a key's last write gives its age. The table has no index by LSN, so an eviction scans the prefix
+ * twice, in short slices:
  * - The first scan sums the sizes of the keys and samples their LSNs, which gives a cut-off LSN.
  * - The second scan deletes the keys that were last written at or before the cut-off.
  *
- * Neither scan keeps a list of keys. So one run can free any amount, and faster writers only make runs
- * larger.
+ * Neither scan keeps a list of keys, so memory does not limit how much one eviction can free. If clients
+ * write faster, each eviction simply deletes more keys.
  */
 import type { Clock } from '../../env/time/clock.ts';
 import { whileOverloaded } from '../../env/time/while-overloaded.ts';
@@ -57,8 +58,8 @@ export const HEADROOM_SHARE = 0.05;
 
 /**
  * If keys that are exempt from eviction take more than this share of the size limit, enforcing the limit
- * would evict nearly all other keys. The evictable keys then get `CROWDED_ROOM_SHARE` of the limit to
- * themselves.
+ * would evict nearly all other keys. So the total may then exceed the limit: the evictable keys may use
+ * `CROWDED_ROOM_SHARE` of the limit, on top of what the exempt keys use.
  */
 const CROWDED_SHARE = 0.9;
 const CROWDED_ROOM_SHARE = 0.5;
@@ -83,8 +84,8 @@ export class EvictionRound {
   }
 
   /**
-   * Evicts keys, and resolves once SQLite has applied the deletes. Until then the measured size is unchanged,
-   * so another run would evict the same amount again.
+   * Evicts keys, and resolves once SQLite has applied the deletes. The measured size of the prefix drops only
+   * then, so a second eviction that started any earlier would free the same excess again.
    */
   async run(): Promise<RoundOutcome> {
     const { table } = this.#dependencies;
@@ -151,8 +152,8 @@ export class EvictionRound {
   }
 
   /**
-   * Deletes the keys atomically, except those that were written after `foundAtLsn`. If the root of a large
-   * collection is skipped, its pages are kept too.
+   * Deletes the keys atomically, except those that were written after the scan selected them (at
+   * `foundAtLsn`). If that exception keeps a large collection's key, the pages with its members are kept too.
    */
   async #delete(keys: readonly string[], foundAtLsn: number): Promise<void> {
     const { table, groupCommit, clock } = this.#dependencies;

@@ -13,15 +13,19 @@ export interface PageHold extends Disposable {
   readonly roots: Set<string>;
 }
 
-/** Gateways of release 0.31 store a short-lived marker under this page id. The marker is not a real page. */
+/**
+ * Gateways of release 0.31 write a temporary key that looks like a page with this id, but holds no part of
+ * the collection. That key is exempt from the checks on a page's content and TTL.
+ */
 const MARKER_ID = '0'.repeat(PAGE_ID_LENGTH);
 
 export class PageKeeper {
   readonly #holds = new Set<PageHold>();
 
   /**
-   * Returns a handle that pins collections' pages against deletion. A writer that sends pages before their
-   * root keeps the handle until it has written the root.
+   * Returns a handle that protects the pages of the collections in its `roots` set from deletion. A writer
+   * that stores pages first keeps the handle until it has written the root key that references them. Until
+   * then, the pages are unreferenced, and could be deleted as garbage.
    */
   hold(): PageHold {
     const hold = { roots: new Set<string>(), [Symbol.dispose]: () => void this.#holds.delete(hold) };
@@ -74,8 +78,9 @@ function harmOf(operation: DataOperation, change: PagedChange): string | undefin
 }
 
 /**
- * Returns true if all pages that a collection's new root references exist. Only newly referenced pages are
- * checked, because referenced pages can't be deleted.
+ * Returns true if every page of the collection will exist after the write to its root key. Only the pages
+ * that the write adds to the tree are checked. The others must exist, because `PageKeeper` refuses to delete
+ * a page that is in use.
  */
 function hasItsPages(rootKey: string, change: PagedChange): boolean {
   const { keys, isComplete } = change.treeOf(rootKey).added;
@@ -93,8 +98,8 @@ function isNeeded(pageKey: string, change: PagedChange): boolean {
 }
 
 /**
- * Returns true if the page has a TTL. Reads hide it once it expires, so blocking its delete would protect
- * nothing.
+ * Returns true if the page has a TTL. Such a page is not protected against deletion, because it would
+ * disappear at its expiry anyway.
  */
 function expires(pageKey: string, change: PagedChange): boolean {
   return (change.rowBefore(pageKey)?.expiresAtMs ?? null) !== null;

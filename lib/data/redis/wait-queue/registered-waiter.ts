@@ -23,8 +23,8 @@ type State = 'idle' | 'scheduled' | 'running' | 'rescheduled';
 type StateEvent = 'wake' | 'start' | 'finish';
 
 const TRANSITIONS: Readonly<Record<State, Partial<Record<StateEvent, State>>>> = {
-  // The blocked command waits for one of its keys to change. It can also go straight to `running`, if another
-  // request on the same key is evaluated and takes the command into its batch.
+  // The blocked command waits for one of its keys to change. It skips `scheduled` if it is evaluated together
+  // with another request on the same key, as when a BRPOP joins the batch of an LPUSH.
   idle: { wake: 'scheduled', start: 'running' },
   // The blocked command is queued in the scheduler, and will be evaluated in an upcoming batch.
   scheduled: { start: 'running' },
@@ -56,7 +56,8 @@ export class RegisteredWaiter extends RedisCall {
   /** True once the command has found no element and blocked. */
   #hasWaited = false;
   /**
-   * True if the blocked command was due to check its keys for an element, and the check has not completed.
+   * True from the start of a scheduled evaluation until it finds that the command's keys have no element. If
+   * the evaluation fails before that, the flag stays set and causes a retry (see `needsRetry`).
    */
   #isCheckPending = false;
   #waiterCount = 1;
@@ -88,14 +89,17 @@ export class RegisteredWaiter extends RedisCall {
   }
 
   /**
-   * True if the blocked command must be evaluated again, because its last evaluation did not establish
-   * whether it has a reply.
+   * True if the blocked command must be evaluated again, because it is still unknown whether its keys have an
+   * element, or whether an earlier attempt has already popped one.
    */
   get needsRetry(): boolean {
     return !this.isAnswered && (this.#isCheckPending || this.mayHaveRecord);
   }
 
-  /** The number of clients that are blocked on this command, as last reported by their gateway. */
+  /**
+   * The number of blocked clients that this waiter represents, as last reported by their gateway. A gateway
+   * may register one waiter for several clients that have sent the same command.
+   */
   get waiterCount(): number {
     return this.#waiterCount;
   }
@@ -112,7 +116,8 @@ export class RegisteredWaiter extends RedisCall {
   }
 
   /**
-   * Prepares the command for evaluation in a batch. @param keys the keys from which it may pop in that batch.
+   * Prepares the command for evaluation in a batch.
+   * @param keys the keys from which it may pop in that batch.
    */
   enterBatch(keys: Argv): void {
     // A new blocking command is tried once even if its gateway has already cancelled it. Otherwise a command
@@ -134,8 +139,8 @@ export class RegisteredWaiter extends RedisCall {
   }
 
   /**
-   * Ends the blocked command without a reply. If an evaluation is running or scheduled, the command may still
-   * get a reply.
+   * Requests that the blocked command end without a result. An evaluation that is already running or
+   * scheduled finishes first. If it pops an element, the command returns that element despite the request.
    */
   cancel(reason: CancelReason): void {
     this.#cancelReason ??= reason;
@@ -155,23 +160,26 @@ export class RegisteredWaiter extends RedisCall {
   }
 
   /**
-   * Resolves with false if the command would pop an element for a gateway that may have died before
-   * `monotonicMs`.
+   * Resolves with true if the command pops nothing, or if its gateway was still polling at about
+   * `monotonicMs`. An element that is popped for a dead gateway would be lost.
    */
   async mayBeServedAt(monotonicMs: number): Promise<boolean> {
     return !this.#dequeues || this.#session.wasAliveAt(monotonicMs);
   }
 
   /**
-   * Notes that the command stays blocked: there is no element for it, and no idempotency record of an earlier
-   * pop.
+   * Call this when an evaluation leaves the command blocked: its keys have no element, and no earlier attempt
+   * of the command has popped one (which would have left an idempotency record).
    */
   noteWaiting(): void {
     this.#hasWaited = true;
     this.#isCheckPending = this.mayHaveRecord = false;
   }
 
-  /** Notes that a failed batch may have committed this pop, so an idempotency record may exist. */
+  /**
+   * Call this when the command's batch has failed, but may still have been committed. The next evaluation
+   * must then check the command's idempotency record, so that it does not pop a second element.
+   */
   noteInDoubt(): void {
     this.mayHaveRecord = true;
   }

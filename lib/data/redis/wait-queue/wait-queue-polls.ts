@@ -79,9 +79,9 @@ export class WaitQueuePolls {
   }
 
   /**
-   * Waits until cache writes that were acknowledged before their commit are visible to reads. A new blocking
-   * command could otherwise miss an acknowledged write: a command that finds no element commits nothing, so
-   * no conflict check would catch its stale read.
+   * Waits until asynchronous cache writes (fills), which the primary acknowledges before it commits them, are
+   * visible to reads. A new blocking command could otherwise read data from before an acknowledged write.
+   * Conflict checks would not catch that: they run at commit, and a command that blocks commits nothing.
    */
   #untilFillsShown({ places }: PollWrite): Promise<void> | undefined {
     const { groupCommit } = this.#dependencies.commits.target();
@@ -108,8 +108,8 @@ export class WaitQueuePolls {
     this.#followed ??= {
       engine,
       stop: engine.committer.onCommitted((batches) => {
-        // A demoted primary drops its blocked commands. If it is promoted again, it must not serve commands
-        // that another primary has finished in the meantime.
+        // If this node is no longer the primary, drop all blocked commands. The new primary will serve them,
+        // so this node would serve them a second time if it kept them and were promoted again.
         if (this.#isPrimary()) this.#dependencies.waitQueues.noteCommit(batches);
         else this.endAll();
       }),
@@ -143,9 +143,9 @@ export class WaitQueuePolls {
     }
     call.outcome.then(
       (outcome) => session.noteOutcome(id, outcome),
-      // A demoted primary can't tell whether the blocked command has popped an element, so it ends the
-      // gateway's polling session and the gateway asks the new primary. After any other error, the gateway
-      // runs the command itself.
+      // After `not-primary`, this node can't tell whether the command's pop was committed. End the polling
+      // session, so that the gateway asks the new primary. Report any other error as `FAILED`, which tells
+      // the gateway to run the command itself.
       (error: unknown) =>
         isShiplogError(error, 'not-primary') ? session.end() : session.noteOutcome(id, FAILED),
     );
@@ -170,8 +170,8 @@ export class WaitQueuePolls {
 
 /**
  * Builds the response to a gateway's poll for the results of its blocked commands. A result that wrote
- * nothing gets the latest visible LSN, so that the response is delayed, like a read, while this node can't be
- * sure that it is still the primary.
+ * nothing has no LSN of its own, so it gets the latest visible LSN, as a read does. Having an LSN makes the
+ * response wait until this node is sure that it is still the primary, which prevents stale results.
  */
 function answerOf(session: string, outcomes: readonly NamedOutcome[], engine: Engine): RedisOutcome {
   const lsns = outcomes.map(([, { lsn }]) => (typeof lsn === 'number' ? lsn : engine.visibleLsn));
