@@ -70,8 +70,8 @@ export type WorkerWrite = 'declared' | 'dequeue' | 'bookkeeping';
  */
 export interface TightQuota {
   /**
-   * Classifies the request as a kind of write with which a queue worker may exceed the quota. Returns
-   * undefined for any other request.
+   * Checks whether the request is one that a job queue's worker needs to make progress, such as a dequeue,
+   * and so may exceed the quota. Returns the kind of write if so, and undefined otherwise.
    * @throws ShiplogError `quota-exceeded` if the request pushes to a list, and the quota has no room for the
    *   push.
    */
@@ -83,8 +83,9 @@ export type Origin = Pick<Commit, 'isMerged' | 'role'>;
 /** A request whose operations are written atomically, with consecutive LSNs. */
 export interface Commit extends ResultCallbacks<CommitOutcome> {
   /**
-   * True for a client's batch, which gets a log frame of its own, and an idempotency record with a result for
-   * each operation. Other requests share frames.
+   * True if the client sent the operations as a batch. A batch is logged in a frame (the log's checksummed
+   * unit) of its own, whereas other requests may share one. Its idempotency record, from which retries are
+   * answered, has a result for each operation.
    */
   readonly isBatch: boolean;
   /**
@@ -100,8 +101,9 @@ export interface Commit extends ResultCallbacks<CommitOutcome> {
    */
   readonly request?: AliasedRequest | undefined;
   /**
-   * Set instead of `request` if these operations combine several requests. If any of the requests already has
-   * an idempotency record, nothing is written, and the outcome is `precondition-failed` at the index -1.
+   * Set instead of `request` if the operations come from several client requests, each with its own
+   * idempotency key. If the node has already executed one of them, nothing is written. The outcome is then
+   * `precondition-failed` with `index` -1, since no particular operation has failed.
    */
   readonly sharedBy?: readonly SharingRequest[];
   /**
@@ -110,8 +112,9 @@ export interface Commit extends ResultCallbacks<CommitOutcome> {
    */
   readonly reachedQuota?: ReachedQuota | undefined;
   /**
-   * Set if the client's quota is nearly full, so that pushes to lists can be rejected early. Only batches
-   * need it, because gateways and imports write lists only in batches.
+   * Set if the client's quota is nearly full. Pushes to lists may then be rejected already, to leave room for
+   * the workers that drain job queues. Only batch requests need this field, because gateways and imports
+   * write lists in no other way.
    */
   readonly tightQuota?: TightQuota | undefined;
   /**
@@ -122,13 +125,14 @@ export interface Commit extends ResultCallbacks<CommitOutcome> {
   /** Whether the Redis client is a worker or a producer of a job queue. Only Redis gateways set this. */
   readonly role?: QueueRole | undefined;
   /**
-   * The pages of a large collection, as the caller has already traversed them. The traversal lets
-   * `PageKeeper` verify that the deleted pages are unreferenced without traversing the whole tree again.
+   * Set if the request deletes unreferenced pages of a large collection, which the caller has found by
+   * traversing the collection's tree. `PageKeeper` must verify that no deleted page is still in use, and
+   * reuses this result of the traversal instead of repeating it.
    */
   readonly walkedTree?: WalkedTree | undefined;
   /**
-   * Returns true if the condition at this index can never hold again once it has failed. Such a failure needs no
-   * idempotency record, because each further attempt fails too.
+   * Returns true if the condition of the operation at `index` can never hold again once it has failed. The
+   * node then need not store the failure in an idempotency record, because a retry fails in the same way.
    */
   readonly failsForGood?: ((index: number) => boolean) | undefined;
   /**
@@ -184,8 +188,8 @@ export interface SharingRequest {
 export interface Fill {
   readonly keys: readonly string[];
   /**
-   * Returns true if the request may be acknowledged before it is on disk. The caller must also check that no
-   * other write of its keys is in flight.
+   * Returns true if the request may be acknowledged before it is on disk. Before acknowledging it, the caller
+   * must also check that no other write to any of `keys` is in flight.
    */
   readonly isAllowed: () => boolean;
 }
@@ -203,7 +207,10 @@ export interface PutsCommit extends Commit {
 export interface OperationsCommit extends Commit {
   readonly kind: 'operations';
   readonly operations: readonly ConditionalOperation[];
-  /** If present, this function alone says which of the puts and deletes are logged. */
+  /**
+   * If set, this function decides for each put and delete whether it is logged or skipped. It replaces the
+   * default rule, which skips deletes of missing keys.
+   */
   readonly guard?: Guard;
 }
 
@@ -219,7 +226,10 @@ export type Guard = (
 
 export interface ConditionalOperation {
   readonly operation: RequestedOperation;
-  /** The condition does not see the effects of the earlier operations of its request. */
+  /**
+   * The condition is checked against the key's state before the request, even if an earlier operation of the
+   * same request writes the key.
+   */
   readonly condition?: CommitCondition | undefined;
 }
 
@@ -233,8 +243,9 @@ export type CommitOutcome = FinalOutcome | Accepted;
 
 export type FinalOutcome = (Written | PreconditionFailed | NotCounted) & {
   /**
-   * The LSN of the request's last write. If the request has changed no key, this is the LSN of the data on
-   * which its outcome depends.
+   * The LSN of the request's last write. If the request wrote nothing, for example because a condition
+   * failed, this LSN covers the earlier writes that it has seen. They must be durable before the client is
+   * answered.
    */
   readonly endLsn: number;
   /** Set if the request was a retry, and this is the stored outcome of the first attempt. */

@@ -1,6 +1,7 @@
 /**
- * Writes keys that the caller has looked up, for expiry, eviction, a range delete or an undo. Each key that a
- * client has written since then is skipped, and the others are still written.
+ * Commits the writes of expiry, eviction, range deletes and undo. These tasks first read keys, and delete or
+ * overwrite them later. If a client has written one of the keys in between, that key is skipped, so that the
+ * client's write survives. The other keys are still written.
  */
 import { assert } from '../base/errors.ts';
 import { type DataOperation, isExpiry } from '../protocol/operation.ts';
@@ -11,15 +12,18 @@ export interface GuardedCommit extends Pick<Commit, 'reachedQuota' | 'walkedTree
   /** The operations, each on a different key. */
   readonly operations: readonly DataOperation[];
   /**
-   * Returns whether a key should still be written, given the writes that reads can see. The write queue calls
-   * this function right before it adds the operation to the log.
-   * @param hasUnsyncedWrite tells whether any key has an earlier write that reads can't see yet.
+   * Returns whether the key should still be written. The write queue calls this function right before it logs
+   * the key's operation, so that the caller can check the key's current state once more.
+   * @param hasUnsyncedWrite tells whether a given key has a write that is not on disk yet. Reads don't show
+   *   such a write, so a check that only reads the store would miss it.
    */
   readonly shouldWrite: (key: string, hasUnsyncedWrite: (key: string) => boolean) => boolean;
 }
 
 export interface GuardedOutcome {
-  /** The operations that were not skipped. Their LSNs are consecutive. */
+  /**
+   * The requested operations that passed the last check of their keys and were logged, with consecutive LSNs.
+   */
   readonly written: readonly DataOperation[];
   /** This is the LSN of the last operation, or null if all were skipped. */
   readonly endLsn: number | null;
@@ -51,8 +55,9 @@ export async function commitGuarded(
 }
 
 /**
- * Returns true if the operation must be skipped because of an earlier, unsynced write of its key. A put is
- * not skipped after the removal of an expired key, because no client asked for that removal.
+ * Returns true if `operation` must be skipped because it would overwrite `earlier`, a write to the same key
+ * that is not on disk yet, and that the caller therefore has not seen. As an exception, a put may follow the
+ * removal of an expired key, because that overwrites no client's write.
  */
 function yieldsTo(operation: DataOperation, earlier: DataOperation | undefined): boolean {
   return earlier !== undefined && !(operation.kind === 'put' && isExpiry(earlier));

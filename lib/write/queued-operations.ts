@@ -86,8 +86,9 @@ export class QueuedOperations implements QueueEntry {
       ownRows.set(key, row);
       if (requested.kind === 'increment') (counts ??= new Map()).set(index, String(row!.value));
       if (requested.kind === 'touch') {
-        // A touch (a TTL change) loads the key's value. Check the size each time, so that an oversized batch
-        // fails before it has loaded all its values.
+        // A touch (a TTL change) is logged as a put of the key's whole value, so it makes the request larger.
+        // Check the size after each touch, so that an oversized request fails before all its values are
+        // loaded.
         bytes += Buffer.byteLength(row!.value);
         checkBatchSize(requests.length, bytes);
         group.noteTouch(key);
@@ -106,8 +107,9 @@ export class QueuedOperations implements QueueEntry {
   }
 
   /**
-   * For a request that changes no key, returns the LSN that must be durable before the response is sent. The
-   * response waits for the current group commit only if that group writes one of the request's keys.
+   * For a request that changes no key, returns the LSN that must be durable before the response is sent, so
+   * that the response does not reflect a write that a crash could undo. The LSN includes the unsynced writes
+   * of the current group commit only if one of them is to a key of this request.
    */
   #dependsOnLsn(group: WriteGroup): number {
     const isAffected = this.commit.operations.some(({ operation }) => group.unsyncedWriteOf(operation.key));

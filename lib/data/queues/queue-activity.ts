@@ -10,13 +10,13 @@ export interface KeyFlow extends MemberFlow {
   readonly key: string;
   readonly isByWorker: boolean;
   /**
-   * The length of the list or sorted set before the batch of transactions ran. Set only on the batch's first
-   * entry for the key.
+   * The length of the list or sorted set before the transaction. If several transactions on the key were
+   * committed together, only the first one's `KeyFlow` has this field.
    */
   readonly foundLength?: number | undefined;
   /**
-   * A stream's consumer groups before and after the batch of transactions. Set only on the batch's first
-   * entry for the key.
+   * A stream's consumer groups before (`found`) and after (`written`) all the transactions that were
+   * committed together. Only the first of their `KeyFlow`s for the stream has this field.
    */
   readonly groups?: { readonly found: readonly GroupProgress[]; readonly written: readonly GroupProgress[] };
 }
@@ -82,8 +82,9 @@ export class QueueActivity {
     for (const flow of flows) {
       const tally = this.#tallyFor(flow.key, flow.type);
       const { entered, popped, isByWorker, groups, foundLength = tally.expectedLength } = flow;
-      // The primary does not see the commands that a gateway evaluates itself. Infer their pops from the
-      // change in length, and their stream reads from the progress of the consumer groups.
+      // When a gateway evaluates commands itself, the primary gets only the resulting values, and can't count
+      // the pops. So infer them from how much the queue has shrunk since it was last seen here or, for a
+      // stream, from how far its consumer groups have advanced.
       const unseenCount =
         groups === undefined
           ? Math.max(0, tally.expectedLength - foundLength)
@@ -105,8 +106,8 @@ export class QueueActivity {
   }
 
   /**
-   * Notes which clients are blocked on a key. The array is kept by reference and read when statistics are
-   * requested, so later changes of its waiter counts are included.
+   * Notes which commands are blocked on a key, and how many clients each stands for. `waiters` is not copied,
+   * so the statistics reflect a later change of a `waiterCount` without another call.
    */
   noteWaitQueue(key: string, type: QueueType, waiters: WaitQueue['waiters']): void {
     if (waiters.length === 0) this.#waitQueues.delete(key);
@@ -199,8 +200,9 @@ export class QueueActivity {
   }
 
   /**
-   * Drops the statistics of the least active keys. All-time totals count too, so that a queue with a few jobs
-   * a minute survives a flood of keys with one write each.
+   * Drops the statistics of the least active keys. A key's activity includes its all-time traffic, not just
+   * the last minute's. Otherwise a flood of keys with one write each could displace a long-lived queue that
+   * gets only a few jobs a minute.
    */
   #forgetQuietest(): void {
     const weighed = Array.from(this.#tallies, ([key, tally]) => {

@@ -39,8 +39,9 @@ export interface BatchPlan {
   /** The stored keys that the batch changes, excluding the keys of collection pages. */
   readonly writtenKeys: readonly string[];
   /**
-   * The keys under which pub/sub messages are logged. Messages leave no rows and so can't conflict, which is
-   * why the batch need not reserve their keys.
+   * The keys that carry the batch's pub/sub messages. A message is logged as a put of such a key, followed at
+   * once by its delete. That can't conflict with other transactions, so these keys are kept apart from
+   * `writtenKeys`, which the batch must reserve.
    */
   readonly messageKeys: readonly string[];
   readonly flows: readonly KeyFlow[];
@@ -53,7 +54,9 @@ export interface PlannedAnswer {
   readonly recordText: string;
   readonly hasWritten: boolean;
   /**
-   * True if the replies contain data that the call has only read, which an idempotency record must not store.
+   * True if the replies contain stored data that the commands only read, as with GET, rather than just
+   * statuses, counts or popped elements. Such replies must not be copied into an idempotency record, so if
+   * the call needs a record, the primary tells the gateway to run the commands itself.
    */
   readonly returnsData: boolean;
 }
@@ -95,10 +98,10 @@ export function noChange({ prefix }: KeyLayout): readonly ConditionalOperation[]
 }
 
 /**
- * Checks that scripts wrote only their declared keys, if the gateway's request relies on that. The gateway
- * has ordered the request against its other writes by the declared keys alone, so a write to another key
- * could be applied out of order.
- * @throws Declined if a script wrote another key.
+ * Checks that each script wrote only the keys in its KEYS, if the gateway has asked for this check
+ * (`declaresWrites`). The gateway uses KEYS to decide which of its requests must wait for each other. So a
+ * write to any other key could overtake an earlier write to that key.
+ * @throws Declined if a script wrote a key outside its KEYS.
  */
 function checkDeclarations(calls: readonly RedisCall[], { evaluation }: EvaluatedBatch): void {
   const promises = calls.flatMap(({ write }) =>

@@ -38,13 +38,13 @@ export class EvaluationBatch {
   /** The calls that have no answer yet. */
   #calls: readonly RedisCall[];
   /**
-   * The stored keys that the batch reserves before each attempt, so that competing gateway transactions wait
-   * instead of causing a conflict.
+   * The keys that the batch reserves each time before it is evaluated. A reservation is an advisory lock: a
+   * gateway's transaction that reserves one of the same keys waits, instead of causing a conflict.
    */
   readonly #reservedKeys: Set<string>;
   /**
-   * The stored keys involved in this batch's earlier conflicts. Other writes to the keys are blocked during
-   * the retry, so that the conflict does not repeat.
+   * The keys on which the batch has conflicted with a concurrent write, and the keys that it tried to write
+   * then. During the retry, a barrier blocks other writes to these keys, so that the conflict can't repeat.
    */
   readonly #barrierKeys = new Set<string>();
 
@@ -89,9 +89,9 @@ export class EvaluationBatch {
   /** Evaluates and commits the batch once. Returns false if it has to be retried. */
   async #attempt(): Promise<boolean> {
     const { clock, reservations, commits } = this.#dependencies;
-    // Reserve the keys first, and only then block other writes to them with a barrier. In the opposite order,
-    // the batch could wait for another client's reservation while blocking the write that would end that
-    // reservation.
+    // A reservation makes other transactions that reserve the same keys wait. A barrier blocks other writes
+    // to its keys outright. Get the reservation first, to avoid a deadlock: with the barrier in place, this
+    // batch could wait for a reservation whose holder can't finish, because the barrier blocks its write.
     const reservation = await reservations.take([...this.#reservedKeys]);
     let barrier: WriteBarrier | undefined;
     try {
@@ -100,8 +100,8 @@ export class EvaluationBatch {
       if (barrier !== undefined) await barrier.ready;
       const startMs = clock.monotonicMs();
       const plan = await this.#plan(target.engine);
-      // There is nothing to commit if the batch has neither replies nor writes. Writes count separately,
-      // because an XREADGROUP that stays blocked may still have created its consumer.
+      // There is nothing to commit if no command has a reply and none has written. A command can write
+      // without replying: an XREADGROUP that stays blocked may still have created its consumer.
       if (plan.calls.length + plan.writtenKeys.length === 0) return true;
       // An element that is popped for a dead gateway is lost. So check that each gateway is alive, and
       // otherwise retry without the dead gateway's blocked commands.
@@ -169,9 +169,9 @@ export class EvaluationBatch {
   }
 
   /**
-   * Bisects a failed batch of blocked commands to find the command that fails. The primary tells that
-   * command's gateway to pop the element itself. Newer commands stay blocked, because they would fail on the
-   * same element.
+   * Handles a failed batch of blocked commands (such as BRPOP) by bisecting it to find the oldest command
+   * that fails. The primary hands that command back to its gateway, which pops the element itself. The newer
+   * commands stay blocked without being tried, because they would reach the same element and fail too.
    */
   async #recoverWaiters(waiters: readonly RegisteredWaiter[], error: unknown): Promise<void> {
     if (waiters.length <= 1) return this.#decline(waiters, error);

@@ -11,8 +11,9 @@ export type StreamId = bigint;
 const PART_BITS = 64n;
 const PART_MAX = (1n << PART_BITS) - 1n;
 /**
- * When a stream is searched for an id, the first probes skip this many entries, starting at the end where the
- * id is expected. The search then interpolates, and falls back to binary search after `GUESSES_MAX` probes.
+ * A search for an id first probes near the end of the stream where the id is expected. These are the numbers
+ * of entries that it skips before each of those probes. It continues with interpolation search, and falls
+ * back to binary search after `GUESSES_MAX` probes.
  */
 const END_STEPS = [0, 7, 55];
 const GUESSES_MAX = 12;
@@ -105,13 +106,15 @@ export function indexAmong(
     else if (probeCount < GUESSES_MAX) offset = ((high - low) * below) / (below + above);
     const index = Math.min(low + Math.floor(offset), high - 1);
     const found = idAt(stream, index);
-    // A page has not been fetched, so the command will run again. More probes would only request useless
-    // pages.
+    // The entry is on a page that has not been fetched. The command will run again with that page, so this
+    // result does not matter. Stop, because further probes would be blind and request pages that aren't
+    // needed.
     if (found === undefined) return near === 'oldest' ? start : end;
     if (found === id) return index;
     const isBelow = found < id;
-    // If two probes in a row fall on the same side of `id`, halve the distance on the other side. The next
-    // probe then probably overshoots, which narrows the range from both sides.
+    // Interpolation can creep towards `id` from one side. So if two probes in a row fall on the same side,
+    // pretend that the opposite bound's id is only half as far from `id`. The next probe then probably lands
+    // beyond `id`, which narrows the range from that side too.
     const weight = isBelow === wasBelow && step === undefined ? 0.5 : 1;
     if (isBelow) [low, below, above] = [index + 1, Number(id - found), above && weight * above];
     else [high, above, below] = [index, Number(found - id), below && weight * below];

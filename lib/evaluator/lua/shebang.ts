@@ -7,8 +7,8 @@ import { onlyCompiled } from './script-cache.ts';
  */
 const FLAGS = new Set(['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys']);
 /**
- * SCRIPT LOAD prepends this text to check a script's syntax without running it. The shebang then comes after
- * it.
+ * The Lua code that SCRIPT LOAD prepends to a script, to check its syntax without running it. The parser must
+ * skip this prefix to find the script's `#!` line.
  */
 const LOAD_PREFIX = onlyCompiled('');
 

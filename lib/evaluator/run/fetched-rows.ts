@@ -40,9 +40,10 @@ export class FetchedRows {
   #mayAsk = true;
 
   /**
-   * @param waitsMax how often the thread may block to fetch rows or key listings. After that, they are
-   *   reported as unfetched.
-   * @param items receives the given and the fetched rows. It may still hold rows from earlier evaluations.
+   * @param waitsMax how many times the worker thread may block to fetch rows, or the result of a SCAN or
+   *   KEYS. After that, missing data stays missing, and the evaluation is incomplete.
+   * @param items the map in which to store the rows of `given`, and all rows fetched later. It may still hold
+   *   rows from earlier evaluations.
    * @param writtenPages the cache of recently written pages, which `keepPages` fills.
    */
   constructor(
@@ -80,7 +81,10 @@ export class FetchedRows {
     };
   }
 
-  /** Fetches all rows that an incomplete evaluation needed but did not have, in preparation for the retry. */
+  /**
+   * If the commands could not finish because some rows had not been fetched, fetches those rows, so that the
+   * caller can evaluate the commands again.
+   */
   fetchMissed({ reads, isIncomplete }: Evaluation): void {
     if (!isIncomplete) return;
     const withValues: Bytes[] = [];

@@ -11,8 +11,8 @@ export interface WorkerData {
   /** A shared flag. The main thread sets it to 1 after it has answered the worker's request for data. */
   readonly isAnswered: Int32Array;
   /**
-   * The worker stores its total CPU time here before it sends a message. The next timeout is measured from
-   * this value.
+   * Shared memory in which the worker stores its total CPU time whenever it sends a message and pauses. When
+   * the worker continues, the main thread counts CPU time from this value to enforce the time limit.
    */
   readonly pausedAtCpuMs: Float64Array;
   /**
@@ -29,15 +29,17 @@ export interface ScriptRequest extends NamedTransactions {
   readonly rows: Rows & {
     readonly pages?: ReadonlyMap<string, Bytes>;
     /**
-     * If true, a DEL in a script blocks the worker thread until the keys' rows are fetched. The primary sets
-     * this option, because its local reads cost less than running the script again.
+     * If true, a script's DEL of keys that have not been fetched waits for the main thread to look them up.
+     * Otherwise the script continues, and must run again once they are fetched. The primary sets this option,
+     * because its local reads cost less than a second run.
      */
     readonly waitsForDeletes?: boolean;
   };
   readonly bounds: Bounds | undefined;
   /**
-   * If set, the worker requests missing data from the main thread, and blocks until it arrives. It may do so
-   * this many times for rows and key listings, and without limit for pages.
+   * How many times the worker may block while the main thread fetches missing rows, or the result of a SCAN
+   * or KEYS. Fetching the pages of a large collection does not count towards this limit. If undefined, the
+   * worker never asks for missing data.
    */
   readonly waitsMax: number | undefined;
   /**

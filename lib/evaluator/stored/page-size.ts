@@ -55,8 +55,8 @@ export function pagedBytesOf(root: Branch): number {
 }
 
 /**
- * Classifies a list, stream or sorted set without a TTL as a queue. Returns undefined for any other
- * collection.
+ * Returns what `pageSizeOf` needs to know about a collection that is presumably a job queue: a list, stream
+ * or sorted set without a TTL. Returns undefined for any other collection.
  */
 export function asQueue(
   key: Bytes,
@@ -77,7 +77,7 @@ export function pageSizeOf(
   const evenBytes = Math.ceil((pagedBytesOf(root) + queue.addedBytes) / QUEUE_PAGES);
   const bytes = Math.min(bytesMax, Math.max(bytesMin, evenBytes));
   if (queue.addedBytes > 0) return { bytes, fillMin: FILL_MIN };
-  // Use the largest page size, so that a removal splits no page. A split adds data, and a write that adds
-  // data is rejected when the disk or the quota is full.
+  // The write adds nothing to the queue, so allow the largest page size, at which no existing page is split.
+  // A split would add data, and the write would then be rejected if the disk or the quota is full.
   return { bytes: bytesMax, fillMin: (FILL_MIN * bytes) / bytesMax };
 }

@@ -31,8 +31,9 @@ import {
 import { type Line, TreeWriter, type WrittenCollection, entriesMaxFor } from './tree-writer.ts';
 
 /**
- * A list or stream keeps its first elements, its last elements and its page index in its root value. Each may
- * take this share of a normal page's size. The share is small because every write logs the whole root.
+ * The value under a list's or stream's own key (the root) has three parts: the first elements, the last
+ * elements, and an index of the pages that hold the rest. Each part may take this fraction of a normal page's
+ * size. The fraction is small because every write logs the whole root.
  */
 const ROOT_SHARE = 1 / 4;
 const ROOT_ENTRIES_MIN = 2;
@@ -116,8 +117,8 @@ export class Sequence {
   }
 
   /**
-   * Rounds an index down so that removing all elements before it reads no leaf page. Returns undefined if the
-   * sequence has no pages.
+   * Rounds an element's index down to a page boundary, so that a trim up to that index can drop whole leaf
+   * pages without reading them. Returns undefined if the sequence has no pages.
    */
   boundaryBefore(index: number): number | undefined {
     const middleStart = this.#front.size - this.groupLineCount;
@@ -151,8 +152,8 @@ export class Sequence {
     let from = Math.max(0, start - middleStart);
     let before = Math.min(middle.size, end - middleStart);
     if (from >= before) return;
-    // If a removal from either end stops inside a leaf page, move the remainder of that leaf into the root
-    // value. The next pops then need no page.
+    // If a removal from either end stops inside a leaf page, move the leaf's remaining elements into the root
+    // (the value under the collection's own key). The next pops then find them without reading a page.
     if (reachesFront) {
       const leafEnd = middle.leafAround(before - 1).end;
       this.#front = new ChunkedList(this.#front.slice().concat(middle.slice(before, leafEnd)));
@@ -180,8 +181,9 @@ export class Sequence {
     const isSmall = (): boolean => sizeOfLines(front) + sizeOfLines(back) <= 2 * endBytes;
     if (this.#middle.size > 0 || (mayBeginPaging && !isSmall())) this.#spill(front, back, endBytes);
     const writer = new TreeWriter(this.#middle.tree, {
-      // The root value holds the first and last elements, up to `endBytes` at each end. A leaf page may be
-      // twice as large, so that the elements of an end that has just overflowed fit in one leaf.
+      // Up to `endBytes` of elements at each end of the sequence are stored inline, outside the pages. When
+      // an end outgrows that, its elements move to a leaf page. Allow a leaf twice that size, so that they
+      // fit in one.
       leafBytes: Math.min(2 * endBytes, Math.ceil(pageBytesMax * ROOT_SHARE)),
       entriesMax: entriesMaxFor(pageBytes),
       rootEntriesMax: Math.max(ROOT_ENTRIES_MIN, entriesMaxFor(pageBytesMax) * ROOT_SHARE),
@@ -202,8 +204,9 @@ export class Sequence {
   }
 
   /**
-   * Returns the elements at both ends, which are stored in the root value. If there are no pages yet,
-   * consumer group data is assigned to the front, so that it stays in the root when entries move to pages.
+   * Returns the first and the last elements, which are stored inline rather than in pages. If a stream has no
+   * pages yet, all its consumer group data is returned in `front`. That keeps the data inline when new
+   * entries overflow `back`, whose content then moves to a page.
    */
   #ends(): [front: Bytes[], back: Bytes[]] {
     const [front, back] = [this.#front.slice(), this.#back.slice()];
@@ -219,15 +222,15 @@ export class Sequence {
   }
 
   /**
-   * Moves elements into pages when the root value holds too many of the first or last elements. The outermost
-   * element stays in the root unless it is large, so that the moved elements fit in one leaf instead of
-   * slightly overflowing it.
+   * Moves the elements of `front` or `back`, the two ends that are stored inline, into pages if that end
+   * exceeds `leafBytes`. The very first or last element stays inline unless it is large. It is usually the
+   * element that caused the excess, so the others fit in one leaf page.
    */
   #spill(front: Bytes[], back: Bytes[], leafBytes: number): void {
     const keptCount = (outermost: Bytes): number => (outermost.length < leafBytes / 2 ? 1 : 0);
     if (sizeOfLines(front) > leafBytes) {
-      // Keep the start of the consumer group data in the root value. It holds the consumers, which change
-      // with every delivery.
+      // Don't move the start of a stream's consumer group data to a page. It lists the consumers, which
+      // change with every delivered entry, so each delivery would have to rewrite that page.
       let bytes = 0;
       const fittingCount = front.findIndex((line) => (bytes += line.length) > leafBytes / 2);
       const groupCount = Math.min(this.groupLineCount, fittingCount);

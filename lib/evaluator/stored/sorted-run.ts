@@ -123,8 +123,9 @@ export function merge(slices: readonly Slice[], limit: Limit): Scored[] {
 }
 
 /**
- * Filters sorted runs before a merge. The first N members overall (N = offset + count) can come only from the
- * N runs whose first members sort earliest.
+ * Drops the runs (sorted lists of members) that can't contribute to a merge with this `limit`. The first N
+ * members of the merged result (N = offset + count) can come only from the N runs whose first members sort
+ * earliest.
  */
 export function earliest<Run>(
   runs: readonly Run[],

@@ -50,8 +50,8 @@ interface Level<Item extends Summary, Leaf = never> {
   readonly weightOf: (item: Item) => number;
   readonly weightMax: number;
   /**
-   * True if members are looked up by checksum. A lookup reads only one page, so items with equal checksums
-   * must share a page.
+   * True for hashes, sets and sorted sets, where the checksum of a member's name determines its page. A
+   * lookup reads only that one page, so items with equal checksums must not be split across pages.
    */
   readonly hasChecksums: boolean;
   readonly write: (items: readonly Item[]) => PageRef;
@@ -75,7 +75,7 @@ export class TreeWriter<Leaf> {
   readonly #format: TreeFormat<Leaf>;
   readonly #leaves: Level<Line, Leaf>;
   readonly #pages = new Map<string, Bytes>();
-  /** The entries of each index page in `#pages`. */
+  /** Maps the id of each newly written index page to the references to its child pages. */
   readonly #newIndexes = new Map<string, readonly PageRef[]>();
   readonly #replacedIds = new Set<string>();
 
@@ -101,8 +101,8 @@ export class TreeWriter<Leaf> {
     const { rootEntriesMax } = this.#format;
     let height = Math.max(1, root.height);
     let refs = root.height === 0 ? pack(this.#leaves.itemsOf(root), this.#leaves) : this.#rewrite(root);
-    // While the root has a single child, move that child's entries into the root, if they are known to fit.
-    // If the root's capacity is below a page's, only a newly written child is known to fit.
+    // Make the tree shallower: while the root has a single child, replace that child by its own children, if
+    // they fit in the root. A stored child is not read just to count them, but is assumed to be full.
     for (; refs.length === 1 && height > 1 && this.#fitsRoot(refs[0]!); height -= 1) {
       refs = this.#dissolveIndex(refs[0]!, height - 1);
     }

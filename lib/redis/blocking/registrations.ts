@@ -1,9 +1,11 @@
 /**
- * Registers this gateway's blocked commands on the primary, through one *session* of long polls
- * (protocol/wait-queue-document.ts).
+ * Sends this gateway's blocked commands (such as BRPOP) to the primary, where they wait for an element. Each
+ * such command is a *registration*. The gateway sends registrations and receives their outcomes in a series
+ * of long polls, called a *session* (protocol/wait-queue-document.ts).
  *
- * If any poll fails, the gateway opens a new session and sends its registrations again. A registration that
- * was sent may have popped an element, so the gateway keeps it until a primary reports its outcome.
+ * If any poll fails, the gateway opens a new session and sends its registrations again. The primary may
+ * already have popped an element for a registration, so the gateway keeps each one that it has sent until a
+ * primary reports the outcome.
  */
 import { messageOf, refusalOf } from '../../base/errors.ts';
 import { KIB } from '../../base/limits.ts';
@@ -33,10 +35,10 @@ export interface RegistrationDependencies extends GroupDependencies {
 }
 
 /**
- * How a registration has ended, if not with a reply:
- * - `empty`: it was withdrawn, and the keys were empty at that time.
- * - `lapsed`: it ended without showing whether the keys are empty.
- * - `declined`: the gateway has to poll with non-blocking attempts instead.
+ * How a blocked command's wait on the primary has ended, if not with a reply:
+ * - `empty`: the gateway cancelled the command, and its keys had no element at that time.
+ * - `lapsed`: the command got no element, but its keys may have one.
+ * - `declined`: the primary won't serve the command, so the gateway must keep trying its non-blocking form.
  */
 export type RegistrationEnd = { readonly reply: Reply } | 'empty' | 'lapsed' | 'declined';
 
@@ -51,8 +53,8 @@ export interface RegistrationOwner {
    */
   readonly onEnd: (end: RegistrationEnd) => void;
   /**
-   * Returns how many more clients are blocked on the same command in the gateway without being registered on
-   * the primary themselves.
+   * If many clients block on an identical command, the gateway registers only some of them on the primary.
+   * This function returns the number of the others, for the primary's count of blocked clients.
    */
   readonly countExtraWaiters: () => number;
 }
@@ -62,23 +64,25 @@ interface Registration extends RegistrationOwner {
   readonly dequeues: boolean;
   request?: RedisRequest;
   /**
-   * How often the blocked command was sent to a primary. It is sent again whenever polling restarts, as after
-   * a failure.
+   * How many times the gateway has sent the blocked command to a primary. The gateway resends all its blocked
+   * commands whenever it starts a new session of long polls, for example after a poll has failed.
    */
   sentCount: number;
   isWithdrawn: boolean;
 }
 
 interface Session {
-  /** Undefined until the primary has assigned an id. */
+  /**
+   * The id of this series of long polls. It is undefined until the primary assigns it in its first response.
+   */
   readonly id: string | undefined;
   pollCount: number;
   unansweredCount: number;
 }
 
 /**
- * Limits the gateway's concurrent polls of the primary. Several are needed, because responses to earlier
- * polls may still be waiting for replication while the next long poll is open.
+ * Limits the gateway's concurrent long polls of the primary. One is not enough: the primary delays a response
+ * until the pops in it are replicated, and meanwhile the gateway needs another poll to send new commands.
  */
 const UNANSWERED_MAX = 4;
 const POLL_BYTES = 128 * KIB;
@@ -89,27 +93,29 @@ const POLL_BYTES = 128 * KIB;
 const COMMAND_BYTES_MAX = 64 * KIB;
 const RETRY_MS = 250;
 /**
- * After a failed poll, the gateway registers no new blocked commands on the primary for this long. If the
- * cluster does not accept registrations at all, the longer back-off below applies.
+ * After a long poll of the primary has failed, the gateway serves newly blocked commands itself for this
+ * long, instead of registering them on the primary. If the cluster rejects registrations altogether, the
+ * gateway does so for `BACKOFF_MS`.
  */
 const AFTER_FAILURE_MS = 1_000;
 const BACKOFF_MS = 10_000;
 /**
- * The gateway drops the blocked commands that it has registered on the primary after this many consecutive
- * polls have failed while ordinary writes succeed. That happens if a proxy blocks the polls.
+ * If this many long polls in a row fail although ordinary writes succeed, a proxy is probably blocking the
+ * polls. The gateway then stops waiting for the primary to report on its blocked commands, and serves them
+ * itself.
  */
 const LONE_FAILURES_MAX = 5;
 
 export class Registrations {
   readonly #dependencies: RegistrationDependencies;
   readonly #registrations = new Map<string, Registration>();
-  /** The blocked commands that have not been sent to the primary in the current polling session. */
+  /** The blocked commands that the next long polls must carry to the primary, for the first time or again. */
   #unsent = new Set<Registration>();
   #withdrawals: string[] = [];
   #session: Session = { id: undefined, pollCount: 0, unansweredCount: 0 };
   /**
-   * The id of the previous session. The next session's first poll carries it, so that the primary ends that
-   * session.
+   * The id of the previous session of long polls. The gateway sends it when it opens a new session, so that
+   * the primary stops popping elements for the old one.
    */
   #formerId = '';
   #backoffEndsMs = -Infinity;
@@ -151,8 +157,9 @@ export class Registrations {
   }
 
   /**
-   * Ends the current session. Call this just before the node URLs change: the new URLs may belong to another
-   * cluster, and the old cluster must stop popping elements for this gateway.
+   * Tells the primary to stop serving this gateway's blocked commands. Call this just before the gateway
+   * switches to other node URLs: they may belong to another cluster, and elements that the old cluster went
+   * on popping would reach no client.
    */
   leaveCluster(): void {
     const { id } = this.#session;
@@ -164,8 +171,8 @@ export class Registrations {
   }
 
   /**
-   * Builds the request that registers a command. Returns undefined if the gateway has to poll instead for
-   * now.
+   * Builds the request that makes a blocked command wait on the primary. Returns undefined if the command
+   * can't wait there now, in which case the gateway must keep trying its non-blocking form.
    */
   async #requestOf({
     argv,
@@ -176,9 +183,9 @@ export class Registrations {
   }: BlockedCommand): Promise<RedisRequest | undefined> {
     const { clock, cluster, queue } = this.#dependencies;
     if (clock.monotonicMs() < this.#backoffEndsMs || sizeOfArgv(argv) > COMMAND_BYTES_MAX) return undefined;
-    // A disconnected client's write to these keys may still be in flight, and must not be applied after a pop
-    // that the client sends on a new connection. A pop that is registered on the primary would not wait for
-    // the write, so poll with non-blocking pops, which do wait.
+    // A client may have disconnected while its write to these keys was in flight, and then sent this pop on a
+    // new connection. The pop must not overtake that write. The primary would not enforce this order, so
+    // decline. The gateway then tries non-blocking pops, which it queues behind the write.
     if (dequeues && queue.hasAbandoned(database, keys)) return undefined;
     if (!(await cluster.primaryRoute.isOpen())) return undefined;
     const head = requestHeadOf(database, this.#dependencies, await cluster.allowsPages());
@@ -186,7 +193,10 @@ export class Registrations {
     return { ...head, role: 'worker', transactions: [transaction] };
   }
 
-  /** A template for polls. A poll has all fields of an ordinary request, so that older nodes can parse it. */
+  /**
+   * Returns the request of an arbitrary blocked command, from which a long poll copies its common fields. A
+   * poll must have all fields of an ordinary `POST /redis` request, so that older nodes can parse it.
+   */
   get #anyRequest(): RedisRequest {
     return this.#registrations.values().next().value!.request!;
   }
@@ -270,9 +280,9 @@ export class Registrations {
   #noteOutcome(id: string, outcome: RegistrationOutcome): void {
     const registration = this.#registrations.get(id);
     if (registration === undefined) return;
-    // A null outcome confirms that the blocked command was cancelled. It proves that the keys are empty only
-    // if the command was sent once, because the primary does not check the keys of a resent, cancelled
-    // command.
+    // A null outcome means that the primary has cancelled the blocked command, as the gateway asked. Normally
+    // the command was waiting until then, so its keys were empty. But the primary cancels a resent command
+    // without checking its keys, so they may hold elements (`lapsed`).
     if (outcome === null) return this.#end(registration, registration.sentCount > 1 ? 'lapsed' : 'empty');
     if ('results' in outcome) {
       const reply = outcome.results[0]![0]!;
@@ -293,8 +303,9 @@ export class Registrations {
   }
 
   /**
-   * Ends the polling session after a failure, and drops the blocked commands that can't have popped anything.
-   * Polling is paused while `work` runs.
+   * Stops polling the primary after a failure, and runs `work` before polling resumes. Blocked commands that
+   * were never sent, or that only read, are handed back for the gateway to serve itself. The others stay
+   * registered, because the primary may have popped an element for them.
    */
   async #recover(work: () => Promise<void>): Promise<void> {
     this.#isRecovering = true;
@@ -308,9 +319,9 @@ export class Registrations {
   }
 
   /**
-   * Asks for the outcome of each blocked command separately. This is for a primary of an older release, which
-   * does not support polls for blocked commands, but can tell from its idempotency records whether a command
-   * has popped an element.
+   * Asks the primary, with one request for each blocked command, whether the command has popped an element.
+   * This is the fallback if the primary now runs an older release, which does not support the long polls that
+   * normally report this. Such a primary can still find the answer in its idempotency records.
    */
   async #resolveEach(): Promise<void> {
     const { client, closed } = this.#dependencies;

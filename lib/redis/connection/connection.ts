@@ -31,8 +31,8 @@ const PIPELINE_BYTES_MAX = MIB;
  */
 const SMALL_BYTES = 16 * KIB;
 /**
- * A fully closed socket answers data with a TCP reset. So if no reset arrives within this time after a reply,
- * the client is still reading.
+ * A client that has stopped sending may still be reading (a TCP half-close), or may be gone. If it is gone,
+ * sending it a reply causes a TCP reset. So if no reset arrives within this time, it is still reading.
  */
 const RESET_MS_MAX = 400;
 /** After a client's socket has closed, the commands that it already sent may keep running for this long. */
@@ -46,7 +46,8 @@ const LINGER_MS = 5_000;
 const AFTER_BURST_MS = 5;
 const LONG_IDLE_MS = 1_000;
 /**
- * A client that sends nothing for this long after a failed EXEC is assumed to hang, waiting for more replies.
+ * After an EXEC has failed, phpredis 5 hangs, because it still expects a reply for each queued command. If a
+ * client that may be phpredis then sends nothing for this long, the gateway closes its connection.
  */
 const AFTER_REFUSAL_MS = 2_000;
 
@@ -225,8 +226,9 @@ export class Connection implements ConnectionControl, MemoryConsumer {
   }
 
   #onInputEnd(): void {
-    // This method runs for both `end` and `close`. Only the first event shows how long the client waited for
-    // a reply, from which the gateway guesses whether the client has timed out.
+    // The socket's `end` and `close` events both call this method, so ignore the second call. The code below
+    // guesses whether the client has timed out from how long it waited before closing, and only the time of
+    // the first event shows that.
     if (this.#phase === 'half-closed') return;
     this.#apply('half-close');
     if (!this.#isServing) return void this.#serve();
@@ -250,8 +252,9 @@ export class Connection implements ConnectionControl, MemoryConsumer {
   }
 
   /**
-   * Reserves a position in each key's write queue for the unanswered writes of a half-closed client. If the
-   * client has in fact timed out and reconnected, its newer writes then can't overtake the old ones.
+   * Makes later writes wait for this client's unfinished writes to the same keys, by putting a placeholder in
+   * the gateway's transaction queue. This is for a client that has closed its side of the socket. It may have
+   * timed out and reconnected, and its writes on the new connection must not overtake the old ones.
    */
   #setPlaceholder(): void {
     const { caller, multi, databaseIndex } = this.#session;

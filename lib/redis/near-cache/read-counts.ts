@@ -5,17 +5,17 @@ const SLOT_COUNT = 2 ** 18;
 const BUCKET_SLOTS = 8;
 const KEY_END_LENGTH = 16;
 /**
- * How often a key must be read without changing before it is cached. The index is the number of times that
- * the key was cached without getting a hit.
+ * How often a key must be read without changing before it is cached. The array index is the number of times
+ * that the key was cached in vain, without getting a single hit.
  *
- * The minimum excludes sessions and counters, which are read only once or twice between writes. The first
- * entry without a hit does not raise the threshold, because even a hot key is sometimes written right after
+ * Requiring at least three reads keeps out web sessions and counters, which are read only once or twice
+ * between writes. The first two thresholds are equal, because even a hot key is sometimes written right after
  * it is cached.
  */
 const READS_BEFORE_OFFER = [3, 3, 12, 48, 192] as const;
 /**
- * With this many hits, caching a key has paid off: the hits have saved more round trips than it took to
- * register the entry with the primary and to invalidate it.
+ * Caching a key pays off after this many cache hits. Each hit saves a round trip, but caching costs round
+ * trips too: the gateway must tell the primary that it caches the key, and the primary must invalidate it.
  */
 const PAYING_HITS = 3;
 
@@ -41,8 +41,9 @@ export class ReadCounts {
   }
 
   /**
-   * Counts a read that did not bring the row to the gateway. There is nothing to cache yet, so the count
-   * stops one short of the caching threshold.
+   * Counts a read by a command that ran on the primary. The gateway got only the command's reply, so it has
+   * no value to cache. The count therefore stops one short of the threshold, and the next read that does
+   * fetch the value can cache it.
    */
   noteWithoutRow(key: string): void {
     const slot = this.#claim(key);
@@ -56,8 +57,9 @@ export class ReadCounts {
   }
 
   /**
-   * Adjusts a key's caching threshold when its entry is invalidated or evicted. Entries without any hit raise
-   * the threshold, and an entry with enough hits resets it.
+   * Call this when a key leaves the cache, through invalidation or eviction. If the key got no hit while it
+   * was cached, it moves one step up in `READS_BEFORE_OFFER`, the number of reads that it needs to be cached
+   * again. If it got at least `PAYING_HITS`, it returns to the minimum.
    */
   noteEnd(key: string, hits: number): void {
     const slot = this.#claim(key);
@@ -87,8 +89,9 @@ export class ReadCounts {
   }
 
   /**
-   * Resets the read count of a changed key. If caching the old value would have paid off, the key's caching
-   * threshold is lowered one step. Otherwise bad luck could keep a key out of the cache for ever.
+   * Resets the read count of a changed key. If the old value was read so often that caching it would have
+   * paid off, this also lowers the number of reads that the key needs to be cached. Without that, a few badly
+   * timed writes could raise the number so high that the key is never cached again.
    */
   #noteWrite(slot: number): void {
     const wouldHavePaid = this.#reads[slot]! >= READS_BEFORE_OFFER[0] + PAYING_HITS;

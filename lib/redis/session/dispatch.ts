@@ -94,7 +94,8 @@ function dispatch(session: Session, argv: Argv): Reply | Promise<Reply> {
   if (command.flags.includes('blocking')) return serveBlocking(session, command, argv);
   if (command.serve !== undefined) {
     const serve = (): Reply | Promise<Reply> => command.serve!(session, argumentsOf(argv));
-    // EXEC consumes the queued commands, so it can't be called twice. It retries its transaction internally.
+    // If the client is configured as a job queue worker, retry its command during a cluster outage. EXEC is
+    // excluded, because its handler empties the MULTI queue and so can't run twice. It does its own retries.
     return session.isDeclaredWorker && name !== 'exec' ? retryInOutage(session, serve) : serve();
   }
   if ('readsOneValue' in command && !session.waitsInOutage) return readOneValue(session, argv);
@@ -196,8 +197,8 @@ function repliesFrom(
   decoder: Rows['decoder'],
 ): Reply[] | undefined {
   const { pageCache, scoreCache } = context;
-  // Of the paging options, reads use only `prefix`, which identifies a sorted set in the cache of sorted-set
-  // scores.
+  // `isAllowed` and `leafBytes` are dummies, because only writes split collections into pages. Reads need
+  // just `prefix`, which is part of a sorted set's key in `scoreCache`.
   const paging = { isAllowed: false, leafBytes: 0, prefix: database.layout.prefix };
   const rows = { items, nowMs: 0, pages: pageCache, isMainThread: true, decoder, scoreCache, paging };
   const { results, missingPages, reports } = evaluate([{ commands }], rows);

@@ -49,7 +49,8 @@ export interface TrackingOptions {
 /** The tracking state of the running commands, which `Tracker.begin` returns and `Tracker.end` consumes. */
 export interface TrackedRun {
   /**
-   * The commands that really execute: for EXEC the queued commands, and none while MULTI is only queueing.
+   * The commands that execute now. If the client sent EXEC, they are the commands queued since MULTI. The
+   * array is empty if the client's command is only being queued.
    */
   readonly commands: readonly Argv[];
   readonly isExec: boolean;
@@ -64,8 +65,9 @@ export interface TrackedRun {
 
 interface Reads {
   /**
-   * The keys that the commands may read, by name. The value is undefined if the gateway can't count on the
-   * primary to report the key's next change.
+   * Maps each key that the commands may read to its tracking state. The state is undefined if the gateway
+   * might not learn of the key's next change. To be safe, the client then gets an invalidation soon after the
+   * read.
    */
   readonly keys: Map<Bytes, TrackedKey | undefined>;
   /** The keys to track once the commands finish. Keys that a Lua script reads are added when it has run. */
@@ -85,8 +87,9 @@ interface DueInvalidation {
 interface OwnWrite {
   readonly recorder: WriteRecorder;
   /**
-   * Invalidations are delayed until the client's write finishes, but not beyond this time. The primary's
-   * invalidations don't identify the writer, so only the write's result shows whether the client caused them.
+   * The gateway withholds the client's invalidations while the write runs, but not beyond this time. NOLOOP
+   * must drop those that the client caused itself. The primary does not say who changed a key, so the gateway
+   * can tell only from the write's result.
    */
   readonly untilMs: number;
   readonly deferredKeys: Set<string>;
@@ -162,8 +165,8 @@ export class Tracker implements KeyTracker {
       // Send queued invalidations before the reply to a write. Otherwise the client could still read the old
       // value from its cache after its own write.
       if (this.#due.size > 0 && commands.some((argv) => this.#hasFlag(argv, 'write'))) this.#sendDue();
-      // If CLIENT TRACKING ON ran inside this transaction, the reads were not tracked, so invalidate their
-      // keys.
+      // If CLIENT TRACKING ON ran inside this MULTI, tracking was still off when the transaction began. The
+      // client may now cache values whose keys are not tracked, so send it invalidations for those keys.
       const lateNames = reads === undefined && this.#tracksNext ? this.#keysOf(commands, 'readonly') : [];
       for (const name of lateNames) this.#sendLater(database.layout.storedKey(name), name, 0);
       if (reads !== undefined) this.#holdReads(reads, ownWrites);
@@ -200,9 +203,10 @@ export class Tracker implements KeyTracker {
   #beginReads(commands: readonly Argv[]): Reads {
     const { context, caller, database } = this.#session;
     const reads: Reads = { keys: new Map(), names: new Set(this.#keysOf(commands, 'readonly')) };
-    // Work out whether the reads go through the near cache. Writes and blocking commands don't, because they
-    // run on the primary, and scripts may bypass the cache too. Commands whose writes are recorded for NOLOOP
-    // are the exception: they run in the gateway, and read their declared keys through the cache.
+    // Work out whether the reads go through the near cache (the gateway's cache), through which the gateway
+    // learns of changed keys. Writes and blocking commands bypass it, because they run on the primary, and
+    // scripts may too. But if NOLOOP needs to record the commands' writes, the commands run in the gateway,
+    // and read their declared keys through the cache.
     const isRecorded = this.#ownWrite !== undefined;
     const passesNearCache =
       isRecorded || !commands.some((argv) => this.#hasFlag(argv, 'write', 'blocking', 'script_runner'));
@@ -231,9 +235,12 @@ export class Tracker implements KeyTracker {
   }
 
   /**
-   * Resumes tracking keys that a NOLOOP client has both read and written. The write ended their cache leases,
-   * so the keys are read again to get new leases. An invalidation is queued for each key, and cancelled only
-   * if the read finds the version that the client wrote.
+   * Resumes tracking keys that a NOLOOP client has both read and written. The primary reports only the first
+   * change after the gateway has cached a key, and the client's write was that change. So this method reads
+   * the keys into the gateway's cache again.
+   *
+   * Another client may write in between. So an invalidation is queued for each key, and is cancelled only if
+   * the read finds the version that this client wrote.
    */
   async #holdWritten(versions: ReadonlyMap<Bytes, Version>): Promise<void> {
     const { context, database } = this.#session;
@@ -266,7 +273,8 @@ export class Tracker implements KeyTracker {
 
   #mayWriteTracked(commands: readonly Argv[]): boolean {
     const { database, multi } = this.#session;
-    // Blocking commands run on the primary, so the gateway can't record their writes for NOLOOP.
+    // NOLOOP can suppress invalidations only for writes that the gateway evaluates itself. A blocking command
+    // outside MULTI runs on the primary instead, so don't try to record its writes.
     if (multi === undefined && commands.some((argv) => this.#hasFlag(argv, 'blocking'))) return false;
     const isWritingScript = (argv: Argv): boolean =>
       this.#hasFlag(argv, 'script_runner') && this.#hasFlag(argv, 'write');
@@ -369,8 +377,9 @@ export class Tracker implements KeyTracker {
 }
 
 /**
- * Returns true if NOLOOP may suppress the invalidation for a client's own write. That is safe if the new
- * value can't contain a change that another client made after this client cached `version`.
+ * Returns true if NOLOOP may suppress the invalidation for a client's own write, without also hiding another
+ * client's change. That is so if the write does not depend on the old value (`ANY_VERSION`), or if the old
+ * value was still the `version` that this client has cached.
  */
 function hidesNoChange({ before }: RecordedWrite, version: Version | undefined): boolean {
   return before === ANY_VERSION || (before !== undefined && before === version);

@@ -37,7 +37,8 @@ export function blindReply(writes: readonly BlindWrite[], results: BatchWritten[
 }
 
 /**
- * Returns one operation for each key, with the condition that what the commands read in `rows` is unchanged.
+ * Returns the store operation that commits the commands' effect on each key. If the commands read the key,
+ * the operation has a condition, so that the commit fails if what they read (`rows`) has changed since.
  */
 export function conditionalOperations(
   layout: KeyLayout,
@@ -72,7 +73,10 @@ function ttlOf(ttlMs: number | 'keep' | undefined): string | undefined {
   return typeof ttlMs === 'number' ? `${ttlMs}ms` : ttlMs;
 }
 
-/** @param position is undefined if the key did not exist when the commands read it. */
+/**
+ * Returns the write condition that checks that a key is still as the commands read it.
+ * @param position the version of the key that they read, or undefined if the key did not exist.
+ */
 export function conditionOf(
   dependency: Dependency | undefined,
   position: string | undefined,

@@ -15,8 +15,8 @@ import type { RouteCheck } from './route-check.ts';
 
 const BACKOFF_MS = 10_000;
 /**
- * These errors mean that the route is unavailable. They come from an older node, a proxy, a replica that does
- * not forward writes, or a read-only token.
+ * These error codes mean that this gateway can't use `POST /redis` for now: the node runs an older release, a
+ * proxy does not pass the request on, a replica does not forward writes, or the access token is read-only.
  */
 const CLOSING_CODES: readonly string[] = [
   'no-such-route',
@@ -40,8 +40,9 @@ export class PrimaryRoute {
   }
 
   /**
-   * Returns true if transactions should be sent to the primary. While writes are failing, the gateway
-   * evaluates them itself, because they may turn out to need only reads.
+   * Returns true if the gateway should send transactions to the primary instead of evaluating them itself.
+   * Returns false while writes to the cluster are failing: a transaction may turn out to write nothing, and
+   * can then still succeed in the gateway.
    */
   async isOpen(): Promise<boolean> {
     if (this.#writes.isInDoubt || this.#clock.monotonicMs() < this.#backoffEndsMs) return false;
@@ -58,7 +59,8 @@ export class PrimaryRoute {
     const response = await this.#writes
       .run(() => this.#client.runRedis(body, terms, options))
       .catch((error: unknown) => {
-        // A proxy may have stopped forwarding this route, so probe it again before the next request.
+        // Writes may be failing only because a proxy has stopped forwarding `POST /redis`. Forget that this
+        // endpoint has worked, so that it is tested again before the next transaction is sent to it.
         if (this.#writes.isInDoubt) this.#check.forget();
         if (error instanceof OutcomeUnknown || !isShiplogError(error)) throw error;
         if (error.code.endsWith('too-large')) return declined('too-large');

@@ -41,8 +41,8 @@ export class RemoteTransaction {
   }
 
   /**
-   * The request field that makes a write batch commit this transaction, including what the last call of
-   * `stage` has uploaded.
+   * The field to add to a write request so that it commits this transaction. The primary then applies the
+   * request's operations atomically with the deletes that the last call of `stage` has uploaded.
    */
   get commitStep(): WritingStep {
     return { id: this.#id, step: 'commit', attempt: this.#attempt, partCount: this.#partCount };
@@ -54,8 +54,9 @@ export class RemoteTransaction {
   }
 
   /**
-   * Uploads a script's keys to the primary in chunks (`parts`), and locks them there. The chunks replace the
-   * chunks of earlier calls, whose keys stay locked.
+   * Uploads the keys that a script has used to the primary in chunks (`parts`), and locks them there. If the
+   * script runs again after a conflict, call this again: the new upload replaces the old one, but the keys of
+   * both stay locked.
    * @returns the keys that have changed since the script read them.
    */
   async stage(parts: readonly KeyPart[]): Promise<Bytes[]> {
@@ -90,7 +91,8 @@ export class RemoteTransaction {
     const waitEndMs = clock.monotonicMs() + STAGING_MS_MAX;
     for (;;) {
       const { changed = [], isBlocked = false } = await database.cluster.stage(step, operations, call);
-      // Extend the client's timeout only up to `STAGING_MS_MAX`. After that, the timeout ends this loop.
+      // Keep the Redis client's command from timing out while it waits for another transaction's locks, but
+      // only for `STAGING_MS_MAX`. After that, the command times out, which aborts this loop.
       if (clock.monotonicMs() < waitEndMs) noteProgress();
       if (!isBlocked) return changed;
       await sleep(clock, BLOCKED_RETRY_MS, call.signal);

@@ -71,8 +71,9 @@ export class ScanCursors {
     if (!/^\d{1,20}$/.test(cursor)) throw invalidCursor();
     const point = this.#recent.peek(cursor) ?? (await this.#readPoint(cursor, options));
     if (point !== undefined) return point;
-    // A flush may have deleted the stored cursor. SCAN may return duplicates, so restarting is allowed. But
-    // if cursors can't be stored, a client that alternates between gateways would restart forever.
+    // The cursor is unknown, perhaps because a flush has deleted its stored position. Restart the scan, which
+    // is allowed because SCAN may return duplicates. But fail if positions can't be stored: no gateway would
+    // know another's cursors, so a client that alternates between gateways would restart forever.
     if (this.#canStore) return START;
     throw invalidCursor();
   }

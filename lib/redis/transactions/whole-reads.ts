@@ -1,7 +1,7 @@
 /**
- * Runs the transaction groups that read many collection pages, as HGETALL and RENAME do. They run one at a
- * time, so that only one collection is decoded in memory. They use a separate thread, so that they don't
- * block other commands.
+ * Runs the transactions that read all or much of a large collection, as HGETALL and RENAME do. Such reads run
+ * one at a time, so that only one collection is decoded in memory. They use a separate thread, so that they
+ * don't block other commands.
  */
 import { unlessAborted } from '../../base/async/unless-aborted.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
@@ -28,7 +28,10 @@ export class WholeReads {
     this.#hasRoom = hasRoom;
   }
 
-  /** Runs `work` once the earlier large reads have finished, or as soon as the signal aborts. */
+  /**
+   * Runs `work`, a read of many pages, once the earlier such reads have finished. If `signal` aborts, the
+   * wait ends early, but `work` is still called, and must handle the abort.
+   */
   async run<Result>(
     transactions: readonly PendingTransaction[],
     signal: AbortSignal,

@@ -41,7 +41,10 @@ export class MeteredPrefixes extends BackgroundTask {
     return this.#options.store.prefixSizes.get(prefix) ?? UNCOUNTED;
   }
 
-  /** Schedules a retry if measuring the prefixes has failed. The first attempt is started by `choose`. */
+  /**
+   * Schedules a retry if the store has failed to measure the size of the data under the prefixes. Only
+   * retries are scheduled here: `choose` starts the first measurement directly.
+   */
   protected plan(): PlannedPass | undefined {
     if (!this.#hasCountFailed) return undefined;
     return { pauseMs: RECOUNT_DELAY_MS, meetsTicks: false, run: () => this.#count() };

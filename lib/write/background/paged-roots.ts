@@ -9,7 +9,8 @@ import { OperationCursor } from '../../protocol/operation-codec.ts';
 import { splitPageKey } from '../../protocol/pages.ts';
 
 /**
- * At most this many large collections are tracked. With more, each garbage collection pass scans them all.
+ * At most this many large collections are tracked in memory. If the store has more, each garbage collection
+ * pass must scan the store to find the collections that have unreferenced pages.
  */
 const ROOTS_MAX = 250_000;
 
@@ -18,8 +19,9 @@ export class PagedRoots {
   /** The collections that may have unreferenced pages, each with the LSN of its last change. */
   readonly #suspects = new Map<string, number>();
   /**
-   * Changes to large collections through this LSN were not tracked, so garbage collection must scan all
-   * collections. The field is undefined once the scan has begun.
+   * If set, this object has missed changes up to this LSN, because they preceded its creation or exceeded
+   * `ROOTS_MAX`. Garbage collection must then scan the store for all large collections. The field is cleared
+   * when a scan begins that will see those changes.
    */
   #missedLsn: number | undefined;
 
@@ -32,8 +34,9 @@ export class PagedRoots {
   }
 
   /**
-   * Returns true if the caller must scan the store for all large collections, because some changes were not
-   * tracked. The store has applied the log through `lsn`.
+   * Returns true if `suspects` may be incomplete, so that garbage collection must scan the store for all
+   * large collections. The caller must then do the scan, because the next call may return false.
+   * @param lsn the last LSN that the store has applied, and that the scan will therefore see.
    */
   takeScan(lsn: number): boolean {
     if (this.#missedLsn === undefined) return false;
@@ -64,7 +67,10 @@ export class PagedRoots {
     this.#suspects.set(root, Math.max(lsn, this.#suspects.get(root) ?? 0));
   }
 
-  /** Notes that a collection had no unreferenced pages at `lsn`. If it has changed since, it stays marked. */
+  /**
+   * Notes that garbage collection found a collection free of unreferenced pages as of `lsn`, so that it needs
+   * no further inspection. Does nothing if a change after `lsn` may have left new unreferenced pages.
+   */
   clear(root: string, lsn: number, hasPages: boolean): void {
     if ((this.#suspects.get(root) ?? 0) > lsn) return;
     this.#suspects.delete(root);

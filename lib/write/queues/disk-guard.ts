@@ -51,9 +51,10 @@ export class DiskGuard {
 }
 
 /**
- * A request that combines several transactions may use the disk space that is reserved for queue workers only
- * if it adds no data, because any other write could be bundled with a dequeue. A rejected request is split in
- * half and retried.
+ * Decides whether a request that combines several transactions may use the disk space reserved for queue
+ * workers. It may only if it adds no data. Otherwise a producer's write could get into that space by sharing
+ * a request with a worker's dequeue. The sender splits a rejected request in half and retries, so the dequeue
+ * is eventually judged alone.
  */
 function mergedUseOf(change: PagedChange, { listKeys, listGain }: QueueFlow): ReserveUse | undefined {
   const drains = listKeys.length === 0 || listGain < 0;

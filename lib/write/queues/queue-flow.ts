@@ -23,7 +23,10 @@ export interface QueueFlow {
   readonly sortedLoss: number;
   /** The total number of members gained by the sorted sets that the request grows. */
   readonly sortedGain: number;
-  /** How many entries the streams with consumer groups gain. Other streams hold events, not jobs. */
+  /**
+   * How many entries the request adds to streams that have consumer groups. A stream without groups is
+   * assumed to be an event log rather than a job queue, and is not counted.
+   */
   readonly streamGain: number;
   /** True if a stream with consumer groups changes without growing, as it does with XREADGROUP or XACK. */
   readonly worksOffStream: boolean;
@@ -112,8 +115,8 @@ export function isBookkeeping(change: PagedChange): boolean {
 }
 
 /**
- * Returns true for a collection that is split into pages. Even a small sorted set may have pages, so sorted
- * sets are judged by their size.
+ * Returns true for a collection that is large enough to be split into pages. Job libraries' sorted sets are
+ * split even while small, so a sorted set must also exceed `SMALL_SET_BYTES_MAX`.
  */
 function isLarge(value: Value): boolean {
   if (!hasIndex(value)) return false;

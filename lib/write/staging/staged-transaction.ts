@@ -6,7 +6,7 @@ import type { ConditionalOperation, KeyLocks, StagedDeletes } from '../commit-re
 
 /** What a transaction has to know of an existing key. */
 export interface KeyVersion extends Pick<StoredRow, 'lsn'> {
-  /** The size of the key and its value. */
+  /** The total size of the key and its value, which deleting the key would free. */
   readonly bytes: number;
 }
 
@@ -17,7 +17,8 @@ interface Part {
 }
 
 /**
- * The approximate memory overhead of one key lock, or of one staged chunk of a transaction, without its keys.
+ * The approximate memory overhead of one map entry: a locked key, or an uploaded chunk of the transaction.
+ * The bytes of the keys themselves are counted separately.
  */
 const ENTRY_BYTES = 80;
 
@@ -53,8 +54,9 @@ export class StagedTransaction implements KeyLocks {
   }
 
   /**
-   * Checks the conditions in one chunk (part) of a large transaction. If they all hold, it keeps the chunk's
-   * deletes for the commit. The chunk's keys must be locked.
+   * Adds one chunk (part) of a large transaction that is uploaded in several requests. Each operation's
+   * condition checks that its key is unchanged since the transaction read it. If all conditions hold, the
+   * chunk's deletes are kept for the commit. The caller must have locked the chunk's keys.
    * @param versions the current version of each operation's key.
    * @returns the indexes of the operations whose conditions do not hold.
    */
@@ -74,8 +76,8 @@ export class StagedTransaction implements KeyLocks {
       freedBytes += version.bytes;
     }
     if (attempt > this.#attempt) this.#beginAttempt(attempt);
-    // Check the attempt number, because a request that was delayed in a proxy may belong to an earlier
-    // attempt of the transaction.
+    // After a conflict, the gateway uploads all chunks again under a higher attempt number. Ignore a chunk
+    // with an older number, which can arrive late if a proxy has delayed it.
     if (changed.length === 0 && attempt === this.#attempt && !this.#parts.has(part)) {
       const payload = encodeOperations(deletes);
       this.#parts.set(part, { payload, operationCount: deletes.length, freedBytes });
@@ -85,7 +87,8 @@ export class StagedTransaction implements KeyLocks {
   }
 
   /**
-   * Returns true if all chunks of this attempt of the transaction have arrived, and their conditions held.
+   * Returns true if all `partCount` chunks of the transaction's keys have arrived, and their conditions held.
+   * @param attempt numbers the uploads: after a conflict, the gateway uploads all chunks again.
    */
   isComplete(attempt: number, partCount: number): boolean {
     return attempt === this.#attempt && partCount === this.#parts.size;
@@ -102,8 +105,10 @@ export class StagedTransaction implements KeyLocks {
   }
 
   /**
-   * A locked key can change only by expiring, which is no conflict. Otherwise the flush of a large cache would never
-   * commit, because some entry expires during each attempt. Redis also stops its clock during a script.
+   * Returns whether an operation's condition holds. If the key has expired since it was locked (the only way
+   * a locked key can change), it is enough that the condition held at the time of locking. Otherwise a script
+   * that deletes a large cache would never commit, because some key would expire during every retry. In
+   * Redis, too, keys don't expire during a script.
    */
   #holds({ operation: { key }, condition }: ConditionalOperation, currentLsn: number | null): boolean {
     const lockedLsn = this.#lockedLsns.get(key);
