@@ -1,6 +1,6 @@
 /**
  * Enforces the size limits (bounds) that the option `evict` sets for key prefixes. The primary starts an
- * `EvictionRound` whenever a prefix exceeds its limit, and rejects no write. Replicas measure the sizes too,
+ * `EvictionPass` whenever a prefix exceeds its limit, and rejects no write. Replicas measure the sizes too,
  * so a new primary can evict at once.
  */
 import { readableBytes, readableDuration } from '../../base/readable-units.ts';
@@ -18,11 +18,11 @@ import {
 import { BackgroundTask, type PlannedPass } from './background-task.ts';
 import {
   type EvictionDependencies,
-  EvictionRound,
+  EvictionPass,
   HEADROOM_SHARE,
   type SparedKeys,
   isCrowded,
-} from './eviction-round.ts';
+} from './eviction-pass.ts';
 import type { MeteredPrefixes } from './metered-prefixes.ts';
 
 export interface EvictorOptions extends EvictionDependencies {
@@ -211,8 +211,8 @@ export class Evictor extends BackgroundTask {
     let hasSucceeded = false;
     state.isRunning = true;
     try {
-      const round = new EvictionRound(this.#options, { bound, usedBytes, signal: ending.signal, onEvicted });
-      const { hadVictims, ...spared } = await round.run();
+      const pass = new EvictionPass(this.#options, { bound, usedBytes, signal: ending.signal, onEvicted });
+      const { hadVictims, ...spared } = await pass.run();
       state.spared = spared;
       hasSucceeded = hadVictims && !isCrowded(bound, spared);
       warning.end();

@@ -74,7 +74,7 @@ const QUEUED_OPERATIONS_MAX = 16_384;
 const PAGES_PER_VICTIM_MAX = 8_192;
 const KEYS_PER_BATCH = 1_024;
 
-export class EvictionRound {
+export class EvictionPass {
   readonly #dependencies: EvictionDependencies;
   readonly #options: RoundOptions;
 
