@@ -1,7 +1,7 @@
 /**
  * Reserves the last free space of the disk for the writes that free it.
  *
- * A delete or a worker's take frees space in the end, but first it needs space in the log and in SQLite's WAL. So
+ * A delete or a worker's pop frees space in the end, but first it needs space in the log and in SQLite's WAL. So
  * once only the reserve is left, a primary refuses ordinary writes. A replica refuses nothing, because it must
  * apply what the primary commits.
  *

@@ -15,7 +15,7 @@ import type { Quota, QuotaStatus } from '../../protocol/quota.ts';
 import type { Origin, ReachedQuota, TightQuota, WorkerWrite } from '../commit-request.ts';
 import type { Growth, PagedChange } from '../pages/paged-change.ts';
 import { BOOKKEEPING_BYTES_MAX, flowOf, isDequeue, isBookkeeping } from '../queues/queue-flow.ts';
-import { TakenJobs } from '../queues/taken-jobs.ts';
+import { DequeuedJobs } from '../queues/dequeued-jobs.ts';
 import type { MeteredPrefixes } from './metered-prefixes.ts';
 
 export interface QuotaKeeperOptions {
@@ -36,7 +36,7 @@ interface QuotaState extends Quota {
    * (see `hasSpareRoom`).
    */
   overdraftBytes: number;
-  readonly takenJobs: TakenJobs;
+  readonly dequeuedJobs: DequeuedJobs;
 }
 
 /** The bytes that were accepted in spite of a full quota, in the time window that ends at `untilMs`. */
@@ -115,7 +115,7 @@ export class QuotaKeeper {
       nextWarningMs: -Infinity,
       period: newPeriod(-Infinity),
       overdraftBytes: 0,
-      takenJobs: new TakenJobs(),
+      dequeuedJobs: new DequeuedJobs(),
       ...this.#states.get(quota.name),
       ...quota,
     });
@@ -174,8 +174,8 @@ export class QuotaKeeper {
     const flow = flowOf(change);
     const nowMs = this.#options.clock.monotonicMs();
     const storesTakenJob = (): boolean =>
-      state.takenJobs.admits(flow, role, nowMs, hasSpareRoom(state, usedBytes));
-    state.takenJobs.note(flow, nowMs);
+      state.dequeuedJobs.admits(flow, role, nowMs, hasSpareRoom(state, usedBytes));
+    state.dequeuedJobs.note(flow, nowMs);
     if (usedBytes < PUSH_SHARE * state.quotaBytes) return undefined;
     if (role === 'declared' && excessShareOf(state, usedBytes) < DECLARED_EXCESS_SHARE) return 'declared';
     if (flow.listKeys.length === 0) {

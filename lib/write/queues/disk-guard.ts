@@ -6,7 +6,7 @@ import type { QueueRole } from '../../protocol/redis-document.ts';
 import type { DiskShortage, ReserveUse } from '../../storage/disk-reserve.ts';
 import type { PagedChange } from '../pages/paged-change.ts';
 import { type QueueFlow, flowOf, isDequeue, isBookkeeping } from './queue-flow.ts';
-import { TakenJobs } from './taken-jobs.ts';
+import { DequeuedJobs } from './dequeued-jobs.ts';
 
 export interface ReviewedBatch {
   readonly change: PagedChange;
@@ -19,7 +19,7 @@ export interface ReviewedBatch {
 }
 
 export class DiskGuard {
-  readonly #takenJobs = new TakenJobs();
+  readonly #dequeuedJobs = new DequeuedJobs();
 
   /**
    * Rejects a batch unless it may use the space that is left on a nearly full disk.
@@ -33,7 +33,7 @@ export class DiskGuard {
       const use = isMerged ? mergedUseOf(change, flow) : this.#useOf(batch, flow, shortage);
       if (use === undefined || !shortage.hasRoom(use, groupBytes)) throw shortage.refusal;
     }
-    this.#takenJobs.note(flow, nowMs);
+    this.#dequeuedJobs.note(flow, nowMs);
   }
 
   #useOf(
@@ -45,7 +45,7 @@ export class DiskGuard {
     if (isDequeue(flow)) return addedBytes > 0 ? 'move' : 'removal';
     if (flow.listKeys.length === 0 && addedBytes === 0) return aheadBytes > 0 ? 'move' : 'removal';
     const hasSpareRoom = shortage.hasRoom('bookkeeping', groupBytes);
-    if (this.#takenJobs.admits(flow, role, nowMs, hasSpareRoom)) return 'return';
+    if (this.#dequeuedJobs.admits(flow, role, nowMs, hasSpareRoom)) return 'return';
     return flow.listKeys.length === 0 && isBookkeeping(change) ? 'bookkeeping' : undefined;
   }
 }

@@ -70,7 +70,7 @@ export function checkQueue(history: QueueHistory, content: QueueContent): Findin
       found.filter((job) => !possible.has(job)),
       'refused or never pushed',
     ),
-    ...findings('misplaced', overtakenJobs(history), 'taken after a later job of the same producer'),
+    ...findings('misplaced', overdequeuedJobs(history), 'taken after a later job of the same producer'),
   ];
 }
 
@@ -102,7 +102,7 @@ function unreportedMoves({ dequeues, misses }: QueueHistory, { moved = [] }: Que
  * A returned job may come late. So each call that has ended without a job explains one job that it could have held,
  * unless a later pop of its own gateway has overtaken that job.
  */
-function overtakenJobs({ pushes, dequeues, misses }: QueueHistory): string[] {
+function overdequeuedJobs({ pushes, dequeues, misses }: QueueHistory): string[] {
   const overtaken = [...Map.groupBy(pushes, ({ producer }) => producer).values()].flatMap((ownPushes) => {
     const ownDequeues = ownPushes.flatMap(({ job }) => dequeues.find((dequeue) => dequeue.job === job) ?? []);
     return ownDequeues.flatMap(({ job, sentMs }, index) => {

@@ -13,7 +13,7 @@ const COUNTED_JOBS_MAX = 256;
  */
 const DEQUEUE_MEMORY_MS = 600_000;
 
-export class TakenJobs {
+export class DequeuedJobs {
   /**
    * How many dequeued jobs workers may still store again at a full quota or disk. Lists and sorted sets are
    * counted separately, so that pushes to lists can't crowd out retries, which go to sorted sets.
