@@ -52,7 +52,7 @@ export class Session {
    * It may come from a new cluster at the same URLs. Once that is confirmed, it replaces `position`, so that the
    * session still reads its own writes to the new cluster.
    */
-  #stray: string | undefined;
+  #ignoredPosition: string | undefined;
 
   constructor(nodes: Nodes) {
     this.nodes = nodes;
@@ -80,7 +80,7 @@ export class Session {
     this.note(position);
     this.nodes.identity.learn(position, url);
     if (position === this.position || epochOf(position) === epochOf(this.position!)) return;
-    if (!isAtOrAfter(this.#stray, position)) this.#stray = position;
+    if (!isAtOrAfter(this.#ignoredPosition, position)) this.#ignoredPosition = position;
     this.nodes.identity.isInDoubt = true;
   }
 
@@ -152,8 +152,8 @@ export class Session {
     if (!(error instanceof PositionLost)) throw error;
     const { position: lost, isForeign } = error.extra;
     if (isAtOrAfter(this.position, lost)) {
-      this.position = isForeign === true ? this.#stray : undefined;
-      this.#stray = undefined;
+      this.position = isForeign === true ? this.#ignoredPosition : undefined;
+      this.#ignoredPosition = undefined;
       this.nodes.facts.forget();
       if (isForeign === true) this.nodes.findPrimary();
     }

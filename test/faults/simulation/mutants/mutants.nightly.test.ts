@@ -26,11 +26,11 @@ describe('without a safeguard', function () {
   }
 
   it('never mistakes a mutant that no longer fits for one that is caught', async () => {
-    const stray: Mutant = {
+    const outdated: Mutant = {
       ...MUTANTS[0]!,
       edits: [{ file: 'storage/wal/wal.ts', from: 'what is not there', to: '' }],
     };
-    const error = await hunt(stray, options).catch((reason: unknown) => reason);
+    const error = await hunt(outdated, options).catch((reason: unknown) => reason);
     expect(error)
       .to.be.an('error')
       .with.property('message')
