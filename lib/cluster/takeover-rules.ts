@@ -12,7 +12,7 @@ const RULES = {
   doubt: 'a primary in doubt about the record stops waiting for no replica',
   'take-over': 'only a holder takes over, on the version that it has judged, with the holders unchanged',
   reads: 'no lease is longer than its replica has agreed to wait out',
-  'sick-primary': 'a sick primary hands over only to a node that is clearly fit',
+  'unhealthy-primary': 'an unhealthy primary hands over only to a node that is clearly fit',
   proof: 'only a proven process swaps the record by itself',
   binding: 'a binding moves to another arbiter only with all holders, or during a pause',
 } as const;

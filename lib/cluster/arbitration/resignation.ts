@@ -153,7 +153,7 @@ export class Resignation {
       })),
     });
     if (chosen !== undefined && cause === 'sickness') {
-      assertRule('sick-primary', isClearlyFit(chosen.report?.fitness));
+      assertRule('unhealthy-primary', isClearlyFit(chosen.report?.fitness));
     }
     return members.all.find(({ nodeId }) => nodeId === chosen?.nodeId);
   }
