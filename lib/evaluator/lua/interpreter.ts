@@ -25,7 +25,7 @@ interface Run extends Script {
 }
 
 /** A special reply that aborts the script. server-api.lua turns it into an error that `pcall` can't catch. */
-const END_OF_RUN: Reply = { status: 'the run is void' };
+const END_OF_RUN: Reply = { status: 'the evaluation is incomplete' };
 const IDLE_CALLS_MAX = 100;
 
 export async function loadInterpreter(limits: LuaLimits): Promise<Interpreter> {

@@ -7,7 +7,7 @@ local type = type
 local rawPcall, rawXpcall, rawTonumber = pcall, xpcall, tonumber
 local SHIM_FRAMES_MAX = 16
 -- interpreter.ts replies to a command with this status to abort the script.
-local END_OF_RUN = 'the run is void'
+local END_OF_RUN = 'the evaluation is incomplete'
 
 local function currentLine()
   for level = 2, SHIM_FRAMES_MAX do
