@@ -32,7 +32,9 @@ export function cacheLeaseTermsOf(dependencies: CacheLeaseTermsDependencies): Ca
     hasMark: () => directory.identity.hasLent === true,
     ensureMark: () => {
       if (directory.identity.hasLent === true) return directory.hasSaved(MARK);
-      fullDisk.trySaveInBackground('note that this node lends keys', () => directory.changeIdentity(MARK));
+      fullDisk.trySaveInBackground('note that this node grants cache leases', () =>
+        directory.changeIdentity(MARK),
+      );
       return false;
     },
   };

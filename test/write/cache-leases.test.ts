@@ -15,7 +15,7 @@ import { commitBatch, commitSingle } from '../support/execute.ts';
 import { noMetrics } from '../support/no-metrics.ts';
 import { CommitUnderTest, watch } from './commit-under-test.ts';
 
-const VOID = { refusal: 'the loans are void' };
+const REVOKED = { refusal: 'the loans are void' };
 /** The primary has room for eight keys of one letter. */
 const LEASED_KEY_BYTES = leasedKeyBytesOf('k');
 
@@ -176,14 +176,14 @@ describe('cache leases on the primary', () => {
     it('cancels the cache leases after a missing poll', async () => {
       await lease('k');
       nextPoll();
-      expect(await poll()).to.deep.equal(VOID);
+      expect(await poll()).to.deep.equal(REVOKED);
     });
 
     it('cancels the cache leases when a correction of the clock moves the deadlines', async () => {
       await lease('k');
       test.clock.jumpWall(-3_600_000);
       timeOfDay.review();
-      expect(await poll()).to.deep.equal(VOID);
+      expect(await poll()).to.deep.equal(REVOKED);
     });
   });
 
@@ -200,7 +200,7 @@ describe('cache leases on the primary', () => {
     it('has ended a lease only when its gateway starts over', async () => {
       await lease('k');
       const ending = watch(granter.endLeases());
-      expect(await poll()).to.deep.equal(VOID);
+      expect(await poll()).to.deep.equal(REVOKED);
       expect(ending.isSettled).to.equal(false);
       await poll();
       expect(ending.isSettled).to.equal(true);
@@ -281,7 +281,7 @@ describe('cache leases on the primary', () => {
       await test.clock.advance(3_000);
       expect((await join('new', 'abcdefgh')).lent).to.have.length(8);
       last = first;
-      expect(await poll()).to.deep.equal(VOID);
+      expect(await poll()).to.deep.equal(REVOKED);
     });
 
     it('refuses a write if the held ones fill the memory of a queue', async () => {

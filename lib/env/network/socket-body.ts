@@ -18,7 +18,7 @@ export class SocketBody implements AsyncIterator<Uint8Array>, ResponseListener {
   readonly #isLent: boolean;
   readonly #read = Buffer.allocUnsafeSlow(READ_BYTES);
   #filling: Buffer = Buffer.allocUnsafeSlow(CHUNK_BYTES);
-  #lent: Buffer | undefined;
+  #handedOver: Buffer | undefined;
   #filledBytes = 0;
   #socket!: Socket;
   #hasHead = false;
@@ -72,7 +72,10 @@ export class SocketBody implements AsyncIterator<Uint8Array>, ResponseListener {
     const chunk = this.#filling.subarray(0, this.#filledBytes);
     this.#filledBytes = 0;
     if (!this.#isLent) return { done: false, value: Buffer.from(chunk) };
-    [this.#filling, this.#lent] = [this.#lent ?? Buffer.allocUnsafeSlow(CHUNK_BYTES), this.#filling];
+    [this.#filling, this.#handedOver] = [
+      this.#handedOver ?? Buffer.allocUnsafeSlow(CHUNK_BYTES),
+      this.#filling,
+    ];
     this.#resume();
     return { done: false, value: chunk };
   }

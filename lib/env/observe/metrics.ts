@@ -72,7 +72,7 @@ const COUNTERS = {
   pagesSwept: ['shiplog_pages_swept_total', 'Orphaned pages that this node deleted as the primary.'],
   nearCacheHits: [
     'shiplog_near_cache_hits_total',
-    'Keys that gateways have read from copies that this node lent them.',
+    'Keys that gateways have read from their near caches, under leases from this node.',
   ],
   recallWaits: ['shiplog_recall_waits_total', 'Writes that waited until a gateway had dropped its copy.'],
   stagedCommits: ['shiplog_large_scripts_total', 'Scripts beyond one batch that were committed atomically.'],

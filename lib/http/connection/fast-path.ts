@@ -16,7 +16,7 @@ import type { KnownHeads } from './request-reader.ts';
 import { type ConnectionOwner, FastConnection } from './fast-connection.ts';
 import type { FastPathHost } from './fast-path-host.ts';
 import { FALLBACK_REASONS, type FallbackReason } from './fallback-reasons.ts';
-import { InputBuffer, lend } from './node-insides.ts';
+import { InputBuffer, handOver } from './node-insides.ts';
 
 export class FastPath implements ConnectionOwner {
   readonly host: FastPathHost;
@@ -33,7 +33,7 @@ export class FastPath implements ConnectionOwner {
    * The sockets that node:http is serving for now. Each maps to a function that tries to detach the socket
    * from node:http, so that this class can serve it again.
    */
-  readonly #lent = new WeakMap<Socket, () => boolean>();
+  readonly #handedOver = new WeakMap<Socket, () => boolean>();
   #isTurnPlanned = false;
   #requestCount = 0;
   #pendingCount = 0;
@@ -123,7 +123,7 @@ export class FastPath implements ConnectionOwner {
     this.fallbacks.set(reason, this.fallbacks.get(reason)! + 1);
     socket.pause();
     if (!hasEnded && rest.length > 0) socket.unshift(rest);
-    this.#lent.set(socket, lend(socket, this.host.accept));
+    this.#handedOver.set(socket, handOver(socket, this.host.accept));
     if (hasEnded) {
       // The client has already closed its sending side, so `socket.unshift` can't put the unparsed bytes
       // back. Pass them to node:http by emitting the `data` and `end` events ourselves.
@@ -140,7 +140,7 @@ export class FastPath implements ConnectionOwner {
    * answered all requests on the connection. The next request may be one that the fast path can serve.
    */
   takeBack(socket: Socket): void {
-    if (!this.#isClosing && this.#lent.get(socket)?.() === true) this.take(socket, true);
+    if (!this.#isClosing && this.#handedOver.get(socket)?.() === true) this.take(socket, true);
   }
 
   #planTick(): void {

@@ -116,7 +116,7 @@ export function allowHalfOpen(server: Server): void {
  * back, the function changes nothing and returns false. For example, another request may have begun, or this
  * version of Node.js may not expose its HTTP parser.
  */
-export function lend(socket: Socket, accept: (socket: Socket) => void): () => boolean {
+export function handOver(socket: Socket, accept: (socket: Socket) => void): () => boolean {
   const before = listenersOf(socket);
   accept(socket);
   const added = listenersOf(socket).filter(

@@ -137,7 +137,7 @@ export class CacheLeaseGranter {
       this.gate.review();
       this.#polls.fire();
     }
-    if (!terms.isPrimary()) throw expectedError('not-primary', 'only the primary lends keys');
+    if (!terms.isPrimary()) throw expectedError('not-primary', 'only the primary grants cache leases');
     if (!terms.isOutwaited()) return { refusal: 'the cluster has several nodes, and no automatic failover' };
     const basisId = this.#basisId;
     if (!startsOver && !(continues && poll.basisId === basisId)) return LEASES_REVOKED;
