@@ -30,7 +30,7 @@ export class LastProbe {
     const ageMs = clock.monotonicMs() - this.#last.atMs;
     const check = triedCheck(name, this.#last.failure, ageMs);
     return check.verdict === 'ok' && ageMs > validMs
-      ? { ...check, verdict: 'unknown', cause: 'its last trial is too old' }
+      ? { ...check, verdict: 'unknown', cause: 'its last probe is too old' }
       : check;
   }
 }

@@ -360,7 +360,7 @@ describe('the wait queue of blocked commands', () => {
       await untilRegistrations(0);
       await sender.call('rpush', 'jobs', 'a');
       expect(await reply).to.equal('*2 $4 jobs $1 a');
-      expect(rig.local.log.join()).to.include('have lost their places');
+      expect(rig.local.log.join()).to.include('have lost their registrations');
     });
   });
 

@@ -55,7 +55,7 @@ export class RepeatedProbe {
     this.#last = new LastProbe({ name, clock, validMs: pauseMsMax + OVERDUE_MS_MAX });
     this.#clock = clock;
     this.#signal = signal;
-    this.#failureLog = new LogOnce(logger, `the trial for ${name} fails`);
+    this.#failureLog = new LogOnce(logger, `the probe for ${name} fails`);
   }
 
   check(): Check {

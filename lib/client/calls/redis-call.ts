@@ -28,7 +28,7 @@ export const REDIS_PROBE: Call<unknown> = {
   body: '{}',
 };
 
-/** The result is undefined if the primary is of a release that keeps no lines. */
+/** The result is undefined if the primary is of a release that has no wait queues. */
 export function waitQueuePoll(body: string): Call<WaitQueueAnswer | undefined> {
   const plain = document<{ readonly answer?: WaitQueueAnswer | RedisResponse['answer'] } | null>(REDIS_ROUTE);
   return {

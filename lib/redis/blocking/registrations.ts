@@ -343,7 +343,7 @@ export class Registrations {
       : 0;
     if (this.#loneFailureCount < LONE_FAILURES_MAX) return;
     this.#dependencies.warn(
-      `blocked commands have lost their places, and maybe an element each: ${messageOf(error)}`,
+      `blocked commands have lost their registrations, and maybe an element each: ${messageOf(error)}`,
     );
     for (const registration of this.#registrations.values()) this.#end(registration, 'declined');
   }
