@@ -30,9 +30,9 @@ describe('a node process, while a call of the system hangs in one of its threads
   });
 
   it('stops cleanly, and is gone', async () => {
-    const patience = setTimeout(() => void node.kill(), 20_000);
+    const deadline = setTimeout(() => void node.kill(), 20_000);
     const code = await node.stop();
-    clearTimeout(patience);
+    clearTimeout(deadline);
     expect(code, node.stderr).to.equal(0);
     expect(node.stderr).to.include('"message":"stopped"');
   });

@@ -23,7 +23,7 @@ import { TcpProxy } from '../../support/tcp-proxy.ts';
 const HOUR_MS = 3_600_000;
 const CENTURY_HOURS = 100 * 365 * 24;
 /** With this option, an adapter waits for its writes even on a busy machine. */
-const PATIENT = { writeWait: '1m' };
+const LONG_WAIT = { writeWait: '1m' };
 const LONG = 'x'.repeat(2_000);
 
 describe('the adapter', () => {
@@ -57,7 +57,7 @@ describe('the adapter', () => {
       name: 'get' | 'set' | 'touch' | 'destroy' | 'all' | 'length' | 'clear',
       ...values: readonly unknown[]
     ): Promise<unknown> => {
-      const store = new ShiplogStore(db, PATIENT);
+      const store = new ShiplogStore(db, LONG_WAIT);
       return promisify(store[name].bind(store) as (...values: readonly unknown[]) => void)(...(values as []));
     };
 
@@ -299,10 +299,10 @@ describe('the adapter', () => {
   });
 
   describe('for Keyv', () => {
-    const open = (): Keyv => new Keyv({ store: new KeyvShiplog(urls, PATIENT), throwOnErrors: true });
+    const open = (): Keyv => new Keyv({ store: new KeyvShiplog(urls, LONG_WAIT), throwOnErrors: true });
 
     it('refuses the bytes of a custom serializer, which it could not read back', async () => {
-      const store = new KeyvShiplog(urls, PATIENT);
+      const store = new KeyvShiplog(urls, LONG_WAIT);
       for (const key of ['short', LONG]) {
         expect(await rejectionOf(store.set(key, Buffer.of(255) as never))).to.include({
           code: 'bad-request',
@@ -391,7 +391,7 @@ describe('the adapter', () => {
 
   it('for Keyv counts ttl in milliseconds, and clears no namespace that begins like its own', async () => {
     const [one, other] = ['a', 'a/b'].map((namespace) =>
-      Object.assign(new KeyvShiplog(urls, PATIENT), { namespace }),
+      Object.assign(new KeyvShiplog(urls, LONG_WAIT), { namespace }),
     );
     for (const store of [one!, other!]) await store.set('key', 'v', HOUR_MS);
     expect(await hoursLeft('keyv/a/key')).to.equal(1);

@@ -8,7 +8,7 @@ import { containerBase } from './images/images.ts';
 import type { Guest } from './rig/guest.ts';
 import { BUCKET_FLAGS, Lab } from './rig/lab.ts';
 import { Pair } from './rig/pair.ts';
-import { patiently } from './rig/patiently.ts';
+import { waitUntil } from './rig/wait-until.ts';
 
 const NODES = ['node1', 'node2'];
 const PRINT_LOGS =
@@ -108,7 +108,7 @@ describe('Docker', () => {
 
     it('passes the health check over TLS', () =>
       pair.underWrites(async () => {
-        for (const name of NODES) await patiently(async () => (await healthOf(name)) === 'healthy');
+        for (const name of NODES) await waitUntil(async () => (await healthOf(name)) === 'healthy');
       }));
 
     it('starts both nodes by itself after a power cut, with all writes', async () => {
@@ -124,7 +124,7 @@ describe('Docker', () => {
       // The power cut may have torn a line of the container's log, and `docker logs` ends at such a line.
       const log = await host.run(`cat "$(docker inspect --format '{{.LogPath}}' ${primary})"`);
       expect(log).to.include('handing over before the stop');
-      await patiently(async () => (await pair.statusOf(replica)).role === 'primary');
+      await waitUntil(async () => (await pair.statusOf(replica)).role === 'primary');
     });
   });
 });

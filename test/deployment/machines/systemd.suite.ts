@@ -6,7 +6,7 @@ import { PROJECT } from '../package/user-machine.ts';
 import { Lab } from './rig/lab.ts';
 import { installPair, type Machine, PRINT_JOURNAL } from './rig/machine.ts';
 import type { Pair } from './rig/pair.ts';
-import { patiently } from './rig/patiently.ts';
+import { waitUntil } from './rig/wait-until.ts';
 import { whileCounting } from './rig/while-counting.ts';
 
 const BACKLOG_BYTES = 10_000_000;
@@ -115,7 +115,7 @@ describe('a pair under systemd', () => {
       const pid = await primary.property('MainPID');
       await primary.guest.whileDataDiskHangs(async () => {
         await writer.untilMoreWrites();
-        await patiently(async () => (await journal()).includes('Watchdog timeout'));
+        await waitUntil(async () => (await journal()).includes('Watchdog timeout'));
       });
       expect((await pair.untilReady()).replica.name).to.equal(primary.name);
       expect(await primary.property('MainPID')).not.to.equal(pid);
@@ -136,7 +136,7 @@ describe('a pair under systemd', () => {
 
       const laterJournal = await replica.followJournal();
       await replica.systemctl('reload');
-      await patiently(async () => (await laterJournal()).includes('SIGHUP'));
+      await waitUntil(async () => (await laterJournal()).includes('SIGHUP'));
       expect(await replica.property('MainPID')).to.equal(pid);
     }));
 

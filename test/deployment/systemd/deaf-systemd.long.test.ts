@@ -54,10 +54,10 @@ describe('a node under a systemd that reads no messages for a while', function (
       60_000,
     );
     await new Promise((resolve) => setTimeout(resolve, 300));
-    const patience = setTimeout(() => node.kill('SIGKILL'), 15_000);
+    const deadline = setTimeout(() => node.kill('SIGKILL'), 15_000);
     node.kill('SIGTERM');
     const [code] = await once(node, 'exit');
-    clearTimeout(patience);
+    clearTimeout(deadline);
     expect(code).to.equal(0);
   });
 });

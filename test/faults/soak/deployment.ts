@@ -10,7 +10,7 @@ import { Service } from './service.ts';
 /** A Unix socket lets the load reach a gateway from outside the site's network. */
 export const GATEWAY_SOCKET = '/run/shiplog-redis/redis.sock';
 /** The soak waits long, for a busy machine, and polls slowly, because each poll starts a process. */
-export const PATIENTLY = { withinMs: 180_000, intervalMs: 1_000 };
+export const LONG_WAIT = { withinMs: 180_000, intervalMs: 1_000 };
 
 /** The caches of a gateway grow to a share of its memory. With this little, they are full after the warm-up. */
 const GATEWAY_FLAGS = `--socket ${GATEWAY_SOCKET} --memory 32MiB`;
@@ -76,7 +76,7 @@ export class Deployment {
       statuses = await Promise.all(this.nodes.map((node) => this.statusOf(node)));
       const hasBothRoles = statuses[0]!.role !== statuses[1]!.role;
       return hasBothRoles && statuses.every(({ inStep, failover }) => inStep && failover?.isPossible);
-    }, PATIENTLY);
+    }, LONG_WAIT);
     const index = statuses.findIndex(({ role }) => role === 'primary');
     return {
       primary: this.nodes[index]!,

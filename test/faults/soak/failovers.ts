@@ -1,6 +1,6 @@
 /** Replaces the primary in three ways, and measures how long writes pause. */
 import { eventually } from '../../integration/init/eventually.ts';
-import { type Deployment, PATIENTLY, urlOf } from './deployment.ts';
+import { type Deployment, LONG_WAIT, urlOf } from './deployment.ts';
 import type { Load } from './load.ts';
 import type { Service } from './service.ts';
 
@@ -36,7 +36,7 @@ export class Failovers {
     }
     const after = await this.#deployment.untilReady();
     const readyMs = performance.now();
-    await eventually(() => this.#load.hasWrittenSince(readyMs), PATIENTLY);
+    await eventually(() => this.#load.hasWrittenSince(readyMs), LONG_WAIT);
     if (after.epochNumber === epochNumber) {
       throw new Error(`no new epoch followed the ${kind} of ${primary.name}`);
     }
@@ -55,10 +55,10 @@ export class Failovers {
   async #freezeUntilReplaced(primary: Service, replica: Service): Promise<void> {
     await primary.signal('STOP');
     try {
-      await eventually(async () => (await this.#deployment.statusOf(replica)).role === 'primary', PATIENTLY);
+      await eventually(async () => (await this.#deployment.statusOf(replica)).role === 'primary', LONG_WAIT);
       // The gateways have to find the new primary without a word from the old one.
       const replacedMs = performance.now();
-      await eventually(() => this.#load.hasWrittenSince(replacedMs), PATIENTLY);
+      await eventually(() => this.#load.hasWrittenSince(replacedMs), LONG_WAIT);
     } finally {
       await primary.signal('CONT');
     }

@@ -6,7 +6,7 @@ import type { NodeStatus } from '../../../lib/protocol/status-document.ts';
 import { eventually } from '../../integration/init/eventually.ts';
 import { ServerProcess } from '../../support/server-process.ts';
 import { CACHE_PREFIX } from './bounded-cache.ts';
-import { type Deployment, PATIENTLY, urlOf } from './deployment.ts';
+import { type Deployment, LONG_WAIT, urlOf } from './deployment.ts';
 
 /** A node pauses long after a slow count of its keys. On a busy machine, its count can be minutes old. */
 const UNTIL_RECOUNTED = { withinMs: 15 * 60_000, intervalMs: 5_000 };
@@ -35,7 +35,7 @@ export async function checkRestore(deployment: Deployment): Promise<void> {
     const { primary } = await deployment.untilReady();
     const { archive, positions } = await deployment.statusOf(primary);
     return archive?.position === positions.visible;
-  }, PATIENTLY);
+  }, LONG_WAIT);
   await deployment.shiplog(`export table.ndjson --url ${deployment.nodes.map(urlOf).join()}`);
 
   const { archive } = JSON.parse(readFileSync(join(site.home, 'shiplog-cluster/node1/node1.json'), 'utf8'));

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { BRIDGE, type Lan, macOf } from '../../../integration/init/lan.ts';
 import { TestProcess } from '../../../support/test-process.ts';
-import { WAIT_TIMEOUT_MS, patiently } from './patiently.ts';
+import { WAIT_TIMEOUT_MS, waitUntil } from './wait-until.ts';
 
 export interface GuestOptions {
   readonly systemd?: 247 | 252;
@@ -79,7 +79,7 @@ export class Guest {
     const before = await bootId();
     // The shutdown may cut the connection before the command has ended.
     await this.succeeds('systemctl reboot');
-    await patiently(async () => (await bootId()) !== before);
+    await waitUntil(async () => (await bootId()) !== before);
   }
 
   /** During `action`, the data disk accepts requests, but does not answer them. */

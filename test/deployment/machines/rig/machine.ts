@@ -1,7 +1,7 @@
 import type { Guest } from './guest.ts';
 import { BUCKET_FLAGS, type Lab } from './lab.ts';
 import { Pair } from './pair.ts';
-import { patiently } from './patiently.ts';
+import { waitUntil } from './wait-until.ts';
 
 export const PRINT_JOURNAL =
   "journalctl --unit 'shiplog*' --no-hostname | grep -v 'a call was slow' | tail -n 40";
@@ -36,7 +36,7 @@ export class Machine {
   /** Resolves as soon as systemd calls the node started. */
   async reboot(): Promise<void> {
     await this.guest.reboot();
-    await patiently(async () => (await this.property('ActiveState')) === 'active');
+    await waitUntil(async () => (await this.property('ActiveState')) === 'active');
   }
 
   systemctl(verb: string): Promise<string> {

@@ -7,7 +7,7 @@ import { text } from 'node:stream/consumers';
 import { expect } from 'chai';
 import { connect } from '../../../../lib/client/index.ts';
 import type { NodeStatus } from '../../../../lib/protocol/status-document.ts';
-import { patiently } from './patiently.ts';
+import { waitUntil } from './wait-until.ts';
 import { Writer } from './writer.ts';
 
 /** A replica that has just started is slow under emulation, and may fall out of step once more. */
@@ -59,7 +59,7 @@ export class Pair<Node> {
   async untilReady(): Promise<Roles<Node>> {
     let roles: readonly string[] = [];
     let lastObstacleMs = performance.now();
-    await patiently(async () => {
+    await waitUntil(async () => {
       try {
         const statuses = await Promise.all(this.#nodes.map((node) => this.statusOf(node)));
         for (const { failover } of statuses) {

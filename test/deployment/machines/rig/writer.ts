@@ -1,5 +1,5 @@
 import { setTimeout } from 'node:timers/promises';
-import { patiently } from './patiently.ts';
+import { waitUntil } from './wait-until.ts';
 
 const INTERVAL_MS = 500;
 const WRITES_AS_PROOF = 5;
@@ -21,7 +21,7 @@ export class Writer implements AsyncDisposable {
   /** Resolves when writes that began after this call were acknowledged. Rejects if any write has failed. */
   async untilMoreWrites(): Promise<void> {
     const goal = this.acknowledged + WRITES_AS_PROOF;
-    await patiently(() => this.acknowledged >= goal || this.#failure !== undefined);
+    await waitUntil(() => this.acknowledged >= goal || this.#failure !== undefined);
     if (this.#failure !== undefined) throw this.#failure;
   }
 

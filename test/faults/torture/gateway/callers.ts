@@ -18,13 +18,13 @@ export interface Caller extends Disposable {
   send(commands: Commands): Promise<Outcome[]>;
 }
 
-export interface Impatience {
+export interface HangUpPolicy {
   readonly timeoutMs: number;
   readonly hangUp: 'FIN' | 'RST';
 }
 
 /**
- * Waits for each reply. With an `Impatience`, it hangs up after the timeout and connects again. The timeout never
+ * Waits for each reply. With a `HangUpPolicy`, it hangs up after the timeout and connects again. The timeout never
  * grows, because a client that backs off would relieve the gateway and hide a collapse.
  */
 export class BareCaller implements Caller {
@@ -33,14 +33,15 @@ export class BareCaller implements Caller {
   closedCount = 0;
   damageReply: string | undefined;
   readonly #port: number;
-  readonly #impatience: Impatience | undefined;
+  readonly #hangUpPolicy: HangUpPolicy | undefined;
   #wire: Wire;
 
-  constructor(port: number, impatience?: Impatience) {
-    this.name = impatience === undefined ? 'patient' : `${impatience.hangUp}-after-${impatience.timeoutMs}ms`;
-    this.timeoutMs = impatience?.timeoutMs ?? Infinity;
+  constructor(port: number, hangUpPolicy?: HangUpPolicy) {
+    this.name =
+      hangUpPolicy === undefined ? 'patient' : `${hangUpPolicy.hangUp}-after-${hangUpPolicy.timeoutMs}ms`;
+    this.timeoutMs = hangUpPolicy?.timeoutMs ?? Infinity;
     this.#port = port;
-    this.#impatience = impatience;
+    this.#hangUpPolicy = hangUpPolicy;
     this.#wire = new Wire(port);
   }
 
@@ -49,10 +50,10 @@ export class BareCaller implements Caller {
     const hangUp = (): void => {
       hasHungUp = true;
       const { socket } = this.#wire;
-      if (this.#impatience?.hangUp === 'RST' && !socket.connecting) socket.resetAndDestroy();
+      if (this.#hangUpPolicy?.hangUp === 'RST' && !socket.connecting) socket.resetAndDestroy();
       else socket.destroy();
     };
-    const timer = this.#impatience && setTimeout(hangUp, timeoutMs);
+    const timer = this.#hangUpPolicy && setTimeout(hangUp, timeoutMs);
     try {
       const replies = await this.#wire.pipeline(commands);
       this.damageReply ??= replies.find(tellsOfDamage);

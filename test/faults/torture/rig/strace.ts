@@ -235,9 +235,9 @@ export async function detached(child: ChildProcess): Promise<void> {
   if (child.exitCode !== null || child.signalCode !== null) return;
   const exited = once(child, 'exit');
   child.kill('SIGINT');
-  const patience = setTimeout(() => child.kill('SIGKILL'), DETACH_TIMEOUT_MS);
+  const deadline = setTimeout(() => child.kill('SIGKILL'), DETACH_TIMEOUT_MS);
   await exited;
-  clearTimeout(patience);
+  clearTimeout(deadline);
 }
 
 function splitResult(rest: string): { readonly args: string; readonly result: number | undefined } {

@@ -4,6 +4,6 @@ import { eventually } from '../../../integration/init/eventually.ts';
 export const WAIT_TIMEOUT_MS = 480_000;
 
 /** Waits for a condition on an emulated machine. A rejection counts as false. */
-export function patiently(condition: () => boolean | Promise<boolean>): Promise<void> {
+export function waitUntil(condition: () => boolean | Promise<boolean>): Promise<void> {
   return eventually(condition, { withinMs: WAIT_TIMEOUT_MS, intervalMs: 1_000 });
 }
