@@ -12,7 +12,7 @@ const BALLAST_BYTES_MAX = 2_048 * KIB;
 const TENANTS = ['primary', 'optimistic'].flatMap((path) => [
   `${path}-nearly`,
   `${path}-full`,
-  `${path}-upkeep`,
+  `${path}-bookkeeping`,
   `${path}-beats`,
   `${path}-stores`,
   `${path}-groups`,
@@ -237,7 +237,7 @@ describe('job queues', () => {
     });
 
     it('let workers move a job between sorted sets, and add a little bookkeeping data for each dequeue', async () => {
-      const name = `${path}-upkeep`;
+      const name = `${path}-bookkeeping`;
       await using rig = await start(path, `${name}/`, name);
       const { wire } = rig;
       await wire.call('zadd', 'reserved', '1', 'job');

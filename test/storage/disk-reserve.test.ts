@@ -117,7 +117,7 @@ describe('DiskReserve', () => {
       '',
     ]);
     expect(await usesAt(15, 2 * MIB), 'a write counts three times').to.equal('removal,return');
-    expect(await usesAt(140, 0, 0), "upkeep leaves half of the log's space").to.equal(
+    expect(await usesAt(140, 0, 0), "bookkeeping leaves half of the log's space").to.equal(
       'declared,move,removal,return',
     );
   });
