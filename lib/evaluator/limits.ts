@@ -14,7 +14,10 @@ export const COMMAND_LIMITS = {
   streamReadPageBytesMax: 96 * MIB,
   /** The default COUNT of XREADGROUP. Without it, reading a large backlog of small entries would time out. */
   groupReadCount: 200_000,
-  /** The memory limit for the keys, values, members and messages that one call of `evaluate` adds. */
+  /**
+   * Limits the memory that the commands in one `evaluate` call may use. It counts the names of the keys that
+   * they access, the values and members that they write, and the messages that they publish.
+   */
   heldBytesMax: 192 * MIB,
   /** The maximum number of keys that one call of `evaluate` may read or delete. */
   keysMax: 750_000,
@@ -33,8 +36,8 @@ export const COMMAND_LIMITS = {
   sequenceBytesMax: 1_024 * MIB,
   sequenceMembersMax: 10_000_000,
   /**
-   * The maximum size of a leaf page. A collection of up to twice this size is normally stored as a single
-   * value.
+   * A large collection is split into pages. This is the maximum size of a page that holds members (a leaf).
+   * A collection is normally split only once it is more than twice this size.
    */
   leafBytes: LEAF_BYTES_MAX,
   /**
@@ -43,13 +46,13 @@ export const COMMAND_LIMITS = {
    */
   partKeys: 1_000,
   /**
-   * When many pages of a large collection are fetched or checked, one request covers this many of them. That
-   * is up to 1 MiB of leaf pages.
+   * A large collection is stored as pages. One request fetches at most this many of them, which is up to
+   * 1 MiB of members. A commit normally uses the same limit when it checks that its uploaded pages exist.
    */
   partPages: 64,
   /**
-   * The sizes of each thread's cache of decoded sorted sets. `scoreBytes` fits the scores of the largest
-   * allowed set.
+   * The memory limits of a thread's cache of decoded sorted sets, one for each kind of cached data.
+   * `scoreBytes` is large enough to hold all scores of a sorted set of the maximum size.
    */
   scoreCache: { indexBytes: 4 * MIB, scoreBytes: 14 * MIB, nameBytes: 12 * MIB, lineBytes: 2 * MIB },
   patternBytesMax: KIB,

@@ -10,8 +10,8 @@ import type { QueueRole } from '../protocol/redis-document.ts';
 import type { WriteRecorder } from './store/write-recorder.ts';
 
 /**
- * A command times out this long after its deadline. The delay lets a request to the cluster fail first with
- * its own error, which names the cause.
+ * When a command's deadline passes, the gateway waits this much longer before it replies with a generic
+ * timeout error. That lets its request to the cluster fail first, with an error that names the cause.
  */
 const GRACE_MS = 100;
 
@@ -43,8 +43,8 @@ export class Caller {
   /** A longer timeout for commands that are retried through a cluster outage. 0 means the usual timeout. */
   retryTimeoutMs = 0;
   /**
-   * The job-queue role that is sent with the client's next transactions. When a quota or a disk is full, the
-   * primary lets workers use reserved space, but not senders of new jobs.
+   * Whether this client is a job-queue worker. Any other client is a `sender`. The gateway passes the role to
+   * the primary, which lets workers use reserved space when a quota or the disk is full.
    */
   role: QueueRole = 'sender';
   /** Charges the bytes that the running command has read to the gateway's memory budget. */
@@ -57,15 +57,17 @@ export class Caller {
    */
   recorder: WriteRecorder | undefined;
   /**
-   * The time from which the timeout counts: the command's arrival or the last successful step, whichever is
-   * later. Counting from the arrival alone would time out the last commands of a long pipeline.
+   * When the running command's timeout began. It begins when the command arrives, and restarts whenever work
+   * for this client succeeds, such as a read from a node. Without the restarts, the last commands of a long
+   * pipeline would time out while they wait for the earlier ones.
    */
   #sinceMs = -Infinity;
   #hasHungUp = false;
   #giveUp: (() => void) | undefined;
   /**
-   * The timer that checks whether the running command has timed out. It is never set for longer than the
-   * usual command timeout, so it also fires in time for any later command, which then needs no new timer.
+   * The timer that detects command timeouts. The client's commands share it, to save creating a timer for
+   * each. Its delay is capped at the shortest timeout that a command can have, so it never fires too late for
+   * a command that starts in the meantime.
    */
   #timer: Timer | undefined;
 
@@ -83,7 +85,10 @@ export class Caller {
     this.#sinceMs = Math.max(this.#sinceMs, arrivalMs);
   }
 
-  /** Restarts the timeout of the running command. Call this when a step of the command has succeeded. */
+  /**
+   * Restarts the client's command timeout, so that slow but steady work does not time out. Call this on any
+   * progress, for example when a transaction that the client is queued behind has advanced.
+   */
   noteProgress(): void {
     this.#sinceMs = this.#clock.monotonicMs();
   }
@@ -120,7 +125,10 @@ export class Caller {
     });
   }
 
-  /** Like `wait`, but passes `start` a timeout and an abort signal for its requests to the cluster. */
+  /**
+   * Runs `start` and waits for its result, until the command times out or the client disconnects. `start`
+   * receives a timeout and an abort signal, so that its requests to the cluster end at that point too.
+   */
   call<Result>(kind: 'read' | 'write', start: (options: CallOptions) => Promise<Result>): Promise<Result> {
     const abandoned = new AbortController();
     return this.wait(
@@ -162,9 +170,11 @@ export function optionsUntil(clock: Clock, deadlineMs: () => number, signal: Abo
 
 class OptionsUntil implements CallOptions {
   /**
-   * The descriptor of the `timeout` property. It is defined on each instance, because `{ ...options }` does
-   * not copy from the prototype. The instances share one getter function to save memory: V8 would keep a
-   * per-instance getter, and the Redis command that it references, until the next full garbage collection.
+   * Defines `timeout` as a getter that returns the time left. An ordinary class getter would be lost when a
+   * caller copies the options with `{ ...options }`, so the constructor adds this one to each instance.
+   *
+   * All instances use the same function, to save memory. If each had its own, V8 would keep that function and
+   * everything that it references until the next full garbage collection.
    */
   static readonly #TIMEOUT = {
     enumerable: true,

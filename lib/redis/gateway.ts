@@ -104,7 +104,10 @@ const DECODED_SHARE = 0.25;
  */
 const MESSAGE_SHARE = 0.75;
 
-/** Connection ids start at a random number below this bound, so they fit in 32 bits for a long time. */
+/**
+ * A gateway numbers its connections (CLIENT ID) upwards from a random number below this one. That leaves room
+ * for over a billion connections before an id exceeds a signed 32-bit integer.
+ */
 const FIRST_IDS = 1_000_000_000;
 
 export class Gateway {

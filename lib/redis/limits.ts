@@ -16,8 +16,9 @@ export const GATEWAY_LIMITS = {
   /** A subscriber is disconnected if it has more than this many bytes of unread messages. */
   unreadBytesMax: 32 * MIB,
   /**
-   * PUBLISH in a script returns a subscriber count, so the gateway passes the counts along with the script.
-   * Above this many subscribed channels, it passes only the counts of channels in the script's arguments.
+   * A Lua script may call PUBLISH, which returns the channel's number of subscribers. So the gateway counts
+   * the subscribers of every channel before the script runs. If more than this many channels have
+   * subscribers, it counts only for the channels that the script's arguments name.
    */
   countedChannelsMax: 256,
   /**
@@ -47,18 +48,23 @@ export const GATEWAY_LIMITS = {
    * because the thread runs no Lua, and the size of the collection bounds the work.
    */
   wholeRead: { msMax: 600_000 },
-  /** Commands that run longer than this in the main thread are restarted in the thread for large reads. */
+  /**
+   * Commands on the main thread delay all other clients. After this long, the gateway aborts them, and runs
+   * them again in a worker thread.
+   */
   mainThreadMsMax: 50,
   mainThreadScoreCache: { indexBytes: 2 * MIB, scoreBytes: MIB / 2, nameBytes: 2 * MIB },
   /**
-   * At most this many pipelined scripts run as one transaction. A MULTI block with more scripts runs under
-   * the `longScript` limits.
+   * The gateway combines a client's pipelined commands into transactions, each with at most this many Lua
+   * scripts. A MULTI block can't be split. If it has more scripts, it gets the higher time and memory limits
+   * in `longScript`.
    */
   scriptsMax: 32,
   /** The maximum number of attempts for a transaction that keeps conflicting with concurrent writes. */
   attemptsMax: 200,
   /**
-   * The maximum number of attempts for a script that locks keys on the primary, and so delays other writers.
+   * A script with too many keys for one write request locks its keys on the primary. It fails with TRYAGAIN
+   * after this many conflicts. The limit is lower than `attemptsMax`, because the locks block other writers.
    */
   lockedAttemptsMax: 20,
 } as const;

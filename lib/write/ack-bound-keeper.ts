@@ -1,11 +1,14 @@
 /**
- * Maintains the primary's *ack bound*: a record on its disk which promises that, after a given LSN, it
- * acknowledges only writes that a replica has confirmed. If an unforced failover discards writes after that
- * LSN, the record shows that no client was told that they succeeded (see protocol/ack-bound.ts).
+ * After a failover, the old primary may have to discard writes that the new primary lacks. It then needs to
+ * know whether it has acknowledged any of them to a client.
  *
- * The primary keeps the record while all its writes wait for replicas. It removes (withdraws) the record
- * before it logs a write that waits for no replica (`ack=local` or `ack=memory`), and before it acknowledges
- * a write that no replica has confirmed.
+ * So a primary stores a promise on its disk, the *ack bound*: "After LSN n, I acknowledge a write only once a
+ * replica has it." A failover keeps all such writes, unless an operator forces it. So a discarded write after
+ * LSN n was never acknowledged (see protocol/ack-bound.ts).
+ *
+ * This module stores the promise, and removes it before the primary could break it:
+ * - before the primary logs a write that waits for no replica (`ack=local` or `ack=memory`);
+ * - before the primary acknowledges a write that no replica has confirmed.
  */
 import type { Clock } from '../env/time/clock.ts';
 import type { EpochRef } from '../protocol/epoch-history.ts';
@@ -21,30 +24,33 @@ export interface AckBoundKeeperOptions {
   /** Returns the epoch in which this node may write now, or undefined if it is not the primary. */
   readonly writableEpoch: () => EpochRef | undefined;
   /**
-   * Returns true if writes to this primary usually wait for replicas. Only then is it worth recording on disk
-   * that all acknowledged writes are replicated: otherwise the next write would remove that record again.
+   * Returns true if this primary normally waits for a replica before it acknowledges a write. Only then does
+   * it store the ack bound: its promise, on disk, to acknowledge only replicated writes. A primary that does
+   * not wait would have to delete that promise at its next write.
    */
   readonly awaitsReplicas: () => boolean;
   /**
-   * Called once the ack bound has been removed from the disk. The unreplicated writes for which
-   * `mayAcknowledge` returned false can then be acknowledged.
+   * The primary may have promised, in a file, to acknowledge only replicated writes. It must withdraw that
+   * promise before it acknowledges a write that no replica has. Called once the withdrawal is on disk.
    */
   readonly onWithdrawn: () => void;
 }
 
 /**
- * After a write at `ack=local`, the primary waits this long before it promises again that all acknowledged
- * writes are replicated (the ack bound). Each withdrawal of that promise delays writes by one disk sync.
+ * The primary keeps a record on disk which says that it acknowledges only replicated writes. A write with
+ * `ack=local` waits for no replica, so the primary must first remove the record, which costs a disk sync. It
+ * waits this long before it restores the record, so that a series of such writes pays for only one removal.
  */
 const PAUSE_AFTER_LOCAL_MS = 10_000;
 /**
- * After a write that no replica has confirmed, the primary waits this long before it promises again, on its
- * disk, to acknowledge only replicated writes. Withdrawing the promise for another write costs a disk sync.
+ * The primary keeps a record on disk which says that it acknowledges only replicated writes. To acknowledge
+ * an unreplicated write, it must remove the record, which costs a disk sync. It then waits at least this long
+ * before it restores the record, so that a burst of such writes needs only one removal.
  */
 const PAUSE_AFTER_ALONE_MS = 500;
 /**
- * The ack bound file also holds the highest LSN that the primary has acknowledged to clients. The primary
- * updates that LSN at most this often, because each update is a disk write.
+ * The minimum interval at which the primary saves the highest LSN that it has acknowledged to clients. Each
+ * save costs a disk write.
  */
 const RENEWAL_MS = 5_000;
 
@@ -52,13 +58,15 @@ export class AckBoundKeeper {
   readonly #options: AckBoundKeeperOptions;
   #acknowledgedLsn = 0;
   /**
-   * The pause that an unreplicated write has requested, during which the primary stores no new ack bound.
-   * `beginPause` later turns it into the deadline `#nextChangeMs`, so that writes need not read the clock.
+   * After an unreplicated write, the primary pauses before it again promises, on disk, to acknowledge only
+   * replicated writes. This is the length of a pause that has yet to start, or 0. `beginPause` starts it
+   * later, so that writes need not read the clock.
    */
   #owedPauseMs = 0;
   /**
-   * The monotonic time at which the pause after an unreplicated write ends. Until then, `refresh` does not
-   * write the ack bound file.
+   * The primary records on disk that all the writes it acknowledges are replicated. A write that waits for no
+   * replica removes that record. More such writes may follow, so `refresh` does not store the record again
+   * before this time (on the monotonic clock).
    */
   #nextChangeMs = Number.NEGATIVE_INFINITY;
   #renewedMs = Number.NEGATIVE_INFINITY;
@@ -70,9 +78,10 @@ export class AckBoundKeeper {
   }
 
   /**
-   * Call this before queueing a write that waits for no replica. Such a write would contradict the ack bound,
-   * the on-disk record that all acknowledged writes are replicated. So this method starts to remove the
-   * record, and the write's commit waits for the removal.
+   * Call this before queueing a write that will be acknowledged without waiting for a replica (`ack=local`).
+   * The primary's disk may hold a record (the ack bound) that says "every acknowledged write is replicated".
+   * This write would make the record false, so this method starts to remove it. The write commits only once
+   * the record is gone.
    */
   noteLocalWrite(): void {
     this.#owedPauseMs = PAUSE_AFTER_LOCAL_MS;
@@ -80,7 +89,11 @@ export class AckBoundKeeper {
   }
 
   /**
-   * Returns whether a write that has reached its ack level may be acknowledged now.
+   * Call this right before acknowledging a write. Returns false if the acknowledgement has to wait.
+   *
+   * The primary may have recorded on disk that all writes that it acknowledges are replicated. An
+   * unreplicated write must wait until that record is removed. This method starts the removal, and calls
+   * `onWithdrawn` when it is done.
    * @param isReplicated true if a replica has confirmed the write.
    */
   mayAcknowledge(lsn: number, isReplicated: boolean): boolean {
@@ -90,8 +103,9 @@ export class AckBoundKeeper {
   }
 
   /**
-   * If there was an unreplicated write since the last call, starts the pause during which `refresh` does not
-   * write the ack bound file. Call this method about once a second.
+   * After an unreplicated write, the primary pauses before it again promises, on disk, to acknowledge only
+   * replicated writes. This method starts that pause if there was such a write since the last call. Call it
+   * about once a second.
    */
   beginPause(): void {
     if (this.#owedPauseMs === 0) return;
@@ -101,9 +115,11 @@ export class AckBoundKeeper {
   }
 
   /**
-   * Records on disk that the primary now acknowledges only replicated writes, unless it has recently had an
-   * unreplicated one. If that record (the ack bound) exists, this periodically updates its highest
-   * acknowledged LSN. Call this method whenever a replica has confirmed an LSN.
+   * Maintains the ack bound: a file in which the primary promises to acknowledge only replicated writes. Call
+   * this method whenever a replica has confirmed a write.
+   *
+   * If the promise is missing, this method writes it, unless a write has recently gone without replication.
+   * The file also holds the highest acknowledged LSN, which this method updates every few seconds.
    */
   refresh(): void {
     const { clock, file, writableEpoch, awaitsReplicas } = this.#options;
@@ -121,8 +137,9 @@ export class AckBoundKeeper {
   }
 
   /**
-   * Withdraws the primary's promise to acknowledge only replicated writes, so that an unreplicated write can
-   * be acknowledged. Returns true once the withdrawal is on disk.
+   * The primary keeps a record on disk which says that it acknowledges only replicated writes. This method
+   * starts to remove that record, so that the primary may acknowledge an unreplicated write. Returns true if
+   * the record is already gone from the disk. Otherwise `onWithdrawn` is called when it is gone.
    */
   #withdrawForLoneWrite(): boolean {
     const { file, onWithdrawn } = this.#options;
@@ -131,17 +148,17 @@ export class AckBoundKeeper {
     const { withdrawal } = file;
     if (withdrawal !== undefined && withdrawal !== this.#awaitedWithdrawal) {
       this.#awaitedWithdrawal = withdrawal;
-      // If the disk write fails, `AckBoundFile` stops the node, which also ends the client requests that are
-      // waiting for it. So the error needs no handling here.
+      // Ignoring an error leaves no client waiting forever: if the file can't be written, `AckBoundFile`
+      // stops the node, and that ends the waiting requests.
       withdrawal.then(onWithdrawn, () => {});
     }
     return withdrawal === undefined;
   }
 
   /**
-   * Records on disk that writes after the current end of the log are acknowledged only once replicated. It
-   * first waits until the queued writes are logged. Otherwise a queued write that waits for no replica
-   * (`ack=local`) could be logged after that point, and make the record untrue.
+   * Saves a record on disk that says: "a replica has confirmed every acknowledged write after LSN n". The
+   * write queue may still hold writes that need no replica (`ack=local`). So this method waits until the
+   * queued writes are logged, and only then takes the end of the log as n.
    */
   #setAfterQueuedWrites({ id: epochId }: EpochRef): void {
     const { clock, file, wal, groupCommit, writableEpoch } = this.#options;

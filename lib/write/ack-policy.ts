@@ -6,7 +6,10 @@ import type { ShiplogError } from '../base/errors.ts';
 import type { AckLevel } from '../protocol/ack-level.ts';
 
 export interface AckPolicy {
-  /** Returns the ack level that a write gets at the moment, without checking that it can be reached. */
+  /**
+   * Returns the ack level for a write, that is, which nodes must have it before the client is answered.
+   * Unlike `admit`, this does not check that the cluster has enough replicas.
+   */
   levelOf(requested: AckLevel | undefined, settings: AckSettings): AckLevel;
   /**
    * Returns the ack level for a write, that is, which nodes must have it before the client is answered. Call
@@ -14,7 +17,10 @@ export interface AckPolicy {
    * @throws ShiplogError if the cluster has too few replicas for that level at the moment.
    */
   admit(requested: AckLevel | undefined, settings: AckSettings): AckLevel;
-  /** Returns true if the log through `lsn`, which is synced on this node, has reached this level already. */
+  /**
+   * Returns true if as many replicas as `level` requires have already confirmed the log up to `lsn`. Call
+   * this only once `lsn` is on this node's own disk.
+   */
   hasReached(lsn: number, level: AckLevel): boolean;
   /**
    * Registers a write that is already synced on this node. Notifies `waiter` when as many replicas as `level`
@@ -34,9 +40,9 @@ export interface AckPolicy {
     timeoutError: () => ShiplogError,
   ): Promise<number>;
   /**
-   * Like `reached`, but for a request that wrote nothing, and only read the data as of `lsn`. The replicas
-   * must also confirm that this node is still their primary. Otherwise a deposed primary could return stale
-   * data, relying on confirmations of `lsn` from before the failover.
+   * Waits until the primary may answer a request that has read data but written nothing. As many replicas as
+   * `level` requires must confirm that they have the log up to `lsn`, and that this node is still their
+   * primary. Otherwise a primary that has been replaced without noticing could return stale data.
    */
   stillReached(
     lsn: number,

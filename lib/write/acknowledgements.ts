@@ -31,8 +31,8 @@ export interface ConfirmedMember {
 /** A leadership check: it asks the replicas whether this node is still their primary. */
 export interface RollCall {
   /**
-   * Returns how many replicas have confirmed this node as their primary since the leadership check began. A
-   * replica counts only if its confirmations of writes would count too.
+   * Returns how many replicas have answered, since this check began, that this node is still their primary.
+   * It ignores replicas that are disconnected, have inconsistent data, or are not yet known to all members.
    */
   answerCount(): number;
 }
@@ -54,24 +54,34 @@ export interface AcknowledgementsOptions {
    */
   readonly minAppliedLsn: () => number;
   /**
-   * Returns true if this node is certainly still the primary: the replicas that could take over hold
-   * unexpired read leases from it. Otherwise it brings `minAppliedLsn` up to date, because leases may have
-   * expired before their timer has fired.
+   * Returns true if read leases prove that no other node has taken over as primary. That is the case while
+   * every replica that could take over holds an unexpired lease from this node.
+   *
+   * If one of those leases has expired, the call also recomputes `minAppliedLsn`. A timer normally does that,
+   * but after a pause of the process, a request can run before the timer.
    */
   readonly checkLeases: () => boolean;
-  /** Asks the replicas whether this node is still their primary. Call `noteChange` after each response. */
+  /**
+   * Asks the replicas whether this node is still their primary. Whenever a replica responds, the
+   * implementation must call `Acknowledgements.noteChange`, which resumes the requests that await the answer.
+   */
   readonly beginRollCall: () => RollCall;
   /**
-   * Returns false to delay the acknowledgement of a write that has reached its ack level. The primary may
-   * have recorded on its disk that it acknowledges only replicated writes, and must withdraw that record
-   * before it acknowledges an unreplicated one (see `AckBoundKeeper`). Call `noteChange` to repeat the check.
+   * Called just before a write is acknowledged. If it returns false, the write waits, and `noteChange` calls
+   * this function again.
+   *
+   * The primary may have a record on disk which says that it acknowledges only replicated writes. An
+   * unreplicated write must wait until `AckBoundKeeper` has removed that record.
    */
   readonly mayAcknowledge?: (lsn: number, isReplicated: boolean) => boolean;
-  /** The restrictions on acknowledging writes that apply if automatic failover is configured. */
+  /**
+   * Set if automatic failover is configured. It tells the primary when to delay acknowledging writes, for
+   * example because another node may have taken over.
+   */
   readonly failover?: FailoverLimits | undefined;
 }
 
-/** The limits that automatic failover puts on the writes of a primary. */
+/** With automatic failover, these functions tell the primary when it must wait to acknowledge writes. */
 export interface FailoverLimits {
   /**
    * Returns true if another node may have become the primary. Even a write that asks only for local
@@ -86,18 +96,21 @@ const IN_USE_MS = 10_000;
 
 export class Acknowledgements implements AckPolicy {
   readonly #options: AcknowledgementsOptions;
-  /** Each level has a list of waiters, sorted by LSN. */
+  /**
+   * The requests that wait for replicas to confirm an LSN. Each ack level, such as `ack=1`, has its own list,
+   * sorted by LSN.
+   */
   readonly #waiting = new Map<ReplicaLevel, AcknowledgementWaiter[]>();
   /**
-   * For each ack level, the requests that wrote nothing and wait for replicas to confirm that this node is
-   * still the primary, oldest first. Afterwards, they wait in `#waiting` until the data that they read is
-   * replicated.
+   * A request that wrote nothing may have read stale data, if another node has become the primary. So it
+   * waits here until replicas confirm that this node is still their primary. It then moves to `#waiting`,
+   * until the data that it read is replicated. Each ack level has its own list, oldest request first.
    */
   readonly #awaitingRollCall = new Map<ReplicaLevel, RollCallWaiter[]>();
   #lastWaitMs = Number.NEGATIVE_INFINITY;
   /**
-   * The highest LSN that any replica has confirmed. No replica has confirmed a write above it, so `add` can
-   * make such a write wait without checking each replica.
+   * The LSN that the most advanced replica has confirmed, or infinity if none is known. It is a shortcut for
+   * `add`: a write with a higher LSN certainly has to wait, so `add` need not count its confirmations.
    */
   #heldLsn = Number.POSITIVE_INFINITY;
   readonly #timer: SharedTimer<AcknowledgementWaiter>;
@@ -289,20 +302,20 @@ export class Acknowledgements implements AckPolicy {
   }
 
   /**
-   * Ends the wait of all writes that still need confirmations from replicas. Call it when no more
-   * confirmations will come. A write succeeds if it needs at most `heldBy` replicas, and fails otherwise.
-   * @param heldBy how many other nodes are known to have this node's whole log. After a planned change of
-   * primary, for example, the new primary has it.
+   * Answers all writes that are still waiting for replicas. Call it when no replica will confirm any more
+   * writes, for example because this node is no longer the primary.
+   * @param heldBy how many other nodes are known to have this node's whole log. A waiting write succeeds if
+   *   that many replicas are enough for it, and fails otherwise. With 0, all waiting writes fail.
    */
   release(errorOf: (lsn: number) => ShiplogError, heldBy = 0): void {
     this.#timer.cancel();
     const others = this.waiterCount === 0 ? 0 : this.#options.others().length;
     for (const [level, waiters] of this.#lists) {
       for (const waiter of waiters.splice(0)) {
-        // `heldBy` replicas have the whole log, so a write succeeds if it needs no more replicas than that.
-        // With 0, every write fails, even in a cluster of one node.
-        // The ack level `step` requires every up-to-date replica. Any replica might be up to date, so require
-        // all of them.
+        // `heldBy` replicas are known to have every write. A write succeeds if that is enough for its ack
+        // level. If `heldBy` is 0, even a write that needs no replica fails.
+        // The level `step` needs all in-sync replicas. This method does not know which replicas are in sync,
+        // so it treats `step` as `all`.
         if (heldBy > 0 && replicasOf(level === 'step' ? 'all' : level, others) <= heldBy) {
           waiter.onReached(heldBy);
         } else {
@@ -313,8 +326,8 @@ export class Acknowledgements implements AckPolicy {
   }
 
   /**
-   * Returns the confirmed LSNs of the other members, highest first. The value is -1 if a member's
-   * confirmations don't count at the moment, for example because it is disconnected.
+   * Returns the LSN up to which each replica has confirmed the log, highest first. A replica gets -1 if it
+   * can't count towards acknowledging writes at the moment, for example because it is disconnected.
    */
   #confirmedLsns(): readonly number[] {
     return this.#options

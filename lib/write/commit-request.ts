@@ -58,20 +58,21 @@ export interface ReachedQuota {
 }
 
 /**
- * The kinds of write with which a job queue's worker may exceed a storage quota a little: any write of a
- * client that is configured as a worker, a dequeue (which includes storing the dequeued job elsewhere), and a
- * small bookkeeping write such as a heartbeat.
+ * The reason why a write may exceed a storage quota a little, so that workers can still drain job queues:
+ * - `declared`: the client is configured as a worker, so any of its writes qualifies.
+ * - `dequeue`: the write removes a job from a queue. It may also store the job elsewhere, as LMOVE does.
+ * - `bookkeeping`: it is a small write of a worker, such as a heartbeat.
  */
 export type WorkerWrite = 'declared' | 'dequeue' | 'bookkeeping';
 
 /**
- * A storage quota that is full or nearly full. Its last part is reserved for the workers of job queues, so
- * that they can still drain their queues (see queues/README.md).
+ * A storage quota that is full or nearly full. Pushes of new jobs are rejected before the quota is used up.
+ * That leaves space for the writes that workers need to finish the existing jobs (see queues/README.md).
  */
 export interface TightQuota {
   /**
-   * Checks whether the request is one that a job queue's worker needs to make progress, such as a dequeue,
-   * and so may exceed the quota. Returns the kind of write if so, and undefined otherwise.
+   * Decides whether a request may exceed the quota because a worker needs it to process jobs. If so, returns
+   * the reason, such as `dequeue`. Otherwise returns undefined.
    * @throws ShiplogError `quota-exceeded` if the request pushes to a list, and the quota has no room for the
    *   push.
    */
@@ -83,16 +84,16 @@ export type Origin = Pick<Commit, 'isMerged' | 'role'>;
 /** A request whose operations are written atomically, with consecutive LSNs. */
 export interface Commit extends ResultCallbacks<CommitOutcome> {
   /**
-   * True if the client sent the operations as a batch. A batch is logged in a frame (the log's checksummed
-   * unit) of its own, whereas other requests may share one. Its idempotency record, from which retries are
-   * answered, has a result for each operation.
+   * True if the client sent the operations as a batch. A batch is stored differently from other requests:
+   * - It never shares a log frame (a checksummed block of the log) with another request.
+   * - The response that is saved for retries has a separate result for each operation.
    */
   readonly isBatch: boolean;
   /**
-   * If true, the outcome is reported only after the log is synced to disk.
+   * If true, `onResult` is called only after the log is synced to disk.
    *
-   * If false, the outcome `accepted` is reported as soon as the write has passed all checks. Further callbacks
-   * may follow, and the caller must ignore them.
+   * If false, `onResult` gets `accepted` as soon as the primary has decided to log the write. `onResult` or
+   * `onFailed` may later be called again for the same write, and must ignore that call.
    */
   readonly awaitsSync: boolean;
   /**
@@ -101,20 +102,21 @@ export interface Commit extends ResultCallbacks<CommitOutcome> {
    */
   readonly request?: AliasedRequest | undefined;
   /**
-   * Set instead of `request` if the operations come from several client requests, each with its own
-   * idempotency key. If the node has already executed one of them, nothing is written. The outcome is then
-   * `precondition-failed` with `index` -1, since no particular operation has failed.
+   * The client requests that were merged into this write, each with its own idempotency key. `request` is
+   * then not set. If the node has already executed any of these requests, it writes nothing, and reports
+   * `precondition-failed` with an `index` of -1.
    */
   readonly sharedBy?: readonly SharingRequest[];
   /**
-   * Set if the client's quota was used up when the write arrived. The write is then refused if it adds data.
-   * The write queue checks the quota last, so that a retry still gets the outcome of its first attempt.
+   * Set if the client's storage quota was full when the write arrived. The write is then refused if it adds
+   * data. The write queue first checks whether the write is a retry of one that has already succeeded: such a
+   * retry must get the original result, not a quota error.
    */
   readonly reachedQuota?: ReachedQuota | undefined;
   /**
-   * Set if the client's quota is nearly full. Pushes to lists may then be rejected already, to leave room for
-   * the workers that drain job queues. Only batch requests need this field, because gateways and imports
-   * write lists in no other way.
+   * Set if the client's storage quota is nearly full. Pushes to lists may then be rejected, so that the
+   * remaining space is left for the workers that drain job queues. Single-key writes don't need this field,
+   * because lists are always written with batch requests.
    */
   readonly tightQuota?: TightQuota | undefined;
   /**
@@ -125,19 +127,21 @@ export interface Commit extends ResultCallbacks<CommitOutcome> {
   /** Whether the Redis client is a worker or a producer of a job queue. Only Redis gateways set this. */
   readonly role?: QueueRole | undefined;
   /**
-   * Set if the request deletes unreferenced pages of a large collection, which the caller has found by
-   * traversing the collection's tree. `PageKeeper` must verify that no deleted page is still in use, and
-   * reuses this result of the traversal instead of repeating it.
+   * The pages that a large collection still uses, if the caller has already listed them to find unused pages
+   * to delete. Before the commit, `PageKeeper` checks that the request deletes no page that is in use. This
+   * list saves it from traversing the collection a second time.
    */
   readonly walkedTree?: WalkedTree | undefined;
   /**
-   * Returns true if the condition of the operation at `index` can never hold again once it has failed. The
-   * node then need not store the failure in an idempotency record, because a retry fails in the same way.
+   * When the condition of the operation at `index` fails, the node normally stores the failure, so that a
+   * retry of the request gets the same response. Return true to skip that if every retry will fail anyway.
+   * For example, a write that requires an outdated version of a key can never succeed.
    */
   readonly failsForGood?: ((index: number) => boolean) | undefined;
   /**
-   * Set if the request may qualify as an asynchronous cache write, which is acknowledged before it is on
-   * disk. If it qualifies, the write queue reports `accepted` at once, as if `awaitsSync` were false.
+   * Set if the request only stores cache entries (keys that may be evicted). Such a write can be acknowledged
+   * before it is on disk, if `fill.isAllowed()` is true and no other write to its keys is in flight. The
+   * write queue then reports the outcome `accepted` without waiting for the disk sync.
    */
   readonly fill?: Fill | undefined;
   /**
@@ -146,10 +150,10 @@ export interface Commit extends ResultCallbacks<CommitOutcome> {
    */
   readonly ownLocks?: KeyLocks | undefined;
   /**
-   * Returns the deletes that a large transaction has sent in advance, which commit atomically with this
-   * batch. If it returns undefined, the transaction has been aborted, and the outcome is
-   * `precondition-failed`.
-   * @param ownBytes the size of the batch's own operations in the log.
+   * A transaction that deletes too many keys for one request uploads the deletes before its final batch. This
+   * function returns them, so that they commit atomically with that batch. It returns undefined if the
+   * transaction was aborted. The batch then fails with `precondition-failed`.
+   * @param ownBytes the size of the final batch in the log, without the uploaded deletes.
    * @throws ShiplogError `batch-too-large`.
    */
   readonly stagedDeletes?: (ownBytes: number) => StagedDeletes | undefined;
@@ -175,15 +179,15 @@ export interface StagedDeletes {
 export interface SharingRequest {
   readonly request: AliasedRequest;
   /**
-   * The response to store in the request's idempotency record if all conditions hold. The record is logged
-   * atomically with the operations.
+   * The response that a retry of this request will get. If the write's preconditions hold, the primary stores
+   * the response in the request's idempotency record, atomically with the write.
    */
   readonly outcome: string | undefined;
 }
 
 /**
- * A candidate for an asynchronous cache write: a request that only puts evictable keys, and may be
- * acknowledged before it is on disk (see fills/README.md).
+ * A write that the primary might acknowledge before it is on disk. It only sets cache keys that could be
+ * evicted anyway, so losing it in a crash is acceptable (see fills/README.md).
  */
 export interface Fill {
   readonly keys: readonly string[];
@@ -201,8 +205,8 @@ export interface PutsCommit extends Commit {
 }
 
 /**
- * Writes any operations. None is written unless all their conditions hold. A key may occur more than once. A
- * delete or a touch of a missing key is not logged.
+ * An atomic batch of operations of any kind. If the condition of one operation fails, nothing is written.
+ * Several operations may use the same key. Deleting a missing key, or changing its TTL, logs nothing.
  */
 export interface OperationsCommit extends Commit {
   readonly kind: 'operations';
@@ -215,9 +219,10 @@ export interface OperationsCommit extends Commit {
 }
 
 /**
- * Returns whether an operation should be logged or skipped. The write queue calls a guard for each operation
- * in order, right before it adds the request to the log.
- * @param unsyncedWriteOf returns a key's last write that reads can't see yet, if there is one.
+ * Lets the sender of a request cancel individual puts and deletes at the last moment. The write queue calls
+ * this function for each of them in order, just before it logs the request. Return true to write the
+ * operation, or false to skip it.
+ * @param unsyncedWriteOf returns a key's latest write if that write is not on disk yet. A read would miss it.
  */
 export type Guard = (
   operation: DataOperation,
@@ -243,9 +248,9 @@ export type CommitOutcome = FinalOutcome | Accepted;
 
 export type FinalOutcome = (Written | PreconditionFailed | NotCounted) & {
   /**
-   * The LSN of the request's last write. If the request wrote nothing, for example because a condition
-   * failed, this LSN covers the earlier writes that it has seen. They must be durable before the client is
-   * answered.
+   * The log must be durable up to this LSN before the client gets its response. It is normally the LSN of the
+   * request's last write. A request that wrote nothing has one too: its condition may have failed because of
+   * an earlier write that a crash could still undo.
    */
   readonly endLsn: number;
   /** Set if the request was a retry, and this is the stored outcome of the first attempt. */
@@ -273,12 +278,17 @@ interface NotCounted {
   readonly refusal: CountRefusal;
 }
 
-/** The request has passed all checks, but is not synced: it has no LSNs yet, and may still be lost. */
+/**
+ * The outcome of a write that is acknowledged before it is on disk. The primary has validated the write, but
+ * reports no log position for it, and a crash could still lose it.
+ */
 interface Accepted {
   readonly outcome: 'accepted';
   readonly isWritten: readonly boolean[];
   readonly counts?: Counts;
 }
 
-/** Maps the index of each increment to the new value of its key. */
+/**
+ * The results of a request's increments: each counter's new value, by the operation's index in the request.
+ */
 export type Counts = ReadonlyMap<number, string>;

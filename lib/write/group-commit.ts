@@ -2,8 +2,9 @@
  * The primary's write queue. Writes are synced to disk in groups. During the sync of one group, new writes
  * collect for the next group.
  *
- * The queue has two kinds of entry: `QueuedPuts`, which are encoded already, and `QueuedOperations`, which
- * depend on the data. A `WriteGroup` evaluates them in order, until it is full.
+ * Unconditional puts are queued already encoded for the log (`QueuedPuts`). Other writes, such as a
+ * compare-and-swap, must first be checked against the current data (`QueuedOperations`). A `WriteGroup` takes
+ * both kinds from the queue in order, until the group is full.
  */
 import type { EpochRef } from '../protocol/epoch-history.ts';
 import { Broadcast } from '../base/async/broadcast.ts';
@@ -43,7 +44,10 @@ export interface GroupCommitOptions extends WriteGroupOptions {
    * Returns the size limit of the queue. The limit may change while the node runs, so every write calls this.
    */
   readonly queueBytesMax: () => number;
-  /** Returns undefined if the disk is known to have room, and otherwise measures its free space. */
+  /**
+   * Checks for low disk space before a group commit. Returns undefined if there is clearly enough space.
+   * Otherwise it measures the free space again, and returns a promise for the result.
+   */
   readonly diskShortage?: () => Promise<DiskShortage> | undefined;
 }
 
@@ -83,8 +87,9 @@ export class GroupCommit {
   /** The group of writes that is being synced to disk. */
   #committing: WriteGroup | undefined;
   /**
-   * True if a caller waits for the queued writes. False if all are cache writes that are already
-   * acknowledged.
+   * True if the queued writes must be committed without delay, for example because a client waits for a
+   * reply. If they were all acknowledged in advance (asynchronous cache writes), the commit can wait for more
+   * writes to share its disk sync.
    */
   #isAwaited = false;
   readonly #unshownFills = new UnshownFills<QueueEntry>();
@@ -157,8 +162,9 @@ export class GroupCommit {
       return commit.onResult({ outcome: 'accepted', isWritten: commit.fill!.keys.map(() => true) });
     }
     this.#hurry();
-    // A client may ask to be acknowledged before the disk sync. Allow that only for a single unconditional
-    // put that no later check, such as a quota, can reject. All other writes are answered after their commit.
+    // A client may ask for its response before the write is on disk. The primary must then be sure that it
+    // won't reject the write later, for example because of a full quota. So it responds early only to a
+    // single put without conditions.
     if (commit.awaitsSync || commit.isBatch || !(entry instanceof QueuedPuts)) return;
     if (
       (commit.request ?? commit.reachedQuota ?? this.#shortage?.refusal) === undefined &&
@@ -286,8 +292,8 @@ export class GroupCommit {
     ) {
       const before = this.#queueOperations;
       await nextTurn(this.#options.clock);
-      // Stop waiting for more writes once a turn of the event loop brings none. The first turn is exempt: it
-      // only sends the responses to the previous writes, so those clients can't have written again yet.
+      // Stop waiting if no write has arrived during this event loop iteration. But always wait for a second
+      // iteration: the first only sends the previous responses, so those clients can't have written again.
       if (turn > 0 && this.#queueOperations === before) return;
     }
   }
@@ -361,17 +367,19 @@ export class GroupCommit {
   }
 
   /**
-   * Returns the keys of the large collections that the write batch ending at `lastLsn` changed without
-   * leaving garbage, that is, stored pages that the collection no longer uses. The garbage collector can
-   * ignore those changes. The result is available only while the batch is being committed.
+   * A write to a large collection can leave unused pages behind, which the garbage collector must search for.
+   * Returns the keys of the collections that a batch changed without leaving any, and that so need no search.
+   * @param lastLsn the LSN of the batch's last operation.
+   * @returns undefined unless that batch is being committed right now.
    */
   tidyRootsAt(lastLsn: number): ReadonlySet<string> | undefined {
     return this.#committing?.tidyRoots.get(lastLsn);
   }
 
   /**
-   * Returns true if an asynchronous cache write is acknowledged, but not yet visible to reads. With `read`,
-   * only writes of the keys of that read count.
+   * An asynchronous cache write is acknowledged before reads can see it. Returns true if any write is in that
+   * state now.
+   * @param read limits the check to these keys.
    */
   hasUnshownFill(read?: ReadKeys): boolean {
     return this.#unshownFills.has(read);

@@ -22,10 +22,11 @@ export interface GuardedCommit extends Pick<Commit, 'reachedQuota' | 'walkedTree
 
 export interface GuardedOutcome {
   /**
-   * The requested operations that passed the last check of their keys and were logged, with consecutive LSNs.
+   * The operations that were written to the log, where they have consecutive LSNs. Skipped operations, such
+   * as those for which `shouldWrite` returned false, are not included.
    */
   readonly written: readonly DataOperation[];
-  /** This is the LSN of the last operation, or null if all were skipped. */
+  /** The LSN of the last operation in `written`, or null if `written` is empty. */
   readonly endLsn: number | null;
 }
 
@@ -55,9 +56,11 @@ export async function commitGuarded(
 }
 
 /**
- * Returns true if `operation` must be skipped because it would overwrite `earlier`, a write to the same key
- * that is not on disk yet, and that the caller therefore has not seen. As an exception, a put may follow the
- * removal of an expired key, because that overwrites no client's write.
+ * Returns true if `operation` must be skipped to protect `earlier`, a write to the same key that is not on
+ * disk yet. For example, eviction must not delete a key that a client has just SET, but it can't see that SET
+ * by reading the key.
+ *
+ * If `earlier` only removes an expired key, a put is allowed, because it overwrites no client's write.
  */
 function yieldsTo(operation: DataOperation, earlier: DataOperation | undefined): boolean {
   return earlier !== undefined && !(operation.kind === 'put' && isExpiry(earlier));

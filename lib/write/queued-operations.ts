@@ -50,7 +50,8 @@ export class QueuedOperations implements QueueEntry {
 
   /**
    * Evaluates the operations in order, so that each sees the effects of the earlier ones.
-   * @throws ShiplogError `batch-too-large` if the values of touched keys make the request too large.
+   * @throws ShiplogError `batch-too-large` if TTL changes take the request over its size limit. A TTL change
+   *   rewrites the key, so the key's whole value counts towards that limit.
    */
   #evaluate(group: WriteGroup): Decision {
     const { operations: requests, guard } = this.commit;
@@ -86,9 +87,9 @@ export class QueuedOperations implements QueueEntry {
       ownRows.set(key, row);
       if (requested.kind === 'increment') (counts ??= new Map()).set(index, String(row!.value));
       if (requested.kind === 'touch') {
-        // A touch (a TTL change) is logged as a put of the key's whole value, so it makes the request larger.
-        // Check the size after each touch, so that an oversized request fails before all its values are
-        // loaded.
+        // To change a key's TTL, the primary logs the key's whole value again. So the value counts towards
+        // the request's size limit. Check the limit after each key, to avoid loading more values for a
+        // request that is already too large.
         bytes += Buffer.byteLength(row!.value);
         checkBatchSize(requests.length, bytes);
         group.noteTouch(key);
@@ -107,9 +108,10 @@ export class QueuedOperations implements QueueEntry {
   }
 
   /**
-   * For a request that changes no key, returns the LSN that must be durable before the response is sent, so
-   * that the response does not reflect a write that a crash could undo. The LSN includes the unsynced writes
-   * of the current group commit only if one of them is to a key of this request.
+   * Even a request that changes nothing, like a delete of a missing key, reveals the result of earlier
+   * writes. So its response must wait until those writes are durable. Returns the LSN to wait for:
+   * - the current end of this group commit, if the group has written one of the request's keys;
+   * - otherwise, the last LSN before the group.
    */
   #dependsOnLsn(group: WriteGroup): number {
     const isAffected = this.commit.operations.some(({ operation }) => group.unsyncedWriteOf(operation.key));

@@ -4,8 +4,9 @@ import { keysOfPuts } from './cache-leases/held-write.ts';
 import type { Decision, QueueEntry, WriteGroup } from './write-group.ts';
 
 /**
- * A queue entry of unconditional puts. They don't depend on the data, so they stay encoded. Decoded, they would
- * be thousands of objects that outlive a sync, and collecting those would cost more than the rest of the write.
+ * Unconditional puts that are waiting in the write queue. They have no conditions to check, so they stay in
+ * the encoded form in which they are logged. Decoding them would create thousands of objects that stay alive
+ * during the disk sync. Garbage-collecting those would cost more than the write itself.
  */
 export class QueuedPuts implements QueueEntry {
   readonly commit: Commit;

@@ -32,8 +32,8 @@ export interface RenewerOptions {
 export class Renewer {
   readonly #options: RenewerOptions;
   /**
-   * The stored rows of the keys that get a new TTL in the current group commit. Only rows whose TTL change
-   * may be logged without repeating the value are included.
+   * When only a key's TTL changes, as with EXPIRE, the log can sometimes omit the value. This map holds the
+   * keys in the current group commit that qualify, each with its row from before the change.
    */
   readonly #rows = new Map<string, StoredRow>();
 
@@ -41,7 +41,10 @@ export class Renewer {
     this.#options = options;
   }
 
-  /** Call this while a group commit is being formed, for each key whose TTL it changes. */
+  /**
+   * Call this when a write that changes only this key's TTL joins a group commit. It remembers the key's
+   * current row if `compact` may leave the unchanged value out of the log.
+   */
   noteTouch(key: string): void {
     const row = this.#options.table.get(key);
     if (row === undefined || Buffer.byteLength(row.value) < RENEWED_BYTES_MIN) return;
@@ -49,7 +52,8 @@ export class Renewer {
   }
 
   /**
-   * Returns a log frame's payloads, with the values removed from TTL changes. Call it for each frame in log
+   * Shrinks a batch of encoded writes before it is logged. A write that only changes a key's TTL still
+   * contains the whole value, and this method removes that value where possible. Pass every batch, in log
    * order.
    */
   compact(payloads: readonly Buffer[]): readonly Buffer[] {
@@ -63,12 +67,13 @@ export class Renewer {
   }
 
   /**
-   * A TTL change may be logged without the value only if the row was last written at or after this LSN. That
-   * write is then both:
-   * - in the current log segment. Nodes keep a copy of each omitted value for readers of the log, and this
-   *   condition keeps the copies from outgrowing the log itself.
-   * - in the current epoch (the primary's term). A node that was rolled back after a failover can then replay
-   *   the TTL change without needing a row from an earlier epoch.
+   * When only a key's TTL changes, as with EXPIRE, the log record can omit the value. That is allowed only if
+   * the key's previous write is at or after this LSN, which is the later of two positions:
+   * - The start of the current log segment. Readers of the log still need the omitted values, so nodes store
+   *   them separately. If each such value also appears once in the segment, that extra storage can't outgrow
+   *   the log.
+   * - The start of the current epoch (the primary's term). Replaying the record then needs no value from an
+   *   earlier epoch, which a node may lack if it was rolled back after a failover.
    */
   get #renewableFromLsn(): number {
     const { segments, history } = this.#options.wal;

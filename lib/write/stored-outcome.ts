@@ -1,6 +1,7 @@
 /**
- * Converts the outcome of a request to its idempotency record, and back for a retry. A batch and a write of one
- * key have different stored forms, which `protocol/idempotency-record` lists. These functions are pure.
+ * A client that retries a write must get the result of its first attempt. These pure functions encode that
+ * result as an idempotency record for the log, and decode the record when a retry arrives.
+ * `protocol/idempotency-record` describes the record's format.
  */
 import { ShiplogError, expectedError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
@@ -74,8 +75,9 @@ export function replayedOutcome(request: IdempotentRequest, first: IdempotencyRe
   }
   const written = stored.written ?? (stored.absent === true ? '0' : '1');
   const counts = stored.count === undefined ? stored.counts : { 0: stored.count };
-  // The idempotency record does not store the LSNs of the request's writes. But the writes directly precede
-  // it in the log, and `written` has a 1 for each, so count back from the record's own LSN.
+  // Reconstruct the LSNs of the request's writes, which directly precede the idempotency record in the log.
+  // `written` has one digit per operation: 1 if it wrote, and 0 if not. For example, with '101' and a record
+  // at LSN 50, the two writes have the LSNs 48 and 49.
   let lsn = first.lsn - written.replaceAll('0', '').length - 1;
   return {
     outcome: 'written',

@@ -1,10 +1,12 @@
 /**
- * The writes that share one sync of the log.
+ * A group commit: several writes that share one disk sync of the log.
  *
- * Nothing else appends to the log between the forming of a group and its sync, so the group can predict the
- * LSN of each write. Each request is therefore evaluated at once, against the table and the group's earlier
- * writes. Those writes may still be lost, so an outcome that depends on them is held back until the group is
- * synced.
+ * Nothing else appends to the log until the group is synced, so each write's log sequence number (LSN) is
+ * known in advance. The primary can therefore compute a request's result as soon as the request joins the
+ * group. The request sees the stored data and the group's earlier writes.
+ *
+ * A crash could still lose those earlier writes. So if a result depends on them, the client gets it only
+ * after the sync.
  */
 import { LIMITS } from '../base/limits.ts';
 import type { IdempotencyRecord } from '../protocol/idempotency-record.ts';
@@ -25,18 +27,21 @@ import { mayConcernQueues } from './queues/queue-flow.ts';
 import type { Renewer } from './renewer.ts';
 import { idempotencyRecordsOf, replayedOutcome } from './stored-outcome.ts';
 
-/** A request in the queue. */
+/** A write request that waits in the primary's queue for the next group commit. */
 export interface QueueEntry {
   readonly commit: Commit;
-  /** About how many bytes the request takes in the log, without the values of keys whose TTL it changes. */
+  /**
+   * The approximate size of the request in the log. A TTL change also logs the key's current value, which is
+   * not counted here, because it has not been read yet.
+   */
   readonly bytes: number;
   readonly operationCount: number;
   readonly onlyDeletes: boolean;
   /** Returns the keys that the request may change. */
   keys(): readonly string[];
   /**
-   * Computes what the request writes, given the earlier writes of the same group commit. It adds nothing to
-   * the group.
+   * Computes the request's outcome and the operations to log for it, without adding them to `group`. `group`
+   * holds the earlier requests that share the same disk sync, and this request sees their writes.
    */
   decide(group: WriteGroup): Decision;
 }
@@ -85,8 +90,9 @@ const NO_BYTES = Buffer.alloc(0);
 export class WriteGroup {
   readonly frames: Frame[] = [];
   /**
-   * For each batch request, by its last LSN: the keys of the large collections that it has changed and that
-   * need no garbage collection (see `Decision.tidyRoots`).
+   * Tells the garbage collector which changes it can ignore. A batch that changes a large collection usually
+   * deletes the replaced pages itself, and so leaves no garbage. This maps the last LSN of each batch to the
+   * keys of the collections in which the batch left none.
    */
   readonly tidyRoots = new Map<number, ReadonlySet<string>>();
   /** The end of the log before this group. */
@@ -96,23 +102,26 @@ export class WriteGroup {
   #endLsn: number;
   #bytes = 0;
   /**
-   * True once the group contains the deletes of a multi-request transaction. They are too many to add to
-   * `#lastWrites`, so `get` would still return the deleted rows. Later requests must therefore wait for the
-   * next group commit.
+   * True if this group commit includes a large transaction that uploaded its deletes in advance. No further
+   * request may then join the group, because it would still see the deleted keys: `get` finds the group's
+   * writes in `#lastWrites`, and these deletes are too many to add there.
    */
   #hasStagedDeletes = false;
-  /** The last write of each key, except for the writes that are still in `#unindexed`. */
+  /**
+   * Maps each key to its last write in this group commit. The map is filled lazily: new writes stay in
+   * `#unindexed` until a lookup needs them.
+   */
   readonly #lastWrites = new Map<string, { readonly operation: DataOperation; readonly lsn: number }>();
   /**
-   * The writes that are not yet in `#lastWrites`. They are added only when a key is looked up, so that a
-   * group commit of unconditional puts decodes nothing.
+   * The writes that have yet to be added to the map `#lastWrites`. Adding them may require decoding them, so
+   * it is put off until a request reads a key. Unconditional puts read no key, and so avoid that cost.
    */
   readonly #unindexed: { readonly decision: Decision; readonly afterLsn: number }[] = [];
   /** The idempotency records that this group logs, by request id. */
   readonly #records = new Map<string, IdempotencyRecord>();
   /**
-   * The requests that wait for the sync, each with its outcome or with the idempotency record of its first
-   * attempt.
+   * The requests to answer once this group's writes are synced to disk. For a retry of a request that has
+   * already run, `result` is the stored record of the first attempt.
    */
   readonly #waiting: { readonly commit: Commit; readonly result: FinalOutcome | IdempotencyRecord }[] = [];
 
@@ -123,7 +132,7 @@ export class WriteGroup {
     this.#shortage = shortage;
   }
 
-  /** The LSN that the group's last operation so far will have. */
+  /** The LSN at which the log will end once the operations that are now in this group have been appended. */
   get endLsn(): number {
     return this.#endLsn;
   }
@@ -155,8 +164,9 @@ export class WriteGroup {
   }
 
   /**
-   * Evaluates a request, and reports its outcome either at once or after the group's disk sync.
-   * @returns false if the request does not fit, and has to wait for the next group.
+   * Adds a request to this group of writes, which share one disk sync. The request is answered after that
+   * sync, or at once if its result depends only on data that is already on disk.
+   * @returns false if the group is too full, so that the request has to wait for the next group.
    * @throws if the request is refused, or a row can't be read. The request has then written nothing.
    */
   add(entry: QueueEntry): boolean {
@@ -217,8 +227,11 @@ export class WriteGroup {
   }
 
   /**
-   * Protects large collections, which are stored as trees of pages. A write that would damage a tree is
-   * dropped from the request, or fails the request. Deletes of pages of a pinned collection are dropped too.
+   * Keeps a request from corrupting a large collection, for example by deleting a page that the collection
+   * still uses. If the request allows operations to be skipped (it has a `guard`), the harmful operation is
+   * skipped. Otherwise the whole request fails.
+   *
+   * While an import or an undo is writing a collection, deletes of that collection's pages are skipped too.
    */
   #keepPages(commit: Commit, decision: Decision): Decision {
     const { outcome, payload } = decision;
@@ -241,7 +254,8 @@ export class WriteGroup {
   }
 
   /**
-   * Adds the deletes that a large transaction has sent ahead of its commit.
+   * A script may delete more keys than fit into one request, so the gateway sends those deletes in advance.
+   * This method adds them to the script's final request, so that everything commits atomically.
    * @throws ShiplogError `batch-too-large`.
    */
   #withStagedDeletes({ stagedDeletes }: Commit, decision: Decision): Decision {
@@ -269,8 +283,9 @@ export class WriteGroup {
   }
 
   /**
-   * Rejects a request that creates a queue where it could be evicted, or that exceeds a storage quota.
-   * @throws ShiplogError `evictable-queue` or `quota-exceeded`.
+   * Rejects a request that exceeds a storage quota. Also rejects a new list or stream under a key prefix
+   * where any key may be evicted, because a job queue there could lose its jobs.
+   * @throws ShiplogError `quota-exceeded` or `evictable-queue`.
    */
   #keepLimits(commit: Commit, decision: Decision): void {
     const { isBatch, reachedQuota, tightQuota } = commit;
@@ -302,9 +317,11 @@ export class WriteGroup {
   }
 
   /**
-   * Checks a write that combines several clients' requests. If one of them is a retry of a request that has
-   * already run, this fails the whole write and returns true. It reports the failure only once that request's
-   * idempotency record is visible to reads, so that the caller can look up the original outcome.
+   * Keeps a retried request from being applied twice when several requests share one commit. If any of
+   * `requests` has run before, this method fails the whole commit and returns true.
+   *
+   * The sender of the commit will then read the stored result of the first attempt. So the failure is
+   * reported only once that result can be read.
    */
   #failIfRepeated(commit: Commit, requests: readonly SharingRequest[]): boolean {
     for (const { request } of requests) {
@@ -329,9 +346,11 @@ export class WriteGroup {
   }
 
   /**
-   * Responds before the disk sync, for a client that has not asked for durability. The exception is a request
-   * that failed because of an unsynced write in this group, for example on a version check. Its response may
-   * contain that write's LSN, which a crash could still discard, so it waits for the sync.
+   * Responds before the disk sync, for a client that has not asked for durability.
+   *
+   * It does nothing if the request failed because of another write that is not synced yet, such as a write
+   * that changed the expected version. The response could reveal that write's LSN, although a crash could
+   * still undo the write. So that response is sent after the sync.
    */
   #answerEarly(commit: Commit, outcome: FinalOutcome): void {
     if (outcome.outcome === 'written') commit.onResult(acceptedOf(outcome));
@@ -362,17 +381,19 @@ export class WriteGroup {
   }
 
   /**
-   * Appends the deletes that a multi-request transaction has uploaded before its commit request. They go
-   * after that request's idempotency record. The request's own writes must directly precede the record,
-   * because the response to a retry derives their LSNs from the record's LSN.
+   * Appends the deletes that a large transaction has uploaded before its commit request.
+   *
+   * The order in the log must be: the commit request's writes, its idempotency record, then these deletes. To
+   * answer a retry, the primary finds the writes' LSNs by counting back from the record, so nothing may come
+   * between the writes and the record.
    */
   #appendStaged({ payloads, operationCount }: StagedDeletes, frame: Frame): void {
     for (const payload of payloads) frame.payloads.push(payload);
     frame.operationCount += operationCount;
     this.#endLsn += operationCount;
     this.#hasStagedDeletes = true;
-    // `Renewer` normally scans the group's operations to strip the values from writes that change only a TTL.
-    // Turn that off for this group, because it would also have to scan all these deletes.
+    // To keep the log small, `Renewer` finds writes that change only a TTL, and logs them without the value.
+    // Skip that optimization for this group commit, because it would have to search all these deletes too.
     this.#options.renewer?.endGroup();
   }
 
@@ -398,7 +419,7 @@ export class WriteGroup {
   }
 }
 
-/** Returns the decision for a request that writes nothing. */
+/** Builds a `Decision` that answers a request with `outcome`, and has no operations to append to the log. */
 export function unwritten(outcome: FinalOutcome): Decision {
   return { outcome, payload: NO_BYTES, operationCount: 0, operations: [] };
 }

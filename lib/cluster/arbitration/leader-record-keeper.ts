@@ -89,8 +89,7 @@ export class LeaderRecordKeeper {
    * Prepares an epoch that this node is about to open. Resolves once a restart would continue in the same
    * way.
    * @param record the leader record that names the epoch, or null if the epoch begins without the arbiter.
-   *   The
-   * primary then waits for no holder until it has written a record.
+   *   The primary then waits for no holder until it has written a record.
    */
   async beginTerm(record: LeaderRecord | null): Promise<void> {
     const { file, awaited, proof } = this.#dependencies;

@@ -11,24 +11,24 @@ export type NamedQueue = Pick<Queue, 'key' | 'type'>;
 export type QueueTest = (candidate: NamedQueue) => boolean;
 
 /**
- * At most this many job queues are reported. Other collections have separate limits, so they can't displace
- * queues.
+ * The report of queue lengths lists up to this many of the longest job queues. Lists, sorted sets and streams
+ * that are not job queues don't count towards this limit.
  */
 export const QUEUES_MAX = 100;
 /**
- * How many of the longest collections that are not job queues are reported, by type. A limit is needed
- * because an application may have a list for each user.
+ * Besides job queues, the report of queue lengths shows the longest other lists, sorted sets and streams. It
+ * shows at most this many of each type, because an application may have, say, a list for every user.
  */
 const KEPT_MAX: Readonly<Record<QueueType, number>> = { list: 30, zset: 15, stream: 15 };
 /**
- * Each list, sorted set or stream that is written becomes a candidate for the next report of queue lengths,
- * until this many are tracked. Known job queues are added up to twice this limit, so that other collections
- * can't crowd them out.
+ * To find the longest queues, the node tracks the lists, sorted sets and streams that clients write. Once it
+ * tracks this many keys, a write adds its key only if the key is a job queue. At twice this many, writes add
+ * no more keys.
  */
 const CANDIDATES_MAX = 400;
 /**
- * A list is deleted when it becomes empty. It is still reported for this long, because the next job recreates
- * it.
+ * A queue's key is deleted when its last job is popped. The queue statistics still show the queue for this
+ * long, with length 0, so that it does not vanish between jobs.
  */
 const EMPTY_MS = 300_000;
 /**
@@ -80,9 +80,9 @@ export class KnownQueues {
 
   /**
    * Returns the current lengths of the tracked queues.
-   * @param shown queues to report even if they are empty. If blocked workers pop each job as it is pushed,
-   *   the queue's key is never stored, so neither a scan nor a commit would reveal the queue.
-   * @throws the error of the initial scan, if it has failed.
+   * @param shown queues to report even if they are empty. A busy queue can be empty all the time: if a
+   *   waiting BRPOP takes each job as it is pushed, the list is never stored.
+   * @throws the error of the initial scan for queues, if that scan has failed.
    */
   measure(shown: readonly NamedQueue[]): QueuesDocument {
     if (typeof this.#search === 'object') throw this.#search.error;
@@ -113,8 +113,9 @@ export class KnownQueues {
   }
 
   /**
-   * Reads the lengths of the tracked queues. Returns the longest and those in `shownKeys`, and stops tracking
-   * the others.
+   * Reads the current length of each known queue. Returns the longest queues (`longestOf` decides how many),
+   * and forgets the rest.
+   * @param shownKeys queues to keep and return even if they are short or empty.
    */
   #keepLongest(shownKeys: ReadonlySet<string> = new Set()): readonly Queue[] {
     const nowMs = this.#clock.monotonicMs();

@@ -15,8 +15,9 @@ export interface KeyFlow extends MemberFlow {
    */
   readonly foundLength?: number | undefined;
   /**
-   * A stream's consumer groups before (`found`) and after (`written`) all the transactions that were
-   * committed together. Only the first of their `KeyFlow`s for the stream has this field.
+   * The progress of a stream's consumer groups before the commit (`found`) and after it (`written`). If
+   * several transactions on the stream were committed together, only the first one's `KeyFlow` has this
+   * field.
    */
   readonly groups?: { readonly found: readonly GroupProgress[]; readonly written: readonly GroupProgress[] };
 }
@@ -61,8 +62,8 @@ interface Tally {
 const SLOT_MS = 5_000;
 const SLOTS_PER_MINUTE = 60_000 / SLOT_MS;
 /**
- * Limits the keys with statistics, because an application may have a list for each user. At twice this
- * number, the less active half is dropped.
+ * An application may have a list for each user, so keeping statistics for every queue could take too much
+ * memory. When twice this many queues have statistics, only this many of the most active keep theirs.
  */
 const KEPT_COUNT = 1_000;
 const AWAITED_LISTS_MAX = 10_000;
@@ -82,9 +83,10 @@ export class QueueActivity {
     for (const flow of flows) {
       const tally = this.#tallyFor(flow.key, flow.type);
       const { entered, popped, isByWorker, groups, foundLength = tally.expectedLength } = flow;
-      // When a gateway evaluates commands itself, the primary gets only the resulting values, and can't count
-      // the pops. So infer them from how much the queue has shrunk since it was last seen here or, for a
-      // stream, from how far its consumer groups have advanced.
+      // Estimate the pops that the primary has not counted. It misses a pop if a gateway runs the command
+      // itself, and sends only the new value. For example, if a list had 10 jobs after the last counted
+      // command and has 7 before this one, 3 were popped. For a stream, count how far its consumer groups
+      // have advanced instead.
       const unseenCount =
         groups === undefined
           ? Math.max(0, tally.expectedLength - foundLength)
@@ -106,8 +108,10 @@ export class QueueActivity {
   }
 
   /**
-   * Notes which commands are blocked on a key, and how many clients each stands for. `waiters` is not copied,
-   * so the statistics reflect a later change of a `waiterCount` without another call.
+   * Records how many clients are blocked on a key, for example in BRPOP, for the queue statistics.
+   * @param waiters the blocked commands. A gateway may send one command on behalf of several clients, and
+   *   `waiterCount` is their number. The array is kept by reference, so a changed count needs no further
+   *   call.
    */
   noteWaitQueue(key: string, type: QueueType, waiters: WaitQueue['waiters']): void {
     if (waiters.length === 0) this.#waitQueues.delete(key);
@@ -215,8 +219,9 @@ export class QueueActivity {
 }
 
 /**
- * Returns how many stream entries the consumer groups have delivered between two states. A group that has
- * advanced, but whose `entriesRead` is unknown, counts as one delivery.
+ * Returns how many entries a stream's consumer groups have read between `before` and `after`, by comparing
+ * each group's `entriesRead` counter. The counter may be unknown (null). Such a group is assumed to have read
+ * one entry if its last delivered id has changed.
  */
 function countDeliveries(before: readonly GroupProgress[], after: readonly GroupProgress[]): number {
   const byName = new Map(before.map((group) => [group.name, group]));

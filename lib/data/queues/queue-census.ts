@@ -24,7 +24,10 @@ const TYPE_MARKS = (['list', 'zset', 'stream'] as const).map((type) => ({
 export class QueueCensus {
   readonly #clock: Clock;
   readonly #isQueue: QueueTest;
-  /** The tracked queues of each key prefix, with the least recently requested prefix first. */
+  /**
+   * The queues found under each key prefix that was passed to `measure`. The Map is an LRU cache: its first
+   * entry is dropped when it has more than `PREFIXES_MAX`.
+   */
   readonly #byPrefix = new Map<string, KnownQueues>();
   #followed: { readonly engine: Engine; readonly stop: () => void } | undefined;
   #idleTimer: Timer | undefined;
@@ -61,8 +64,9 @@ export class QueueCensus {
   }
 
   /**
-   * Subscribes to the storage engine's commits, and restarts the idle timeout. A different engine means that
-   * the node has replaced its data, so all tracked queues are forgotten.
+   * Watches committed writes to keep the list of job queues up to date. The watch ends when this method has
+   * not been called for `IDLE_MS`. If `engine` is not the one of the previous call, the node has replaced all
+   * its data, so the queues found so far are forgotten.
    */
   #follow(engine: Engine): void {
     if (this.#followed?.engine !== engine) this.reset();
@@ -93,8 +97,8 @@ export class QueueCensus {
 }
 
 /**
- * Returns the type of the list, sorted set or stream that the operation puts, or undefined for any other
- * operation and for keys with a TTL. For an ordinary value, this reads one byte and allocates nothing.
+ * Detects a write of a possible job queue: a list, sorted set or stream without a TTL. Returns its type, or
+ * undefined for any other operation. For speed, one byte of the value is enough to rule out most strings.
  */
 export function queueTypeIn(operation: OperationCursor, payload: Buffer): QueueType | undefined {
   const { valueStart, end } = operation;

@@ -28,7 +28,10 @@ interface QueueTimer {
    * consumer group, and this is the earliest of them.
    */
   readonly sinceMs: number;
-  /** The timers of the consumer groups that have undelivered entries, by JSON-encoded group name. */
+  /**
+   * For a stream: since when each consumer group has had new entries without reading any. Groups that have
+   * read everything are omitted. The map's keys are the JSON-encoded group names.
+   */
   readonly groups?: ReadonlyMap<string, GroupTimer>;
 }
 
@@ -52,8 +55,8 @@ export class StallTimers {
   }
 
   /**
-   * Returns whether these timers are still valid. They aren't once the node has replaced its data, or the
-   * primary has changed.
+   * Returns true if these timers are still valid for `engine`, the node's current storage engine. They become
+   * invalid when the primary changes, or when the node replaces all its data, for example with a snapshot.
    */
   follows(engine: Engine | undefined): boolean {
     return engine === this.#engine && engine.history.current?.number === this.#start.epoch;
@@ -68,9 +71,9 @@ export class StallTimers {
   }
 
   /**
-   * Returns the queue's stall timer, which records how long jobs have waited without a dequeue. Returns
-   * undefined if no job waits. If the queue's last write predates monitoring, the stall's real start is
-   * unknown, so the timer counts from the start of monitoring.
+   * Returns a timer that tells since when the queue has had jobs without a worker taking any. Returns
+   * undefined if no job waits. If the queue has not been written since this object was created, the true time
+   * is unknown, so the timer starts at this object's creation.
    */
   timerOf(queue: NamedQueue): QueueTimer | undefined {
     const row = this.#engine.table.get(queue.key);
@@ -81,7 +84,10 @@ export class StallTimers {
     return this.#timers.get(queue.key);
   }
 
-  /** Drops the timers of keys that are no longer queues. */
+  /**
+   * Each job queue has a timer that measures how long its jobs have waited without a dequeue. This method
+   * deletes the timers of keys that the `isQueue` callback no longer classifies as job queues.
+   */
   prune(): void {
     for (const [key, { type }] of this.#timers) if (!this.#isQueue({ key, type })) this.#timers.delete(key);
   }

@@ -1,6 +1,7 @@
 /**
- * Commits an evaluated batch through the write queue and responds to its calls. A retried call gets the
- * response that is stored in its idempotency record.
+ * After the primary has evaluated a batch of Redis commands, this module commits their writes and responds to
+ * the gateways. If a gateway retries a request that has already been committed, it gets the stored response
+ * of the first attempt.
  */
 import { ShiplogError } from '../../base/errors.ts';
 import type { Metrics } from '../../env/observe/metrics.ts';
@@ -43,7 +44,10 @@ export class BatchCommits {
     this.#replyBudget = new ReplyBudget(host.clock);
   }
 
-  /** @throws ShiplogError `not-primary`. */
+  /**
+   * Returns the components that a write needs, such as the storage engine and the write queue.
+   * @throws ShiplogError `not-primary` if this node is not the primary.
+   */
   target(): WriteTarget {
     return this.#host.writable([]);
   }
@@ -70,12 +74,12 @@ export class BatchCommits {
   }
 
   /**
-   * Commits the writes and idempotency records of requests that were evaluated together, and responds to each
-   * request.
+   * Commits the writes of requests that were evaluated together, and responds to each request. The same
+   * commit stores the replies that are needed to answer retries.
    * @param engine the storage engine from which the commands have read.
-   * @returns undefined on success. If a concurrent write conflicts, nothing is written, and the result lists
-   *   the conflicting key, if there is one.
-   * @throws Declined; the errors of `Writes.execute`.
+   * @returns undefined on success. After a conflict with another write, nothing is written, and the result is
+   *   an array with the conflicting key. The array is empty if one of the requests was already committed.
+   * @throws Declined if the gateway must run the commands itself; the errors of `Writes.execute`.
    */
   async commit(
     { write: { grant, durability }, calls, operations, answers, writtenKeys, messageKeys, flows }: BatchPlan,
@@ -154,8 +158,9 @@ export class BatchCommits {
       if (!call.write.needsRecord) {
         return call.resolve({ text, isRecorded: false, lsn: undefined, declined: reason });
       }
-      // Store the refusal in the request's idempotency record. The commit changes no key, so a conflict can
-      // only mean that a duplicate of this request has stored its record first.
+      // Record under the request's id that the primary has declined it, so that a delayed copy of the request
+      // can't run later. This commit changes no key, so it conflicts only if another copy has recorded its
+      // result first.
       const isRepeated = (await this.commit(plan, this.target().engine, undefined, reason)) !== undefined;
       if (isRepeated && !this.replay(call)) {
         throw new ShiplogError('overloaded', 'the request has a twin; try again');

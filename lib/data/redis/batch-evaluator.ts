@@ -31,8 +31,8 @@ interface Work {
   readonly commandCount: number;
   readonly table: TableRows;
   /**
-   * The input rows for the commands. `rows.items` and `rows.pages` are the same Map objects as in the `table`
-   * field above, so they also receive the rows that are read later through `table`.
+   * The stored data that the commands run on. Whatever `table` reads later appears here too, because the two
+   * share their `items` and `pages` maps.
    */
   readonly rows: ScriptRequest['rows'];
 }
@@ -55,15 +55,18 @@ export const HEAVY_COMMANDS: ReadonlySet<string> = new Set([
 const { replyBytesMax, heldBytesMax, keysMax } = REDIS_LIMITS;
 const BOUNDS = { replyBytesMax, heldBytesMax, keysMax };
 /**
- * A batch is evaluated repeatedly until it has all its rows. Element n says how often the worker thread may
- * pause in evaluation n to fetch a row from the main thread. A fetch costs about as much as a short script,
- * so the first evaluations get only a few. Further missing rows are read together before the next evaluation.
- * All rows of one DEL count as one fetch.
+ * How often the worker thread may pause to fetch a missing row from the main thread, in the first run of a
+ * batch, in the second run, and so on. Beyond this limit, the missing rows are loaded together after the run,
+ * and the batch runs again.
+ *
+ * The first limits are low, because each pause costs about as much as running a short script. A DEL needs
+ * only one pause for all its keys.
  */
 const WAITS_BY_RUN = [8, 8, Infinity, Infinity, Infinity];
 /**
- * Each script in a batch adds this much to the limit on row fetches in `WAITS_BY_RUN`. The number suits
- * BullMQ, whose script needs six fetches to finish a job, trim an old job and get the next job.
+ * A script may pause to fetch a key that has not been loaded. `WAITS_BY_RUN` limits these fetches for a whole
+ * batch, and each script in the batch raises that limit by this much. That is enough for BullMQ's script for
+ * finishing a job, which needs six fetches.
  */
 const WAITS_PER_SCRIPT = 7;
 
@@ -86,8 +89,10 @@ export class BatchEvaluator {
   }
 
   /**
-   * Runs the calls' commands against the table, without committing their writes.
-   * @param isOnProbation true if one of the scripts has yet to complete within the primary's resource limits.
+   * Runs the Redis commands of these gateway requests on the stored data, without committing their writes.
+   * @param isOnProbation true if one of the Lua scripts is not yet known to stay within the primary's
+   *   resource limits. Such scripts may occupy only one thread at a time, so that they can't block all other
+   *   scripts.
    * @throws the errors of `TableRows` and of `ScriptThread.evaluate`.
    */
   async evaluate(
@@ -169,7 +174,10 @@ export class BatchEvaluator {
   }
 }
 
-/** A lazy Map: `get` reads the key's row on demand, so `has` reports every key as loaded. */
+/**
+ * The evaluator expects a Map of rows that were loaded in advance. This substitute reads each row only when
+ * `get` asks for it. `has` always returns true, so that the evaluator never asks for a row to be loaded.
+ */
 class ReadingMap extends Map<Bytes, StoredItem | undefined> {
   override readonly get: (key: Bytes) => StoredItem | undefined;
 
@@ -198,7 +206,8 @@ async function evaluateIn(
   { calls, transactions, table, rows }: Work,
   derivedKeys: DerivedKeys,
 ): Promise<EvaluatedBatch> {
-  // Read the keys in the commands' arguments up front, because each later row costs the thread a round trip.
+  // Load the keys that the commands name before the worker thread starts. Otherwise it would have to pause
+  // and ask the main thread for each of them.
   for (const { keys } of calls) keys.forEach((key) => table.read(key));
   const declared = new Set(table.items.keys());
   const evals = transactions.flatMap(({ commands }) => commands.filter(isEval));
@@ -214,8 +223,9 @@ async function evaluateIn(
     table.readPages(miss.key, miss.pageIds);
     return { pages: new Map(miss.pageIds.map((id) => [id, table.pages.get(id)!])) };
   };
-  // If the scripts need more rows than the worker thread may fetch on demand (`waitsMax`), the whole batch
-  // must run again. A rerun costs more with more scripts, so allow more fetches for each script.
+  // The thread that runs the scripts may pause up to `waitsMax` times to fetch missing rows. If that is not
+  // enough, all scripts in the batch must run again. The more scripts there are, the more that costs, so
+  // `waitsMax` grows with their number.
   const scriptCount = calls.reduce((count, call) => count + call.scriptCount, 0);
   for (const waitCount of WAITS_BY_RUN) {
     const waitsMax = waitCount + WAITS_PER_SCRIPT * scriptCount;

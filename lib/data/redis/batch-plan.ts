@@ -21,8 +21,8 @@ import type { EvaluatedBatch } from './batch-evaluator.ts';
 
 export interface BatchPlan {
   /**
-   * The batch's first request. All calls in the batch have the same access token, and require the same number
-   * of replica acknowledgements.
+   * The first request in the batch. Its access token and its required number of replica acknowledgements
+   * apply to the whole batch, because requests are batched only if they agree on both.
    */
   readonly write: RedisWrite;
   /**
@@ -39,9 +39,9 @@ export interface BatchPlan {
   /** The stored keys that the batch changes, excluding the keys of collection pages. */
   readonly writtenKeys: readonly string[];
   /**
-   * The keys that carry the batch's pub/sub messages. A message is logged as a put of such a key, followed at
-   * once by its delete. That can't conflict with other transactions, so these keys are kept apart from
-   * `writtenKeys`, which the batch must reserve.
+   * The keys of the pub/sub channels to which the batch publishes. PUBLISH sets the channel's key and deletes
+   * it at once, just to get the message into the log. These keys are not in `writtenKeys`, because publishing
+   * can't conflict with other transactions, and so needs no exclusive access to the key.
    */
   readonly messageKeys: readonly string[];
   readonly flows: readonly KeyFlow[];
@@ -54,14 +54,21 @@ export interface PlannedAnswer {
   readonly recordText: string;
   readonly hasWritten: boolean;
   /**
-   * True if the replies contain stored data that the commands only read, as with GET, rather than just
-   * statuses, counts or popped elements. Such replies must not be copied into an idempotency record, so if
-   * the call needs a record, the primary tells the gateway to run the commands itself.
+   * True if a reply contains data that was only read, as with GET. Statuses, counts and popped elements don't
+   * count.
+   *
+   * The primary logs the replies of a request that writes, so that a retry gets the same replies. To keep
+   * data that was only read out of the log, it tells the gateway to run such a request instead.
    */
   readonly returnsData: boolean;
 }
 
-/** @throws Declined; CollectionTooLarge. */
+/**
+ * Turns the results of evaluated Redis commands into the operations to commit and the responses to send.
+ * @throws Declined if the gateway must run the commands itself, for example because the replies are too
+ *   large.
+ * @throws CollectionTooLarge if a collection would exceed its size limit.
+ */
 export function planBatch(calls: readonly RedisCall[], batch: EvaluatedBatch): BatchPlan {
   const { layout, write } = calls[0]!;
   checkDeclarations(calls, batch);
@@ -112,7 +119,10 @@ function checkDeclarations(calls: readonly RedisCall[], { evaluation }: Evaluate
   }
 }
 
-/** Builds the response for each call. Warnings apply to the whole batch, so only the first call gets them. */
+/**
+ * Splits a batch's results into one response for each gateway request. All warnings go into the first
+ * response, so that each warning is reported only once.
+ */
 function answersOf(
   calls: readonly RedisCall[],
   { evaluation, rows }: EvaluatedBatch,
@@ -199,8 +209,10 @@ function stateOf(
 }
 
 /**
- * Returns the operations in commit order: new collection pages, the keys' own rows, deletes of replaced
- * pages.
+ * Converts the effects of Redis commands into storage operations, in this order:
+ * 1. Store the new pages of large collections.
+ * 2. Write or delete each changed Redis key, and check each key that was only read.
+ * 3. Delete the pages that the new pages replace.
  */
 function operationsOf(layout: KeyLayout, { evaluation, rows, lsns }: EvaluatedBatch): ConditionalOperation[] {
   const { reads, writes } = evaluation;

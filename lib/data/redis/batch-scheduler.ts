@@ -15,7 +15,10 @@ export interface BatchMember {
 }
 
 export interface BatchHost<Call> {
-  /** Returns the keys to which a batch with this call needs exclusive access. */
+  /**
+   * Returns the keys that this request from a gateway needs. Requests run in batches, and the scheduler never
+   * runs two batches at the same time if they need the same key.
+   */
   keysOf(call: Call): readonly string[];
   /** Runs a batch, and resolves when its writes are visible to reads. Never rejects. */
   run(calls: readonly Call[], keys: ReadonlySet<string>): Promise<void>;
@@ -83,8 +86,8 @@ export function planBatches<Call extends BatchMember>(
   const batches: Call[][] = [];
   const waiting: Call[] = [];
   /**
-   * Where the latest call on each key was put: into one of `batches`, or into `waiting`. The next call on
-   * that key must join the same batch or wait, so that the calls stay in order.
+   * Maps each key to the array that holds the latest request on that key: either a batch or `waiting`. To
+   * keep a key's requests in order, the next one may only go into that same array, or into `waiting`.
    */
   const lists = new Map<string, Call[]>();
   const listFor = (call: Call): Call[] => {

@@ -35,8 +35,9 @@ class Prefetching extends Error {
 }
 
 /**
- * Limits how often a collection read pauses to load pages from disk in the background, because the read
- * restarts after each pause. The limit is enough to descend the collection's tree to its first leaves.
+ * When a read needs collection pages that are not in memory, it loads them in the background and starts over.
+ * It does so at most this many times, which is enough to get from the root page to the first members. It
+ * reads any further pages synchronously.
  */
 const PREFETCHES_MAX = 6;
 /**
@@ -97,9 +98,9 @@ function readOnce(
   if (type === 'string') return undefined;
   const source = (ids: readonly string[]): Bytes[] => readPages(ids.map((id) => pageKeyOf(key, id)));
   const page = readMemberPage({ key: bytesOfText(key), type, value, source }, request);
-  // The CLI of release 0.33.0 does not read consumer groups, so copying a stream with it would lose them. It
-  // is recognized by asking for `PAGE_MEMBERS_MAX` members and no groups. Fail its request, which makes its
-  // `get` command print the raw stored value instead.
+  // The CLI of release 0.33.0 ignores consumer groups, so a stream copied with its `get` command would lose
+  // them. Reject its request: the CLI then prints the raw stored value instead. A request is assumed to come
+  // from that CLI if it asks for exactly `PAGE_MEMBERS_MAX` members, and does not ask for groups.
   if (page.groupsCursor !== undefined && request.limit === PAGE_MEMBERS_MAX && request.groups !== true) {
     const message = `${JSON.stringify(key)} has consumer groups: to read it whole, use release 0.34.0 or later`;
     throw new ShiplogError('damages-collection', message);
@@ -108,9 +109,12 @@ function readOnce(
 }
 
 /**
- * Splits a stored key into a prefix and a Redis key name. A node does not know the gateways' prefixes, so it
- * splits at the first slash: wherever the split is, the two parts join to the same stored key. A key stored
- * under the SHA-256 of its name is different: it shows its exact prefix, and the name comes from its value.
+ * Splits a stored key into a prefix and a Redis key name. A node does not know which prefix the gateway used,
+ * so it splits after the first slash: `app/0/jobs` becomes `app/` and `0/jobs`. A wrong guess is harmless,
+ * because the two parts still address the same stored key.
+ *
+ * Some keys are stored under the SHA-256 of their name. For those, the real prefix can be read from the
+ * stored key, and the name is read from the value.
  */
 function redisKeyOf(key: string, value: Value): RedisKey | undefined {
   const hashedUnder = prefixOfHashedKey(key);

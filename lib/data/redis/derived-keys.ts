@@ -13,14 +13,17 @@ import type { Argv } from '../../evaluator/resp/argv.ts';
 import { namedKeysOf } from '../../evaluator/run/evaluate.ts';
 
 interface Derivation {
-  /** The index of the declared key to which the script appends the suffix. */
+  /**
+   * Which of the script's KEYS the suffix is appended to, counted from 0. For `KEYS[1] .. ':lock'`, it is 0.
+   */
   readonly keyIndex: number;
   readonly suffix: Bytes;
 }
 
 /**
- * The most suffixes (such as `:lock`) that are remembered for one script. A script that appends more to its
- * declared keys probably computes them from data, so they would not predict its next run.
+ * If a script reads an undeclared key such as `KEYS[1] .. ':lock'`, the primary remembers the suffix, to load
+ * that key before the script's next run. If a script uses more than this many suffixes, none is remembered,
+ * because they probably differ in each run.
  */
 const DERIVATIONS_MAX = 8;
 const ENTRY_BYTES = 256;
@@ -31,10 +34,11 @@ export class DerivedKeys {
   );
 
   /**
-   * Returns the keys that these EVAL commands will probably read without declaring them in KEYS.
+   * Returns the keys outside KEYS that these EVAL commands will probably read. For example, a script that
+   * read `KEYS[1] .. ':lock'` in its last run will probably do so again.
    *
-   * It also forgets the scripts' key suffixes, which `learn` records again after a successful run. Otherwise
-   * a predicted key whose value exceeds the read limit would make every later run of the script fail.
+   * Each prediction is used once, and only a successful run renews it (see `learn`). Otherwise a predicted
+   * key whose value is too large to load would make every later run of the script fail.
    */
   predict(evals: readonly Argv[]): Bytes[] {
     const predicted = evals.flatMap((argv) => {
@@ -46,7 +50,11 @@ export class DerivedKeys {
     return predicted;
   }
 
-  /** @param undeclared the keys that these EVAL commands have read without declaring them. */
+  /**
+   * Remembers the suffixes that scripts append to their keys, as in `KEYS[1] .. ':lock'`, so that such keys
+   * can be loaded before the next run.
+   * @param undeclared the keys that the scripts have read, but that were not in their KEYS.
+   */
   learn(evals: readonly Argv[], undeclared: readonly Bytes[]): void {
     if (undeclared.length === 0) return;
     const byStem = Map.groupBy(undeclared, (key) => key.slice(0, key.lastIndexOf(':')));

@@ -38,13 +38,13 @@ export class EvaluationBatch {
   /** The calls that have no answer yet. */
   #calls: readonly RedisCall[];
   /**
-   * The keys that the batch reserves each time before it is evaluated. A reservation is an advisory lock: a
-   * gateway's transaction that reserves one of the same keys waits, instead of causing a conflict.
+   * The keys on which the batch takes an advisory lock (a reservation) before each evaluation. A gateway that
+   * asks to reserve one of these keys has to wait, so its write does not conflict with the batch.
    */
   readonly #reservedKeys: Set<string>;
   /**
-   * The keys on which the batch has conflicted with a concurrent write, and the keys that it tried to write
-   * then. During the retry, a barrier blocks other writes to these keys, so that the conflict can't repeat.
+   * The keys that nobody else may write while this batch is retried, so that a conflict can't repeat. Each
+   * conflict adds the keys that another writer has changed, and the keys that the batch tried to write.
    */
   readonly #barrierKeys = new Set<string>();
 
@@ -55,8 +55,8 @@ export class EvaluationBatch {
   }
 
   /**
-   * Resolves or rejects every call, except the blocking commands (such as BRPOP) that find no element. Never
-   * rejects.
+   * Evaluates and commits the batch, and gives each request in it a reply or an error. A blocking command
+   * such as BRPOP keeps waiting if it finds no element. The returned promise never rejects.
    */
   async run(): Promise<void> {
     try {
@@ -89,9 +89,9 @@ export class EvaluationBatch {
   /** Evaluates and commits the batch once. Returns false if it has to be retried. */
   async #attempt(): Promise<boolean> {
     const { clock, reservations, commits } = this.#dependencies;
-    // A reservation makes other transactions that reserve the same keys wait. A barrier blocks other writes
-    // to its keys outright. Get the reservation first, to avoid a deadlock: with the barrier in place, this
-    // batch could wait for a reservation whose holder can't finish, because the barrier blocks its write.
+    // The batch locks keys in two steps. First it reserves them, for which it may have to wait until another
+    // transaction has committed. Then it may add a barrier, which blocks all other writes to the keys. The
+    // opposite order could deadlock: the barrier would block the commit for which this batch is waiting.
     const reservation = await reservations.take([...this.#reservedKeys]);
     let barrier: WriteBarrier | undefined;
     try {
@@ -103,8 +103,9 @@ export class EvaluationBatch {
       // There is nothing to commit if no command has a reply and none has written. A command can write
       // without replying: an XREADGROUP that stays blocked may still have created its consumer.
       if (plan.calls.length + plan.writtenKeys.length === 0) return true;
-      // An element that is popped for a dead gateway is lost. So check that each gateway is alive, and
-      // otherwise retry without the dead gateway's blocked commands.
+      // The batch may pop elements for blocked commands such as BRPOP. If the gateway that sent such a
+      // command has died, its element would be lost. So commit only if all those gateways are still polling
+      // this node. Otherwise evaluate the batch again, without the dead gateways' blocked commands.
       const checks = plan.calls
         .filter((call) => call instanceof RegisteredWaiter)
         .map((waiter) => waiter.mayBeServedAt(startMs));
@@ -146,7 +147,9 @@ export class EvaluationBatch {
   }
 
   /**
-   * Handles a failed batch. If one call may be the cause, the batch is bisected so that only that call fails.
+   * Handles a failed batch. The batch combines several requests, and one bad request must not fail the
+   * others. So if a single request may be the cause, each half of the batch is retried separately, until that
+   * request is isolated.
    */
   async #recover(error: unknown): Promise<void> {
     const waiters = this.#waiters;
@@ -169,9 +172,10 @@ export class EvaluationBatch {
   }
 
   /**
-   * Handles a failed batch of blocked commands (such as BRPOP) by bisecting it to find the oldest command
-   * that fails. The primary hands that command back to its gateway, which pops the element itself. The newer
-   * commands stay blocked without being tried, because they would reach the same element and fail too.
+   * Called when blocked commands (such as BRPOP) were evaluated together and failed, for example because an
+   * element is too large for the primary to return. Retries them in halves, older half first, to find the
+   * oldest one that fails. The primary tells that command's gateway to pop the element itself. The newer
+   * commands just stay blocked, because they would fail on the same element.
    */
   async #recoverWaiters(waiters: readonly RegisteredWaiter[], error: unknown): Promise<void> {
     if (waiters.length <= 1) return this.#decline(waiters, error);

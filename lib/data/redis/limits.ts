@@ -17,7 +17,10 @@ export const REDIS_LIMITS = {
    */
   registrationBytesPerTokenMax: 128 * MIB,
   scriptsMax: 256,
-  /** How often the primary evaluates a batch if concurrent writes keep changing its keys. */
+  /**
+   * The primary runs a batch of commands again if another write changes their keys before the batch commits.
+   * It makes at most this many attempts in total.
+   */
   attemptsMax: 5,
   /** Limits the total size of the rows and collection pages that a batch reads. */
   readBytesMax: 4 * MIB,
@@ -42,8 +45,9 @@ export const REDIS_LIMITS = {
     heapMibMax: 128,
   },
   /**
-   * The limits for the worker thread that runs expensive commands other than scripts. Unlike a script, such a
-   * command can only do as much work as the size limits above allow.
+   * The time and memory limits of the worker thread that runs expensive commands other than Lua scripts. It
+   * gets more time than a script thread: a script may loop forever, but a command's work depends on the size
+   * of its data, which is already limited.
    */
   commandThread: { msMax: 1_000, countsWaits: true, heapMibMax: 128 },
 } as const;

@@ -33,8 +33,9 @@ export interface StoredCollection {
 
 interface Found {
   /**
-   * The cursor that resumes a listing at this member. A cursor may be a hash of the member's name, so two
-   * members can share one. A response never ends between such members.
+   * The cursor with which a client continues listing the collection from this member. If cursors are hashes
+   * of the members' names, two members can have the same cursor. They are then returned in the same response,
+   * because no cursor could point between them.
    */
   readonly cursor: number | string;
   readonly parts: readonly (Bytes | number)[];
@@ -43,9 +44,15 @@ interface Found {
 
 class TooLargeToSort extends Error {}
 
-/** The scan runs in the main thread, so it stops after this many bytes, even if no member has matched. */
+/**
+ * A request that lists or searches a collection's members blocks the main thread. So after examining this
+ * many bytes, it returns a cursor from which to continue, even if it has found no match yet.
+ */
 const SCANNED_BYTES_MAX = MIB;
-/** The fixed cost that each member adds to the scanned bytes, because even an empty member takes time. */
+/**
+ * A scanned member counts towards `SCANNED_BYTES_MAX` with its length plus this many bytes, because even an
+ * empty member takes time to scan.
+ */
 const MEMBER_OVERHEAD_BYTES = 64;
 /**
  * The most storage pages that one request may read to list a sorted set in score order. Members are not
@@ -54,8 +61,8 @@ const MEMBER_OVERHEAD_BYTES = 64;
 const SORTED_PAGES_MAX = 320;
 const SORTED_MEMBERS_MAX = 100_000;
 /**
- * The largest sorted set that a text search returns in score order. The limit is low, because each search
- * request sorts the whole set again.
+ * A request can ask for the members of a sorted set that contain some text. If the set has more members than
+ * this, the matches are not sorted by score. The limit is low, because each such request sorts the whole set.
  */
 const SEARCHED_SORTED_MEMBERS_MAX = 20_000;
 const SLICE_LINES_MAX = 1_024;
@@ -135,7 +142,8 @@ function* membersOfSequence(
   const { type, size } = sequence;
   const isFalling = order === 'falling';
   let passed = type === 'list' ? numberIn(cursor) : entriesBefore(sequence, cursor, isFalling);
-  // Start with one element and double the count, because a few large elements may already fill the response.
+  // Read 1 element, then 2, then 4, and so on. A few large elements may fill the response, so reading many
+  // at the start could be wasted work.
   for (let count = 1; passed < size; count = Math.min(2 * count, SLICE_LINES_MAX)) {
     const lines = isFalling
       ? sequence.slice(Math.max(0, size - passed - count), size - passed).reverse()

@@ -30,8 +30,9 @@ export class PrimaryScripts {
   readonly #clock: Clock;
   readonly #cache = new ScriptCache();
   /**
-   * The ban status of recently run scripts, keyed by token namespace and SHA-1. The cache limits the number
-   * of entries, not their bytes.
+   * A script that exceeds a resource limit is banned from running on the primary for a while. This cache
+   * records, for up to `CONDUCTS_MAX` recent scripts, whether and until when each is banned. The key is the
+   * namespace of the client's access token, followed by the script's SHA-1.
    */
   readonly #conducts = new LruCache<string, Conduct>(() => CONDUCTS_MAX);
 
@@ -69,7 +70,10 @@ export class PrimaryScripts {
     for (const name of namesOf(writes)) this.#note(name, PROVEN);
   }
 
-  /** Bans all scripts of a batch that has exceeded a limit, and returns their SHA-1s. */
+  /**
+   * Call this when a Lua script has exceeded a resource limit of the primary. For a while, the primary then
+   * refuses every script in `writes`, and the gateways run those scripts themselves. Returns their SHA-1s.
+   */
   ban(writes: readonly RedisWrite[]): readonly string[] {
     const names = namesOf(writes);
     for (const name of names) {

@@ -25,8 +25,10 @@ export interface RedisOutcome {
   readonly text: string;
   readonly isRecorded: boolean;
   /**
-   * The last LSN on which the response depends, or undefined if it does not depend on the log. The value
-   * `fill` stands for a cache write that is acknowledged before it is logged, and so has no LSN yet.
+   * The log position (LSN) that covers everything that the request has read or written. The primary may have
+   * to wait for replicas to reach this position before it responds. Two values mean that it need not wait:
+   * - undefined: the response does not depend on any logged write.
+   * - `fill`: the request is a cache write that is acknowledged before it is logged, so it has no LSN yet.
    */
   readonly lsn: number | 'fill' | undefined;
   readonly declined?: DeclineReason | undefined;
@@ -44,7 +46,10 @@ export class RedisCall implements BatchMember {
   readonly queueKeys: readonly string[];
   readonly scriptCount: number = 0;
   readonly bytes: number = 0;
-  /** False if it is certain that no earlier attempt of this request has stored an idempotency record. */
+  /**
+   * True if an earlier attempt of this request may already have run. The primary must then check for that
+   * attempt's stored replies first, so that it does not run the commands twice.
+   */
   mayHaveRecord = true;
   isAnswered = false;
   isDeclined = false;
@@ -71,8 +76,8 @@ export class RedisCall implements BatchMember {
     this.transactions = transactions;
     this.keys = [...keys];
     this.storedKeys = this.keys.map((key) => layout.storedKey(key));
-    // Requests on the same key are queued behind each other. Scripts that declare no keys might conflict too,
-    // so they all queue under the database's prefix.
+    // Requests wait for each other if they have an entry of `queueKeys` in common. Scripts without KEYS may
+    // still write the same keys. So requests that name no key all get the same entry: the database's prefix.
     this.queueKeys = keys.size > 0 ? this.storedKeys : [layout.prefix];
   }
 

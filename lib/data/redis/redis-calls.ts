@@ -143,14 +143,18 @@ export class RedisCalls {
   }
 }
 
-/** @throws Declined if the call has too many scripts or keys, or its token does not cover its keys. */
+/**
+ * Checks whether the primary may run a gateway's request.
+ * @throws Declined if the request has too many scripts or keys, or names a key for which its access token has
+ * no permission.
+ */
 function checkAdmission({ write, scriptCount, queueKeys, storedKeys }: RedisCall): void {
   if (scriptCount > REDIS_LIMITS.scriptsMax || storedKeys.length > REDIS_LIMITS.keysMax) {
     throw new Declined('too-large');
   }
-  // The access token must cover `queueKeys`: the request's keys, or the database prefix if it has none. If
-  // the response is lost, the gateway sends an empty write to one of them, with the same idempotency key, to
-  // learn whether the request was applied.
+  // If the response is lost, the gateway must find out whether this request was applied. It does so with a
+  // no-op write to one of `queueKeys`, under the same idempotency key. So the access token must allow all
+  // `queueKeys`. They are the request's keys, or the database's key prefix if the request names no key.
   if (!queueKeys.every((key) => write.grant.covers(key))) throw new Declined('token');
   for (const key of storedKeys) write.noteKey(key);
 }

@@ -10,9 +10,12 @@ const RESERVE_BYTES = 128 * MIB;
 const LOW_SPACE_RECORD_BYTES_MAX = 128;
 
 /**
- * Limits the disk space for the replies that are stored in idempotency records to answer retries. Each reply
- * may use `BYTES_PER_RECORD` bytes, which is safe because the number of records is bounded. Any excess comes
- * from a shared token bucket, which refills over the time for which records are kept.
+ * The primary stores replies on disk, so that a retried request gets the same reply. This class limits the
+ * space that they take.
+ *
+ * The number of stored replies is limited elsewhere, so each may use `BYTES_PER_RECORD` bytes. Larger replies
+ * take their extra bytes from a shared budget of `RESERVE_BYTES`. The budget refills steadily, from empty to
+ * full in the time that a stored reply takes to expire.
  */
 export class ReplyBudget {
   readonly #clock: Clock;
@@ -24,7 +27,10 @@ export class ReplyBudget {
     this.#updatedMs = clock.monotonicMs();
   }
 
-  /** Charges these replies to the budget. Returns false, and charges nothing, if they don't fit. */
+  /**
+   * Asks for the disk space to store these replies, which are kept to answer retries. If there is enough,
+   * deducts it from the budget and returns true. Otherwise deducts nothing and returns false.
+   */
   take(texts: readonly string[], diskFreeBytes: number): boolean {
     const isLowOnSpace = diskFreeBytes < LIMITS.diskFreeBytesMin;
     if (isLowOnSpace && texts.some((text) => text.length > LOW_SPACE_RECORD_BYTES_MAX)) return false;

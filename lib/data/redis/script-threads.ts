@@ -33,10 +33,12 @@ export class ScriptThreads {
   }
 
   /**
-   * Runs `work` with exclusive use of a thread. The first call starts both threads.
-   * @param isOnProbation true if the script has never completed within the resource limits on this primary.
-   * @throws Declined if the script is on probation, and a thread is still restarting because an earlier
-   *   script on probation was killed.
+   * Waits until one of the two Lua threads is available, and gives `work` exclusive use of it. The first call
+   * starts the threads.
+   * @param isOnProbation true if the script has not yet shown that it can finish within this primary's time
+   *   and memory limits.
+   * @throws Declined for such a script if an earlier one had to be killed, and its thread is still
+   *   restarting. The gateway then runs the script itself.
    */
   async use<Result>(
     isOnProbation: boolean,
@@ -87,9 +89,9 @@ export class ScriptThreads {
   }
 
   #assign(): void {
-    // A script on probation was killed, and its thread is restarting. Decline the other scripts on probation,
-    // so that their gateways run them instead. A gateway keeps its writes in order, so a script that waited
-    // for the restart would also delay the gateway's later writes.
+    // Scripts that have yet to finish within the resource limits ("on probation") share one thread. While
+    // that thread restarts after a killed script, send them back for their gateways to run. Waiting for the
+    // restart would also delay those gateways' later writes, which must stay in order.
     if (this.#isProbationThreadRecovering) {
       for (const { isOnProbation, decline } of this.#waiters) {
         if (isOnProbation) decline(new Declined('script-limit'));

@@ -72,8 +72,10 @@ export class TableRows {
   }
 
   /**
-   * Reads pages of a collection.
-   * @throws RowChanged if a concurrent write to the collection has removed a page; the errors of `read`.
+   * Reads the given pages of a large collection into `this.pages`.
+   * @throws RowChanged if a concurrent write to the collection has removed one of the pages.
+   * @throws Declined if the commands have read too many bytes.
+   * @throws ShiplogError `prefix-required` if the request's access token does not cover the key.
    */
   readPages(key: Bytes, ids: readonly string[]): void {
     for (const id of ids.filter((each) => !this.pages.has(each))) {
@@ -84,7 +86,11 @@ export class TableRows {
     }
   }
 
-  /** Loads a key's row, or the given pages, from disk. Returns undefined if there is nothing to wait for. */
+  /**
+   * Loads a key's row into memory, so that a later synchronous read does not block on the disk. With
+   * `pageIds`, it loads those pages of the key's collection instead. Returns undefined if the caller can go
+   * ahead and read at once.
+   */
   prefetch(key: Bytes, pageIds?: readonly string[]): Promise<void> | undefined {
     const layout = this.#layout;
     return this.#engine.prefetchFromDisk(

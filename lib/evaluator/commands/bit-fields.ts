@@ -23,8 +23,8 @@ type Overflow = (typeof OVERFLOWS)[number];
 
 const OVERFLOWS = ['WRAP', 'SAT', 'FAIL'] as const;
 /**
- * Redis accepts bit offsets within 512 MiB. Shiplog's lower limit on the size of a value applies only to
- * writes.
+ * The highest bit offset that Redis accepts: the last bit of a 512 MiB string. Shiplog can't store a string
+ * that large, but a read at this offset still succeeds, and returns 0.
  */
 const OFFSET_BITS_MAX = 2 ** 32 - 1;
 const BAD_OFFSET = 'ERR bit offset is not an integer or out of range';

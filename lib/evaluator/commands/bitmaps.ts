@@ -96,8 +96,9 @@ function parseRange([first = '0', last = '-1', unit = 'BYTE', ...surplus]: Argv)
 }
 
 /**
- * Returns the offsets of the first and last bit of a range. Unlike in LRANGE, even an end offset before the
- * start of the string is clamped to 0.
+ * Converts the range of a BITCOUNT or BITPOS to the offsets of its first and last bit. A negative index that
+ * points before the start of the string counts as 0. So `BITCOUNT key 0 -100` on a 3-byte string counts the
+ * bits of the first byte.
  */
 function bitsOf({ first, last, unitBits }: BitRange, value: Bytes): [number, number] {
   const size = (8 * value.length) / unitBits;

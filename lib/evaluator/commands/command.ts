@@ -78,8 +78,9 @@ export interface Blocking {
   readonly type: QueueType;
   readonly keys: Argv;
   /**
-   * The arguments with which to retry the command. Pops set their timeout to 0 here, so that clients whose
-   * commands differ only in the timeout can share one wait queue.
+   * The arguments with which to retry the command. For a pop, the timeout argument is replaced by 0, and the
+   * real timeout is in `timeoutMs`. So `BRPOP jobs 5` and `BRPOP jobs 30` have equal arguments, which lets
+   * their clients share one wait queue.
    */
   readonly args: Argv;
   /** How long the command may block. Infinity means that it has no timeout. */
@@ -90,8 +91,9 @@ export interface Blocking {
    */
   readonly undo?: (taken: Argv) => Argv;
   /**
-   * True for XREADGROUP, which marks entries as delivered. A delivery can't be undone if the client
-   * disconnects. The blocked command fails if its key is deleted.
+   * True for XREADGROUP, which differs from a blocking pop such as BRPOP in two ways:
+   * - If the client disconnects, the entries that were read for it are not put back. They stay pending.
+   * - If the key is deleted, the command fails instead of continuing to wait.
    */
   readonly delivers?: true;
   /**

@@ -33,9 +33,9 @@ export class ConsumerGroup {
   /** True once the group differs from its stored form. */
   isChanged = false;
   /**
-   * The result of the last search among the pending entries. Commands mostly process ids in ascending order,
-   * so the next search can start here. The index stays valid, because entries are inserted or removed only
-   * where the last search ended.
+   * The id that was last searched for in the pending entries list, and its index there. Commands such as XACK
+   * mostly take ids in ascending order, so the next search can start at this index. Entries are inserted or
+   * removed only at this index, so the entries before it don't move.
    */
   #lastSearch: { readonly id: StreamId; readonly index: number } | undefined;
 
@@ -168,9 +168,11 @@ export class ConsumerGroup {
   }
 
   /**
-   * Adds pending entries for one consumer, in ascending order of id. They are normally appended in one step,
-   * because each insertion copies a leaf page. After XGROUP SETID or XCLAIM FORCE, they may sort before
-   * existing pending entries, and are then inserted one by one.
+   * Adds entries to the group's pending entries list. They must belong to one consumer, and be sorted by id.
+   *
+   * Normally their ids are above all pending ids, so they are appended together, which is faster than
+   * separate insertions. Otherwise, for example after XGROUP SETID has rewound the group, they are inserted
+   * one by one.
    */
   setAllPending(entries: readonly PendingEntry[]): void {
     const [first] = entries;
@@ -193,8 +195,9 @@ export class ConsumerGroup {
   }
 
   /**
-   * The index of this group's first consumer or pending entry. These share one sequence with the stream's
-   * entries, and come before the first entry, which has index 0. So their indexes are negative.
+   * The index at which this group's data begins: first its consumers, then its pending entries. A stream is
+   * stored as one sequence, with the data of all groups in front of the stream's entries. Index 0 is the
+   * first stream entry, so the groups' data has negative indexes.
    */
   get #start(): number {
     const { groups } = this.stream.metadata!;
@@ -237,7 +240,10 @@ export class ConsumerGroup {
     return index;
   }
 
-  /** Adds `count` new pending entries to a consumer's counters. Pass the new entry with the lowest id. */
+  /**
+   * Updates a consumer's number of pending entries and its lowest pending id, after it has received `count`
+   * stream entries. The first argument must be the one of those entries that has the lowest id.
+   */
   #assign({ id, consumer }: PendingEntry, count: number): void {
     this.#changeConsumer(consumer, ({ pendingCount, lowestId }) => ({
       pendingCount: pendingCount + count,
@@ -257,9 +263,11 @@ export class ConsumerGroup {
   }
 
   /**
-   * Removes and inserts stored consumers or pending entries, like `Array.splice`. Their indexes are negative,
-   * and count backwards from the stream's first entry. So unlike in an array, the items before the change get
-   * new indexes, and those after it keep theirs.
+   * Replaces `removedCount` consumers or pending entries at `index` with the encoded items in `lines`.
+   *
+   * These items are stored before the stream's first entry, which always has index 0. So their indexes are
+   * negative, and a removal shifts the earlier items instead of the later ones. For example, removing item -2
+   * moves item -3 to -2, while item -1 stays.
    */
   #splice(
     part: 'consumerCount' | 'pendingCount',

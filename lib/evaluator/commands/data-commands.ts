@@ -123,7 +123,10 @@ function evaluateScript(view: View, [source, count, ...rest]: Arguments, name: s
   });
 }
 
-/** Replies NOSCRIPT. Like Valkey, it validates `numkeys` first, unless the SHA-1 has the wrong length. */
+/**
+ * Handles EVALSHA of an unknown script by replying NOSCRIPT. If the SHA-1 has the right length but `numkeys`
+ * is invalid, the client gets the error about `numkeys` instead, as in Valkey.
+ */
 function refuseUnknownScript(_view: View, [sha, count, ...rest]: Arguments): Reply {
   if (sha.length === SHA1_LENGTH) parseKeyCount(count, rest);
   return NO_SCRIPT;

@@ -157,8 +157,9 @@ function deleteConsumer(view: View, [key, groupName, name]: Arguments): Reply {
 }
 
 /**
- * XINFO STREAM. Shiplog has no radix tree, but clients expect the `radix-tree-*` fields. The reply describes
- * a tree that has all entries under one key.
+ * XINFO STREAM. Clients expect the fields `radix-tree-keys` and `radix-tree-nodes`, which describe how Redis
+ * stores a stream. Shiplog has no radix tree, so it reports fixed values: 1 and 2, or 0 and 1 if the stream
+ * is empty.
  */
 function describeStream(view: View, [key, ...options]: Arguments, misuse: () => ReplyError): Reply {
   const stream = streamOf(view, key);

@@ -124,8 +124,8 @@ function deliverAgain(
   const replies: Reply[] = [];
   const owned = [...group.pendingOf(consumer!, afterId + 1n).take(count)];
   if (owned.length === 0) return [];
-  // Entries that were delivered together are adjacent in the stream, so one range read avoids a search for
-  // each.
+  // A consumer's pending entries are often consecutive in the stream. So read one range, starting at the
+  // first pending entry. Only the pending entries that don't match this range need a search by id.
   const { stream } = group;
   const { pageMissCount } = view;
   const start = indexOfId(stream, parseId(owned[0]!.id), 'newest');

@@ -28,9 +28,12 @@ export class HyperLogLogDraft implements Draft {
   #registers: Uint8Array | undefined;
   #count: bigint | undefined;
   /**
-   * The sparse encoding can grow by at least this many bytes before it must switch to the dense encoding. The
-   * initial -1 makes the first change encode the value to measure it. The stored length is no guide, because
-   * the value may come from Redis, which can encode the same registers differently.
+   * A HyperLogLog switches from the sparse to the dense encoding when it grows too large. To avoid encoding
+   * it after every PFADD, this field holds a low estimate of the bytes left until that size. When a change
+   * leaves the estimate negative, the value is encoded and measured.
+   *
+   * It starts at -1 to force a first measurement: a value imported from Redis may have a different length
+   * once it is encoded here.
    */
   #spareBytes = -1;
 
@@ -80,9 +83,10 @@ export class HyperLogLogDraft implements Draft {
   }
 
   /**
-   * Records that registers have changed. Redis switches a HyperLogLog to the dense encoding, permanently, as
-   * soon as the sparse encoding exceeds a size limit. To switch at exactly the same point, this method
-   * encodes the value and so learns its size whenever the changes may have exceeded that limit.
+   * Call this after changing registers. Redis permanently switches a HyperLogLog from the sparse to the dense
+   * encoding once it exceeds a size limit, and this class must switch at the same moment. The exact size is
+   * known only after encoding. So this method assumes the largest possible growth, and encodes the value when
+   * that estimate exceeds the limit.
    */
   #noteChange(raisedCount: number, mustBeDense: boolean): void {
     this.#isEncoded = false;

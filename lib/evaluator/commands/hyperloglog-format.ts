@@ -60,7 +60,10 @@ export function decodeRegisters(value: Bytes): Uint8Array {
   return isDense(value) ? decodeDense(body) : decodeSparse(body);
 }
 
-/** Encodes the registers, reusing the header of `before`, and marks the cached cardinality as stale. */
+/**
+ * Returns a copy of the HyperLogLog `before` with its registers replaced. The count that is cached in its
+ * header is marked as stale, so that PFCOUNT recomputes it.
+ */
 export function withRegisters(before: Bytes, registers: Uint8Array, mustBeDense: boolean): Bytes {
   const sparse = mustBeDense ? undefined : encodeSparse(registers);
   const header = Buffer.from(before.slice(0, HEADER_BYTES), 'latin1');

@@ -50,7 +50,10 @@ export function estimateCount(registers: Uint8Array): bigint {
   return estimate < COUNT_MAX ? BigInt(estimate) : COUNT_MAX;
 }
 
-/** Corrects for the registers that are still zero: σ(x) = x + Σ x^(2^k) · 2^(k−1), for k from 1. */
+/**
+ * Computes the term of the PFCOUNT estimate that accounts for empty HyperLogLog registers:
+ * σ(x) = x + Σ x^(2^k) · 2^(k−1), summed over k ≥ 1. Here x is `share`, the fraction of registers that are 0.
+ */
 function sigma(share: number): number {
   if (share === 1) return Infinity;
   let sum = share;

@@ -34,8 +34,9 @@ export function scanReply({ cursor, keys }: Listing): Reply {
 }
 
 /**
- * Lists the stored keys, adjusted for uncommitted writes. Keys with such writes are returned at the end of
- * the scan.
+ * Lists keys for SCAN or KEYS. Earlier commands, for example in the same MULTI, may have made changes that
+ * are not committed yet. Keys that they deleted are left out. Keys that they wrote appear only in the scan's
+ * last reply (the one with cursor 0).
  */
 function list(view: View, request: ListingRequest): Listing {
   const glob = new Glob(request.pattern);

@@ -35,7 +35,10 @@ interface Move {
   readonly to: ListEnd;
 }
 
-/** The differences between LMPOP and ZMPOP: how each pops elements, and how to put the elements back. */
+/**
+ * The parts of LMPOP and ZMPOP that depend on the data type. `take` pops the elements. `undo` builds the
+ * command that puts them back, in case a blocked client leaves before it receives them.
+ */
 interface ManyPop {
   readonly type: 'list' | 'zset';
   readonly ends: Argv;
@@ -248,7 +251,11 @@ function blockingPopScored({ isHighest }: { readonly isHighest: boolean }): Data
   };
 }
 
-/** LMPOP and ZMPOP: count key [key ...] end [COUNT count] */
+/**
+ * Defines one of these commands:
+ * - LMPOP numkeys key [key ...] LEFT|RIGHT [COUNT count]
+ * - ZMPOP numkeys key [key ...] MIN|MAX [COUNT count]
+ */
 function poppingMany(kind: ManyPop): DataCommand {
   return { arity: -4, flags: WRITE, keys: countedKeys, run: (view, args) => popMany(view, kind, args) };
 }

@@ -11,9 +11,9 @@ export type StreamId = bigint;
 const PART_BITS = 64n;
 const PART_MAX = (1n << PART_BITS) - 1n;
 /**
- * A search for an id first probes near the end of the stream where the id is expected. These are the numbers
- * of entries that it skips before each of those probes. It continues with interpolation search, and falls
- * back to binary search after `GUESSES_MAX` probes.
+ * A search for an id starts from the stream's oldest or newest entry, whichever the caller expects to be
+ * closer. It checks that entry, skips 7 entries and checks the next, and then skips 55. After that, it
+ * estimates the position from the ids that it has seen. After `GUESSES_MAX` checks, it uses binary search.
  */
 const END_STEPS = [0, 7, 55];
 const GUESSES_MAX = 12;
@@ -78,10 +78,11 @@ export function indexOfId(stream: Sequence, id: StreamId, near: 'oldest' | 'newe
 }
 
 /**
- * Returns the first index in a range whose id is at least `id`.
+ * Returns the index of the first stream entry whose id is at least `id`, searching from `start` to `end`.
  *
- * The search first probes the end given by `near`, so that an id close to that end needs no other pages. It
- * then uses interpolation search, which reads few pages because ids are timestamps.
+ * Reading an entry may require fetching a page, so the search reads few entries. It first tries the oldest or
+ * the newest ones, as `near` says. It then estimates the index from the ids seen so far (interpolation
+ * search), which works well because ids are timestamps.
  */
 export function indexAmong(
   stream: Sequence,
@@ -91,7 +92,8 @@ export function indexAmong(
 ): number {
   let [low, high] = [start, end];
   /**
-   * The distances from `id` to the closest lower and higher ids probed so far. The interpolation uses them.
+   * `below` is `id` minus the nearest smaller id seen so far. `above` is the nearest larger id minus `id`.
+   * The search uses their ratio to estimate where `id` lies between `low` and `high`.
    */
   let below: number | undefined;
   let above: number | undefined;
@@ -106,15 +108,16 @@ export function indexAmong(
     else if (probeCount < GUESSES_MAX) offset = ((high - low) * below) / (below + above);
     const index = Math.min(low + Math.floor(offset), high - 1);
     const found = idAt(stream, index);
-    // The entry is on a page that has not been fetched. The command will run again with that page, so this
-    // result does not matter. Stop, because further probes would be blind and request pages that aren't
-    // needed.
+    // The search can't continue, because this entry is on a page that has not been fetched. Guessing a
+    // direction would request pages that aren't needed. Return a placeholder: the command will run again once
+    // the page is fetched.
     if (found === undefined) return near === 'oldest' ? start : end;
     if (found === id) return index;
     const isBelow = found < id;
-    // Interpolation can creep towards `id` from one side. So if two probes in a row fall on the same side,
-    // pretend that the opposite bound's id is only half as far from `id`. The next probe then probably lands
-    // beyond `id`, which narrows the range from that side too.
+    // The search estimates the index of `id` from its distances to the ids at both ends of the range. If ids
+    // are unevenly spaced, every estimate may be too low, and the range then shrinks slowly. So after two low
+    // estimates in a row, halve the distance to the upper end, which raises the next estimate. Do the reverse
+    // after two high estimates.
     const weight = isBelow === wasBelow && step === undefined ? 0.5 : 1;
     if (isBelow) [low, below, above] = [index + 1, Number(id - found), above && weight * above];
     else [high, above, below] = [index, Number(found - id), below && weight * below];

@@ -17,9 +17,9 @@ export class StreamReadBudget {
   }
 
   /**
-   * Plans a read of up to `count` stream entries from the index `start`, and returns its end index
-   * (exclusive). A command may load only a limited number of bytes from storage. The range is shortened to
-   * fit that budget, and its size is deducted.
+   * Decides how many of the `count` entries from index `start` the command may read, and returns the index
+   * after the last one. `#pageBytes` is how many bytes the command may still load from storage. This method
+   * takes the entries that fit, and subtracts the bytes needed to load them from `#pageBytes`.
    */
   takeRange(stream: Sequence, start: number, count: number): number {
     const { end, bytes } = stream.fit(start, Math.min(stream.size, start + count), this.#pageBytes);

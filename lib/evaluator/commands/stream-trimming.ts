@@ -18,7 +18,10 @@ const BLOCK_ENTRIES = 100;
 /** An approximate trim without LIMIT removes at most this many entries. */
 const DEFAULT_LIMIT = 10_000;
 
-/** [NOMKSTREAM] [MAXLEN | MINID [= | ~] threshold] [LIMIT count]. For XADD, `rest` begins with the id. */
+/**
+ * Parses the options of XADD or XTRIM: [NOMKSTREAM] [MAXLEN | MINID [= | ~] threshold] [LIMIT count]. Returns
+ * the remaining arguments as `rest`. For XADD, these are the new entry's id, fields and values.
+ */
 export function parseTrimming(
   args: Argv,
   command: 'xadd' | 'xtrim',

@@ -227,8 +227,9 @@ function blockingOfRead(args: Arguments): Blocking | undefined {
   if (timeoutMs === undefined) return undefined;
   const pinnedId = (id: Bytes, lastEntries: Reply): Bytes => {
     const [[lastId] = ['0']] = Array.isArray(lastEntries) ? (lastEntries as [Bytes][]) : [];
-    // Replace `$` with the stream's current last id, so that retries return what was added since. Replace `+`
-    // (the last entry) with 0 if the stream is empty, so that retries return all new entries.
+    // A blocked XREAD runs again when entries arrive, and must then return those entries. So replace `$` with
+    // the id that is last now. On an empty stream, also replace `+` (the last entry) with 0, or the command
+    // would return only the last of the new entries.
     return id === '$' || (id === '+' && lastId === '0') ? lastId : id;
   };
   const pinning = {

@@ -82,11 +82,12 @@ async function installShims(engine: LuaEngine): Promise<void> {
 }
 
 /**
- * Sets a Lua table's read-only flag directly in WebAssembly memory. lua-redis-wasm locks all global tables at
- * start-up, and has no API to unlock them.
+ * Makes a global Lua table, such as `string`, writable or read-only, so that we can replace its functions.
+ * lua-redis-wasm makes these tables read-only, and has no API to undo that. So this function changes the
+ * table's flag directly in WebAssembly memory.
  *
- * Giving scripts patched copies of the tables would not work: one script could change the copies for the
- * next, and `('%d'):format(n)` would still use the original `string` table.
+ * Replacing the functions in a copy of the table would not work. A script could modify the copy and so affect
+ * later scripts, and `('%d'):format(n)` would still use the original table.
  */
 function setReadonly(engine: LuaEngine, table: string, isReadonly: boolean): void {
   const address = engine.eval(`return tonumber(tostring(${table}):match('0x%x+'))`) as number;

@@ -15,9 +15,9 @@ interface Run extends Script {
   readonly view: View;
   respVersion: RespVersion;
   /**
-   * The number of consecutive `redis.call`s that have asked for no new key. A script that has accessed
-   * unfetched data will be run again, and continues only to reveal more keys to fetch. It is aborted when
-   * this count exceeds `IDLE_CALLS_MAX`.
+   * A script that reads a key that has not been fetched must run again later. The current run continues only
+   * to discover more keys to fetch. This counts the `redis.call`s since the last such discovery. Above
+   * `IDLE_CALLS_MAX`, the run is aborted.
    */
   idleCallCount: number;
   /** The exception that aborted the script: an internal error, or an exceeded limit. */
@@ -106,8 +106,9 @@ function replyOrEnd(run: Run, argv: Argv): Reply {
 }
 
 /**
- * Guesses the line number for an error in a tail call, `return f(…)`, where Lua has dropped the caller's
- * stack frame. Returns `?` unless only one line of the script can be meant.
+ * Guesses the line number for a script's error message. Lua can't report the line of a tail call such as
+ * `return redis.call(…)`, so this function searches the source for one. Returns `?` if a multi-line script
+ * has no line with a tail call, or several.
  */
 function lineOfTailCall(body: Bytes): string {
   const lines = body.split('\n');

@@ -21,7 +21,10 @@ export function isEval(argv: Argv): boolean {
 
 /** An LRU cache of scripts by SHA-1. After an eviction, clients get NOSCRIPT and send the script again. */
 export class ScriptCache {
-  /** The scripts' sources, keyed by owner (see `add`) and SHA-1. */
+  /**
+   * The Lua source of each cached script. The cache key is the script's SHA-1, with an optional prefix that
+   * keeps the scripts of different access tokens apart.
+   */
   readonly #sources = new LruCache<string, Bytes>(
     () => COMMAND_LIMITS.cachedScriptBytesMax,
     (source, name) => {
@@ -36,7 +39,8 @@ export class ScriptCache {
 
   /**
    * Caches a script, and returns its SHA-1.
-   * @param owner separates the scripts of different access tokens, because SHA-1 has known collisions.
+   * @param owner identifies the sender's access token. `get` finds the script only for the same owner.
+   *   Otherwise one user could make another's EVALSHA run a different script that has the same SHA-1.
    */
   add(source: Bytes, owner = ''): string {
     if (source.length > COMMAND_LIMITS.scriptBytesMax) {

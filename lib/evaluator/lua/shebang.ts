@@ -7,8 +7,8 @@ import { onlyCompiled } from './script-cache.ts';
  */
 const FLAGS = new Set(['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys']);
 /**
- * The Lua code that SCRIPT LOAD prepends to a script, to check its syntax without running it. The parser must
- * skip this prefix to find the script's `#!` line.
+ * SCRIPT LOAD puts `do return end` in front of a script, so that Lua compiles the script but runs none of it.
+ * `parseShebang` must skip this prefix to find a `#!lua` header.
  */
 const LOAD_PREFIX = onlyCompiled('');
 

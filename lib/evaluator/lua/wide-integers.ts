@@ -1,6 +1,6 @@
 /**
- * Formats and parses 64-bit integers for Lua, whose doubles can't hold them. Arguments and results are
- * strings.
+ * Formats and parses 64-bit integers for Lua's `string.format` and `tonumber`. The integers are passed to and
+ * from Lua as strings, because a Lua number is a double, which can't hold every 64-bit integer exactly.
  */
 import type { Bytes } from '../resp/reply.ts';
 import { beforeNul } from './values.ts';
@@ -8,7 +8,10 @@ import { beforeNul } from './values.ts';
 const UINT64_MAX = 2n ** 64n - 1n;
 const RADIXES: Readonly<Record<string, number>> = { o: 8, x: 16, X: 16 };
 
-/** Formats one integer as C's printf does. The precision includes its dot. */
+/**
+ * Formats one integer as C's printf does. The arguments are the integer in decimal, and the format's flags,
+ * width, precision and conversion. For 255 and `%#8.3x`, they are '255', '#', '8', '.3' and 'x'.
+ */
 export function formatInteger(...args: string[]): string {
   const [decimal = '', flags = '', width = '', precision = '', conversion = ''] = args;
   const isSigned = conversion === 'd' || conversion === 'i';

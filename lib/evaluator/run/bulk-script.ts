@@ -1,10 +1,10 @@
 /**
- * Plans the commit of a script that uses more keys than fit in one write request. These functions are pure.
- *
- * The last request commits the script. It has the keys that the script declares in KEYS or stores values in,
- * and more keys if they fit. These are the *guarded* keys: the request fails if one of them has changed since
- * the script read it. The script has only read or deleted the other keys, which go into separate requests
- * (see key-parts.ts).
+ * Plans the commit of a Lua script that uses more keys than fit in one write request. These functions are
+ * pure. They divide the keys into two sets:
+ * - The *guarded* keys go into the final request, which commits the script. That request fails if one of them
+ *   has changed since the script read it. They are the script's KEYS, the keys in which it stores values, and
+ *   further keys if there is room.
+ * - The remaining keys, which the script has only read or deleted, go into separate requests (key-parts.ts).
  */
 import type { Bytes } from '../resp/reply.ts';
 import { hasNotGrown } from '../view/size-limit.ts';
@@ -16,22 +16,23 @@ interface KeySources {
   /** All rows that were available to the script, including those fetched while it ran. */
   readonly items: Rows['items'];
   /**
-   * The rows that the main thread fetched before the script started in its worker thread. The main thread
-   * builds the commit request from these rows, so that request can check only them for concurrent changes.
+   * The rows that were fetched before the script started. The commit request can verify that these rows are
+   * unchanged. It can't verify rows that the script fetched while running, because the main thread builds the
+   * request without them.
    */
   readonly given: Rows['items'];
   readonly declared: readonly Bytes[];
 }
 
 /**
- * The maximum number of operations on pages in one write request. Pages are the rows across which a large
- * collection is stored. The remainder of the request is left for the Redis keys themselves.
+ * A large collection is stored in many rows, called pages. The request that commits a transaction spends at
+ * most this many of its operations on pages, so that it has room for the transaction's other keys.
  */
 export const PAGE_OPERATIONS_MAX = 4_000;
 /**
- * If a script reads more keys than its commit request can check for conflicts, that request checks only this
- * many, in the order in which they were read. The first keys matter most, because a script usually starts
- * with a key that names the others, such as a list of job ids.
+ * A script may read more keys than its commit request can check for concurrent changes. Of the keys that the
+ * script read without declaring them in KEYS, the request then checks only the first `FIRST_KEYS`. Those
+ * matter most: a script usually begins by reading a key that names the others, such as a list of job ids.
  */
 const FIRST_KEYS = 256;
 
@@ -42,8 +43,9 @@ export function fitsBatch(evaluation: Evaluation, batchKeysMax: number): boolean
 }
 
 /**
- * Splits the result of a script that uses more keys than one write request may contain. The keys for the
- * final, atomic request stay in `reads` and `writes`, and all other keys move to `bulk`.
+ * Divides a script's keys into two sets, because there are too many for one write request:
+ * - The keys for the commit request stay in `reads` and `writes`. They include every key that gets a value.
+ * - The remaining keys, which the script has only read or deleted, move to `bulk` to be sent separately.
  */
 export function divideBulk(evaluation: Evaluation, sources: KeySources, batchKeysMax: number): Evaluation {
   const { reads, writes, removals, isIncomplete } = evaluation;
@@ -74,9 +76,11 @@ export function isOnlyRemoved(key: Bytes, { reads, writes, removals }: Evaluatio
 }
 
 /**
- * Returns how many keys fit in the write request that commits a script. The request holds `batchKeysMax`
- * operations. Each Pub/Sub message takes two of them, and each new page of a large collection takes one.
- * Pages take at most `PAGE_OPERATIONS_MAX`: if there are more, they are uploaded in earlier requests.
+ * Returns how many keys fit in the write request that commits a script. The request may have `batchKeysMax`
+ * operations, and each key needs one. The keys get what is left after:
+ * - Two operations for each pub/sub message: a set and a delete.
+ * - One operation for each new page of a large collection, up to `PAGE_OPERATIONS_MAX`. If there are more
+ *   pages, earlier requests upload them.
  */
 function roomForKeys({ writes, messages }: Evaluation, batchKeysMax: number): number {
   const pageCount = writes.values().reduce((count, item) => count + (item?.pages?.size ?? 0), 0);
@@ -102,10 +106,12 @@ function guardedKeys(
   const fits = (count: number): boolean => guarded.size + count <= room;
   if (fits(looked.length + removed.length)) return new Set([...guarded, ...looked, ...removed]);
   if (fits(looked.length)) return new Set([...guarded, ...looked]);
-  // Not all keys that the script read fit in the commit request, so it checks only the first ones for
-  // conflicts. Checking a key that is not in `given` means fetching it and running the script again, so skip
-  // such keys unless the script must run again anyway (`isIncomplete`). Otherwise a script on a busy job
-  // queue could repeat forever, because each run reads the keys of different jobs.
+  // The script has read more keys than its commit request can check for conflicts. Choose the keys that it
+  // read first.
+  //
+  // The request can check only keys that were fetched before the script started (`given`). Choosing any other
+  // key forces the script to run again, so do that only if it must run again anyway (`isIncomplete`).
+  // Otherwise a script on a busy job queue might never finish, because each run reads different jobs.
   const first = fits(FIRST_KEYS) ? looked.slice(0, FIRST_KEYS) : [];
   return new Set([...guarded, ...first.filter((key) => isIncomplete || given.has(key))]);
 }

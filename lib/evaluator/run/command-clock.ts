@@ -1,15 +1,15 @@
 import type { Clock } from '../../env/time/clock.ts';
 
 /**
- * If the cluster's clock is set back, the timestamps of commands keep increasing, and so run ahead of it. If
- * they are more than this many microseconds ahead, they jump back to the clock's time. Only then does the
- * reply of TIME go backwards.
+ * The reply of TIME keeps increasing even if the cluster's clock is set back a little. TIME is then ahead of
+ * the clock. If it is ahead by more than this many microseconds, it jumps back to match the clock.
  */
 const LEAD_US_MAX = 1_000_000;
 
 /**
- * Assigns each command a distinct timestamp in microseconds, as Redis does in effect by running commands one
- * at a time. Rate limiters use the reply of TIME as a unique id for a request.
+ * Gives each command its own timestamp in microseconds. Some rate limiters use the reply of TIME as a unique
+ * request id, so two commands must not see the same time. In Redis, the times differ simply because commands
+ * run one after another.
  */
 export class CommandClock {
   readonly #clock: Clock;

@@ -14,8 +14,9 @@ export type Effect = { readonly dependency: Dependency | undefined } & (
 );
 
 /**
- * Returns what the commit must write and check for a key. An expiry time is converted to a relative TTL, so
- * that a slow commit never shortens the TTL that the client requested.
+ * Returns what the commit must do with a key: what to write, and what must be unchanged since the commands
+ * read it. An expiry is returned as a duration, not as a timestamp. So after `SET k v EX 10`, the key lives
+ * for the full 10 seconds even if the commit is delayed.
  */
 export function effectOn(key: Bytes, { items, nowMs }: Rows, { reads, writes }: Evaluation): Effect {
   const dependency = reads.get(key);

@@ -39,8 +39,8 @@ export interface Transaction {
   readonly subscriberCounts?: SubscriberCounts | undefined;
   readonly wait?: Wait | undefined;
   /**
-   * Affects commands such as EXPIRE, which change only a key's TTL (a "touch"). If true, the commit fails
-   * after any concurrent write to the key. By default, it fails only if the key no longer exists.
+   * A command that changes only a key's TTL, such as EXPIRE, normally commits as long as the key still
+   * exists. If this is true, it commits only if nobody has written the key since the command read it.
    */
   readonly guardsTouches?: boolean;
 }
@@ -61,13 +61,17 @@ export interface TransactionReport extends Readonly<Counts> {
    */
   readonly hasUndeclaredWrites: boolean;
   /**
-   * True if the replies seem to contain data that was only read, such as the value of a GET. This is a
-   * heuristic: the replies are longer than a write's usual `OK` or count, and the transaction has not removed
-   * or dequeued a member, as a pop would.
+   * True if the replies probably contain stored data, such as the value from a GET. This is guessed from
+   * their size: they are longer than an `OK` or a count would be. It is always false for a transaction that
+   * removes or dequeues an element, as LPOP does.
    */
   readonly returnsData: boolean;
   readonly dequeue: Dequeue | undefined;
-  /** The total size of the elements removed from lists and sorted sets, except by LTRIM. */
+  /**
+   * The total size of the elements that commands such as LPOP, LREM and ZREM have removed from lists and
+   * sorted sets. It determines how many bytes a worker may requeue when the storage quota is full. Elements
+   * that LTRIM discards don't count.
+   */
   readonly removedBytes: number;
   readonly flows: MemberFlows['byKey'];
 }
@@ -116,8 +120,8 @@ interface Outcome {
 }
 
 /**
- * The most bytes that a write command's usual reply, such as `OK` or a count, is assumed to take. A longer
- * reply probably contains stored data (see `returnsData`).
+ * Used to guess whether a write command has returned stored data, as GETSET does. A reply of up to this size
+ * is taken for a status or a count, such as `OK` or `1` (see `returnsData`).
  */
 const SHORT_REPLY_BYTES = 40;
 const STILL_WAITING: Outcome = {
@@ -173,8 +177,9 @@ function runAll(
 ): Outcome[] {
   const outcomes = transactions.map(() => STILL_WAITING);
   const waiters = new Waiters(view, transactions, (index) => {
-    // This callback retries a blocked command such as BRPOP, possibly between two commands of another
-    // client's pipeline. Running it replaces `view.transaction`, so save the pipeline's value and restore it.
+    // A push in one client's pipeline can wake another client's BRPOP, which then runs here, in the middle of
+    // that pipeline. Running it overwrites `view.transaction`, so restore that field for the pipeline's
+    // remaining commands.
     const interrupted = view.transaction;
     const outcome = runTransaction(view, transactions[index]!, noteReply);
     view.transaction = interrupted;
@@ -231,8 +236,8 @@ function dequeueOf(
   replies: readonly Reply[],
 ): Dequeue | undefined {
   if (removed === undefined) return hasPopped ? 'asked' : undefined;
-  // Redis has no command to pop by score, so job schedulers use a script that removes members and returns
-  // them. Count such a script as a pop.
+  // A script counts as a pop if it returns the last member that it removed. Job schedulers dequeue due jobs
+  // that way, with ZRANGEBYSCORE and ZREM, because Redis has no command that pops only up to a given score.
   const isScriptedPop = (argv: Argv, index: number): boolean =>
     isEval(argv) && [replies[index]].flat().includes(removed.last);
   return hasPopped || commands.some(isScriptedPop) ? 'taken' : 'removed';

@@ -14,7 +14,10 @@ class FetchingMap<Value> extends Map<string, Value> {
   readonly #fetched: ReadonlyMap<string, Value>;
   readonly #onMiss: (key: string) => void;
 
-  /** @param onMiss adds the key to `fetched`, if it can. */
+  /**
+   * @param onMiss called when `get` does not find a key in `fetched`. It should try to fetch the value, and
+   *   add it to `fetched` before returning.
+   */
   constructor(fetched: ReadonlyMap<string, Value>, onMiss: (key: string) => void) {
     super();
     this.#fetched = fetched;
@@ -40,11 +43,12 @@ export class FetchedRows {
   #mayAsk = true;
 
   /**
-   * @param waitsMax how many times the worker thread may block to fetch rows, or the result of a SCAN or
-   *   KEYS. After that, missing data stays missing, and the evaluation is incomplete.
-   * @param items the map in which to store the rows of `given`, and all rows fetched later. It may still hold
-   *   rows from earlier evaluations.
-   * @param writtenPages the cache of recently written pages, which `keepPages` fills.
+   * @param given the data that the main thread has sent together with the commands.
+   * @param waitsMax how many times the commands may wait for the main thread to fetch further rows, or the
+   *   result of a SCAN or KEYS. After that, they continue without the data, and have to be run again.
+   * @param items the map that receives all rows, given or fetched. It may hold rows from earlier runs.
+   * @param writtenPages a cache of the collection pages that this thread has recently written, which saves
+   *   fetching them.
    */
   constructor(
     given: ScriptRequest['rows'],
@@ -99,7 +103,10 @@ export class FetchedRows {
     for (const keys of partsOf(withoutValues, COMMAND_LIMITS.partKeys)) this.#fetchRows(keys, false);
   }
 
-  /** Refetches stale rows. A row that was first fetched without its value is again fetched without it. */
+  /**
+   * Fetches keys again that have changed since the script read them. If a key's value was left out before, as
+   * for EXISTS, it is left out again.
+   */
   fetchAgain(keys: readonly Bytes[]): void {
     const needsValue = (key: Bytes): boolean => this.#items.get(key)?.lacksValue !== true;
     for (const [needsValues, alike] of Map.groupBy(keys, needsValue)) {

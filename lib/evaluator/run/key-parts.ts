@@ -1,37 +1,40 @@
 /**
- * Splits the keys of a large script into parts, each of which becomes one request to the store. A part holds
- * its keys as one JSON string, because receiving hundreds of thousands of objects would stall the main thread
- * for seconds.
+ * A Lua script may use more keys than fit into one request to the primary. This module splits the keys into
+ * parts, one for each request.
+ *
+ * The script's thread passes each part's keys to the main thread as one JSON string. Passing an object for
+ * each key could stall the main thread for seconds.
  */
 import { COMMAND_LIMITS } from '../limits.ts';
 import type { Bytes } from '../resp/reply.ts';
 import type { Dependency, Rows, View } from '../view/view.ts';
 
 /**
- * The keys of a script that exceed the store's limit on keys per write request. They are sent separately from
- * the request that commits the script.
+ * A Lua script may read or delete more keys than fit into one write request. This object holds those keys,
+ * split into parts. The gateway sends each part to the primary in a request of its own.
  */
 export interface BulkKeys {
   readonly parts: readonly KeyPart[];
   /** The approximate total number of keys that the script used. */
   readonly keyCount: number;
   /**
-   * True if the script only removes data: each key that it writes is deleted, or is a collection that has not
-   * grown. The script then can't have moved data out of the deleted keys, so a non-atomic commit may safely
-   * delete them first.
+   * True if each of the script's writes either deletes a key, or changes a collection without growing it. If
+   * the script can't be committed atomically, its deletes are then sent first. For other scripts they are
+   * sent last: such a script may have moved a deleted value to another key, and a crash in between would lose
+   * it.
    */
   readonly onlyRemoves: boolean;
 }
 
 /**
- * The keys for one request. They all need the same kind of conflict check, and either all or none are
- * deleted.
+ * A script with too many keys for one request has them sent in several parts. This is one such part. Keys are
+ * grouped so that `dependency` and `isDeleted` apply to every key of the part.
  */
 export interface KeyPart {
   /**
-   * The conflict check for these keys: whether their whole rows, or only their existence, must be unchanged
-   * at the commit. Undefined if no check is needed, because the script set and then deleted them without a
-   * read.
+   * What other clients must not have changed if the script is to commit: either anything about these keys (as
+   * after GET), or only whether they exist (as after EXISTS). Undefined if the script does not depend on
+   * their earlier state, as when it runs `SET k v` and then `DEL k`.
    */
   readonly dependency: Dependency | undefined;
   readonly isDeleted: boolean;
@@ -46,8 +49,8 @@ export interface KeyPart {
 export type KeyAtPosition = readonly [key: Bytes, position?: string];
 
 /**
- * Groups keys into parts that each fit in one request. Pass only keys that the script has read or deleted: a
- * key with an entry in `writes` is assumed to be deleted.
+ * Splits a script's keys into parts that each fit in one request to the primary. Don't pass a key to which
+ * the script has given a new value: this function treats every written key as deleted.
  */
 export function keyPartsOf(
   keys: Iterable<Bytes>,

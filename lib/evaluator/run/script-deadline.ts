@@ -29,8 +29,8 @@ export function setScriptDeadline(
   return { cancel };
 
   async function check(): Promise<void> {
-    // Set the wall-clock timer first, because a thread that is starved of CPU does not answer `usedCpuMs`
-    // either.
+    // `usedCpuMs` waits for an answer from the script's thread, which may never come if the thread gets no
+    // CPU time. So first set the timer that enforces the wall-clock limit.
     timer = clock.setTimer(latestMs - clock.monotonicMs(), expire);
     const leftMs = Math.min(limitMs - (await usedCpuMs()), latestMs - clock.monotonicMs());
     if (isOver) return;

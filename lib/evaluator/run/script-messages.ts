@@ -11,13 +11,14 @@ export interface WorkerData {
   /** A shared flag. The main thread sets it to 1 after it has answered the worker's request for data. */
   readonly isAnswered: Int32Array;
   /**
-   * Shared memory in which the worker stores its total CPU time whenever it sends a message and pauses. When
-   * the worker continues, the main thread counts CPU time from this value to enforce the time limit.
+   * The worker thread's total CPU time when it last sent a message to the main thread, in shared memory. To
+   * enforce a script's time limit, the main thread subtracts this from the worker's current CPU time.
    */
   readonly pausedAtCpuMs: Float64Array;
   /**
-   * The worker stores its total CPU time here before it starts a script, so that each script gets the full
-   * time limit.
+   * Shared memory that holds the worker thread's total CPU time at the start of the current script. The main
+   * thread subtracts it from the latest total, so that earlier scripts don't count towards this script's time
+   * limit.
    */
   readonly scriptAtCpuMs: Float64Array;
   /** The limits for the Lua interpreter. If undefined, the worker does not load an interpreter. */
@@ -29,9 +30,9 @@ export interface ScriptRequest extends NamedTransactions {
   readonly rows: Rows & {
     readonly pages?: ReadonlyMap<string, Bytes>;
     /**
-     * If true, a script's DEL of keys that have not been fetched waits for the main thread to look them up.
-     * Otherwise the script continues, and must run again once they are fetched. The primary sets this option,
-     * because its local reads cost less than a second run.
+     * Decides what happens when a script calls DEL on keys that have not been fetched. If true, the script
+     * pauses while the main thread fetches them. Otherwise it continues, and runs again once they are
+     * fetched. The primary sets this option, because reading its own table is cheaper than a second run.
      */
     readonly waitsForDeletes?: boolean;
   };
@@ -69,8 +70,8 @@ export type Miss =
   | { readonly listing: string };
 
 /**
- * The main thread's response to a worker's request for data. An empty object tells the worker to finish
- * without further requests.
+ * The data that the main thread has fetched at a worker thread's request. If the fetch fails, the object is
+ * empty. The worker then finishes its evaluation without the data, and asks for nothing more.
  */
 export interface Fetched {
   readonly items?: Rows['items'];

@@ -23,8 +23,8 @@ export interface ThreadSettings {
   /** The limits for the Lua interpreter. Without them, the thread does not load an interpreter. */
   readonly lua?: LuaLimits;
   /**
-   * The CPU time limit for each script. By default, a script gets the full time again after each wait for
-   * data from the main thread. With `countsWaits`, the limit applies to the script's whole run.
+   * The CPU time limit for each script. The measured time is reset to 0 whenever the script waits for data
+   * from the main thread, unless `countsWaits` is set.
    */
   readonly msMax: number;
   readonly countsWaits?: boolean;
@@ -36,8 +36,8 @@ export interface ThreadSettings {
 export interface EvaluationOptions {
   readonly signal?: AbortSignal | undefined;
   /**
-   * Called when the commands need data that was not sent to the worker thread. The worker blocks until the
-   * data arrives. `waitsMax` limits how often it may wait for rows in this way (by default, without limit).
+   * Fetches data that the commands need but the worker thread does not have. The thread blocks meanwhile.
+   * `waitsMax`, if set, limits the number of these fetches. Fetching a collection's pages does not count.
    */
   readonly fetch?: Fetch;
   readonly waitsMax?: number;
@@ -72,9 +72,11 @@ export class ScriptThread {
   }
 
   /**
-   * Evaluates the transactions in the worker, after all earlier calls have finished.
-   * @throws ScriptEnded if a script is aborted, SplitAndRetry if another limit is exceeded, any error of
-   *   `fetch`, or the signal's reason if it aborts while the call is queued.
+   * Evaluates the transactions in the worker thread, after all earlier calls have finished.
+   * @throws ScriptEnded if a script exceeds its limit on steps, memory or time.
+   * @throws SplitAndRetry if the commands exceed another limit, which fewer commands or keys might not.
+   * @throws any error from the `fetch` callback.
+   * @throws `signal.reason` if `signal` aborts before the evaluation starts.
    */
   evaluate(
     transactions: readonly Transaction[],

@@ -31,9 +31,9 @@ const scoreCache = new ScoreCache(scoreCacheSizes);
 const writtenPages = new LruCache<string, Bytes>(() => WRITTEN_PAGE_BYTES_MAX);
 const scripts = new ReceivedScripts();
 /**
- * Caches the values that the latest very large script has read, so that a retry need not fetch them all
- * again. A script is very large if its keys don't fit into one write request. The outer map's key is
- * `BulkRequest.id`.
+ * A Lua script may use more keys than fit into one write request. Fetching them all again for a retry would
+ * be slow, so this map keeps the fetched values under the transaction's id (`BulkRequest.id`). Only the
+ * latest such transaction is kept.
  */
 const bulkItems = new Map<string, Map<Bytes, StoredItem | undefined>>();
 
@@ -52,8 +52,8 @@ async function prepare(): Promise<void> {
     port.off('message', onRequest);
     void prepare();
   });
-  // Save Node's compile cache now, because a killed process does not save it. The cache speeds up this
-  // thread's start after a restart, which the first script has to wait for.
+  // After a restart, the first Lua script has to wait for this thread to start. Node's cache of compiled
+  // JavaScript shortens that wait. Write the cache to disk now, because Node won't if the process is killed.
   flushCompileCache();
   send('ready');
 }

@@ -9,7 +9,10 @@ import type { Transaction } from './evaluate.ts';
 export interface NamedTransactions {
   /** The transactions, with the source of each EVAL replaced by its index in the worker's list of scripts. */
   readonly transactions: readonly Transaction[];
-  /** The worker truncates its list of scripts to this length, and then appends `newSources`. */
+  /**
+   * How many of the previously sent scripts the worker thread keeps: all of them, or 0 once they take too
+   * much memory. The worker then appends `newSources` to its list of scripts.
+   */
   readonly keptCount: number;
   readonly newSources: readonly Bytes[];
 }

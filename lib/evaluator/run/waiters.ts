@@ -18,10 +18,11 @@ export interface Wait {
   readonly type: MarkedType | undefined;
   readonly keys: Argv;
   /**
-   * Whether to try the blocked command before the other transactions of its batch run:
-   * - `first`: yes, because the command is new. Only this try can fail because a key has the wrong type.
-   * - `again`: the command has blocked before, so try it only if one of its keys now has the awaited type.
-   * - `none`: no. Try it only when the batch changes one of its keys.
+   * A blocked command, such as BLPOP, is evaluated in a batch with other commands. It is retried when one of
+   * them changes its keys. This field says whether it is also tried at the start of the batch:
+   * - `first`: yes. The command has just arrived, and fails with WRONGTYPE if a key has the wrong type.
+   * - `again`: only if one of its keys has the right type (a list for BLPOP). Otherwise it keeps waiting.
+   * - `none`: no.
    */
   readonly attempt: 'first' | 'again' | 'none';
 }
@@ -47,8 +48,8 @@ export class Waiters {
   }
 
   /**
-   * Tries the blocked commands that may already have data (see `Wait.attempt`). Call this before running the
-   * other transactions of the batch.
+   * Runs the blocked commands, such as BRPOP, that may find an element in their keys already: new commands,
+   * and those that were woken up before this batch. Call this before running the batch's other transactions.
    */
   serveDue(): void {
     for (const [index, wait] of this.#waits) {

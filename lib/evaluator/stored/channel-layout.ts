@@ -20,7 +20,8 @@ export interface StoredMessage {
 export class ChannelLayout {
   readonly prefix: string;
   /**
-   * The key through which gateways exchange internal queries and responses. No client's channel maps to it.
+   * Commands such as PUBSUB CHANNELS and CLIENT LIST need information from all gateways. The gateways publish
+   * their questions and answers under this key. No channel name in a client's PUBLISH maps to this key.
    */
   readonly surveyKey: string;
   readonly #keys: KeyLayout;

@@ -54,8 +54,9 @@ export class ChunkedList<Item> {
   }
 
   /**
-   * Removes `count` items, which must exist. They start at an index, or at the first item that fails the
-   * predicate.
+   * Removes `count` consecutive items, all of which must exist.
+   * @param where the index of the first item to remove, or a function that returns true only for the items
+   *   before that one.
    */
   remove(where: number | IsBefore<Item>, count: number): void {
     let [index, offset] = this.#find(where);
@@ -69,8 +70,9 @@ export class ChunkedList<Item> {
   }
 
   /**
-   * Finds the chunk and offset for an index or a predicate. For an index, it walks from the closer end of the
-   * list.
+   * Returns an item's position as [chunk index, offset within the chunk].
+   * @param where the item's index in the whole list, or a function that is true for exactly the items before
+   *   it.
    */
   #find(where: number | IsBefore<Item>): Position {
     const chunks = this.#chunks;

@@ -65,8 +65,9 @@ export function metadataFields(
 }
 
 /**
- * Parses a stream's group metadata from JSON fields whose strings have one character per byte.
- * @throws SyntaxError.
+ * Validates and returns the stored metadata of a stream with consumer groups. The argument must be parsed
+ * from JSON that was decoded as Latin-1, not UTF-8, so that each character of a group's name is one byte.
+ * @throws SyntaxError if a field is missing or malformed.
  */
 export function metadataIn({
   groupLines,
@@ -111,7 +112,10 @@ export function encodeConsumer({ name, seenMs, activeMs, pendingCount, lowestId 
   return `[${encodeBytes(name)},${seenMs},${activeMs},${pendingCount},"${lowestId}"]`;
 }
 
-/** @throws SyntaxError. */
+/**
+ * Decodes the stored record of one consumer in a stream's consumer group.
+ * @throws SyntaxError if the record is malformed.
+ */
 export function decodeConsumer(line: Bytes): Consumer {
   const [name, seenMs, activeMs, pendingCount, lowestId] = itemsOf(JSON.parse(textOf(line)), 5);
   expectForm(
@@ -124,7 +128,10 @@ export function encodePending({ id, consumer, deliveredMs, deliveryCount }: Pend
   return `["${id}",${encodeBytes(consumer)},${deliveredMs},${deliveryCount}]`;
 }
 
-/** @throws SyntaxError. */
+/**
+ * Parses a stored entry of a consumer group's pending entries list (see XPENDING).
+ * @throws SyntaxError if the entry is malformed.
+ */
 export function decodePending(line: Bytes): PendingEntry {
   const [id, consumer, deliveredMs, deliveryCount] = itemsOf(JSON.parse(textOf(line)), 4);
   expectForm(isId(id) && isCount(deliveredMs) && isAmount(deliveryCount));

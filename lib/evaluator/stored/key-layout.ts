@@ -39,9 +39,10 @@ export class KeyLayout {
   }
 
   /**
-   * Returns whether a collection under this key can be split into pages. Each page is stored under the key
-   * plus a suffix, which must fit the limit on key length. Keys stored under their SHA-256 don't qualify:
-   * their value starts with the original key, so nodes would not see that it references pages.
+   * Returns true if a collection under this key can be split into pages. That requires two things:
+   * - The key leaves room for the suffix that is appended to it to name each page.
+   * - The key is stored as it is. A binary key, for example, is stored as a hash, with the original key in
+   *   front of its value. Nodes would not recognize the page references in such a value.
    */
   hasRoomForPages(key: Bytes): boolean {
     return key.length + PAGE_SUFFIX_BYTES <= this.#keyBytesMax && this.isOrdinary(key);
@@ -61,8 +62,9 @@ export class KeyLayout {
   }
 
   /**
-   * Recovers the original Redis key of a row that is stored under the key's hash. Returns undefined if
-   * another program wrote the row.
+   * Some Redis keys, such as very long ones, are stored under their SHA-256. The stored value then begins
+   * with the original key. Returns that key, or undefined if the value does not begin with a key that matches
+   * the hash.
    */
   keyIn(storedKey: string, stored: Uint8Array): Bytes | undefined {
     try {

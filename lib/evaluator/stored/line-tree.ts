@@ -38,8 +38,8 @@ export class LineTree {
     if (end <= 0 || start >= this.size) return [];
     const leaves = this.#leavesWithin(start, end);
     const branches = leaves.map(({ branch }) => branch);
-    // If the range lies within one leaf page, the command is likely to access that page again. So use `open`,
-    // which keeps the page decoded. It returns false if the page has not been fetched.
+    // A command that reads from just one page is likely to access it again, so call `open` to keep the
+    // decoded page in memory. If the page has not been fetched yet, return no elements.
     if (branches.length === 1 && !this.tree.open(branches)) return [];
     const lines: Bytes[] = [];
     this.tree.read(branches).forEach((leaf, index) => {
@@ -94,8 +94,8 @@ export class LineTree {
     if (Math.max(start, 0) >= Math.min(end, branch.count)) return;
     const isWhole = start <= 0 && end >= branch.count;
     if (isWhole && branch.members === undefined && branch.children === undefined) {
-      // Empty the subtree without loading it. The primary garbage-collects the pages below a dropped index
-      // page.
+      // All elements of this subtree are being removed, so mark it as empty without loading its pages. The
+      // primary's garbage collection later deletes the pages that this leaves unreferenced.
       if (branch.height === 0) branch.members = [];
       else branch.children = [];
     }
@@ -111,8 +111,8 @@ export class LineTree {
   }
 
   /**
-   * Inserts encoded elements at an index. At either end of the tree they go into a new leaf, so no leaf has
-   * to be read.
+   * Inserts encoded elements at an index. Elements that are added at the start or the end, as by LPUSH or
+   * RPUSH, get a new leaf page. That saves fetching the existing first or last page.
    */
   insert(index: number, lines: Lines, branch = this.tree.root): void {
     if (lines.length === 0 || !this.tree.open([branch])) return;
@@ -132,7 +132,8 @@ export class LineTree {
   }
 
   /**
-   * Returns the leaves that overlap an index range. It loads the index pages with one request per tree level.
+   * Returns the leaf pages that hold the elements from `start` to `end` (exclusive). It descends the tree,
+   * and asks for all the pages that it needs on one level at once.
    */
   #leavesWithin(start: number, end: number): readonly LocatedBranch[] {
     let level: readonly LocatedBranch[] = [{ branch: this.tree.root, start: 0 }];

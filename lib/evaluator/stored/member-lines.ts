@@ -36,8 +36,8 @@ export class ReopenedMembers extends Map<Bytes, MemberLine['content']> {
 export function linesOf(members: Members): MemberLine[] {
   const earlier = members instanceof ReopenedMembers ? members.lines : [];
   const lines: MemberLine[] = [];
-  // A Map keeps insertion order, so the members are in the same order as their cached encodings, and one pass
-  // matches them.
+  // Reuse the JSON in `earlier` for each member that is unchanged. `members` was filled from `earlier` and
+  // keeps its order, so the search for the next member never has to go backwards.
   let index = 0;
   members.forEach((content, name) => {
     while (index < earlier.length && earlier[index]!.name !== name) index += 1;

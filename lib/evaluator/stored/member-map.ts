@@ -134,16 +134,19 @@ export class MemberMap<Type extends CollectionType = CollectionType> {
   }
 
   /**
-   * Returns candidates for HSCAN, SSCAN or ZSCAN, which visit members in the order of their names' checksums.
-   * The result has more than `count` members from `checksum` onwards, or all that remain. It consists of
-   * whole leaf pages, so it may also include members before `checksum`.
+   * Reads enough members for one reply of HSCAN, SSCAN or ZSCAN. These commands order the members by a
+   * checksum of the name, and `checksum` is their cursor.
+   *
+   * The result has at least `count` + 1 members from the cursor onwards, unless fewer remain. Whole pages are
+   * read, so the caller must filter out any members before the cursor.
    */
   entriesFrom(checksum: number, count: number): Member<Type>[] {
     return this.#entriesOf((level) => {
       const start = indexFor(level, checksum);
       let end = start + 1;
-      // Add subtrees until they hold more than `count` members. The one at `start` is included but not
-      // counted, because all its members may come before the scan's cursor, `checksum`.
+      // Select enough subtrees to get more than `count` members that the scan has yet to return. Don't count
+      // the members of the first subtree (`start`): the cursor lies in it, so the scan may already have
+      // returned them all.
       for (let taken = 0; taken <= count && end < level.length; end += 1) taken += level[end]!.count;
       return level.slice(start, end);
     });

@@ -15,9 +15,10 @@ const QUEUE_LEAF_BYTES_MIN = 2 * KIB;
 const MERGE_SHARE = 7 / 8;
 
 /**
- * Encodes a changed collection, and returns its new value and pages.
- * @param leafBytesMax the maximum size of a leaf page, unless it has only one member.
- * @param mayBeginPaging false if a collection that is a single value must not be split into pages.
+ * Encodes a changed hash, set or sorted set. Returns the value to store under its key and, if the collection
+ * is split into pages, the new pages.
+ * @param leafBytesMax the size limit for a page of members. A page with only one member may exceed it.
+ * @param mayBeginPaging if false, a collection that has no pages yet is not split, however large it is.
  */
 export function writeMembers(
   tree: MemberTree,
@@ -37,8 +38,9 @@ export function writeMembers(
     const bytesMax = hasFewMembers ? LIMITS.valueBytesMax - 64 * KIB : unpagedBytesMax;
     if (!mayBeginPaging || value.length <= bytesMax) return withoutPages(value);
   }
-  // A small collection can be merged from pages back into one value, but not by a write that shrinks it.
-  // Merging rewrites the whole collection, and a removal must stay a small write to succeed on a full disk.
+  // A collection that has become small no longer needs pages, and can be rewritten as a single value. Don't
+  // do that during a removal such as ZREM: the rewrite needs disk space, and removals must succeed even on a
+  // full disk.
   const mayMerge = root.height > 0 && queue !== undefined && !isPagedEarly && queue.addedBytes >= 0;
   const merges = mayMerge && pagedBytesOf(root) + queue.addedBytes <= MERGE_SHARE * unpagedBytesMax;
   if (merges) return mergePages(tree);

@@ -14,7 +14,10 @@ import { decodeScore, expectForm, scoreInJson, typeOf } from './stored-value.ts'
 
 /** The statistics that an index entry stores about the members in its subtree. */
 export interface Summary {
-  /** The lowest checksum of a member in the subtree. It is 0 in a list or stream. */
+  /**
+   * Hashes, sets and sorted sets order their pages by a checksum of each member's name. This is the lowest
+   * such checksum in the subtree. Lists and streams don't use checksums, and have 0 here.
+   */
   readonly firstChecksum: number;
   readonly count: number;
   /** The total size of the subtree's leaf pages. */
@@ -48,7 +51,10 @@ export function isRoot(stored: Bytes): boolean {
   return type !== 'string' && stored.startsWith('\n{', typeMarkOf(type).length);
 }
 
-/** Returns the size of a stored collection, with the number of its members if it has pages. */
+/**
+ * Returns a collection's size in bytes. For a large collection, which is split into pages, it also returns
+ * the number of members.
+ */
 export function measure(stored: Bytes): { readonly bytes: number; readonly count?: number } {
   if (!isRoot(stored)) return { bytes: stored.length };
   const pages = summarize(decodeIndex(stored).refs);

@@ -27,12 +27,15 @@ export interface PageSize {
 
 const FILL_MIN = 0.25;
 /**
- * Once a queue has about this many pages, its page size grows with it, up to the page size of other
- * collections.
+ * The target number of pages for a queue (a list, sorted set or stream without a TTL). The page size is the
+ * queue's size divided by this number, but stays between a minimum and a maximum.
  */
 const QUEUE_PAGES = 128;
 
-/** The default names of the sorted sets that job libraries change with each job. */
+/**
+ * Job libraries track their jobs in sorted sets, such as Sidekiq's `retry`, and write to these sets often.
+ * These patterns match the sets' default key names.
+ */
 const JOB_SET_NAMES = Object.values({
   bullMq: /^\{?bull\}?:.+:(?:completed|failed|delayed|prioritized|priority|waiting-children)$/,
   celery: /^unacked_index$/,
@@ -42,8 +45,9 @@ const JOB_SET_NAMES = Object.values({
 });
 
 /**
- * Returns true if the key is named like a job library's sorted set. Such sets change often, so they are split
- * into pages even while small. Other sorted sets, such as rankings, are mostly read.
+ * Returns true if the key has a name that a job library uses for a sorted set, such as Sidekiq's `retry`.
+ * Such a set changes often. So it is split into pages at a smaller size than other sorted sets, which lets a
+ * change rewrite one small page instead of the whole set.
  */
 export function isJobSet({ key }: ChangedQueue): boolean {
   return JOB_SET_NAMES.some((pattern) => pattern.test(key));
@@ -55,8 +59,9 @@ export function pagedBytesOf(root: Branch): number {
 }
 
 /**
- * Returns what `pageSizeOf` needs to know about a collection that is presumably a job queue: a list, stream
- * or sorted set without a TTL. Returns undefined for any other collection.
+ * Guesses whether a collection is a job queue, because short queues are stored in smaller pages. Any list,
+ * stream or sorted set without a TTL counts as a queue. Returns the `queue` argument for `pageSizeOf`, or
+ * undefined for other collections.
  */
 export function asQueue(
   key: Bytes,
@@ -77,7 +82,8 @@ export function pageSizeOf(
   const evenBytes = Math.ceil((pagedBytesOf(root) + queue.addedBytes) / QUEUE_PAGES);
   const bytes = Math.min(bytesMax, Math.max(bytesMin, evenBytes));
   if (queue.addedBytes > 0) return { bytes, fillMin: FILL_MIN };
-  // The write adds nothing to the queue, so allow the largest page size, at which no existing page is split.
-  // A split would add data, and the write would then be rejected if the disk or the quota is full.
+  // A write that adds nothing, such as a pop, must succeed even if the disk or the quota is full. Splitting a
+  // page takes extra space, and could get the write rejected. So use the maximum page size, which avoids
+  // splits.
   return { bytes: bytesMax, fillMin: (FILL_MIN * bytes) / bytesMax };
 }

@@ -25,8 +25,8 @@ export interface TreeOptions<Leaf, Type extends MarkedType> {
   readonly decodeLeaf: (stored: Bytes, id: string) => Leaf;
   readonly decodeIndex: (stored: Bytes) => Index;
   /**
-   * A cache of decoded pages, which only sorted sets use. The tree checks it for an inner node (an index
-   * page) before it asks `source` for that page.
+   * Caches the tree's decoded inner nodes (index pages), so that they need not be loaded and parsed again.
+   * Only sorted sets use this cache.
    */
   readonly cache?: ScoreCache | undefined;
 }
@@ -36,7 +36,8 @@ export interface Branch<Leaf = unknown> {
   /** The number of tree levels below this node, which is 0 for a leaf. */
   readonly height: number;
   /**
-   * The entry for this page in its parent's stored index. It is undefined for the root and for a new page.
+   * What the parent node stores about this page, such as its id and member count. Undefined for the root, and
+   * for a page that has not been stored yet.
    */
   readonly ref: PageRef | undefined;
   /** The number of members in this subtree, including uncommitted changes. */
@@ -73,7 +74,8 @@ export class PageTree<Leaf, Type extends MarkedType = MarkedType> {
   }
 
   /**
-   * Loads and decodes these pages, and keeps them in the tree. Returns false if a page has not been fetched.
+   * Decodes the pages of these tree nodes, and stores the resulting members or children in the nodes. Returns
+   * false if one of the pages must first be fetched from the store.
    */
   open(branches: readonly Branch<Leaf>[]): boolean {
     for (const branch of branches) {
@@ -110,8 +112,8 @@ export class PageTree<Leaf, Type extends MarkedType = MarkedType> {
   }
 
   /**
-   * Loads and returns the nodes from the root to the leaf for a member's checksum. Returns undefined if a
-   * page has not been fetched.
+   * Finds the leaf page in which a member belongs, given the checksum of its name (the tree's sort key).
+   * Returns the path from the root to that leaf, or undefined if a page on the path must be fetched first.
    */
   pathTo(checksum: number): readonly Branch<Leaf>[] | undefined {
     const path = [this.root];
@@ -158,7 +160,10 @@ export function decodingOf<Result>(key: Bytes, type: MarkedType, decode: () => R
   }
 }
 
-/** Returns the index of the sibling whose range of checksums contains `checksum`. */
+/**
+ * A large hash, set or sorted set is stored as a tree, ordered by the checksums of its members' names.
+ * Returns the index of the subtree in `siblings` to which a member with this checksum belongs.
+ */
 export function indexFor(siblings: readonly Branch[], checksum: number): number {
   return Math.max(0, countBefore(siblings, ({ ref }) => ref!.firstChecksum <= checksum) - 1);
 }

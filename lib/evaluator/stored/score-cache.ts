@@ -2,8 +2,9 @@
  * Caches the decoded pages of sorted sets between evaluations. A page's id is the hash of its content, so
  * entries never become stale.
  *
- * Scores and member names have separate size limits. The names of one set may take 64 MiB, but its scores
- * always fit in the cache. With the scores cached, a query decodes only the leaves that contain its result.
+ * A large set's member names may take 64 MiB, which is too much to cache. Its scores are small enough, so
+ * they are cached separately, where names can't evict them. From the scores, a query such as ZRANGE can tell
+ * which pages contain its result, and decodes only those.
  */
 import { LruCache } from '../../base/lru-cache.ts';
 import type { MemberLine } from './member-lines.ts';
@@ -14,8 +15,9 @@ export interface LeafScores {
   /** The scores of the leaf's members, in ascending order. */
   readonly scores: Float64Array;
   /**
-   * The leaf's first and last member by rank. Their names break ties between leaves that start or end with
-   * equal scores.
+   * The page's first and last member, ordered by score and then by name. A query that needs only a few
+   * members, such as `ZRANGE key 0 9`, compares these to skip pages. Scores alone would not be enough,
+   * because many pages may start with the same score.
    */
   readonly lowest: Scored;
   readonly highest: Scored;
@@ -26,18 +28,18 @@ export interface SortedLeaf extends LeafScores {
 }
 
 /**
- * The size limits of a `ScoreCache`. Keep them small in the main thread, which moves a command to a worker
- * thread if the command reads too many pages. Cache hits don't count as reads, so a large cache would let an
- * expensive command block the main thread.
+ * The size limits of a `ScoreCache`. They must be small in the main thread, where an expensive command would
+ * stall other clients. A command counts as expensive, and moves to a worker thread, when it reads many pages
+ * that are not in this cache. With a large cache, it could go unnoticed.
  */
 export interface ScoreCacheSizes {
   readonly indexBytes: number;
   readonly scoreBytes: number;
   readonly nameBytes: number;
   /**
-   * The size limit for caching the encoded members of recently written leaf pages. Set it only in worker
-   * threads. In the main thread, a member's name may be a substring of a connection's input, and caching the
-   * name would keep all that input in memory.
+   * The memory limit for caching the members of recently written sorted-set pages, in their stored format.
+   * Leave it unset in the main thread, which turns this cache off. There, a member's name may be a substring
+   * of a large chunk read from a socket, and V8 would keep the whole chunk for as long as the name is cached.
    */
   readonly lineBytes?: number;
 }
@@ -56,8 +58,8 @@ export class ScoreCache {
     this.#indexes = new LruCache(() => indexBytes);
     this.#lines = new LruCache(() => lineBytes);
     this.#runs = new LruCache(() => nameBytes);
-    // When a leaf page's scores are evicted, evict its members from `#runs` too. They reference the same
-    // array of scores, so its memory would otherwise not be freed.
+    // `#scores` and `#runs` share one array of scores for each cached page of a sorted set. To free that
+    // array, a page that is evicted from `#scores` must be evicted from `#runs` too.
     this.#scores = new LruCache(
       () => scoreBytes,
       (_, id) => this.#runs.delete(id),
@@ -86,9 +88,9 @@ export class ScoreCache {
   }
 
   /**
-   * Returns a cached leaf's members in rank order.
-   * @param owner the sorted set's stored key. It must match the cached entry, so that a client can't read
-   *   members of a key that its access token does not cover.
+   * Returns the members of one leaf page of a sorted set, ordered by score, if that page is cached.
+   * @param owner the sorted set's key, as stored. A page that was cached for another key is not returned,
+   *   because the client may have no permission to read that key.
    */
   runOf(id: string, owner: string): SortedRun | undefined {
     const entry = this.#runs.get(id);

@@ -1,11 +1,11 @@
 /**
- * Answers rank and score queries on a sorted set during one evaluation. The stored pages are ordered by
- * member checksum, so a query has to merge several leaves.
+ * Finds the members of a sorted set by rank or score, for commands such as ZRANGE.
  *
- * Each member is either in an in-memory sorted list, or in an *unread* subtree, which is unchanged. The list
- * has the members of all changed leaves. A query merges the list with the unread leaves that may contain part
- * of the result. It finds those leaves by the score ranges in the index pages, and then by the leaves' own
- * scores.
+ * A large sorted set is stored as a tree of pages, ordered by a hash of each member's name. Members with
+ * adjacent scores may therefore be in different leaf pages. A query merges two sources:
+ * - A sorted list in memory. It includes the members of all leaves that the running commands have changed.
+ * - The leaves whose members are not in that list (called *unread* in the code). Index pages store the lowest
+ *   and highest score of each subtree, so the query can skip the subtrees outside its range.
  */
 import type { Bytes } from '../resp/reply.ts';
 import { ChunkedList } from './chunked-list.ts';
@@ -40,7 +40,10 @@ export interface Selection extends Limit {
   readonly span: Span;
 }
 
-/** An unchanged leaf page and its scores. */
+/**
+ * A leaf page of a large sorted set, with its members' scores. The commands that are being evaluated have not
+ * modified this page.
+ */
 interface KnownLeaf {
   readonly branch: Branch;
   readonly known: LeafScores;
@@ -49,8 +52,9 @@ interface KnownLeaf {
 export const ALL_SCORES: Span = { minScore: -Infinity, maxScore: Infinity };
 
 /**
- * The first this many queries on a sorted set search its unchanged leaf pages one by one. Later queries copy
- * the members of the pages that they need into one sorted list, which is cheaper to search repeatedly.
+ * A sorted set's members are spread over many pages. For a few range queries, it is cheapest to search each
+ * page separately. After this many queries, as in a script that loops over ZPOPMIN, the needed pages are
+ * merged into one sorted list in memory, which is faster to search repeatedly.
  */
 const MERGED_QUERIES_MAX = 64;
 
@@ -60,15 +64,16 @@ export class ScoreOrder {
   #sorted = new ChunkedList<Scored>();
   #unread: readonly Branch[];
   /**
-   * The pages that queries no longer have to visit: leaf pages whose members were copied into `#sorted`, and
-   * index pages whose children have replaced them in `#unread`.
+   * The sorted set's pages that queries can skip, because their content is already in this object. The
+   * members of such a leaf page are in `#sorted`. The children of such an index page were added to `#unread`.
    */
   readonly #read = new Set<Branch>();
   #hasUnreadChanges = true;
   #queryCount = 0;
   /**
-   * Zero until a query needs a page that has not been fetched, which forces the commands to run again. From
-   * then on, it counts the members that queries ask for, so that enough pages are fetched for the rerun.
+   * The number of members to prefetch. It is 0 until a command needs a page that has not been fetched. The
+   * commands must then run again, so from then on they only add up how many members they want. For example,
+   * a series of ZPOPMINs can then fetch many pages at once, instead of one page per rerun.
    */
   #missedCount = 0;
 
@@ -92,9 +97,11 @@ export class ScoreOrder {
   }
 
   /**
-   * Records that a lookup by member name needed a page that has not been fetched, so that later queries start
-   * to prefetch. The queries may not notice this themselves: ZPOPMIN can find the lowest member in the cache
-   * of decoded pages, and needs the page itself only to remove that member.
+   * Call this when access to a member by name needs a page that has not been fetched. The commands must then
+   * run again, so further queries by score only request the pages for that next run.
+   *
+   * Those queries may not notice the missing page themselves. For example, ZPOPMIN can find the lowest member
+   * in a cache, and needs the page only when it removes that member by name.
    */
   noteMissingPage(): void {
     this.#missedCount ||= 1;
@@ -158,12 +165,13 @@ export class ScoreOrder {
   }
 
   /**
-   * Prefetches pages instead of answering a query. It is used once an earlier query has needed an unfetched
-   * page, so that the commands must run again anyway.
+   * Requests pages in advance, and returns an empty result. No client sees that result: an earlier query has
+   * lacked a page, so all commands will run again once the requested pages are fetched.
    *
-   * Consider a script that calls ZPOPMIN in a loop. Without the page, the pops remove nothing, so they would
-   * all request that same page, and each further page would cost another rerun. So this method adds up the
-   * members that the queries ask for, and requests the pages for all of them whenever the sum has doubled.
+   * For example, a script calls ZPOPMIN 1,000 times. While the first page is missing, no pop removes
+   * anything, so no pop reaches the later pages. Discovering them one by one would cost a rerun per page. So
+   * this method counts the members asked for so far. When the count reaches 2, 4, 8 and so on, it requests
+   * the pages for that many members.
    */
   #readAhead(selection: Selection): [] {
     const before = this.#missedCount;
@@ -176,8 +184,9 @@ export class ScoreOrder {
   }
 
   /**
-   * Returns the unchanged leaves that may contain any of the first `offset + count` members of the selection.
-   * Returns undefined if a page has not been fetched.
+   * Returns the leaf pages that a range query may need. With `LIMIT 10 5`, those are the pages that may hold
+   * the first 15 members of the range. Pages with uncommitted changes are left out. Returns undefined if the
+   * search needs a page that has not been fetched.
    */
   #leavesFor({ span, offset, count, isReversed }: Selection): readonly KnownLeaf[] | undefined {
     const reach = offset + count;
@@ -202,8 +211,10 @@ export class ScoreOrder {
   }
 
   /**
-   * Returns the leaf pages that a query must search in addition to `#sorted`, each with its scores. `choose`
-   * selects the subtrees to enter at each level. Returns undefined if a page has not been fetched.
+   * Finds the leaf pages that a query needs, and returns them with their scores. Pages whose members have
+   * been copied into the in-memory list `#sorted` are left out. Returns undefined if a needed page has not
+   * been fetched.
+   * @param choose selects the subtrees to enter at each level of the sorted set's tree.
    */
   #descend(choose: () => readonly Branch[]): readonly KnownLeaf[] | undefined {
     const leaves = this.#descendToLeaves(choose);
@@ -235,10 +246,10 @@ export class ScoreOrder {
   }
 
   /**
-   * Runs a range query over the in-memory sorted list and the given leaf pages. Member names are costly to
-   * decode, so it first uses the scores alone to find the result's lowest and highest score. It then reads
-   * names only from the pages that have scores in that range.
-   * @returns undefined if a page has not been fetched.
+   * Answers a query such as ZRANGE by merging the members already sorted in memory with those in the pages
+   * `leaves`. Decoding member names is slow. So it first reads only scores, to find the pages that can
+   * contribute to the result, and then decodes names from those pages alone.
+   * @returns undefined if a required page has not been fetched.
    */
   #merge(selection: Selection, leaves: readonly KnownLeaf[]): Scored[] | undefined {
     const { span, offset, count, isReversed } = selection;
@@ -264,9 +275,11 @@ export class ScoreOrder {
   }
 
   /**
-   * Copies the members of changed leaf pages into the in-memory sorted list. Queries normally find a page by
-   * the score range stored in its parent, but that range is outdated once the page has changed. The root has
-   * no parent, so it is treated as changed. All these pages are already loaded.
+   * Lets range queries see uncommitted changes, such as a ZADD earlier in the same transaction.
+   *
+   * A query selects pages by their stored score ranges, but a changed page's range is outdated. So this
+   * method copies the members of changed pages into `#sorted`, which every query searches. The root page has
+   * no stored range, so it is handled like a changed page. None of these pages has to be fetched.
    */
   #readChanges(): void {
     while (this.#hasUnreadChanges) {
@@ -281,8 +294,8 @@ export class ScoreOrder {
   }
 
   /**
-   * Loads index pages, and replaces them by their children in `#unread`. Returns false if a page has not been
-   * fetched.
+   * Goes one level down the sorted set's tree. In the list of subtrees still to visit (`#unread`), it
+   * replaces these inner pages by their children. Returns false if one of the pages has not been fetched.
    */
   #readIndexes(indexes: readonly Branch[]): boolean {
     if (!this.#tree.open(indexes)) return false;
@@ -306,7 +319,10 @@ export class ScoreOrder {
     return this.#unread.filter(({ ref }) => overlaps(span, ref!));
   }
 
-  /** Runs a range query on the in-memory sorted list only. */
+  /**
+   * Answers a range query from the members in `#sorted`. The result may be partial: it omits the members of
+   * pages that have not been copied into that list.
+   */
   #sliceOf({ span, offset, count, isReversed }: Selection): Scored[] {
     const [start, end] = this.#indexRangeOf(span);
     if (!isReversed) return this.#sorted.slice(start + offset, Math.min(end, start + offset + count));
@@ -326,9 +342,9 @@ export class ScoreOrder {
 }
 
 /**
- * Shrinks a query's score range to the scores of the first and last member that it will return, and adjusts
- * its offset so that the result stays the same. Returns undefined if the result is empty.
- * @param slices all scores within the query's current range.
+ * Rewrites a query to the smallest score range that gives the same result. For example, with the scores 1, 2,
+ * 3 and 4, `-inf +inf LIMIT 1 2` becomes `2 3 LIMIT 0 2`. Returns undefined if the result is empty.
+ * @param slices all scores within the query's original range.
  */
 function narrow(selection: Selection, slices: readonly ScoreSlice[]): Selection | undefined {
   const { offset, count, isReversed } = selection;
@@ -386,8 +402,9 @@ function scoresWithin(scores: Float64Array, { minScore, maxScore }: Span): Score
 }
 
 /**
- * Drops the leaf pages whose first member already sorts after the `offset + count` members that the query
- * needs. Many pages may start with the same score, so ties are broken by member name.
+ * Drops pages of a sorted set that a query need not read. For example, ZRANGEBYSCORE with LIMIT 0 10 needs
+ * only 10 members. If 10 pages each start with a matching member, a page that starts after all 10 of those
+ * members can't contribute. Members are compared by score, and then by name.
  */
 function withoutLateLeaves(leaves: readonly KnownLeaf[], selection: Selection): KnownLeaf[] {
   const firstOf = ({ known }: KnownLeaf): Scored => (selection.isReversed ? known.highest : known.lowest);

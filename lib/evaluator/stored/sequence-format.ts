@@ -54,7 +54,10 @@ export function encodeSequenceRoot(type: SequenceType, root: SequenceRoot): Byte
   return `${typeMarkOf(type)}\n${encodeIndex(type, index)}${ENDS_FIELD}${ends}`;
 }
 
-/** @throws SyntaxError. */
+/**
+ * Decodes the value that is stored under the key of a list or stream.
+ * @throws SyntaxError if the value is malformed.
+ */
 export function decodeSequenceRoot(type: SequenceType, stored: Bytes): SequenceRoot {
   const index = isRoot(stored) ? decodeIndex(stored) : undefined;
   const start =
@@ -82,7 +85,10 @@ export function encodeSequenceLeaf(type: SequenceType, lines: readonly Bytes[], 
   return typeMarkOf(type) + encodeLines(lines, { serial });
 }
 
-/** @throws SyntaxError. */
+/**
+ * Splits a stored leaf page of a list or stream into its elements, each still encoded as JSON.
+ * @throws SyntaxError if the page is malformed, or is not of this type.
+ */
 export function decodeSequenceLeaf(type: SequenceType, stored: Bytes): Bytes[] {
   expectForm(stored.startsWith(typeMarkOf(type)));
   return decodeLines(stored, typeMarkOf(type).length).lines;
@@ -96,7 +102,10 @@ export function encodeElement(element: Bytes): Bytes {
   return encodeBytes(element);
 }
 
-/** @throws SyntaxError. */
+/**
+ * Decodes a list element from its stored JSON.
+ * @throws SyntaxError if the stored data is corrupt.
+ */
 export function decodeElement(line: Bytes): Bytes {
   return decodeBytes(JSON.parse(textOf(line)));
 }
@@ -111,7 +120,10 @@ export function encodeEntry({ id, fields }: StreamEntry): Bytes {
   return `[${[id, ...fields].map(encodeBytes).join()}]`;
 }
 
-/** @throws SyntaxError. */
+/**
+ * Parses a stored stream entry, such as `["1-0","field","value"]`.
+ * @throws SyntaxError if the entry is malformed.
+ */
 export function decodeEntry(line: Bytes): StreamEntry {
   const items: unknown = JSON.parse(textOf(line));
   expectForm(Array.isArray(items) && items.length >= 3 && items.length % 2 === 1);
@@ -134,7 +146,10 @@ export function sizeOfLines(lines: readonly Bytes[]): number {
   return lines.reduce((bytes, line) => bytes + line.length + SEPARATOR.length, 0);
 }
 
-/** Encodes a JSON array with one element per line, followed by `fields` and the document's closing brace. */
+/**
+ * Encodes the end of a JSON object whose start, such as `{"name":`, the caller supplies. For example, two
+ * elements and the field `serial` give `[\n"a",\n"b"\n],"serial":7}`.
+ */
 function encodeLines(lines: readonly Bytes[], fields: Readonly<Record<string, unknown>>): Bytes {
   const array = lines.length === 0 ? '[\n]' : `[\n${lines.join(SEPARATOR)}\n]`;
   const closing = JSON.stringify(fields).slice(1);

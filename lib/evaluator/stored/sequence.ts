@@ -50,8 +50,8 @@ export class Sequence {
   lastId: Bytes | undefined;
   metadata: StreamMetadata | undefined;
   /**
-   * The estimated growth in memory since the sequence was read. Elements removed from pages are not
-   * subtracted.
+   * Estimates how much more memory the list or stream uses than when it was read. Each added element
+   * increases it. A removed element decreases it only if it was stored inline, rather than in a page.
    */
   addedBytes = 0;
   readonly #key: Bytes;
@@ -152,8 +152,8 @@ export class Sequence {
     let from = Math.max(0, start - middleStart);
     let before = Math.min(middle.size, end - middleStart);
     if (from >= before) return;
-    // If a removal from either end stops inside a leaf page, move the leaf's remaining elements into the root
-    // (the value under the collection's own key). The next pops then find them without reading a page.
+    // A command such as LPOP or LTRIM may remove only part of a page at one end of the list. Store the rest
+    // of that page directly under the list's own key, so that the next pops need not read a page.
     if (reachesFront) {
       const leafEnd = middle.leafAround(before - 1).end;
       this.#front = new ChunkedList(this.#front.slice().concat(middle.slice(before, leafEnd)));
@@ -168,12 +168,15 @@ export class Sequence {
 
   /**
    * Encodes the list or stream for storage. This object must not be used afterwards.
-   * @param pageBytesMax the leaf size of hashes and sets, from which this method derives its own sizes.
-   * @param mayBeginPaging false if a sequence that is a single value must not be split into pages.
+   * @param pageBytesMax the general size limit for a collection's pages. Lists and streams use only a
+   *   fraction of it (`ROOT_SHARE`).
+   * @param mayBeginPaging if false, a list or stream that is stored in one row stays in one row, even if it
+   *   has grown large.
    */
   write(pageBytesMax: number, mayBeginPaging: boolean, queue?: ChangedQueue): WrittenCollection {
-    // Keep a stream in a single value as long as possible, because only then does `XTRIM ~` remove the same
-    // entries as Redis.
+    // Delay splitting a stream into pages, by using the largest page size until it is split. On an unsplit
+    // stream, `XTRIM ~` removes entries in blocks of 100, as Redis does. On a split stream it removes whole
+    // pages, so its result can differ from Redis'.
     const bytesMin = this.type === 'stream' && this.#middle.size === 0 ? pageBytesMax : QUEUE_PAGE_BYTES_MIN;
     const { bytes: pageBytes, fillMin } = pageSizeOf(this.#middle.tree.root, queue, [bytesMin, pageBytesMax]);
     const endBytes = Math.ceil(pageBytes * ROOT_SHARE);
@@ -181,9 +184,9 @@ export class Sequence {
     const isSmall = (): boolean => sizeOfLines(front) + sizeOfLines(back) <= 2 * endBytes;
     if (this.#middle.size > 0 || (mayBeginPaging && !isSmall())) this.#spill(front, back, endBytes);
     const writer = new TreeWriter(this.#middle.tree, {
-      // Up to `endBytes` of elements at each end of the sequence are stored inline, outside the pages. When
-      // an end outgrows that, its elements move to a leaf page. Allow a leaf twice that size, so that they
-      // fit in one.
+      // The first and last elements of a list or stream are stored in the key's own value. When the elements
+      // at one end exceed `endBytes`, they move to a leaf page. Let a leaf hold up to twice `endBytes`, so
+      // that they fit in a single page.
       leafBytes: Math.min(2 * endBytes, Math.ceil(pageBytesMax * ROOT_SHARE)),
       entriesMax: entriesMaxFor(pageBytes),
       rootEntriesMax: Math.max(ROOT_ENTRIES_MIN, entriesMaxFor(pageBytesMax) * ROOT_SHARE),
@@ -204,9 +207,11 @@ export class Sequence {
   }
 
   /**
-   * Returns the first and the last elements, which are stored inline rather than in pages. If a stream has no
-   * pages yet, all its consumer group data is returned in `front`. That keeps the data inline when new
-   * entries overflow `back`, whose content then moves to a page.
+   * Returns the two ends of the list or stream, which are stored under its own key rather than in pages.
+   *
+   * A stream begins with the data of its consumer groups, which changes often and should stay out of pages.
+   * But `back` is moved to a page once XADD has filled it. So while the stream has no pages, this method
+   * returns all the group data in `front`.
    */
   #ends(): [front: Bytes[], back: Bytes[]] {
     const [front, back] = [this.#front.slice(), this.#back.slice()];
@@ -222,15 +227,18 @@ export class Sequence {
   }
 
   /**
-   * Moves the elements of `front` or `back`, the two ends that are stored inline, into pages if that end
-   * exceeds `leafBytes`. The very first or last element stays inline unless it is large. It is usually the
-   * element that caused the excess, so the others fit in one leaf page.
+   * A list or stream keeps its first elements (`front`) and its last elements (`back`) in its key's own
+   * value. If either array has outgrown a page (`leafBytes`), this method moves its elements into pages.
+   *
+   * The outermost element stays, unless it takes half a page or more. It has usually just been pushed, so
+   * without it the others still fit in one page.
    */
   #spill(front: Bytes[], back: Bytes[], leafBytes: number): void {
     const keptCount = (outermost: Bytes): number => (outermost.length < leafBytes / 2 ? 1 : 0);
     if (sizeOfLines(front) > leafBytes) {
-      // Don't move the start of a stream's consumer group data to a page. It lists the consumers, which
-      // change with every delivered entry, so each delivery would have to rewrite that page.
+      // In a stream with consumer groups, `front` begins with the records of the consumers. Keep them in the
+      // key's own value, up to half of `leafBytes`. XREADGROUP updates its consumer's record with each
+      // delivery, and would otherwise have to rewrite a page each time.
       let bytes = 0;
       const fittingCount = front.findIndex((line) => (bytes += line.length) > leafBytes / 2);
       const groupCount = Math.min(this.groupLineCount, fittingCount);

@@ -1,6 +1,7 @@
 /**
- * Provides the unchanged leaf pages of a sorted set, each sorted by rank. It decodes only the leaves that are
- * not cached.
+ * A large sorted set stores its members in leaf pages, but not in the score order that ZRANGE needs. This
+ * module decodes a page, sorts its members, and caches the result. It handles only pages that the running
+ * commands have not modified.
  */
 import type { Branch, PageTree } from './page-tree.ts';
 import { type LeafScores, type ScoreCache, type SortedLeaf, sortedLeafOf } from './score-cache.ts';
@@ -10,8 +11,8 @@ import type { Members } from './stored-value.ts';
 type Leaf = Branch<Members>;
 
 /**
- * A sorted set's leaf pages are read and cached this many at a time. If a command exceeds a read limit
- * partway through, the pages read so far are then already cached for later commands.
+ * A sorted set's leaf pages are read in batches of this size, and each batch is cached at once. So even if a
+ * command is aborted for reading too much data, later commands need not read the finished batches again.
  */
 const BATCH_LEAVES = 128;
 
@@ -45,8 +46,9 @@ export class SortedLeaves {
   }
 
   /**
-   * Looks up all the leaf pages in the cache first, and only then decodes and caches the missing ones. If the
-   * sorted set is larger than the cache, caching a page earlier could evict one that is yet to be looked up.
+   * Returns the result of `find` for each leaf page, or undefined if a page has not been fetched. All cache
+   * hits are collected before any other page is decoded. Decoding adds a page to the cache, which could evict
+   * a page that this call still needs.
    */
   #lookUp<Found>(leaves: readonly Leaf[], find: (leaf: Leaf) => Found | undefined): Found[] | undefined {
     const hits = leaves.map(find);
@@ -55,7 +57,8 @@ export class SortedLeaves {
   }
 
   #decode(leaves: readonly Leaf[]): boolean {
-    // If only one leaf page is read, keep it decoded, because the command is likely to change it next.
+    // A command that needs just one page often changes it next, as ZPOPMIN does. So keep the decoded page in
+    // the tree, to avoid decoding it again for the change.
     if (leaves.length === 1 && !this.#tree.open(leaves)) return false;
     for (let start = 0; start < leaves.length; start += BATCH_LEAVES) {
       const batch = leaves.slice(start, start + BATCH_LEAVES);

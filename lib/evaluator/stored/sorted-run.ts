@@ -1,16 +1,16 @@
 /**
- * A *sorted run* holds the members of one leaf page of a sorted set, in rank order. This module also has the
- * functions that query many runs together.
+ * Answers range queries, such as ZRANGE, on a sorted set that is stored in many leaf pages.
  *
- * Members are assigned to leaves by checksum, so a range of 100 members may lie in 100 leaves. Once each leaf
- * is sorted, a query needs only a binary search in each.
+ * A checksum of a member's name decides which page stores it, so 100 members with adjacent scores may be in
+ * 100 different pages. This module therefore keeps each page's members ordered by score, as a *sorted run*. A
+ * query does a binary search in each run, and merges the results.
  */
 import type { Bytes } from '../resp/reply.ts';
 import { countBefore, search } from './chunked-list.ts';
 
 export type Scored = readonly [name: Bytes, score: number];
 
-/** The members of a sorted run from index `start` to `end` (exclusive). */
+/** A range within `run`, a sorted list of a sorted set's members: from index `start` to `end` (exclusive). */
 export interface Slice {
   readonly run: Pick<SortedRun, 'at'>;
   readonly start: number;
@@ -41,8 +41,8 @@ export interface NameSpan {
 }
 
 /**
- * Before a merge, `earliest` drops the sorted leaves that can't contribute to the result. It skips this step
- * if it would keep more than this many leaves, because its insertion sort would be too slow.
+ * A query for the first N members of a sorted set needs at most N of its leaf pages, which `earliest` picks
+ * by insertion sort. If N exceeds this limit, that sort would be too slow, so the query merges all pages.
  */
 const EARLIEST_MAX = 1_024;
 
@@ -123,9 +123,9 @@ export function merge(slices: readonly Slice[], limit: Limit): Scored[] {
 }
 
 /**
- * Drops the runs (sorted lists of members) that can't contribute to a merge with this `limit`. The first N
- * members of the merged result (N = offset + count) can come only from the N runs whose first members sort
- * earliest.
+ * Speeds up a merge of sorted lists (`runs`) when only the start of the result is needed. For example, the 3
+ * lowest members must be in the 3 lists whose first members are lowest. Returns the lists to merge for the
+ * first `limit.offset + limit.count` members, or all lists if that sum exceeds `EARLIEST_MAX`.
  */
 export function earliest<Run>(
   runs: readonly Run[],
@@ -147,8 +147,9 @@ export function earliest<Run>(
 }
 
 /**
- * Returns the score that would be at this index if all slices were merged. This is a quickselect: each step
- * partitions all slices at the median of the longest slice, and continues with one side.
+ * Takes several sorted lists of scores, and returns the score at `wantedRank` among all of them. For example,
+ * rank 2 of [1, 5] and [2, 9] is 5. It uses quickselect instead of merging the lists. Each step's pivot is
+ * the median of the longest list.
  */
 export function scoreAtRank(all: readonly ScoreSlice[], wantedRank: number): number {
   let slices = all;

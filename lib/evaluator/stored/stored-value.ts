@@ -34,7 +34,10 @@ export function wrongType(): ReplyError {
   return new ReplyError('WRONGTYPE Operation against a key holding the wrong kind of value');
 }
 
-/** Quotes the start of a key for a message, with the escapes of redis-cli. */
+/**
+ * Formats a key for an error message or a warning. Truncates a long key, puts it in quotes, and writes
+ * unprintable bytes in hex, such as `\xff`.
+ */
 export function quotedKey(key: Bytes): string {
   const escape = (byte: string): string => `\\x${Buffer.from(byte, 'latin1').toString('hex')}`;
   return `'${key.slice(0, SHOWN_KEY_BYTES_MAX).replaceAll(/[^ -~]/g, escape)}'`;
@@ -95,8 +98,10 @@ export function damageMessage(key: Bytes, type: string): string {
 }
 
 /**
- * Encodes bytes as a JSON string if they are valid UTF-8, and otherwise as base64. `JSON.stringify` does not
- * escape bytes above 127, so UTF-8 passes through unchanged.
+ * Encodes bytes as JSON: valid UTF-8 as a string, and anything else as `{"base64":"..."}`.
+ *
+ * Input and output both have one character per byte. UTF-8 need not be decoded first, because
+ * `JSON.stringify` leaves the characters 128 to 255 unchanged.
  */
 export function encodeBytes(bytes: Bytes): Bytes {
   if (!NOT_ASCII.test(bytes)) return JSON.stringify(bytes);

@@ -41,8 +41,8 @@ export interface TreeFormat<Leaf> {
 }
 
 /**
- * Describes how to pack one level of the tree into pages. The items are members in leaves, and child
- * references above.
+ * Describes how to divide the items at one level of a collection's tree into pages. At the leaf level, an
+ * item is a member of the collection. At higher levels, it is a reference to a child page.
  */
 interface Level<Item extends Summary, Leaf = never> {
   /** Returns the members or child references of a loaded page, in their stored order. */
@@ -57,7 +57,10 @@ interface Level<Item extends Summary, Leaf = never> {
   readonly write: (items: readonly Item[]) => PageRef;
 }
 
-/** An entry of an index takes about 60 bytes, so an index page is about a quarter as large as a leaf. */
+/**
+ * Determines how many entries an index page may have: one for every 256 bytes of the leaf page size. An entry
+ * takes about 60 bytes, so a full index page is about a quarter as large as a leaf page.
+ */
 const LEAF_BYTES_PER_ENTRY = 256;
 const ENTRIES_MAX_MIN = 4;
 const NO_PAGES: ReadonlyMap<string, Bytes> = new Map();
@@ -95,14 +98,18 @@ export class TreeWriter<Leaf> {
     };
   }
 
-  /** Writes the changed pages, and returns the index to store in the collection's root. */
+  /**
+   * Encodes the changed pages of the collection's tree. Returns the tree's height and the references to its
+   * top-level pages, which the caller stores under the collection's own key.
+   */
   writeIndex(): Index {
     const { root } = this.#tree;
     const { rootEntriesMax } = this.#format;
     let height = Math.max(1, root.height);
     let refs = root.height === 0 ? pack(this.#leaves.itemsOf(root), this.#leaves) : this.#rewrite(root);
-    // Make the tree shallower: while the root has a single child, replace that child by its own children, if
-    // they fit in the root. A stored child is not read just to count them, but is assumed to be full.
+    // Remove needless levels of the tree: while the root has only one child, move that child's entries into
+    // the root if they fit. Counting the entries of an unchanged child could cost a page read, so `#fitsRoot`
+    // assumes that such a child has the maximum number.
     for (; refs.length === 1 && height > 1 && this.#fitsRoot(refs[0]!); height -= 1) {
       refs = this.#dissolveIndex(refs[0]!, height - 1);
     }
@@ -110,7 +117,10 @@ export class TreeWriter<Leaf> {
     return { height, refs };
   }
 
-  /** Takes a leaf out of the tree, and returns its value. */
+  /**
+   * Returns the encoded members of a leaf page, so that the caller can store them directly under the
+   * collection's key. The page itself is dropped: a new page is not written, and a stored page is deleted.
+   */
   dissolveLeaf(ref: PageRef): Bytes {
     const value = this.#pages.get(ref.id);
     if (this.#pages.delete(ref.id)) return value!;
@@ -128,7 +138,10 @@ export class TreeWriter<Leaf> {
     return { value, pages: this.#pages, replacedIds: [...this.#replacedIds] };
   }
 
-  /** Rewrites the changed children of a loaded index node, and returns the node's new entries. */
+  /**
+   * Encodes the changes below an inner node of the tree into new pages. Returns references to all the child
+   * pages that the node has afterwards. The node must already be loaded.
+   */
   #rewrite({ height, children }: Branch<Leaf>): readonly PageRef[] {
     return height === 1
       ? this.#rewriteSiblings(children!, this.#leaves)
@@ -136,8 +149,8 @@ export class TreeWriter<Leaf> {
   }
 
   /**
-   * Repacks each series of adjacent changed pages into new pages. An underfull series absorbs a neighbouring
-   * page.
+   * Rewrites the changed pages among `siblings`. The items of adjacent changed pages are combined, and then
+   * divided into new pages. If they would leave a page too empty, an unchanged neighbour's items are added.
    */
   #rewriteSiblings<Item extends Summary>(
     siblings: readonly Branch<Leaf>[],

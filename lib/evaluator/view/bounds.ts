@@ -17,7 +17,10 @@ export interface Bounds {
   readonly keysMax: number;
 }
 
-/** The fields of a `View` that the limit checks read. */
+/**
+ * The parts of a `View` that are needed to check whether commands exceed their limits, for example on memory
+ * or on the number of keys.
+ */
 interface Bounded {
   readonly bounds: Bounds;
   readonly heldBytes: number;
@@ -34,8 +37,9 @@ export const WIDEST_BOUNDS: Bounds = {
 };
 
 /**
- * Checks the limits on memory and on the number of keys.
- * @param comingBytes the size of a command or a reply that is about to be copied.
+ * Checks that the commands so far have not used too much memory or too many keys.
+ * @param comingBytes memory that the caller is about to allocate, for example to pass a reply to Lua. It
+ * counts as already used.
  * @throws SplitAndRetry if a limit is exceeded.
  */
 export function checkBounds(

@@ -43,13 +43,18 @@ export class TransactionState {
   hasUndeclaredWrites = false;
   /** The error message of the last command that exceeded one of Shiplog's own limits. */
   metLimit: Bytes | undefined;
-  /** True if the transaction has shrunk a collection, or has delivered stream entries to a consumer. */
+  /**
+   * True if the transaction has removed elements from a collection (as LPOP does), or has delivered stream
+   * entries to a consumer (as XREADGROUP does). Data in its replies then counts as dequeued, not just as
+   * read.
+   */
   hasTaken = false;
   /** True if the transaction has run a command such as LPOP or LMOVE, even if it found no element. */
   hasPopped = false;
   /**
-   * The total size of the elements removed from lists and sorted sets, and the last element removed. LTRIM is
-   * ignored.
+   * What commands such as LPOP, LREM and ZREM (but not LTRIM) have removed from lists and sorted sets: the
+   * elements' total size, and the last element. This helps to recognize a worker that takes a job from a
+   * queue.
    */
   removed: { readonly bytes: number; readonly last: Bytes } | undefined;
   /**

@@ -102,11 +102,15 @@ export interface Rows extends Caches {
   /** True if `items` were fetched without their values, which then appear empty. */
   readonly lacksValues?: boolean;
   /**
-   * A script is aborted, to be retried, once it has accessed this many unfetched rows. The default is the
-   * most that one read request can fetch.
+   * A script may access keys that have not been fetched. It keeps running, so that many such keys can be
+   * discovered and fetched together. After this many, it is stopped, and runs again once they are fetched.
+   * The default is the maximum number of keys in one read request.
    */
   readonly unreadMax?: number;
-  /** The time that TIME returns for the first command, in microseconds. It defaults to `nowMs`. */
+  /**
+   * The time for Redis' TIME command, in microseconds. It starts at this value, and advances by 1 after each
+   * command. The default is `1000 * nowMs`.
+   */
   readonly nowUs?: number;
   /**
    * The fetched results of SCAN and KEYS, by the JSON of their `ListingRequest`. A transaction commits even
@@ -119,11 +123,14 @@ export interface Rows extends Caches {
    */
   readonly pages?: { get(id: string): Bytes | undefined };
   /**
-   * Tries to fetch pages of a collection into `pages`, synchronously. Only a worker thread can block like
-   * this.
+   * Fetches these pages of a large collection into `pages`, and blocks the thread meanwhile. If the fetch
+   * fails, the pages stay missing. It is undefined in the main thread, which must never block.
    */
   readonly awaitPages?: (key: Bytes, ids: readonly string[]) => void;
-  /** Tries to fetch the rows of a DEL's keys synchronously, and adds them to `items`. */
+  /**
+   * Called before a DEL, which must know which of its keys exist. It may block the thread to fetch the keys
+   * that are missing from `items`, which saves running the script again. It may also do nothing.
+   */
   readonly awaitDeletedRows?: (keys: Argv) => void;
   /**
    * True in the thread that serves client connections. A command that needs many pages would stall other
@@ -172,8 +179,9 @@ const SMALL_READ_PAGES_MAX = 64;
 /** The estimated memory overhead per key or message, in addition to its bytes. */
 const ENTRY_BYTES = 200;
 /**
- * The most decoded strings (`Draft`s) that a view keeps. Even a short HyperLogLog takes 16 KiB when decoded,
- * which `heldBytes` does not count.
+ * Commands such as PFADD keep a value in decoded form (a `Draft`), so that the next command need not decode
+ * it again. At most this many values stay decoded. They need their own limit, because the memory estimate
+ * `heldBytes` ignores their decoded size, which is 16 KiB even for a small HyperLogLog.
  */
 const DRAFTS_MAX = 256;
 
@@ -189,7 +197,10 @@ export class View {
   readonly missingListings = new Map<string, ListingRequest>();
   /** The ids of the pages that commands needed but that had not been fetched, by collection key. */
   readonly missingPages = new Map<Bytes, Set<string>>();
-  /** The keys, and the SCAN or KEYS requests, that commands needed but that had not been fetched. */
+  /**
+   * What the commands tried to read, but had not been fetched from the store. Each entry is either a key, or
+   * a string that identifies a SCAN or KEYS request.
+   */
   readonly unread = new Set<string>();
   /** The keys that a command has deleted, or would have deleted if they existed. */
   readonly removals = new Set<Bytes>();
@@ -214,8 +225,8 @@ export class View {
   /** True if TIME has been called. */
   usesTime = false;
   /**
-   * True if the commands read too much of a large collection for the main thread, as a read of the whole
-   * collection may. They must then be retried in a worker thread.
+   * True if the commands need so much of a large collection that they would stall the main thread, as HGETALL
+   * of a huge hash would. The caller must then run them again in a worker thread.
    */
   hasWholeRead = false;
   pageMissCount = 0;
@@ -223,9 +234,15 @@ export class View {
   readonly #collections = new Map<Bytes, MemberMap | Sequence>();
   /** The keys of changed collections that have not been encoded into `writes` yet. */
   readonly #unencoded = new Set<Bytes>();
-  /** The decoded, mutable string values, oldest first. */
+  /**
+   * The string values that commands such as APPEND and SETBIT edit in place, by key. Above `DRAFTS_MAX`
+   * entries, the entry that was added first is dropped, and its changes are saved in `writes`.
+   */
   readonly #drafts = new Map<Bytes, Draft>();
-  /** The keys of changed strings in `#drafts` that have not been encoded into `writes` yet. */
+  /**
+   * The keys of strings that commands such as APPEND or SETBIT have changed. Their new values exist only in
+   * `#drafts`, and still have to be encoded and stored in `writes`.
+   */
   readonly #unencodedDrafts = new Set<Bytes>();
   /**
    * Each collection's member count when a command last accessed it. `saveMembers` compares it with the new
@@ -234,7 +251,10 @@ export class View {
   readonly #sizesBefore = new Map<Bytes, number>();
   /** How many bytes each written value contributes to the memory estimate `heldBytes`. */
   readonly #contentBytes = new Map<Bytes, number>();
-  /** The ids of the pages requested so far, to enforce the main thread's limit on page reads. */
+  /**
+   * The ids of the collection pages that the commands have asked for. On the main thread, commands may read
+   * only `SMALL_READ_PAGES_MAX` different pages, so that a large read does not stall other clients.
+   */
   readonly #pageIds = new Set<string>();
   readonly #rows: Rows;
   readonly #interpreter: Interpreter | undefined;
@@ -256,8 +276,8 @@ export class View {
   }
 
   /**
-   * True once a script has tried to read enough unfetched rows to fill a fetch (see `unreadMax`). The script
-   * should then be aborted, and run again when those rows have been fetched.
+   * True once a script has asked for at least `unreadMax` keys that have not been loaded yet. The caller
+   * should then abort the script, load those keys together, and run the script again.
    */
   get hasFoundEnough(): boolean {
     return this.unread.size >= (this.#rows.unreadMax ?? LIMITS.readKeysMax);
@@ -311,8 +331,9 @@ export class View {
   }
 
   /**
-   * Returns a string value in a decoded, mutable form: an instance of `kind`. After changing it, call
-   * `saveDraft`.
+   * Returns the key's string value as a mutable object, so that a series of commands such as APPEND or PFADD
+   * decodes the value only once. After changing the object, call `saveDraft`.
+   * @param kind the object's class, such as `StringDraft` or `HyperLogLogDraft`.
    */
   draft<Kind extends Draft>(key: Bytes, kind: new (value: Bytes | undefined) => Kind): Kind {
     const known = this.#drafts.get(key);
@@ -322,7 +343,10 @@ export class View {
     return draft;
   }
 
-  /** Writes back a mutable string that `draft` returned. The key keeps its TTL. */
+  /**
+   * Makes `draft` the key's new value, and keeps the key's TTL. Commands such as SETBIT and PFADD get an
+   * editable form of the value from `draft()`, change it, and then call this method.
+   */
   saveDraft(key: Bytes, draft: Draft): void {
     this.replaceString(key, '');
     this.#keepDraft(key, draft);
@@ -435,7 +459,9 @@ export class View {
   }
 
   /**
-   * Prefetches the rows for all keys of a DEL in one request, if this thread is allowed to block for them.
+   * DEL must know which of its keys exist. This method tries to fetch them all at once, so that a script that
+   * calls DEL need not run again to get them. It has an effect only in the primary's script thread, where
+   * fetching is cheaper than running the script again.
    */
   prepareDeletes(keys: Argv): void {
     this.#rows.awaitDeletedRows?.(keys.filter((key) => !this.writes.has(key)));

@@ -14,8 +14,9 @@ export class BlockedCommand {
   readonly database: Database;
   readonly version: RespVersion;
   /**
-   * True until a blocking XREAD has checked its streams once. Clients can't share that first check, because
-   * `$` means the stream's last id at the moment when each client's command arrived. It may run on any node.
+   * True for a blocking XREAD that has not read its streams yet. The gateway does this first read separately
+   * for each client, because `$` (the stream's last id) depends on when the client's command arrived. The
+   * read need not go to the primary.
    */
   readonly isFirstAttempt: boolean;
 
@@ -65,9 +66,9 @@ export class BlockedCommand {
   }
 
   /**
-   * Returns the command to retry after a blocking XREAD has found nothing at first. It replaces `$` with the
-   * stream's last id at that time, so that retries return the entries added since.
-   * @param replies the replies to the reads in `commands` that fetch each stream's last entry.
+   * Returns the command to use for retries, after a blocking XREAD has found no entries. If the stream's last
+   * id was 5-0, `STREAMS s $` becomes `STREAMS s 5-0`. A retry with `$` would skip the entries added since.
+   * @param replies the last entry of each stream, as read during the first attempt.
    */
   afterFirstAttempt(replies: readonly Reply[]): BlockedCommand {
     const { pinning, ...blocking } = this.blocking;

@@ -26,15 +26,21 @@ export interface FollowDependencies {
 }
 
 export interface FollowedCall {
-  /** @throws the errors of `TransactionQueue.execute`. */
+  /**
+   * The replies to the transaction's commands.
+   * @throws if the transaction fails. The promise rejects with the same errors as `TransactionQueue.execute`.
+   */
   readonly replies: Promise<Reply[]>;
-  /** Cancels the call, unless it may already have written something. */
+  /**
+   * Cancels the transaction if it has certainly written nothing yet. Otherwise the transaction continues,
+   * because its reply may hold a popped element that must not be lost.
+   */
   readonly withdraw: () => void;
 }
 
 /**
- * How long the gateway retries a call. A retry can't apply a write twice, because nodes keep idempotency
- * records much longer than this.
+ * How long the gateway retries a write, such as the pop of a job, to learn whether it succeeded. The write is
+ * never applied twice, because the nodes remember completed requests for much longer than this.
  */
 const FOLLOW_MS = 3_600_000;
 const RETRY_MS = 1_000;
@@ -42,7 +48,10 @@ const RETRY_MS = 1_000;
 export class FollowedCalls {
   readonly #dependencies: FollowDependencies;
   readonly #callers = new Set<Caller>();
-  /** The writes that are still being retried so that a popped job is not lost. `close` waits for them. */
+  /**
+   * The unfinished writes whose failure could lose a job, such as pushing a popped job back onto its
+   * list after the client has disconnected. `close` waits for these writes.
+   */
   readonly #pending = new Set<Promise<unknown>>();
   #hasGivenUp = false;
 
@@ -76,10 +85,11 @@ export class FollowedCalls {
   }
 
   /**
-   * Pushes back elements that were popped for clients that no longer wait. It runs the `undos` commands in
-   * order, and retries them until they succeed.
-   * @returns a promise that resolves after the first attempt. Pops must not wait for the retries, because if
-   * a quota is full, only pops can free the space that the retries need.
+   * Puts back elements that were popped for clients that have since left. `undos` are the commands that do
+   * so, such as an RPUSH after a BRPOP. They start in order, and are retried during an outage or while a
+   * storage quota is full.
+   * @returns a promise that resolves once each command has been tried once. Later pops must wait no longer
+   * than that: with a full quota, the retries depend on those pops to free space.
    */
   putBack(undos: readonly Argv[], database: Database): Promise<unknown> {
     const firstCalls = undos.map((argv) => {
@@ -91,10 +101,11 @@ export class FollowedCalls {
   }
 
   /**
-   * Runs a transaction whose failure would lose a job. It retries through an outage, a full disk or a full
-   * quota.
-   * @throws the last error if it is permanent, the outcome is unknown, an hour has passed, or the gateway
-   * stops.
+   * Runs the transaction in which a worker records a job that it has just popped. The job is no longer in its
+   * queue, so a failure would lose it. This method therefore retries for up to an hour while the cluster is
+   * unavailable, or the disk or a quota is full.
+   * @throws the last error if retrying can't help, the write may already have been applied, the hour is over,
+   * or the gateway stops.
    */
   insist(transaction: Transaction, database: Database, role: QueueRole): Promise<Reply[]> {
     const replies = this.#repeat(transaction, database, role);
@@ -102,7 +113,10 @@ export class FollowedCalls {
     return replies;
   }
 
-  /** Waits for the writes of `putBack` and `insist` to finish, and cancels them after the timeout. */
+  /**
+   * At shutdown, waits for the writes that keep popped jobs from being lost, such as pushing an undelivered
+   * job back to its list. If they take longer than `timeoutMs`, it cancels all running calls.
+   */
   async close(timeoutMs: number): Promise<void> {
     const timer = this.#dependencies.clock.setTimer(timeoutMs, () => {
       this.#hasGivenUp = true;
@@ -135,7 +149,8 @@ export class FollowedCalls {
   }
 
   /**
-   * Retries the command that pushes an element back, for example until an outage ends or a quota has room.
+   * Puts a popped element back because its client has left. `first` is the first attempt, which has already
+   * started. If it fails, for example in an outage or at a full quota, this method keeps retrying `argv`.
    */
   async #return(first: FollowedCall, argv: Argv, database: Database): Promise<void> {
     const { clock, stats, warn } = this.#dependencies;

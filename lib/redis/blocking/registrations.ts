@@ -35,16 +35,18 @@ export interface RegistrationDependencies extends GroupDependencies {
 }
 
 /**
- * How a blocked command's wait on the primary has ended, if not with a reply:
- * - `empty`: the gateway cancelled the command, and its keys had no element at that time.
- * - `lapsed`: the command got no element, but its keys may have one.
- * - `declined`: the primary won't serve the command, so the gateway must keep trying its non-blocking form.
+ * The result of sending a blocked command, such as BRPOP, to the primary to wait there:
+ * - `{ reply }`: the primary has run the command.
+ * - `empty`: the gateway cancelled the command while its keys were empty.
+ * - `lapsed`: the command got no element, but that does not prove that its keys are empty. For example, the
+ *   primary cancelled it without checking them.
+ * - `declined`: the primary won't serve the command, so the gateway must poll the keys itself.
  */
 export type RegistrationEnd = { readonly reply: Reply } | 'empty' | 'lapsed' | 'declined';
 
 /**
- * A registration is a blocked command that the gateway has sent to the primary to wait there. This interface
- * links it to the gateway's queue of clients that wait for the result.
+ * When clients block on a command such as BRPOP, the gateway sends the command to the primary to wait there
+ * (a *registration*). The code that manages those clients supplies this object, to learn how the wait ends.
  */
 export interface RegistrationOwner {
   readonly startMs: number;
@@ -53,8 +55,9 @@ export interface RegistrationOwner {
    */
   readonly onEnd: (end: RegistrationEnd) => void;
   /**
-   * If many clients block on an identical command, the gateway registers only some of them on the primary.
-   * This function returns the number of the others, for the primary's count of blocked clients.
+   * Returns how many blocked clients the primary can't see, so that it can include them in its statistics.
+   * For example, if 100 clients wait in `BRPOP jobs 0`, the gateway may send only 16 of these commands to the
+   * primary. The other 84 clients are the extra waiters.
    */
   readonly countExtraWaiters: () => number;
 }
@@ -73,7 +76,8 @@ interface Registration extends RegistrationOwner {
 
 interface Session {
   /**
-   * The id of this series of long polls. It is undefined until the primary assigns it in its first response.
+   * The id under which the primary keeps this gateway's blocked commands from one long poll to the next. It
+   * is undefined until the primary assigns it, in its response to the first poll.
    */
   readonly id: string | undefined;
   pollCount: number;
@@ -93,9 +97,9 @@ const POLL_BYTES = 128 * KIB;
 const COMMAND_BYTES_MAX = 64 * KIB;
 const RETRY_MS = 250;
 /**
- * After a long poll of the primary has failed, the gateway serves newly blocked commands itself for this
- * long, instead of registering them on the primary. If the cluster rejects registrations altogether, the
- * gateway does so for `BACKOFF_MS`.
+ * Normally the gateway sends a command such as BRPOP to the primary, where it waits for an element. After
+ * such a request fails, the gateway sends no new commands that way for this long. Instead it repeatedly tries
+ * them without blocking. If the primary has rejected the request itself, the longer `BACKOFF_MS` applies.
  */
 const AFTER_FAILURE_MS = 1_000;
 const BACKOFF_MS = 10_000;
@@ -109,7 +113,10 @@ const LONE_FAILURES_MAX = 5;
 export class Registrations {
   readonly #dependencies: RegistrationDependencies;
   readonly #registrations = new Map<string, Registration>();
-  /** The blocked commands that the next long polls must carry to the primary, for the first time or again. */
+  /**
+   * The blocked commands, such as BRPOP, that the gateway still has to send to the primary. When the gateway
+   * opens a new session with the primary, it sends all its blocked commands again.
+   */
   #unsent = new Set<Registration>();
   #withdrawals: string[] = [];
   #session: Session = { id: undefined, pollCount: 0, unansweredCount: 0 };
@@ -183,9 +190,10 @@ export class Registrations {
   }: BlockedCommand): Promise<RedisRequest | undefined> {
     const { clock, cluster, queue } = this.#dependencies;
     if (clock.monotonicMs() < this.#backoffEndsMs || sizeOfArgv(argv) > COMMAND_BYTES_MAX) return undefined;
-    // A client may have disconnected while its write to these keys was in flight, and then sent this pop on a
-    // new connection. The pop must not overtake that write. The primary would not enforce this order, so
-    // decline. The gateway then tries non-blocking pops, which it queues behind the write.
+    // Suppose that a client sends LPUSH, disconnects before the reply, and sends BRPOP on a new connection.
+    // The BRPOP must run after the LPUSH, but might reach the primary first. So while such a write is
+    // pending, don't let the pop wait on the primary. The gateway instead tries non-blocking pops, which it
+    // queues behind the write.
     if (dequeues && queue.hasAbandoned(database, keys)) return undefined;
     if (!(await cluster.primaryRoute.isOpen())) return undefined;
     const head = requestHeadOf(database, this.#dependencies, await cluster.allowsPages());
@@ -194,8 +202,9 @@ export class Registrations {
   }
 
   /**
-   * Returns the request of an arbitrary blocked command, from which a long poll copies its common fields. A
-   * poll must have all fields of an ordinary `POST /redis` request, so that older nodes can parse it.
+   * Returns the request of one of the blocked commands, no matter which. The gateway uses it as a template
+   * when it polls the primary for their results, because older nodes can parse a poll only if it has all the
+   * fields of an ordinary `POST /redis` request.
    */
   get #anyRequest(): RedisRequest {
     return this.#registrations.values().next().value!.request!;
@@ -280,9 +289,10 @@ export class Registrations {
   #noteOutcome(id: string, outcome: RegistrationOutcome): void {
     const registration = this.#registrations.get(id);
     if (registration === undefined) return;
-    // A null outcome means that the primary has cancelled the blocked command, as the gateway asked. Normally
-    // the command was waiting until then, so its keys were empty. But the primary cancels a resent command
-    // without checking its keys, so they may hold elements (`lapsed`).
+    // Null confirms that the primary has cancelled a blocked command, such as BLPOP, as the gateway asked.
+    // - If the gateway sent the command once, it was still blocked, so its lists were empty (`empty`).
+    // - If the gateway had to resend it, the primary may have cancelled it before reading the lists. They
+    //   may then hold elements (`lapsed`).
     if (outcome === null) return this.#end(registration, registration.sentCount > 1 ? 'lapsed' : 'empty');
     if ('results' in outcome) {
       const reply = outcome.results[0]![0]!;
@@ -303,9 +313,11 @@ export class Registrations {
   }
 
   /**
-   * Stops polling the primary after a failure, and runs `work` before polling resumes. Blocked commands that
-   * were never sent, or that only read, are handed back for the gateway to serve itself. The others stay
-   * registered, because the primary may have popped an element for them.
+   * Handles a failed poll for the results of blocked commands: pauses polling, and runs `work` meanwhile.
+   *
+   * A command such as BLPOP that was already sent keeps waiting for the primary, which may have popped an
+   * element for it. Unsent commands and pure reads such as XREAD can't lose an element, so the gateway now
+   * runs those itself.
    */
   async #recover(work: () => Promise<void>): Promise<void> {
     this.#isRecovering = true;
@@ -319,9 +331,10 @@ export class Registrations {
   }
 
   /**
-   * Asks the primary, with one request for each blocked command, whether the command has popped an element.
-   * This is the fallback if the primary now runs an older release, which does not support the long polls that
-   * normally report this. Such a primary can still find the answer in its idempotency records.
+   * Finds out which blocked commands, such as BRPOP, have already popped an element. The gateway normally
+   * learns this by long polling, but a new primary may run an older release that does not support those
+   * polls. This method sends one request for each command instead. The primary answers from the results that
+   * it stores for retries (idempotency records).
    */
   async #resolveEach(): Promise<void> {
     const { client, closed } = this.#dependencies;

@@ -1,7 +1,9 @@
 /**
- * Runs the transaction with which a worker, such as Celery's, records a job that it has just popped on
- * another connection. The job is stored nowhere else at that point. So the gateway retries the write through
- * an outage or a lack of space, even if the client disconnects.
+ * A Celery worker pops a job on one connection, and then saves it as "in progress" on another. This module
+ * runs that second write, for Celery and similar libraries.
+ *
+ * Until the write succeeds, the job exists only in the worker's memory. So the gateway keeps retrying while
+ * the cluster is down or out of space, even if the client disconnects.
  */
 import type { Reply, RespVersion } from '../../evaluator/resp/reply.ts';
 import type { Argv } from '../../evaluator/resp/argv.ts';
@@ -18,9 +20,11 @@ interface BlockedClient {
 }
 
 /**
- * Runs the transaction that records a popped job. The client waits without a timeout, until it half-closes
- * its connection or the gateway shuts down. Then the usual command timeout starts. That timeout only ends the
- * client's wait: the gateway keeps retrying the write in the background.
+ * Runs the MULTI block with which a worker, such as Celery's, saves a job that it has just popped. The job is
+ * stored nowhere else, so the gateway keeps retrying the write during an outage.
+ *
+ * The command timeout starts only if the client closes its side of the connection, or the gateway shuts down.
+ * After a timeout the client gets an error, but the retries continue.
  * @throws the errors of `FollowedCalls.insist` and of `Caller.wait`.
  */
 export async function writeTaskNote(

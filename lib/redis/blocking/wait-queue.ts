@@ -1,16 +1,17 @@
 /**
- * The queue of this gateway's clients (*waiters*) that are blocked on the same command.
+ * The queue of this gateway's clients (*waiters*) that are blocked on the same command, such as `BRPOP jobs`.
  *
- * The queue gets replies through *attempts*. An attempt is normally a registration on the primary. If the
- * primary declines it, the gateway polls by running the command without blocking. Attempts belong to the
- * queue, and each popped element goes to the oldest waiter. So a few registrations serve any number of
- * waiters, and most timeouts need no request to the primary.
+ * The queue asks for elements on behalf of all its waiters, and gives each element to the oldest one. So a
+ * few requests (*attempts*) serve any number of waiters, and most waiters can time out without a request to
+ * the primary.
  *
- * The queue cycles through three phases: it registers until the primary declines, then makes non-blocking
- * attempts until one finds nothing, then pauses.
+ * The queue repeats three steps:
+ * 1. It sends the command to the primary, where it waits for an element. This is the normal case.
+ * 2. If the primary declines that, the queue runs the command without blocking, until the keys are empty.
+ * 3. It pauses.
  *
- * Each waiter gets a sequence number, its *ticket*. Tickets tell which waiters had already arrived when the
- * keys were last found empty.
+ * Even with a very short timeout, a waiter should get nil only if the keys were empty at some time after it
+ * arrived. So the queue numbers its waiters (*tickets*), and remembers the last one for which that is known.
  */
 import type { Clock, Timer } from '../../env/time/clock.ts';
 import { type Reply, isErrorReply, isNil, stringsOf } from '../../evaluator/resp/reply.ts';
@@ -36,41 +37,46 @@ export interface WaitQueueHost {
    */
   readonly pauseMs: number;
   /**
-   * Returns true if this queue must not pop yet. Another wait queue may have popped from the same key for a
-   * client that has left. That element must be pushed back first, so that the elements stay in order.
+   * Returns true if the clients in `waitQueue` must not pop yet, because an element may be about to return to
+   * one of their keys. For example, a client in another wait queue has disconnected during `BRPOP jobs 0`. If
+   * a job was popped for it, the gateway must push that job back first, to keep the jobs in order.
    */
   isHeldUp(waitQueue: WaitQueue): boolean;
   /**
-   * Called after each pass of `WaitQueue.balanceSoon`, which answers clients and starts or cancels pops. The
-   * host can then drop a finished queue, and resume other queues that had to wait for this one.
+   * Called each time the queue has started or cancelled pops to match its blocked clients. The gateway then
+   * removes the queue if it has no work left, and resumes any queues that no longer need to wait for it.
    */
   noteBalanced(waitQueue: WaitQueue): void;
   /**
-   * Each client's XREAD first runs separately, to resolve arguments such as `$`. If it finds nothing, this
-   * method moves the client to the queue of all clients that are blocked on the same resolved command.
+   * Moves a client whose XREAD has found no entries on its first try into a shared wait queue. That try has
+   * revealed which id `$` stands for. So the client can now share one request with all clients that wait for
+   * the same entries.
    */
   readmit(waiter: Waiter, command: BlockedCommand, replies: readonly Reply[]): void;
 }
 
 interface Attempt {
   /**
-   * The blocked client for which this pop was started. The primary serves blocking pops in the order in which
-   * their owners arrived. An error goes to the owner, but a popped element goes to the oldest client.
+   * The blocked client for which the gateway started this pop. The earlier this client began to wait, the
+   * earlier the primary serves the pop. If the pop is rejected, this client gets the error. A popped element,
+   * however, goes to whichever client in the queue has waited longest.
    */
   readonly owner: Waiter;
   readonly isNonBlocking: boolean;
   /**
-   * The sequence number of the newest blocked client when this pop was started or, for a blocking pop,
-   * cancelled. If the pop finds no element, the keys were empty after that client arrived. That client and
-   * all older ones may then get nil when they time out.
+   * Tells which clients may time out with nil if this pop finds no element: those whose arrival number is at
+   * most `ticket`. They were already waiting when the keys were found empty, so nil is correct for them.
+   *
+   * It is set to the newest client's number when a non-blocking pop starts, or a blocking pop is cancelled.
    */
   ticket: number;
   withdraw(): void;
 }
 
 /**
- * However many clients wait, a queue normally keeps at most this many blocking pops open on the primary. This
- * is the limit's lowest value: it grows while the primary delivers many elements at once.
+ * When many clients block on the same command, such as `BRPOP jobs 0`, the gateway sends only a limited
+ * number of those pops to the primary at a time. The limit starts at this value, and never falls below it. It
+ * rises, up to `ATTEMPTS_MAX`, when many pops return an element at once.
  */
 const REGISTRATIONS_MIN = 16;
 const ATTEMPTS_MAX = 256;
@@ -88,24 +94,25 @@ export class WaitQueue implements QueueOfWaiter {
    */
   #standing: Attempt[] = [];
   /**
-   * The pop requests that will finish soon: non-blocking pops, and blocking pops that are being cancelled on
-   * the primary.
+   * The pop requests in flight that won't wait for an element to be pushed. They either were sent as
+   * non-blocking pops, or the gateway has asked the primary to cancel them.
    */
   readonly #ending = new Set<Attempt>();
   /** Popped elements that no client was left to receive, in the order in which they were popped. */
   readonly #undelivered: Reply[] = [];
   #isReturning = false;
   /**
-   * True if the gateway is shutting down, and this queue's XREADGROUP client only waits for the result of the
-   * request in flight (see `drain`).
+   * True if the gateway has begun to shut down while this queue's client was blocked in XREADGROUP. That
+   * command can't be undone, so the client stays blocked until the primary has answered the request already
+   * sent.
    */
   #isDraining = false;
   #phase: 'registering' | 'polling' | 'pausing';
   #pauseTimer: Timer | undefined;
   #ticketCount = 0;
   /**
-   * The sequence number of the newest blocked client that had arrived when the keys were last found empty.
-   * Clients up to this number may get a nil reply when they time out.
+   * Blocked clients are numbered in order of arrival. For clients up to this number, a pop has found the keys
+   * empty since they arrived. So the gateway can reply nil at their timeout without checking the keys again.
    */
   #emptyTicket = 0;
   #registrationsMax = REGISTRATIONS_MIN;
@@ -124,7 +131,10 @@ export class WaitQueue implements QueueOfWaiter {
     return this.#waiters.size;
   }
 
-  /** True while an element may have been popped with no client to receive it, and is not pushed back yet. */
+  /**
+   * If a client disconnects while its BRPOP is in flight, the gateway may have to push the popped element
+   * back. True while such a push is pending, or may still become necessary.
+   */
   get isInDoubt(): boolean {
     const mayGoUndelivered =
       this.command.blocking.undo !== undefined && this.#attemptCount > this.#waiters.size;
@@ -190,9 +200,10 @@ export class WaitQueue implements QueueOfWaiter {
   }
 
   /**
-   * Replies nil to blocked clients that have timed out, on two conditions:
-   * - The keys were found empty after the client arrived. Otherwise nil could be the wrong reply.
-   * - Each pop in flight still has a client left to receive its element.
+   * Replies nil to clients whose blocking command, such as BRPOP, has timed out. The reply is delayed while:
+   * - The keys have not been checked since the client blocked. They may hold an element for it.
+   * - As many pops are in flight as clients are blocked, or more. If the client left now, one of these pops
+   *   could return an element that no client would receive.
    */
   #answerExpired(): void {
     const { dequeues, isFirstAttempt } = this.command;
@@ -227,17 +238,17 @@ export class WaitQueue implements QueueOfWaiter {
   }
 
   /**
-   * Cancels blocking pops on the primary that no client needs any more.
+   * Cancels blocking pops on the primary if there are more of them than clients that still want an element.
    *
-   * A timed-out client may get nil only once the keys are known to be empty. If a client is waiting for that,
-   * at least one pop is cancelled, because the primary then reports whether the pop has found anything.
+   * It also cancels a pop if a client has timed out, but the gateway does not know yet whether the keys are
+   * empty. The primary answers the cancellation with the pop's result, which shows whether nil is correct.
    */
   #withdrawAttempts(): void {
     const surplus = this.#standing.length - (this.#waiters.size - this.#expired.size);
     const needsEmptyCheck = this.#expired.size > 0 && this.#ending.size === 0 && this.#standing.length > 0;
     for (let count = Math.max(surplus, Number(needsEmptyCheck)); count > 0; count -= 1) {
-      // Prefer to cancel a pop whose client has timed out or is gone. If there is none, `findIndex` returns
-      // -1, which makes `splice` remove the newest pop.
+      // Cancel a blocking pop whose client has timed out or no longer waits. If there is none, cancel the
+      // newest pop: `index` is then -1, which `splice` takes as the last element.
       const index = this.#standing.findIndex(({ owner }) => owner.isExpired || !this.#waiters.has(owner));
       const registration = this.#standing.splice(index, 1)[0]!;
       registration.ticket = this.#ticketCount;
@@ -314,8 +325,9 @@ export class WaitQueue implements QueueOfWaiter {
   }
 
   /**
-   * Handles a failed attempt to run the blocked command. After a failover, an outage or a full disk, the
-   * client stays blocked.
+   * Handles an error that occurred while the gateway polled the keys of a blocked command, such as BRPOP. The
+   * client receives only permanent errors. After a temporary one, such as an outage or a full disk, the
+   * client stays blocked, and the gateway tries again later.
    */
   #failNonBlocking({ owner }: Attempt, error: unknown): void {
     if (isRefusal(error) && this.#waiters.has(owner)) return owner.reject(error);

@@ -2,13 +2,17 @@
 import type { Reply } from '../../evaluator/resp/reply.ts';
 import type { Alarms, Sleeper } from './alarms.ts';
 
-/** What a waiter needs from its wait queue. */
+/** The methods that a blocked command, such as BRPOP, calls on the queue in which it waits. */
 export interface QueueOfWaiter {
   /**
-   * Handles the waiter's timeout. The queue replies nil as soon as no popped element can be in flight for it.
+   * Call this when a blocked command, such as BRPOP, times out. If a pop for the command is still in flight,
+   * the wait queue delays the nil reply, because that pop may yet return an element.
    */
   expire(waiter: Waiter): void;
-  /** Handles a gateway shutdown. The queue ends the wait as soon as that can't lose an element. */
+  /**
+   * Unblocks the client because the gateway is shutting down. A pop such as BRPOP ends at once. XREADGROUP
+   * first waits for any request in flight, because the primary may already have marked entries as delivered.
+   */
   drain(waiter: Waiter): void;
   remove(waiter: Waiter): void;
 }
@@ -20,7 +24,10 @@ export interface WaitTimes {
   readonly graceMs: number;
 }
 
-/** However short a command's timeout is, the cluster gets this long to report whether there is an element. */
+/**
+ * A command such as `BRPOP jobs 0.001` can time out before the primary has even checked the list. It should
+ * still get an element that is already there. So the gateway gives the primary at least this long to respond.
+ */
 const FIRST_ATTEMPT_MS = 1_000;
 /**
  * The deadlines of blocked commands are rounded up to a multiple of this, so that one timer serves many
@@ -32,12 +39,15 @@ const GRID_TIMEOUT_MS_MIN = 500;
 export class Waiter implements Sleeper {
   readonly startMs: number;
   /**
-   * True if the command's timeout leaves the primary enough time to deliver an element that already exists.
-   * If the primary has delivered none by the timeout, the gateway can assume that the keys are empty, and
-   * reply nil without asking again.
+   * True if the command's timeout is at least `FIRST_ATTEMPT_MS`, as in `BRPOP jobs 5`. That is ample time
+   * for the primary to check the keys. So if the command is still waiting on the primary when it times out,
+   * the gateway may reply nil without asking whether the keys are really empty.
    */
   readonly waitsLong: boolean;
-  /** The wait queue sets this field and `ticket`, the waiter's sequence number in the queue. */
+  /**
+   * The queue in which this blocked client waits. When the queue adds the client, it sets this field, and
+   * stores the client's sequence number in `ticket`.
+   */
   waitQueue!: QueueOfWaiter;
   ticket = 0;
   isExpired = false;
@@ -60,7 +70,7 @@ export class Waiter implements Sleeper {
     if (timeoutMs !== Infinity) alarms.add(this.#alarmMs, this);
   }
 
-  /** Resolves with undefined if the timeout or an interruption has come first. */
+  /** The blocked command's reply. Resolves with undefined if the command times out or its connection ends. */
   get reply(): Promise<Reply | undefined> {
     return this.#result.promise;
   }
@@ -75,13 +85,19 @@ export class Waiter implements Sleeper {
     this.#result.reject(error);
   }
 
-  /** The listener for the `abort` event of the `interrupted` signal. */
+  /**
+   * Ends the blocked command when the client half-closes its connection or the gateway shuts down. The signal
+   * `#interrupted` calls this method, because this object is its `abort` listener.
+   */
   handleEvent(): void {
     if (this.#interrupted.reason === 'drain') this.waitQueue.drain(this);
     else this.resolve(undefined);
   }
 
-  /** Makes the command time out now. It still gets the grace period for a pop that is in flight. */
+  /**
+   * Makes the command time out now. If the primary may already be popping an element for it, the command
+   * still waits briefly for that element before it replies nil.
+   */
   expireAt(nowMs: number): void {
     if (this.isExpired) return;
     this.#alarms.delete(this.#alarmMs, this);

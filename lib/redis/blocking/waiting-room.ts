@@ -30,8 +30,9 @@ export class WaitingRoom implements WaitQueueHost {
   readonly #dependencies: WaitQueueDependencies;
   readonly #alarms: Alarms;
   /**
-   * Maps each queue of blocked clients to its name, by which clients that send an identical command find and
-   * share the queue. The name is undefined if the queue can't be shared, as for XREADGROUP.
+   * All queues of blocked clients, each with its lookup key in `#waitQueues`. Clients that send the same
+   * command, such as `BLPOP jobs 0`, use that key to join the same queue. A queue that clients can't share,
+   * as for XREADGROUP, has no lookup key.
    */
   readonly #names = new Map<WaitQueue, string | undefined>();
   readonly #waitQueues = new Map<string, WaitQueue>();
@@ -64,10 +65,10 @@ export class WaitingRoom implements WaitQueueHost {
     if (interrupted.aborted) return Promise.resolve(undefined);
     const waitQueue = this.#waitQueueOf(command);
     const { timeoutMs, delivers } = command.blocking;
-    // When a command times out, a request to the primary may still be in flight for it. For XREADGROUP
-    // (`delivers`), that request may mark entries as delivered, and after a nil reply they would stay pending
-    // without the client having seen them. So XREADGROUP waits for the response long enough to outlast a
-    // failover.
+    // When a command times out, its request to the primary may still be in flight. The gateway waits up to
+    // `graceMs` for the response before it replies nil. XREADGROUP (`delivers`) waits much longer, enough for
+    // a failover, because the primary may already have assigned entries to the consumer. After a nil reply,
+    // those entries would be pending for a consumer that has never seen them.
     const graceMs = delivers ? this.#dependencies.timeoutMs : GRACE_MS;
     const waiter = new Waiter(
       this.#alarms,
@@ -90,8 +91,9 @@ export class WaitingRoom implements WaitQueueHost {
   }
 
   /**
-   * Waits up to the timeout for popped elements that no client has received to be pushed back. Call this when
-   * no client is blocked.
+   * If a client disconnects during a BRPOP, the gateway pushes back any element that was popped for it. At
+   * shutdown, this method waits up to `timeoutMs` for those pushes, so that the elements are not lost. Call
+   * it only once no client is blocked.
    */
   async close(timeoutMs: number): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
@@ -133,7 +135,10 @@ export class WaitingRoom implements WaitQueueHost {
     return false;
   }
 
-  /** @throws ReplyError if the commands of this gateway would wait for too many keys. */
+  /**
+   * Returns the wait queue for a blocked command such as BRPOP, and creates the queue if necessary.
+   * @throws ReplyError if the gateway's clients would then be blocked on more than `blockedKeysMax` keys.
+   */
   #waitQueueOf(command: BlockedCommand): WaitQueue {
     const name = command.isShared ? command.waitQueueName : undefined;
     const known = name === undefined ? undefined : this.#waitQueues.get(name);

@@ -86,7 +86,11 @@ export class CommandParser {
     return length;
   }
 
-  /** The slow path for parsing a bulk string header. Returns Infinity if the length is not a number. */
+  /**
+   * Parses a bulk string's `$<length>` header if the fast path, `#takePlainHeader`, could not. Returns
+   * undefined if the header is incomplete. For a malformed length it returns Infinity, which the caller
+   * rejects as out of range.
+   */
   #takeUnusualLength(): number | undefined {
     const line = this.#takeLine();
     if (line === undefined) return undefined;

@@ -6,7 +6,10 @@ export type Phase =
   | 'open'
   /** The gateway is shutting down. The connection keeps serving commands until it is idle. */
   | 'draining'
-  /** The client has closed its side without waiting for a reply. All commands that it has sent run. */
+  /**
+   * The client has closed its sending side of the TCP connection. The gateway still runs all the commands
+   * that it has received.
+   */
   | 'half-closed'
   /** The commands that are running finish, and no others start. */
   | 'ending'

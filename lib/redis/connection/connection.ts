@@ -31,8 +31,9 @@ const PIPELINE_BYTES_MAX = MIB;
  */
 const SMALL_BYTES = 16 * KIB;
 /**
- * A client that has stopped sending may still be reading (a TCP half-close), or may be gone. If it is gone,
- * sending it a reply causes a TCP reset. So if no reset arrives within this time, it is still reading.
+ * When a client ends its side of the connection, the gateway can't tell whether the client is gone or still
+ * reads replies. A reply to a client that is gone causes a TCP reset. If no reset arrives within this time
+ * after a reply, the gateway assumes that the client still reads.
  */
 const RESET_MS_MAX = 400;
 /** After a client's socket has closed, the commands that it already sent may keep running for this long. */
@@ -40,8 +41,9 @@ const AFTER_CLOSE_MS = 1_000;
 /** When the gateway closes a connection, the client gets this long to read the remaining replies. */
 const LINGER_MS = 5_000;
 /**
- * During shutdown, a connection is closed when its client is least likely to be sending: this long after a
- * burst of commands, or after being idle for `LONG_IDLE_MS`.
+ * During shutdown, the gateway tries not to close a connection while a command is on its way. So after it has
+ * answered a client's commands, it waits this long, and closes only if no further command has arrived. A
+ * connection that was already idle is closed once it has been idle for `LONG_IDLE_MS`.
  */
 const AFTER_BURST_MS = 5;
 const LONG_IDLE_MS = 1_000;
@@ -63,14 +65,21 @@ export class Connection implements ConnectionControl, MemoryConsumer {
   #phase: Phase = 'open';
   #isServing = false;
   #running: readonly Argv[] = [];
-  /** A pipeline that fails as one transaction is split in half. This stack holds the halves still to run. */
+  /**
+   * The gateway runs pipelined commands together, as one transaction. If that fails without writing, for
+   * example because it is too large, the gateway retries each half of the commands separately. This stack
+   * holds the halves that have not run yet.
+   */
   readonly #halves: (readonly Argv[])[] = [];
   #runningBytes = 0;
-  /** The size of the stored data that the running commands have read. */
+  /** The size of the rows that the running commands have read. It counts as this connection's memory use. */
   #rowBytes = 0;
   /** When the running commands started, or the connection became idle. */
   #startedMs: number;
-  /** When the first reply was sent to a client that had closed its side. */
+  /**
+   * When the gateway first replied after the client had half-closed the connection. If no TCP reset follows
+   * within `RESET_MS_MAX`, the gateway assumes that the client is still reading replies.
+   */
   #halfClosedReplyMs: number | undefined;
   /** Callbacks that send the pub/sub messages which are delayed until the running commands have replied. */
   #heldMessages: (() => void)[] | undefined;
@@ -151,7 +160,8 @@ export class Connection implements ConnectionControl, MemoryConsumer {
   }
 
   /**
-   * Closes the connection once it is idle, so that the client's connection pool notices before reusing it.
+   * Called at shutdown. Keeps serving commands, and closes the connection once it is idle. The client's
+   * connection pool can then discard the connection without a command failing.
    */
   drain(): void {
     this.#apply('drain');
@@ -164,7 +174,10 @@ export class Connection implements ConnectionControl, MemoryConsumer {
     this.quit();
   }
 
-  /** Works like `end`, but leaves the client some time to close its side too. */
+  /**
+   * Closes the gateway's side of the connection once the running commands have finished. Unlike `end`, it
+   * gives the client some time to close its own side before the socket is destroyed.
+   */
   quit(): void {
     this.#apply('end');
     void this.#serve();
@@ -195,8 +208,8 @@ export class Connection implements ConnectionControl, MemoryConsumer {
   evict(reason: string): void {
     this.#dependencies.stats.counts.evictedConnections += 1;
     this.#dependencies.warn(`closed a connection: ${reason}`);
-    // Destroy the socket at once only if the client is not reading. Any other client first gets error replies
-    // for its running commands, because without a reply it would resend them.
+    // A client that is disconnected without a reply may resend its commands, so they could run twice. The
+    // socket therefore stays open for the error replies, unless the client has stopped reading from it.
     if (this.#socket.writableNeedDrain) this.#socket.destroy();
     this.abandon();
   }
@@ -226,9 +239,9 @@ export class Connection implements ConnectionControl, MemoryConsumer {
   }
 
   #onInputEnd(): void {
-    // The socket's `end` and `close` events both call this method, so ignore the second call. The code below
-    // guesses whether the client has timed out from how long it waited before closing, and only the time of
-    // the first event shows that.
+    // The socket's `end` and `close` events both call this method. Ignore the second call, because the code
+    // below needs the time at which the client stopped sending. With the later time, it could wrongly
+    // conclude that the client had waited long for a reply and given up.
     if (this.#phase === 'half-closed') return;
     this.#apply('half-close');
     if (!this.#isServing) return void this.#serve();
@@ -326,7 +339,11 @@ export class Connection implements ConnectionControl, MemoryConsumer {
     return commands;
   }
 
-  /** Runs commands and sends their replies. A pipeline that fails as a whole is split in half for a retry. */
+  /**
+   * Runs commands and sends their replies. Pipelined commands run as one transaction, so one of them can make
+   * all fail, for example by exceeding a size limit. If the failed transaction wrote nothing, the pipeline is
+   * split in half, and each half is retried separately.
+   */
   async #execute(commands: readonly Argv[]): Promise<void> {
     const session = this.#session;
     const { budget, clock } = this.#dependencies;

@@ -11,14 +11,15 @@ import type { Databases } from '../store/databases.ts';
 import type { KeyClaim } from '../transactions/key-queues.ts';
 
 /**
- * A client that closes at least this long after its last byte is assumed to have timed out waiting for a
- * reply. In contrast, `nc` closes its side immediately and keeps reading.
+ * A client that closes its side of the connection may still want its replies: `nc` closes right after
+ * sending, and keeps reading. If a client instead waits at least this long between sending and closing, the
+ * gateway assumes that the client has timed out.
  */
 const WAIT_MS_MIN = 50;
 /**
- * If the running commands have already taken this long when the client closes, the client is assumed to have
- * timed out. This is the only test during a long pipeline, where the time since the client's last byte does
- * not show how long it has waited for a reply.
+ * If a client closes its side of the connection when its current commands have been running this long, the
+ * gateway assumes that the client has timed out. Unlike `WAIT_MS_MIN`, this also works for a long pipeline,
+ * whose client may still be receiving replies long after it sent its last byte.
  */
 const STALL_MS_MIN = 400;
 
@@ -36,8 +37,8 @@ export function hasGivenUp({ lastInputMs, startedMs, closedMs }: CloseTimes): bo
 
 export interface UnansweredCommands {
   /**
-   * The commands that are executing. The gateway already makes later writes of their keys wait for them, so
-   * `claimOf` need not list those keys.
+   * The client's commands that have started, but have no reply yet. The gateway already makes newer writes of
+   * the same keys wait for these commands. Only the commands in `waiting` still need that protection.
    */
   readonly running: readonly Argv[];
   readonly waiting: readonly Argv[];

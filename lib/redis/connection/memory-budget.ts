@@ -44,7 +44,10 @@ export class MemoryBudget {
     this.#enforce(OVERDRAFT_FACTOR * this.bytesMax);
   }
 
-  /** Records a connection's memory use. If the total is far too high, the largest connections are closed. */
+  /**
+   * Records a connection's memory use. If all connections together use more than `OVERDRAFT_FACTOR` times the
+   * budget, this immediately closes those that use the most.
+   */
   note(consumer: MemoryConsumer, bytes: number): void {
     const before = this.#held.get(consumer);
     if (before === undefined) return;

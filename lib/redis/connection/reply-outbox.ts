@@ -16,7 +16,10 @@ export class ReplyOutbox {
   readonly #socket: Socket;
   readonly #backlog: Bytes[] = [];
   #backlogBytes = 0;
-  /** The unsent remainder of partly written replies. It is sent before `#backlog`. */
+  /**
+   * Replies are taken from `#backlog`, joined, and written to the socket in chunks. If the socket fills up
+   * midway, the remaining bytes wait here, and are sent first when it has room again.
+   */
   #rest: Bytes = '';
   /**
    * The size of the queued pub/sub buffers that are shared with other connections. `heldBytes` excludes them,

@@ -25,8 +25,9 @@ interface SharedMessage {
 
 const SHARED_BYTES_MIN = 16 * KIB;
 /**
- * Buffered messages are flushed early when they exceed this size. Each socket copies its messages, so a burst
- * must be written in steps, with a check of the memory limit after each step.
+ * Small pub/sub messages are buffered until the end of the event loop iteration, or until they exceed this
+ * many bytes across all subscribers. The gateway then writes them to the sockets, and checks its memory
+ * limit. Each socket needs its own copy, so writing a whole burst at once could far exceed that limit.
  */
 const PENDING_BYTES_MAX = 4 * MIB;
 
@@ -39,7 +40,7 @@ export class Deliveries {
   /** The subscribers that still had unsent output after the last write to their sockets. */
   readonly #lagging = new Set<Subscriber>();
   readonly #shared = new Set<SharedMessage>();
-  /** The size of the small messages since the last flush, counted for each subscriber. */
+  /** The bytes added to `#pending` since the last flush. A message to ten subscribers counts ten times. */
   #pendingBytes = 0;
   #isFlushDue = false;
 

@@ -12,7 +12,8 @@ import type { Subscriptions } from './subscriptions.ts';
 export interface FeedDependencies {
   readonly clock: Clock;
   /**
-   * A separate cluster client for watches, so that a watch that switches nodes does not redirect reads too.
+   * The cluster client that receives the stream of pub/sub messages. Reads use a different client, so that
+   * they stay on their node when the stream reconnects to another node.
    */
   readonly watchClient: Client;
   readonly cluster: Cluster;
@@ -42,8 +43,8 @@ export class MessageFeed {
   }
 
   /**
-   * True while the gateway streams pub/sub messages from the cluster. A subscriber added now either gets
-   * every later message or is disconnected.
+   * True while the gateway is receiving pub/sub messages from the cluster. A client that subscribes in this
+   * state can't miss a message unnoticed: if the gateway loses messages, it disconnects its subscribers.
    */
   get isRunning(): boolean {
     return this.#isRunning;

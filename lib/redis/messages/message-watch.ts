@@ -20,7 +20,10 @@ export interface MessageWatchOptions {
   /** The log position after which the watch starts. The default is the end of the serving node's log. */
   readonly after?: string | undefined;
   readonly onMessage: (key: string, value: Uint8Array) => void;
-  /** Called once if a running watch can't resume without possibly missing messages. */
+  /**
+   * Called once if the stream of messages breaks, and can't continue where it left off. Messages may have
+   * been missed, and no more will arrive. If the stream never started, `started` rejects instead.
+   */
   readonly onLoss: (error: unknown) => void;
 }
 
@@ -33,9 +36,9 @@ export class MessageWatch {
   #stream = new AbortController();
   #position: string | undefined;
   /**
-   * The log position of the last received changes, or the start position. Unlike `#position`, it does not
-   * advance with the node's heartbeats. If a failover truncates the log before `#position`, the watch tries
-   * to resume from this earlier position.
+   * The log position of the last message received, or the position at which the watch started. `#position`
+   * may be further ahead, because it advances even while no messages arrive. If a failover discards the log
+   * at `#position`, the watch tries to resume from here instead.
    */
   #lastMessagePosition: string | undefined;
   #hasStarted = false;
@@ -50,7 +53,8 @@ export class MessageWatch {
   }
 
   /**
-   * Resolves when a node has accepted the watch. Rejects if the watch fails for good or is stopped before.
+   * Resolves when a node has accepted the request to stream pub/sub messages to this gateway. Rejects if
+   * `stop` is called first, or if the request fails with an error that is not retried.
    */
   get started(): Promise<void> {
     return this.#started.promise;
@@ -88,9 +92,9 @@ export class MessageWatch {
       } catch (error) {
         if (signal.aborted) continue;
         if (error instanceof PositionLost && this.#position !== this.#lastMessagePosition) {
-          // A failover has truncated the log, so the position that the node's last heartbeat reported is
-          // gone. The last message came earlier and may still be in the log, so try to resume from its
-          // position.
+          // The watch tried to resume at a log position that a failover has discarded. That position came
+          // from a heartbeat, after the last pub/sub message. Try the position of that message instead: it
+          // may have survived, and resuming there neither skips nor repeats a message.
           this.#position = this.#lastMessagePosition;
           continue;
         }
@@ -105,8 +109,9 @@ export class MessageWatch {
     const { client, selection } = this.#options;
     const onPosition = (position: string): void => this.#advanceTo(position);
     const batch: Change<Uint8Array>[] = [];
-    // The client library normally requires a node to have reached the latest log position that it has seen.
-    // `at(undefined)` turns that off, because after a change of URLs the position may be another cluster's.
+    // The client library remembers the newest log position that it has seen, and normally reads only from
+    // nodes that have reached it. If the gateway has been given new node URLs, that position may belong to a
+    // different cluster. So `at(undefined)` drops the requirement.
     const changes = client
       .at(undefined)
       .watchBytes({ ...selection, after: this.#position, onPosition, signal });

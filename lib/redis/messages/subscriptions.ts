@@ -105,7 +105,8 @@ export class Subscriptions {
   }
 
   /**
-   * Removes all of a subscriber's subscriptions without confirming them. Buffered messages are still sent.
+   * Unsubscribes a client from all channels and patterns, without sending it `unsubscribe` replies. The
+   * client still gets the messages that are already buffered for it.
    */
   clear(subscriber: Subscriber): void {
     for (const kind of ['channel', 'pattern'] as const) {

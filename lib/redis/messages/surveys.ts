@@ -22,7 +22,10 @@ export interface SurveyDependencies {
   readonly random: Random;
   readonly watchClient: Client;
   readonly cluster: Cluster;
-  /** Returns this gateway's answer to a broadcast question. The answer to an unknown question is empty. */
+  /**
+   * For PUBSUB and CLIENT LIST, a gateway asks all other gateways about their clients. This function returns
+   * this gateway's answer, or an empty array if it does not recognize the question.
+   */
   readonly answer: (question: Argv) => Argv;
   readonly warn: (message: string) => void;
   /** Aborts when the gateway closes. */
@@ -43,7 +46,10 @@ interface OwnSurvey {
   isComplete: boolean;
 }
 
-/** A gateway that does not answer a broadcast question within this time is considered gone. */
+/**
+ * For PUBSUB and CLIENT LIST, a gateway queries all other gateways. It waits this long for their answers, and
+ * assumes that any gateway that has not answered has stopped.
+ */
 const ANSWER_MS = 2_000;
 /** After announcing itself, a new gateway collects answers for this long to discover the other gateways. */
 const INTRODUCTION_MS = 500;
@@ -66,7 +72,10 @@ export class Surveys {
     dependencies.closed.addEventListener('abort', () => this.#membership.abort());
   }
 
-  /** Announces this gateway to the other gateways, and starts answering their questions. */
+  /**
+   * Announces this gateway to the other gateways. From then on, it reports its clients and subscriptions
+   * whenever another gateway needs them to answer CLIENT LIST or PUBSUB.
+   */
   join(): void {
     if (this.#phase === 'idle') this.#start();
   }
@@ -138,8 +147,9 @@ export class Surveys {
   }
 
   /**
-   * Broadcasts a question or an answer. These writes need no ordering, so they don't use the cluster client
-   * that serves Redis commands, and can never delay or fail a command.
+   * Sends a question (for example, for CLIENT LIST) or an answer to all gateways, by writing it to the
+   * cluster's log. Its order relative to other writes does not matter. So it uses a different cluster client
+   * than Redis commands do, and can't delay them or make them fail.
    */
   async #send(notice: Omit<Notice, 'gatewayId'>, options: CallOptions): Promise<void> {
     const { cluster, watchClient } = this.#dependencies;
@@ -185,7 +195,10 @@ export class Surveys {
   }
 }
 
-/** Parses a gateway's broadcast question or answer. Returns undefined if the value is malformed. */
+/**
+ * For PUBSUB and CLIENT LIST, gateways ask each other about their clients. Parses one such question or
+ * answer. Returns undefined if it is malformed.
+ */
 function noticeIn(value: Uint8Array): Notice | undefined {
   try {
     return validated(NOTICE, JSON.parse(Buffer.from(value).toString()));

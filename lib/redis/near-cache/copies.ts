@@ -105,7 +105,8 @@ export class Copies {
   }
 
   /**
-   * Returns the cached version of a key, whether leased yet or not, or undefined if the key is not cached.
+   * Returns the key's version in the cache, or undefined if the key is not cached. The version may be stale
+   * if the primary has not yet agreed to report the key's changes (by granting a lease).
    */
   versionOf(key: string): Version | undefined {
     const copy = this.#copies.get(key);
@@ -113,8 +114,9 @@ export class Copies {
   }
 
   /**
-   * Adds the row's value to a cache entry that has only the metadata of the same version, if the value fits.
-   * Returns whether the cache has that version of the key, with or without its value.
+   * A key may be cached with its metadata but without its value. This method fills in the value from `row`,
+   * if `row` is the same version of the key and is small enough to cache.
+   * @returns false only if the key is not cached, or is cached in a different version.
    */
   complete(key: string, row: Row): boolean {
     const copy = this.#copies.get(key);
@@ -127,7 +129,10 @@ export class Copies {
     return true;
   }
 
-  /** Adds a row, and queues a request for its cache lease. Returns false if the row is too large to cache. */
+  /**
+   * Adds a row to the cache, or returns false if it is too large. The row can't serve reads until the primary
+   * has promised to invalidate it before any write (a cache lease), so this also queues a lease request.
+   */
   add(key: string, row: Row): boolean {
     if (!this.#fits(key, row)) return false;
     this.giveBack(key);
@@ -148,7 +153,10 @@ export class Copies {
     this.#drop(key);
   }
 
-  /** Evicts entries until the cache is within its limits. Recently used entries get a second chance. */
+  /**
+   * Evicts the oldest entries until the cache is within its limits. An entry that is marked as used is not
+   * evicted yet: it loses the mark, and moves to the end of the eviction order.
+   */
   trim(): void {
     const limit = this.#exceededLimit();
     if (limit === undefined) return;
@@ -181,8 +189,9 @@ export class Copies {
       offers.push({ key, position: item?.position ?? null, deadlineMs: item?.deadlineMs ?? null });
       offeredBytes += bytesOf(key, copy.row);
       this.#wantedKeys.delete(key);
-      // If the key was cached before, the release of its old lease may still be waiting to be sent. Cancel
-      // it: a release names only the key, so it would end the new lease, which replaces the old one anyway.
+      // This poll asks the primary for a lease to cache the key. If the gateway was about to give up an older
+      // lease on that key, cancel that message. It names only the key, so it would end the new lease. The
+      // primary replaces the old lease anyway.
       this.#returnedKeys.delete(key);
     }
     const returns = [...this.#returnedKeys].slice(0, POLL_KEYS_MAX);
@@ -191,9 +200,9 @@ export class Copies {
   }
 
   /**
-   * Applies the primary's response to a poll. Cache entries in `lent` have been granted a lease, and may now
-   * serve reads. Entries in `recalls` are invalidated, and are removed. Returns how many of the invalidated
-   * entries had a lease.
+   * Updates the gateway's cache as the primary instructs. The keys in `lent` may now be served from the
+   * cache. The keys in `recalls` are removed from it.
+   * @returns how many of the removed keys the gateway had been allowed to serve.
    */
   apply({ lent, recalls, timeMs, shareBytes = Infinity }: CacheLeaseUpdate): number {
     this.#shareBytes = shareBytes;

@@ -59,7 +59,10 @@ const IDLE_MS = 10_000;
 const PAUSE_MS_MIN = 100;
 const PAUSE_MS_MAX = 5_000;
 const FAILURES_BEFORE_PAUSE = 2;
-/** The statistics keep reporting a cache limit for this long after it was last hit. */
+/**
+ * When something restricts caching, such as a full cache, the gateway's statistics show the reason. They keep
+ * showing it for this long after it last occurred.
+ */
 const LIMIT_SHOWN_MS = 60_000;
 const PENALTY = 'the primary withholds its lease, because writes have waited for this gateway';
 
@@ -166,8 +169,9 @@ export class NearCache {
   }
 
   /**
-   * Drops the key from the cache unless the cached row has the given version. A newly cached row may be
-   * outdated, because the primary sends invalidations for a key only once it has granted a lease on it.
+   * Call this with the `version` that a client has just written. Drops any other version of the key from the
+   * cache. The write itself may not have invalidated the old version: if the key was cached only a moment
+   * ago, the primary may not know yet that the gateway has it.
    */
   keepOnly(key: string, version: Version): void {
     if (this.versionOf(key) !== version) this.#copies.giveBack(key);
@@ -183,8 +187,9 @@ export class NearCache {
   }
 
   /**
-   * Counts a read of the key that bypassed this cache, because the gateway forwarded the commands to the
-   * primary, where they wrote nothing. A key is cached once it has been read often enough.
+   * The gateway caches a key once it has been read often enough. This method adds one to the key's read
+   * count. Call it when the primary has run a transaction on the key that wrote nothing, such as an EVAL that
+   * only calls GET. The cache does not see such reads itself.
    */
   noteReadOnPrimary(key: string): void {
     this.#readCounts.noteWithoutRow(key);
@@ -196,14 +201,17 @@ export class NearCache {
   }
 
   /**
-   * Resets the key's read count, which decides whether to cache it, after this gateway has written the key.
+   * Call this when this gateway has written the key. A key is cached only after enough reads without a write
+   * in between, so this restarts the count of its reads.
    */
   noteWrite(key: string): void {
     this.#readCounts.reset(key);
   }
 
   /**
-   * Clears the cache after the node URLs have changed. The new primary may not know about the cache leases.
+   * Clears the cache. Call this when the gateway is configured with different node URLs. They may belong to
+   * another cluster, whose primary does not know what this gateway has cached, and would send no
+   * invalidations.
    */
   noteMove(): void {
     this.#lastObsoletePoll = this.#pollCount;
@@ -253,8 +261,9 @@ export class NearCache {
     const { clock } = this.#options;
     const isUsed = (): boolean => clock.monotonicMs() - this.#usedMs < IDLE_MS;
     this.#phase = 'polling';
-    // Counts the polls that have failed since the last successful regular poll. The poll that follows a
-    // failure only registers the gateway with the primary again, so its success does not reset the count.
+    // Counts failed polls, to decide when to back off. After a failure, the next poll only registers the
+    // gateway with the primary again. That may succeed even though all other polls fail, so the count is
+    // reset only when one of the other polls succeeds.
     let failureCount = 0;
     const keepsFailing = (): boolean => failureCount >= FAILURES_BEFORE_PAUSE;
     const owesLease = (): boolean => this.#isPenalized && this.#hasLeaseAt(clock.monotonicMs());
@@ -264,14 +273,18 @@ export class NearCache {
       const isAnswered = await this.#poll(wantsLease);
       if (!isAnswered) failureCount += 1;
       else if (!startsOver) failureCount = 0;
-      // A failed poll clears the cache. Send the next poll at once to tell the primary so, because it may be
-      // delaying writes to keys that were cached. Back off only if that poll fails too, or failures recur.
+      // After a failed poll, the gateway empties its cache. The primary does not know that, and may still be
+      // delaying writes to the keys that were cached. So poll again at once to inform it. Pause only if that
+      // poll fails too, or if the regular polls keep failing.
       if (startsOver && (!isAnswered || keepsFailing())) await this.#pause();
       else if (!wantsLease && !isUsed() && this.#phase === 'polling') this.#phase = 'idle';
     }
   }
 
-  /** Polls the primary once, and applies the response. Returns false if all cache leases were lost. */
+  /**
+   * Asks the primary which keys this gateway may cache and which it must drop, and updates the cache. Returns
+   * false if the request was refused or failed, or if the cache was reset or closed in the meantime.
+   */
   async #poll(wantsLease: boolean): Promise<boolean> {
     const { clock } = this.#options;
     if (!wantsLease) this.#leaseEndsMs = -Infinity;
@@ -301,8 +314,9 @@ export class NearCache {
   #send(wantsLease: boolean): Promise<CacheLeaseAnswer> {
     const { borrowerId, name, send } = this.#options;
     const basisId = this.#basisId;
-    // Request no keys in the first poll (the one without a `basisId`). The client library may resend a poll
-    // to another node, and a first poll, unlike later polls, could be accepted by both nodes.
+    // Don't ask to cache any keys in the first poll, which registers this gateway with the primary. If the
+    // client library retries that poll on another node, both nodes could accept it, and grant the same keys.
+    // A later poll carries a `basisId`, so only the node that issued that id accepts it.
     const changes = basisId === undefined ? { offers: [], returns: [] } : this.#copies.takeChanges();
     const hits = this.#counts.hits - this.#reportedHits;
     this.#reportedHits += hits;

@@ -41,9 +41,9 @@ export class ReadCounts {
   }
 
   /**
-   * Counts a read by a command that ran on the primary. The gateway got only the command's reply, so it has
-   * no value to cache. The count therefore stops one short of the threshold, and the next read that does
-   * fetch the value can cache it.
+   * Counts a read towards the number of reads after which the gateway caches a key. Use this if the command
+   * ran on the primary, so that the gateway has no value to cache. Such reads raise the count to at most one
+   * below the required number. The final read must be one that fetches the value.
    */
   noteWithoutRow(key: string): void {
     const slot = this.#claim(key);
@@ -57,9 +57,11 @@ export class ReadCounts {
   }
 
   /**
-   * Call this when a key leaves the cache, through invalidation or eviction. If the key got no hit while it
-   * was cached, it moves one step up in `READS_BEFORE_OFFER`, the number of reads that it needs to be cached
-   * again. If it got at least `PAYING_HITS`, it returns to the minimum.
+   * Call this when a key is invalidated or evicted from the cache. It adjusts how often the key must be read
+   * before the gateway caches it again:
+   * - With no hits, caching the key was wasted. The threshold moves to the next value in
+   *   `READS_BEFORE_OFFER`, for example from 12 reads to 48.
+   * - With at least `PAYING_HITS` hits, caching paid off. The threshold drops to the minimum.
    */
   noteEnd(key: string, hits: number): void {
     const slot = this.#claim(key);
@@ -70,8 +72,10 @@ export class ReadCounts {
   }
 
   /**
-   * Resets a key's read count after a write. Comparing versions does not detect every write: a lock key that
-   * is created and deleted between two reads is missing both times, and so looks unchanged.
+   * Call this when a key is written. It restarts the count of how often the key was read without changing.
+   *
+   * Reads alone can't detect every write. In the sequence GET, SET, DEL, GET on a new key, both GETs find
+   * nothing, so the key seems unchanged.
    */
   reset(key: string): void {
     const slot = this.#slotOf(key);
@@ -89,9 +93,11 @@ export class ReadCounts {
   }
 
   /**
-   * Resets the read count of a changed key. If the old value was read so often that caching it would have
-   * paid off, this also lowers the number of reads that the key needs to be cached. Without that, a few badly
-   * timed writes could raise the number so high that the key is never cached again.
+   * Resets a key's read count, because its value has changed.
+   *
+   * A key is cached once its read count reaches a threshold. The threshold rises when the key is cached but
+   * gets no hits. If the old value was read often, this method lowers the threshold again. Otherwise a few
+   * badly timed writes could keep a popular key out of the cache forever.
    */
   #noteWrite(slot: number): void {
     const wouldHavePaid = this.#reads[slot]! >= READS_BEFORE_OFFER[0] + PAYING_HITS;
@@ -100,8 +106,9 @@ export class ReadCounts {
   }
 
   /**
-   * Returns the key's slot, allocating one if necessary. In a full bucket, a pseudo-random slot is replaced,
-   * so that the same keys don't keep evicting each other.
+   * Returns the hash table slot that counts this key's reads, and assigns one if the key has none. If the
+   * key's bucket is full, the key takes over another key's slot. That slot is chosen pseudo-randomly: with a
+   * fixed choice, two hot keys could keep resetting each other's counts.
    */
   #claim(key: string): number {
     const keyHash = hashOf(key);
@@ -119,7 +126,10 @@ export class ReadCounts {
     return slot;
   }
 
-  /** Returns the key's slot, or else a free slot in its bucket, or undefined if the bucket is full. */
+  /**
+   * Searches the hash bucket that begins at index `start` for a key's counters, and returns their index. If
+   * the key is not there, returns an unused index in the bucket, or undefined if the bucket is full.
+   */
   #slotFor(keyHash: number, start: number): number | undefined {
     let vacantSlot;
     for (let slot = start; slot < start + BUCKET_SLOTS; slot += 1) {
@@ -135,8 +145,9 @@ function hashOf(key: string): number {
 }
 
 /**
- * Returns the first slot of a key's bucket. Among 50,000 keys, two may well share a 32-bit hash, so the key's
- * last characters are hashed again to put colliding keys in different buckets.
+ * Returns the index at which a key's bucket starts in the hash table. The table stores 32-bit hashes instead
+ * of keys, so two keys with the same hash and bucket would share one read count. Equal hashes are a real risk
+ * with 50,000 keys, so the bucket also depends on the key's last characters.
  */
 function bucketOf(key: string, keyHash: number): number {
   return (scatter(mixText(keyHash, key.slice(-KEY_END_LENGTH))) * BUCKET_SLOTS) % SLOT_COUNT;

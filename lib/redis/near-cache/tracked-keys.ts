@@ -14,7 +14,10 @@ export interface KeyTracker {
   invalidate(keys: readonly TrackedKey[]): void;
 }
 
-/** A key under CLIENT TRACKING, until its next invalidation. A later read creates a new `TrackedKey`. */
+/**
+ * A key that clients have read with CLIENT TRACKING on, and may have cached. The gateway discards this object
+ * when it tells the clients to drop the key. The next tracked read of the key creates a new object.
+ */
 export interface TrackedKey {
   readonly storedKey: string;
   /** The key's name as Redis clients see it, without the database prefix. */
@@ -28,9 +31,11 @@ export interface TrackedKey {
 
 const CHECK_INTERVAL_MS = 100;
 /**
- * After a client has cached a key, the gateway waits this long for the primary to agree to report the key's
- * next write (a cache lease). Without a lease by then, it tells the client to drop the key. Up to half of
- * this time can pass before the gateway even asks, because its previous long poll must return first.
+ * With CLIENT TRACKING, the gateway must tell a client when a key that it has read changes. So the gateway
+ * asks the primary to report the key's next write. If the primary has not agreed within this time, the
+ * gateway tells the client to drop the key from its cache.
+ *
+ * The gateway can ask only once its previous request has returned, which may take half of this time.
  */
 const LEASE_WAIT_MS = 400;
 /** A timer can't wait for weeks, so a tracked key with a longer TTL is invalidated early, after this time. */
@@ -62,11 +67,13 @@ export class TrackedKeys {
   }
 
   /**
-   * Call this before a client with CLIENT TRACKING reads the key, and `endRead` afterwards.
-   * @param passesNearCache true if the read is sure to go through the gateway's own cache, which asks the
-   *   primary to report the key's next write.
-   * @returns undefined if the gateway would not learn of that write. The caller must then send the client an
-   *   invalidation, so that it does not keep the value.
+   * Call this before a client with CLIENT TRACKING reads the key, and call `endRead` afterwards.
+   *
+   * The client must be told when the key changes. But the primary reports changes only for the keys in the
+   * gateway's own cache (the near cache).
+   * @param passesNearCache true if this read is certain to go through the near cache, and so adds the key.
+   * @returns undefined if the gateway might miss the key's next change. The caller must then send the client
+   *   an invalidation, so that the client does not keep the value.
    */
   beginRead(storedKey: string, name: Bytes, passesNearCache: boolean): TrackedKey | undefined {
     if (this.#nearCache === undefined) return undefined;
@@ -86,7 +93,10 @@ export class TrackedKeys {
     this.#dropIfUnused(key);
   }
 
-  /** Records that a client has cached the key. `key` must not have been invalidated (the state `ended`). */
+  /**
+   * Records that a client has cached the key, so that it is notified when the key changes. Don't call this if
+   * `key.state` is `ended`: the key has then been invalidated already.
+   */
   hold(key: TrackedKey, tracker: KeyTracker): void {
     if (!key.trackers.has(tracker)) this.bytes += TRACKER_BYTES;
     key.trackers.add(tracker);

@@ -28,8 +28,9 @@ interface Totals {
 
 const WINDOW_MS = 60_000;
 /**
- * The delay before the next report to a node that has rejected a report, as older nodes and proxies do. It is
- * long, because the next report will probably be rejected too.
+ * The gateway regularly sends its statistics to each node. If a node rejects them, the gateway waits this
+ * long before it tries that node again. The wait is long because the cause usually persists: the node runs an
+ * older release, or a proxy blocks the request.
  */
 const REFUSED_MS = 60_000;
 const NO_HITS: HitCounts = { hits: 0, misses: 0 };
@@ -54,7 +55,7 @@ export class GatewayReports {
     }));
   }
 
-  /** Sends a report now, and further ones until the gateway closes. */
+  /** Sends the gateway's statistics to the nodes now, and then periodically until the gateway closes. */
   start(): void {
     const { clock, closed } = this.#dependencies;
     if (closed.aborted) return;

@@ -87,9 +87,9 @@ export async function flushAll(session: Session): Promise<void> {
 }
 
 /**
- * Selects the keys that FLUSHALL deletes in one database. The database's prefix, such as `redis/42/`, may
- * also be the `--prefix` of another gateway. So keys that look like another gateway's are kept, unless the
- * client has selected this database.
+ * Selects the keys that FLUSHALL deletes in one database, and skips those that may belong to another gateway.
+ * For example, the stored key `redis/42/0/x` may be `0/x` in our database 42, or `x` in database 0 of a
+ * gateway with `--prefix redis/42/`. Such a key is deleted only if the client's current database is 42.
  */
 function ownKeysOf({ context, databaseIndex }: Session, index: number): Selection {
   const { prefix } = context.databases.get(index).layout;

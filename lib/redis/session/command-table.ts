@@ -10,8 +10,9 @@ import { SURVEY_COMMANDS } from './survey-commands.ts';
 import { TRANSACTION_COMMANDS } from './transaction-commands.ts';
 
 /**
- * All commands by name. Some, such as BRPOP, are both in `DATA_COMMANDS` and in one of the tables after it.
- * The map keeps the later definition, which is the same except for an added `serve` handler.
+ * All commands by name. Some are defined twice. For example, BRPOP in `DATA_COMMANDS` never waits, as inside
+ * MULTI or Lua. `BLOCKING_COMMANDS` copies that definition, and adds a handler that waits for an element when
+ * BRPOP is sent on its own. `DATA_COMMANDS` must come first, so that such copies replace the originals.
  */
 export const COMMANDS: ReadonlyMap<string, Command> = new Map<string, Command>([
   ...DATA_COMMANDS,

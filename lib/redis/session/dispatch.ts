@@ -65,8 +65,9 @@ export async function executePipeline(
     const commands = pipeline.map((argv) => session.context.scripts.resolve(argv));
     return await session.execute({ commands, isDivisible: true });
   } catch (error) {
-    // The error may apply to only some of the commands (a size limit, a read-only token, a write outage). So
-    // have the pipeline split and retried, unless it may already have written.
+    // One command can make the whole pipeline fail, such as a SET among GETs with a read-only token. Return
+    // undefined, so that the caller retries the commands in smaller groups. But if the pipeline may already
+    // have written, a retry could write twice, so every command gets the error.
     return isUnknownOutcome(error) ? pipeline.map(() => errorReply(session, error)) : undefined;
   }
 }
@@ -106,7 +107,10 @@ function dispatch(session: Session, argv: Argv): Reply | Promise<Reply> {
   return session.execute({ commands: [context.scripts.resolve(argv)] }).then((replies) => replies![0]!);
 }
 
-/** Serves a blocking command, and records the pop and its result for the detection of job-queue workers. */
+/**
+ * Runs a blocking command, such as BRPOP. If it is a pop, the connection is marked as a job-queue worker, so
+ * that the gateway retries its commands during an outage instead of failing them.
+ */
 async function serveBlocking(session: Session, command: Command, argv: Argv): Promise<Reply> {
   const { queueUse, workers, connection } = session;
   const args = argumentsOf(argv);
@@ -172,8 +176,9 @@ function repliesFromCopies(session: Session, commands: readonly Argv[]): Reply[]
     : commands.flatMap((argv) => keysOf(dataCommandOf(argv), argv));
   const copies = database.peek(keys);
   if (copies === undefined) return undefined;
-  // Only GETs of small strings may bypass the evaluator, because the evaluator produces the per-command
-  // WRONGTYPE errors and enforces the limit on reply size.
+  // Fast path: if all commands are GETs of small strings, reply directly with the cached values. Any other
+  // value could cause WRONGTYPE or exceed the reply size limit, so it goes through the evaluator, which
+  // handles those errors.
   const bytesMax = GATEWAY_LIMITS.outputBytesMax / commands.length;
   const isSmallString = (value = ''): boolean => value.length <= bytesMax && typeOf(value) === 'string';
   if (hasOnlyGets && copies.every(({ item }) => isSmallString(item?.value))) {
@@ -197,8 +202,8 @@ function repliesFrom(
   decoder: Rows['decoder'],
 ): Reply[] | undefined {
   const { pageCache, scoreCache } = context;
-  // `isAllowed` and `leafBytes` are dummies, because only writes split collections into pages. Reads need
-  // just `prefix`, which is part of a sorted set's key in `scoreCache`.
+  // Read commands use only `prefix`, which keeps the sorted sets of different databases apart in
+  // `scoreCache`. The other two fields affect only writes, so their values don't matter here.
   const paging = { isAllowed: false, leafBytes: 0, prefix: database.layout.prefix };
   const rows = { items, nowMs: 0, pages: pageCache, isMainThread: true, decoder, scoreCache, paging };
   const { results, missingPages, reports } = evaluate([{ commands }], rows);

@@ -51,7 +51,8 @@ function authenticate(session: Session, args: Argv): Reply {
   }
   const refusal = 'WRONGPASS invalid username-password pair or user is disabled.';
   const user = args.at(-2) ?? 'default';
-  // Check the user name first, so that the hint in the error does not reveal whether the password is right.
+  // An unknown user name gets a different error message than a wrong password. So check the name first:
+  // otherwise that message would reveal that the password was right.
   if (user !== 'default' && user !== 'worker') {
     const hint = 'has only the user "default", and "worker" for job workers: use one of these names, or none';
     // Don't log the user name: if the client's URL lacks the colon, the "name" is really the password.

@@ -8,7 +8,10 @@ import type { Argv } from '../../evaluator/resp/argv.ts';
 import { type Reply, bytesOfText, plainText } from '../../evaluator/resp/reply.ts';
 import type { Session, GatewayContext } from './session.ts';
 
-/** The Redis version that the gateway reports, as Valkey does. Libraries use it to choose their commands. */
+/**
+ * The Redis version that the gateway claims to be. Client libraries read it to decide which commands they can
+ * use. Valkey reports the same number.
+ */
 export const REDIS_VERSION = '7.2.4';
 
 type Fields = Readonly<Record<string, string | number>>;

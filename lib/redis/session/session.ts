@@ -62,10 +62,12 @@ export interface GatewayContext extends WaitQueueDependencies {
   /** If true, every connection is treated as a job-queue worker, as if it had logged in as `worker`. */
   readonly hasOnlyWorkers: boolean;
   /**
-   * The job-queue workers of each database, that is, the connections that have sent blocking pops. Their pops
-   * can earn other connections in the same set a worker's privileges: waiting through outages, and exceeding
-   * a full quota. Connections that logged in as `worker` (`declared`) form a separate set, so that ordinary
-   * connections gain nothing from their pops.
+   * For each database, the connections that have sent a blocking pop such as BRPOP. A worker may pop a job on
+   * one connection and requeue it on another. So after such a pop, the gateway lets some writes of other
+   * connections wait through an outage, or exceed a full quota.
+   *
+   * `declared` has the connections that logged in as `worker`, and `detected` has the rest. They are kept
+   * apart, so that a logged-in worker's pops don't give these privileges to ordinary connections.
    */
   readonly workers: Readonly<Record<'declared' | 'detected', WeakMap<Database, BlockingWorkers>>>;
   readonly stats: GatewayStats;
@@ -75,8 +77,8 @@ export interface GatewayContext extends WaitQueueDependencies {
   /** Logs a warning, unless the same warning was logged recently. */
   readonly warn: (message: string) => void;
   /**
-   * Resolves at the end of this turn of the event loop, when all connections have received their input. They
-   * then continue together, so that Shiplog's client can batch their requests.
+   * Resolves after the event loop has handled the input that is ready on all connections. Commands that await
+   * this resume together, so the gateway can send the GETs of many clients to the cluster in one request.
    */
   readonly untilTurnEnds: () => Promise<void>;
 }
@@ -118,7 +120,10 @@ export interface ConnectionControl extends Outlet {
   readonly addresses: { readonly remote: string; readonly local: string };
   /** Delays pub/sub messages to this connection until the replies to the running commands have been sent. */
   holdMessages(): void;
-  /** Sends a push message immediately, even while `holdMessages` is in effect. */
+  /**
+   * Sends an out-of-band message, such as a CLIENT TRACKING invalidation. It never waits for the replies to
+   * the running commands, as pub/sub messages do after `holdMessages`.
+   */
   pushAtOnce(encoded: Bytes): void;
   quit(): void;
   /**
@@ -159,8 +164,8 @@ export class Session {
   isAuthenticated: boolean;
   user: 'default' | 'worker' = 'default';
   /**
-   * True once the client has sent HELLO or CLIENT SETINFO. The gateway uses this flag to recognize phpredis,
-   * which sends neither, and which hangs after a failed EXEC.
+   * True once the client has sent HELLO or CLIENT SETINFO. A client that has sent neither may be phpredis 5,
+   * which hangs after a failed EXEC unless the gateway closes its connection.
    */
   hasIntroducedItself = false;
   watched = new Map<Bytes, string | undefined>();

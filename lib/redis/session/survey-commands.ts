@@ -14,8 +14,9 @@ export const SURVEY_COMMANDS: Commands = { pubsub: keylessCommand(-2, pubsub) };
 const CLIENT_TYPES = ['normal', 'pubsub', 'master', 'primary', 'replica', 'slave'];
 
 /**
- * Returns this gateway's answer to a PUBSUB or CLIENT LIST query that was broadcast to all gateways. Never
- * change the meaning of a topic, because gateways of different releases query each other.
+ * To answer PUBSUB or CLIENT LIST, a gateway asks all gateways about their clients. This function returns
+ * this gateway's answer. `topic` names the question, such as `channels` for PUBSUB CHANNELS. Never change
+ * what an existing topic means, because the asking gateway may run another release.
  */
 export function answerSurvey(context: GatewayContext, [topic, ...args]: Argv): Argv {
   const { subscriptions } = context;

@@ -46,7 +46,10 @@ export interface TrackingOptions {
   readonly isNoLoop: boolean;
 }
 
-/** The tracking state of the running commands, which `Tracker.begin` returns and `Tracker.end` consumes. */
+/**
+ * What CLIENT TRACKING must remember while a client's commands execute, such as the keys that they read.
+ * `Tracker.begin` returns it before the commands run. Pass it to `Tracker.end` afterwards.
+ */
 export interface TrackedRun {
   /**
    * The commands that execute now. If the client sent EXEC, they are the commands queued since MULTI. The
@@ -55,8 +58,9 @@ export interface TrackedRun {
   readonly commands: readonly Argv[];
   readonly isExec: boolean;
   /**
-   * True for a CLIENT command. As in Redis, a preceding CLIENT CACHING then still applies to the next
-   * command.
+   * True if the running command is CLIENT, with any subcommand. CLIENT CACHING normally affects only the next
+   * command, but as in Redis, CLIENT commands don't count: in `CLIENT CACHING YES`, `CLIENT ID`, `GET k`, it
+   * affects the GET.
    */
   readonly keepsChoice: boolean;
   /** The keys that the commands read, or undefined if tracking does not apply to these commands. */
@@ -87,18 +91,24 @@ interface DueInvalidation {
 interface OwnWrite {
   readonly recorder: WriteRecorder;
   /**
-   * The gateway withholds the client's invalidations while the write runs, but not beyond this time. NOLOOP
-   * must drop those that the client caused itself. The primary does not say who changed a key, so the gateway
-   * can tell only from the write's result.
+   * With NOLOOP, a client should get no invalidations for its own writes. The gateway can tell which those
+   * are only when the write has finished. So it delays the client's invalidations until then, but at most
+   * until this time.
    */
   readonly untilMs: number;
   readonly deferredKeys: Set<string>;
 }
 
 const INVALIDATION_CHANNEL = '__redis__:invalidate';
-/** The interval at which queued invalidations are sent to the client. */
+/**
+ * Some CLIENT TRACKING invalidations are scheduled for later instead of being sent at once. The gateway
+ * checks this often which of them are due, and sends those.
+ */
 const SOON_MS = 100;
-/** With NOLOOP, the longest time that an invalidation is delayed while the client's own write is running. */
+/**
+ * With CLIENT TRACKING NOLOOP, a client gets no invalidations for its own writes. The gateway can recognize
+ * those only once the write has finished. Until then it delays the client's invalidations, at most this long.
+ */
 const OWN_WRITE_MS = 400;
 
 export class Tracker implements KeyTracker {
@@ -109,7 +119,10 @@ export class Tracker implements KeyTracker {
   isRedirectBroken = false;
   readonly #session: TrackingSession;
   readonly #held = new Map<string, { readonly key: TrackedKey; readonly version: Version | undefined }>();
-  /** The invalidations that are still to be sent, by their stored keys. */
+  /**
+   * The invalidation messages that have yet to be sent for this client. They are indexed by the key's name in
+   * the store, which includes the database prefix.
+   */
   readonly #due = new Map<string, DueInvalidation>();
   #ownWrite: OwnWrite | undefined;
   #timer: Timer | undefined;
@@ -134,7 +147,10 @@ export class Tracker implements KeyTracker {
     this.hasCachingChoice = this.isRedirectBroken = false;
   }
 
-  /** Prepares to track the commands' reads. Call this before they run, and `end` before replying. */
+  /**
+   * Prepares CLIENT TRACKING for the keys that these commands will read. Call this method before running the
+   * commands. Afterwards, pass its result to `end()` before sending the replies.
+   */
   begin(sent: readonly Argv[]): TrackedRun {
     const { multi } = this.#session;
     const isExec = multi !== undefined && nameOf(sent[0]!) === 'exec';
@@ -203,10 +219,11 @@ export class Tracker implements KeyTracker {
   #beginReads(commands: readonly Argv[]): Reads {
     const { context, caller, database } = this.#session;
     const reads: Reads = { keys: new Map(), names: new Set(this.#keysOf(commands, 'readonly')) };
-    // Work out whether the reads go through the near cache (the gateway's cache), through which the gateway
-    // learns of changed keys. Writes and blocking commands bypass it, because they run on the primary, and
-    // scripts may too. But if NOLOOP needs to record the commands' writes, the commands run in the gateway,
-    // and read their declared keys through the cache.
+    // For CLIENT TRACKING, the gateway must learn when a key changes. It does so only for keys that were read
+    // through its own cache (the near cache). The commands are sure to read through that cache in two cases:
+    // - None of them writes, blocks or runs a script. Such commands may run on the primary instead.
+    // - The gateway runs them itself, in order to record a NOLOOP client's own writes. Then a script's KEYS
+    //   are read through the cache too.
     const isRecorded = this.#ownWrite !== undefined;
     const passesNearCache =
       isRecorded || !commands.some((argv) => this.#hasFlag(argv, 'write', 'blocking', 'script_runner'));
@@ -235,12 +252,12 @@ export class Tracker implements KeyTracker {
   }
 
   /**
-   * Resumes tracking keys that a NOLOOP client has both read and written. The primary reports only the first
-   * change after the gateway has cached a key, and the client's write was that change. So this method reads
-   * the keys into the gateway's cache again.
+   * With CLIENT TRACKING NOLOOP, a client that reads and writes a key keeps it cached, and must be told of
+   * later changes. But the write has removed the key from the gateway's cache, and the primary reports
+   * changes only for keys in that cache. So this method reads the keys into the gateway's cache again.
    *
-   * Another client may write in between. So an invalidation is queued for each key, and is cancelled only if
-   * the read finds the version that this client wrote.
+   * Another client may change a key before that read. So this method first schedules an invalidation message
+   * for each key. It cancels the message if the read finds the version that this client wrote.
    */
   async #holdWritten(versions: ReadonlyMap<Bytes, Version>): Promise<void> {
     const { context, database } = this.#session;
@@ -273,8 +290,9 @@ export class Tracker implements KeyTracker {
 
   #mayWriteTracked(commands: readonly Argv[]): boolean {
     const { database, multi } = this.#session;
-    // NOLOOP can suppress invalidations only for writes that the gateway evaluates itself. A blocking command
-    // outside MULTI runs on the primary instead, so don't try to record its writes.
+    // With NOLOOP, the gateway records a client's own writes, so that it can skip their invalidations. It can
+    // record only commands that it runs itself. That excludes a blocking command such as BLPOP outside MULTI,
+    // which runs on the primary.
     if (multi === undefined && commands.some((argv) => this.#hasFlag(argv, 'blocking'))) return false;
     const isWritingScript = (argv: Argv): boolean =>
       this.#hasFlag(argv, 'script_runner') && this.#hasFlag(argv, 'write');
@@ -294,8 +312,9 @@ export class Tracker implements KeyTracker {
   }
 
   /**
-   * Implements NOLOOP by dropping the invalidations that the client's own writes caused. Returns the writes,
-   * if they were recorded.
+   * With CLIENT TRACKING NOLOOP, a client gets no invalidations for its own writes. Call this after its
+   * commands have run, to drop those invalidations and send the others. Returns the client's writes by key,
+   * or undefined if the gateway did not record them.
    */
   #endOwnWrite(): WriteRecorder['writes'] | undefined {
     if (this.#ownWrite === undefined) return undefined;
@@ -377,9 +396,10 @@ export class Tracker implements KeyTracker {
 }
 
 /**
- * Returns true if NOLOOP may suppress the invalidation for a client's own write, without also hiding another
- * client's change. That is so if the write does not depend on the old value (`ANY_VERSION`), or if the old
- * value was still the `version` that this client has cached.
+ * With CLIENT TRACKING NOLOOP, a client gets no invalidation for its own write. But it must still learn if
+ * another client changed the key just before. Returns true if the invalidation can safely be dropped:
+ * - the write's result does not depend on the old value (`ANY_VERSION`), or
+ * - the write found the key still at the `version` that the client has cached.
  */
 function hidesNoChange({ before }: RecordedWrite, version: Version | undefined): boolean {
   return before === ANY_VERSION || (before !== undefined && before === version);

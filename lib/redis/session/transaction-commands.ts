@@ -48,9 +48,10 @@ async function execute(session: Session): Promise<Reply> {
   try {
     return (await runQueued(session, multi.commands, watched)) ?? { isNullArray: true };
   } catch (error) {
-    // After a failed EXEC, phpredis 5 still waits for one reply per queued command, unless it sent a
-    // pipeline. Only closing the connection ends that wait. Replying with an array of errors is not an
-    // option, because other clients would take the array for success.
+    // phpredis 5 hangs if EXEC replies with an error: it keeps waiting for one reply per queued command,
+    // unless it sent the transaction as a pipeline. So if the client may be phpredis, close the connection
+    // unless it soon sends another command. Replying with an array of errors won't do, because other clients
+    // would take the array for success.
     const mayBePhpredis = !session.hasIntroducedItself && !multi.isPipelined;
     if (mayBePhpredis && multi.commands.length > 0) session.connection.endUnlessUsed(messageOf(error));
     throw error;

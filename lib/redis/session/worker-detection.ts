@@ -20,24 +20,31 @@ const PUSHES = new Set(['lpush', 'rpush', 'xadd']);
 /** A connection is considered to poll a queue if it has sent two pops within this many recent commands. */
 const POLL_COMMANDS = 64;
 /**
- * A worker moves a job by removing it from one queue and then adding it to another. The addition counts as a
- * move only within this many commands after the removal. Unlike a new job, a move may exceed a full quota.
+ * A full storage quota rejects new jobs, but workers may still move existing jobs, for example with RPOP and
+ * then LPUSH. The gateway treats a push as such a move only if the same connection has removed a job within
+ * this many commands before it.
  */
 const STORE_COMMANDS = 8;
-/** A requeued job may be this many times its original size, because queue libraries add fields to it. */
+/**
+ * A worker that has removed a job from a queue may requeue it even if the quota is full. It may write this
+ * many times the bytes that it removed, because queue libraries add fields to a requeued job.
+ */
 const JOB_GROWTH_FACTOR = 1.5;
 const POPPED_KEYS_MAX = 128;
 const POPPED_KEY_BYTES_MAX = 256;
 /**
- * After popping a job, a worker such as Celery's writes a note that the job is in progress. The gateway
- * expects that write within this time after the pop.
+ * After popping a job, a Celery worker sends a MULTI block that records the job as in progress. If that write
+ * fails, the job can be lost, so the gateway retries it. The gateway recognizes such a block only within this
+ * time after a worker has received a job.
  */
 const NOTE_MS = 2_000;
 const COUNTED_JOBS_MAX = 128;
 /**
- * When a quota is full, some space is reserved for workers that requeue jobs. A connection that was denied
- * this space is treated as a producer of new jobs for this long, and each further denial restarts the period.
- * So a producer that keeps retrying can't use up the workers' space.
+ * When storage is full, workers must still be able to requeue jobs. So each job that a blocking pop delivers
+ * allows one rejected write to be retried in reserved space.
+ *
+ * A connection that asks for such a retry when none is left is probably adding new jobs. It gets no retry
+ * until it has stopped asking for this long. Otherwise it would use up the retries that workers need.
  */
 const SENDER_MS = 10_000;
 
@@ -48,8 +55,10 @@ export class QueueUse {
   readonly #poppedKeys = new Set<Bytes>();
   #commandCount = 0;
   /**
-   * When the connection last popped from a queue, as a value of `#commandCount`. Likewise, `#previousPop`
-   * marks the pop before that, and `#lastRemoval` the last command that actually removed an element.
+   * The connection's commands are numbered by `#commandCount`. These three fields hold the numbers of:
+   * - `#lastPop`: the latest pop, even if it found the queue empty.
+   * - `#previousPop`: the pop before that.
+   * - `#lastRemoval`: the latest command that removed an element from a queue.
    */
   #lastPop = -Infinity;
   #previousPop = -Infinity;
@@ -66,7 +75,11 @@ export class QueueUse {
     return this.hasBlocked || this.#commandCount - this.#previousPop <= POLL_COMMANDS;
   }
 
-  /** Returns true if the writes look like a worker's, and so should wait out an outage instead of failing. */
+  /**
+   * Returns true if these writes should wait for an outage to end instead of failing, because they seem to
+   * come from a job-queue worker. That is so if they include a pop, if the connection has popped before, or
+   * if they look like a Celery worker recording a task.
+   */
   waitsWith(writes: readonly Argv[], workers: BlockingWorkers): boolean {
     return this.#hasPopped || writes.some(isPop) || (workers.arePresent && mayBeTaskNote(writes));
   }
@@ -88,17 +101,18 @@ export class QueueUse {
   }
 
   /**
-   * Records what a finished transaction has removed from queues. The removed bytes raise `#creditBytes`, so
-   * that the connection can requeue the job even if the quota is full. If the primary does not report the
-   * removed size, the allowance is unlimited, because a rejected requeue would lose the job.
+   * A worker that has dequeued a job must be able to store it again even at a full quota, or the job is lost.
+   * So when a transaction has removed jobs, this method lets the connection write extra bytes in proportion
+   * to their size (`#creditBytes`). If their size is unknown, the extra bytes are unlimited.
    */
   noteResult({ dequeue, keys, transaction, removedBytes = Infinity }: Readonly<PendingTransaction>): void {
     if (dequeue === undefined) return;
     if (dequeue !== 'removed') this.notePop(keys);
     if (dequeue === 'asked') return;
-    // Reset the allowance for writing beyond a full quota, unless this removal closely follows another with
-    // no addition in between. Otherwise a rate limiter, which alternately removes and adds elements, could
-    // save up enough allowance for its connection to enqueue a new job beyond the quota.
+    // A connection that removes a job earns `#creditBytes`, so that it can requeue the job even if the quota
+    // is full. Credit adds up only over removals in quick succession, with nothing added in between.
+    // Otherwise a rate limiter that alternates ZREM and ZADD could save up credit, and its connection could
+    // spend that credit on a new job.
     if (this.#hasStoredSinceRemoval || !this.#hasJustRemoved) this.#creditBytes = 0;
     this.#creditBytes += JOB_GROWTH_FACTOR * Math.max(0, removedBytes - storedBytesOf(transaction.commands));
     this.#hasStoredSinceRemoval = false;
@@ -129,16 +143,20 @@ export class QueueUse {
 }
 
 /**
- * Tracks the connections that have sent a blocking pop in one database, and counts the jobs they received.
- * This state is shared, because a worker may pop a job on one connection and store it on another.
+ * Tracks the connections that have sent a blocking pop, such as BRPOP, and counts the jobs that they
+ * received. All connections to a database share one instance, because a worker may pop a job on one
+ * connection and requeue it on another.
  */
 export class BlockingWorkers {
   readonly #clock: Clock;
-  /** Each connection is represented by the signal that aborts when it closes. */
+  /** The open connections that have sent a blocking pop. Each signal aborts when its connection closes. */
   readonly #connections = new Set<AbortSignal>();
   #lastJobMs = -Infinity;
   #jobCount = 0;
-  /** For each connection, the last time at which it was denied the space reserved for job-queue workers. */
+  /**
+   * When `redeemJob` last refused each connection. A recently refused connection is assumed to be adding new
+   * jobs, so it may not use the storage space that is reserved for workers.
+   */
   readonly #refusedMs = new WeakMap<QueueUse, number>();
 
   constructor(clock: Clock) {
@@ -165,9 +183,11 @@ export class BlockingWorkers {
   }
 
   /**
-   * Returns true if a write that was rejected for lack of space may be retried in the space reserved for
-   * job-queue workers. The write might be requeuing a popped job, so one retry is granted for each job that a
-   * blocking pop has delivered in this database.
+   * Call this when a write was rejected for lack of space. Returns true if the gateway may retry it in the
+   * space that is reserved for job-queue workers.
+   *
+   * The write might put back a job that a worker has popped. So each job delivered by a blocking pop, such as
+   * BRPOP, permits one such retry in this database.
    */
   redeemJob(connection: QueueUse): boolean {
     const nowMs = this.#clock.monotonicMs();
@@ -181,7 +201,10 @@ export class BlockingWorkers {
   }
 }
 
-/** Celery records and acknowledges a task with a transaction that changes one hash and one sorted set. */
+/**
+ * Returns true if the commands are one hash write and one sorted-set write. Celery workers send such a pair
+ * to mark a job as in progress (ZADD and HSET), and to acknowledge it (ZREM and HDEL).
+ */
 export function mayBeTaskNote(commands: readonly Argv[]): boolean {
   const hasWriteOf = (table: DataCommands): boolean =>
     commands.some((argv) => table[nameOf(argv)]?.flags.includes('write') === true);

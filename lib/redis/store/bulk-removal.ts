@@ -9,7 +9,8 @@ import type { WritingStep } from '../../protocol/staging-document.ts';
 import type { Database } from './database.ts';
 
 /**
- * Deletes the keys in one batch. A key that is given with a log position is skipped if it has changed since.
+ * Deletes the keys in one atomic write. The caller may pass a key together with the version (log position)
+ * that it has read. Such a key is deleted only if it still has that version.
  */
 export async function removeKeys(
   database: Database,

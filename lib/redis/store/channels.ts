@@ -1,5 +1,7 @@
 /**
- * Turns pub/sub messages into write operations, and tracks the log position of this gateway's latest message.
+ * Pub/sub messages reach subscribers through the cluster's log, so this module turns each message into write
+ * operations. It also remembers the log position of the last message published through this gateway, so that
+ * a command can wait until the gateway has delivered that message.
  */
 import { type BatchCheck, type BatchOperation, comparePositions } from '../../client/index.ts';
 import { ChannelLayout, type Message, type StoredMessage } from '../../evaluator/stored/channel-layout.ts';
@@ -33,7 +35,8 @@ export class Channels {
   }
 
   /**
-   * Advances `publishedPosition`. The position is null if the write was acknowledged before its disk sync.
+   * Records the log position of a write that has published messages, unless a later position is recorded
+   * already. Ignores null, which means that the primary acknowledged the write before it had a position.
    */
   notePublished(position: string | null): void {
     if (position !== null && comparePositions(position, this.#publishedPosition ?? position) >= 0) {

@@ -28,13 +28,13 @@ export interface BreakerDependencies {
 
 const PROBE_PAUSE_MS = 250;
 /**
- * A request may fail up to this long before its timeout, if there is no time left for another retry. The
- * circuit breaker treats such a failure as a full timeout.
+ * The circuit breaker declares an outage once requests have been failing for the command timeout minus this
+ * tolerance. The tolerance is needed because a request gives up early if it has no time left for a retry.
  */
 const EARLY_END_MS = 1_000;
 /**
- * During an outage, one command every `RECHECK_PAUSE_MS` starts a probe and waits this long for it, so that
- * the gateway notices a recovery quickly.
+ * During an outage, commands fail immediately. But once every `RECHECK_PAUSE_MS`, a command first sends a
+ * test request to see whether the cluster is back. It waits at most this long for the response.
  */
 const RECHECK_WAIT_MS = 100;
 const RECHECK_PAUSE_MS = 500;
@@ -82,7 +82,10 @@ export class CircuitBreaker {
     if (this.#outage !== undefined) throw this.#outage;
   }
 
-  /** Starts a probe if no request has succeeded for `idleMs`. */
+  /**
+   * Sends a test request to the cluster if no request has succeeded for `idleMs`, so that even an idle
+   * gateway notices an outage.
+   */
   probeIfIdle(idleMs: number): void {
     if (this.#dependencies.clock.monotonicMs() - this.#servedMs >= idleMs) void this.#probeUntilServed();
   }
@@ -100,9 +103,9 @@ export class CircuitBreaker {
   }
 
   #noteError(startMs: number, error: unknown, isProbe: boolean): void {
-    // A 403 need not mean an outage: the token may just be read-only, or lack access to one database. So
-    // after a forbidden read, send a probe. It reads a key that every valid token may read, and only its
-    // failure counts.
+    // A 403 may mean only that the gateway's access token is read-only, or excludes one database. So if a
+    // read gets a 403, test the token by reading a key that every valid token may read. Count a failure
+    // towards an outage only if that test read (the probe) fails too.
     const isForbiddenRead = this.#subject === 'reads' && isShiplogError(error) && error.status === 403;
     if (isForbiddenRead && !isProbe) void this.#probeUntilServed();
     else if (!isForbiddenRead && isOwnFault(error)) this.#noteServed();
@@ -126,8 +129,9 @@ export class CircuitBreaker {
     this.#doubtSinceMs = Math.min(this.#doubtSinceMs ?? Infinity, Math.max(startMs, this.#servedMs));
     void this.#probeUntilServed();
     const doubtMs = clock.monotonicMs() - this.#doubtSinceMs;
-    // Ignore a configuration error if a request has succeeded since the probe began: the configuration may
-    // have been fixed in the meantime.
+    // If a probe fails because of a wrong URL, CA or token, waiting won't help, so declare an outage at once.
+    // The exception is when another request has succeeded since the probe began: the configuration may have
+    // been fixed by now.
     const isLasting = isProbe && startMs >= this.#servedMs && isMisconfiguration(error);
     if (!isLasting && doubtMs < Math.max(timeoutMs / 2, timeoutMs - EARLY_END_MS)) return;
 

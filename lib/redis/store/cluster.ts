@@ -41,7 +41,10 @@ export type Operation = BatchOperation<string | Uint8Array> | BatchCheck;
 const PROBE_TIMEOUT = '3s';
 /** A gateway without traffic reads a key this often, so that PING and the metrics know of an outage. */
 const IDLE_PROBE_MS = 4_000;
-/** WAIT gives each further replica this long to confirm. */
+/**
+ * To count replicas for WAIT, the gateway repeats a request, and each time requires one more replica to
+ * confirm it. This is the timeout of each repetition.
+ */
 const COPIES_TIMEOUT = '500ms';
 const REPEATS_MAX = 2;
 
@@ -56,7 +59,10 @@ export class Cluster {
   readonly claims = new KeyClaims();
   readonly #client: GatewayClient;
   readonly #routeCheck: RouteCheck;
-  /** The gateway never stores this key, so a check for its absence passes. */
+  /**
+   * A key that the gateway never writes. `countCopies` needs a write request that succeeds but changes
+   * nothing, so it sends only the condition "this key does not exist".
+   */
   readonly #absentKey: string;
   readonly #dependencies: BreakerDependencies;
 
@@ -66,8 +72,8 @@ export class Cluster {
     gatewayPrefix: string,
     dependencies: BreakerDependencies & { readonly warn: (message: string) => void },
   ) {
-    // Health checks use a key in database 0, which the gateway's access token must cover anyway. They never
-    // change the key.
+    // To test whether the cluster serves reads and writes, the gateway sends requests for this key that never
+    // change it. The key is in Redis database 0, so the gateway's access token needs no extra permission.
     const probeKey = `${gatewayPrefix}0/`;
     this.channels = new Channels(gatewayPrefix);
     this.#client = client;
@@ -96,8 +102,9 @@ export class Cluster {
   }
 
   /**
-   * Runs a read, and retries it after `PositionLost`. That error means that the cluster no longer has a write
-   * that this gateway has seen, as after a restore from a backup. Redis clients have no way to handle it.
+   * Runs a read. If the cluster has lost a write that this gateway has seen, for example through a restore
+   * from a backup, the read fails with `PositionLost`. Redis clients can't handle that error, so this method
+   * retries the read, up to `REPEATS_MAX` times.
    */
   async read<Result>(call: (client: GatewayClient) => Promise<Result>): Promise<Result> {
     for (let repeats = 0; ; repeats += 1) {
@@ -110,9 +117,9 @@ export class Cluster {
   }
 
   /**
-   * Returns the cluster's time. The client library usually computes it without a request, so the call does
-   * not go through `reads.run`: the circuit breaker would mistake its success for proof that the cluster is
-   * up.
+   * Returns the cluster's current time. The client library usually computes it without contacting a node, so
+   * a success does not prove that the cluster is up. That is why the result is not reported to the circuit
+   * breaker (`reads`).
    */
   async nowMs(): Promise<number> {
     if (!this.reads.isAvailable) await this.reads.check();
@@ -120,14 +127,18 @@ export class Cluster {
   }
 
   /**
-   * Returns true if the cluster allows large collections to be split into pages. Call this right after
-   * `nowMs` or `primaryRoute.isOpen`: they cache the cluster's status, so that this call needs no request.
+   * Returns true if the cluster allows large collections to be split into pages. The answer comes from the
+   * cluster's status, which is fetched unless it is cached. To avoid that request, call this right after
+   * `nowMs` or `primaryRoute.isOpen`, which both cache the status.
    */
   allowsPages(): Promise<boolean> {
     return this.#client.allowsFormat('pages');
   }
 
-  /** Returns true if all nodes support consumer groups. It uses the same cached status as `allowsPages`. */
+  /**
+   * Returns true if all nodes support the consumer groups of streams. It needs no request if the cluster's
+   * status is already cached.
+   */
   allowsGroups(): Promise<boolean> {
     return this.#client.allMembersKnow('groups');
   }
@@ -155,8 +166,10 @@ export class Cluster {
   }
 
   /**
-   * Sends a batch of operations as one atomic write. If an earlier write to the same keys has an unknown
-   * outcome, the client library first makes sure that it can't be applied after this batch.
+   * Sends a batch of operations as one atomic write.
+   *
+   * An earlier write to the same keys may have timed out, and still be on its way to the primary. The client
+   * library first makes sure that such a write can't arrive late and overwrite this batch.
    * @throws SplitAndRetry if the operations are too many or too large for one batch.
    */
   async write(
@@ -197,19 +210,24 @@ export class Cluster {
     return this.writes.run(() => this.#client.setAlone(key, value, ttl, options)).catch(rethrowForSplit);
   }
 
-  /** Returns how many replicas have confirmed all writes so far. It asks with a batch that writes nothing. */
+  /**
+   * Returns how many replicas have all writes so far, as WAIT does. To find out, it sends write requests that
+   * change nothing, and sees how many replicas acknowledge them.
+   */
   async countCopies(wantedCount: number, options: CallOptions): Promise<number> {
     const checks = [{ check: this.#absentKey, ifAbsent: true }] as const;
     const { ack } = await this.write(checks, options);
     let count = typeof ack === 'number' ? ack : 0;
-    // A write waits only for the configured number of replicas, although more may have the data. So ask for
-    // one more acknowledgement at a time, until a request fails.
+    // The response above confirms only as many replicas as a write is configured to wait for, but more may be
+    // up to date. To count them, repeat the request, and require one more replica each time. Stop at
+    // `wantedCount`, or when a request fails.
     try {
       for (; count < wantedCount; count += 1) {
         await this.#client.batch(checks, { ack: count + 1, timeout: COPIES_TIMEOUT, signal: options.signal });
       }
     } catch (error) {
-      // No further replica has confirmed in time, so the current count is the result.
+      // A ShiplogError is expected here: the request could not get `count + 1` replicas to confirm in time.
+      // So ignore it, and return `count`.
       if (!isShiplogError(error)) throw error;
     }
     return count;
@@ -227,14 +245,18 @@ export class Cluster {
     return this.#client.hasGivenUp(keys);
   }
 
-  /** Resolves when every earlier write to these keys has either been applied, or can no longer be applied. */
+  /**
+   * A write that has timed out or was aborted may still take effect later. This waits until each such write
+   * from this gateway to `keys` has either taken effect, or never can.
+   */
   async resolveInDoubt(
     keys: readonly string[] | { readonly prefix: string },
     options: CallOptions,
   ): Promise<void> {
     if (this.writes.isAvailable) return this.#client.settle(keys, options);
-    // The cluster is not accepting writes. If no write to these keys has an unknown outcome, the call below
-    // needs no request, and succeeds within its 1 ms. Otherwise let the circuit breaker fail fast.
+    // The cluster is not accepting writes, so avoid a long wait. First try with a timeout of 1 ms, which is
+    // enough if the outcomes of all earlier writes to these keys are known. If that fails, the cluster must
+    // be asked, and `writes.check` throws unless the outage has ended.
     await this.#client.settle(keys, { timeout: '1ms' }).catch(async () => {
       await this.writes.check();
       await this.#client.settle(keys, options);
@@ -242,8 +264,11 @@ export class Cluster {
   }
 
   /**
-   * Renews or releases a key reservation with a batch that writes nothing. Errors are ignored: reservations
-   * expire anyway, and correctness depends only on the conditions of each write.
+   * Asks the primary to renew or release this gateway's reservation of some keys. The request is a batch that
+   * writes nothing.
+   *
+   * Errors are safe to ignore. If a release fails, the reservation expires by itself. If a renewal fails,
+   * another gateway may change the keys, but the primary detects that conflict when this gateway commits.
    */
   #changeReservation({ id, key }: GrantedReservation, change: ReservationRequest): void {
     const options = { timeout: PROBE_TIMEOUT, signal: this.#dependencies.closed };

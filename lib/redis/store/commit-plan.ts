@@ -53,10 +53,12 @@ export function planCommit(layout: KeyLayout, rows: Rows, evaluation: Evaluation
     item?.replacedIds?.forEach((id) => replacedKeys.push(layout.pageKey(key, id)));
   }
   const goAhead = inParts(pages, GUARDED_PAGE_BYTES_MAX).length > 1;
-  // Until the commit, nothing references the pages that were uploaded in advance, so the primary may
-  // garbage-collect them. The commit therefore checks that they still exist. Checking the first few is
-  // enough, because the oldest pages are collected first. A primary of an older release would not notice a
-  // missing page by itself, so in that case the commit checks as many pages as fit in the request.
+  // A large write uploads its pages before it commits. Until the commit, those pages seem unused, so the
+  // primary may garbage-collect them. The commit must then fail, so it requires that the first pages still
+  // exist. That is enough, because the primary collects the oldest pages first.
+  //
+  // Current primaries also reject a collection with missing pages by themselves, but release 0.31 does not.
+  // If the primary may be that old, the commit checks as many pages as fit in the request.
   const checkedCount = mayAcceptMissingPages(rows) ? PAGE_OPERATIONS_MAX : COMMAND_LIMITS.partPages;
   const forPages = goAhead
     ? pages.slice(0, checkedCount).map(({ key }): Operation => ({ check: key, ifMatch: '*' }))
@@ -71,9 +73,10 @@ export function planCommit(layout: KeyLayout, rows: Rows, evaluation: Evaluation
 }
 
 /**
- * Returns true if the primary may run release 0.31, which accepts a write of a large collection without
- * verifying that the pages it references exist. `allowsGroups` serves as the version test: it is true only if
- * all nodes support streams' consumer groups, which came after 0.31.
+ * Returns true if the primary may be running release 0.31. That release stores a large collection without
+ * checking that all its pages exist.
+ *
+ * Consumer groups are newer than 0.31. So if all nodes support them (`allowsGroups`), no node runs 0.31.
  */
 function mayAcceptMissingPages({ paging }: Rows): boolean {
   return paging?.allowsGroups !== true;

@@ -15,9 +15,11 @@ export interface ReadRequest {
   readonly keys: Argv;
   readonly needsValues: boolean;
   /**
-   * The read fails if it has more keys than this. A limit above `LIMITS.readKeysMax` (the most keys in one
-   * request) also allows splitting the read into several requests. Otherwise all values must fit one
-   * response.
+   * The read fails if it has more keys than this.
+   *
+   * This number also decides what happens if the values are too large for one response. If it is above
+   * `LIMITS.readKeysMax` (the most keys in one request), the read is split into several requests. Otherwise
+   * the read fails.
    */
   readonly keysMax: number;
   /**
@@ -36,7 +38,10 @@ export interface FetchedRows extends Omit<Rows, 'pages'> {
 
 type Entry = Omit<ReadValue, 'value'> & { readonly value?: Uint8Array };
 
-/** Says how many keys one request reads, and whether that number may shrink if their values are too large. */
+/**
+ * How to split a read of many keys into requests of `size` keys each. If `mayShrink` is true, a request that
+ * fails as too large is retried with half as many keys.
+ */
 interface Parts {
   readonly size: number;
   readonly mayShrink: boolean;

@@ -34,9 +34,12 @@ export class Databases {
   }
 
   /**
-   * Returns true if a key that appears to be in database `index` may belong to another gateway. For example,
-   * `redis/42/0/x` is the key `0/x` in database 42, but also the key `x` in database 0 of a gateway with the
-   * prefix `redis/42/`. Such a gateway may exist, because releases up to 0.30 had only 16 databases.
+   * Returns true if the key may belong to a gateway with another prefix, so that FLUSHALL should spare it.
+   * For example, the stored key `redis/42/0/x` has two meanings:
+   * - With the prefix `redis/`, it is the key `0/x` in database 42.
+   * - With the prefix `redis/42/`, it is the key `x` in database 0.
+   *
+   * Both prefixes may be in use, because they don't clash in releases up to 0.30, which have 16 databases.
    */
   mayBeNeighbours(index: number, storedKey: string): boolean {
     if (index < USUAL_COUNT) return false;

@@ -1,11 +1,12 @@
 /**
- * A lock on keys within the gateway. The gateway commits transactions in groups, and a group may ask the
- * primary to reserve a key, which makes other writers of the key wait. The lock lets only one group at a time
- * do so. Two groups can write the same key concurrently if a script has not declared it in KEYS.
+ * A lock on keys within one gateway. A group of transactions takes it before it reserves the keys on the
+ * primary, so that only one of the gateway's groups reserves a key at a time.
  *
- * Without the lock, two groups could deadlock until the reservation expires. Suppose that A has reserved a
- * key, and B's write of it is waiting on the primary. A then can't send its own write, because the client
- * library sends the writes of a key in order, and B's has not finished.
+ * Two groups, A and B, can write the same key concurrently if a script has not declared it in KEYS. Without
+ * the lock, they could deadlock until the reservation expires:
+ * 1. A reserves the key, so the primary makes other writers wait for A's write.
+ * 2. B sends its write, which waits on the primary.
+ * 3. A's write waits in the gateway for B's, because the client library sends the writes of a key in order.
  */
 export interface Claim {
   /** Resolves when earlier locks on the keys are released. Undefined if none of the keys was locked. */

@@ -13,7 +13,8 @@ import type { Database } from './database.ts';
 import { START, type ScanCursors, type ScanPoint } from './scan-cursors.ts';
 
 /**
- * Lets the caller of a key listing wrap each page request, and account for the memory of the collected keys.
+ * Callbacks that apply a client's timeout and memory accounting to SCAN and KEYS. `read` runs each request
+ * for more keys. `hold` receives the total size of the keys that KEYS has collected so far.
  */
 export interface ListingReader {
   read<Result>(start: (options: CallOptions) => Promise<Result>): Promise<Result>;
@@ -72,8 +73,9 @@ export class KeyScans {
     const { database, glob, type } = filter;
     const { layout } = database;
     const prefix = isHashed ? layout.hashedPrefix : layout.prefix + glob.prefix;
-    // Fetch values only if needed: they hold a key's type, and the original name of a key stored under a
-    // hash.
+    // Listing keys needs their values in only two cases:
+    // - `SCAN ... TYPE` filters by type, and the type is stored in the value.
+    // - A long or binary key is stored under its SHA-256, and its real name is stored in the value.
     const values = isHashed || type !== undefined ? ({ values: true, bytes: 'base64' } as const) : {};
     const page = await database.page({ prefix, ...values, after, limit: PAGE_KEYS, ...options });
     const keys: Bytes[] = [];

@@ -48,8 +48,8 @@ export class KeyspaceCensus {
   async #refresh(): Promise<void> {
     const startMs = this.#clock.monotonicMs();
     this.#dueMs = Infinity;
-    // After an error, keep the previous key counts instead of failing INFO: the access token may not cover
-    // every database, and INFO reports an outage elsewhere.
+    // INFO must still work if the cluster is down, or the gateway's access token can't read every database.
+    // So if a request below fails, reuse the previous list of databases or the previous key count.
     const indexes = await this.#databases.usedIndexes({}).catch(() => [...this.#counts.keys()]);
     const counts = new Map<number, KeyspaceCount>();
     let hasCounted = false;

@@ -1,8 +1,8 @@
 import { isShiplogError } from '../../client/index.ts';
 
 /**
- * A correctly configured proxy may return these statuses if its nodes are down or busy, or a request is too
- * large.
+ * An HTTP 4xx status from a proxy usually means that the gateway is misconfigured. These statuses are the
+ * exceptions: a proxy may return them when the nodes are down or busy, or when a request is too large.
  */
 const TRANSIENT_PROXY_STATUSES = new Set([404, 408, 413, 429]);
 

@@ -28,8 +28,9 @@ export class PageCache {
   }
 
   /**
-   * Records the pages that a write to a collection has made obsolete, and evicts all but the most recent of
-   * them. A frequently written collection would otherwise fill the cache with obsolete pages.
+   * Call this with the pages that a write has replaced, so that obsolete pages don't fill the cache. The last
+   * `REPLACED_PAGES_MAX` replaced pages stay cached for reads that are still in progress. Older ones are
+   * evicted.
    */
   noteReplaced(ids: readonly string[]): void {
     this.#replacedIds.push(...ids);

@@ -41,8 +41,9 @@ export class PrimaryRoute {
 
   /**
    * Returns true if the gateway should send transactions to the primary instead of evaluating them itself.
-   * Returns false while writes to the cluster are failing: a transaction may turn out to write nothing, and
-   * can then still succeed in the gateway.
+   *
+   * Returns false while the cluster is failing writes. Some write commands only need to read, such as SET NX
+   * on an existing key, and the gateway can still answer those itself.
    */
   async isOpen(): Promise<boolean> {
     if (this.#writes.isInDoubt || this.#clock.monotonicMs() < this.#backoffEndsMs) return false;
@@ -59,8 +60,8 @@ export class PrimaryRoute {
     const response = await this.#writes
       .run(() => this.#client.runRedis(body, terms, options))
       .catch((error: unknown) => {
-        // Writes may be failing only because a proxy has stopped forwarding `POST /redis`. Forget that this
-        // endpoint has worked, so that it is tested again before the next transaction is sent to it.
+        // The cluster may be healthy, while a proxy in front of it has begun to block `POST /redis`. So if
+        // writes are failing, test that endpoint again before sending it another transaction.
         if (this.#writes.isInDoubt) this.#check.forget();
         if (error instanceof OutcomeUnknown || !isShiplogError(error)) throw error;
         if (error.code.endsWith('too-large')) return declined('too-large');

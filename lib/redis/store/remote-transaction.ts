@@ -41,22 +41,28 @@ export class RemoteTransaction {
   }
 
   /**
-   * The field to add to a write request so that it commits this transaction. The primary then applies the
-   * request's operations atomically with the deletes that the last call of `stage` has uploaded.
+   * To commit this transaction, send this value with a write request. The primary then does two things
+   * atomically: it applies the request's writes, and it deletes the keys that the latest `stage` call has
+   * marked for deletion.
    */
   get commitStep(): WritingStep {
     return { id: this.#id, step: 'commit', attempt: this.#attempt, partCount: this.#partCount };
   }
 
-  /** The request field that lets a write batch change keys which this transaction has locked. */
+  /**
+   * Writes to the keys that this transaction has locked normally have to wait. To let a write through without
+   * committing the transaction, send this value in the request's `transaction` field.
+   */
   get writeStep(): WritingStep {
     return { id: this.#id, step: 'write' };
   }
 
   /**
-   * Uploads the keys that a script has used to the primary in chunks (`parts`), and locks them there. If the
-   * script runs again after a conflict, call this again: the new upload replaces the old one, but the keys of
-   * both stay locked.
+   * Asks the primary to lock the keys that a script has used, and tells it which of them to delete at the
+   * commit. Each element of `parts` is sent as one request.
+   *
+   * Call this after each run of the script. Only the deletes of the last call are committed, but the keys of
+   * earlier calls stay locked.
    * @returns the keys that have changed since the script read them.
    */
   async stage(parts: readonly KeyPart[]): Promise<Bytes[]> {
@@ -91,8 +97,9 @@ export class RemoteTransaction {
     const waitEndMs = clock.monotonicMs() + STAGING_MS_MAX;
     for (;;) {
       const { changed = [], isBlocked = false } = await database.cluster.stage(step, operations, call);
-      // Keep the Redis client's command from timing out while it waits for another transaction's locks, but
-      // only for `STAGING_MS_MAX`. After that, the command times out, which aborts this loop.
+      // Another transaction may have locked the keys. While waiting for it, keep restarting the timeout of
+      // the Redis client's command. Stop doing so after `STAGING_MS_MAX`, so that the command times out and
+      // this loop ends.
       if (clock.monotonicMs() < waitEndMs) noteProgress();
       if (!isBlocked) return changed;
       await sleep(clock, BLOCKED_RETRY_MS, call.signal);

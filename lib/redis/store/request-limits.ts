@@ -1,4 +1,7 @@
-/** Refuses work that is too large for one request, with the error that makes its caller split it. */
+/**
+ * Checks that commands don't need more keys or bytes than one request to the cluster allows. If they do, the
+ * checks throw `SplitAndRetry`, which tells the caller to retry the work in smaller pieces.
+ */
 import { isShiplogError } from '../../client/index.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import { bytesOfText } from '../../evaluator/resp/reply.ts';
@@ -20,7 +23,10 @@ export function isTooLarge(error: unknown): error is Error {
   return isShiplogError(error) && error.code.endsWith('too-large');
 }
 
-/** Rethrows an error of Shiplog's client. A node's refusal of a request's size becomes `SplitAndRetry`. */
+/**
+ * Rethrows the error of a request to a node. A "too large" error is thrown as `SplitAndRetry`, which tells
+ * the caller that a retry with fewer commands or keys may succeed.
+ */
 export function rethrowForSplit(error: unknown): never {
   if (!isTooLarge(error)) throw error;
   throw new SplitAndRetry(bytesOfText(`ERR nothing was written: ${error.message}`), { cause: error });

@@ -5,7 +5,10 @@
 import type { RouteState } from '../../client/gateway-client.ts';
 import type { Clock } from '../../env/time/clock.ts';
 
-/** Unless `POST /redis` was reachable through every node URL, the gateway probes again after this time. */
+/**
+ * The gateway tests whether `POST /redis` works at each node's URL. If a URL blocks the request or is
+ * unreachable, the gateway repeats the test after this time.
+ */
 const RECHECK_MS = 10_000;
 /**
  * Commands wait this long for the first check of whether the primary is reachable at `POST /redis`. If the
@@ -19,7 +22,10 @@ export class RouteCheck {
   /** Whether `POST /redis` is usable. Undefined until a probe has reached a node. */
   #isPassed: boolean | undefined;
   #dueMs = -Infinity;
-  /** Resolves when the running probe has ended, or has taken too long to wait for. */
+  /**
+   * Set while the gateway tests whether it can reach the nodes at `POST /redis`. Resolves when the test ends,
+   * or after `WAIT_MS` at the latest.
+   */
   #probing: Promise<void> | undefined;
 
   constructor(probe: () => Promise<readonly RouteState[]>, clock: Clock) {
@@ -28,8 +34,8 @@ export class RouteCheck {
   }
 
   /**
-   * Returns true if `POST /redis` is usable. It starts a probe if one is due, and uses the last result
-   * meanwhile.
+   * Returns true if the last test showed that the gateway can send commands to the nodes at `POST /redis`. If
+   * a new test is due, it starts in the background. The call waits for it only if there is no earlier result.
    */
   async isPassed(): Promise<boolean> {
     if (this.#clock.monotonicMs() >= this.#dueMs) this.#probing ??= this.#startProbe();
@@ -60,7 +66,8 @@ export class RouteCheck {
     // If no node was reachable, it is still unknown whether `POST /redis` works. Cache no result, so that the
     // next command probes again.
     if (states.every((state) => state === 'unreachable')) return;
-    // A retry may go to any URL, so `POST /redis` is unusable if even one URL blocks it.
+    // A proxy in front of a node may block `POST /redis`. The gateway then avoids this route on all nodes,
+    // because a retry could go to any of them.
     this.#isPassed = !states.includes('closed');
     const isCertain = states.every((state) => state === 'open');
     this.#dueMs = isCertain ? Infinity : this.#clock.monotonicMs() + RECHECK_MS;

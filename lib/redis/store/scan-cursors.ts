@@ -15,7 +15,7 @@ import type { Cluster } from './cluster.ts';
 
 export interface ScanPoint {
   readonly isHashed: boolean;
-  /** The last stored key of the previous page. */
+  /** SCAN continues after this key. It is the name under which the cluster stores the key. */
   readonly after?: string;
 }
 
@@ -71,9 +71,9 @@ export class ScanCursors {
     if (!/^\d{1,20}$/.test(cursor)) throw invalidCursor();
     const point = this.#recent.peek(cursor) ?? (await this.#readPoint(cursor, options));
     if (point !== undefined) return point;
-    // The cursor is unknown, perhaps because a flush has deleted its stored position. Restart the scan, which
-    // is allowed because SCAN may return duplicates. But fail if positions can't be stored: no gateway would
-    // know another's cursors, so a client that alternates between gateways would restart forever.
+    // Gateways share their SCAN cursors by storing them as keys. This cursor's key is missing, so restart the
+    // scan: SCAN is allowed to return duplicates. But fail if this gateway can't store cursors. A client that
+    // alternates between such gateways would otherwise restart its scan forever.
     if (this.#canStore) return START;
     throw invalidCursor();
   }

@@ -32,9 +32,9 @@ export class SequenceSupport {
   }
 
   /**
-   * Call this for each value that the gateway computes and writes itself. Commands that it forwards to the
-   * primary for execution need no check: the primary declines them while any node is too old for lists and
-   * streams.
+   * Logs a warning if `value` is a list or a stream, and some node's release is too old for these types. It
+   * checks the nodes at most once a minute. Call it for each value that the gateway itself computes and
+   * writes.
    */
   noteStored(value: Bytes): void {
     if (!isSequenceType(typeOf(value)) || this.#clock.monotonicMs() < this.#dueMs) return;
@@ -44,8 +44,8 @@ export class SequenceSupport {
 }
 
 /**
- * Returns true if a node's status shows that some node is too old for lists and streams. It tests support for
- * the route `POST /redis`, which came in the same release as these types.
+ * Returns true if this status shows that a node of the cluster is too old for lists and streams. Those types
+ * came in the same release as `POST /redis`, so a node without that route is too old.
  */
 function showsOlderNode({ hasRedisRoute, lowestWriteLevel = Infinity }: StatusFacts): boolean {
   return hasRedisRoute !== true || lowestWriteLevel < WRITE_KINDS.redisCalls.level;

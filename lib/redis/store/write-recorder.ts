@@ -17,21 +17,27 @@ type GuardedOperation = Partial<Record<'set' | 'touch' | 'del' | 'ifMatch', stri
 
 export const ANY_VERSION = '*';
 /**
- * The key of the recorder in request options. It is a symbol, because the client library warns of unknown
- * names.
+ * The property that attaches a `WriteRecorder` to a request's options. The options are passed on to the
+ * client library, which would warn of an unknown option if the property were a string instead of a symbol.
  */
 export const RECORDER = Symbol('recorder');
 
 export class WriteRecorder {
-  /** The writes by their stored keys. An unknown version is undefined. */
+  /**
+   * Maps each key that the client has written to the key's versions before and after the write. A version is
+   * undefined if the gateway does not know it. The keys are in their stored form, with the database's prefix.
+   */
   readonly writes = new Map<string, RecordedWrite>();
   /**
-   * Set when the gateway starts to run the client's commands with this recorder. If it stays false, an empty
-   * `writes` does not prove that the client wrote nothing.
+   * True once the gateway has begun to record the client's writes here. If false, ignore `writes`: the
+   * client's commands may have run without being recorded.
    */
   isAttached = false;
 
-  /** Takes note of a batch that the gateway has evaluated, and the primary has applied. */
+  /**
+   * Records the old and the new version of each key that `operations` have written. `results` is the
+   * primary's response, with one entry for each operation.
+   */
   record(operations: readonly GuardedOperation[], { results }: BatchWritten): void {
     for (const [index, { set, touch, del, ifAbsent, ifMatch = ANY_VERSION }] of operations.entries()) {
       const key = set ?? touch ?? del;

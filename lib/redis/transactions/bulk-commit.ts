@@ -1,10 +1,13 @@
 /**
- * Commits a script that has used more keys than the primary accepts in one write request (a batch).
+ * Commits a Lua script that has used more keys than fit into one write request, for example to clear a cache.
  *
- * The gateway uploads (*stages*) all keys to the primary, which locks them and reports those that have
- * changed. If any has, the script runs again with the locks held, so it succeeds even on busy keys. A final
- * batch commits everything. If the nodes are too old for staging, or the writes exceed a log frame, the
- * gateway deletes the keys in several batches instead, which is not atomic.
+ * 1. The gateway uploads (*stages*) the names of the keys in several requests. The primary locks the keys.
+ * 2. If a key has changed since the script read it, the gateway runs the script again. The keys stay locked,
+ *    so other clients can't change them a second time.
+ * 3. A final request commits all the script's writes atomically.
+ *
+ * This is impossible if a node's release is too old, or if the writes don't fit into one log record. The
+ * gateway then spreads the script's deletes over several commits, so the script is not atomic.
  */
 import { isShiplogError } from '../../base/errors.ts';
 import type { CallOptions } from '../../client/index.ts';
@@ -29,7 +32,7 @@ export interface BulkCommitOptions {
   readonly reservation: GroupReservation;
   readonly call: CallOptions;
   readonly noteProgress: () => void;
-  /** Receives the keys that the next attempt has to read again. */
+  /** Called with the keys that changed after the script had read them. Its next run must read them again. */
   readonly onChanged: (keys: readonly Bytes[]) => void;
 }
 
@@ -52,17 +55,18 @@ export class BulkCommit {
   }
 
   /**
-   * Commits the script's writes. Returns false if a key has changed, so that the script has to run again.
-   * @throws PreconditionFailed, which also means that a key has changed; other errors of the client library.
+   * Commits the script's writes, unless a key has changed since the script read it. In that case the method
+   * either returns false or throws `PreconditionFailed`. Both mean that the script has to run again.
+   * @throws PreconditionFailed; other errors of the client library.
    */
   async commit(rows: FetchedRows, evaluation: BulkEvaluation): Promise<boolean> {
     const { cluster } = this.#options.dependencies;
     if (!(await cluster.allowsStaging())) return this.#commitWithoutLocks(rows, evaluation);
     if (changesLog(evaluation)) return this.#commitWithLocks(rows, evaluation);
 
-    // The script has only read. Locking its keys makes the reads atomic, but needs write access to the
-    // primary. If the gateway has no such access, accept the script's result without locks, and log a
-    // warning.
+    // The script wrote nothing, but its keys were read in several requests, and may have changed in between.
+    // To rule that out, have the primary lock and check them. That requires write access to the primary.
+    // Without it, return the script's result unchecked, and log a warning.
     try {
       if (cluster.writes.isAvailable) return await this.#commitWithLocks(rows, evaluation);
     } catch (error) {
@@ -83,15 +87,17 @@ export class BulkCommit {
     const { pending, dependencies, call, onChanged } = this.#options;
     const { reads, writes, bulk } = evaluation;
     const transaction = (this.#transaction ??= await this.#begin());
-    // `reads` has the keys that fit into the final commit request, and `bulk` has the rest. The final request
-    // carries its own writes, so upload its keys without writes here, only to have them checked and locked.
+    // Before the commit, the primary must lock the script's keys and check that they are unchanged, so upload
+    // them all. The keys in `bulk` are uploaded with their writes. The keys in `reads` are uploaded without,
+    // because their writes follow in the commit request.
     const batchParts = keyPartsOf(reads.keys(), rows.items, { reads, writes: new Map() });
     const changedKeys = await transaction.stage([...batchParts, ...bulk.parts]);
     onChanged(changedKeys);
     if (changedKeys.length > 0) return false;
 
-    // Locks stop other writers, but a locked key can still expire. So each key that the script has read and
-    // then set keeps its version check in the commit: its new value may be derived from an expired one.
+    // A key can expire even while it is locked. Suppose that the script has read a counter as 5 and set it to
+    // 6. If the counter has expired since, 6 is wrong. So the commit checks once more that each key that the
+    // script both read and set is unchanged.
     const conditions = new Map(reads.entries().filter(([key]) => writes.get(key) !== undefined));
     const lastBatch = await this.#prepareLastBatch(rows, { ...evaluation, reads: conditions });
     const terms = { role: pending.role, transaction: transaction.commitStep };
@@ -114,9 +120,11 @@ export class BulkCommit {
   }
 
   /**
-   * Opens a multi-request transaction on the primary. It first resolves this gateway's earlier writes to the
-   * database whose outcome is unknown. Doing that after locking keys could deadlock: the transaction would
-   * wait for a write that is itself waiting for one of the locks.
+   * Opens a transaction that spans several requests to the primary.
+   *
+   * An earlier write of this gateway may have timed out, but still be in progress. This method first makes
+   * sure that such writes have either finished or can no longer take effect. Waiting for them later could
+   * deadlock, because they may need a key that the transaction has locked by then.
    */
   async #begin(): Promise<RemoteTransaction> {
     const { pending, dependencies, call, noteProgress } = this.#options;

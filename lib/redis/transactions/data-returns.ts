@@ -1,10 +1,13 @@
 /**
- * Predicts which transactions will both write and return stored data, from what the same kind of transaction
- * did last time. A transaction's *kind* is the list of its command names and script hashes.
+ * Predicts which transactions the primary will refuse to run, so that the gateway can run them itself without
+ * a wasted round trip.
  *
- * The primary declines such transactions (except those that remove members, such as pops): it logs the
- * replies of writes to answer retries, so the returned data would be copied into the log. The prediction lets
- * the gateway run them itself at once, which saves a round trip.
+ * The primary refuses a transaction that both writes and returns stored data, such as GET plus EXPIRE. It
+ * logs the replies of writes in order to answer retries, so the data would be copied into the log.
+ * Transactions that remove members, such as pops, are exempt.
+ *
+ * A transaction is expected to behave like the last one of the same *kind*, that is, with the same command
+ * names and script hashes.
  */
 import { nameOf } from '../../evaluator/commands/command.ts';
 import { type ScriptCache, isEval } from '../../evaluator/lua/script-cache.ts';
@@ -16,8 +19,9 @@ const NAMES_MAX = 16;
 export class DataReturns {
   readonly #scripts: ScriptCache;
   /**
-   * The command sequences that last time both wrote and returned stored data, oldest first. The primary
-   * refuses to run such transactions, so the gateway runs them itself.
+   * The kinds of transactions whose last run wrote a key and also replied with stored data, such as a GETSET
+   * that returned a large value. A kind is a list of command names and script hashes. The primary would
+   * refuse these transactions, so the gateway runs them itself. The oldest entry comes first.
    */
   readonly #kinds = new Set<string>();
 
@@ -30,8 +34,9 @@ export class DataReturns {
   }
 
   /**
-   * Records whether a transaction that the gateway has run both wrote and returned stored data. `expects`
-   * then predicts the same for transactions with the same commands.
+   * Call this after the gateway has run a transaction itself. It remembers whether the transaction both
+   * changed a key and replied with stored data, as GETSET does. The primary declines such transactions, so
+   * next time the gateway can run the same commands without asking it first (see `expects`).
    */
   note(transaction: Transaction, { hasWritten, returnsData }: TransactionReport): void {
     if (hasWritten && returnsData) this.#kinds.add(this.#kindOf(transaction));
@@ -40,7 +45,8 @@ export class DataReturns {
   }
 
   /**
-   * Joins the distinct command names, so that pipelines that differ only in length count as the same kind.
+   * Returns a label that similar transactions share: their command names, without repeats. For example, a
+   * pipeline of LPOPs has the label `lpop` whatever its length. A script is named by its SHA-1.
    */
   #kindOf({ commands }: Transaction): string {
     const names = commands.map((argv) => (isEval(argv) ? this.#scripts.shaOf(argv[1]!) : nameOf(argv)));

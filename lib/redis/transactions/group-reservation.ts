@@ -45,8 +45,8 @@ export class GroupReservation {
   #granted: GrantedReservation | undefined;
   #attemptStartMs = 0;
   /**
-   * The timer that keeps the key reservation on the primary from expiring during slow work. It runs only if
-   * the gateway has asked for the longest allowed reservation, `RESERVATION_MS_MAX`.
+   * The primary reserves keys for at most `RESERVATION_MS_MAX`, but slow work, such as a huge script, can
+   * take longer. So if the gateway has asked for that maximum, this timer keeps renewing the reservation.
    */
   #renewal: Timer | undefined;
 
@@ -59,15 +59,18 @@ export class GroupReservation {
   }
 
   /**
-   * Marks the start of an attempt. After a conflict, the attempt's duration determines for how long the
-   * primary should reserve the keys for the retry.
+   * Starts timing an attempt to run the transactions. If the attempt conflicts with another write, the
+   * primary reserves the keys for the retry. The slower the attempt was, the longer the reservation that the
+   * gateway asks for.
    */
   noteAttempt(): void {
     this.#attemptStartMs = this.#options.clock.monotonicMs();
   }
 
   /**
-   * Locks these keys against other groups in this gateway. Returns a promise only if it has to wait for them.
+   * Takes a lock on these keys within the gateway, so that only one group of transactions at a time can
+   * reserve them on the primary. If another group holds the lock, returns a promise that resolves when this
+   * group gets it. Otherwise returns undefined.
    */
   claim(writtenKeys: readonly string[]): Promise<unknown> | undefined {
     if (!this.#options.isWanted) return undefined;
@@ -81,8 +84,9 @@ export class GroupReservation {
   }
 
   /**
-   * Sends a batch that is conditional on these rows.
-   * @throws PreconditionFailed after a conflict. The primary may then have reserved the keys for a retry.
+   * Sends a transaction's writes to the primary. `items` are the rows that the transaction has read.
+   * @throws PreconditionFailed if another client has changed one of those rows. The primary may then reserve
+   *   the keys for this gateway for a short time, so that a retry can succeed.
    */
   async send(operations: readonly Operation[], { items }: Rows, call?: CallOptions): Promise<void> {
     const { clock, isWanted } = this.#options;
@@ -96,9 +100,10 @@ export class GroupReservation {
   }
 
   /**
-   * Asks the primary to hold off other writers before a slow commit, whose work a conflict would waste. Of
-   * the keys that the commands have read, it reserves those that are in `declaredKeys` or get a new value.
-   * Returns false if one of them has changed since it was read.
+   * Asks the primary to reserve a slow transaction's keys, so that other writers wait instead of forcing the
+   * transaction to start over. A key is reserved only if the commands have read it, and they either name it
+   * in their arguments (`declaredKeys`) or store a new value in it.
+   * @returns false if one of these keys has already changed since it was read.
    */
   async hold(declaredKeys: readonly Bytes[], { items }: Rows, evaluation: Evaluation): Promise<boolean> {
     const { database, isWanted } = this.#options;
@@ -113,8 +118,9 @@ export class GroupReservation {
       const item = items.get(key);
       return item === undefined ? { check, ifAbsent: true } : { check, ifMatch: item.position };
     });
-    // There is no request that just reserves keys: the primary reserves them only when a conditional write
-    // fails, to protect its retry. So force a failure, by adding the opposite of the first condition.
+    // The primary reserves keys only after a conditional write has failed, so that its retry can succeed. To
+    // get a reservation now, send a write that must fail: it requires the first key both to exist and not to
+    // exist.
     const check = database.layout.storedKey(keys[0]!);
     const contradiction =
       items.get(keys[0]!) === undefined ? { check, ifMatch: '*' } : { check, ifAbsent: true as const };
@@ -146,9 +152,9 @@ export class GroupReservation {
   }
 
   /**
-   * Releases the key reservation on the primary, and the key locks in this gateway. Without the release,
-   * other gateways would wait until the reservation expires. Such delays can cascade: if their clients give
-   * up meanwhile, the keys are next reserved for retries that never come, which delays still more writers.
+   * Releases the key reservation on the primary, and the key locks in this gateway. Otherwise other gateways
+   * would wait until the reservation expires, and their clients might time out. The primary would then
+   * reserve the keys for those clients in vain, which would delay the next writers too.
    */
   giveBack(): void {
     if (this.#granted !== undefined) this.#options.database.cluster.releaseReservation(this.#granted);
@@ -158,8 +164,9 @@ export class GroupReservation {
   }
 
   /**
-   * Sends a batch. If `lengthMs` is given, it asks for a key reservation of that duration in case of a
-   * conflict.
+   * Sends a batch of writes, which fails if another client has changed its keys since they were read.
+   * @param lengthMs asks the primary to reserve the keys for this long after such a failure, so that
+   *   competing transactions wait while this gateway retries.
    */
   async #send(
     operations: readonly Operation[],

@@ -1,20 +1,23 @@
 /**
- * Orders a gateway's writes with one queue for each key. A transaction that may write joins the queues of all
- * its keys, and starts when it is first in each.
+ * Keeps a gateway's writes to each key in order. Each key has a queue. A transaction that may write joins the
+ * queues of all its keys, and starts when it is first in each.
  *
- * A half-closed connection also gets a *placeholder* in the queues. It keeps the position for commands that
- * the gateway has received but not yet queued.
+ * Two more rules keep a client's writes in order when it reconnects:
+ * - A client may send commands, and close its side of the connection before the gateway has queued them all.
+ *   A *placeholder* in the queues then makes later transactions wait for those commands.
+ * - A client may time out or disconnect while its transaction is running. The transaction is then
+ *   *abandoned*. Later transactions wait for it if they might write the same keys. They need not name the
+ *   same keys, because a script can write keys that are not in its KEYS.
  *
- * A script may write keys that it has not declared. So if a transaction is in flight and its client has
- * stopped waiting (it is *abandoned*), it blocks all later transactions that might write the same keys. One
- * of those could be a newer write from the same client, after a reconnect.
- *
- * Every entry has a sequence number, its *ticket*, and waits only for lower tickets and for running
- * transactions. That rules out deadlocks.
+ * Deadlocks are impossible: each queue entry has a sequence number (its *ticket*), and waits only for entries
+ * with lower numbers and for transactions that are already running.
  */
 import { assert } from '../../base/errors.ts';
 
-/** The distinct keys that a queue entry uses, each with its database prefix. */
+/**
+ * The keys on which a write must stay in order with other writes. `queueKeys` lists each key once, with its
+ * database's prefix, so that equal names in different databases don't wait for each other.
+ */
 export interface KeyClaim {
   readonly queueKeys: readonly string[];
   /** True for a flush, and for a script that declares no keys. */
@@ -25,8 +28,8 @@ export interface QueuedTransaction extends KeyClaim {
   /** Identifies the client connection that sent the transaction. */
   readonly caller: object;
   /**
-   * The transaction's sequence number: lower numbers come first in the per-key queues. `KeyQueues` sets this
-   * field, `isRunning` and `isBesideAbandoned`.
+   * The transaction's sequence number. Of two transactions that wait for the same key, the one with the lower
+   * number starts first. `KeyQueues` sets this field and the next two.
    */
   ticket: number;
   isRunning: boolean;
@@ -55,15 +58,21 @@ export class KeyQueues<Pending extends QueuedTransaction> {
   readonly #queues = new Map<string, (Pending | Placeholder)[]>();
   readonly #placeholders = new Map<object, Placeholder>();
   /**
-   * The queue positions reserved for half-closed connections whose remaining commands may write any key, as
-   * FLUSHDB does.
+   * A client may close its side of the connection before its commands have run, and later writes must not
+   * overtake them. This map has an entry for each such connection whose commands may write any key, as
+   * FLUSHDB does. The queues of individual keys can't keep those commands in order.
    */
   readonly #wildcards = new Map<object, Placeholder>();
-  /** The running transactions that may have written, and whose clients have timed out or disconnected. */
+  /**
+   * The running transactions whose clients have timed out or disconnected, but whose writes may still commit.
+   * Later transactions that might use the same keys wait for them, so that an old write can't overwrite a
+   * newer one.
+   */
   readonly #abandoned = new Set<Pending>();
   /**
-   * The transactions that wait for an earlier write of a disconnected or timed-out client. They share no
-   * declared key with that write, but might still conflict with it, for example through a script.
+   * The transactions that wait so as not to overtake an unfinished write of a disconnected or timed-out
+   * client. The per-key queues can't ensure this order, because a script or FLUSHDB may write keys that its
+   * arguments don't name.
    */
   readonly #heldBack = new Set<Pending>();
   #ticketCount = 0;
@@ -82,16 +91,19 @@ export class KeyQueues<Pending extends QueuedTransaction> {
   }
 
   /**
-   * Notes that a running transaction has lost its client. It now blocks later transactions that might
-   * conflict.
+   * Call this when the client of a running transaction times out or disconnects. The client may go on to send
+   * a newer write, which the old transaction must not overwrite. So later transactions that might write the
+   * same keys now wait for the old one to end.
    */
   noteAbandoned(pending: Pending): void {
     this.#abandoned.add(pending);
   }
 
   /**
-   * Creates or updates the placeholder that keeps a connection's position in the queues of these keys.
-   * Returns the transactions that this may unblock.
+   * Keeps later writes from overtaking the unfinished writes of a client that has closed its side of the
+   * connection. It puts a placeholder into the queue of each key that the client may still write. Another
+   * call for the same client replaces the set of keys.
+   * @returns the waiting transactions that may now be able to start.
    */
   setPlaceholder(caller: object, { queueKeys, mayWriteAnyKey }: KeyClaim): Pending[] {
     const placeholder = this.#placeholders.get(caller) ?? new Placeholder((this.#ticketCount += 1));
@@ -104,8 +116,9 @@ export class KeyQueues<Pending extends QueuedTransaction> {
   }
 
   /**
-   * Removes the queue positions reserved for a half-closed connection, if there are any. Returns the
-   * transactions that this may unblock.
+   * If a client sends writes and then closes its side of the connection, a placeholder makes later writes of
+   * the same keys wait for them. This method removes the placeholder of `caller`, if it has one. Returns the
+   * waiting transactions that may now be able to run.
    */
   release(caller: object): Pending[] {
     const placeholder = this.#placeholders.get(caller);
@@ -124,8 +137,9 @@ export class KeyQueues<Pending extends QueuedTransaction> {
   }
 
   /**
-   * Returns a promise for each half-closed connection that still has writes to run ahead of those of
-   * `caller`. Each promise resolves when `release` is called for that connection.
+   * A client may send writes and close its side of the connection before they have run. Returns one promise
+   * for each such client that is queued ahead of `caller`. The promise resolves when `caller` no longer has
+   * to wait for that client (see `release`).
    */
   placeholdersAhead(caller: object): Promise<void>[] {
     const ticket = this.#placeholders.get(caller)?.ticket ?? Infinity;
@@ -134,8 +148,9 @@ export class KeyQueues<Pending extends QueuedTransaction> {
   }
 
   /**
-   * Forms a group from `first` and the transactions that wait only for it or for each other. Marks them as
-   * running, and returns them in order. The group is empty if `first` can't start yet.
+   * Selects transactions to run together, beginning with `first`. A queued transaction joins the group if all
+   * transactions ahead of it on its keys are already in the group. Marks the group's transactions as running,
+   * and returns them in order. Returns an empty array if `first` can't start yet.
    */
   startGroup(first: Pending): Pending[] {
     assert(!first.isRunning, 'a transaction starts once');
@@ -143,8 +158,9 @@ export class KeyQueues<Pending extends QueuedTransaction> {
   }
 
   /**
-   * Adds to a group of running transactions the queued transactions that nothing outside the group blocks.
-   * Marks the added transactions as running, and returns them.
+   * Lets queued transactions join the `running` group that they are waiting for. A transaction may join only
+   * if all earlier transactions on its keys are in the group. Marks those that join as running, and returns
+   * them.
    */
   extendGroup(running: readonly Pending[]): Pending[] {
     return this.#grow(running, []);
@@ -205,13 +221,14 @@ export class KeyQueues<Pending extends QueuedTransaction> {
   }
 
   /**
-   * Returns true if the transaction must wait for a half-closed connection's earlier commands, even without a
-   * key in common. That is the case if the transaction or those commands may write any key, as FLUSHDB does.
+   * A client may send commands and close its side of the connection before they have run. Returns true if
+   * `pending` arrived later and must wait for such commands, because either it or they may write any key. For
+   * example, a SET must wait for that client's FLUSHDB, and a FLUSHDB for that client's SET.
    */
   #meetsPlaceholder(pending: Pending): boolean {
-    // If two half-closed connections both have a command that may write any key (such as FLUSHDB), neither
-    // waits for the other. A steady stream of such connections would otherwise run one at a time, and pile
-    // up.
+    // A client may send a command that can write any key, such as FLUSHDB, and close its side of the
+    // connection before the reply. Later writes normally wait for that command. But two such clients don't
+    // wait for each other: running one at a time, they could arrive faster than they finish.
     const ignoresWildcards = this.#wildcards.has(pending.caller);
     for (const [caller, { ticket }] of pending.mayWriteAnyKey ? this.#placeholders : this.#wildcards) {
       if (ticket <= pending.ticket && !(ignoresWildcards && this.#wildcards.has(caller))) return true;

@@ -7,7 +7,7 @@ import type { PendingTransaction } from './pending-transaction.ts';
 export interface Work {
   /** The monotonic time at which the work has begun. */
   readonly startMs: number;
-  /** The size of the work, as a number of keys, commands or pages. */
+  /** The size of the transaction: the number of its keys, commands or pages, whichever is largest. */
   readonly itemCount: number;
 }
 
@@ -18,7 +18,9 @@ export interface Work {
 const PAUSE_MS = 10;
 
 /**
- * Pauses if the work is large and has already run for longer than `PAUSE_MS`. Otherwise returns undefined.
+ * Lets other clients run between the steps of a large transaction. Sleeps for `PAUSE_MS` if the transaction
+ * has more than `COMMAND_LIMITS.partKeys` keys, commands or pages, and began more than `PAUSE_MS` ago.
+ * Otherwise returns undefined.
  */
 export function pauseIn(clock: Clock, { startMs, itemCount }: Work): Promise<void> | undefined {
   const isDue = itemCount > COMMAND_LIMITS.partKeys && clock.monotonicMs() - startMs > PAUSE_MS;
@@ -26,8 +28,10 @@ export function pauseIn(clock: Clock, { startMs, itemCount }: Work): Promise<voi
 }
 
 /**
- * Returns the earliest start time of these transactions, and the largest number of keys or commands in any.
- * @param knownCount a lower bound for that number: how many rows or pages the caller knows them to use.
+ * Returns the age and size of a group of transactions, from which `pauseIn` decides whether to pause for
+ * other clients. `startMs` is when the oldest transaction began. `itemCount` is the highest number of keys or
+ * commands in a single transaction.
+ * @param knownCount the number of rows or pages that the group uses, if known. `itemCount` is at least this.
  */
 export function workOf(transactions: readonly PendingTransaction[], knownCount = 0): Work {
   let [startMs, itemCount] = [Infinity, knownCount];

@@ -26,12 +26,17 @@ import { ReadSet } from './read-set.ts';
 export interface Contention {
   readonly attemptsMax: number;
   /**
-   * Called before a retry, to add the transactions that have meanwhile queued for the same keys to the group.
-   * Undefined if the group's transactions use unrelated keys. Such a group also never asks the primary to
-   * reserve its keys, because waiting for one busy key would delay all its transactions.
+   * Called before a group of transactions is retried. It lets transactions that have since arrived for the
+   * same keys join the group.
+   *
+   * Leave it undefined if the group's transactions use unrelated keys. That also stops the group from
+   * reserving its keys on the primary, where waiting for one busy key would delay all its transactions.
    */
   readonly admitFollowers?: (() => void) | undefined;
-  /** Restarts the timeouts of the transactions that are queued behind the group. */
+  /**
+   * Called when the running transactions make progress. It restarts the timeouts of the transactions that
+   * wait for them, so that a long script does not make other clients time out.
+   */
   readonly noteProgress?: (() => void) | undefined;
   /**
    * If true, `OptimisticRun.run` returns false as soon as it finds that the transactions would write. The
@@ -41,10 +46,13 @@ export interface Contention {
 }
 
 /**
- * The result of one attempt to read, evaluate and commit the transactions. Besides `done` and `conflict`:
- * - `given-up`: the `onlyReads` option has stopped the attempt.
- * - `whole-read`: the commands are too heavy for the main thread, and restart in the thread for large reads.
- * - `incomplete`: rows were missing, or a key was locked. The retry does not count as a conflict.
+ * The result of one attempt to read, evaluate and commit the transactions:
+ * - `done`: no further attempt is needed.
+ * - `given-up`: the caller has allowed only reads (`onlyReads`), but the commands write or may run for long.
+ * - `whole-read`: the commands read so much, as a large HGETALL does, that they restart in a separate thread.
+ * - `incomplete`: the commands need keys that were not fetched, or had to wait for a key lock. They run
+ *   again, but this does not count as a conflict.
+ * - `conflict`: another client has changed data that the commands have read.
  */
 type Outcome = 'done' | 'given-up' | 'whole-read' | 'incomplete' | 'conflict';
 
@@ -73,8 +81,10 @@ export class OptimisticRun {
   readonly #contention: Contention;
   readonly #reservation: GroupReservation;
   /**
-   * The value of TIME in the first evaluation since the last conflict. Repeated evaluations can reuse it, so
-   * that a script that builds keys from TIME asks for the same keys.
+   * What TIME returned in the first evaluation, in microseconds. A conflict with another writer resets it.
+   *
+   * A script that needs a key that is not loaded runs again after the gateway has loaded it. If the script
+   * builds the key's name from TIME, that run must see the same time, or it would need yet another key.
    */
   #firstUs: number | undefined;
   #isWholeRead = false;
@@ -113,9 +123,11 @@ export class OptimisticRun {
   }
 
   /**
-   * Runs the transactions, and resolves the `result` promise of each. Returns false instead if the
-   * `onlyReads` option is set, and the transactions turn out to write or to need the thread for long scripts.
-   * @throws SplitAndRetry; the errors of the client library.
+   * Runs the transactions, resolves the `result` promise of each, and returns true.
+   *
+   * With the `onlyReads` option, it gives up and returns false if a transaction would write, or has a
+   * long-running script. The caller can then send the transactions to the primary instead.
+   * @throws SplitAndRetry if the commands exceed a limit. Errors of requests to the cluster are passed on.
    */
   async run(): Promise<boolean> {
     const startMs = this.#dependencies.clock.monotonicMs();
@@ -168,8 +180,9 @@ export class OptimisticRun {
       if (!this.#reservation.isHeld) {
         await sleep(clock, random.uniform() * Math.min(conflictCount, PAUSE_MS_MAX));
       }
-      // Let transactions that are queued on the same keys join the retry, except alongside a long script.
-      // Such a script may have to commit in several requests, which requires that it runs alone.
+      // Add the transactions that wait for the same keys to the retry, so that they share its commit. Don't
+      // add any to a long script. It may need several requests to commit, and only a transaction that runs
+      // alone may do that.
       else if (!this.#usesLongThread) admitFollowers?.();
     }
     return 'done';
@@ -205,14 +218,16 @@ export class OptimisticRun {
       const transactions = this.#transactions.filter(isAwaited);
       const evaluation = await this.#evaluate(transactions, { ...rows, nowUs });
       if (evaluation === undefined) return 'whole-read';
-      // Each attempt normally gets a fresh value for TIME, so that no row seems to come from the future. But
-      // a script that builds key names from TIME would then need another unloaded key in every attempt, and
-      // never finish. So if it used TIME and lacked data, evaluate it again with the first attempt's time.
+      // A script may build a key name from TIME. Each attempt gets a new time, so the script would always ask
+      // for a key that has not been fetched, and never finish. So if it called TIME and lacked data, run it
+      // again with the first attempt's time. Other scripts keep the new time, because they may read data that
+      // was written after the first attempt.
       if (evaluation.usesTime && nowUs !== firstUs && readSet.fallsShortOf(evaluation)) nowUs = firstUs;
       else if (readSet.growFor(evaluation)) {
-        // A script with very many keys runs several times: early runs discover its keys, and only the final
-        // run is committed. That run takes seconds, so reserve the keys for it, or another writer would
-        // surely change one. While keys are still being discovered (`isCutShort`), let other writers proceed.
+        // The script needs keys that were not loaded, so it must run again. If it was stopped early
+        // (`isCutShort`), the next run may just discover more keys, so don't make other writers wait.
+        // Otherwise the next run will probably commit. With very many keys, that run takes seconds, so
+        // reserve the keys to keep other writers from changing them meanwhile.
         if (readSet.isCutShort) this.#reservation.giveBack();
         else if (evaluation.bulk !== undefined && !this.#holdsLocks) await this.#holdKeys(rows, evaluation);
         return readSet.isBulkRead && !this.#isWholeRead ? 'whole-read' : 'incomplete';
@@ -338,12 +353,13 @@ export class OptimisticRun {
       const { pagesAhead, guarded } = planCommit(layout, rows, evaluation);
       await pause();
       const claiming = this.#reservation.claim(Array.from(writes.keys(), (key) => layout.storedKey(key)));
-      // Other transactions of this gateway are writing the same keys, so wait for them. Then start a new
-      // attempt, so that the wait is not measured as work: after a conflict, the attempt's duration
-      // determines for how long the primary holds back other writers.
+      // Other transactions of this gateway are writing the same keys. Wait for them, and then start over, so
+      // that the wait does not count towards the attempt's duration. After a conflict, that duration decides
+      // for how long the keys are reserved, so including the wait would block other writers for too long.
       if (claiming !== undefined) return claiming.then(() => 'incomplete');
-      // A large write uploads collection pages ahead of the request that commits it. A conflict at the commit
-      // would waste that upload, so first reserve the keys against other writers.
+      // The new pages of a large collection may not fit in the commit request, and are then uploaded before
+      // it. Ask the primary to reserve the keys first. Otherwise another writer could change them during the
+      // upload, and the upload would be wasted.
       if (pagesAhead.length > 0 && !(await this.#holdKeys(rows, evaluation))) return 'conflict';
       for (const makeBatch of pagesAhead) {
         await cluster.write(makeBatch(), this.#options);

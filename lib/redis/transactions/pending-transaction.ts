@@ -35,25 +35,32 @@ export class PendingTransaction implements QueuedTransaction {
   readonly blindWrites: readonly (readonly BlindWrite[])[] | undefined;
   /** True once the transaction's writes have been sent. It is reset if they are definitely rejected. */
   mayHaveWritten = false;
-  /** True once a script that is committed in several batches has begun to delete keys. */
+  /**
+   * A Lua script's deletes may be too many to commit atomically, and are then sent in several requests. True
+   * from the first such request on: if the script fails after that, some keys may already be deleted.
+   */
   hasWrittenPart = false;
   /** True once the client has timed out or disconnected. The writes must not be sent after that. */
   isAbandoned = false;
   /**
-   * True if the gateway expects the transaction's scripts to publish, or to write keys that are not in KEYS.
-   * If false, the gateway orders the transaction only against writes to its declared keys, so the primary
-   * declines to commit it if a script does either after all.
+   * True if the gateway expects a script in this transaction to PUBLISH, or to write keys outside its KEYS.
+   * The transaction must then also wait for earlier writes to other keys. If the flag is false and a script
+   * does either anyway, the primary commits nothing, and the gateway retries with the flag set.
    */
   hasUndeclaredWrites = false;
   /**
-   * True if, when this transaction started, a write of a timed-out or disconnected client was still in
-   * flight. A script in this transaction could overtake that write on a key outside its KEYS, because the
-   * per-key queues don't know about such keys.
+   * True if this transaction started while an older write was in flight whose client had timed out or
+   * disconnected. That client may have reconnected and sent this transaction, so the older write must not
+   * overwrite it. If a script here writes keys outside its KEYS, the gateway therefore runs the script
+   * itself, to learn those keys and wait for older writes to them.
    */
   isBesideAbandoned = false;
   /**
-   * Whether the transaction has popped elements of a list or sorted set, removed them in another way, or
-   * found nothing to pop. It is undefined if none of these applies, and until the transaction has a result.
+   * How the finished transaction has removed elements from lists or sorted sets:
+   * - `taken`: it popped elements, as with LPOP.
+   * - `removed`: it removed them in another way, as with LREM.
+   * - `asked`: it tried to pop, but found nothing.
+   * - undefined: it did none of these, or has not finished.
    */
   dequeue: Dequeue | undefined;
   /** The total size of the dequeued elements, if it is known. */
@@ -123,8 +130,9 @@ export function roleOf(transactions: readonly PendingTransaction[]): QueueRole |
 }
 
 /**
- * Calls `send`, and sets `mayHaveWritten` on these transactions unless the request definitely fails. If a
- * client times out meanwhile, the flag tells the gateway that the client's write may have been applied.
+ * Calls `send`, which sends the writes of these transactions. It first sets their `mayHaveWritten` flag: if a
+ * client times out during the request, the gateway must know that the write may have been applied. The flag
+ * is cleared if `send` fails with an error which proves that nothing was written.
  */
 export async function sendFor<Result>(
   transactions: readonly PendingTransaction[],
@@ -145,8 +153,8 @@ function blindWritesOf(commands: readonly Argv[], layout: KeyLayout): PendingTra
   for (const argv of commands) {
     const writes = dataCommandOf(argv).blind?.(argumentsOf(argv));
     if (writes === undefined) return undefined;
-    // A node can't increment a key that is stored under a hash, because the stored value also holds the key's
-    // name.
+    // Some keys, such as very long ones, are stored under their SHA-256, with the real name in front of the
+    // value. The stored value is then not a plain number, so a node's `incr` operation can't increment it.
     if (writes.some(({ kind, key }) => kind === 'incr' && !layout.isOrdinary(key))) return undefined;
     all.push(writes);
   }

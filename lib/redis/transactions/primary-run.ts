@@ -16,9 +16,10 @@ import type { GroupDependencies } from './group-dependencies.ts';
 import { type PendingTransaction, isAwaited, mayFill, roleOf, sendFor } from './pending-transaction.ts';
 
 /**
- * Runs transactions of one database on the primary, and resolves their results. Returns false if nothing was
- * written, and the gateway has to run them itself.
- * @throws the errors of the client library.
+ * Asks the primary to run transactions, which must all use the same database, and gives each its replies.
+ * Returns false if the primary can't run them, for example because they are too large. Nothing has been
+ * written in that case, and the gateway must run them itself.
+ * @throws the errors of Shiplog's client library, if the request to the primary fails.
  */
 export async function runOnPrimary(
   given: readonly PendingTransaction[],
@@ -57,9 +58,9 @@ export async function runOnPrimary(
     else if (answer.declined !== 'undeclared-key' || !transactions.some(declaresWrites)) return false;
     else {
       noteUndeclaredWrites(transactions, dependencies.scripts);
-      // The script writes keys that are not in its KEYS. An older write to such a key may still be in flight
-      // if its client has stopped waiting, and the script must not overtake it. In that case, run the script
-      // in the gateway, which learns all its keys before it commits, and can wait for older writes to them.
+      // The primary declined the script, because it writes keys that are not in KEYS. A write whose client
+      // has timed out or disconnected may still be in flight to one of them, and must be applied first. If
+      // there may be such a write, run the script in the gateway, which can wait for it before committing.
       if (transactions.some((pending) => pending.isBesideAbandoned)) return false;
     }
   }
@@ -84,8 +85,10 @@ function noteUndeclaredWrites(transactions: readonly PendingTransaction[], scrip
 }
 
 /**
- * Returns a key prefix that covers the writes to keys that the commands don't name, if there may be any. A
- * script may write any key of its database, and PUBLISH writes under the prefix for pub/sub channels.
+ * Some commands write keys that are not among their key arguments. Returns the prefix of such keys:
+ * - the database's prefix, if a script writes keys outside its KEYS, or a transaction names no key at all;
+ * - otherwise the prefix of the keys that carry pub/sub messages, if a transaction publishes;
+ * - otherwise undefined.
  */
 function undeclaredPrefixOf(transactions: readonly PendingTransaction[]): string | undefined {
   const { layout, cluster } = transactions[0]!.database;

@@ -1,6 +1,6 @@
 /**
- * The collection pages that a transaction group has read. They are kept across retries, even if evicted from
- * the cache.
+ * A large collection is stored as many pages. This module fetches the pages that a group of transactions
+ * needs. It keeps them for the group's retries, because the gateway's shared page cache may evict them.
  */
 import { LIMITS } from '../../base/limits.ts';
 import type { CallOptions } from '../../client/index.ts';
@@ -41,8 +41,9 @@ export class ReadPages {
   }
 
   /**
-   * Loads these pages of a collection, unless they are already in memory.
-   * @throws PageReplaced; SplitAndRetry if the pages are too large in total, or the collection is damaged.
+   * Loads these pages of a large collection, unless they are already in memory.
+   * @throws PageReplaced if a page is missing, and the collection has changed since `root` was read.
+   * @throws SplitAndRetry if the pages are too large in total, or the collection is damaged.
    */
   async load(key: Bytes, root: StoredItem, ids: readonly string[]): Promise<void> {
     // Pages are immutable, so first ask any node. Only an in-sync node can confirm that a page is really
@@ -55,8 +56,9 @@ export class ReadPages {
         checkPageBytes(this.bytes);
       });
       if (lacking.every((id) => this.byId.has(id))) return;
-      // A page is missing, so read the version of the collection's key again. If it has changed, a concurrent
-      // write has replaced the page, and the collection is not damaged.
+      // A page of the collection was not found. That need not mean damage: a concurrent write may have
+      // replaced the page. Such a write also changes the version of the collection's key, so check that
+      // version.
       const request = { keys: [key], needsValues: false, keysMax: LIMITS.readKeysMax };
       const { items } = await this.#database.read(request, this.#options);
       if (items.get(key)?.position !== root.position) throw new PageReplaced();

@@ -24,8 +24,8 @@ import { PageReplaced, ReadPages } from './read-pages.ts';
 import type { ListingRequest, ListingResult, Rows, StoredItem } from '../../evaluator/view/view.ts';
 
 /**
- * Values are fetched up front for a script with at most this many keys. A script with more keys might just
- * delete them, so their values are fetched only if it asks for them.
+ * If a script has at most this many keys, the gateway fetches their values before running it. With more keys,
+ * the gateway waits until the script reads a value, because such a script may only be deleting the keys.
  */
 const FEW_KEYS = 8;
 /**
@@ -35,9 +35,10 @@ const FEW_KEYS = 8;
  */
 const GROWTHS_MAX = 4;
 /**
- * A script moves to the thread for long scripts once it has been rerun this many times to load missing pages
- * of large collections. The limit leaves room for one ordinary access, which needs a rerun for each level of
- * the collection's page tree, and for a write possibly another for a neighbouring page.
+ * When a script needs a page of a large collection that is not loaded, the gateway fetches the page and
+ * reruns the script. After this many reruns, the script moves to the thread for long scripts, which can fetch
+ * pages while it runs. A single HSET should stay below this limit, although it may need one rerun for each
+ * level of the hash's tree of pages, and one more for a neighbouring page.
  */
 const PAGE_MISSES_MAX = 6;
 /**
@@ -57,8 +58,9 @@ const FEW_REMOVALS = 64;
  */
 const FIRST_WAITS_MAX = 64;
 /**
- * A script is run again until all rows that it needs are loaded. The limits on how many rows one run may
- * fetch or report as missing grow by this factor, so that few runs are needed.
+ * A script that reads keys which are not loaded yet may have to run several times. Each run limits how many
+ * keys the script may fetch immediately (`#waitsMax`), and how many it may request for the next run
+ * (`#unreadMax`). If a limit proves too low, the gateway multiplies it by this factor, to save further runs.
  */
 const RUN_GROWTH = 16;
 
@@ -87,7 +89,10 @@ export class ReadSet {
   readonly #noteProgress: () => void;
   #keys: Set<Bytes>;
   #removedKeys = new Set<Bytes>();
-  /** The keys whose pages another writer has replaced during the latest run. */
+  /**
+   * The keys of large collections that the latest evaluation could not finish reading, because a concurrent
+   * write had replaced a page that it needed. The next attempt reads the new versions of these keys.
+   */
   readonly #replacedKeys = new Set<Bytes>();
   readonly #hasManyScripts: boolean;
   readonly #random: Random;
@@ -103,8 +108,8 @@ export class ReadSet {
   #waitsMax = FIRST_WAITS_MAX;
   #unreadMax: number = LIMITS.readKeysMax;
   /**
-   * The number and total size of the rows that a script has fetched while running. They count against the
-   * memory budget, because the worker thread caches them for reruns if the script has very many keys.
+   * The number and total size of the rows that a Lua script has fetched while running. The script's thread
+   * may keep these rows for a retry, so they count against the gateway's memory limit.
    */
   #kept = { count: 0, bytes: 0 };
   #needsValues: boolean;
@@ -135,8 +140,9 @@ export class ReadSet {
     this.#scriptBatchKeys = scriptBatchKeys;
     this.#options = options;
     this.pages = new ReadPages(this.#database, pageCache, options);
-    // Prefetch keys only for transactions with a script or WATCH. The others first get a cheap dry run
-    // without any data, which reveals the keys that their commands really need to read.
+    // Fetch keys in advance only for transactions with a script or WATCH. Other transactions are first
+    // evaluated without any data, just to see which keys they try to read. That is cheap, and avoids needless
+    // fetches: a plain SET, for example, never reads its key.
     const foreseen = transactions.filter((pending) => pending.hasScript || pending.transaction.watched?.size);
     this.#keys = new Set(foreseen.flatMap((pending) => pending.keys));
     this.#hasManyScripts = foreseen.some(
@@ -148,9 +154,9 @@ export class ReadSet {
   }
 
   /**
-   * True if the scripts should run in the thread for long scripts, which fetches missing rows on demand. This
-   * applies if they read a lot of data, or keep asking for further rows. The ordinary thread would rerun a
-   * script from its start for each further row, which takes quadratic time.
+   * True if the Lua scripts should run in the worker thread for long scripts, for example because they read a
+   * lot of data, or keep needing keys that are not loaded. That thread pauses a script while a key is
+   * fetched. In the ordinary thread, the script would start over each time, which takes quadratic time.
    */
   get isForLongScript(): boolean {
     const growsSlowly = this.#growthCount >= GROWTHS_MAX || this.#pageMissCount >= PAGE_MISSES_MAX;
@@ -164,8 +170,9 @@ export class ReadSet {
   }
 
   /**
-   * True if the keys may be read and committed in several requests. This is a last resort for one transaction
-   * that must stay atomic. Several transactions, or a pipeline, are instead split up and retried separately.
+   * True if the gateway may use several requests to read and commit keys that don't fit in one. It may only
+   * for a single atomic transaction, such as one EVAL, whose commands can't be run separately. An oversized
+   * pipeline or group of transactions is instead retried in smaller groups.
    */
   get #allowsParts(): boolean {
     return this.#transactions.length === 1 && this.#transactions[0]!.transaction.isDivisible !== true;
@@ -182,14 +189,19 @@ export class ReadSet {
     return isLone && !mayWrite && !hasScript && transaction.isDivisible !== true;
   }
 
-  /** Reads all rows again, and any SCAN or KEYS results that are still missing. @throws SplitAndRetry. */
+  /**
+   * Fetches the current rows of the keys that the transactions use. Also fetches the key names that a SCAN or
+   * KEYS command has asked for, unless an earlier call has fetched them.
+   * @throws SplitAndRetry if there is too much data to read at once.
+   */
   async read(): Promise<FetchedRows> {
     for (const [name, request] of this.#missingListings) await this.#list(name, request);
     this.#pageMissCount = 0;
     this.#hasFetched = false;
     const keysMax = this.#allowsParts ? LIMITS.batchOperationsMax : LIMITS.readKeysMax;
-    // Start with the keys that the commands merely delete. Reading the other keys last leaves concurrent
-    // writers less time to change them before the commit, which would cause a conflict.
+    // If another client changes a key between this read and the commit, the transaction may have to run
+    // again. To keep that interval short for the keys that the commands use, read them last. First read the
+    // keys that the commands only delete.
     const removed =
       this.#removedKeys.size > 0 && (await this.#read(this.#removedKeys, { needsValues: false, keysMax }));
     const kept = await this.#read(this.#keys, {
@@ -207,14 +219,17 @@ export class ReadSet {
     return { ...rows, items, nowMs: Math.min(removed.nowMs, rows.nowMs), isSnapshot: false };
   }
 
-  /** Returns true if the latest evaluation needed data that `read` had not loaded. */
+  /**
+   * Returns true if the commands needed more data than `read()` had loaded before they ran. That includes
+   * rows that they fetched while running.
+   */
   fallsShortOf({ isIncomplete }: Evaluation): boolean {
     return isIncomplete || this.#hasFetched;
   }
 
   /**
-   * Adds the data that an evaluation asked for. Returns true if some was missing, so the evaluation must be
-   * repeated.
+   * Call this after running the commands. It notes the data that they needed but that was not loaded, so that
+   * the next `read` fetches it. Returns true if the commands must run again with that data.
    */
   growFor(evaluation: Evaluation): boolean {
     const { reads, needsValues, missingListings, bulk } = evaluation;
@@ -224,10 +239,10 @@ export class ReadSet {
     const keyCount = this.#keys.size + this.#removedKeys.size;
     for (const key of unread) (hasManyRemovals && removed.has(key) ? this.#removedKeys : this.#keys).add(key);
     const hasGrown = this.#keys.size + this.#removedKeys.size > keyCount;
-    // Decide whether missing data forces another evaluation. Rows that a script fetched one by one normally
-    // do, because only rereading them together gives a consistent snapshot. The exception is a script with
-    // too many keys for one request (`bulk`): the primary instead checks at commit that its rows are
-    // unchanged.
+    // The commands must run again if they needed data that was not loaded at the start. That holds even if a
+    // script fetched the rows as it ran, because rows read at different times may be inconsistent.
+    // A script with too many keys for one request (`bulk`) need not run again just for that reason: the
+    // primary checks at commit that none of its rows has changed.
     const hasMissed =
       hasGrown || missingListings.size > 0 || (bulk ? evaluation.isIncomplete : this.#hasFetched);
     const hasScript = this.#transactions.some((pending) => pending.hasScript);
@@ -282,9 +297,9 @@ export class ReadSet {
   }
 
   /**
-   * Returns the options for evaluating a large read, such as HGETALL, in a worker thread. The thread requests
-   * the collection's pages in chunks, but gets only those that the gateway has in memory. It reports the rest
-   * as missing, so that the gateway can fetch them from the cluster together.
+   * Returns the options for running a large read, such as HGETALL, in a worker thread. When the thread asks
+   * for pages of the collection, it gets only those that are already in the gateway's memory. Its result
+   * lists the missing pages, so that the gateway can fetch them all together and run the read again.
    */
   optionsForWholeRead(): EvaluationOptions {
     const fetch: Fetch = async (miss) => ({
@@ -297,9 +312,9 @@ export class ReadSet {
     if ('pageIds' in miss) {
       await this.pages.load(miss.key, miss.root, miss.pageIds).catch((error: unknown) => {
         if (!(error instanceof PageReplaced)) throw error;
-        // A concurrent write has replaced a page of the collection. Don't throw, because that would discard
-        // the list of keys that the script has asked for so far. The next attempt reads the collection's new
-        // version.
+        // The page is gone, because another client has changed the collection while the script was running.
+        // Note the key, so that the retry reads the collection again. Don't throw: the gateway would not know
+        // which keys the script has used so far, and could not fetch them for the retry.
         this.#replacedKeys.add(miss.key);
       });
       this.#hold(this.#rowBytes);
@@ -324,10 +339,13 @@ export class ReadSet {
   };
 
   /**
-   * Raises the limits for the next run of a script that asked for keys that were not loaded:
-   * - If the script was stopped for asking for too many such keys, it may ask for more (`#unreadMax`).
-   * - If it fetched rows on demand and left only a few keys missing, each row probably names the next key.
-   *   Such rows can't be loaded together, so the script may fetch more of them on demand (`#waitsMax`).
+   * A Lua script that reads keys that the gateway has not loaded must run again. To keep such reruns few,
+   * this method may raise one of two limits:
+   * - `#unreadMax`: how many unloaded keys the script may ask for before it is stopped. This limit is raised
+   *   if the script has reached it.
+   * - `#waitsMax`: how often the script may pause while the gateway loads a key. This limit is raised if the
+   *   script has paused, but ended with few keys unloaded. It is then probably following a linked list of
+   *   keys, which can only be loaded one by one.
    */
   #adaptTo({ unreadCount, bulk }: Evaluation): void {
     this.#exceedsBatch ||= bulk !== undefined && bulk.keyCount > COMMAND_LIMITS.partKeys;

@@ -1,23 +1,28 @@
 /**
- * Briefly delays the next group of transactions on a busy key, so that the key's clients can share one
- * request.
+ * Briefly delays a request on a busy key, so that it can carry the commands of several clients.
  *
- * A gateway has one request in flight for each key. If the next group started immediately, a producer and a
- * worker would alternate, each waiting for the other's request. So a finished group keeps its keys for a
- * moment, until the clients that followed up quickly last time have sent their next command. The order is
- * unchanged: their transactions queue behind those that are already waiting.
+ * A gateway has only one write request in flight for each key. Suppose that one client repeats LPUSH on a
+ * list, and another repeats RPOP. Without a delay, their requests would alternate, with one command in each.
+ * So after replying to the LPUSH, the gateway waits a moment for the next LPUSH, and sends it together with
+ * the queued RPOP.
+ *
+ * The gateway waits only for clients that sent their next command quickly last time. Commands still run in
+ * the order in which they arrived.
  */
 import type { Clock } from '../../env/time/clock.ts';
 import type { QueuedTransaction } from './key-queues.ts';
 
 type PendingTransaction = Pick<QueuedTransaction, 'caller' | 'queueKeys'>;
 
-/** The keys and timing of one transaction of a client. */
+/**
+ * Records which keys a client's transaction used, and when. The gateway predicts from this whether the client
+ * is about to use the same keys again.
+ */
 interface Visit {
   readonly queueKeys: readonly string[];
   /**
-   * The time between the end of the client's previous transaction and this one. Infinite if they share no
-   * key.
+   * How soon after its previous transaction ended the client sent this one. It predicts how soon the client
+   * will use the same key again, so it is Infinity if the two transactions have no key in common.
    */
   readonly gapMs: number;
   endMs?: number;
@@ -26,9 +31,9 @@ interface Visit {
 
 const WAIT_MS_MAX = 10;
 /**
- * The gateway briefly delays a request on a busy key, so that more transactions can share it. It skips the
- * delay if more than this many transactions are queued or expected. Requests are then large enough, and it is
- * better to let some clients work while the others' request is in flight.
+ * Clients that have just written a key often write it again at once. The gateway briefly waits for them, so
+ * that it can send their transactions to the primary in one request. It does not wait if those clients and
+ * the queued transactions add up to more than this number, because requests are then large enough anyway.
  */
 const TRANSACTIONS_MAX = 16;
 /**
@@ -40,8 +45,8 @@ const KEYS_MAX = 32;
 export class ReturningCallers {
   readonly #clock: Clock;
   /**
-   * The keys and timing of each transaction. The map also has an entry for each client, which points to the
-   * `Visit` of that client's latest transaction.
+   * Records each transaction's keys and timing, to predict whether its client will soon use the same keys
+   * again. Look up a transaction to get its record, or a client to get the record of its latest transaction.
    */
   readonly #visits = new WeakMap<object, Visit>();
 
@@ -60,9 +65,11 @@ export class ReturningCallers {
   }
 
   /**
-   * Calls `release` when the next group should start.
-   * @param transactions the transactions of the group that has just finished, after running for `durationMs`.
-   * @param waitingCount the number of transactions that are queued behind the group.
+   * Clients that have just got a reply often send another command on the same key at once. If that is likely,
+   * this method waits briefly, so that those commands can share the gateway's next request to the cluster.
+   * @param transactions the transactions that have just finished, after running for `durationMs`.
+   * @param waitingCount the number of transactions that are already queued for the same keys.
+   * @param release is called after the wait, if any, to let the queued transactions start.
    */
   hold(
     transactions: readonly PendingTransaction[],
@@ -70,9 +77,9 @@ export class ReturningCallers {
     durationMs: number,
     release: () => void,
   ): void {
-    // If the next request to the cluster is delayed, the clients that were just answered can get their next
-    // commands into it. But the delay also holds up the queued transactions, so the more there are, the
-    // shorter it is.
+    // Clients that have just got a reply often send another command at once. Wait briefly, so that these
+    // commands can share the next request to the cluster. Wait less if many transactions are already queued,
+    // because the wait delays them all.
     const waitMs = Math.min(
       WAIT_MS_MAX,
       (durationMs * transactions.length) / (2 * transactions.length + waitingCount),

@@ -3,7 +3,7 @@ import type { GatewayStats } from '../observe/gateway-stats.ts';
 
 /** Holds the gateway's size limit for collections, and reports collections that approach or exceed it. */
 export class SizeWatch {
-  /** The value of `--collection-size`, if it was given. */
+  /** The maximum size of one collection, such as a hash. Undefined unless `--collection-size` sets it. */
   readonly bytesMax: number | undefined;
   readonly #stats: GatewayStats;
   readonly #warn: (message: string) => void;
@@ -14,7 +14,10 @@ export class SizeWatch {
     this.#warn = warn;
   }
 
-  /** Logs and counts the warnings of `checkSizes` for writes that were committed. */
+  /**
+   * Call this after a commit, with a warning for each written collection that is above half of its size limit
+   * (see `checkSizes`). It logs the warnings, and counts them in the gateway's statistics.
+   */
   noteWritten(warnings: readonly string[]): void {
     this.#stats.counts.largeCollectionWrites += warnings.length;
     for (const warning of warnings) this.#warn(warning);

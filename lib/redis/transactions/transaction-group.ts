@@ -31,8 +31,9 @@ const DIVISIBLE_ATTEMPTS_MAX = 5;
 /** The transactions that are queued behind a running group. */
 export interface Followers {
   /**
-   * Adds queued transactions to the running group, so that they share its next retry, and returns them. A
-   * transaction qualifies only if it waits for nothing but this group.
+   * Call this before retrying a group of transactions after a conflict. It adds the transactions that are
+   * waiting for the group's keys to the group, and returns them. It skips any that must also wait for a
+   * transaction outside the group.
    */
   readonly admit: () => readonly PendingTransaction[];
   readonly noteProgress: () => void;
@@ -88,8 +89,8 @@ export class TransactionGroup {
   }
 
   /**
-   * Runs the transactions. If they are rejected together, it bisects them so that only the offending one
-   * fails.
+   * Runs the transactions together. If that fails with an error that a single transaction may have caused,
+   * runs each half separately, and so on. In the end, only the transaction at fault gets the error.
    */
   async #runInHalves(given: readonly PendingTransaction[]): Promise<void> {
     const pausing = pauseIn(this.#dependencies.clock, workOf(given));
@@ -97,8 +98,9 @@ export class TransactionGroup {
     const transactions = given.filter(isAwaited);
     if (transactions.length === 0) return;
     const isRecorded = transactions.some((pending) => pending.recorder !== undefined);
-    // A client with CLIENT TRACKING NOLOOP gets no invalidations for its own writes. To tell them from other
-    // clients' writes, split the transactions until that client's transaction runs alone.
+    // With CLIENT TRACKING NOLOOP, a client gets no invalidations for its own writes. The gateway can tell
+    // which writes are that client's only if its transaction runs alone. So keep halving the group until it
+    // does.
     if (isRecorded && transactions.length > 1) return this.#runEachHalf(transactions);
     try {
       if (isRecorded) return await this.#runRecorded(transactions[0]!);
@@ -124,8 +126,9 @@ export class TransactionGroup {
   }
 
   /**
-   * Runs the transaction of a NOLOOP tracking client in the gateway. Tracking needs the versions that the
-   * writes replace, which the primary does not report when it evaluates commands.
+   * Runs the transaction of a client that uses CLIENT TRACKING NOLOOP, and so wants no invalidations for its
+   * own writes. To recognize those writes, the gateway needs each key's version before and after the write.
+   * The primary does not report the earlier version when it runs commands, so the gateway runs them itself.
    */
   async #runRecorded(pending: PendingTransaction): Promise<void> {
     const { caller, recorder } = pending;
@@ -133,9 +136,9 @@ export class TransactionGroup {
     recorder!.isAttached = true;
     await new OptimisticRun([pending], this.#dependencies, Object.assign(options, { [RECORDER]: recorder }), {
       attemptsMax: attemptsMaxOf([pending]),
-      // This callback normally adds other clients' transactions to a retry, but this transaction must run
-      // alone. Pass a no-op, because without a callback `OptimisticRun` would not reserve the keys on the
-      // primary after a conflict.
+      // This transaction must run alone, so the callback adds no other clients' transactions to its retries.
+      // Don't omit the callback: only if it is set does `OptimisticRun` ask the primary to reserve the keys
+      // after a conflict.
       admitFollowers: () => {},
       noteProgress: this.#followers.noteProgress,
     }).run();
@@ -170,15 +173,16 @@ export class TransactionGroup {
     const { cluster } = this.#dependencies;
     for (const operation of cluster.channels.operationsOf(messages)) operations.push(operation);
     const first = operations[0]!;
-    // The role tells the primary whether a write may use the space reserved for job-queue workers. These
-    // writes (SET, INCR and the like) never enqueue a job, so the only role that matters is `declared`: the
-    // client logged in as `worker`. Only a batch request can carry a role, even for a single SET.
+    // A client that has logged in as `worker` may use the space reserved for job-queue workers. The role
+    // `declared` tells the primary so. Other roles matter only for enqueuing jobs, which these commands (SET,
+    // INCR and the like) never do. A single-key request has no field for the role, so even one SET of such a
+    // client is sent as a batch.
     const role = roleOf(transactions) === 'declared' ? 'declared' : undefined;
     const maySendAlone = operations.length === 1 && role === undefined;
     try {
-      // Send a lone SET as a single-key request, unless its value is too large. A node would reject that
-      // request in the middle of the upload, which could look like a lost connection. The batch request below
-      // gets a clear error instead.
+      // A lone SET needs no batch request. But if its value exceeds the size limit, send it as a batch
+      // anyway, to get a clear error. A node would reject a single-key request in the middle of the upload,
+      // which the gateway could mistake for a lost connection.
       if (maySendAlone && 'set' in first && first.value.length <= LIMITS.valueBytesMax) {
         await sendFor(transactions, () => cluster.set(first.set, first.value, first.ttl, this.#options));
         return transactions[0]!.result.resolve([OK]);
@@ -203,17 +207,20 @@ export class TransactionGroup {
   }
 
   /**
-   * Sends transactions that may write to the primary for evaluation. If their keys are often read and rarely
-   * written, they probably write nothing (like SET NX on an existing key), so the gateway first tries to
-   * answer them from its own cache.
-   * @returns false if the gateway has to evaluate and commit the transactions itself.
+   * Tries to have the primary run and commit the transactions.
+   *
+   * A write command may change nothing, like SET NX on an existing key. That is likely if all the keys are
+   * often read and rarely changed. In that case, the gateway first runs the transactions itself, using its
+   * cache. If they change nothing, it replies without sending them to the primary.
+   * @returns false if the gateway still has to run and commit the transactions itself.
    */
   async #tryPrimary(transactions: readonly PendingTransaction[]): Promise<boolean> {
     const { nearCache, primaryRoute } = this.#dependencies.cluster;
     if (transactions.every(({ transaction }) => this.#dependencies.dataReturns.expects(transaction))) {
       return false;
     }
-    // Client tracking needs the keys that a script has read, and the primary does not report them.
+    // For CLIENT TRACKING, the gateway must know which keys a script reads. The primary does not report them,
+    // so the gateway runs a tracking client's scripts itself.
     if (transactions.some((pending) => pending.hasScript && pending.caller.onScriptReads !== undefined)) {
       return false;
     }
@@ -236,10 +243,11 @@ export class TransactionGroup {
   }
 
   /**
-   * Evaluates transactions on the primary if possible, and otherwise in the gateway. If the gateway retries
-   * after a conflict, newer transactions on the same keys may join the retry, unless the group was aborted.
-   * @param isWholeGroup false if these may be only some of the group's transactions. Newer transactions must
-   *   not join then, because they would overtake the rest of the group.
+   * Evaluates the transactions on the primary if they may write and the primary accepts them. Otherwise the
+   * gateway evaluates them, and retries if another writer changes their keys. A retry may also include
+   * transactions that have since queued up for the same keys.
+   * @param isWholeGroup false if `transactions` may be only a part of this group. A retry then includes no
+   *   newer transactions, because they would run before the rest of the group.
    */
   async #runOnView(transactions: PendingTransaction[], isWholeGroup: boolean): Promise<void> {
     if (transactions[0]!.mayWrite && (await this.#tryPrimary(transactions))) return;

@@ -31,7 +31,10 @@ export class TransactionQueue {
   readonly #keyQueues = new KeyQueues<PendingTransaction>();
   readonly #returning: ReturningCallers;
   readonly #running = new Map<PendingTransaction, TransactionGroup>();
-  /** The transactions that may be able to start at the end of this turn of the event loop. */
+  /**
+   * The transactions that have just arrived, or whose keys have just become free. At the end of this event
+   * loop iteration, the queue starts those that need not wait for an earlier transaction.
+   */
   readonly #candidates = new Set<PendingTransaction>();
 
   constructor(dependencies: GroupDependencies) {
@@ -40,8 +43,10 @@ export class TransactionQueue {
   }
 
   /**
-   * Queues and runs a transaction. @throws SplitAndRetry; the errors of `Caller.wait` and of the client
-   * library.
+   * Queues a transaction, runs it, and resolves with its replies.
+   * @throws SplitAndRetry if the transaction exceeds a limit. A retry with fewer commands or keys may
+   *   succeed.
+   * @throws the errors of `Caller.wait`, such as a timeout, and those of the client library.
    */
   execute(transaction: Transaction, caller: Caller, database: Database): Promise<TransactionResult> {
     return this.start(transaction, caller, database).result;
@@ -80,8 +85,9 @@ export class TransactionQueue {
   }
 
   /**
-   * Reserves a position in the per-key queues for the writes that a client sent before it half-closed its
-   * connection. Other clients' later writes to the keys in `claim` wait until `release` is called.
+   * A client may send writes and close its side of the connection before they have run. Call this to keep
+   * other clients from overtaking those writes. Their later writes to the keys in `claim` then wait until
+   * `release` is called.
    */
   setPlaceholder(caller: Caller, claim: KeyClaim): void {
     this.#considerAll(this.#keyQueues.setPlaceholder(caller, claim));
@@ -98,8 +104,9 @@ export class TransactionQueue {
   }
 
   /**
-   * Waits for the earlier writes of half-closed connections. Call this before a write that bypasses this
-   * queue.
+   * A client may send writes, and close its side of the connection before they have run. This method waits
+   * for such writes, so that `caller` does not overtake them. Call it before a write that bypasses this
+   * queue, such as FLUSHDB.
    * @throws the errors of `Caller.wait`.
    */
   async waitForPlaceholders(caller: Caller): Promise<void> {
@@ -194,9 +201,11 @@ export class TransactionQueue {
   }
 
   /**
-   * Handles a client that has timed out or disconnected, and returns whether its transaction may have
-   * written. A queued transaction is removed immediately, so that unwanted work never piles up. A running
-   * transaction stays in the key queues until its group finishes.
+   * Gives up a transaction whose client has timed out or disconnected. Returns true if it may already have
+   * written data.
+   *
+   * If it has not started, it is removed at once, so that unwanted work never piles up. If it is running,
+   * later writes to its keys must still wait for it to finish.
    */
   #abandon(pending: PendingTransaction): boolean {
     pending.isAbandoned = true;

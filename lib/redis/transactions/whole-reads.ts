@@ -51,7 +51,8 @@ export class WholeReads {
         await sleep(this.#clock, POLL_MS);
       }
       const result = await work();
-      // The queue is making progress, so restart the timeouts of the waiting clients.
+      // Large reads run one at a time, and this one has finished. Restart the timeouts of the clients that
+      // wait behind it, so that they don't time out merely because the queue is long.
       if (!signal.aborted) {
         for (const pending of [...this.#queued].flat().filter(isAwaited)) pending.caller.noteProgress();
       }

@@ -8,8 +8,8 @@ import { setPauseTimer } from '../../env/time/ticks.ts';
 export interface PlannedPass {
   readonly pauseMs: number;
   /**
-   * If true, the pause before the pass may end early, to share a wake-up with other periodic work (see
-   * env/time/ticks.ts).
+   * If true, the task may run slightly before `pauseMs` has passed, so that its timer fires together with
+   * other periodic timers. The process then wakes up less often (see env/time/ticks.ts).
    */
   readonly meetsTicks: boolean;
   /** Runs one pass of the background task. The function must handle its own errors. */
@@ -19,7 +19,10 @@ export interface PlannedPass {
 export abstract class BackgroundTask {
   readonly #clock: Clock;
   readonly #stopping = new AbortController();
-  /** The timer of the pass that is pending or running. */
+  /**
+   * The timer that starts the task's next run. It stays set during that run, so that `wake` does not start a
+   * second one.
+   */
   #timer: Timer | undefined;
 
   constructor(clock: Clock) {
@@ -46,7 +49,7 @@ export abstract class BackgroundTask {
     return this.#stopping.signal;
   }
 
-  /** Schedules the background task's next pass now, and cancels any pass that was already scheduled. */
+  /** Cancels the task's scheduled run, if any, and asks `plan` whether and when the task should run next. */
   protected replan(): void {
     if (this.stopping.aborted) return;
     this.#timer?.cancel();

@@ -39,7 +39,7 @@ export interface EvictionDependencies {
 
 export interface RoundOptions {
   readonly bound: EvictionBound;
-  /** The measured size of the keys under the prefix when the eviction starts. */
+  /** The space that the keys under `bound.prefix` use, as measured before this eviction starts. */
   readonly usedBytes: number;
   readonly signal: AbortSignal;
   readonly onEvicted: (keyCount: number) => void;
@@ -53,7 +53,10 @@ export interface RoundOutcome extends SparedKeys {
   readonly hadVictims: boolean;
 }
 
-/** Eviction frees this share of the size limit in addition to the excess, so that scans are rare. */
+/**
+ * Eviction frees more than necessary, so that it need not scan the keys again soon. It aims this fraction
+ * below the size limit: with a limit of 100 MB, it evicts down to 95 MB.
+ */
 export const HEADROOM_SHARE = 0.05;
 
 /**
@@ -84,8 +87,8 @@ export class EvictionPass {
   }
 
   /**
-   * Evicts keys, and resolves once SQLite has applied the deletes. The measured size of the prefix drops only
-   * then, so a second eviction that started any earlier would free the same excess again.
+   * Evicts keys to bring a key prefix below its size limit. Resolves only after SQLite has applied the
+   * deletes. Until then the prefix still appears too large, so another run would evict more keys than needed.
    */
   async run(): Promise<RoundOutcome> {
     const { table } = this.#dependencies;
@@ -152,8 +155,9 @@ export class EvictionPass {
   }
 
   /**
-   * Deletes the keys atomically, except those that were written after the scan selected them (at
-   * `foundAtLsn`). If that exception keeps a large collection's key, the pages with its members are kept too.
+   * Evicts the keys in one atomic write. They were chosen at the log position `foundAtLsn`, and a key that
+   * has been written since then is kept. If that key is a large collection, the pages that store its members
+   * are kept too.
    */
   async #delete(keys: readonly string[], foundAtLsn: number): Promise<void> {
     const { table, groupCommit, clock } = this.#dependencies;
@@ -167,15 +171,17 @@ export class EvictionPass {
 }
 
 /**
- * Returns true if keys that are exempt from eviction take so much space that the size limit isn't enforced.
+ * Returns true if keys that may not be evicted take more than 90 % of a prefix's size limit. Enforcing the
+ * limit would then evict nearly all other keys, so the prefix is allowed to exceed it.
  */
 export function isCrowded({ boundBytes }: EvictionBound, { sparedBytes }: SparedKeys): boolean {
   return sparedBytes > CROWDED_SHARE * boundBytes;
 }
 
 /**
- * Returns the cut-off LSN at which evicting the oldest keys frees `wantedBytes`, or undefined if all sampled
- * keys together are smaller than that.
+ * Eviction deletes the least recently written keys first. Returns the lowest LSN such that the keys last
+ * written at or before it take at least `wantedBytes`, according to the samples. Returns undefined if all
+ * samples together amount to less.
  */
 function lsnCovering(samples: readonly AgeSample[], wantedBytes: number): number | undefined {
   let coveredBytes = 0;

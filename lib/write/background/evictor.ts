@@ -51,14 +51,15 @@ interface BoundState {
 
 const INTERVAL_MS = 100;
 /**
- * The fraction by which a prefix may exceed its size limit unnoticed, because its measured size omits the
- * logged writes that SQLite has not applied yet. If the excess could be larger, the evictor asks for those
- * writes to be applied sooner.
+ * How far the keys under a prefix may exceed their size limit before the evictor notices, as a fraction of
+ * the limit. The evictor reads their size from SQLite, which lags behind the log. If the writes that SQLite
+ * still lacks could cause a larger excess, the evictor has SQLite apply them sooner.
  */
 const LAG_SHARE = 0.1;
 /**
- * A prefix whose measured size has not changed for this long counts as idle. The evictor then assumes that
- * the writes which SQLite has yet to apply don't affect that prefix.
+ * The measured size of a key prefix omits the latest writes, which have not reached SQLite yet. If the size
+ * has not changed for this long, the evictor assumes that nobody is writing to the prefix, and so that the
+ * size is up to date.
  */
 const ACTIVE_MS = 5_000;
 const PAUSE_MS_MIN = 5_000;
@@ -108,8 +109,8 @@ export class Evictor extends BackgroundTask {
   }
 
   /**
-   * Starts the evictions that are due. Call this whenever writes reach SQLite, which updates the measured
-   * sizes.
+   * Starts to evict keys under the prefixes that exceed their size limits. Call this whenever SQLite has
+   * applied writes, because that is when the measured sizes of the prefixes change.
    */
   override wake(): void {
     if (this.#isIdle) this.replan();
@@ -168,9 +169,9 @@ export class Evictor extends BackgroundTask {
   }
 
   /**
-   * Makes SQLite apply logged writes sooner if a prefix may be far over its size limit without the evictor
-   * noticing. That can happen because a prefix's measured size counts only applied writes, and the unapplied
-   * writes (the backlog) can be several times as large as a small limit.
+   * Keeps a key prefix from growing far beyond its size limit unnoticed. The evictor sees a write only after
+   * SQLite has applied it from the log. So if the writes that still wait for SQLite (the backlog) could take
+   * a prefix well over its limit, this method makes SQLite apply them sooner.
    */
   #watchBacklog(): void {
     const { meters, table, clock, isWritable } = this.#options;
@@ -234,8 +235,9 @@ export class Evictor extends BackgroundTask {
 }
 
 /**
- * Builds the health check's failure for a prefix that is full of keys exempt from eviction. It names the main
- * reason for their exemption, because each reason has a different remedy.
+ * Builds the health check's message for a key prefix whose size limit is used up by keys that may not be
+ * evicted. The message says why most of these keys are kept (for example, they have no TTL), and what the
+ * operator can do about it.
  */
 function crowdingOf(bound: EvictionBound, { sparedBytes, shortLivedBytes }: SparedKeys): CheckFailure {
   const { prefix, boundBytes, evictsAll, sparedTtlMs = SPARED_TTL_MS } = bound;
@@ -257,8 +259,9 @@ function crowdingOf(bound: EvictionBound, { sparedBytes, shortLivedBytes }: Spar
 }
 
 /**
- * Serializes a size limit for comparing and hashing. Unset options are omitted, so that the hash matches that
- * of release 0.31, which has neither `spare` nor `async`.
+ * Serializes the eviction settings of a prefix. Nodes compare hashes of this text to detect differing
+ * configurations. Unset options are omitted, so that the hash matches on nodes of release 0.31, which don't
+ * know the options `spare` and `async`.
  */
 function textOf({ prefix, boundBytes, evictsAll, sparedTtlMs, isAsync }: EvictionBound): string {
   const terms = [prefix, boundBytes, evictsAll, sparedTtlMs, isAsync];

@@ -26,8 +26,8 @@ export interface ExpirerOptions {
   /** Returns whether this node accepts writes now. */
   readonly isWritable: () => boolean;
   /**
-   * A callback for other periodic work. The expirer calls it about once a second, on replicas too. The calls
-   * begin once any key has been given an expiry time.
+   * Called about once a second, on both primaries and replicas, but not until some key has been given a TTL.
+   * The node uses it to save the offset between its own clock and the cluster's time.
    */
   readonly onSecond: () => void;
 }
@@ -52,8 +52,8 @@ export class Expirer extends BackgroundTask {
   }
 
   /**
-   * Schedules the next search for expired keys, unless no key has ever been given an expiry time. The first
-   * such write raises the table's `writeLevel`.
+   * Schedules the next search for expired keys. No search is needed if no key has ever had a TTL. That is the
+   * case while the table's `writeLevel` is below the level that writes with a TTL require.
    */
   protected plan(): PlannedPass | undefined {
     if (this.#options.table.writeLevel < WRITE_KINDS.expiry.level) return undefined;

@@ -28,7 +28,9 @@ export class MeteredPrefixes extends BackgroundTask {
   }
 
   /**
-   * Replaces the prefixes that are tracked for quotas or for eviction. Only new prefixes have to be scanned.
+   * Sets the key prefixes whose data size the node tracks, either for storage quotas or for eviction
+   * (`bounds`). This replaces the previous list for that purpose. The keys under a newly added prefix are
+   * scanned once, to find their initial size.
    */
   choose(purpose: 'quotas' | 'bounds', prefixes: readonly string[]): void {
     if (this.stopping.aborted || (prefixes.length === 0 && this.#chosen[purpose].length === 0)) return;
@@ -42,8 +44,8 @@ export class MeteredPrefixes extends BackgroundTask {
   }
 
   /**
-   * Schedules a retry if the store has failed to measure the size of the data under the prefixes. Only
-   * retries are scheduled here: `choose` starts the first measurement directly.
+   * Quotas and eviction need to know how much data is stored under each key prefix. If the last attempt to
+   * measure that has failed, this method schedules a retry.
    */
   protected plan(): PlannedPass | undefined {
     if (!this.#hasCountFailed) return undefined;

@@ -1,12 +1,15 @@
 /**
- * Garbage-collects the pages of large collections on the primary. A collection is a root key and a tree of
- * pages, and an orphan is a page that its root no longer references (see protocol/pages.ts).
+ * Deletes the unused pages of large collections on the primary. A large collection is stored as many rows
+ * (pages), plus a root row that references them (see protocol/pages.ts). A page that can no longer be reached
+ * from the root is an *orphan*.
  *
- * A new primary scans all page keys once. After that, a pass inspects only the collections whose changes may
- * have left orphans. It keeps pages that were written since the previous pass, because a writer may send
- * pages before their root.
+ * A new primary searches all collections for orphans once. Later passes search only the collections in which
+ * a write may have created orphans.
  *
- * If a root references a page again before the page's delete is committed, `PageKeeper` skips that delete.
+ * Two rules protect pages that are still needed:
+ * - A pass keeps the pages written since the previous pass. The root that references them may not have been
+ *   written yet.
+ * - If a write starts to use an orphan again just before it is deleted, `PageKeeper` cancels the delete.
  */
 import { type KeyBounds, boundsOf } from '../../protocol/key-range.ts';
 import { type WalkedTree, hasIndex, pagesOf } from '../../protocol/page-walk.ts';
@@ -107,8 +110,8 @@ export class PageSweeper extends BackgroundTask {
       await this.#sweep({ roots, throughLsn, orphans: new Map(), lastPauseMs: clock.monotonicMs() });
       this.#warning.end();
     } catch (error) {
-      // A warning is enough. The sweeper remembers a collection until it has found it free of garbage, so the
-      // next pass retries the work that failed.
+      // Only log the error, because the next sweep repeats the failed work. A collection stays on the
+      // sweeper's list until a sweep finds no unreferenced pages in it.
       if (this.#mayGoOn) this.#warning.note(error);
     }
   }
@@ -148,8 +151,9 @@ export class PageSweeper extends BackgroundTask {
   }
 
   /**
-   * Finds the stored pages that a collection no longer references, and queues them for deletion. If there are
-   * any, even ones that are too new to delete, the next pass inspects the collection again.
+   * Finds the stored pages that a collection no longer references, and queues them for deletion. Recently
+   * written pages are kept, because a client may be about to reference them. If any page is unreferenced, the
+   * next garbage collection inspects this collection again.
    */
   async #inspect(pass: Pass, root: string): Promise<void> {
     const { table } = this.#options;
@@ -164,14 +168,14 @@ export class PageSweeper extends BackgroundTask {
       for (const { key, lsn, expiresAtMs } of listing.entries) {
         const { rootKey } = splitPageKey(key);
         if (expiresAtMs !== null) continue;
-        // The listing may include pages of another collection, whose key happens to begin with `prefix`.
-        // Schedule that collection for an inspection of its own.
+        // The pages were listed by key prefix, so this one may belong to another collection whose key begins
+        // with the same prefix. If so, mark that collection to be searched for unused pages later.
         if (rootKey !== root && rootKey !== tree?.rootKey) pass.roots.suspect(rootKey, listing.lsn);
         if (rootKey !== tree?.rootKey) tree = this.#treeOf(rootKey);
         if (!tree.isComplete || tree.keys.has(key)) continue;
-        // The stored pages and the collection's references were read at different times, so a page that was
-        // written in between may wrongly seem unused. Skip it: any write that may leave garbage triggers
-        // another inspection of its collection.
+        // Don't delete a page that was written after `tree` or `listing` was read: the collection may use it
+        // by now. If the page is unused after all, a later sweep finds it, because every write that may leave
+        // unused pages schedules a sweep of its collection.
         if (lsn! > tree.lsn || table.hasChanged(key, listing.lsn)) continue;
         hasOrphan = true;
         if (lsn! <= pass.throughLsn) pass.orphans.set(key, lsn!);
@@ -179,8 +183,9 @@ export class PageSweeper extends BackgroundTask {
       }
       await this.#pause(pass);
       if (listing.isLast) {
-        // Before a page is deleted, the commit checks that its collection does not reference it. For a large
-        // collection, delete now, so that the check can reuse `tree` instead of traversing the pages again.
+        // Unused pages are normally collected, and deleted later in one batch. But deleting a page requires
+        // checking again which pages its collection uses, which is slow for a large collection. So delete its
+        // unused pages now, while `tree` still has that information.
         if (tree !== undefined && tree.keys.size > PAGES_PER_BATCH) await this.#deleteOrphans(pass, tree);
         const hasPages = first.entries.length > 0 || hasIndex(table.storedRow(root)?.value);
         if (!hasOrphan) pass.roots.clear(root, first.lsn, hasPages);

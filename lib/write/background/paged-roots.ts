@@ -1,8 +1,9 @@
 /**
- * Tracks which large collections may have orphans (unreferenced pages), so that `PageSweeper` can skip all
- * others. A page becomes an orphan only when it is written, or when its collection's root is written or
- * deleted. Most writes delete the pages that they free, so even a busy collection usually needs no
- * inspection.
+ * A large collection is stored as a root that refers to many pages. `PageSweeper` deletes the pages that are
+ * no longer referenced (orphans). This module tells it which collections to check, so it can skip the others.
+ *
+ * A collection can get orphans only when one of its pages is written, or its root is written or deleted. Even
+ * then it usually needs no check, because most writes themselves delete the pages that they replace.
  */
 import type { Batch } from '../../protocol/operation.ts';
 import { OperationCursor } from '../../protocol/operation-codec.ts';
@@ -19,9 +20,10 @@ export class PagedRoots {
   /** The collections that may have unreferenced pages, each with the LSN of its last change. */
   readonly #suspects = new Map<string, number>();
   /**
-   * If set, this object has missed changes up to this LSN, because they preceded its creation or exceeded
-   * `ROOTS_MAX`. Garbage collection must then scan the store for all large collections. The field is cleared
-   * when a scan begins that will see those changes.
+   * If set, writes up to this LSN may have left unused pages in collections that `#suspects` does not list.
+   * Either the writes happened before this object existed, or it was already tracking `ROOTS_MAX`
+   * collections. Garbage collection must then scan the store to find those collections. The field is cleared
+   * when a scan starts after the store has applied this LSN.
    */
   #missedLsn: number | undefined;
 
@@ -34,9 +36,10 @@ export class PagedRoots {
   }
 
   /**
-   * Returns true if `suspects` may be incomplete, so that garbage collection must scan the store for all
-   * large collections. The caller must then do the scan, because the next call may return false.
-   * @param lsn the last LSN that the store has applied, and that the scan will therefore see.
+   * Returns true if garbage collection must scan the whole store for unused pages, because the in-memory list
+   * of collections to check (`suspects`) may be incomplete. This method assumes that the caller then does the
+   * scan, and may not ask for it again.
+   * @param lsn the LSN of the last write that the scan will see.
    */
   takeScan(lsn: number): boolean {
     if (this.#missedLsn === undefined) return false;
@@ -57,7 +60,10 @@ export class PagedRoots {
     }
   }
 
-  /** Marks a collection for inspection, because a change at `lsn` may have left unreferenced pages. */
+  /**
+   * Tells garbage collection to check the collection with the key `root`. The write at `lsn` may have left
+   * behind stored pages that the collection does not use.
+   */
   suspect(root: string, lsn: number): void {
     if (this.#known.size >= ROOTS_MAX && !this.#known.has(root)) {
       this.#missedLsn = Math.max(lsn, this.#missedLsn ?? 0);

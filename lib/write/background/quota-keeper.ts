@@ -1,7 +1,8 @@
 /**
- * Enforces the storage quotas of access tokens. The store's measured sizes lag the log by one SQLite
- * transaction, so rejections begin a little late. Replicas measure the sizes too, so a new primary knows them
- * at once.
+ * Enforces the storage quotas of access tokens, by rejecting writes when a quota is full.
+ *
+ * A write counts towards a quota only after SQLite has applied it from the log, so a client can overshoot its
+ * quota a little. Replicas also track the used space, so a new primary can enforce the quotas at once.
  *
  * Workers of job queues may exceed a quota by a limited amount, so that they can drain a full queue (see
  * ../queues/README.md).
@@ -32,8 +33,8 @@ interface QuotaState extends Quota {
   nextWarningMs: number;
   period: Period;
   /**
-   * The bytes that workers' small writes, such as heartbeats, have added while usage was far above the quota
-   * (see `hasSpareRoom`).
+   * Job-queue workers may exceed the quota by a margin. Once half of the margin is used, this counts the
+   * bytes that their small writes, such as heartbeats, add. It is reset when usage falls below that half.
    */
   overdraftBytes: number;
   readonly dequeuedJobs: DequeuedJobs;
@@ -52,40 +53,42 @@ interface Period {
 
 const WARNING_INTERVAL_MS = 60_000;
 /**
- * Removing members from a large collection may rewrite all its pages, which the client uploads before it
- * switches the collection over to them. To allow such removals at a full quota, this many bytes of pages may
- * be uploaded in each `PERIOD_MS`. Pages that stay unused are garbage-collected within the same time.
+ * A client whose quota is full must still be able to shrink a large collection, for example with SREM. But
+ * that takes extra space at first, because the collection's new pages are uploaded before the old ones are
+ * deleted. So a full quota still allows this many bytes of page uploads per `PERIOD_MS`. Abandoned uploads
+ * don't pile up, because they are garbage-collected within one such period.
  */
 const AHEAD_BYTES_PER_PERIOD = 128 * MIB;
 const PERIOD_MS = 20_000;
 /**
- * From this share of a quota on, the primary counts the jobs that workers dequeue. When pushes are rejected
- * later (at `PUSH_SHARE`), workers may still store that many jobs, for example to retry them.
+ * Once this fraction of a storage quota is used, the primary starts to count the jobs that workers dequeue.
+ * It needs the count when usage reaches `PUSH_SHARE` and it rejects new jobs. For each dequeued job, workers
+ * may then still enqueue one, so that they can retry a job that has failed.
  */
 const TIGHT_SHARE = 0.8;
 const PUSH_SHARE = 0.9;
 const DEQUEUE_EXCESS_SHARE = 0.1;
 /**
- * Queue workers may exceed a storage quota by a percentage, but at least by this many bytes, so that they can
- * drain their queues. Usage is measured with a delay, so producers can overshoot a quota. With a small quota,
- * that overshoot could use up the whole percentage.
+ * Queue workers get extra space beyond a storage quota, so that they can drain their queues. They get 10 % of
+ * the quota or this many bytes, whichever is more. With a small quota, 10 % is too little: usage is measured
+ * with a delay, and producers could fill the extra space before they are stopped.
  */
 const DEQUEUE_EXCESS_BYTES_MIN = 64 * MIB;
 /**
- * Queue workers get extra space beyond a storage quota. Until this share of the extra space is used, they may
- * enqueue any number of jobs. Above this share, they may only store as many jobs as were dequeued.
+ * Job-queue workers may exceed a storage quota by a margin. While less than this fraction of the margin is
+ * used, they may enqueue any number of jobs. After that, they may enqueue only one job for each dequeued job.
  */
 const SPARE_EXCESS_SHARE = 0.5;
 /**
- * Queue workers get extra space beyond a storage quota. Clients that are configured as workers may write
- * anything until this share of the extra space is used. The remainder is reserved for dequeues, because
- * finishing jobs frees space.
+ * Job-queue workers may exceed a storage quota by a margin. A client that is configured as a worker may make
+ * any kind of write until this fraction of the margin is used. The rest of the margin is kept for writes that
+ * dequeue jobs, because finishing jobs frees space.
  */
 const DECLARED_EXCESS_SHARE = 0.75;
 /**
- * Queue workers' small writes, such as heartbeats, may add this many bytes even when usage is far above the
- * quota (see `hasSpareRoom`). Usage can spike that high when many scheduled jobs are moved at once, because
- * their old copies count until they are garbage-collected. Heartbeats must not fail meanwhile.
+ * Moving many scheduled jobs at once can briefly push usage far above a quota, because the jobs' old copies
+ * count until they are garbage-collected. Queue workers' heartbeats and other small writes must still
+ * succeed. They may add this many bytes in total during such a spike (while `hasSpareRoom` is false).
  */
 const OVERDRAFT_BYTES_MAX = 4 * MIB;
 
@@ -135,7 +138,7 @@ export class QuotaKeeper {
       : { admit: (growth, workerWrite) => this.#admit(state, usedBytes, growth, workerWrite) };
   }
 
-  /** Returns the quota of this name if it is used up, or nearly so. */
+  /** Returns the named storage quota if at least 80 % of it (`TIGHT_SHARE`) is used, or else undefined. */
   tight(name: string | undefined): TightQuota | undefined {
     const state = name === undefined ? undefined : this.#states.get(name);
     if (state === undefined) return undefined;
@@ -183,9 +186,9 @@ export class QuotaKeeper {
       if (isDequeue(flow) || storesTakenJob()) return 'dequeue';
       return isBookkeeping(change) ? 'bookkeeping' : undefined;
     }
-    // The quota is nearly or completely used up. Reject a request that combines several transactions, unless
-    // it shortens the lists overall. Don't grant it a dequeue's right to exceed the quota either: one
-    // client's pop would then cover for another client's push or unrelated write.
+    // The quota is nearly or completely used up, so pushes are rejected, while pops may exceed the quota. But
+    // a merged request may hold one client's RPOP and another's LPUSH or SET, which must not benefit from the
+    // pop. So a merged request must pop more elements than it pushes, and gets no extra space.
     if (isMerged) {
       if (flow.listGain < 0) return undefined;
     } else {
@@ -212,9 +215,9 @@ export class QuotaKeeper {
       aheadBytes > AHEAD_BYTES_PER_PERIOD;
     if ((growth.addedBytes > 0 && !mayAdd) || isBeyondAllowance) throw this.#refuse(state, usedBytes, FULL);
     state.overdraftBytes = overdraftBytes;
-    // At a full quota, workers' small writes, such as job statuses, are limited to `BOOKKEEPING_BYTES_MAX`
-    // per period. A dequeue resets their byte count, because each new job may need to store a status and a
-    // result.
+    // When the quota is full, workers may still make small writes, such as job statuses: up to
+    // `BOOKKEEPING_BYTES_MAX` in each `PERIOD_MS`. Renew that allowance whenever a job is dequeued, because
+    // its worker may need to store a status and a result for it.
     state.period = {
       ...period,
       aheadBytes,
@@ -239,8 +242,9 @@ export class QuotaKeeper {
 }
 
 /**
- * Queue workers get extra space beyond a storage quota, so that they can drain their queues. Returns the
- * share of the extra space that is in use, which is negative below the quota.
+ * Workers may exceed a storage quota by a limited amount, so that they can drain their job queues. Returns
+ * how much of that amount is used: 0 exactly at the quota, 1 when it is used up, and less than 0 below the
+ * quota.
  */
 function excessShareOf({ quotaBytes }: Quota, usedBytes: number): number {
   return (usedBytes - quotaBytes) / Math.max(DEQUEUE_EXCESS_SHARE * quotaBytes, DEQUEUE_EXCESS_BYTES_MIN);

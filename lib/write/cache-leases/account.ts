@@ -15,19 +15,21 @@ import {
  */
 const PENALTY_MS = 10_000;
 /**
- * A write may wait this long for a gateway to confirm a cache invalidation, at no cost to the gateway. The
- * primary adds up any further delay, and at `DEBT_MS_MAX` it stops the gateway from caching for a while.
+ * Before the primary writes a key that a gateway caches, it waits for the gateway to drop its copy. A wait of
+ * up to this long is normal. The primary adds up the time beyond that for each gateway. When the total
+ * reaches `DEBT_MS_MAX`, that gateway may cache nothing for `PENALTY_MS`.
  */
 const FREE_WAIT_MS = 50;
 const DEBT_MS_MAX = 250;
 /**
- * The primary adds up how long each gateway's cache delays writes, in order to penalize slow gateways. One
- * write adds at most this much, because the primary itself may have stalled.
+ * A single write adds at most this much to the total time for which a gateway has delayed writes. One long
+ * delay may be due to a stall of the primary itself, so it must not suffice to bar the gateway from caching.
  */
 const CHARGE_MS_MAX = 150;
 /**
- * The primary adds up how long each gateway's cache delays writes, and subtracts this much for each cache
- * hit. It is about the time that the hit saves a node.
+ * A gateway is barred from caching if its cache has delayed writes for too long in total. But a cache also
+ * saves time, so each cache hit reduces that total by this much: about the time that a node would have spent
+ * on the read.
  */
 const REPAID_MS_PER_HIT = 0.01;
 /**
@@ -39,17 +41,21 @@ const REPAID_TIME_SHARE = 0.01;
 const SILENT_MS = 2_000;
 
 /**
- * Why a gateway is denied a cache lease: a write waited until its lease expired, or it delayed writes
- * repeatedly.
+ * A write to a cached key waits until the gateway confirms that it has dropped the key. A gateway that delays
+ * writes too much is barred from caching for a while, for one of these reasons:
+ * - `lease-ran-out`: it did not confirm before its cache lease expired.
+ * - `slow`: it confirmed late too often.
  */
 export type Offence = 'lease-ran-out' | 'slow';
 
 export class Account {
   readonly name: string;
   /**
-   * The generation of the gateway's cache. A new epoch, or a clock correction that moves expiry times, begins
-   * a new generation and so invalidates all cached keys. Undefined after the primary has revoked all keys,
-   * until the gateway starts over with an empty cache.
+   * Lets the primary detect that this gateway must empty its cache. The id names the epoch (the primary's
+   * term) and the latest correction of the cluster's clock, as of the gateway's last accepted poll. If either
+   * has changed since then, the cached values or their expiry times may be wrong.
+   *
+   * The primary can also force the gateway to empty its cache, by setting this field to undefined.
    */
   basisId: string | undefined;
   lastNumber = 0;
@@ -70,23 +76,26 @@ export class Account {
    */
   readonly #accepted = new Set<string>();
   /**
-   * Maps each key that the gateway may have cached to the time until which it may serve the cached value.
-   * That is Infinity while the value is current. An invalidation lowers it to the end of the gateway's
-   * current lease. A renewal of the lease does not extend it, because the gateway gets the invalidation with
-   * the renewal.
+   * For each key that the gateway may have cached, the time until which it may answer reads from that copy.
+   *
+   * The time is Infinity until the key is written. It then becomes the expiry of the gateway's lease (its
+   * time-limited permission to use its cache). Renewing the lease does not change that time, because the
+   * response that renews it also tells the gateway to drop the key.
    */
   readonly #leasedKeys = new Map<string, number>();
   readonly #unsentInvalidations = new Set<string>();
   #sentInvalidations: readonly string[] = [];
   /**
-   * While a write waits for this gateway to confirm an invalidation: when the wait began, and when it times
-   * out.
+   * A write of a cached key waits until this gateway confirms that it has dropped the key. These two fields
+   * hold the earliest start and the earliest deadline of such waits. Each poll from the gateway resets both
+   * to Infinity.
    */
   #awaitedSinceMs = Infinity;
   #awaitedUntilMs = Infinity;
   /**
-   * How long writes have recently waited for this gateway to confirm invalidations, minus a credit for its
-   * cache hits. At `DEBT_MS_MAX`, the gateway is barred from caching for a while.
+   * Measures how much this gateway's cache delays writes. A write must wait until the gateway has dropped the
+   * key from its cache, and long waits raise this number. Cache hits and the passing of time lower it. If it
+   * reaches `DEBT_MS_MAX`, the primary stops the gateway from caching for a while.
    */
   #debtMs = 0;
   #penaltyEndsMs = -Infinity;
@@ -114,9 +123,11 @@ export class Account {
   }
 
   /**
-   * Processes a gateway's poll. By polling, the gateway confirms the invalidations in the previous response,
-   * and reports the keys that it has evicted. If it has confirmed too slowly, it is barred from caching for a
-   * while, and this method returns the reason.
+   * Processes a gateway's poll. The poll confirms that the gateway has dropped the keys that the previous
+   * response invalidated. It also lists the keys that the gateway has evicted.
+   *
+   * Writes wait for these confirmations, so the primary bars a slow gateway from caching for a while.
+   * @returns the reason if the primary bars the gateway now, and otherwise undefined.
    */
   notePoll({ number, basisId, wantsLease, returns, hits }: CacheLeasePoll): Offence | undefined {
     const offence = this.#settleWait(hits);
@@ -202,8 +213,9 @@ export class Account {
   }
 
   /**
-   * Returns the unsent grants and invalidations, and marks them as sent. The granted keys now count as
-   * cached.
+   * Returns what the primary has yet to tell this gateway: the keys that it may now cache (`lent`), and the
+   * keys that it must drop (`recalls`). Marks both as sent. From now on, the primary assumes that the gateway
+   * has cached the keys in `lent`.
    */
   takeNews(): Pick<CacheLeaseUpdate, 'lent' | 'recalls'> {
     const lent = [...this.#accepted];
@@ -218,8 +230,10 @@ export class Account {
   }
 
   /**
-   * Weighs how long the gateway has delayed writes since its previous poll against its cache hits. If the
-   * gateway should be denied a lease for a while, returns the reason.
+   * Updates the total time for which writes have waited for this gateway to drop cached keys. A slow response
+   * raises the total. Cache hits and the passing of time lower it.
+   * @returns a reason to bar the gateway from caching for a while, if there is one: the total has reached its
+   *   limit, or a write had to wait until the gateway's lease expired.
    */
   #settleWait(hits: number): Offence | undefined {
     const nowMs = this.#clock.monotonicMs();

@@ -30,12 +30,14 @@ export interface CacheLeaseTerms {
   /** Returns true while this node is the primary, and is not about to hand over or stop. */
   isPrimary(): boolean;
   /**
-   * Returns true if a new primary would wait for this node's cache leases to expire, or if there is no other
-   * node.
+   * Returns true if a failover can't make the gateways' caches stale. That holds if any new primary would
+   * delay its writes until the cache leases granted by this node have expired. It also holds in a cluster of
+   * one node.
    */
   isOutwaited(): boolean;
   /**
-   * Returns true if this node is sure to be up to date, because no other node can have become primary yet.
+   * Returns true if this node is sure that no other node has taken over as primary. Otherwise there may be
+   * newer writes that this node does not know of.
    */
   isInStep(): boolean;
   /** Returns the highest LSN that all in-sync nodes have applied. */
@@ -45,8 +47,9 @@ export interface CacheLeaseTerms {
    */
   hasMark(): boolean;
   /**
-   * Returns true if the data directory records that this node may have granted cache leases. Otherwise it
-   * starts to write that flag, which a restarted node needs in order to wait for the leases to expire.
+   * Before this node grants a cache lease, it must store a flag on disk. After a restart, the flag tells it
+   * to wait for its earlier leases to expire. Returns true if the flag is stored. Otherwise starts to write
+   * it, and returns false.
    */
   ensureMark(): boolean;
 }
@@ -77,7 +80,8 @@ const POLL_MS = CACHE_LEASE_MS / 3;
 const IDLE_MS_MAX = 600_000;
 const GATEWAYS_MAX = 256;
 /**
- * The default memory budget for tracking cached keys: 50,000 keys of 120 bytes for each of twelve gateways.
+ * By default, the primary may use this much memory to track which keys the gateways have cached. That is
+ * enough for twelve gateways with 50,000 keys each, if a key's name has 120 bytes.
  */
 const ROOM_BYTES = 128 * MIB;
 const LEASES_REVOKED = { refusal: 'the loans are void' };
@@ -116,8 +120,10 @@ export class CacheLeaseGranter {
   }
 
   /**
-   * Handles a gateway's long poll. Responds as soon as there are granted keys or invalidations, or the lease
-   * needs renewing.
+   * Handles the long poll with which a gateway keeps its cache valid. The primary responds as soon as:
+   * - it allows the gateway to cache more keys,
+   * - it needs the gateway to drop cached keys, or
+   * - it has to renew the gateway's lease (the time-limited permission to serve cached values).
    * @throws ShiplogError `not-primary`.
    */
   async poll(poll: CacheLeasePoll): Promise<CacheLeaseAnswer> {
@@ -128,8 +134,9 @@ export class CacheLeaseGranter {
     }
     const startsOver = poll.basisId === undefined;
     const continues = !startsOver && known?.basisId === poll.basisId && poll.number === known.lastNumber + 1;
-    // Process the invalidations that the gateway confirms, even if its poll is rejected below. A primary that
-    // is stepping down or stopping waits for these confirmations.
+    // In its poll, the gateway confirms which keys it has dropped from its cache. Process that before the
+    // checks below, which may reject the poll. A primary that is stepping down or stopping rejects polls, but
+    // still waits for these confirmations.
     let offence;
     if (known !== undefined && (startsOver || continues)) {
       offence = known.notePoll(poll);
@@ -146,19 +153,19 @@ export class CacheLeaseGranter {
     account.basisId = basisId;
     metrics.nearCacheHits.increment(poll.hits);
     this.#takeOffers(account, poll.offers);
-    // Answer the long poll at once in two cases:
-    // - The gateway has just been barred from caching, because its slow invalidations have delayed writes.
-    //   The response makes it release its lease.
-    // - The poll reports as many evicted keys as fit, and asks for no new ones. The gateway is shrinking its
-    //   cache, and probably has more to report in its next poll.
+    // A long poll normally waits until the primary has news for the gateway. Answer at once in two cases:
+    // - The gateway has just been barred from caching for being slow, and must learn that now.
+    // - The gateway is shrinking its cache: it reports the maximum number of evicted keys for one poll, and
+    //   asks to cache no new ones. It probably needs another poll to report the rest.
     const isUrgent =
       offence === 'slow' || (poll.returns.length === POLL_KEYS_MAX && poll.offers.length === 0);
     return await this.#answer(account, poll, isUrgent);
   }
 
   /**
-   * Revokes all leased keys. Writes still wait until each gateway has emptied its cache, or its lease has
-   * expired.
+   * Tells all gateways to empty their caches, and returns without waiting for them. A write of a cached key
+   * must therefore still wait until the gateway confirms that it has dropped the key, or until the gateway's
+   * permission to cache (its lease) expires.
    */
   revokeAll(): void {
     for (const account of this.#accounts.values()) {
@@ -211,9 +218,11 @@ export class CacheLeaseGranter {
   }
 
   /**
-   * Registers the keys that a gateway asks to cache. Writes that are already queued for commit are past the
-   * step that invalidates caches, and could make these values stale unnoticed. So the primary waits until
-   * those writes are visible, and only then checks and grants each key.
+   * Handles a gateway's request to cache values that it has read.
+   *
+   * A write invalidates caches before it enters the commit queue, so a write that is already queued would not
+   * invalidate these values. The primary therefore waits until the queued writes are visible to reads. Then
+   * it lets the gateway cache only the values that are still current.
    */
   #takeOffers(account: Account, offers: readonly Offer[]): void {
     if (offers.length === 0) return;
@@ -226,8 +235,9 @@ export class CacheLeaseGranter {
         account.wasFull = true;
         logger.warn("a gateway's near cache has filled its share of the memory", { gateway: account.name });
       }
-      // `account.bytes` already includes all the keys that the gateway asks to cache. Rejecting one subtracts
-      // its size, so the remaining keys may then fit the gateway's memory budget.
+      // The primary has `shareBytes` of memory for tracking this gateway's cached keys. The newly requested
+      // keys are already counted in `account.bytes`. Each rejected key lowers that total, so later keys in
+      // this loop may fit.
       for (const offer of offers) {
         account.decide(offer, account.bytes <= shareBytes && this.#isCurrent(offer));
       }
@@ -236,7 +246,11 @@ export class CacheLeaseGranter {
     void prefetching.catch(() => {}).then(() => groupCommit.whenFlushed(decide));
   }
 
-  /** If memory is short, forgets gateways that have stopped polling. Returns this gateway's memory budget. */
+  /**
+   * Returns how many bytes the primary may use to track the keys that this gateway caches. All gateways share
+   * one memory budget. If it is exceeded, first frees memory by forgetting gateways that no longer poll for
+   * invalidations.
+   */
   #makeRoomFor(account: Account): number {
     const { roomBytes = ROOM_BYTES } = this.#options;
     for (const id of idsToClose(this.#accounts, roomBytes)) this.#accounts.delete(id);
@@ -249,8 +263,9 @@ export class CacheLeaseGranter {
    */
   #isCurrent({ key, position, deadlineMs }: Offer): boolean {
     const { table, history, timeOfDay } = this.#options.engine;
-    // A multi-request transaction invalidates cached copies when it locks a key, and not again when it
-    // commits. A copy cached while the key is locked would therefore become stale.
+    // Don't let a gateway cache a key that a transaction has locked. The primary has already invalidated the
+    // key's cached copies when it took the lock, and won't do so again at the commit. A gateway that cached
+    // the key now would go on serving the old value.
     if (this.gate.isLocked(key)) return false;
     try {
       const row = table.get(key);

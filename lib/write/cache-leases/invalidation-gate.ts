@@ -1,10 +1,9 @@
 /**
- * Delays writes before they enter the write queue. A write of a key that gateways have cached waits here
- * until no gateway can serve the old value. Later writes of the same keys wait behind it, to keep their
- * order.
- *
- * Writes also wait for the locks of a large transaction, and behind a write barrier, which stands in for a
- * write that is still being computed.
+ * Delays a write on the primary until it may enter the write queue. A write waits here while:
+ * - a gateway could still serve the key's old value from its cache;
+ * - a large transaction has locked the key;
+ * - the key is reserved for another write that is still being computed, such as a script's (`WriteBarrier`);
+ * - an earlier write of the same key is waiting here, so that the two keep their order.
  */
 import { ShiplogError } from '../../base/errors.ts';
 import type { Metrics } from '../../env/observe/metrics.ts';
@@ -14,8 +13,8 @@ import type { GroupCommit } from '../group-commit.ts';
 import { bytesOf, detached, firstKeyOf, keysOf } from './held-write.ts';
 
 /**
- * An unconfirmed invalidation. The gateway may serve the old value until it confirms, or until the monotonic
- * time `untilMs`.
+ * The primary has asked a gateway to drop a key from its cache, and the gateway has not yet confirmed that.
+ * It may therefore still serve the cached value, at most until `untilMs` on the primary's monotonic clock.
  */
 export interface PendingInvalidation {
   readonly gatewayName: string;
@@ -33,8 +32,9 @@ export interface InvalidationGateOptions {
   readonly metrics: Pick<Metrics, 'recallWaits'>;
   readonly groupCommit: Pick<GroupCommit, 'execute' | 'whenFlushed' | 'queueOperations'>;
   /**
-   * Returns the size limit of the write queue. The writes that wait in this gate, before they enter that
-   * queue, may take the same number of bytes again.
+   * Returns the limit on the total size of the writes that wait here, for example for a cache invalidation.
+   * Further writes that would have to wait fail with `overloaded`. The write queue uses the same limit, but
+   * counts its bytes separately.
    */
   readonly queueBytesMax: () => number;
   /**
@@ -43,14 +43,17 @@ export interface InvalidationGateOptions {
    */
   readonly hasLeasedKeys: () => boolean;
   /**
-   * Asks all gateways to drop these keys from their caches. Returns undefined if no gateway has yet to
-   * confirm that. Otherwise returns the pending invalidation with the latest deadline.
+   * Asks the gateways to drop these keys from their caches before a write. Returns the name and deadline of
+   * the gateway that the write may have to wait for longest, or undefined if the write need not wait.
    */
   readonly invalidate: (keys: readonly string[]) => PendingInvalidation | undefined;
 }
 
 export interface WriteBarrier {
-  /** Resolves when all earlier writes of the barrier's keys are visible to reads. */
+  /**
+   * A barrier holds back new writes to some keys. This promise resolves once the writes from before the
+   * barrier have finished, so that the caller can read the keys' latest values.
+   */
   readonly ready: Promise<void>;
   /**
    * Removes the write barrier. If `write` is given, it goes ahead of the writes that waited behind the
@@ -61,13 +64,14 @@ export interface WriteBarrier {
 
 interface HeldWrite {
   /**
-   * The waiting write. It is undefined for a write barrier, which blocks keys for a write that is still being
-   * computed.
+   * The write that is waiting. Undefined if a request is still computing its write, and has added this entry
+   * only to make other writes of the same keys wait (see `addBarrier`).
    */
   write: CommitRequest | undefined;
   /**
-   * Set only for a write barrier (see `addBarrier`). It is called once, when the barrier's keys are no longer
-   * cached by a gateway, locked, or used by an earlier write that is waiting here.
+   * Set only if this entry blocks `keys` for a write that has yet to be computed (see `addBarrier`). Called
+   * once, when the keys are ready for that write: no gateway caches them, no other transaction has locked
+   * them, and no earlier write is waiting for them.
    */
   onFree?: (() => void) | undefined;
   readonly ownLocks: KeyLocks | undefined;
@@ -84,8 +88,8 @@ interface PastWait extends InvalidationWait, Pick<HeldWrite, 'sinceMs'> {
 
 const PAST_WAITS_MAX = 256;
 /**
- * The `gatewayName` of a write that is not waiting for any gateway to invalidate its cache, but only for
- * another request's lock or write barrier.
+ * A waiting write records the name of the gateway that must first drop the key from its cache. It records
+ * this value instead if it waits for no gateway, but for another request that has locked the key.
  */
 const NO_GATEWAY = '';
 
@@ -98,7 +102,7 @@ export class InvalidationGate {
   readonly #locks = new Set<KeyLocks>();
   #timer: Timer | undefined;
   #timerDueMs = Infinity;
-  /** The callbacks of `whenFlushed`, each with the time of its call. */
+  /** The pending `whenFlushed` calls. Each waits for the writes that were submitted up to its `sinceMs`. */
   #flushWaiters: { readonly sinceMs: number; readonly callback: () => void }[] = [];
   readonly #pastWaits: PastWait[] = [];
 
@@ -132,8 +136,8 @@ export class InvalidationGate {
   }
 
   /**
-   * Sets a write barrier: later writes of these keys wait, while the caller reads the keys and computes its
-   * own write.
+   * Lets the caller read, modify and write these keys without a conflict. Later writes of the keys wait until
+   * the caller calls `end` on the returned barrier.
    */
   addBarrier(keys: readonly string[], ownLocks?: KeyLocks): WriteBarrier {
     const { clock, groupCommit } = this.#options;
@@ -185,8 +189,9 @@ export class InvalidationGate {
   }
 
   /**
-   * Checks all waiting writes again, and moves those that are no longer blocked to the write queue. The check
-   * repeats the invalidation of their keys, in case a gateway has since asked to cache one of them.
+   * Moves each waiting write to the write queue, unless one of its keys is still cached by a gateway or
+   * blocked by another request. A gateway may have asked to cache one of those keys during the wait, so this
+   * method invalidates the keys again.
    */
   review(): void {
     if (this.holdsWrites) this.#reviewAll();
@@ -214,19 +219,21 @@ export class InvalidationGate {
   }
 
   /**
-   * Looks up how long a recent write waited for a cache invalidation. The write is identified by its first
-   * key, and by its arrival at or after the monotonic time `sinceMs`.
+   * Returns how long a recent write waited for gateways to drop its keys from their caches. The log of slow
+   * requests uses this to explain the delay.
+   * @param firstKey the write's first key.
+   * @param sinceMs the monotonic time at which the request began. Waits that began earlier are ignored.
    */
   waitOf(firstKey: string, sinceMs: number): InvalidationWait | undefined {
     return this.#pastWaits.find((wait) => wait.firstKey === firstKey && wait.sinceMs >= sinceMs);
   }
 
   /**
-   * Asks the gateways to drop these keys from their caches, and returns what a write of the keys must wait
-   * for:
-   * - a gateway's name, if this write or an earlier one needs that gateway to confirm an invalidation;
-   * - `NO_GATEWAY`, if another request has blocked a key with a lock or a write barrier;
-   * - undefined, if the write can proceed.
+   * Asks the gateways to drop these keys from their caches. Returns why a write of the keys must wait:
+   * - A gateway's name: that gateway has yet to confirm that it has dropped a key. The key belongs to this
+   *   write, or to an earlier write that this one must follow.
+   * - `NO_GATEWAY`: another request has locked one of the keys, or is still computing its new value.
+   * - undefined: the write need not wait.
    */
   #obstacleOf(keys: readonly string[], ownLocks: KeyLocks | undefined): string | undefined {
     const open = this.#options.invalidate(keys);

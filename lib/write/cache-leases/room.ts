@@ -36,8 +36,8 @@ export function shareOf(account: Account, accounts: readonly Account[], roomByte
     leftBytes -= bytes;
     sharerCount -= 1;
   }
-  // Also limit the share by the memory that is actually free. Gateways of release 0.31 don't shrink their
-  // caches when their shares shrink, so the shares alone would not bound the total.
+  // A gateway of release 0.31 keeps its cached keys even if its share of the memory budget shrinks. To bound
+  // the total anyway, grant a gateway at most what it uses now, plus what no gateway is using.
   const freeBytes = OVERDRAFT * roomBytes - bytesOf(accounts);
   return Math.floor(Math.min(leftBytes / sharerCount, account.bytes + freeBytes));
 }

@@ -45,8 +45,9 @@ export class FillRules {
   }
 
   /**
-   * Narrows a read to the keys that may be written asynchronously, or returns undefined if it has none. A
-   * listing of a prefix is returned unchanged if it could include such a key.
+   * Under some key prefixes, the primary may acknowledge a write before reads can see it. Returns those of a
+   * read's keys that lie under such a prefix, or undefined if there are none. A read of a whole prefix is
+   * returned unchanged if it overlaps such a prefix.
    */
   covered(read: ReadKeys): ReadKeys | undefined {
     if ('keys' in read) {
@@ -58,9 +59,10 @@ export class FillRules {
   }
 
   /**
-   * Checks whether a write could be acknowledged before it is on disk. Returns undefined unless all its
-   * operations put evictable keys. The write queue later calls the result's `isAllowed` for the conditions
-   * that can change, for example that the keys don't exist yet.
+   * A write that only creates evictable keys may be acknowledged before it is on disk. This method returns
+   * undefined if the operations rule that out, for example because one is a delete. Otherwise it returns an
+   * object whose `isAllowed()` makes the final decision. The write queue calls that later, because another
+   * client may create one of the keys in the meantime.
    */
   fillOf(operations: readonly ConditionalOperation[], request: AliasedRequest | undefined): Fill | undefined {
     const isPlain = ({ operation, condition }: ConditionalOperation): boolean =>
@@ -100,8 +102,9 @@ export class FillRules {
   }
 
   /**
-   * Returns true if the key does not exist, and any delete of it has reached the default durability (ack
-   * level). Otherwise a failover could lose both the delete and the new write, and bring the old value back.
+   * Returns true if the key does not exist. A deleted key counts only once the delete is as durable as the
+   * default ack level requires. Before that, a failover could undo the delete, and clients would read the old
+   * value instead of getting a cache miss.
    */
   #isAbsent(key: string): boolean {
     const { table, ackPolicy, settings } = this.#options;

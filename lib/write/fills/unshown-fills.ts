@@ -1,8 +1,9 @@
 /** Tracks the keys of asynchronous cache writes that are acknowledged, but not yet visible to reads. */
 
 /**
- * Describes a read whose result could change when a new key becomes visible: the keys that it did not find,
- * or the prefix whose keys it lists.
+ * A read must not overlook a key whose write is acknowledged but not yet visible. This type says which keys a
+ * read may have overlooked: the `keys` that a lookup did not find, or any key under the `prefix` of a
+ * listing.
  */
 export type ReadKeys = { readonly keys: readonly string[] } | { readonly prefix: string };
 
@@ -15,8 +16,8 @@ export class UnshownFills<Entry> {
   }
 
   /**
-   * Returns true if some acknowledged write is not yet visible to reads. If `read` is given, only writes of
-   * the keys or the prefix in `read` count.
+   * Returns true if a read could miss a write that the primary has acknowledged but not yet applied.
+   * @param read the keys or the key prefix to be read. The default is all keys.
    */
   has(read?: ReadKeys): boolean {
     if (read === undefined || this.#entries.size === 0) return this.#entries.size > 0;
@@ -26,8 +27,8 @@ export class UnshownFills<Entry> {
   }
 
   /**
-   * Stops tracking the writes that have left the write queue. Don't call this during a disk sync: the writes
-   * that are being synced have left the queue, but are not yet visible to reads.
+   * Forgets the writes that are no longer in `queue`, on the assumption that reads can see them by now. Don't
+   * call this during a disk sync: the writes being synced have left the queue, but reads can't see them yet.
    */
   keepOnly(queue: readonly Entry[]): void {
     if (this.#entries.size === 0) return;

@@ -23,9 +23,9 @@ export class PageKeeper {
   readonly #holds = new Set<PageHold>();
 
   /**
-   * Returns a handle that protects the pages of the collections in its `roots` set from deletion. A writer
-   * that stores pages first keeps the handle until it has written the root key that references them. Until
-   * then, the pages are unreferenced, and could be deleted as garbage.
+   * Protects newly written pages from garbage collection. A writer may store a collection's pages before the
+   * key that references them, so the pages look unused for a while. The writer adds that key to `roots` in
+   * the returned handle, and disposes of the handle once it has written the key.
    */
   hold(): PageHold {
     const hold = { roots: new Set<string>(), [Symbol.dispose]: () => void this.#holds.delete(hold) };
@@ -34,9 +34,10 @@ export class PageKeeper {
   }
 
   /**
-   * Returns the keys whose writes have to be left out of the request.
-   * @param maySkip true if the request expects that some of its writes are skipped.
-   * @throws ShiplogError `damages-collection` for a harmful write that can't be skipped.
+   * Checks a request for writes that would damage a large collection, such as deleting a page that is still
+   * in use. Returns the keys of those writes, which the caller must leave out of the commit.
+   * @param maySkip true if the request may be applied in part.
+   * @throws ShiplogError `damages-collection` if a write would cause damage and `maySkip` is false.
    */
   review(change: PagedChange, maySkip: boolean): ReadonlySet<string> {
     const skipped = new Set<string>();
@@ -52,8 +53,9 @@ export class PageKeeper {
   }
 
   /**
-   * Returns true if the operation deletes a page of a pinned collection, and must be skipped. `PageSweeper`
-   * deletes the page later if it is still unreferenced.
+   * A writer can protect a collection's pages from deletion by calling `hold`. Returns true if the operation
+   * would delete such a page, and must therefore be skipped. If the page turns out to be unused, garbage
+   * collection (`PageSweeper`) deletes it later.
    */
   #isHeld({ kind, key }: DataOperation, change: PagedChange): boolean {
     if (this.#holds.size === 0 || kind !== 'delete' || !isPageKey(key)) return false;
@@ -98,8 +100,8 @@ function isNeeded(pageKey: string, change: PagedChange): boolean {
 }
 
 /**
- * Returns true if the page has a TTL. Such a page is not protected against deletion, because it would
- * disappear at its expiry anyway.
+ * Returns true if the stored page has a TTL. The primary normally refuses to delete a page that a collection
+ * still needs. It makes an exception for a page with a TTL, which will disappear anyway.
  */
 function expires(pageKey: string, change: PagedChange): boolean {
   return (change.rowBefore(pageKey)?.expiresAtMs ?? null) !== null;

@@ -1,6 +1,7 @@
 /**
- * Describes how one request changes rows, and the page trees of large collections. Each tree is traversed
- * only on demand, and the result is cached.
+ * Compares the data before and after one write request, so that the primary can check the request before
+ * committing it. For a large collection, which is stored as a tree of pages, this includes the pages that it
+ * gains and loses. Finding those needs a walk of the tree, so it is done on first use, and then cached.
  */
 import type { DataOperation } from '../../protocol/operation.ts';
 import {
@@ -18,8 +19,9 @@ export interface Growth {
   /** How many more bytes the keys and values take after the request than before, or 0 if they take no more. */
   readonly addedBytes: number;
   /**
-   * The size of the pages (parts of a large collection) that this request uploads in advance. They count
-   * towards `addedBytes` only in the later request that links them into their collection.
+   * A large collection is stored in pages, which may be uploaded before the request that makes them part of
+   * the collection. This is the size of such pages in this request. They count towards the later request's
+   * `addedBytes`, not this one's.
    */
   readonly aheadBytes: number;
 }
@@ -49,10 +51,10 @@ export class PagedChange {
   #growth: Growth | undefined;
 
   /**
-   * @param walkedTree the result of an earlier traversal of one collection's page tree. It saves reading the
-   *   same pages again.
-   * @param freedBytes the total size of any rows that the request deletes without listing them in
-   *   `operations`.
+   * @param walkedTree the pages of one large collection, if the caller has already listed them. They then
+   *   need not be read again.
+   * @param freedBytes the bytes freed by deletes that are not in `operations`. A very large transaction
+   *   uploads such deletes in earlier requests.
    */
   constructor(
     operations: readonly DataOperation[],
@@ -109,8 +111,8 @@ export class PagedChange {
 
   /**
    * Returns true if a large collection may still reference this page after the request, and false if it
-   * certainly does not. This reads all inner nodes (index pages) of the collection's tree, except those that
-   * the earlier traversal `walkedTree` has read.
+   * certainly does not. The first call for a collection can be slow, because it may read all the collection's
+   * index pages.
    */
   mayName(pageKey: string): boolean {
     const { rootKey } = splitPageKey(pageKey);
@@ -145,8 +147,9 @@ export class PagedChange {
   }
 
   /**
-   * Returns how many bytes of data the request adds. A page (a part of a large collection) counts as added or
-   * freed when it is linked into or unlinked from its collection, not when its row is written or deleted.
+   * Returns how many bytes of data the request adds, for checks against storage limits. A large collection is
+   * stored in pages, which may be written before the collection uses them, and deleted long afterwards. A
+   * page's bytes are added for the request that starts using it, and subtracted for the one that stops.
    */
   growth(): Growth {
     return (this.#growth ??= this.#weigh());
@@ -169,8 +172,8 @@ export class PagedChange {
       if (kind === 'delete' || this.treeOf(rootKey).added.keys.has(key)) continue;
       aheadBytes += ownBytes;
     }
-    // Subtract the sizes of the pages that the request removes from collections. Each size costs a read, so
-    // stop when the total reaches 0: a negative growth is reported as 0 anyway.
+    // Pages that the request removes from collections free space, so subtract their sizes from the bytes that
+    // it adds. The result is never reported as less than 0, so stop there to avoid reading further pages.
     for (const key of freedKeys.values().flatMap((keys) => keys)) {
       if (bytes <= 0) break;
       bytes -= bytesOf(key, this.rowBefore(key));

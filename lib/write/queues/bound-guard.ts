@@ -16,8 +16,8 @@ export class BoundGuard {
   }
 
   /**
-   * Sets the configured eviction limits. Only those with `,all`, which also evict keys without a TTL, matter
-   * here.
+   * Takes the size limits of the option `evict`, and remembers the prefixes whose limit has the suffix
+   * `,all`. Under those prefixes, even keys without a TTL are evicted, so `review` rejects new job queues.
    */
   apply(bounds: readonly EvictionBound[]): void {
     this.#prefixes = bounds.filter(({ evictsAll }) => evictsAll).map(({ prefix }) => prefix);

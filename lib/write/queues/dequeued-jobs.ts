@@ -8,23 +8,25 @@ import type { QueueFlow } from './queue-flow.ts';
 
 const COUNTED_JOBS_MAX = 256;
 /**
- * A request may not say whether it comes from a worker or a producer. For this long after any job was
- * dequeued, such a request is treated as a worker's, and may use the space that is reserved for workers.
+ * Some requests, such as those of older gateways, don't say whether the client is a queue worker. For this
+ * long after any job was dequeued, the primary assumes that it is one. Such a request may then store jobs in
+ * the space that is reserved for workers.
  */
 const DEQUEUE_MEMORY_MS = 600_000;
 
 export class DequeuedJobs {
   /**
-   * How many dequeued jobs workers may still store again at a full quota or disk. Lists and sorted sets are
-   * counted separately, so that pushes to lists can't crowd out retries, which go to sorted sets.
+   * How many jobs workers may still add to lists, and to sorted sets, when the quota or the disk is full.
+   * Each dequeued job raises both counts by one. Workers put failed jobs into sorted sets to retry them
+   * later, and the separate counts keep pushes to lists from using up that allowance.
    */
   readonly #counts = { list: 0, sorted: 0 };
   #lastDequeueMs = -Infinity;
 
   /** Counts the jobs that a request removes. */
   note({ listGain, sortedGain, sortedLoss }: QueueFlow, nowMs: number): void {
-    // One request may remove a job from a sorted set and push an unrelated job to a list. So compute the net
-    // removals from lists and from sorted sets separately, or the push would cancel out the removal.
+    // Count lists and sorted sets separately. A request may take one job with ZPOPMIN and add an unrelated
+    // job with LPUSH. It has dequeued one job, although the total number of jobs is unchanged.
     const count = Math.max(0, -listGain) + Math.max(0, sortedLoss - sortedGain);
     if (count === 0) return;
     this.#lastDequeueMs = nowMs;
@@ -33,9 +35,10 @@ export class DequeuedJobs {
   }
 
   /**
-   * Returns true if the request may store jobs in the space that is reserved for job-queue workers. Normally,
-   * workers may store only as many jobs there as they have dequeued.
-   * @param hasSpareRoom true if plenty of the reserved space is free, which lifts that limit.
+   * When a disk or quota is nearly full, job-queue workers may still use reserved space, for example to
+   * requeue a failed job. Returns true if this request may store its jobs there. Each dequeued job earns the
+   * right to store another.
+   * @param hasSpareRoom true if much of the reserved space is free. Workers then have no such limit.
    */
   admits(flow: QueueFlow, role: QueueRole | undefined, nowMs: number, hasSpareRoom: boolean): boolean {
     const pushCount = Math.max(0, flow.listGain) + flow.streamGain;

@@ -51,10 +51,11 @@ export class DiskGuard {
 }
 
 /**
- * Decides whether a request that combines several transactions may use the disk space reserved for queue
- * workers. It may only if it adds no data. Otherwise a producer's write could get into that space by sharing
- * a request with a worker's dequeue. The sender splits a rejected request in half and retries, so the dequeue
- * is eventually judged alone.
+ * On a nearly full disk, the remaining space is reserved for workers that drain job queues. A request that
+ * combines several transactions may use this space only if it adds no data. Otherwise a producer's LPUSH
+ * could get in by sharing a request with a worker's RPOP.
+ *
+ * The RPOP is not locked out: a rejected request is split and retried, until the RPOP is checked alone.
  */
 function mergedUseOf(change: PagedChange, { listKeys, listGain }: QueueFlow): ReserveUse | undefined {
   const drains = listKeys.length === 0 || listGain < 0;

@@ -19,16 +19,22 @@ export interface QueueFlow {
   /** The net change in the total length of the lists that the request writes. */
   readonly listGain: number;
   readonly shortensList: boolean;
-  /** The total number of members lost by the sorted sets that the request shrinks. */
+  /** How many members the request removes from sorted sets: the sum of each shrinking set's drop in ZCARD. */
   readonly sortedLoss: number;
-  /** The total number of members gained by the sorted sets that the request grows. */
+  /**
+   * How many members the request adds to sorted sets. Only the sets that end up larger count: if one set
+   * grows by 3 and another shrinks by 2, this is 3.
+   */
   readonly sortedGain: number;
   /**
    * How many entries the request adds to streams that have consumer groups. A stream without groups is
    * assumed to be an event log rather than a job queue, and is not counted.
    */
   readonly streamGain: number;
-  /** True if a stream with consumer groups changes without growing, as it does with XREADGROUP or XACK. */
+  /**
+   * True if the request seems to consume jobs from a stream, as XREADGROUP and XACK do. That is assumed if it
+   * changes a stream that has consumer groups, and the number of entries does not grow.
+   */
   readonly worksOffStream: boolean;
 }
 
@@ -42,8 +48,8 @@ const MARK_BYTES = Buffer.from(COLLECTION_MARK);
 const ELEMENTS_PER_JOB_MAX = 2;
 
 /**
- * A cheap pre-check on encoded operations. Returns false if they only put values that are not Redis
- * collections, and so can't be pushes or pops.
+ * Quickly rules out requests that can't push to or pop from a job queue, without decoding their values.
+ * Returns false if every operation stores a non-empty value that is not a collection, as `SET a 1` does.
  */
 export function mayConcernQueues(payload: Buffer): boolean {
   const operation = new OperationCursor(payload);
@@ -104,8 +110,8 @@ export function isDequeue(flow: QueueFlow): boolean {
  */
 export function isBookkeeping(change: PagedChange): boolean {
   const rows = [...change.writtenKeys].flatMap((key) => change.rowAfter(key) ?? []);
-  // Ignore streams. A worker may log an event along with a heartbeat or a lock, but a write that only appends
-  // to a stream does not count as bookkeeping.
+  // Decide by the keys that are not streams. A worker may log an event with XADD while it renews a lock, and
+  // that write should still return true. An XADD alone may enqueue a job, so it must return false.
   const others = rows.filter(({ value }) => !hasType(value, 'stream'));
   return (
     !others.some(({ value }) => isLarge(value) || hasType(value, 'list')) &&
@@ -115,8 +121,9 @@ export function isBookkeeping(change: PagedChange): boolean {
 }
 
 /**
- * Returns true for a collection that is large enough to be split into pages. Job libraries' sorted sets are
- * split even while small, so a sorted set must also exceed `SMALL_SET_BYTES_MAX`.
+ * Returns true if the value is a large collection. Any collection that is split into pages counts as large,
+ * except a sorted set of up to `SMALL_SET_BYTES_MAX`. The exception is needed because the sorted sets of job
+ * queues are split even when they are small.
  */
 function isLarge(value: Value): boolean {
   if (!hasIndex(value)) return false;

@@ -31,7 +31,10 @@ const RESERVATIONS_MAX = 4_096;
 export class KeyReservations {
   readonly #environment: Pick<Environment, 'clock' | 'random'>;
   readonly #queues = new Map<string, KeyReservation[]>();
-  /** The granted reservations that are being kept for their clients' next requests, by id. */
+  /**
+   * After a conflict, a client's keys stay reserved so that its retry can succeed. This map holds such
+   * reservations, by id, until the client's next request arrives or the reservation ends.
+   */
   readonly #kept = new Map<string, KeyReservation>();
   #count = 0;
 
@@ -110,8 +113,8 @@ export class KeyReservations {
   }
 
   /**
-   * Releases a reservation, and grants its keys to the next waiting clients. Call it exactly once for each
-   * reservation that is not passed to `keep`.
+   * Releases a reservation, and grants its keys to the next waiting clients. Call it exactly once when the
+   * request has finished, unless you call `keep` to hold the keys for the client's next request.
    */
   end(reservation: KeyReservation): void {
     this.#count -= 1;

@@ -4,7 +4,7 @@ import { encodeOperations } from '../../protocol/operation-codec.ts';
 import type { StoredRow } from '../../protocol/row.ts';
 import type { ConditionalOperation, KeyLocks, StagedDeletes } from '../commit-request.ts';
 
-/** What a transaction has to know of an existing key. */
+/** An existing key's version (the LSN of its last write) and its size. */
 export interface KeyVersion extends Pick<StoredRow, 'lsn'> {
   /** The total size of the key and its value, which deleting the key would free. */
   readonly bytes: number;
@@ -24,12 +24,16 @@ const ENTRY_BYTES = 80;
 
 export class StagedTransaction implements KeyLocks {
   /**
-   * Maps each locked key to the LSN that it had when the lock took effect, or to null if it did not exist. The value
-   * is undefined while earlier writes of the key may still be in the queue.
+   * The keys that this transaction has locked, each with its version at the start of the lock:
+   * - A number: the LSN of the key's last write.
+   * - null: the key did not exist.
+   * - undefined: not known yet, because writes that were queued before the lock may still change the key.
    */
   readonly #lockedLsns = new Map<string, number | null | undefined>();
   /**
-   * The chunks that the transaction's latest attempt has sent, and whose conditions hold, by sequence number.
+   * The gateway uploads a large transaction's keys in numbered chunks. This map holds each chunk's deletes
+   * until the commit. A chunk is left out if one of its keys has changed since the gateway read it. The map
+   * is cleared when the gateway restarts the upload.
    */
   readonly #parts = new Map<number, Part>();
   #attempt = 0;
@@ -54,11 +58,11 @@ export class StagedTransaction implements KeyLocks {
   }
 
   /**
-   * Adds one chunk (part) of a large transaction that is uploaded in several requests. Each operation's
-   * condition checks that its key is unchanged since the transaction read it. If all conditions hold, the
-   * chunk's deletes are kept for the commit. The caller must have locked the chunk's keys.
+   * Adds one part of a transaction that is too large for a single request. It checks that the part's keys are
+   * unchanged since the transaction read them. If so, it saves the part's deletes, to apply them at the
+   * commit. The caller must have locked the keys.
    * @param versions the current version of each operation's key.
-   * @returns the indexes of the operations whose conditions do not hold.
+   * @returns the indexes of the operations whose keys have changed.
    */
   addPart(
     { attempt, part }: { readonly attempt: number; readonly part: number },
@@ -87,8 +91,10 @@ export class StagedTransaction implements KeyLocks {
   }
 
   /**
-   * Returns true if all `partCount` chunks of the transaction's keys have arrived, and their conditions held.
-   * @param attempt numbers the uploads: after a conflict, the gateway uploads all chunks again.
+   * Returns true if the gateway has finished uploading the transaction's keys: all `partCount` chunks have
+   * arrived, and each key had the version that the gateway expected.
+   * @param attempt the number of the upload to check. After a conflict, the gateway uploads all chunks again
+   *   under a higher number.
    */
   isComplete(attempt: number, partCount: number): boolean {
     return attempt === this.#attempt && partCount === this.#parts.size;
@@ -105,10 +111,11 @@ export class StagedTransaction implements KeyLocks {
   }
 
   /**
-   * Returns whether an operation's condition holds. If the key has expired since it was locked (the only way
-   * a locked key can change), it is enough that the condition held at the time of locking. Otherwise a script
-   * that deletes a large cache would never commit, because some key would expire during every retry. In
-   * Redis, too, keys don't expire during a script.
+   * Returns whether a key has the version that the gateway's script expects.
+   *
+   * A key that has expired since it was locked also passes, if it had that version when it was locked. This
+   * matches Redis, where keys don't expire during a script. Without this rule, a script that deletes a large
+   * cache might never commit, because some key would expire during every attempt.
    */
   #holds({ operation: { key }, condition }: ConditionalOperation, currentLsn: number | null): boolean {
     const lockedLsn = this.#lockedLsns.get(key);

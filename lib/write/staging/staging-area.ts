@@ -1,7 +1,7 @@
 /**
- * Holds the transactions that gateways send in parts, because they have more keys than one atomic write
- * request may contain. The transactions live only in memory, so one that does not commit leaves no trace.
- * README.md explains the design.
+ * A transaction may have more keys than fit in one write request. The gateway then sends it in parts, and
+ * this module collects them on the primary until the commit. The parts are kept only in memory, so an aborted
+ * transaction leaves nothing on disk. README.md explains the design.
  */
 import { ShiplogError, expectedError } from '../../base/errors.ts';
 import { LIMITS, MIB } from '../../base/limits.ts';
@@ -209,9 +209,11 @@ export class StagingArea {
 }
 
 /**
- * Validates an operation that a large transaction sends ahead of its commit. Only checks and deletes are
- * allowed, and none of a page (a part of a large collection). The write queue must verify that a deleted page
- * is no longer in use, but it does not inspect the deletes that were sent ahead.
+ * Throws unless a large transaction may upload this operation before its commit request. Only `check` and
+ * `delete` operations are allowed.
+ *
+ * The key must not be a page (a part of a large collection). Operations that are uploaded early bypass the
+ * validation that keeps a page from being deleted while its collection still uses it.
  */
 function checkStageable({ operation: { kind, key } }: ConditionalOperation): void {
   if ((kind === 'check' || kind === 'delete') && !isPageKey(key)) return;

@@ -23,8 +23,8 @@ type State = 'idle' | 'scheduled' | 'running' | 'rescheduled';
 type StateEvent = 'wake' | 'start' | 'finish';
 
 const TRANSITIONS: Readonly<Record<State, Partial<Record<StateEvent, State>>>> = {
-  // The blocked command waits for one of its keys to change. It skips `scheduled` if it is evaluated together
-  // with another request on the same key, as when a BRPOP joins the batch of an LPUSH.
+  // The blocked command waits for one of its keys to change. It can also go straight to `running`: when an
+  // LPUSH to its key arrives, a blocked BRPOP is evaluated in the same batch as the LPUSH.
   idle: { wake: 'scheduled', start: 'running' },
   // The blocked command is queued in the scheduler, and will be evaluated in an upcoming batch.
   scheduled: { start: 'running' },
@@ -48,16 +48,18 @@ export class RegisteredWaiter extends RedisCall {
   readonly #session: WaiterSession;
   #state: State = 'idle';
   /**
-   * True while the blocked command is skipped because its gateway is unresponsive. The flag is separate from
-   * `#state`, because it is set during a batch and stays set until the gateway's next poll.
+   * True while the primary pops nothing for this command, because the command's gateway has stopped
+   * responding. The gateway's next poll clears the flag. It can't be a value of `#state`, which continues to
+   * change in the meantime.
    */
   #isSuspended = false;
   #cancelReason: CancelReason | undefined;
   /** True once the command has found no element and blocked. */
   #hasWaited = false;
   /**
-   * True from the start of a scheduled evaluation until it finds that the command's keys have no element. If
-   * the evaluation fails before that, the flag stays set and causes a retry (see `needsRetry`).
+   * Keeps a blocked command from missing an element when its evaluation fails. The flag is set when the
+   * primary starts to evaluate the command after a wake-up, and cleared when the keys turn out to be empty.
+   * If it is still set afterwards and the command has no reply, the primary evaluates the command again.
    */
   #isCheckPending = false;
   #waiterCount = 1;
@@ -89,8 +91,10 @@ export class RegisteredWaiter extends RedisCall {
   }
 
   /**
-   * True if the blocked command must be evaluated again, because it is still unknown whether its keys have an
-   * element, or whether an earlier attempt has already popped one.
+   * True if the primary must evaluate this blocked command again, without waiting for a key to change. There
+   * are two reasons:
+   * - The last evaluation ended before it could tell whether the keys are empty.
+   * - An earlier attempt may have popped an element, whose reply the client has yet to receive.
    */
   get needsRetry(): boolean {
     return !this.isAnswered && (this.#isCheckPending || this.mayHaveRecord);
@@ -108,7 +112,11 @@ export class RegisteredWaiter extends RedisCall {
     this.#waiterCount = count;
   }
 
-  /** Requests an evaluation of the command. Returns true if the caller has to queue it in the scheduler. */
+  /**
+   * Marks the blocked command as due to run, for example after a push to its list. If this returns true, the
+   * caller must add the command to the scheduler's queue. Returns false if the command is already queued or
+   * answered, or if its gateway is unresponsive.
+   */
   wake(): boolean {
     if (this.isScheduled || this.#isSuspended || this.isAnswered) return false;
     this.#transition('wake');
@@ -116,8 +124,9 @@ export class RegisteredWaiter extends RedisCall {
   }
 
   /**
-   * Prepares the command for evaluation in a batch.
-   * @param keys the keys from which it may pop in that batch.
+   * Prepares this blocked command to be tried together with a batch of other commands. For example, a BRPOP
+   * joins the batch of the LPUSH that unblocks it.
+   * @param keys those of the command's keys from which it may pop in this batch.
    */
   enterBatch(keys: Argv): void {
     // A new blocking command is tried once even if its gateway has already cancelled it. Otherwise a command
@@ -160,16 +169,18 @@ export class RegisteredWaiter extends RedisCall {
   }
 
   /**
-   * Resolves with true if the command pops nothing, or if its gateway was still polling at about
-   * `monotonicMs`. An element that is popped for a dead gateway would be lost.
+   * Resolves with true if the primary can safely serve this blocked command. An element that is popped for a
+   * dead gateway would be lost, so the gateway must have polled shortly before `monotonicMs`, or since. A
+   * command that only reads, such as XREAD, is always safe.
    */
   async mayBeServedAt(monotonicMs: number): Promise<boolean> {
     return !this.#dequeues || this.#session.wasAliveAt(monotonicMs);
   }
 
   /**
-   * Call this when an evaluation leaves the command blocked: its keys have no element, and no earlier attempt
-   * of the command has popped one (which would have left an idempotency record).
+   * Call this when the primary has tried a blocking command, such as BRPOP, and the command must keep
+   * waiting. That also proves that no earlier attempt has popped an element. So later attempts need not check
+   * for a stored reply (an idempotency record).
    */
   noteWaiting(): void {
     this.#hasWaited = true;

@@ -26,8 +26,9 @@ export interface PollDependencies {
 }
 
 /**
- * The estimated memory overhead of a gateway's polling session or of one blocked command, excluding its
- * request.
+ * The primary limits the memory that each access token uses for blocked commands such as BLPOP. It counts
+ * this many bytes for each command, on top of the command's own data. It counts the same amount for each
+ * session in which a gateway polls for the results.
  */
 const ENTRY_BYTES = 2 * KIB;
 const FAILED: RedisOutcome = { text: '{"declined":"failed"}', isRecorded: false, lsn: undefined };
@@ -53,8 +54,9 @@ export class WaitQueuePolls {
     if (session === undefined || !(await session.takeTurn(poll.number))) {
       return answerOf(this.#open(write.grant, engine), [], engine);
     }
-    // If the gateway's access token has changed, cancel its blocked commands, so that no command keeps the
-    // permissions of the old token. The gateway then registers the commands again.
+    // A blocked command, such as BRPOP, runs with the permissions of the access token that it was sent with.
+    // If the gateway now uses another token, cancel the command. The gateway then sends it again with the new
+    // token.
     const isOpen = this.#dependencies.isOpenFor(write);
     for (const waiter of session.waiters.values()) {
       if (!isOpen) waiter.cancel('closed');
@@ -79,9 +81,9 @@ export class WaitQueuePolls {
   }
 
   /**
-   * Waits until asynchronous cache writes (fills), which the primary acknowledges before it commits them, are
-   * visible to reads. A new blocking command could otherwise read data from before an acknowledged write.
-   * Conflict checks would not catch that: they run at commit, and a command that blocks commits nothing.
+   * The primary may acknowledge a write of a cache entry (a fill) before reads can see it. A blocking command
+   * that arrives next, such as BZPOPMIN, could miss that write and block wrongly. So this method waits until
+   * reads can see those writes. Returns undefined if there is nothing to wait for.
    */
   #untilFillsShown({ places }: PollWrite): Promise<void> | undefined {
     const { groupCommit } = this.#dependencies.commits.target();
@@ -90,7 +92,7 @@ export class WaitQueuePolls {
     return new Promise((resolve) => groupCommit.whenFlushed(resolve));
   }
 
-  /** Returns the id of a new session. */
+  /** Creates a session, which holds one gateway's blocked commands between its long polls. Returns its id. */
   #open(grant: KeyGrant, engine: Engine): string {
     if (!this.#hasRoom(grant)) {
       throw new ShiplogError('overloaded', 'this token has too many blocked commands');
@@ -143,9 +145,9 @@ export class WaitQueuePolls {
     }
     call.outcome.then(
       (outcome) => session.noteOutcome(id, outcome),
-      // After `not-primary`, this node can't tell whether the command's pop was committed. End the polling
-      // session, so that the gateway asks the new primary. Report any other error as `FAILED`, which tells
-      // the gateway to run the command itself.
+      // If this node has stopped being the primary, it can't tell whether the blocked command has popped an
+      // element. End the gateway's session, so that the gateway asks the new primary. After any other error,
+      // answer `FAILED`, so that the gateway runs the command itself.
       (error: unknown) =>
         isShiplogError(error, 'not-primary') ? session.end() : session.noteOutcome(id, FAILED),
     );
@@ -169,9 +171,11 @@ export class WaitQueuePolls {
 }
 
 /**
- * Builds the response to a gateway's poll for the results of its blocked commands. A result that wrote
- * nothing has no LSN of its own, so it gets the latest visible LSN, as a read does. Having an LSN makes the
- * response wait until this node is sure that it is still the primary, which prevents stale results.
+ * Builds the response that gives a gateway the results of its blocked commands.
+ *
+ * A deposed primary must not return stale results. So a response with an `lsn` is sent only once this node is
+ * sure that it is still the primary. A command that wrote nothing, such as XREAD, needs that check too, and
+ * so uses the LSN of the latest visible write.
  */
 function answerOf(session: string, outcomes: readonly NamedOutcome[], engine: Engine): RedisOutcome {
   const lsns = outcomes.map(([, { lsn }]) => (typeof lsn === 'number' ? lsn : engine.visibleLsn));

@@ -57,7 +57,8 @@ export class WaitQueueSession implements WaiterSession {
   }
 
   /**
-   * Waits until all polls with lower sequence numbers have arrived. Returns false if the session has ended.
+   * A gateway numbers its poll requests, which may reach the primary out of order. This delays poll `number`
+   * until all earlier polls have arrived. Returns false if the gateway's session has ended.
    */
   async takeTurn(number: number): Promise<boolean> {
     while (!this.isEnded && number > this.#lastNumber + 1) await this.#changed.next();
@@ -74,10 +75,11 @@ export class WaitQueueSession implements WaiterSession {
   }
 
   /**
-   * Resolves with true if the gateway was alive at about `monotonicMs`, as shown by a poll that arrived
-   * shortly before that time, or later. An older long poll that is still open is no proof, because a proxy or
-   * a frozen process keeps connections open. So this method may end that poll early, to see whether the
-   * gateway sends another.
+   * Resolves with true if the gateway was still alive at about `monotonicMs`. The proof is a poll request
+   * that arrives no earlier than `ALIVE_MS` before that time.
+   *
+   * An open connection is no proof, because the gateway may be frozen, or dead behind a proxy. So if the last
+   * poll is too old, this method answers it now, and waits to see whether the gateway polls again.
    */
   async wasAliveAt(monotonicMs: number): Promise<boolean> {
     while (this.#lastPollMs < monotonicMs - ALIVE_MS) {
@@ -89,9 +91,11 @@ export class WaitQueueSession implements WaiterSession {
   }
 
   /**
-   * Converts the time that a blocked command has already waited in its gateway into a start time on this
-   * node's clock. Small differences are rounded away, so that varying network delays can't reorder two
-   * commands.
+   * Estimates when a command such as BRPOP began to block, on this node's clock. `waitedMs` is how long it
+   * has already waited in its gateway.
+   *
+   * Network jitter can make a command seem slightly older than one that the gateway sent before it. If the
+   * difference is below `JITTER_MS`, both get the same time, so that they are served in order of arrival.
    */
   sinceMsOf(waitedMs: number): number {
     const sinceMs = this.#clock.monotonicMs() - waitedMs;
@@ -111,8 +115,9 @@ export class WaitQueueSession implements WaiterSession {
   }
 
   /**
-   * Keeps a long poll open until a waiter finishes, the next poll arrives, or `POLL_HOLD_MS` passes. If the
-   * poll's connection closes, the session ends.
+   * Answers a gateway's long poll with the results of its blocked commands, such as BRPOP. If all are still
+   * blocked, waits until one finishes, the gateway polls again, or `POLL_HOLD_MS` passes. If the poll's
+   * connection closes meanwhile, the primary drops all of that gateway's blocked commands.
    */
   async nextOutcomes({ caller, number }: PollWrite): Promise<NamedOutcome[]> {
     this.#answerHeldPoll?.();

@@ -38,8 +38,9 @@ export class WaitQueues {
   }
 
   /**
-   * Adds a waiter to the queues of its keys, where it stays until it has an outcome. Its command is tried
-   * once right away, unless all its keys are known to be missing.
+   * Queues a blocked command, such as `BLPOP a b 0`, under each of its keys until the command ends. The keys
+   * may already hold elements, so the command is also tried right away. That attempt is normally skipped if
+   * none of the keys exists.
    */
   enter(waiter: RegisteredWaiter, engine: Engine): void {
     this.#registrationCount.add(1);
@@ -66,8 +67,8 @@ export class WaitQueues {
   }
 
   /**
-   * Retries the commands that are blocked on every key that these committed writes change, including writes
-   * made over plain HTTP.
+   * Call this after each commit. If it has changed a key on which a command such as BRPOP is blocked, that
+   * command is tried again. This also covers writes from the HTTP API, which bypass the Redis gateway.
    */
   noteCommit(batches: readonly Batch[]): void {
     if (this.#waitQueues.size === 0) return;
@@ -119,8 +120,9 @@ export class WaitQueues {
   }
 
   /**
-   * Selects the blocked commands that join a batch, each with the keys from which it may pop. No command
-   * overtakes an older command on the same key.
+   * Selects the blocked commands to evaluate together with a batch, such as a BRPOP on a list to which the
+   * batch pushes. Maps each command to the keys from which it may pop. Each key serves its oldest command
+   * first, so if that command can't join the batch, newer ones may not pop from the key either.
    */
   #waitersFor(
     members: readonly RedisCall[],

@@ -14,9 +14,9 @@ import { LuaWasmModule } from 'lua-redis-wasm';
 import { KIB, MIB } from '../../../base/limits.ts';
 
 /**
- * The size of the C stack, which is allocated from Lua's memory. Lua allows 200 nested C calls, and 8,000
- * values per C function. Reaching both limits takes 1.3 MiB. Only error handlers can go deeper, because they
- * run on top of the failed call.
+ * The size of the Lua interpreter's C stack, which is allocated from Lua's memory. A script needs 1.3 MiB if
+ * it reaches both of Lua's own limits: 200 nested C calls, and 8,000 values per C function. Only an error
+ * handler can need more, because it runs while the failed calls are still on the stack.
  */
 const STACK_BYTES = 2 * MIB;
 const STACK_ALIGNMENT_BYTES = 16;
@@ -66,7 +66,8 @@ export default async function createModule(options: EmscriptenOptions): Promise<
       });
     },
   });
-  // Switching stacks is safe here, because no C function is running. The stack grows downwards from `end`.
+  // Replace the library's small C stack with a larger one. That is safe now, because no C function is
+  // running. The stack grows downwards, so the stack pointer starts at the end of the allocated block.
   const start = module._alloc(STACK_BYTES);
   const end = start + STACK_BYTES;
   instance.exports._emscripten_stack_restore(end - (end % STACK_ALIGNMENT_BYTES));
@@ -87,8 +88,8 @@ function outOfMemory({ HEAPU8 }: EmscriptenModule): Error {
 }
 
 /**
- * Calls `check` after each script. It throws if the interpreter is corrupt, so that no further script uses
- * it.
+ * Makes the Lua interpreter call `check` after each script. `check` must throw if the script has corrupted
+ * the interpreter, for example by a stack overflow, so that the interpreter is not used again.
  */
 function checkAfterScripts(module: EmscriptenModule, check: () => void): void {
   const evaluate = module._eval_with_args;
@@ -96,8 +97,8 @@ function checkAfterScripts(module: EmscriptenModule, check: () => void): void {
     try {
       return evaluate(...args);
     } finally {
-      // If the script crashed with a WebAssembly trap, an error from `check` deliberately replaces the trap,
-      // because the error names the cause, such as a stack overflow.
+      // Check the interpreter even if the script has crashed. If `check` throws, its error hides the original
+      // WebAssembly error. That is intended, because only `check` names the cause, such as a stack overflow.
       check();
     }
   };
