@@ -37,7 +37,7 @@ export interface EvictionDependencies {
   readonly clock: Clock;
 }
 
-export interface RoundOptions {
+export interface PassOptions {
   readonly bound: EvictionBound;
   /** The space that the keys under `bound.prefix` use, as measured before this eviction starts. */
   readonly usedBytes: number;
@@ -48,7 +48,7 @@ export interface RoundOptions {
 /** The size of the unexpired keys that are exempt from eviction. */
 export type SparedKeys = Pick<EvictionSlice, 'sparedBytes' | 'shortLivedBytes'>;
 
-export interface RoundOutcome extends SparedKeys {
+export interface PassOutcome extends SparedKeys {
   /** False if there was nothing to evict. */
   readonly hadVictims: boolean;
 }
@@ -79,9 +79,9 @@ const KEYS_PER_BATCH = 1_024;
 
 export class EvictionPass {
   readonly #dependencies: EvictionDependencies;
-  readonly #options: RoundOptions;
+  readonly #options: PassOptions;
 
-  constructor(dependencies: EvictionDependencies, options: RoundOptions) {
+  constructor(dependencies: EvictionDependencies, options: PassOptions) {
     this.#dependencies = dependencies;
     this.#options = options;
   }
@@ -90,7 +90,7 @@ export class EvictionPass {
    * Evicts keys to bring a key prefix below its size limit. Resolves only after SQLite has applied the
    * deletes. Until then the prefix still appears too large, so another run would evict more keys than needed.
    */
-  async run(): Promise<RoundOutcome> {
+  async run(): Promise<PassOutcome> {
     const { table } = this.#dependencies;
     const { bound, signal } = this.#options;
     const { samples, evictableBytes, ...spared } = await this.#survey();

@@ -114,7 +114,7 @@ export class Evictor extends BackgroundTask {
    */
   override wake(): void {
     if (this.#isIdle) this.replan();
-    this.#beginDueRounds();
+    this.#beginDuePasses();
   }
 
   status(): readonly BoundStatus[] {
@@ -163,7 +163,7 @@ export class Evictor extends BackgroundTask {
     if (this.#states.length === 0) return undefined;
     const run = (): void => {
       this.replan();
-      this.#beginDueRounds();
+      this.#beginDuePasses();
     };
     return { pauseMs: this.#isIdle ? TICK_MS : INTERVAL_MS, meetsTicks: true, run };
   }
@@ -192,7 +192,7 @@ export class Evictor extends BackgroundTask {
     table.keepBacklogShort(isAtRisk && isWritable());
   }
 
-  #beginDueRounds(): void {
+  #beginDuePasses(): void {
     for (const state of this.#states) if (this.#isDue(state)) void this.#run(state);
   }
 
