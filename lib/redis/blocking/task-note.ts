@@ -20,8 +20,8 @@ interface BlockedClient {
 }
 
 /**
- * Runs the MULTI block with which a worker, such as Celery's, saves a job that it has just popped. The job is
- * stored nowhere else, so the gateway keeps retrying the write during an outage.
+ * Runs the MULTI block with which a worker, such as Celery's, saves a job that it has just popped. The write
+ * is retried during an outage.
  *
  * The command timeout starts only if the client closes its side of the connection, or the gateway shuts down.
  * After a timeout the client gets an error, but the retries continue.

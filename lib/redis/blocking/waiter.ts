@@ -70,7 +70,7 @@ export class Waiter implements Sleeper {
     if (timeoutMs !== Infinity) alarms.add(this.#alarmMs, this);
   }
 
-  /** The blocked command's reply. Resolves with undefined if the command times out or its connection ends. */
+  /** The blocked command's reply, or undefined after a timeout, a disconnect or a gateway shutdown. */
   get reply(): Promise<Reply | undefined> {
     return this.#result.promise;
   }
@@ -96,7 +96,7 @@ export class Waiter implements Sleeper {
 
   /**
    * Makes the command time out now. If the primary may already be popping an element for it, the command
-   * still waits briefly for that element before it replies nil.
+   * still waits for that element during its grace period (`graceMs`).
    */
   expireAt(nowMs: number): void {
     if (this.isExpired) return;

@@ -23,8 +23,8 @@ export interface SurveyDependencies {
   readonly watchClient: Client;
   readonly cluster: Cluster;
   /**
-   * For PUBSUB and CLIENT LIST, a gateway asks all other gateways about their clients. This function returns
-   * this gateway's answer, or an empty array if it does not recognize the question.
+   * Returns this gateway's part of the reply to a PUBSUB or CLIENT LIST that any gateway has received.
+   * Returns an empty array if it does not recognize the question.
    */
   readonly answer: (question: Argv) => Argv;
   readonly warn: (message: string) => void;
@@ -195,10 +195,7 @@ export class Surveys {
   }
 }
 
-/**
- * For PUBSUB and CLIENT LIST, gateways ask each other about their clients. Parses one such question or
- * answer. Returns undefined if it is malformed.
- */
+/** Parses a question or an answer that one gateway has sent to the others. Returns undefined if malformed. */
 function noticeIn(value: Uint8Array): Notice | undefined {
   try {
     return validated(NOTICE, JSON.parse(Buffer.from(value).toString()));

@@ -96,8 +96,8 @@ export class ReadCounts {
    * Resets a key's read count, because its value has changed.
    *
    * A key is cached once its read count reaches a threshold. The threshold rises when the key is cached but
-   * gets no hits. If the old value was read often, this method lowers the threshold again. Otherwise a few
-   * badly timed writes could keep a popular key out of the cache forever.
+   * gets no hits. If caching the old value would have paid off, this method lowers the threshold again.
+   * Otherwise a few badly timed writes could keep a popular key out of the cache forever.
    */
   #noteWrite(slot: number): void {
     const wouldHavePaid = this.#reads[slot]! >= READS_BEFORE_OFFER[0] + PAYING_HITS;

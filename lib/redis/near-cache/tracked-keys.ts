@@ -35,7 +35,7 @@ const CHECK_INTERVAL_MS = 100;
  * asks the primary to report the key's next write. If the primary has not agreed within this time, the
  * gateway tells the client to drop the key from its cache.
  *
- * The gateway can ask only once its previous request has returned, which may take half of this time.
+ * Half of this time may pass before the gateway even asks, because its previous long poll must return first.
  */
 const LEASE_WAIT_MS = 400;
 /** A timer can't wait for weeks, so a tracked key with a longer TTL is invalidated early, after this time. */
