@@ -43,9 +43,9 @@ export interface AckBoundKeeperOptions {
  */
 const PAUSE_AFTER_LOCAL_MS = 10_000;
 /**
- * The primary keeps a record on disk which says that it acknowledges only replicated writes. To acknowledge
- * an unreplicated write, it must remove the record, which costs a disk sync. It then waits at least this long
- * before it restores the record, so that a burst of such writes needs only one removal.
+ * After acknowledging a write that no replica has, the primary waits this long before it promises again, on
+ * disk, to acknowledge only replicated writes. Otherwise each write of such a burst could need a disk sync to
+ * withdraw the promise.
  */
 const PAUSE_AFTER_ALONE_MS = 500;
 /**
@@ -64,9 +64,8 @@ export class AckBoundKeeper {
    */
   #owedPauseMs = 0;
   /**
-   * The primary records on disk that all the writes it acknowledges are replicated. A write that waits for no
-   * replica removes that record. More such writes may follow, so `refresh` does not store the record again
-   * before this time (on the monotonic clock).
+   * Until this monotonic time, `refresh` stores no new promise to acknowledge only replicated writes. A
+   * recent write went without replication, and more such writes may follow.
    */
   #nextChangeMs = Number.NEGATIVE_INFINITY;
   #renewedMs = Number.NEGATIVE_INFINITY;
@@ -137,9 +136,8 @@ export class AckBoundKeeper {
   }
 
   /**
-   * The primary keeps a record on disk which says that it acknowledges only replicated writes. This method
-   * starts to remove that record, so that the primary may acknowledge an unreplicated write. Returns true if
-   * the record is already gone from the disk. Otherwise `onWithdrawn` is called when it is gone.
+   * Starts to remove the primary's on-disk promise to acknowledge only replicated writes. Returns true if the
+   * promise is already gone. Otherwise `onWithdrawn` is called when it is gone.
    */
   #withdrawForLoneWrite(): boolean {
     const { file, onWithdrawn } = this.#options;

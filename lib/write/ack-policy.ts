@@ -7,8 +7,8 @@ import type { AckLevel } from '../protocol/ack-level.ts';
 
 export interface AckPolicy {
   /**
-   * Returns the ack level for a write, that is, which nodes must have it before the client is answered.
-   * Unlike `admit`, this does not check that the cluster has enough replicas.
+   * Returns which nodes would have to store a write now before it is acknowledged. Unlike `admit`, this does
+   * not check that the cluster has enough replicas.
    */
   levelOf(requested: AckLevel | undefined, settings: AckSettings): AckLevel;
   /**

@@ -115,8 +115,8 @@ export interface Commit extends ResultCallbacks<CommitOutcome> {
   readonly reachedQuota?: ReachedQuota | undefined;
   /**
    * Set if the client's storage quota is nearly full. Pushes to lists may then be rejected, so that the
-   * remaining space is left for the workers that drain job queues. Single-key writes don't need this field,
-   * because lists are always written with batch requests.
+   * remaining space is left for the workers that drain job queues. Only batch requests need this field,
+   * because gateways and imports always write lists in batches.
    */
   readonly tightQuota?: TightQuota | undefined;
   /**

@@ -162,9 +162,9 @@ export class GroupCommit {
       return commit.onResult({ outcome: 'accepted', isWritten: commit.fill!.keys.map(() => true) });
     }
     this.#hurry();
-    // A client may ask for its response before the write is on disk. The primary must then be sure that it
-    // won't reject the write later, for example because of a full quota. So it responds early only to a
-    // single put without conditions.
+    // A client may ask for its response before the write is on disk. To respond already now, the primary must
+    // be sure that it won't reject the write later, for example because of a full quota. So only a single put
+    // without conditions is answered here. Other writes must first pass the checks in `WriteGroup`.
     if (commit.awaitsSync || commit.isBatch || !(entry instanceof QueuedPuts)) return;
     if (
       (commit.request ?? commit.reachedQuota ?? this.#shortage?.refusal) === undefined &&

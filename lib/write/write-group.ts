@@ -164,8 +164,8 @@ export class WriteGroup {
   }
 
   /**
-   * Adds a request to this group of writes, which share one disk sync. The request is answered after that
-   * sync, or at once if its result depends only on data that is already on disk.
+   * Adds a request to this group of writes, which share one disk sync. The request is normally answered after
+   * that sync. It is answered at once if it logs nothing, and depends only on data that is already on disk.
    * @returns false if the group is too full, so that the request has to wait for the next group.
    * @throws if the request is refused, or a row can't be read. The request has then written nothing.
    */

@@ -93,9 +93,8 @@ export class Account {
   #awaitedSinceMs = Infinity;
   #awaitedUntilMs = Infinity;
   /**
-   * Measures how much this gateway's cache delays writes. A write must wait until the gateway has dropped the
-   * key from its cache, and long waits raise this number. Cache hits and the passing of time lower it. If it
-   * reaches `DEBT_MS_MAX`, the primary stops the gateway from caching for a while.
+   * The total time by which this gateway's late confirmations have delayed writes. It is gradually forgiven.
+   * At `DEBT_MS_MAX`, the primary stops the gateway from caching for a while.
    */
   #debtMs = 0;
   #penaltyEndsMs = -Infinity;

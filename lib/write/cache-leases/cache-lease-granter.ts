@@ -154,7 +154,8 @@ export class CacheLeaseGranter {
     metrics.nearCacheHits.increment(poll.hits);
     this.#takeOffers(account, poll.offers);
     // A long poll normally waits until the primary has news for the gateway. Answer at once in two cases:
-    // - The gateway has just been barred from caching for being slow, and must learn that now.
+    // - The gateway has just been barred from caching for being slow. The response makes it give up its
+    //   lease, so that writes stop waiting for it.
     // - The gateway is shrinking its cache: it reports the maximum number of evicted keys for one poll, and
     //   asks to cache no new ones. It probably needs another poll to report the rest.
     const isUrgent =
