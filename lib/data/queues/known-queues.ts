@@ -22,8 +22,8 @@ export const QUEUES_MAX = 100;
 const KEPT_MAX: Readonly<Record<QueueType, number>> = { list: 30, zset: 15, stream: 15 };
 /**
  * To find the longest queues, the node tracks the lists, sorted sets and streams that clients write. Once it
- * tracks this many keys, a write adds its key only if the key is a job queue. At twice this many, writes add
- * no more keys.
+ * tracks this many keys, a write adds its key only if the key is a job queue, so that other collections can't
+ * crowd out the queues. At twice this many, writes add no more keys.
  */
 const CANDIDATES_MAX = 400;
 /**

@@ -169,9 +169,9 @@ export class Evictor extends BackgroundTask {
   }
 
   /**
-   * Keeps a key prefix from growing far beyond its size limit unnoticed. The evictor sees a write only after
-   * SQLite has applied it from the log. So if the writes that still wait for SQLite (the backlog) could take
-   * a prefix well over its limit, this method makes SQLite apply them sooner.
+   * Keeps a key prefix from growing far beyond its size limit unnoticed. The evictor does not see the logged
+   * writes that still wait for SQLite (the backlog), which can be several times as large as a small limit. If
+   * they could take a prefix well over its limit, this method makes SQLite apply them sooner.
    */
   #watchBacklog(): void {
     const { meters, table, clock, isWritable } = this.#options;

@@ -62,8 +62,8 @@ const AHEAD_BYTES_PER_PERIOD = 128 * MIB;
 const PERIOD_MS = 20_000;
 /**
  * Once this fraction of a storage quota is used, the primary starts to count the jobs that workers dequeue.
- * It needs the count when usage reaches `PUSH_SHARE` and it rejects new jobs. For each dequeued job, workers
- * may then still enqueue one, so that they can retry a job that has failed.
+ * It needs the count later, when space is so short that workers may enqueue only one job for each dequeued
+ * job (see `SPARE_EXCESS_SHARE`).
  */
 const TIGHT_SHARE = 0.8;
 const PUSH_SHARE = 0.9;
@@ -80,9 +80,9 @@ const DEQUEUE_EXCESS_BYTES_MIN = 64 * MIB;
  */
 const SPARE_EXCESS_SHARE = 0.5;
 /**
- * Job-queue workers may exceed a storage quota by a margin. A client that is configured as a worker may make
- * any kind of write until this fraction of the margin is used. The rest of the margin is kept for writes that
- * dequeue jobs, because finishing jobs frees space.
+ * A client that is configured as a worker may exceed a storage quota with any kind of write, until this
+ * fraction of the workers' extra space is used. The rest is kept for writes that dequeue jobs, because
+ * finishing jobs frees space.
  */
 const DECLARED_EXCESS_SHARE = 0.75;
 /**

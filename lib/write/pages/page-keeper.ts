@@ -23,9 +23,10 @@ export class PageKeeper {
   readonly #holds = new Set<PageHold>();
 
   /**
-   * Protects newly written pages from garbage collection. A writer may store a collection's pages before the
-   * key that references them, so the pages look unused for a while. The writer adds that key to `roots` in
-   * the returned handle, and disposes of the handle once it has written the key.
+   * Protects a collection's pages from deletion, whether by garbage collection or by another client's update.
+   * A writer may store pages before the key that references them, so the pages look unused for a while. The
+   * writer adds that key to `roots` in the returned handle, and disposes of the handle once it has written
+   * the key.
    */
   hold(): PageHold {
     const hold = { roots: new Set<string>(), [Symbol.dispose]: () => void this.#holds.delete(hold) };
@@ -35,7 +36,8 @@ export class PageKeeper {
 
   /**
    * Checks a request for writes that would damage a large collection, such as deleting a page that is still
-   * in use. Returns the keys of those writes, which the caller must leave out of the commit.
+   * in use. Returns the keys of those writes, which the caller must leave out of the commit. Deletes of pages
+   * that `hold` protects are returned too, and never cause an error.
    * @param maySkip true if the request may be applied in part.
    * @throws ShiplogError `damages-collection` if a write would cause damage and `maySkip` is false.
    */

@@ -16,9 +16,10 @@ const DEQUEUE_MEMORY_MS = 600_000;
 
 export class DequeuedJobs {
   /**
-   * How many jobs workers may still add to lists, and to sorted sets, when the quota or the disk is full.
-   * Each dequeued job raises both counts by one. Workers put failed jobs into sorted sets to retry them
-   * later, and the separate counts keep pushes to lists from using up that allowance.
+   * How many jobs workers may still add to lists (or streams), and to sorted sets, when the quota or the disk
+   * is full. Each dequeued job raises both counts by one, up to `COUNTED_JOBS_MAX`. Workers put failed jobs
+   * into sorted sets to retry them later, and the separate counts keep pushes to lists from using up that
+   * allowance.
    */
   readonly #counts = { list: 0, sorted: 0 };
   #lastDequeueMs = -Infinity;

@@ -113,9 +113,9 @@ export class StagedTransaction implements KeyLocks {
   /**
    * Returns whether a key has the version that the gateway's script expects.
    *
-   * A key that has expired since it was locked also passes, if it had that version when it was locked. This
-   * matches Redis, where keys don't expire during a script. Without this rule, a script that deletes a large
-   * cache might never commit, because some key would expire during every attempt.
+   * A locked key can change only by expiring. An expired key passes if it had the expected version when it
+   * was locked. This matches Redis, where keys don't expire during a script. Without this rule, a script that
+   * deletes a large cache might never commit, because some key would expire during every attempt.
    */
   #holds({ operation: { key }, condition }: ConditionalOperation, currentLsn: number | null): boolean {
     const lockedLsn = this.#lockedLsns.get(key);
