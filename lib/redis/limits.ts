@@ -49,8 +49,8 @@ export const GATEWAY_LIMITS = {
    */
   wholeRead: { msMax: 600_000 },
   /**
-   * Commands on the main thread delay all other clients. After this long, the gateway aborts them, and runs
-   * them again in a worker thread.
+   * A transaction on the main thread delays all other clients. If it still has commands to run after this
+   * long, the gateway aborts it, and runs it again in a worker thread.
    */
   mainThreadMsMax: 50,
   mainThreadScoreCache: { indexBytes: 2 * MIB, scoreBytes: MIB / 2, nameBytes: 2 * MIB },

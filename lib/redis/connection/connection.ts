@@ -66,9 +66,8 @@ export class Connection implements ConnectionControl, MemoryConsumer {
   #isServing = false;
   #running: readonly Argv[] = [];
   /**
-   * The gateway runs pipelined commands together, as one transaction. If that fails without writing, for
-   * example because it is too large, the gateway retries each half of the commands separately. This stack
-   * holds the halves that have not run yet.
+   * If a pipeline fails without writing, for example because it is too large, the gateway retries each half
+   * of its commands separately. This stack holds the halves that have not run yet.
    */
   readonly #halves: (readonly Argv[])[] = [];
   #runningBytes = 0;

@@ -108,8 +108,9 @@ function dispatch(session: Session, argv: Argv): Reply | Promise<Reply> {
 }
 
 /**
- * Runs a blocking command, such as BRPOP. If it is a pop, the connection is marked as a job-queue worker, so
- * that the gateway retries its commands during an outage instead of failing them.
+ * Runs a blocking command, such as BRPOP or XREAD BLOCK. It marks the connection as a job-queue worker, so
+ * that the gateway retries its commands during an outage. It also counts each popped job, so that the job can
+ * be requeued even if storage is full.
  */
 async function serveBlocking(session: Session, command: Command, argv: Argv): Promise<Reply> {
   const { queueUse, workers, connection } = session;

@@ -91,9 +91,9 @@ interface DueInvalidation {
 interface OwnWrite {
   readonly recorder: WriteRecorder;
   /**
-   * With NOLOOP, a client should get no invalidations for its own writes. The gateway can tell which those
-   * are only when the write has finished. So it delays the client's invalidations until then, but at most
-   * until this time.
+   * The gateway delays the client's invalidations while the client's write runs, but at most until this time.
+   * The primary does not say who changed a key. So only the write's result shows which invalidations the
+   * client has caused itself. NOLOOP drops those.
    */
   readonly untilMs: number;
   readonly deferredKeys: Set<string>;
@@ -106,8 +106,8 @@ const INVALIDATION_CHANNEL = '__redis__:invalidate';
  */
 const SOON_MS = 100;
 /**
- * With CLIENT TRACKING NOLOOP, a client gets no invalidations for its own writes. The gateway can recognize
- * those only once the write has finished. Until then it delays the client's invalidations, at most this long.
+ * With CLIENT TRACKING NOLOOP, the gateway delays a client's invalidations during the client's write, to see
+ * whether that write has caused them. This is the longest delay.
  */
 const OWN_WRITE_MS = 400;
 

@@ -34,8 +34,8 @@ const POPPED_KEYS_MAX = 128;
 const POPPED_KEY_BYTES_MAX = 256;
 /**
  * After popping a job, a Celery worker sends a MULTI block that records the job as in progress. If that write
- * fails, the job can be lost, so the gateway retries it. The gateway recognizes such a block only within this
- * time after a worker has received a job.
+ * fails, the job can be lost. So if such a block arrives within this time after a worker has received a job,
+ * the gateway keeps retrying it even if the client disconnects.
  */
 const NOTE_MS = 2_000;
 const COUNTED_JOBS_MAX = 128;
@@ -109,10 +109,9 @@ export class QueueUse {
     if (dequeue === undefined) return;
     if (dequeue !== 'removed') this.notePop(keys);
     if (dequeue === 'asked') return;
-    // A connection that removes a job earns `#creditBytes`, so that it can requeue the job even if the quota
-    // is full. Credit adds up only over removals in quick succession, with nothing added in between.
-    // Otherwise a rate limiter that alternates ZREM and ZADD could save up credit, and its connection could
-    // spend that credit on a new job.
+    // The allowance for writing beyond a full quota adds up only over removals in quick succession, with
+    // nothing added in between. Otherwise a rate limiter that alternates ZREM and ZADD could save up enough
+    // allowance for its connection to enqueue a new job.
     if (this.#hasStoredSinceRemoval || !this.#hasJustRemoved) this.#creditBytes = 0;
     this.#creditBytes += JOB_GROWTH_FACTOR * Math.max(0, removedBytes - storedBytesOf(transaction.commands));
     this.#hasStoredSinceRemoval = false;
@@ -144,8 +143,8 @@ export class QueueUse {
 
 /**
  * Tracks the connections that have sent a blocking pop, such as BRPOP, and counts the jobs that they
- * received. All connections to a database share one instance, because a worker may pop a job on one
- * connection and requeue it on another.
+ * received. A database's connections share this state, because a worker may pop a job on one connection and
+ * requeue it on another. Connections that have logged in as `worker` share a separate instance.
  */
 export class BlockingWorkers {
   readonly #clock: Clock;

@@ -71,9 +71,9 @@ export class ScanCursors {
     if (!/^\d{1,20}$/.test(cursor)) throw invalidCursor();
     const point = this.#recent.peek(cursor) ?? (await this.#readPoint(cursor, options));
     if (point !== undefined) return point;
-    // Gateways share their SCAN cursors by storing them as keys. This cursor's key is missing, so restart the
-    // scan: SCAN is allowed to return duplicates. But fail if this gateway can't store cursors. A client that
-    // alternates between such gateways would otherwise restart its scan forever.
+    // Gateways share their SCAN cursors by storing them as keys. This cursor's key is missing, perhaps after
+    // a FLUSHALL, so restart the scan: SCAN is allowed to return duplicates. But fail if this gateway can't
+    // store cursors. A client that alternates between such gateways would otherwise restart its scan forever.
     if (this.#canStore) return START;
     throw invalidCursor();
   }

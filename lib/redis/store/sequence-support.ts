@@ -33,8 +33,10 @@ export class SequenceSupport {
 
   /**
    * Logs a warning if `value` is a list or a stream, and some node's release is too old for these types. It
-   * checks the nodes at most once a minute. Call it for each value that the gateway itself computes and
-   * writes.
+   * checks the nodes at most once a minute.
+   *
+   * Call it for each value that the gateway itself computes and writes. Commands that run on the primary need
+   * no check, because the primary declines them while any node is that old.
    */
   noteStored(value: Bytes): void {
     if (!isSequenceType(typeOf(value)) || this.#clock.monotonicMs() < this.#dueMs) return;

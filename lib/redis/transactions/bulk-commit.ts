@@ -6,7 +6,7 @@
  *    so other clients can't change them a second time.
  * 3. A final request commits all the script's writes atomically.
  *
- * This is impossible if a node's release is too old, or if the writes don't fit into one log record. The
+ * This is impossible if a node's release is too old, or if the writes don't fit into one log frame. The
  * gateway then spreads the script's deletes over several commits, so the script is not atomic.
  */
 import { isShiplogError } from '../../base/errors.ts';

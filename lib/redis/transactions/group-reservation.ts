@@ -164,9 +164,9 @@ export class GroupReservation {
   }
 
   /**
-   * Sends a batch of writes, which fails if another client has changed its keys since they were read.
-   * @param lengthMs asks the primary to reserve the keys for this long after such a failure, so that
-   *   competing transactions wait while this gateway retries.
+   * Sends a batch of writes, which fails if another client has changed its keys since they were read. If
+   * `lengthMs` is given, the primary is asked to reserve the keys for that long after such a failure.
+   * Competing transactions then wait while this gateway retries.
    */
   async #send(
     operations: readonly Operation[],

@@ -226,9 +226,8 @@ export class KeyQueues<Pending extends QueuedTransaction> {
    * example, a SET must wait for that client's FLUSHDB, and a FLUSHDB for that client's SET.
    */
   #meetsPlaceholder(pending: Pending): boolean {
-    // A client may send a command that can write any key, such as FLUSHDB, and close its side of the
-    // connection before the reply. Later writes normally wait for that command. But two such clients don't
-    // wait for each other: running one at a time, they could arrive faster than they finish.
+    // If two half-closed connections each have a command that may write any key, neither waits for the other.
+    // Otherwise such connections would run one at a time, and could arrive faster than they finish.
     const ignoresWildcards = this.#wildcards.has(pending.caller);
     for (const [caller, { ticket }] of pending.mayWriteAnyKey ? this.#placeholders : this.#wildcards) {
       if (ticket <= pending.ticket && !(ignoresWildcards && this.#wildcards.has(caller))) return true;

@@ -49,7 +49,7 @@ export interface Contention {
  * The result of one attempt to read, evaluate and commit the transactions:
  * - `done`: no further attempt is needed.
  * - `given-up`: the caller has allowed only reads (`onlyReads`), but the commands write or may run for long.
- * - `whole-read`: the commands read so much, as a large HGETALL does, that they restart in a separate thread.
+ * - `whole-read`: the commands would block the main thread, like a large HGETALL, and restart in another.
  * - `incomplete`: the commands need keys that were not fetched, or had to wait for a key lock. They run
  *   again, but this does not count as a conflict.
  * - `conflict`: another client has changed data that the commands have read.

@@ -31,9 +31,9 @@ interface Visit {
 
 const WAIT_MS_MAX = 10;
 /**
- * Clients that have just written a key often write it again at once. The gateway briefly waits for them, so
- * that it can send their transactions to the primary in one request. It does not wait if those clients and
- * the queued transactions add up to more than this number, because requests are then large enough anyway.
+ * The gateway briefly waits for a busy key's clients, so that their next transactions can share a request. It
+ * does not wait if those clients and the queued transactions add up to more than this number. Requests are
+ * then large enough, and it is better that some clients work while the others' request is in flight.
  */
 const TRANSACTIONS_MAX = 16;
 /**
@@ -77,9 +77,8 @@ export class ReturningCallers {
     durationMs: number,
     release: () => void,
   ): void {
-    // Clients that have just got a reply often send another command at once. Wait briefly, so that these
-    // commands can share the next request to the cluster. Wait less if many transactions are already queued,
-    // because the wait delays them all.
+    // Waiting for more commands delays every transaction that is already queued. So the more are queued, the
+    // shorter the wait.
     const waitMs = Math.min(
       WAIT_MS_MAX,
       (durationMs * transactions.length) / (2 * transactions.length + waitingCount),
