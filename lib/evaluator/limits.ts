@@ -46,8 +46,8 @@ export const COMMAND_LIMITS = {
    */
   partKeys: 1_000,
   /**
-   * A large collection is stored as pages. One request fetches at most this many of them, which is up to
-   * 1 MiB of members. A commit normally uses the same limit when it checks that its uploaded pages exist.
+   * One request fetches at most this many pages of a large collection, which is up to 1 MiB of members. A
+   * commit normally uses the same limit when it checks that its uploaded pages exist.
    */
   partPages: 64,
   /**

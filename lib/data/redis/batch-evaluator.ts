@@ -206,8 +206,8 @@ async function evaluateIn(
   { calls, transactions, table, rows }: Work,
   derivedKeys: DerivedKeys,
 ): Promise<EvaluatedBatch> {
-  // Load the keys that the commands name before the worker thread starts. Otherwise it would have to pause
-  // and ask the main thread for each of them.
+  // Load the keys that the commands name in advance. Otherwise the worker thread would have to pause and ask
+  // the main thread for each of them.
   for (const { keys } of calls) keys.forEach((key) => table.read(key));
   const declared = new Set(table.items.keys());
   const evals = transactions.flatMap(({ commands }) => commands.filter(isEval));

@@ -21,9 +21,8 @@ interface Derivation {
 }
 
 /**
- * If a script reads an undeclared key such as `KEYS[1] .. ':lock'`, the primary remembers the suffix, to load
- * that key before the script's next run. If a script uses more than this many suffixes, none is remembered,
- * because they probably differ in each run.
+ * If a script appends more than this many suffixes (such as `:lock`) to its KEYS, none is remembered. The
+ * script probably computes them from data, so they would not predict the keys of its next run.
  */
 const DERIVATIONS_MAX = 8;
 const ENTRY_BYTES = 256;
@@ -51,8 +50,7 @@ export class DerivedKeys {
   }
 
   /**
-   * Remembers the suffixes that scripts append to their keys, as in `KEYS[1] .. ':lock'`, so that such keys
-   * can be loaded before the next run.
+   * Remembers the suffixes that these scripts have appended to their KEYS, to predict their next reads.
    * @param undeclared the keys that the scripts have read, but that were not in their KEYS.
    */
   learn(evals: readonly Argv[], undeclared: readonly Bytes[]): void {

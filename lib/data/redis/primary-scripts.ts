@@ -30,9 +30,8 @@ export class PrimaryScripts {
   readonly #clock: Clock;
   readonly #cache = new ScriptCache();
   /**
-   * A script that exceeds a resource limit is banned from running on the primary for a while. This cache
-   * records, for up to `CONDUCTS_MAX` recent scripts, whether and until when each is banned. The key is the
-   * namespace of the client's access token, followed by the script's SHA-1.
+   * Records whether each recent script has completed within the resource limits, or until when it is banned
+   * for exceeding one. The key is the access token's namespace, followed by the script's SHA-1.
    */
   readonly #conducts = new LruCache<string, Conduct>(() => CONDUCTS_MAX);
 

@@ -170,9 +170,9 @@ export class ConsumerGroup {
   /**
    * Adds entries to the group's pending entries list. They must belong to one consumer, and be sorted by id.
    *
-   * Normally their ids are above all pending ids, so they are appended together, which is faster than
-   * separate insertions. Otherwise, for example after XGROUP SETID has rewound the group, they are inserted
-   * one by one.
+   * Normally their ids are above all pending ids. They are then appended together, because each separate
+   * insertion would copy a page. After XGROUP SETID or XCLAIM FORCE their ids may be lower, and they are
+   * inserted one by one.
    */
   setAllPending(entries: readonly PendingEntry[]): void {
     const [first] = entries;

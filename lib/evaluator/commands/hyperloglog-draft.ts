@@ -83,10 +83,9 @@ export class HyperLogLogDraft implements Draft {
   }
 
   /**
-   * Call this after changing registers. Redis permanently switches a HyperLogLog from the sparse to the dense
-   * encoding once it exceeds a size limit, and this class must switch at the same moment. The exact size is
-   * known only after encoding. So this method assumes the largest possible growth, and encodes the value when
-   * that estimate exceeds the limit.
+   * Call this after changing registers. Redis permanently switches a HyperLogLog to the dense encoding once
+   * it exceeds a size limit. To switch at the same moment, this method encodes and measures the value
+   * whenever the largest possible growth would exceed that limit.
    */
   #noteChange(raisedCount: number, mustBeDense: boolean): void {
     this.#isEncoded = false;

@@ -78,7 +78,8 @@ export function indexOfId(stream: Sequence, id: StreamId, near: 'oldest' | 'newe
 }
 
 /**
- * Returns the index of the first stream entry whose id is at least `id`, searching from `start` to `end`.
+ * Returns the first index from `start` to `end` whose id is at least `id`. The range holds either stream
+ * entries or a consumer group's pending entries.
  *
  * Reading an entry may require fetching a page, so the search reads few entries. It first tries the oldest or
  * the newest ones, as `near` says. It then estimates the index from the ids seen so far (interpolation

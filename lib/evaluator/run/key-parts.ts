@@ -10,8 +10,8 @@ import type { Bytes } from '../resp/reply.ts';
 import type { Dependency, Rows, View } from '../view/view.ts';
 
 /**
- * A Lua script may read or delete more keys than fit into one write request. This object holds those keys,
- * split into parts. The gateway sends each part to the primary in a request of its own.
+ * The keys that a Lua script has read or deleted, but that don't fit into the request that commits it. The
+ * gateway sends them to the primary in separate requests, one for each part.
  */
 export interface BulkKeys {
   readonly parts: readonly KeyPart[];
@@ -27,8 +27,8 @@ export interface BulkKeys {
 }
 
 /**
- * A script with too many keys for one request has them sent in several parts. This is one such part. Keys are
- * grouped so that `dependency` and `isDeleted` apply to every key of the part.
+ * Those keys of a large script that are sent in one request. Keys are grouped so that `dependency` and
+ * `isDeleted` apply to every key of the part.
  */
 export interface KeyPart {
   /**

@@ -41,8 +41,8 @@ export class KeyLayout {
   /**
    * Returns true if a collection under this key can be split into pages. That requires two things:
    * - The key leaves room for the suffix that is appended to it to name each page.
-   * - The key is stored as it is. A binary key, for example, is stored as a hash, with the original key in
-   *   front of its value. Nodes would not recognize the page references in such a value.
+   * - The key is stored as it is. A binary key, for example, is stored under its SHA-256, with the original
+   *   key in front of its value. Nodes would not recognize the page references in such a value.
    */
   hasRoomForPages(key: Bytes): boolean {
     return key.length + PAGE_SUFFIX_BYTES <= this.#keyBytesMax && this.isOrdinary(key);

@@ -45,9 +45,9 @@ const JOB_SET_NAMES = Object.values({
 });
 
 /**
- * Returns true if the key has a name that a job library uses for a sorted set, such as Sidekiq's `retry`.
- * Such a set changes often. So it is split into pages at a smaller size than other sorted sets, which lets a
- * change rewrite one small page instead of the whole set.
+ * Returns true if the key is named like a job library's sorted set. Such a set changes often, unlike a
+ * ranking, which is mostly read. So it is split into pages even while small, which lets a change rewrite one
+ * small page instead of the whole set.
  */
 export function isJobSet({ key }: ChangedQueue): boolean {
   return JOB_SET_NAMES.some((pattern) => pattern.test(key));

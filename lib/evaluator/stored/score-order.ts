@@ -185,8 +185,8 @@ export class ScoreOrder {
 
   /**
    * Returns the leaf pages that a range query may need. With `LIMIT 10 5`, those are the pages that may hold
-   * the first 15 members of the range. Pages with uncommitted changes are left out. Returns undefined if the
-   * search needs a page that has not been fetched.
+   * the first 15 members of the range. Pages whose members are already in the in-memory list `#sorted` are
+   * left out. Returns undefined if the search needs a page that has not been fetched.
    */
   #leavesFor({ span, offset, count, isReversed }: Selection): readonly KnownLeaf[] | undefined {
     const reach = offset + count;

@@ -123,8 +123,8 @@ export interface Rows extends Caches {
    */
   readonly pages?: { get(id: string): Bytes | undefined };
   /**
-   * Fetches these pages of a large collection into `pages`, and blocks the thread meanwhile. If the fetch
-   * fails, the pages stay missing. It is undefined in the main thread, which must never block.
+   * Synchronously fetches these pages of a large collection into `pages`. If the fetch fails, the pages stay
+   * missing. It is undefined in a gateway's main thread, which must not block on the network.
    */
   readonly awaitPages?: (key: Bytes, ids: readonly string[]) => void;
   /**
@@ -252,8 +252,8 @@ export class View {
   /** How many bytes each written value contributes to the memory estimate `heldBytes`. */
   readonly #contentBytes = new Map<Bytes, number>();
   /**
-   * The ids of the collection pages that the commands have asked for. On the main thread, commands may read
-   * only `SMALL_READ_PAGES_MAX` different pages, so that a large read does not stall other clients.
+   * The ids of the collection pages that the commands have asked for. In a gateway's main thread, commands
+   * may read only `SMALL_READ_PAGES_MAX` different pages, so that a large read does not stall other clients.
    */
   readonly #pageIds = new Set<string>();
   readonly #rows: Rows;
@@ -459,9 +459,8 @@ export class View {
   }
 
   /**
-   * DEL must know which of its keys exist. This method tries to fetch them all at once, so that a script that
-   * calls DEL need not run again to get them. It has an effect only in the primary's script thread, where
-   * fetching is cheaper than running the script again.
+   * Fetches all keys of a DEL at once, so that a script need not run again to learn which of them exist. It
+   * has an effect only in the primary's worker threads, where fetching is cheaper than a second run.
    */
   prepareDeletes(keys: Argv): void {
     this.#rows.awaitDeletedRows?.(keys.filter((key) => !this.writes.has(key)));

@@ -82,8 +82,9 @@ export class WaitQueuePolls {
 
   /**
    * The primary may acknowledge a write of a cache entry (a fill) before reads can see it. A blocking command
-   * that arrives next, such as BZPOPMIN, could miss that write and block wrongly. So this method waits until
-   * reads can see those writes. Returns undefined if there is nothing to wait for.
+   * that arrives next, such as BZPOPMIN, could miss that write and block wrongly. The conflict check at
+   * commit would not notice, because a command that blocks commits nothing. So this method waits until reads
+   * can see those writes. Returns undefined if there is nothing to wait for.
    */
   #untilFillsShown({ places }: PollWrite): Promise<void> | undefined {
     const { groupCommit } = this.#dependencies.commits.target();
