@@ -404,8 +404,9 @@ export class Node implements NodeApi {
 
   async pollCacheLease(poll: CacheLeasePoll): Promise<CacheLeaseAnswer> {
     const cacheLeases = this.#cluster.generation.current?.cacheLeases;
-    if (cacheLeases === undefined)
+    if (cacheLeases === undefined) {
       throw expectedError('not-primary', 'this node has no data for a near cache');
+    }
     return await cacheLeases.poll(poll);
   }
 
