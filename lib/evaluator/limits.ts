@@ -46,13 +46,15 @@ export const COMMAND_LIMITS = {
    */
   partKeys: 1_000,
   /**
-   * One request fetches at most this many pages of a large collection, which is up to 1 MiB of members. A
-   * commit normally uses the same limit when it checks that its uploaded pages exist.
+   * A large collection is stored in pages. One request fetches at most this many, which is up to 1 MiB of
+   * members. It is also how many pages a commit normally checks for existence if they were uploaded in
+   * advance (see commit-plan.ts).
    */
   partPages: 64,
   /**
-   * The memory limits of a thread's cache of decoded sorted sets, one for each kind of cached data.
-   * `scoreBytes` is large enough to hold all scores of a sorted set of the maximum size.
+   * The memory limits of a thread's cache of sorted sets. In order, they apply to index pages, scores, member
+   * names, and recently written members in their stored format. `scoreBytes` is enough for all scores of a
+   * sorted set of the maximum size.
    */
   scoreCache: { indexBytes: 4 * MIB, scoreBytes: 14 * MIB, nameBytes: 12 * MIB, lineBytes: 2 * MIB },
   patternBytesMax: KIB,

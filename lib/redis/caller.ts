@@ -43,8 +43,9 @@ export class Caller {
   /** A longer timeout for commands that are retried through a cluster outage. 0 means the usual timeout. */
   retryTimeoutMs = 0;
   /**
-   * Whether this client is a job-queue worker. Any other client is a `sender`. The gateway passes the role to
-   * the primary, which lets workers use reserved space when a quota or the disk is full.
+   * The client's role in a job queue: `declared` if it is configured as a worker, `worker` if its commands
+   * show that it is one, and otherwise `sender`. When a quota or the disk is full, the primary lets workers
+   * use reserved space.
    */
   role: QueueRole = 'sender';
   /** Charges the bytes that the running command has read to the gateway's memory budget. */
@@ -65,9 +66,9 @@ export class Caller {
   #hasHungUp = false;
   #giveUp: (() => void) | undefined;
   /**
-   * The timer that detects command timeouts. The client's commands share it, to save creating a timer for
-   * each. Its delay is capped at the shortest timeout that a command can have, so it never fires too late for
-   * a command that starts in the meantime.
+   * The timer that checks whether the running command has timed out. To save creating a timer per command, it
+   * is left running for the client's next commands. One of those may have a shorter timeout, so the timer is
+   * never set for longer than the shortest possible timeout.
    */
   #timer: Timer | undefined;
 

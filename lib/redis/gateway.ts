@@ -119,8 +119,9 @@ export class Gateway {
   readonly #closed = new AbortController();
   readonly #startedMs: number;
   /**
-   * The random start of this gateway's connection ids. If all gateways used the same ids, CLIENT TRACKING
-   * REDIRECT with an id from another gateway would silently select an unrelated connection.
+   * Connection ids (CLIENT ID) count up from this random number, so that gateways are unlikely to share ids.
+   * Otherwise CLIENT TRACKING REDIRECT with an id from another gateway would silently select an unrelated
+   * connection on this one.
    */
   readonly #idBase: number;
   #urls: readonly string[];

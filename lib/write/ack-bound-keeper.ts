@@ -24,9 +24,9 @@ export interface AckBoundKeeperOptions {
   /** Returns the epoch in which this node may write now, or undefined if it is not the primary. */
   readonly writableEpoch: () => EpochRef | undefined;
   /**
-   * Returns true if this primary normally waits for a replica before it acknowledges a write. Only then does
-   * it store the ack bound: its promise, on disk, to acknowledge only replicated writes. A primary that does
-   * not wait would have to delete that promise at its next write.
+   * Returns true if this primary normally waits for a replica before it acknowledges a write. Only such a
+   * primary records on disk that it acknowledges only replicated writes. On any other primary, the next write
+   * would make that record false.
    */
   readonly awaitsReplicas: () => boolean;
   /**
@@ -43,14 +43,14 @@ export interface AckBoundKeeperOptions {
  */
 const PAUSE_AFTER_LOCAL_MS = 10_000;
 /**
- * After acknowledging a write that no replica has, the primary waits this long before it promises again, on
- * disk, to acknowledge only replicated writes. Otherwise each write of such a burst could need a disk sync to
- * withdraw the promise.
+ * The primary keeps a record on disk which says that it acknowledges only replicated writes. To acknowledge a
+ * write that no replica has, it must first remove the record, which costs a disk sync. It waits this long
+ * before it restores the record, so that a series of such writes pays for only one removal.
  */
 const PAUSE_AFTER_ALONE_MS = 500;
 /**
- * The minimum interval at which the primary saves the highest LSN that it has acknowledged to clients. Each
- * save costs a disk write.
+ * The primary saves the highest LSN that it has acknowledged, so that it can later detect a failover that has
+ * lost acknowledged writes. Each save costs a disk write, so saves are at least this far apart.
  */
 const RENEWAL_MS = 5_000;
 
@@ -58,14 +58,17 @@ export class AckBoundKeeper {
   readonly #options: AckBoundKeeperOptions;
   #acknowledgedLsn = 0;
   /**
-   * After an unreplicated write, the primary pauses before it again promises, on disk, to acknowledge only
-   * replicated writes. This is the length of a pause that has yet to start, or 0. `beginPause` starts it
-   * later, so that writes need not read the clock.
+   * The primary keeps a promise on disk to acknowledge only replicated writes. An unreplicated write removes
+   * the promise, and sets this field to how long the primary must wait before restoring it.
+   *
+   * It is a duration, so that the write need not read the clock. `beginPause` later converts it to a
+   * deadline, and resets it to 0.
    */
   #owedPauseMs = 0;
   /**
-   * Until this monotonic time, `refresh` stores no new promise to acknowledge only replicated writes. A
-   * recent write went without replication, and more such writes may follow.
+   * The primary can record on disk that it acknowledges only replicated writes. An unreplicated write, as
+   * with `ack=local`, must wait for that record to be removed. More such writes are likely to follow, so
+   * `refresh` does not store the record again before this monotonic time.
    */
   #nextChangeMs = Number.NEGATIVE_INFINITY;
   #renewedMs = Number.NEGATIVE_INFINITY;
@@ -102,9 +105,11 @@ export class AckBoundKeeper {
   }
 
   /**
-   * After an unreplicated write, the primary pauses before it again promises, on disk, to acknowledge only
-   * replicated writes. This method starts that pause if there was such a write since the last call. Call it
-   * about once a second.
+   * A write that skips replication makes the primary remove its on-disk record "every acknowledged write is
+   * replicated". More such writes may follow, and each removal costs a disk sync. So the primary waits a
+   * while before it restores the record.
+   *
+   * This method starts that wait if there was such a write since the last call. Call it about once a second.
    */
   beginPause(): void {
     if (this.#owedPauseMs === 0) return;
@@ -114,11 +119,11 @@ export class AckBoundKeeper {
   }
 
   /**
-   * Maintains the ack bound: a file in which the primary promises to acknowledge only replicated writes. Call
-   * this method whenever a replica has confirmed a write.
-   *
-   * If the promise is missing, this method writes it, unless a write has recently gone without replication.
-   * The file also holds the highest acknowledged LSN, which this method updates every few seconds.
+   * Call this whenever a replica has confirmed a write. It updates the file that tells this node, after a
+   * failover, which writes it may have acknowledged to clients. The file holds:
+   * - A promise to acknowledge only replicated writes. An unreplicated write removes the promise. This method
+   *   restores it once there has been no such write for a while.
+   * - The highest acknowledged LSN. This method updates it every few seconds.
    */
   refresh(): void {
     const { clock, file, writableEpoch, awaitsReplicas } = this.#options;
@@ -136,8 +141,9 @@ export class AckBoundKeeper {
   }
 
   /**
-   * Starts to remove the primary's on-disk promise to acknowledge only replicated writes. Returns true if the
-   * promise is already gone. Otherwise `onWithdrawn` is called when it is gone.
+   * Call this before acknowledging a write that no replica has. A record on the primary's disk may say "every
+   * acknowledged write is replicated". That would become false, so this method starts to remove the record.
+   * @returns true if the record is already gone. Otherwise the acknowledgement must wait for `onWithdrawn`.
    */
   #withdrawForLoneWrite(): boolean {
     const { file, onWithdrawn } = this.#options;
@@ -146,8 +152,8 @@ export class AckBoundKeeper {
     const { withdrawal } = file;
     if (withdrawal !== undefined && withdrawal !== this.#awaitedWithdrawal) {
       this.#awaitedWithdrawal = withdrawal;
-      // Ignoring an error leaves no client waiting forever: if the file can't be written, `AckBoundFile`
-      // stops the node, and that ends the waiting requests.
+      // Clients' writes are waiting for this file update. Its errors can still be ignored: if the update
+      // fails, `AckBoundFile` stops the node, and that ends the waiting requests.
       withdrawal.then(onWithdrawn, () => {});
     }
     return withdrawal === undefined;

@@ -7,8 +7,8 @@ import type { AckLevel } from '../protocol/ack-level.ts';
 
 export interface AckPolicy {
   /**
-   * Returns which nodes would have to store a write now before it is acknowledged. Unlike `admit`, this does
-   * not check that the cluster has enough replicas.
+   * Returns the ack level that a write would get now, that is, which nodes must have it before the client is
+   * answered. Unlike `admit`, this does not throw if the cluster has too few replicas for that level.
    */
   levelOf(requested: AckLevel | undefined, settings: AckSettings): AckLevel;
   /**

@@ -1,11 +1,12 @@
 /**
- * Makes writes wait until enough replicas have them. The writes are already synced on this node.
+ * Delays the response to a write until enough replicas have it. The write is already synced on this node.
  *
- * The waiting writes are checked whenever a replica confirms an LSN or the membership changes. Each ack level
- * has its own list, sorted by LSN. So a check can stop at the first write that must still wait. One shared
- * timer handles the deadlines of all writes.
+ * The waiting writes are checked whenever a replica confirms an LSN or the membership changes. Writes that
+ * need the same confirmations (their *ack level*) share a list, sorted by LSN. So a check can stop at the
+ * first write that must still wait. One shared timer handles the deadlines of all writes.
  *
- * A request that wrote nothing first waits until replicas confirm that this node is still their primary (a
+ * A request may write nothing, for example because its condition failed. Its result could be stale if another
+ * node has become the primary. So it first waits until replicas confirm that they still follow this node (a
  * `RollCall`). These requests have separate lists, so that they delay no write.
  */
 import { type AckLevel, strongerAck } from '../protocol/ack-level.ts';
@@ -31,8 +32,9 @@ export interface ConfirmedMember {
 /** A leadership check: it asks the replicas whether this node is still their primary. */
 export interface RollCall {
   /**
-   * Returns how many replicas have answered, since this check began, that this node is still their primary.
-   * It ignores replicas that are disconnected, have inconsistent data, or are not yet known to all members.
+   * Returns how many replicas have confirmed, since they were asked, that this node is still their primary. A
+   * replica counts only if it is connected, its data is consistent, and all cluster members know that it has
+   * joined.
    */
   answerCount(): number;
 }
@@ -43,7 +45,7 @@ interface RollCallWaiter extends AcknowledgementWaiter {
 
 export interface AcknowledgementsOptions {
   readonly clock: Clock;
-  /** Returns all members except this node. */
+  /** Returns the other nodes of the cluster. */
   readonly others: () => readonly ConfirmedMember[];
   /**
    * Returns the highest LSN that all replicas with a read lease have applied. Returns Infinity if no replica
@@ -54,11 +56,12 @@ export interface AcknowledgementsOptions {
    */
   readonly minAppliedLsn: () => number;
   /**
-   * Returns true if read leases prove that no other node has taken over as primary. That is the case while
-   * every replica that could take over holds an unexpired lease from this node.
+   * Returns true if this node knows, without asking the replicas, that it is still the primary. It knows that
+   * while every replica that could take over holds an unexpired read lease from it, because a new primary
+   * first waits for those leases to expire.
    *
-   * If one of those leases has expired, the call also recomputes `minAppliedLsn`. A timer normally does that,
-   * but after a pause of the process, a request can run before the timer.
+   * If a lease has expired, the call also updates `minAppliedLsn`, which depends on who holds a lease. The
+   * timer that normally does so may be overdue if the process was paused.
    */
   readonly checkLeases: () => boolean;
   /**
@@ -67,11 +70,11 @@ export interface AcknowledgementsOptions {
    */
   readonly beginRollCall: () => RollCall;
   /**
-   * Called just before a write is acknowledged. If it returns false, the write waits, and `noteChange` calls
-   * this function again.
+   * Called just before a write is acknowledged. Return false to delay the acknowledgement. The function is
+   * then called again at the next `noteChange`.
    *
-   * The primary may have a record on disk which says that it acknowledges only replicated writes. An
-   * unreplicated write must wait until `AckBoundKeeper` has removed that record.
+   * The delay is needed if no replica has the write, but a file on the primary still states that all
+   * acknowledged writes are replicated. `AckBoundKeeper` must remove that statement first.
    */
   readonly mayAcknowledge?: (lsn: number, isReplicated: boolean) => boolean;
   /**
@@ -109,8 +112,9 @@ export class Acknowledgements implements AckPolicy {
   readonly #awaitingRollCall = new Map<ReplicaLevel, RollCallWaiter[]>();
   #lastWaitMs = Number.NEGATIVE_INFINITY;
   /**
-   * The LSN that the most advanced replica has confirmed, or infinity if none is known. It is a shortcut for
-   * `add`: a write with a higher LSN certainly has to wait, so `add` need not count its confirmations.
+   * The highest LSN that any replica has confirmed. No replica has confirmed a write above it, so `add` can
+   * make such a write wait without checking each replica. It is Infinity while unknown, so that `add` always
+   * checks.
    */
   #heldLsn = Number.POSITIVE_INFINITY;
   readonly #timer: SharedTimer<AcknowledgementWaiter>;
@@ -312,10 +316,9 @@ export class Acknowledgements implements AckPolicy {
     const others = this.waiterCount === 0 ? 0 : this.#options.others().length;
     for (const [level, waiters] of this.#lists) {
       for (const waiter of waiters.splice(0)) {
-        // `heldBy` replicas are known to have every write. A write succeeds if that is enough for its ack
-        // level. If `heldBy` is 0, even a write that needs no replica fails.
-        // The level `step` needs all in-sync replicas. This method does not know which replicas are in sync,
-        // so it treats `step` as `all`.
+        // The write succeeds if at least one replica has it, and its ack level asks for no more than `heldBy`
+        // replicas. The level `step` asks for all in-sync replicas. Their number is unknown here, so require
+        // all replicas to be safe.
         if (heldBy > 0 && replicasOf(level === 'step' ? 'all' : level, others) <= heldBy) {
           waiter.onReached(heldBy);
         } else {
@@ -337,8 +340,9 @@ export class Acknowledgements implements AckPolicy {
   }
 
   /**
-   * Returns the highest LSN that enough replicas have confirmed for `level`. If the cluster has no replicas,
-   * the level `all` needs no confirmation.
+   * Returns the LSN up to which the primary may acknowledge writes with the ack level `level`. For example,
+   * at level 2, two replicas must have confirmed a write. At every level, the replicas that may serve
+   * up-to-date reads must also have applied it (`minAppliedLsn`).
    */
   #reachedLsn(level: ReplicaLevel, confirmedLsns: readonly number[]): number {
     const held =

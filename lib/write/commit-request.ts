@@ -102,9 +102,9 @@ export interface Commit extends ResultCallbacks<CommitOutcome> {
    */
   readonly request?: AliasedRequest | undefined;
   /**
-   * The client requests that were merged into this write, each with its own idempotency key. `request` is
-   * then not set. If the node has already executed any of these requests, it writes nothing, and reports
-   * `precondition-failed` with an `index` of -1.
+   * Set instead of `request` if this write combines several client requests, each with its own idempotency
+   * key. If the node has already executed one of them, it writes nothing. It then reports
+   * `precondition-failed`, with -1 in place of the index of a failed operation.
    */
   readonly sharedBy?: readonly SharingRequest[];
   /**
@@ -114,9 +114,8 @@ export interface Commit extends ResultCallbacks<CommitOutcome> {
    */
   readonly reachedQuota?: ReachedQuota | undefined;
   /**
-   * Set if the client's storage quota is nearly full. Pushes to lists may then be rejected, so that the
-   * remaining space is left for the workers that drain job queues. Only batch requests need this field,
-   * because gateways and imports always write lists in batches.
+   * Set if the client's storage quota is nearly full. The primary may then reject pushes to lists, to save
+   * the remaining space for the workers that drain job queues.
    */
   readonly tightQuota?: TightQuota | undefined;
   /**
@@ -139,9 +138,9 @@ export interface Commit extends ResultCallbacks<CommitOutcome> {
    */
   readonly failsForGood?: ((index: number) => boolean) | undefined;
   /**
-   * Set if the request only stores cache entries (keys that may be evicted). Such a write can be acknowledged
-   * before it is on disk, if `fill.isAllowed()` is true and no other write to its keys is in flight. The
-   * write queue then reports the outcome `accepted` without waiting for the disk sync.
+   * Set if the request only stores cache entries (keys that may be evicted). Losing those in a crash is
+   * harmless, so the primary may acknowledge the request before it is on disk, with the outcome `accepted`.
+   * It does so only if `fill.isAllowed()` is true, and no other write to these keys is in flight.
    */
   readonly fill?: Fill | undefined;
   /**

@@ -197,8 +197,9 @@ export class GroupCommit {
   /** @throws ShiplogError `batch-too-large`. */
   #checkBatch({ operationCount, bytes }: QueueEntry): void {
     checkBatchSize(operationCount, bytes);
-    // A batch that is larger than the whole write queue can never fit, so it gets an error that clients don't
-    // retry. Batches of ordinary size fit even the smallest configurable queue.
+    // A full write queue normally causes the error `overloaded`, which clients retry. A batch that is larger
+    // than the whole queue would fail on every retry, so give it a permanent error. Only batches for which
+    // `isLargeFrame` is true can be that large, even with the smallest configurable queue.
     const queueBytesMax = this.#options.queueBytesMax();
     if (isLargeFrame(bytes) && bytes > queueBytesMax) {
       throw new ShiplogError(
@@ -292,8 +293,9 @@ export class GroupCommit {
     ) {
       const before = this.#queueOperations;
       await nextTurn(this.#options.clock);
-      // Stop waiting if no write has arrived during this event loop iteration. But always wait for a second
-      // iteration: the first only sends the previous responses, so those clients can't have written again.
+      // Stop waiting for more writes once an event loop iteration has brought none. The first iteration does
+      // not count: it sends the responses to the previous writes, so those clients have had no time to write
+      // again.
       if (turn > 0 && this.#queueOperations === before) return;
     }
   }
@@ -339,7 +341,8 @@ export class GroupCommit {
       return group.reject(isCertain ? error : unknownOutcome(error));
     }
     assert(batches.at(-1)!.lastLsn === group.endLsn, 'a group gets the LSNs that it has foreseen');
-    // If another node took over during the sync, the new primary may not have these operations.
+    // Report success only if this node has remained the primary throughout the disk sync. If another node has
+    // taken over, it may not have these writes.
     if (writableEpoch()?.id === epoch.id) return group.resolve();
     group.reject(
       new ShiplogError('outcome-unknown', 'this node ceased to be the primary while the write was synced'),
@@ -367,9 +370,9 @@ export class GroupCommit {
   }
 
   /**
-   * A write to a large collection can leave unused pages behind, which the garbage collector must search for.
-   * Returns the keys of the collections that a batch changed without leaving any, and that so need no search.
-   * @param lastLsn the LSN of the batch's last operation.
+   * Tells the garbage collector which collections it need not search for unused pages after a write batch.
+   * Returns the keys of the large collections that the batch has changed without leaving unused pages.
+   * @param lastLsn identifies the batch by the LSN of its last operation.
    * @returns undefined unless that batch is being committed right now.
    */
   tidyRootsAt(lastLsn: number): ReadonlySet<string> | undefined {
@@ -377,9 +380,9 @@ export class GroupCommit {
   }
 
   /**
-   * An asynchronous cache write is acknowledged before reads can see it. Returns true if any write is in that
-   * state now.
-   * @param read limits the check to these keys.
+   * Returns true if a write has been acknowledged, but is not visible to reads yet. This happens with
+   * asynchronous cache writes, which the primary acknowledges before they are on disk.
+   * @param read if given, only writes of these keys count.
    */
   hasUnshownFill(read?: ReadKeys): boolean {
     return this.#unshownFills.has(read);

@@ -56,11 +56,11 @@ export async function commitGuarded(
 }
 
 /**
- * Returns true if `operation` must be skipped to protect `earlier`, a write to the same key that is not on
- * disk yet. For example, eviction must not delete a key that a client has just SET, but it can't see that SET
- * by reading the key.
+ * Returns true if `operation` must be skipped because it would overwrite `earlier`, a write to the same key
+ * that is not on disk yet. Reads don't show such a write. So eviction, for example, could otherwise delete a
+ * key that a client has just SET.
  *
- * If `earlier` only removes an expired key, a put is allowed, because it overwrites no client's write.
+ * The exception is a put that follows the removal of an expired key, because it overwrites no client's write.
  */
 function yieldsTo(operation: DataOperation, earlier: DataOperation | undefined): boolean {
   return earlier !== undefined && !(operation.kind === 'put' && isExpiry(earlier));

@@ -13,9 +13,10 @@ const SHARED_BYTES_INITIAL = 4 * KIB;
  * Encodes the unconditional single-key writes (sets) of many clients into one buffer, which the write queue
  * handles as one request. Queuing each write separately would be too costly at a hundred thousand a second.
  *
- * The queue accepts or skips a buffer as a whole, so two kinds of write get their own buffer:
- * - A write with an idempotency key. It may turn out to be a retry, which must not be applied again.
- * - A write of a part (the root or a page) of a large collection. It may fail validation.
+ * The queue can only commit or skip a whole buffer. So a write that may have to be skipped gets its own:
+ * - A write with an idempotency key. It may be a retry of a write that was already applied.
+ * - A write to one of the keys that store a large collection. It is refused if it would damage the
+ *   collection.
  */
 export class PlainSets implements Commit, EncodedPuts {
   readonly isBatch = false;

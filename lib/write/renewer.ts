@@ -1,9 +1,9 @@
 /**
- * Keeps unchanged values out of the log when only a key's TTL changes (a touch).
+ * Keeps a key's value out of the log when only its TTL changes, as with EXPIRE (a touch).
  *
- * The primary first processes a touch as a put of the full value. Every node will hold that value in memory,
- * so limits and quotas must count it. Just before the put is logged, this class replaces it with a renewal: a
- * log record with the new expiry time, but without the value.
+ * The primary first treats a touch as a write of the whole value. Just before logging, this class replaces
+ * that write with a renewal: a record with the new expiry time, but no value. It does so this late because
+ * limits and quotas must still count the value: every node loads it into memory to apply the renewal.
  */
 import { hashOfValue, replaceOperations } from '../protocol/renewal.ts';
 import type { OperationCursor } from '../protocol/operation-codec.ts';
@@ -42,8 +42,9 @@ export class Renewer {
   }
 
   /**
-   * Call this when a write that changes only this key's TTL joins a group commit. It remembers the key's
-   * current row if `compact` may leave the unchanged value out of the log.
+   * Call this before logging a write that changes only the key's TTL, such as EXPIRE. The log can sometimes
+   * omit the unchanged value. If this key qualifies, the method remembers its row, so that `compact` can
+   * remove the value from the log record.
    */
   noteTouch(key: string): void {
     const row = this.#options.table.get(key);
@@ -52,9 +53,11 @@ export class Renewer {
   }
 
   /**
-   * Shrinks a batch of encoded writes before it is logged. A write that only changes a key's TTL still
-   * contains the whole value, and this method removes that value where possible. Pass every batch, in log
-   * order.
+   * Keeps commands such as EXPIRE from logging a large value again. They arrive here as a put of the
+   * unchanged value with a new TTL. Where possible, this method replaces that put with a short record without
+   * the value.
+   *
+   * Pass all writes, in log order. Otherwise this method could miss that a key's value has changed.
    */
   compact(payloads: readonly Buffer[]): readonly Buffer[] {
     if (this.#rows.size === 0) return payloads;
@@ -67,13 +70,12 @@ export class Renewer {
   }
 
   /**
-   * When only a key's TTL changes, as with EXPIRE, the log record can omit the value. That is allowed only if
-   * the key's previous write is at or after this LSN, which is the later of two positions:
-   * - The start of the current log segment. Readers of the log still need the omitted values, so nodes store
-   *   them separately. If each such value also appears once in the segment, that extra storage can't outgrow
-   *   the log.
-   * - The start of the current epoch (the primary's term). Replaying the record then needs no value from an
-   *   earlier epoch, which a node may lack if it was rolled back after a failover.
+   * The log record of a TTL change, such as EXPIRE, may omit the value only if the key was last written at or
+   * after this LSN. That last write must be:
+   * - In the current log segment. Nodes keep copies of omitted values for readers of the log. This rule keeps
+   *   those copies from taking more space than the log itself.
+   * - In the current epoch (the primary's term). A node that was rolled back after a failover may lack values
+   *   from earlier epochs, and could then not replay the record.
    */
   get #renewableFromLsn(): number {
     const { segments, history } = this.#options.wal;

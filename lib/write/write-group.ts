@@ -102,9 +102,9 @@ export class WriteGroup {
   #endLsn: number;
   #bytes = 0;
   /**
-   * True if this group commit includes a large transaction that uploaded its deletes in advance. No further
-   * request may then join the group, because it would still see the deleted keys: `get` finds the group's
-   * writes in `#lastWrites`, and these deletes are too many to add there.
+   * True if this group commit includes a large transaction whose deletes were uploaded in advance. The group
+   * then accepts no more requests. A request must see the group's earlier writes, which it finds in the map
+   * `#lastWrites`. These deletes are too many to add to that map, so a later request would miss them.
    */
   #hasStagedDeletes = false;
   /**
@@ -196,8 +196,8 @@ export class WriteGroup {
     this.#append(commit, decision, recordPayload, records.length);
     for (const { requestId, fingerprint, outcome: stored } of records) {
       this.#records.set(requestId, { fingerprint, outcome: stored, lsn: this.#endLsn });
-      // Even a request that changes no key waits until its idempotency record is durable, because a retry
-      // must get the same response.
+      // A request that changes no key still logs its result, so that a retry gets the same response. Set
+      // `endLsn` to that log record, so that the response waits until the record is durable.
       if (decision.operationCount === 0) outcome = { ...outcome, endLsn: this.#endLsn };
     }
     if (decision.staged !== undefined && decision.staged.operationCount > 0) {
@@ -227,11 +227,12 @@ export class WriteGroup {
   }
 
   /**
-   * Keeps a request from corrupting a large collection, for example by deleting a page that the collection
-   * still uses. If the request allows operations to be skipped (it has a `guard`), the harmful operation is
-   * skipped. Otherwise the whole request fails.
+   * Keeps a request from corrupting a large collection, for example by deleting a page that is still in use.
+   * A request with a `guard` may be applied partially, so only its harmful operations are skipped. Any other
+   * harmful request fails.
    *
-   * While an import or an undo is writing a collection, deletes of that collection's pages are skipped too.
+   * A writer such as an import can also protect a collection's pages while it works (`PageKeeper.hold`).
+   * Deletes of those pages are skipped without an error.
    */
   #keepPages(commit: Commit, decision: Decision): Decision {
     const { outcome, payload } = decision;
@@ -320,8 +321,8 @@ export class WriteGroup {
    * Keeps a retried request from being applied twice when several requests share one commit. If any of
    * `requests` has run before, this method fails the whole commit and returns true.
    *
-   * The sender of the commit will then read the stored result of the first attempt. So the failure is
-   * reported only once that result can be read.
+   * The retry must then be answered with the stored result of its first attempt. That result can be read only
+   * once it is on disk, so the commit's failure is not reported before then.
    */
   #failIfRepeated(commit: Commit, requests: readonly SharingRequest[]): boolean {
     for (const { request } of requests) {
@@ -348,9 +349,8 @@ export class WriteGroup {
   /**
    * Responds before the disk sync, for a client that has not asked for durability.
    *
-   * It does nothing if the request failed because of another write that is not synced yet, such as a write
-   * that changed the expected version. The response could reveal that write's LSN, although a crash could
-   * still undo the write. So that response is sent after the sync.
+   * One kind of response must still wait for the sync: a failure caused by another write that is not on disk
+   * yet. For example, a version conflict could reveal the key's new version, which a crash could still undo.
    */
   #answerEarly(commit: Commit, outcome: FinalOutcome): void {
     if (outcome.outcome === 'written') commit.onResult(acceptedOf(outcome));
@@ -392,8 +392,9 @@ export class WriteGroup {
     frame.operationCount += operationCount;
     this.#endLsn += operationCount;
     this.#hasStagedDeletes = true;
-    // To keep the log small, `Renewer` finds writes that change only a TTL, and logs them without the value.
-    // Skip that optimization for this group commit, because it would have to search all these deletes too.
+    // To keep the log small, `Renewer` scans a group commit for writes that change only a TTL, and strips
+    // their values. Scanning a large transaction's many deletes would be slow. So make it forget the TTL
+    // changes so far, which are then logged with their values.
     this.#options.renewer?.endGroup();
   }
 

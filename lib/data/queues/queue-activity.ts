@@ -15,9 +15,8 @@ export interface KeyFlow extends MemberFlow {
    */
   readonly foundLength?: number | undefined;
   /**
-   * The progress of a stream's consumer groups before the commit (`found`) and after it (`written`). If
-   * several transactions on the stream were committed together, only the first one's `KeyFlow` has this
-   * field.
+   * How far each consumer group had read the stream before the commit (`found`) and after it (`written`). A
+   * commit may include several transactions on the stream. This field is then set only for the first.
    */
   readonly groups?: { readonly found: readonly GroupProgress[]; readonly written: readonly GroupProgress[] };
 }
@@ -53,7 +52,10 @@ interface Tally {
    * since.
    */
   expectedLength: number;
-  /** A stream's consumer groups after the last command that the primary evaluated. */
+  /**
+   * How far each of the stream's consumer groups had read after the last command that the primary ran. If a
+   * group is further ahead at the next command, it has received entries that the primary has yet to count.
+   */
   expectedGroups: readonly GroupProgress[];
   unservedSinceMs?: number | undefined;
   lastLeftMs?: number;
@@ -109,9 +111,8 @@ export class QueueActivity {
 
   /**
    * Records how many clients are blocked on a key, for example in BRPOP, for the queue statistics.
-   * @param waiters the blocked commands. A gateway may send one command on behalf of several clients, and
-   *   `waiterCount` is their number. The array is kept by reference, so a changed count needs no further
-   *   call.
+   * @param waiters the blocked commands. Each stands for `waiterCount` clients of one gateway. The array is
+   *   not copied, so the statistics also see later changes to these counts.
    */
   noteWaitQueue(key: string, type: QueueType, waiters: WaitQueue['waiters']): void {
     if (waiters.length === 0) this.#waitQueues.delete(key);

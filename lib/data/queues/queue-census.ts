@@ -64,9 +64,10 @@ export class QueueCensus {
   }
 
   /**
-   * Watches committed writes to keep the list of job queues up to date. The watch ends when this method has
-   * not been called for `IDLE_MS`. If `engine` is not the one of the previous call, the node has replaced all
-   * its data, so the queues found so far are forgotten.
+   * Watches committed writes to discover new job queues. The watch ends `IDLE_MS` after the last call.
+   *
+   * A node gets a new storage engine when it replaces all its data. So if `engine` has changed, this method
+   * forgets the queues that it has found so far.
    */
   #follow(engine: Engine): void {
     if (this.#followed?.engine !== engine) this.reset();
@@ -97,8 +98,9 @@ export class QueueCensus {
 }
 
 /**
- * Detects a write of a possible job queue: a list, sorted set or stream without a TTL. Returns its type, or
- * undefined for any other operation. For speed, one byte of the value is enough to rule out most strings.
+ * If the operation writes a possible job queue (a list, sorted set or stream without a TTL), returns its
+ * type. A stored collection begins with a type marker. Comparing one byte of that marker first quickly rules
+ * out most other values.
  */
 export function queueTypeIn(operation: OperationCursor, payload: Buffer): QueueType | undefined {
   const { valueStart, end } = operation;

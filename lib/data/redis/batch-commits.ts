@@ -24,7 +24,8 @@ export interface CommitHost {
   readonly metrics: Pick<Metrics, 'redisDeclined'>;
   readonly queueActivity: QueueActivity;
   /**
-   * Returns what the primary needs to commit writes.
+   * Checks that this node may write `operations`. Returns the components that commit them, such as the
+   * storage engine and the write queue.
    * @throws ShiplogError `not-primary`, or `outdated-member` if a node is too old to support `operations`.
    */
   readonly writable: (operations: readonly RequestedOperation[]) => WriteTarget;
@@ -53,7 +54,8 @@ export class BatchCommits {
   }
 
   /**
-   * Responds to a retried call from its idempotency record. Returns false if no such record is visible.
+   * Answers a retried request with the result that was stored for its first attempt, so that its commands
+   * don't run twice. Returns false, without answering, if it finds no stored result.
    * @throws ShiplogError `not-primary`.
    */
   replay(call: RedisCall): boolean {
@@ -74,11 +76,12 @@ export class BatchCommits {
   }
 
   /**
-   * Commits the writes of requests that were evaluated together, and responds to each request. The same
-   * commit stores the replies that are needed to answer retries.
+   * Commits the writes of a batch of gateway requests, and responds to each request. The commit also stores
+   * replies, so that a retried request can be answered without running again.
    * @param engine the storage engine from which the commands have read.
-   * @returns undefined on success. After a conflict with another write, nothing is written, and the result is
-   *   an array with the conflicting key. The array is empty if one of the requests was already committed.
+   * @returns undefined on success. An array means that nothing was written:
+   *   - `[key]`: another write has changed this key since the commands read it.
+   *   - `[]`: the batch contains a retry of a request that was already committed.
    * @throws Declined if the gateway must run the commands itself; the errors of `Writes.execute`.
    */
   async commit(
@@ -158,9 +161,9 @@ export class BatchCommits {
       if (!call.write.needsRecord) {
         return call.resolve({ text, isRecorded: false, lsn: undefined, declined: reason });
       }
-      // Record under the request's id that the primary has declined it, so that a delayed copy of the request
-      // can't run later. This commit changes no key, so it conflicts only if another copy has recorded its
-      // result first.
+      // The gateway will now run the commands itself, so the primary must never run a delayed duplicate of
+      // this request. To ensure that, store "declined" as the request's result. `commit` reports a conflict
+      // only if a duplicate has already stored a result.
       const isRepeated = (await this.commit(plan, this.target().engine, undefined, reason)) !== undefined;
       if (isRepeated && !this.replay(call)) {
         throw new ShiplogError('overloaded', 'the request has a twin; try again');

@@ -31,8 +31,8 @@ interface Work {
   readonly commandCount: number;
   readonly table: TableRows;
   /**
-   * The stored data that the commands run on. Whatever `table` reads later appears here too, because the two
-   * share their `items` and `pages` maps.
+   * The rows and collection pages that have been loaded for the commands. This is not a copy: when `table`
+   * loads more data, that data appears here too.
    */
   readonly rows: ScriptRequest['rows'];
 }
@@ -55,18 +55,17 @@ export const HEAVY_COMMANDS: ReadonlySet<string> = new Set([
 const { replyBytesMax, heldBytesMax, keysMax } = REDIS_LIMITS;
 const BOUNDS = { replyBytesMax, heldBytesMax, keysMax };
 /**
- * How often the worker thread may pause to fetch a missing row from the main thread, in the first run of a
- * batch, in the second run, and so on. Beyond this limit, the missing rows are loaded together after the run,
- * and the batch runs again.
+ * When a script needs a key that is not loaded, its thread pauses while the key is fetched. This array limits
+ * the number of pauses in each attempt to run a batch of commands: 8 in the first, 8 in the second, and then
+ * no limit. If an attempt needs more, the remaining keys are loaded together before the next attempt.
  *
- * The first limits are low, because each pause costs about as much as running a short script. A DEL needs
- * only one pause for all its keys.
+ * The first limits are low, because each pause costs about as much as running a short script.
  */
 const WAITS_BY_RUN = [8, 8, Infinity, Infinity, Infinity];
 /**
- * A script may pause to fetch a key that has not been loaded. `WAITS_BY_RUN` limits these fetches for a whole
- * batch, and each script in the batch raises that limit by this much. That is enough for BullMQ's script for
- * finishing a job, which needs six fetches.
+ * A script pauses whenever it has to fetch a key that has not been loaded. A batch may pause this many times
+ * per script, in addition to the base allowance in `WAITS_BY_RUN`. The value is chosen for BullMQ, whose
+ * script for finishing a job needs six fetches.
  */
 const WAITS_PER_SCRIPT = 7;
 
@@ -223,9 +222,9 @@ async function evaluateIn(
     table.readPages(miss.key, miss.pageIds);
     return { pages: new Map(miss.pageIds.map((id) => [id, table.pages.get(id)!])) };
   };
-  // The thread that runs the scripts may pause up to `waitsMax` times to fetch missing rows. If that is not
-  // enough, all scripts in the batch must run again. The more scripts there are, the more that costs, so
-  // `waitsMax` grows with their number.
+  // When a script needs a key that is not loaded, its thread pauses while the key is fetched. A batch that
+  // needs more than `waitsMax` such pauses must run again from the start. That costs more if the batch has
+  // many scripts, so allow extra pauses for each script.
   const scriptCount = calls.reduce((count, call) => count + call.scriptCount, 0);
   for (const waitCount of WAITS_BY_RUN) {
     const waitsMax = waitCount + WAITS_PER_SCRIPT * scriptCount;

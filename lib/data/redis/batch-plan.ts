@@ -1,6 +1,6 @@
 /**
- * Turns an evaluated batch into operations for the write queue, and a response for each call. This module is
- * pure.
+ * The primary first runs a batch of Redis transactions in memory. This module turns the result into the
+ * storage operations to commit, and the response to each gateway request. It has no side effects.
  */
 import { type Reply, type RespVersion, encodeReply, isErrorReply } from '../../evaluator/resp/reply.ts';
 import { type Effect, effectOn } from '../../evaluator/run/effects.ts';
@@ -54,11 +54,11 @@ export interface PlannedAnswer {
   readonly recordText: string;
   readonly hasWritten: boolean;
   /**
-   * True if a reply contains data that was only read, as with GET. Statuses, counts and popped elements don't
-   * count.
+   * True if a reply contains stored data, as GET's does, rather than a status, a count or a popped element.
    *
-   * The primary logs the replies of a request that writes, so that a retry gets the same replies. To keep
-   * data that was only read out of the log, it tells the gateway to run such a request instead.
+   * If the request also writes, the primary declines it, and the gateway runs it instead. The reason is that
+   * the primary logs the replies of every request that writes, in order to answer retries. It would thus fill
+   * the log with data that was only read.
    */
   readonly returnsData: boolean;
 }

@@ -9,7 +9,10 @@ import { REDIS_LIMITS } from './limits.ts';
 export interface BatchMember {
   readonly queueKeys: readonly string[];
   readonly scriptCount: number;
-  /** True if the call was answered while it was queued. The scheduler then drops it. */
+  /**
+   * True if this request already has its response, for example because it was cancelled while it was queued.
+   * The scheduler does not run such a request.
+   */
   readonly isAnswered?: boolean;
   mayShareWith(other: this): boolean;
 }
@@ -43,7 +46,10 @@ export class BatchScheduler<Call extends BatchMember> {
     this.#schedule();
   }
 
-  /** Queues a call with priority over all calls that were queued with `add`. */
+  /**
+   * Queues a request ahead of all those queued with `add`. It is used for blocked commands, so that a waiting
+   * BLPOP is served before a newly arrived LPOP.
+   */
   addFirst(call: Call): void {
     this.#urgent.push(call);
     this.#schedule();
@@ -76,7 +82,9 @@ export class BatchScheduler<Call extends BatchMember> {
 }
 
 /**
- * Divides the calls into batches that can start now, and calls that must keep waiting. This function is pure.
+ * Decides which of the gateways' requests (`calls`) can start now, and groups those that share keys into
+ * batches. A request keeps waiting if a running batch uses one of its keys (`busyKeys`), or if it would
+ * overtake an earlier request on the same key. This function is pure.
  */
 export function planBatches<Call extends BatchMember>(
   calls: readonly Call[],
@@ -86,8 +94,8 @@ export function planBatches<Call extends BatchMember>(
   const batches: Call[][] = [];
   const waiting: Call[] = [];
   /**
-   * Maps each key to the array that holds the latest request on that key: either a batch or `waiting`. To
-   * keep a key's requests in order, the next one may only go into that same array, or into `waiting`.
+   * For each key, where the latest call on that key was put: into one of the `batches`, or into `waiting`.
+   * The next call on the key must follow it there, or wait. In another batch, it could overtake that call.
    */
   const lists = new Map<string, Call[]>();
   const listFor = (call: Call): Call[] => {

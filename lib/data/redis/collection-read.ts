@@ -35,21 +35,24 @@ class Prefetching extends Error {
 }
 
 /**
- * When a read needs collection pages that are not in memory, it loads them in the background and starts over.
- * It does so at most this many times, which is enough to get from the root page to the first members. It
- * reads any further pages synchronously.
+ * To avoid blocking the main thread, a read of a large collection loads missing pages from disk in the
+ * background, and then starts over. After this many restarts, it loads pages synchronously instead. Each
+ * level of the collection's tree may need one restart, and this many suffice to reach the first members.
  */
 const PREFETCHES_MAX = 6;
 /**
- * Limits the bytes that one request reads. An intact tree stays below the limit even with the largest
- * members, but a damaged tree that references one page many times may not.
+ * If one request reads more than this from a collection's pages, the collection is reported as damaged. An
+ * intact collection never needs that much, even with the largest members. A damaged one may, if its index
+ * references the same page many times.
  */
 const READ_BYTES_MAX = 256 * MIB;
 const PAGE_OVERHEAD_BYTES = 4 * KIB;
 
 /**
+ * Reads the requested members of the Redis collection at `key`. Returns undefined if the key is missing or
+ * does not hold a collection.
  * @throws ShiplogError `damages-collection` if the collection is damaged; `bad-request`; the errors of
- * `Reads.read`.
+ *   `Reads.read`.
  */
 export async function readCollection(
   rows: CollectionRows,
@@ -98,9 +101,9 @@ function readOnce(
   if (type === 'string') return undefined;
   const source = (ids: readonly string[]): Bytes[] => readPages(ids.map((id) => pageKeyOf(key, id)));
   const page = readMemberPage({ key: bytesOfText(key), type, value, source }, request);
-  // The CLI of release 0.33.0 ignores consumer groups, so a stream copied with its `get` command would lose
-  // them. Reject its request: the CLI then prints the raw stored value instead. A request is assumed to come
-  // from that CLI if it asks for exactly `PAGE_MEMBERS_MAX` members, and does not ask for groups.
+  // The `get` command of CLI release 0.33.0 would print this stream without its consumer groups, so a copy
+  // made from the output would lose them. An error makes that CLI print the raw stored value instead.
+  // Recognize that CLI by its request: it asks for exactly `PAGE_MEMBERS_MAX` members, and not for groups.
   if (page.groupsCursor !== undefined && request.limit === PAGE_MEMBERS_MAX && request.groups !== true) {
     const message = `${JSON.stringify(key)} has consumer groups: to read it whole, use release 0.34.0 or later`;
     throw new ShiplogError('damages-collection', message);

@@ -35,7 +35,7 @@ export interface EvaluationBatchDependencies {
 
 export class EvaluationBatch {
   readonly #dependencies: EvaluationBatchDependencies;
-  /** The calls that have no answer yet. */
+  /** The gateway requests in this batch that have not been answered yet. */
   #calls: readonly RedisCall[];
   /**
    * The keys on which the batch takes an advisory lock (a reservation) before each evaluation. A gateway that
@@ -89,9 +89,9 @@ export class EvaluationBatch {
   /** Evaluates and commits the batch once. Returns false if it has to be retried. */
   async #attempt(): Promise<boolean> {
     const { clock, reservations, commits } = this.#dependencies;
-    // The batch locks keys in two steps. First it reserves them, for which it may have to wait until another
-    // transaction has committed. Then it may add a barrier, which blocks all other writes to the keys. The
-    // opposite order could deadlock: the barrier would block the commit for which this batch is waiting.
+    // Take the advisory lock on the keys (`reservation`) before blocking other writes to them (`barrier`).
+    // The opposite order could deadlock: this batch would wait for the lock's holder to commit, while its
+    // barrier blocks that commit.
     const reservation = await reservations.take([...this.#reservedKeys]);
     let barrier: WriteBarrier | undefined;
     try {
@@ -172,10 +172,12 @@ export class EvaluationBatch {
   }
 
   /**
-   * Called when blocked commands (such as BRPOP) were evaluated together and failed, for example because an
-   * element is too large for the primary to return. Retries them in halves, older half first, to find the
-   * oldest one that fails. The primary tells that command's gateway to pop the element itself. The newer
-   * commands just stay blocked, because they would fail on the same element.
+   * The primary runs several blocked commands (such as BRPOP) in one batch. Call this when such a batch has
+   * failed, for example because the next element is too large for the primary to return.
+   *
+   * Finds the oldest failing command by bisection: it retries the older half first, then the newer half. That
+   * command is handed back to its gateway, which then runs it. Newer commands stay blocked and are not
+   * retried, because they would fail on the same element.
    */
   async #recoverWaiters(waiters: readonly RegisteredWaiter[], error: unknown): Promise<void> {
     if (waiters.length <= 1) return this.#decline(waiters, error);

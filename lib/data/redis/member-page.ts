@@ -55,14 +55,15 @@ const SCANNED_BYTES_MAX = MIB;
  */
 const MEMBER_OVERHEAD_BYTES = 64;
 /**
- * The most storage pages that one request may read to list a sorted set in score order. Members are not
- * stored in score order, so each returned member may be on a different page.
+ * A sorted set is not stored in score order, so listing it by score may read a page for each member. If a
+ * request needs more than this many pages, it gets the members in their stored order instead.
  */
 const SORTED_PAGES_MAX = 320;
 const SORTED_MEMBERS_MAX = 100_000;
 /**
- * A request can ask for the members of a sorted set that contain some text. If the set has more members than
- * this, the matches are not sorted by score. The limit is low, because each such request sorts the whole set.
+ * To return the results of a text search in score order, the node must sort the whole sorted set on every
+ * request. It does so only for sets of up to this many members. For larger sets, it returns the matches in
+ * storage order.
  */
 const SEARCHED_SORTED_MEMBERS_MAX = 20_000;
 const SLICE_LINES_MAX = 1_024;

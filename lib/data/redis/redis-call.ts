@@ -25,10 +25,10 @@ export interface RedisOutcome {
   readonly text: string;
   readonly isRecorded: boolean;
   /**
-   * The log position (LSN) that covers everything that the request has read or written. The primary may have
-   * to wait for replicas to reach this position before it responds. Two values mean that it need not wait:
+   * Before it responds, the primary may have to wait until replicas have everything that the request has read
+   * or written. This is the log position (LSN) that they must reach. Two values mean that there is no wait:
    * - undefined: the response does not depend on any logged write.
-   * - `fill`: the request is a cache write that is acknowledged before it is logged, so it has no LSN yet.
+   * - `fill`: the request only stores evictable cache entries, and is acknowledged before it is logged.
    */
   readonly lsn: number | 'fill' | undefined;
   readonly declined?: DeclineReason | undefined;
@@ -76,8 +76,8 @@ export class RedisCall implements BatchMember {
     this.transactions = transactions;
     this.keys = [...keys];
     this.storedKeys = this.keys.map((key) => layout.storedKey(key));
-    // Requests wait for each other if they have an entry of `queueKeys` in common. Scripts without KEYS may
-    // still write the same keys. So requests that name no key all get the same entry: the database's prefix.
+    // Requests that share an entry of `queueKeys` run in order. Two scripts without KEYS might write the same
+    // key, so they should run in order too. So use the database's prefix as their shared entry.
     this.queueKeys = keys.size > 0 ? this.storedKeys : [layout.prefix];
   }
 
@@ -103,8 +103,9 @@ export class RedisCall implements BatchMember {
   }
 
   /**
-   * Returns true if two calls may be evaluated in one batch, which requires the same token and settings. A
-   * request never shares a batch with its own retry.
+   * Returns true if the primary may run this gateway request and the other one in one batch. They must have
+   * the same access token and the same settings, such as the key prefix. Neither may be a retry of the other,
+   * or the same commands would run twice.
    */
   mayShareWith({ write: other }: RedisCall): boolean {
     const { grant, document, durability, request } = this.write;

@@ -79,7 +79,11 @@ export class RedisCalls {
     });
   }
 
-  /** @throws ShiplogError with the codes of `Writes.execute`, or `prefix-required`. */
+  /**
+   * Runs the Redis commands that a gateway has sent to the primary.
+   * @throws ShiplogError `prefix-required` if the access token does not cover a key, or any error of an
+   *   ordinary write (see `Writes.execute`).
+   */
   async execute(write: RedisCallWrite): Promise<RedisOutcome & { readonly evaluationMs: number }> {
     if (write.poll !== undefined) {
       return { ...(await this.#polls.answer(write, write.poll)), evaluationMs: 0 };
@@ -152,9 +156,9 @@ function checkAdmission({ write, scriptCount, queueKeys, storedKeys }: RedisCall
   if (scriptCount > REDIS_LIMITS.scriptsMax || storedKeys.length > REDIS_LIMITS.keysMax) {
     throw new Declined('too-large');
   }
-  // If the response is lost, the gateway must find out whether this request was applied. It does so with a
-  // no-op write to one of `queueKeys`, under the same idempotency key. So the access token must allow all
-  // `queueKeys`. They are the request's keys, or the database's key prefix if the request names no key.
+  // The access token must cover the request's keys. If the request names no key, the token must cover the
+  // database's key prefix instead. The gateway needs that access if the response is lost: it then sends a
+  // no-op write to the prefix, with the same idempotency key, to learn whether the request was applied.
   if (!queueKeys.every((key) => write.grant.covers(key))) throw new Declined('token');
   for (const key of storedKeys) write.noteKey(key);
 }

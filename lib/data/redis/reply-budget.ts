@@ -4,18 +4,19 @@ import type { Clock } from '../../env/time/clock.ts';
 const BYTES_PER_RECORD = KIB;
 const RESERVE_BYTES = 128 * MIB;
 /**
- * The largest reply that an idempotency record may hold while disk space is low. Without this limit, a pop
- * would free no space, because the record would keep the popped element for a day.
+ * The primary keeps a write's reply on disk for a day, to answer retries. While disk space is low, it keeps
+ * only replies up to this size. Otherwise an LPOP would free no space, because its stored reply would contain
+ * the popped element.
  */
 const LOW_SPACE_RECORD_BYTES_MAX = 128;
 
 /**
  * The primary stores replies on disk, so that a retried request gets the same reply. This class limits the
- * space that they take.
+ * space that they take, with a token bucket of `RESERVE_BYTES`. The bucket refills completely in the time
+ * that a stored reply takes to expire.
  *
- * The number of stored replies is limited elsewhere, so each may use `BYTES_PER_RECORD` bytes. Larger replies
- * take their extra bytes from a shared budget of `RESERVE_BYTES`. The budget refills steadily, from empty to
- * full in the time that a stored reply takes to expire.
+ * A reply is charged only for its bytes beyond `BYTES_PER_RECORD`. Smaller replies need no size budget,
+ * because the store also limits the number of replies that it keeps.
  */
 export class ReplyBudget {
   readonly #clock: Clock;

@@ -35,10 +35,10 @@ export class ScriptThreads {
   /**
    * Waits until one of the two Lua threads is available, and gives `work` exclusive use of it. The first call
    * starts the threads.
-   * @param isOnProbation true if the script has not yet shown that it can finish within this primary's time
-   *   and memory limits.
-   * @throws Declined for such a script if an earlier one had to be killed, and its thread is still
-   *   restarting. The gateway then runs the script itself.
+   * @param isOnProbation true if the script has yet to finish once within this primary's time and memory
+   *   limits. Such scripts may have to be killed, so together they get only one of the threads.
+   * @throws Declined if `isOnProbation` is true while that thread is restarting after a kill. The gateway
+   *   then runs the script itself.
    */
   async use<Result>(
     isOnProbation: boolean,
@@ -89,9 +89,9 @@ export class ScriptThreads {
   }
 
   #assign(): void {
-    // Scripts that have yet to finish within the resource limits ("on probation") share one thread. While
-    // that thread restarts after a killed script, send them back for their gateways to run. Waiting for the
-    // restart would also delay those gateways' later writes, which must stay in order.
+    // A script is "on probation" until it has completed a run within the resource limits. All such scripts
+    // share one thread, which must restart if one of them is killed. During the restart, tell the gateways to
+    // run these scripts themselves. A script that waited here would also hold up its gateway's later writes.
     if (this.#isProbationThreadRecovering) {
       for (const { isOnProbation, decline } of this.#waiters) {
         if (isOnProbation) decline(new Declined('script-limit'));

@@ -1,6 +1,6 @@
 /**
- * The rows that one evaluation has read from the table. At commit, the write queue checks that they are
- * unchanged.
+ * Reads rows for the Redis commands that run on the primary, and remembers them. The commands' writes are
+ * committed only if no other write has changed those rows in the meantime.
  */
 import type { Bytes } from '../../evaluator/resp/reply.ts';
 import { type KeyLayout, bytesOfValue } from '../../evaluator/stored/key-layout.ts';

@@ -60,7 +60,10 @@ export interface DataCommand extends CommandSpec {
    * numbers.
    */
   readonly readsOneValue?: true;
-  /** Translates the command to store operations that need no prior read, if its arguments allow that. */
+  /**
+   * Translates the command into operations that the gateway can send without reading the key first, as for
+   * `SET a 1`. Returns undefined if the arguments make a read necessary, as in `EXPIRE a 10 GT`.
+   */
   readonly blind?: (args: Arguments) => readonly BlindWrite[] | undefined;
   /**
    * Describes what a blocking command waits for. Returns undefined if it does not block with these arguments.

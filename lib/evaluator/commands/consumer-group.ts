@@ -22,8 +22,8 @@ import type { Sequence } from '../stored/sequence.ts';
 import { type StreamId, idAt, indexAmong, indexOfId, parseId } from './stream-ids.ts';
 
 /**
- * The maximum number of pending entries to read in one step. It is large because each step that needs an
- * unfetched page makes the command run again.
+ * A consumer group's pending entries list is read in chunks of at most this many entries. If a chunk is not
+ * in memory, it must be fetched, and the whole command must run again. Large chunks keep such reruns few.
  */
 const SLICE_LINES_MAX = 65_536;
 
@@ -33,9 +33,11 @@ export class ConsumerGroup {
   /** True once the group differs from its stored form. */
   isChanged = false;
   /**
-   * The id that was last searched for in the pending entries list, and its index there. Commands such as XACK
-   * mostly take ids in ascending order, so the next search can start at this index. Entries are inserted or
-   * removed only at this index, so the entries before it don't move.
+   * The id and the resulting index of the last search in the pending entries list. Commands such as XACK
+   * mostly get ids in ascending order, so the next search can usually skip the entries before this index.
+   *
+   * The index stays valid when the list changes: every insert or removal first searches for its id, and so
+   * happens at this index.
    */
   #lastSearch: { readonly id: StreamId; readonly index: number } | undefined;
 
@@ -263,11 +265,11 @@ export class ConsumerGroup {
   }
 
   /**
-   * Replaces `removedCount` consumers or pending entries at `index` with the encoded items in `lines`.
+   * Like `Array.splice`, for the group's consumers or pending entries. `lines` holds the encoded new items.
    *
-   * These items are stored before the stream's first entry, which always has index 0. So their indexes are
-   * negative, and a removal shifts the earlier items instead of the later ones. For example, removing item -2
-   * moves item -3 to -2, while item -1 stays.
+   * These items are stored before the stream's first entry, and are indexed backwards from it: -1, -2, and so
+   * on. Removing items therefore does not change the indexes of the items after them. That is why the new
+   * items are inserted at `index + removedCount`, not at `index`.
    */
   #splice(
     part: 'consumerCount' | 'pendingCount',

@@ -186,7 +186,10 @@ function describeStream(view: View, [key, ...options]: Arguments, misuse: () => 
   });
 }
 
-/** [FULL [COUNT count]]. Returns undefined without FULL. */
+/**
+ * Parses the options of XINFO STREAM: [FULL [COUNT count]]. Returns the maximum number of entries to list, or
+ * undefined without FULL.
+ */
 function parseFullCount(options: Argv, misuse: () => ReplyError): number | undefined {
   const names = options.slice(0, 2).join(' ').toUpperCase();
   if (options.length === 0) return undefined;

@@ -83,9 +83,11 @@ export class HyperLogLogDraft implements Draft {
   }
 
   /**
-   * Call this after changing registers. Redis permanently switches a HyperLogLog to the dense encoding once
-   * it exceeds a size limit. To switch at the same moment, this method encodes and measures the value
-   * whenever the largest possible growth would exceed that limit.
+   * Call this after changing registers. Like Redis, it switches the HyperLogLog from the sparse to the dense
+   * encoding as soon as the sparse one exceeds its size limit.
+   *
+   * Finding the exact size requires encoding the value. So this method assumes the worst-case growth for each
+   * changed register, and encodes the value only when that estimate exceeds the limit.
    */
   #noteChange(raisedCount: number, mustBeDense: boolean): void {
     this.#isEncoded = false;

@@ -61,7 +61,11 @@ function sigma(share: number): number {
   return sum;
 }
 
-/** Corrects for the registers that are full: τ(x) = (1 − x − Σ (1 − x^(2^−k))² · 2^−k) / 3, for k from 1. */
+/**
+ * Corrects the HyperLogLog's estimate for registers that have reached their maximum value, and so can't count
+ * further: τ(x) = (1 − x − Σ (1 − x^(2^−k))² · 2^−k) / 3, for k from 1.
+ * @param share x, the fraction of registers that are below the maximum.
+ */
 function tau(share: number): number {
   if (share === 0) return 0;
   let sum = 1 - share;

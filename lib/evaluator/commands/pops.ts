@@ -66,7 +66,8 @@ const FROM_SORTED_SETS: ManyPop = {
   type: 'zset',
   ends: ['min', 'max'],
   take: (view, key, end, count) => popScored(view, key, end === 'max', count).map(scoredReply),
-  // The reply has each member before its score, and ZADD expects the opposite order.
+  // Puts the popped members back. The pop's reply lists `member score`, but ZADD takes `score member`, so
+  // reverse the list.
   undo: (key, _end, namesAndScores) => ['zadd', key, 'NX', ...namesAndScores.toReversed()],
 };
 

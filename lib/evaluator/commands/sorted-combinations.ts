@@ -84,7 +84,11 @@ function storing(combine: Combine, options: readonly Option[]): DataCommand {
   };
 }
 
-/** count key [key ...] [WEIGHTS weight ...] [AGGREGATE SUM | MIN | MAX] [WITHSCORES] [LIMIT limit] */
+/**
+ * Parses the arguments of ZUNION, ZINTER, ZDIFF and their variants. Only the options in `allowed` are
+ * accepted:
+ * numkeys key [key ...] [WEIGHTS weight ...] [AGGREGATE SUM | MIN | MAX] [WITHSCORES] [LIMIT limit]
+ */
 function parseQuery(
   view: View,
   [countText, ...args]: Argv,

@@ -11,9 +11,9 @@ export type StreamId = bigint;
 const PART_BITS = 64n;
 const PART_MAX = (1n << PART_BITS) - 1n;
 /**
- * A search for an id starts from the stream's oldest or newest entry, whichever the caller expects to be
- * closer. It checks that entry, skips 7 entries and checks the next, and then skips 55. After that, it
- * estimates the position from the ids that it has seen. After `GUESSES_MAX` checks, it uses binary search.
+ * The id that a command searches for is usually near the oldest or the newest entry of a stream. So a search
+ * starts at the likelier end, and skips this many entries before each of its first three comparisons. It then
+ * switches to interpolation search, and after `GUESSES_MAX` comparisons to binary search.
  */
 const END_STEPS = [0, 7, 55];
 const GUESSES_MAX = 12;
@@ -93,8 +93,8 @@ export function indexAmong(
 ): number {
   let [low, high] = [start, end];
   /**
-   * `below` is `id` minus the nearest smaller id seen so far. `above` is the nearest larger id minus `id`.
-   * The search uses their ratio to estimate where `id` lies between `low` and `high`.
+   * The distances from `id` to the nearest smaller id (`below`) and the nearest larger id (`above`) that the
+   * search has read. If they are 10 and 30, `id` is probably a quarter of the way from `low` to `high`.
    */
   let below: number | undefined;
   let above: number | undefined;
@@ -115,10 +115,10 @@ export function indexAmong(
     if (found === undefined) return near === 'oldest' ? start : end;
     if (found === id) return index;
     const isBelow = found < id;
-    // The search estimates the index of `id` from its distances to the ids at both ends of the range. If ids
-    // are unevenly spaced, every estimate may be too low, and the range then shrinks slowly. So after two low
-    // estimates in a row, halve the distance to the upper end, which raises the next estimate. Do the reverse
-    // after two high estimates.
+    // This is an interpolation search: it guesses the next index from how far `id` is from the ids at the
+    // range's ends (`below` and `above`). With unevenly spaced ids, every guess may be too low, which makes
+    // the search slow. So after two low guesses in a row, halve `above` to move the next guess up. After two
+    // high guesses, halve `below`.
     const weight = isBelow === wasBelow && step === undefined ? 0.5 : 1;
     if (isBelow) [low, below, above] = [index + 1, Number(id - found), above && weight * above];
     else [high, above, below] = [index, Number(found - id), below && weight * below];

@@ -17,9 +17,10 @@ export class StreamReadBudget {
   }
 
   /**
-   * Decides how many of the `count` entries from index `start` the command may read, and returns the index
-   * after the last one. `#pageBytes` is how many bytes the command may still load from storage. This method
-   * takes the entries that fit, and subtracts the bytes needed to load them from `#pageBytes`.
+   * Limits how much one XREAD or XREADGROUP loads from storage. The command wants `count` entries from index
+   * `start`. This method allows as many as fit in the command's remaining byte budget, and deducts their cost
+   * from that budget.
+   * @returns the index after the last allowed entry.
    */
   takeRange(stream: Sequence, start: number, count: number): number {
     const { end, bytes } = stream.fit(start, Math.min(stream.size, start + count), this.#pageBytes);

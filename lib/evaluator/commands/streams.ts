@@ -227,9 +227,9 @@ function blockingOfRead(args: Arguments): Blocking | undefined {
   if (timeoutMs === undefined) return undefined;
   const pinnedId = (id: Bytes, lastEntries: Reply): Bytes => {
     const [[lastId] = ['0']] = Array.isArray(lastEntries) ? (lastEntries as [Bytes][]) : [];
-    // A blocked XREAD runs again when entries arrive, and must then return those entries. So replace `$` with
-    // the id that is last now. On an empty stream, also replace `+` (the last entry) with 0, or the command
-    // would return only the last of the new entries.
+    // A blocked XREAD is retried when entries arrive, and must return all of them. But `$` and `+` refer to
+    // the stream's last entry, which will be a different one by then. So replace `$` with the id that is last
+    // now. If the stream is empty, replace `+` with 0, which reads from the start.
     return id === '$' || (id === '+' && lastId === '0') ? lastId : id;
   };
   const pinning = {

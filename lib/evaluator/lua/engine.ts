@@ -59,8 +59,9 @@ export async function loadEngine(host: Host, { stepsMax, memoryMib }: LuaLimits)
 
 /** Patches the memory size in the WebAssembly binary, which lua-redis-wasm fixes at 64 MiB. */
 function withMemory(wasm: Buffer, memoryMib: number): Buffer {
-  // WebAssembly's memory section: id, length, number of memories, a has-maximum flag, and the minimum and
-  // maximum size in LEB128.
+  // Builds the bytes with which a WebAssembly binary declares a fixed memory size: the section id (5), the
+  // section's length (6), the number of memories (1), "has a maximum" (1), the minimum and the maximum.
+  // Both sizes count 64 KiB pages. In LEB128, the bytes `0x80, n` mean 128 * n pages, or 8 * n MiB.
   const sectionOf = (mib: number): Buffer => Buffer.of(5, 6, 1, 1, 0x80, mib / 8, 0x80, mib / 8);
   const start = wasm.indexOf(sectionOf(64));
   assert(start > 0, 'lua-redis-wasm has changed its memory');

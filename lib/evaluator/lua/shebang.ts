@@ -2,8 +2,8 @@ import { type Bytes, ReplyError } from '../resp/reply.ts';
 import { onlyCompiled } from './script-cache.ts';
 
 /**
- * The accepted shebang flags. Only `no-writes` has an effect. The others concern Redis states that a gateway
- * does not have.
+ * The flags that a script may list in its `#!lua flags=...` header. Only `no-writes` has an effect. The
+ * others are accepted for compatibility with Redis, and ignored.
  */
 const FLAGS = new Set(['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys']);
 /**

@@ -33,7 +33,11 @@ export function formatInteger(...args: string[]): string {
   return isLeftAligned ? text.padEnd(Number(width)) : text.padStart(Number(width));
 }
 
-/** Reads a well-formed number as C's strtoul does, and returns it in decimal. */
+/**
+ * Parses an unsigned 64-bit integer for Lua's `tonumber(text, base)`, and returns it in decimal. As in C's
+ * strtoul, a negative number wraps around, and an overflow gives the maximum. The caller must have checked
+ * that `text` is a valid number.
+ */
 export function parseUnsigned(text: Bytes, base: string): string {
   const signed = beforeNul(text).trim();
   let value = 0n;

@@ -1,10 +1,10 @@
 /**
- * Plans the commit of a Lua script that uses more keys than fit in one write request. These functions are
- * pure. They divide the keys into two sets:
- * - The *guarded* keys go into the final request, which commits the script. That request fails if one of them
- *   has changed since the script read it. They are the script's KEYS, the keys in which it stores values, and
- *   further keys if there is room.
- * - The remaining keys, which the script has only read or deleted, go into separate requests (key-parts.ts).
+ * Pure functions that plan the commit of a Lua script whose keys don't fit in one write request. They divide
+ * the keys into two sets:
+ * - The *guarded* keys go into the final request, which commits the script only if they have not changed
+ *   since it read them. This set has the script's KEYS and every key in which the script stores a value.
+ *   Other keys are added while the request has room.
+ * - The remaining keys go into separate requests (key-parts.ts). The script has only read or deleted them.
  */
 import type { Bytes } from '../resp/reply.ts';
 import { hasNotGrown } from '../view/size-limit.ts';
@@ -16,9 +16,9 @@ interface KeySources {
   /** All rows that were available to the script, including those fetched while it ran. */
   readonly items: Rows['items'];
   /**
-   * The rows that were fetched before the script started. The commit request can verify that these rows are
-   * unchanged. It can't verify rows that the script fetched while running, because the main thread builds the
-   * request without them.
+   * The rows that were fetched before the script started. Only these can be checked for conflicts in the
+   * commit request. The main thread builds that request, and it does not have the rows that the script's
+   * thread fetched later.
    */
   readonly given: Rows['items'];
   readonly declared: readonly Bytes[];
@@ -30,9 +30,10 @@ interface KeySources {
  */
 export const PAGE_OPERATIONS_MAX = 4_000;
 /**
- * A script may read more keys than its commit request can check for concurrent changes. Of the keys that the
- * script read without declaring them in KEYS, the request then checks only the first `FIRST_KEYS`. Those
- * matter most: a script usually begins by reading a key that names the others, such as a list of job ids.
+ * The request that commits a script checks that the keys which the script has read are unchanged. If they
+ * don't all fit into the request, it includes at most this many keys that are neither in KEYS nor set by the
+ * script. It takes those that were read first, because a script usually begins with the key that names the
+ * others, such as a list of job ids.
  */
 const FIRST_KEYS = 256;
 
@@ -106,12 +107,11 @@ function guardedKeys(
   const fits = (count: number): boolean => guarded.size + count <= room;
   if (fits(looked.length + removed.length)) return new Set([...guarded, ...looked, ...removed]);
   if (fits(looked.length)) return new Set([...guarded, ...looked]);
-  // The script has read more keys than its commit request can check for conflicts. Choose the keys that it
-  // read first.
+  // The keys that the script has read don't all fit in the commit request, so include only the earliest.
   //
-  // The request can check only keys that were fetched before the script started (`given`). Choosing any other
-  // key forces the script to run again, so do that only if it must run again anyway (`isIncomplete`).
-  // Otherwise a script on a busy job queue might never finish, because each run reads different jobs.
+  // Including a key that was not fetched in advance (`given`) forces the script to run again. On a busy job
+  // queue, that could repeat forever, because each run reads different jobs. So leave such keys out, unless
+  // the script must run again anyway (`isIncomplete`).
   const first = fits(FIRST_KEYS) ? looked.slice(0, FIRST_KEYS) : [];
   return new Set([...guarded, ...first.filter((key) => isIncomplete || given.has(key))]);
 }

@@ -21,8 +21,8 @@ export class CommandClock {
 
   /** Reserves `count` consecutive microsecond timestamps, and returns the first. */
   reserve(clusterMs: number, count: number): number {
-    // The cluster's clock has whole milliseconds. Adding a local fraction makes it unlikely that two gateways
-    // assign the same timestamp.
+    // The cluster's time has only whole milliseconds. Take the microseconds from the local clock, so that two
+    // gateways are unlikely to give the same reply to TIME.
     const nowUs = 1_000 * clusterMs + Math.floor(1_000 * (this.#clock.monotonicMs() % 1));
     const firstUs = this.#nextUs - nowUs > LEAD_US_MAX ? nowUs : Math.max(nowUs, this.#nextUs);
     this.#nextUs = firstUs + count;

@@ -61,9 +61,9 @@ export interface TransactionReport extends Readonly<Counts> {
    */
   readonly hasUndeclaredWrites: boolean;
   /**
-   * True if the replies probably contain stored data, such as the value from a GET. This is guessed from
-   * their size: they are longer than an `OK` or a count would be. It is always false for a transaction that
-   * removes or dequeues an element, as LPOP does.
+   * True if the replies probably contain stored data, as those of GET and GETSET do. A write command's reply
+   * is taken for data if it is too long to be an `OK` or a count. Always false if the transaction removes or
+   * dequeues an element, as LPOP and XREADGROUP do.
    */
   readonly returnsData: boolean;
   readonly dequeue: Dequeue | undefined;

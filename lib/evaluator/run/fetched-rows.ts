@@ -104,8 +104,8 @@ export class FetchedRows {
   }
 
   /**
-   * Fetches keys again that have changed since the script read them. If a key's value was left out before, as
-   * for EXISTS, it is left out again.
+   * Reloads keys that another writer has changed since the script read them. A key that was loaded without
+   * its value (EXISTS needs none, for example) is reloaded without it too.
    */
   fetchAgain(keys: readonly Bytes[]): void {
     const needsValue = (key: Bytes): boolean => this.#items.get(key)?.lacksValue !== true;
@@ -115,8 +115,8 @@ export class FetchedRows {
   }
 
   /**
-   * Caches newly written pages, because the next operation on a queue usually reads them. A page's id is the
-   * hash of its content, so cached pages never become stale.
+   * Caches the collection pages that the commands have just written, because the next push or pop usually
+   * reads them again. They never need invalidating: a page's id is the hash of its content.
    */
   keepPages({ writes }: Evaluation): void {
     for (const [key, item] of writes) {

@@ -10,31 +10,33 @@ import type { Bytes } from '../resp/reply.ts';
 import type { Dependency, Rows, View } from '../view/view.ts';
 
 /**
- * The keys that a Lua script has read or deleted, but that don't fit into the request that commits it. The
- * gateway sends them to the primary in separate requests, one for each part.
+ * A Lua script may read or delete more keys than fit in the request that commits it. These are the keys that
+ * don't fit. They are split into `parts`, and the gateway sends each part in its own request.
  */
 export interface BulkKeys {
   readonly parts: readonly KeyPart[];
   /** The approximate total number of keys that the script used. */
   readonly keyCount: number;
   /**
-   * True if each of the script's writes either deletes a key, or changes a collection without growing it. If
-   * the script can't be committed atomically, its deletes are then sent first. For other scripts they are
-   * sent last: such a script may have moved a deleted value to another key, and a crash in between would lose
-   * it.
+   * True if the script adds no data: it only deletes keys, or changes collections without growing them.
+   *
+   * This decides the order of the writes if they can't be committed atomically. Deletes are normally sent
+   * last, so that a crash can't lose a value that the script moves to another key. If this flag is true, they
+   * are sent first.
    */
   readonly onlyRemoves: boolean;
 }
 
 /**
- * Those keys of a large script that are sent in one request. Keys are grouped so that `dependency` and
- * `isDeleted` apply to every key of the part.
+ * A Lua script may use too many keys for one request to the primary, so the gateway sends them in chunks.
+ * This is one chunk. All its keys need the same conflict check, and the script deletes all or none of them.
  */
 export interface KeyPart {
   /**
-   * What other clients must not have changed if the script is to commit: either anything about these keys (as
-   * after GET), or only whether they exist (as after EXISTS). Undefined if the script does not depend on
-   * their earlier state, as when it runs `SET k v` and then `DEL k`.
+   * Which concurrent changes to these keys keep the script from committing:
+   * - `row`: any change. For example, the script has read them with GET.
+   * - `existence`: only creating or deleting a key. For example, the script has tested them with EXISTS.
+   * - undefined: none. For example, the script has only run `SET k v` and then `DEL k`.
    */
   readonly dependency: Dependency | undefined;
   readonly isDeleted: boolean;
@@ -49,8 +51,9 @@ export interface KeyPart {
 export type KeyAtPosition = readonly [key: Bytes, position?: string];
 
 /**
- * Splits a script's keys into parts that each fit in one request to the primary. Don't pass a key to which
- * the script has given a new value: this function treats every written key as deleted.
+ * A script may read or delete more keys than fit in one commit request. This function splits such keys into
+ * chunks that each fit in one request to the primary. Don't pass a key to which the script has given a new
+ * value: a chunk carries no values, so the key would be treated as deleted.
  */
 export function keyPartsOf(
   keys: Iterable<Bytes>,

@@ -11,8 +11,9 @@ export interface WorkerData {
   /** A shared flag. The main thread sets it to 1 after it has answered the worker's request for data. */
   readonly isAnswered: Int32Array;
   /**
-   * The worker thread's total CPU time when it last sent a message to the main thread, in shared memory. To
-   * enforce a script's time limit, the main thread subtracts this from the worker's current CPU time.
+   * Shared memory in which the worker thread stores its total CPU time whenever it pauses to wait for the
+   * main thread. The main thread measures a script's CPU time from this value, so that the thread's earlier
+   * work does not count towards the script's time limit.
    */
   readonly pausedAtCpuMs: Float64Array;
   /**
@@ -38,9 +39,9 @@ export interface ScriptRequest extends NamedTransactions {
   };
   readonly bounds: Bounds | undefined;
   /**
-   * How many times the worker may block while the main thread fetches missing rows, or the result of a SCAN
-   * or KEYS. Fetching the pages of a large collection does not count towards this limit. If undefined, the
-   * worker never asks for missing data.
+   * A script may need a key, or a SCAN or KEYS result, that its worker thread does not have. The worker then
+   * waits while the main thread fetches it. This is the maximum number of such waits. Waits for the pages of
+   * a large collection don't count. If undefined, the worker never waits.
    */
   readonly waitsMax: number | undefined;
   /**

@@ -23,8 +23,8 @@ export interface ThreadSettings {
   /** The limits for the Lua interpreter. Without them, the thread does not load an interpreter. */
   readonly lua?: LuaLimits;
   /**
-   * The CPU time limit for each script. The measured time is reset to 0 whenever the script waits for data
-   * from the main thread, unless `countsWaits` is set.
+   * The CPU time limit for each script. By default, the script gets the full time again after each fetch of
+   * data from the main thread. With `countsWaits`, the limit applies to its whole run.
    */
   readonly msMax: number;
   readonly countsWaits?: boolean;
@@ -36,8 +36,9 @@ export interface ThreadSettings {
 export interface EvaluationOptions {
   readonly signal?: AbortSignal | undefined;
   /**
-   * Fetches data that the commands need but the worker thread does not have. The thread blocks meanwhile.
-   * `waitsMax`, if set, limits the number of these fetches. Fetching a collection's pages does not count.
+   * Fetches data that the commands need but the worker thread does not have. The thread blocks meanwhile. It
+   * may ask for keys or key listings at most `waitsMax` times, and for the pages of large collections any
+   * number of times.
    */
   readonly fetch?: Fetch;
   readonly waitsMax?: number;

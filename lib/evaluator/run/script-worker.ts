@@ -31,9 +31,9 @@ const scoreCache = new ScoreCache(scoreCacheSizes);
 const writtenPages = new LruCache<string, Bytes>(() => WRITTEN_PAGE_BYTES_MAX);
 const scripts = new ReceivedScripts();
 /**
- * A Lua script may use more keys than fit into one write request. Fetching them all again for a retry would
- * be slow, so this map keeps the fetched values under the transaction's id (`BulkRequest.id`). Only the
- * latest such transaction is kept.
+ * The values fetched for a Lua script that uses more keys than fit into one write request. If the script has
+ * to run again, it reuses them, because fetching so many values is slow. The map holds only the latest such
+ * script, under its transaction's id (`BulkRequest.id`).
  */
 const bulkItems = new Map<string, Map<Bytes, StoredItem | undefined>>();
 

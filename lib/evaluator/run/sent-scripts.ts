@@ -10,8 +10,9 @@ export interface NamedTransactions {
   /** The transactions, with the source of each EVAL replaced by its index in the worker's list of scripts. */
   readonly transactions: readonly Transaction[];
   /**
-   * How many of the previously sent scripts the worker thread keeps: all of them, or 0 once they take too
-   * much memory. The worker then appends `newSources` to its list of scripts.
+   * The worker thread keeps a list of the scripts that it has received. It must truncate the list to this
+   * length, and then append `newSources`. Normally this is the list's full length. If the scripts take too
+   * much memory, it is 0, which clears the list.
    */
   readonly keptCount: number;
   readonly newSources: readonly Bytes[];

@@ -48,8 +48,9 @@ export class Waiters {
   }
 
   /**
-   * Runs the blocked commands, such as BRPOP, that may find an element in their keys already: new commands,
-   * and those that were woken up before this batch. Call this before running the batch's other transactions.
+   * Tries the blocked commands, such as BRPOP, for which an element may be there already: those that have
+   * just arrived, and those marked for a retry (`again`). Call this before running the batch's other
+   * transactions.
    */
   serveDue(): void {
     for (const [index, wait] of this.#waits) {

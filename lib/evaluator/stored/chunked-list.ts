@@ -40,7 +40,10 @@ export class ChunkedList<Item> {
     return count;
   }
 
-  /** Inserts items at an index or, given a predicate, after the items that satisfy it. */
+  /**
+   * Inserts `items` at one position in the list.
+   * @param where the position's index, or a function that is true for exactly the existing items before it.
+   */
   insert(where: number | IsBefore<Item>, items: readonly Item[]): void {
     const [index, offset] = this.#find(where);
     const chunk = this.#chunks[index];

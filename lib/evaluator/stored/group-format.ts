@@ -39,16 +39,18 @@ export interface PendingEntry {
 export const STREAM_ID = /^\d{1,20}-\d{1,20}$/;
 
 /**
- * Returns the total number of consumers and pending entries in these groups. Each is stored as one line of
- * JSON.
+ * Returns how many lines of JSON these consumer groups take in a stored stream: one for each consumer, and
+ * one for each pending entry.
  */
 export function countGroupLines(groups: readonly GroupHeader[]): number {
   return groups.reduce((count, { consumerCount, pendingCount }) => count + consumerCount + pendingCount, 0);
 }
 
 /**
- * Returns the JSON fields of a stream with consumer groups. The last id is stored as `topId` instead of
- * `lastId`, so that releases without consumer groups reject the stream instead of dropping its groups.
+ * Returns the JSON fields to store for a stream with consumer groups.
+ *
+ * A release that does not support groups must fail to read such a stream, or it would rewrite the stream
+ * without them. So the field `lastId`, which that release requires, is deliberately named `topId` here.
  */
 export function metadataFields(
   lastId: Bytes,

@@ -40,9 +40,10 @@ export class KeyLayout {
 
   /**
    * Returns true if a collection under this key can be split into pages. That requires two things:
-   * - The key leaves room for the suffix that is appended to it to name each page.
-   * - The key is stored as it is. A binary key, for example, is stored under its SHA-256, with the original
-   *   key in front of its value. Nodes would not recognize the page references in such a value.
+   * - The key is short enough. Each page is stored under this key plus a suffix, which must fit the length
+   *   limit for keys.
+   * - The key is not stored under its hash, as a binary key is. The value of a hashed key begins with the
+   *   original key, so nodes would not recognize it as a collection that has pages.
    */
   hasRoomForPages(key: Bytes): boolean {
     return key.length + PAGE_SUFFIX_BYTES <= this.#keyBytesMax && this.isOrdinary(key);

@@ -38,8 +38,8 @@ export class LineTree {
     if (end <= 0 || start >= this.size) return [];
     const leaves = this.#leavesWithin(start, end);
     const branches = leaves.map(({ branch }) => branch);
-    // A command that reads from just one page is likely to access it again, so call `open` to keep the
-    // decoded page in memory. If the page has not been fetched yet, return no elements.
+    // If the range lies within one page, the command will probably use that page again, so `open` keeps it
+    // decoded in memory. `open` returns false if the page has not been fetched from the store yet.
     if (branches.length === 1 && !this.tree.open(branches)) return [];
     const lines: Bytes[] = [];
     this.tree.read(branches).forEach((leaf, index) => {
@@ -50,9 +50,9 @@ export class LineTree {
   }
 
   /**
-   * Shortens a range of elements until the stored size of its leaf pages is at most `bytesMax`. Reads only
-   * index pages.
-   * @returns the new end of the range, and the size of the leaves in the range.
+   * Finds how many of the elements from `start` to `end` can be read by fetching at most `bytesMax` of pages.
+   * It does not fetch the pages that hold the elements, because their parents in the tree record their sizes.
+   * @returns the end of the range that fits, and the total size of its pages.
    */
   fit(
     start: number,

@@ -1,9 +1,10 @@
 /**
- * Encodes the members of a leaf page, as one line of JSON each.
+ * A large hash, set or sorted set is stored as a tree of pages, with the members in the leaves. This module
+ * encodes each member as one line of JSON.
  *
- * A job queue repeatedly changes single members in the same few leaves. Each worker thread therefore caches
- * the lines of the leaves that it has written. The next change needs no parsing, and encodes only the changed
- * members.
+ * A job queue changes the same few pages again and again, one member at a time. So each worker thread caches
+ * the encoded members of the pages that it writes. The next write to such a page need not parse it, and
+ * encodes only the changed members.
  */
 import type { Bytes } from '../resp/reply.ts';
 import { type Summary, checksumOf } from './page-refs.ts';
@@ -16,8 +17,8 @@ export interface MemberLine extends Summary {
 }
 
 /**
- * The members of a leaf page together with their cached encodings, so that unchanged members need no
- * re-encoding.
+ * A Map of the members in one page of a hash, set or sorted set. It also keeps each member's JSON in `lines`.
+ * When the page is written again, only new and changed members need to be encoded.
  */
 export class ReopenedMembers extends Map<Bytes, MemberLine['content']> {
   readonly lines: readonly MemberLine[];
@@ -36,8 +37,8 @@ export class ReopenedMembers extends Map<Bytes, MemberLine['content']> {
 export function linesOf(members: Members): MemberLine[] {
   const earlier = members instanceof ReopenedMembers ? members.lines : [];
   const lines: MemberLine[] = [];
-  // Reuse the JSON in `earlier` for each member that is unchanged. `members` was filled from `earlier` and
-  // keeps its order, so the search for the next member never has to go backwards.
+  // Avoid encoding unchanged members again: find each member in `earlier`, and reuse its JSON. Both list the
+  // members in the same order, with new members at the end of `members`. So one scan of `earlier` is enough.
   let index = 0;
   members.forEach((content, name) => {
     while (index < earlier.length && earlier[index]!.name !== name) index += 1;

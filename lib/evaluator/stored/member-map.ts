@@ -74,7 +74,10 @@ export class MemberMap<Type extends CollectionType = CollectionType> {
   addedBytes = 0;
   readonly #storedKey: string;
   #order: ScoreOrder | undefined;
-  /** The member names of each leaf that `keysAt` has accessed, as arrays for picking random members. */
+  /**
+   * Commands such as SRANDMEMBER pick members by a random index, which needs an array. This map caches an
+   * array of member names for each page that they have picked from.
+   */
   #drawnLeaves: Map<Branch, NameArray> | undefined;
 
   constructor(tree: MemberTree, storedKey = '') {

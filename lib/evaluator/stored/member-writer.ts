@@ -9,8 +9,8 @@ import { TreeWriter, type WrittenCollection, entriesMaxFor, withoutPages } from 
 
 const QUEUE_LEAF_BYTES_MIN = 2 * KIB;
 /**
- * A paged sorted set is merged into one value when it shrinks to this fraction of the size at which it is
- * split. The gap keeps it from switching back and forth.
+ * A sorted set is split into pages when it exceeds a size limit. It is merged back into one value only at
+ * this fraction of that limit. So a set near the limit is not split and merged over and over.
  */
 const MERGE_SHARE = 7 / 8;
 

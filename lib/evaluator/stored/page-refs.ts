@@ -96,7 +96,11 @@ export function encodeIndex(type: MarkedType, { height, refs }: Index): Bytes {
   return formatPageIndex({ height, entries });
 }
 
-/** Decodes the index in a collection's root value or in an index page. @throws SyntaxError. */
+/**
+ * A large collection is stored as a tree of pages. Decodes the list of child pages from the tree's root or
+ * from one of its inner pages.
+ * @throws SyntaxError if the list is malformed.
+ */
 export function decodeIndex(stored: Bytes): Index {
   const index = pageIndexIn(stored);
   expectForm(index !== undefined && index.entries.length > 0);

@@ -33,8 +33,8 @@ const FILL_MIN = 0.25;
 const QUEUE_PAGES = 128;
 
 /**
- * Job libraries track their jobs in sorted sets, such as Sidekiq's `retry`, and write to these sets often.
- * These patterns match the sets' default key names.
+ * Matches the default names of the sorted sets in which job libraries track jobs, such as Sidekiq's `retry`.
+ * These sets change often, so they are split into pages early, to make each write smaller.
  */
 const JOB_SET_NAMES = Object.values({
   bullMq: /^\{?bull\}?:.+:(?:completed|failed|delayed|prioritized|priority|waiting-children)$/,

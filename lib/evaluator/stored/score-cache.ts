@@ -28,9 +28,9 @@ export interface SortedLeaf extends LeafScores {
 }
 
 /**
- * The size limits of a `ScoreCache`. They must be small in the main thread, where an expensive command would
- * stall other clients. A command counts as expensive, and moves to a worker thread, when it reads many pages
- * that are not in this cache. With a large cache, it could go unnoticed.
+ * The size limits of a `ScoreCache`. Keep them small in the main thread. An expensive command is detected by
+ * its many cache misses, and then moves to a worker thread. With a large cache, it would have few misses,
+ * stay in the main thread, and stall other clients.
  */
 export interface ScoreCacheSizes {
   readonly indexBytes: number;

@@ -64,16 +64,19 @@ export class ScoreOrder {
   #sorted = new ChunkedList<Scored>();
   #unread: readonly Branch[];
   /**
-   * The sorted set's pages that queries can skip, because their content is already in this object. The
-   * members of such a leaf page are in `#sorted`. The children of such an index page were added to `#unread`.
+   * The pages of the sorted set's tree that queries need not visit again. A leaf page is added once its
+   * members are in the in-memory list `#sorted`. An index page is added once its children have replaced it in
+   * `#unread`, the list of pages still to visit.
    */
   readonly #read = new Set<Branch>();
   #hasUnreadChanges = true;
   #queryCount = 0;
   /**
-   * The number of members to prefetch. It is 0 until a command needs a page that has not been fetched. The
-   * commands must then run again, so from then on they only add up how many members they want. For example,
-   * a series of ZPOPMINs can then fetch many pages at once, instead of one page per rerun.
+   * How many members to fetch before the commands run again, or 0 if no page has been missing so far.
+   *
+   * Once a query needs a page that has not been fetched, the results of this run will be discarded. So later
+   * queries return nothing, and only add the number of members that they want to this count. The pages for
+   * 100 ZPOPMINs can then be fetched together, instead of costing one rerun each.
    */
   #missedCount = 0;
 
@@ -97,11 +100,11 @@ export class ScoreOrder {
   }
 
   /**
-   * Call this when access to a member by name needs a page that has not been fetched. The commands must then
-   * run again, so further queries by score only request the pages for that next run.
+   * Call this when a member's page is needed but has not been fetched. All commands must then run again. So
+   * from now on `select` returns no members, and only requests the pages for the next run.
    *
-   * Those queries may not notice the missing page themselves. For example, ZPOPMIN can find the lowest member
-   * in a cache, and needs the page only when it removes that member by name.
+   * `select` can't always detect this itself. For example, it may find ZPOPMIN's member in a cache, so that
+   * the page is first missed when ZPOPMIN removes the member.
    */
   noteMissingPage(): void {
     this.#missedCount ||= 1;
@@ -151,8 +154,8 @@ export class ScoreOrder {
   }
 
   /**
-   * Returns the members in a lexicographic range, as sorted slices. Index pages store no names, so every leaf
-   * is searched.
+   * Returns the members in a range of names, as for ZRANGEBYLEX, in several slices that are each sorted. It
+   * must search all the set's pages, because the tree does not record which range of names a page holds.
    */
   slicesOf(names: NameSpan): Slice[] {
     const runs = this.#leaves.runsOf(this.#descendToLeaves(() => this.#unread) ?? []) ?? [];
@@ -165,13 +168,14 @@ export class ScoreOrder {
   }
 
   /**
-   * Requests pages in advance, and returns an empty result. No client sees that result: an earlier query has
-   * lacked a page, so all commands will run again once the requested pages are fetched.
+   * Requests the pages of a sorted set that later commands will probably need. It is called after a command
+   * has needed a page that is not loaded. All commands will then run again, so no client sees the empty
+   * result that this method returns.
    *
-   * For example, a script calls ZPOPMIN 1,000 times. While the first page is missing, no pop removes
-   * anything, so no pop reaches the later pages. Discovering them one by one would cost a rerun per page. So
-   * this method counts the members asked for so far. When the count reaches 2, 4, 8 and so on, it requests
-   * the pages for that many members.
+   * Suppose that a script calls ZPOPMIN 1,000 times, and the first page is not loaded. Every pop would
+   * request that same page, so each rerun would get only one page further. Instead, this method adds up how
+   * many members the pops ask for. When the total reaches 2, 4, 8 and so on, it requests enough pages for
+   * that total.
    */
   #readAhead(selection: Selection): [] {
     const before = this.#missedCount;
@@ -211,9 +215,9 @@ export class ScoreOrder {
   }
 
   /**
-   * Finds the leaf pages that a query needs, and returns them with their scores. Pages whose members have
-   * been copied into the in-memory list `#sorted` are left out. Returns undefined if a needed page has not
-   * been fetched.
+   * Returns the pages of a sorted set that a range query must search, with their scores. The caller must also
+   * search the in-memory list `#sorted`, because pages that have been copied into it are not returned.
+   * Returns undefined if a needed page has not been fetched.
    * @param choose selects the subtrees to enter at each level of the sorted set's tree.
    */
   #descend(choose: () => readonly Branch[]): readonly KnownLeaf[] | undefined {
@@ -246,9 +250,11 @@ export class ScoreOrder {
   }
 
   /**
-   * Answers a query such as ZRANGE by merging the members already sorted in memory with those in the pages
-   * `leaves`. Decoding member names is slow. So it first reads only scores, to find the pages that can
-   * contribute to the result, and then decodes names from those pages alone.
+   * Answers a query such as ZRANGE. Some of the set's members are already sorted in memory, and others are in
+   * the stored pages `leaves`. This method merges the two.
+   *
+   * Decoding member names is slow. So it first uses the scores alone to find the pages that can contribute to
+   * the result, and decodes only those.
    * @returns undefined if a required page has not been fetched.
    */
   #merge(selection: Selection, leaves: readonly KnownLeaf[]): Scored[] | undefined {
@@ -275,11 +281,11 @@ export class ScoreOrder {
   }
 
   /**
-   * Lets range queries see uncommitted changes, such as a ZADD earlier in the same transaction.
+   * Lets a query such as ZRANGE see uncommitted changes, such as a ZADD earlier in the same MULTI.
    *
-   * A query selects pages by their stored score ranges, but a changed page's range is outdated. So this
-   * method copies the members of changed pages into `#sorted`, which every query searches. The root page has
-   * no stored range, so it is handled like a changed page. None of these pages has to be fetched.
+   * A query normally chooses which pages to read by the score range that is stored for each page. That range
+   * is outdated for a changed page, and missing for the root. So this method copies their members into
+   * `#sorted`, a list that every query searches.
    */
   #readChanges(): void {
     while (this.#hasUnreadChanges) {
@@ -320,8 +326,9 @@ export class ScoreOrder {
   }
 
   /**
-   * Answers a range query from the members in `#sorted`. The result may be partial: it omits the members of
-   * pages that have not been copied into that list.
+   * Runs a range query, such as ZRANGEBYSCORE, on the in-memory list `#sorted` alone. That list may hold only
+   * some of the sorted set's members. For a complete result, the caller must also search the set's other
+   * pages.
    */
   #sliceOf({ span, offset, count, isReversed }: Selection): Scored[] {
     const [start, end] = this.#indexRangeOf(span);
@@ -402,9 +409,9 @@ function scoresWithin(scores: Float64Array, { minScore, maxScore }: Span): Score
 }
 
 /**
- * Drops pages of a sorted set that a query need not read. For example, ZRANGEBYSCORE with LIMIT 0 10 needs
- * only 10 members. If 10 pages each start with a matching member, a page that starts after all 10 of those
- * members can't contribute. Members are compared by score, and then by name.
+ * Filters out pages of a sorted set that a query need not read because of its LIMIT. For example, take
+ * `ZRANGEBYSCORE key 0 +inf LIMIT 0 2`, and three pages whose lowest scores are 1, 5 and 9. The first two
+ * pages already supply two members that score below 9, so the third page is not needed.
  */
 function withoutLateLeaves(leaves: readonly KnownLeaf[], selection: Selection): KnownLeaf[] {
   const firstOf = ({ known }: KnownLeaf): Scored => (selection.isReversed ? known.highest : known.lowest);

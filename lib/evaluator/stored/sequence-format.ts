@@ -25,8 +25,8 @@ export interface SequenceRoot {
   readonly front: readonly Bytes[];
   readonly back: readonly Bytes[];
   /**
-   * The serial number for the next leaf page. Page ids are content hashes, so the number gives leaves with
-   * equal elements different ids.
+   * The serial number to write into the next new page of elements. A page's id is a hash of its content.
+   * Without the number, two pages with equal elements would share an id, and deleting one would delete both.
    */
   readonly serial: number;
   /** The highest id that a stream has ever had. */
@@ -147,8 +147,9 @@ export function sizeOfLines(lines: readonly Bytes[]): number {
 }
 
 /**
- * Encodes the end of a JSON object whose start, such as `{"name":`, the caller supplies. For example, two
- * elements and the field `serial` give `[\n"a",\n"b"\n],"serial":7}`.
+ * Encodes the elements of a list or stream as a JSON array, followed by `fields` and a closing brace. For
+ * example: `[\n"a",\n"b"\n],"serial":7}`. To get a complete JSON object, the caller prepends the opening
+ * brace and the array's property name.
  */
 function encodeLines(lines: readonly Bytes[], fields: Readonly<Record<string, unknown>>): Bytes {
   const array = lines.length === 0 ? '[\n]' : `[\n${lines.join(SEPARATOR)}\n]`;

@@ -50,8 +50,9 @@ export class Sequence {
   lastId: Bytes | undefined;
   metadata: StreamMetadata | undefined;
   /**
-   * Estimates how much more memory the list or stream uses than when it was read. Each added element
-   * increases it. A removed element decreases it only if it was stored inline, rather than in a page.
+   * Estimates how much more memory the list or stream uses than when it was read. Every added element
+   * increases the estimate. A removal decreases it only for the first and last elements, which are stored in
+   * the key's own value. Removals from the middle, which is stored in separate pages, are ignored.
    */
   addedBytes = 0;
   readonly #key: Bytes;
@@ -168,15 +169,15 @@ export class Sequence {
 
   /**
    * Encodes the list or stream for storage. This object must not be used afterwards.
-   * @param pageBytesMax the general size limit for a collection's pages. Lists and streams use only a
-   *   fraction of it (`ROOT_SHARE`).
-   * @param mayBeginPaging if false, a list or stream that is stored in one row stays in one row, even if it
+   * @param pageBytesMax the page size limit for collections of all types. A list or stream keeps its elements
+   *   in smaller pages, of up to `pageBytesMax * ROOT_SHARE` bytes.
+   * @param mayBeginPaging if false, a list or stream that has no pages yet stays a single value, even if it
    *   has grown large.
    */
   write(pageBytesMax: number, mayBeginPaging: boolean, queue?: ChangedQueue): WrittenCollection {
-    // Delay splitting a stream into pages, by using the largest page size until it is split. On an unsplit
-    // stream, `XTRIM ~` removes entries in blocks of 100, as Redis does. On a split stream it removes whole
-    // pages, so its result can differ from Redis'.
+    // Keep a stream in a single value for as long as possible, because `XTRIM ~` then removes entries in
+    // blocks of 100, as Redis does. Once the stream is split into pages, it removes whole pages instead. The
+    // page size determines when the split happens, so a stream without pages gets the largest size.
     const bytesMin = this.type === 'stream' && this.#middle.size === 0 ? pageBytesMax : QUEUE_PAGE_BYTES_MIN;
     const { bytes: pageBytes, fillMin } = pageSizeOf(this.#middle.tree.root, queue, [bytesMin, pageBytesMax]);
     const endBytes = Math.ceil(pageBytes * ROOT_SHARE);
@@ -184,9 +185,8 @@ export class Sequence {
     const isSmall = (): boolean => sizeOfLines(front) + sizeOfLines(back) <= 2 * endBytes;
     if (this.#middle.size > 0 || (mayBeginPaging && !isSmall())) this.#spill(front, back, endBytes);
     const writer = new TreeWriter(this.#middle.tree, {
-      // The first and last elements of a list or stream are stored in the key's own value. When the elements
-      // at one end exceed `endBytes`, they move to a leaf page. Let a leaf hold up to twice `endBytes`, so
-      // that they fit in a single page.
+      // New elements of a list or stream collect in the key's own value, and move to a page once they exceed
+      // `endBytes`. A page of exactly `endBytes` could be too small for them, so allow up to twice that.
       leafBytes: Math.min(2 * endBytes, Math.ceil(pageBytesMax * ROOT_SHARE)),
       entriesMax: entriesMaxFor(pageBytes),
       rootEntriesMax: Math.max(ROOT_ENTRIES_MIN, entriesMaxFor(pageBytesMax) * ROOT_SHARE),
@@ -207,11 +207,12 @@ export class Sequence {
   }
 
   /**
-   * Returns the two ends of the list or stream, which are stored under its own key rather than in pages.
+   * Returns the first elements (`front`) and the last elements (`back`) of a list or stream. These are stored
+   * under its own key, and the elements between them in pages.
    *
-   * A stream begins with the data of its consumer groups, which changes often and should stay out of pages.
-   * But `back` is moved to a page once XADD has filled it. So while the stream has no pages, this method
-   * returns all the group data in `front`.
+   * A stream that has no pages yet may hold the state of its consumer groups in `back`. This method returns
+   * that state in `front` instead. In `back`, XADD would soon push it into a page, which every XREADGROUP
+   * would then have to rewrite.
    */
   #ends(): [front: Bytes[], back: Bytes[]] {
     const [front, back] = [this.#front.slice(), this.#back.slice()];
@@ -227,18 +228,19 @@ export class Sequence {
   }
 
   /**
-   * A list or stream keeps its first elements (`front`) and its last elements (`back`) in its key's own
-   * value. If either array has outgrown a page (`leafBytes`), this method moves its elements into pages.
+   * A list or stream stores its first elements (`front`) and its last elements (`back`) directly under its
+   * key. The elements in between are in separate rows (pages). If `front` or `back` exceeds the page size
+   * (`leafBytes`), this method moves elements from that array into pages.
    *
-   * The outermost element stays, unless it takes half a page or more. It has usually just been pushed, so
-   * without it the others still fit in one page.
+   * Usually the array was within the page size until the latest push. So the very first or last element is
+   * not moved, and the others fit into one page. That element is moved only if it takes half a page or more.
    */
   #spill(front: Bytes[], back: Bytes[], leafBytes: number): void {
     const keptCount = (outermost: Bytes): number => (outermost.length < leafBytes / 2 ? 1 : 0);
     if (sizeOfLines(front) > leafBytes) {
-      // In a stream with consumer groups, `front` begins with the records of the consumers. Keep them in the
-      // key's own value, up to half of `leafBytes`. XREADGROUP updates its consumer's record with each
-      // delivery, and would otherwise have to rewrite a page each time.
+      // A stream stores the state of its consumer groups at the start of `front`. XREADGROUP changes that
+      // state with each delivery, so moving it to a page would cost a page write each time. Leave as much of
+      // it in `front` as fits in half a page.
       let bytes = 0;
       const fittingCount = front.findIndex((line) => (bytes += line.length) > leafBytes / 2);
       const groupCount = Math.min(this.groupLineCount, fittingCount);

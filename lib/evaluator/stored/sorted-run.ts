@@ -41,14 +41,15 @@ export interface NameSpan {
 }
 
 /**
- * A query for the first N members of a sorted set needs at most N of its leaf pages, which `earliest` picks
- * by insertion sort. If N exceeds this limit, that sort would be too slow, so the query merges all pages.
+ * A query for the 10 lowest members of a sorted set needs only the 10 pages that start lowest. `earliest`
+ * finds those pages by insertion sort, which is slow for many pages. So a query for more than this many
+ * members skips that step, and merges all pages.
  */
 const EARLIEST_MAX = 1_024;
 
 /**
- * The members of one leaf page in rank order. All names share one string, because an object per member would
- * take three times the memory.
+ * The members on one page of a sorted set, ordered by score and then by name. Their names are concatenated
+ * into one string, because an object per member would take three times the memory.
  */
 export class SortedRun {
   readonly scores: Float64Array;
@@ -82,8 +83,8 @@ export class SortedRun {
   }
 
   /**
-   * Yields the members in a lexicographic range. Names are sorted only among equal scores, so each score is
-   * searched separately.
+   * Yields the members whose names lie in a range, as for ZRANGEBYLEX. Members are sorted by score first and
+   * by name second, so each group with the same score needs its own binary search.
    */
   *slicesOf({ isBeforeStart, isBeforeEnd }: NameSpan): Generator<Slice, void> {
     const { scores } = this;

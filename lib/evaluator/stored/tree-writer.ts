@@ -108,8 +108,7 @@ export class TreeWriter<Leaf> {
     let height = Math.max(1, root.height);
     let refs = root.height === 0 ? pack(this.#leaves.itemsOf(root), this.#leaves) : this.#rewrite(root);
     // Remove needless levels of the tree: while the root has only one child, move that child's entries into
-    // the root if they fit. Counting the entries of an unchanged child could cost a page read, so `#fitsRoot`
-    // assumes that such a child has the maximum number.
+    // the root, if they are sure to fit.
     for (; refs.length === 1 && height > 1 && this.#fitsRoot(refs[0]!); height -= 1) {
       refs = this.#dissolveIndex(refs[0]!, height - 1);
     }
@@ -206,7 +205,10 @@ export class TreeWriter<Leaf> {
     return (this.#newIndexes.get(id)?.length ?? entriesMax) <= rootEntriesMax;
   }
 
-  /** Takes an index page out of the tree, and returns its entries. */
+  /**
+   * Marks an index page (an inner node of the tree) as no longer needed. Returns the references to its
+   * children, so that the caller can give them a new parent.
+   */
   #dissolveIndex(ref: PageRef, height: number): readonly PageRef[] {
     if (this.#pages.delete(ref.id)) return this.#newIndexes.get(ref.id)!;
     return this.#dissolveStored(ref, height).children?.map((child) => child.ref!) ?? [];

@@ -68,9 +68,9 @@ export function checkReplyBytes({ bounds }: Bounded, replyBytes: number): void {
 }
 
 /**
- * Rejects values and messages that together exceed the size limit of one write request, before memory is
- * spent on sending them to the store.
- * @throws SplitAndRetry.
+ * Checks that the written values and the published messages together fit in one write request. Failing here
+ * saves the memory for building a request that the primary would reject.
+ * @throws SplitAndRetry if they don't fit.
  */
 export function checkFitsBatch({ writes, messages }: Bounded): void {
   let bytes = 0;

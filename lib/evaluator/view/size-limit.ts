@@ -22,9 +22,9 @@ interface Usage {
 }
 
 /**
- * Limits the total size of the collections to decode, because decoding takes several times their stored size
- * in memory.
- * @throws SplitAndRetry.
+ * Checks that the fetched collections are small enough to decode together. A decoded collection takes several
+ * times its stored size in memory.
+ * @throws SplitAndRetry if their total size is too large. A retry with fewer commands may succeed.
  */
 export function checkDecodable({ items }: Rows): void {
   let bytes = 0;

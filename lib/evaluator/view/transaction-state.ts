@@ -37,24 +37,28 @@ export class TransactionState {
   /** True if the transaction has changed a key or published a message. */
   hasWritten = false;
   /**
-   * True if the transaction has a script, and has either published a message or tried to write a key that the
-   * commands' arguments (such as EVAL's KEYS) don't name.
+   * True if the transaction has done either of these:
+   * - It has tried to write a key that no command declares, for example in EVAL's KEYS.
+   * - It has published a pub/sub message.
+   *
+   * Always false for a transaction without a Lua script.
    */
   hasUndeclaredWrites = false;
   /** The error message of the last command that exceeded one of Shiplog's own limits. */
   metLimit: Bytes | undefined;
   /**
    * True if the transaction has removed elements from a collection (as LPOP does), or has delivered stream
-   * entries to a consumer (as XREADGROUP does). Data in its replies then counts as dequeued, not just as
-   * read.
+   * entries to a consumer (as XREADGROUP does). The primary normally leaves it to the gateway to run a
+   * transaction that both writes and returns stored data. This flag exempts the transaction from that rule.
    */
   hasTaken = false;
   /** True if the transaction has run a command such as LPOP or LMOVE, even if it found no element. */
   hasPopped = false;
   /**
-   * What commands such as LPOP, LREM and ZREM (but not LTRIM) have removed from lists and sorted sets: the
-   * elements' total size, and the last element. This helps to recognize a worker that takes a job from a
-   * queue.
+   * The elements that commands such as LPOP, LREM and ZREM have removed from lists and sorted sets. LTRIM
+   * does not count.
+   * - `bytes`: their total size.
+   * - `last`: the element that was removed last. A script that returns it counts as having popped a job.
    */
   removed: { readonly bytes: number; readonly last: Bytes } | undefined;
   /**

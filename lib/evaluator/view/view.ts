@@ -128,8 +128,9 @@ export interface Rows extends Caches {
    */
   readonly awaitPages?: (key: Bytes, ids: readonly string[]) => void;
   /**
-   * Called before a DEL, which must know which of its keys exist. It may block the thread to fetch the keys
-   * that are missing from `items`, which saves running the script again. It may also do nothing.
+   * DEL replies with the number of keys that existed, so it needs their rows. This optional optimization
+   * blocks the thread to fetch those rows into `items`. If it leaves a row unfetched, the script that called
+   * DEL has to run again once the row is loaded.
    */
   readonly awaitDeletedRows?: (keys: Argv) => void;
   /**
@@ -235,8 +236,9 @@ export class View {
   /** The keys of changed collections that have not been encoded into `writes` yet. */
   readonly #unencoded = new Set<Bytes>();
   /**
-   * The string values that commands such as APPEND and SETBIT edit in place, by key. Above `DRAFTS_MAX`
-   * entries, the entry that was added first is dropped, and its changes are saved in `writes`.
+   * Mutable copies of string values, by key, so that a series of APPENDs or SETBITs decodes a value only
+   * once. If there are more than `DRAFTS_MAX` copies, the oldest is dropped after its changes are saved in
+   * `writes`.
    */
   readonly #drafts = new Map<Bytes, Draft>();
   /**
@@ -405,8 +407,8 @@ export class View {
   copy(from: Bytes, to: Bytes): void {
     const item = this.#get(from)!;
     if (!this.#unencoded.has(from) && !isRoot(item.value)) return this.set(to, item);
-    // Pages are stored under their collection's key and can't be shared, so copy the members into a new
-    // collection.
+    // A large collection's value only references the pages that hold its members. Two keys can't share pages,
+    // so copying the value is not enough. Build a new collection from the members.
     this.#setCollection(to, this.#copyOfMembers(from, to), item.deadlineMs);
   }
 
@@ -459,8 +461,9 @@ export class View {
   }
 
   /**
-   * Fetches all keys of a DEL at once, so that a script need not run again to learn which of them exist. It
-   * has an effect only in the primary's worker threads, where fetching is cheaper than a second run.
+   * DEL must know which of its keys exist. For a script on the primary, where reads are cheap, this method
+   * fetches those keys right away. Elsewhere it does nothing: missing keys are fetched after the script has
+   * run, and the script then runs again.
    */
   prepareDeletes(keys: Argv): void {
     this.#rows.awaitDeletedRows?.(keys.filter((key) => !this.writes.has(key)));
@@ -472,8 +475,9 @@ export class View {
     this.transaction.noteWriteAttempt(key);
     const isWritten = this.writes.has(key);
     if (!isWritten) this.#noteRead(key, 'existence');
-    // If the row has not been fetched, only note its key. The caller fetches all such rows together, and runs
-    // the commands again. Fetching each row here could cost a script thousands of round trips.
+    // If the key has not been fetched, we don't know whether it exists. Fetching keys one by one could cost a
+    // script thousands of round trips. So record the key in `unread`, and return false for now. The commands
+    // run again once all those keys have been fetched together.
     if (!isWritten && !this.#rows.items.has(key)) {
       this.unread.add(key);
       return false;

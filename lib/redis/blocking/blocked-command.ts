@@ -39,9 +39,10 @@ export class BlockedCommand {
   }
 
   /**
-   * True if the gateway may run the command on behalf of all clients that are blocked on it, and choose the
-   * recipient of the reply afterwards. That never applies to XREADGROUP: its entries go to the client that
-   * asked, and stay pending if that client disconnects.
+   * True if clients that send this same command can wait in one queue. For `BRPOP jobs 0`, for example, the
+   * gateway pops an element, and then gives it to whichever client has waited longest. False for:
+   * - XREADGROUP, whose entries must go to the client that asked for them.
+   * - The first read of an XREAD, because `$` may mean a different id for each client.
    */
   get isShared(): boolean {
     return !this.isFirstAttempt && this.blocking.delivers !== true;

@@ -39,8 +39,9 @@ export interface FollowedCall {
 }
 
 /**
- * How long the gateway retries a write, such as the pop of a job, to learn whether it succeeded. The write is
- * never applied twice, because the nodes remember completed requests for much longer than this.
+ * If a write such as the pop of a job gets no response, the gateway resends it for up to this long to learn
+ * its result. The write is never applied twice, because the nodes remember completed requests for much
+ * longer.
  */
 const FOLLOW_MS = 3_600_000;
 const RETRY_MS = 1_000;
@@ -88,8 +89,8 @@ export class FollowedCalls {
    * Puts back elements that were popped for clients that have since left. `undos` are the commands that do
    * so, such as an RPUSH after a BRPOP. They start in order, and are retried during an outage or while a
    * storage quota is full.
-   * @returns a promise that resolves once each command has been tried once. Later pops must wait no longer
-   * than that: with a full quota, the retries depend on those pops to free space.
+   * @returns a promise that later pops can wait for. It resolves after each command's first attempt. Waiting
+   *   for the retries too could deadlock, because a retry may need those pops to free space.
    */
   putBack(undos: readonly Argv[], database: Database): Promise<unknown> {
     const firstCalls = undos.map((argv) => {
@@ -149,8 +150,10 @@ export class FollowedCalls {
   }
 
   /**
-   * Puts a popped element back because its client has left. `first` is the first attempt, which has already
-   * started. If it fails, for example in an outage or at a full quota, this method keeps retrying `argv`.
+   * Puts back an element that a command such as BRPOP popped for a client that has since disconnected.
+   * Retries if that fails, for example in an outage or at a full quota.
+   * @param first the first attempt to put the element back, which the caller has already started.
+   * @param argv the command that puts it back, such as an RPUSH.
    */
   async #return(first: FollowedCall, argv: Argv, database: Database): Promise<void> {
     const { clock, stats, warn } = this.#dependencies;

@@ -85,28 +85,29 @@ interface Session {
 }
 
 /**
- * Limits the gateway's concurrent long polls of the primary. One is not enough: the primary delays a response
- * until the pops in it are replicated, and meanwhile the gateway needs another poll to send new commands.
+ * The gateway sends blocked commands, such as BRPOP, to the primary in long-polling requests. At most this
+ * many requests are open at once. With only one, a new command could not be sent while the primary delays its
+ * response to replicate a pop.
  */
 const UNANSWERED_MAX = 4;
 const POLL_BYTES = 128 * KIB;
 /**
- * The size limit for a blocked command that is sent to the primary in a poll. JSON escaping can grow a
- * command sevenfold, and a poll must fit one request.
+ * The gateway forwards a blocking command, such as BRPOP, to the primary only if it is at most this large.
+ * The command must fit in one HTTP request even after JSON escaping, which can make it seven times larger.
  */
 const COMMAND_BYTES_MAX = 64 * KIB;
 const RETRY_MS = 250;
 /**
- * Normally the gateway sends a command such as BRPOP to the primary, where it waits for an element. After
- * such a request fails, the gateway sends no new commands that way for this long. Instead it repeatedly tries
- * them without blocking. If the primary has rejected the request itself, the longer `BACKOFF_MS` applies.
+ * Normally the gateway sends a blocking command such as BRPOP to the primary, to wait there for an element.
+ * For this long after such a request fails, new commands wait in the gateway instead, which retries them
+ * without blocking. If the primary has refused the request as invalid, the longer `BACKOFF_MS` applies.
  */
 const AFTER_FAILURE_MS = 1_000;
 const BACKOFF_MS = 10_000;
 /**
- * If this many long polls in a row fail although ordinary writes succeed, a proxy is probably blocking the
- * polls. The gateway then stops waiting for the primary to report on its blocked commands, and serves them
- * itself.
+ * The gateway gets the results of blocked commands, such as BRPOP, by long polling the primary. If this many
+ * polls in a row fail although ordinary writes succeed, a proxy is probably blocking them. The gateway then
+ * serves the blocked commands itself, by retrying them at intervals.
  */
 const LONE_FAILURES_MAX = 5;
 
@@ -121,8 +122,9 @@ export class Registrations {
   #withdrawals: string[] = [];
   #session: Session = { id: undefined, pollCount: 0, unansweredCount: 0 };
   /**
-   * The id of the previous session of long polls. The gateway sends it when it opens a new session, so that
-   * the primary stops popping elements for the old one.
+   * The primary keeps a gateway's blocked commands, such as BRPOP, in a session. This is the id of the
+   * gateway's previous session. The gateway sends it when it opens a new one, so that the primary stops
+   * popping elements for the old session.
    */
   #formerId = '';
   #backoffEndsMs = -Infinity;
@@ -289,10 +291,10 @@ export class Registrations {
   #noteOutcome(id: string, outcome: RegistrationOutcome): void {
     const registration = this.#registrations.get(id);
     if (registration === undefined) return;
-    // Null confirms that the primary has cancelled a blocked command, such as BLPOP, as the gateway asked.
-    // - If the gateway sent the command once, it was still blocked, so its lists were empty (`empty`).
-    // - If the gateway had to resend it, the primary may have cancelled it before reading the lists. They
-    //   may then hold elements (`lapsed`).
+    // Null means that the primary has cancelled a blocked command, such as BLPOP, at the gateway's request.
+    // Normally that proves that the command's lists were empty. But a command that was sent again may have
+    // been cancelled before the primary checked the lists. Report that as `lapsed`: no element was popped,
+    // but the lists may have some.
     if (outcome === null) return this.#end(registration, registration.sentCount > 1 ? 'lapsed' : 'empty');
     if ('results' in outcome) {
       const reply = outcome.results[0]![0]!;
@@ -313,11 +315,12 @@ export class Registrations {
   }
 
   /**
-   * Handles a failed poll for the results of blocked commands: pauses polling, and runs `work` meanwhile.
+   * Called when the gateway has failed to get the results of blocked commands from the primary. It stops
+   * asking for results until `work` has finished.
    *
-   * A command such as BLPOP that was already sent keeps waiting for the primary, which may have popped an
-   * element for it. Unsent commands and pure reads such as XREAD can't lose an element, so the gateway now
-   * runs those itself.
+   * A pop such as BLPOP that was already sent keeps waiting, because the primary may have popped an element
+   * for it. The gateway takes over all other commands, since that can't lose an element: those not sent yet,
+   * and pure reads such as XREAD.
    */
   async #recover(work: () => Promise<void>): Promise<void> {
     this.#isRecovering = true;

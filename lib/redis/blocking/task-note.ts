@@ -20,11 +20,11 @@ interface BlockedClient {
 }
 
 /**
- * Runs the MULTI block with which a worker, such as Celery's, saves a job that it has just popped. The write
- * is retried during an outage.
+ * Runs the MULTI block with which a worker, such as Celery's, saves a job that it has just popped. If this
+ * write failed, the job could be lost, so the gateway keeps retrying it during an outage.
  *
- * The command timeout starts only if the client closes its side of the connection, or the gateway shuts down.
- * After a timeout the client gets an error, but the retries continue.
+ * The client normally waits without a timeout. The timeout starts only when the client closes its side of the
+ * connection, or the gateway shuts down. It ends the client's wait, but not the retries.
  * @throws the errors of `FollowedCalls.insist` and of `Caller.wait`.
  */
 export async function writeTaskNote(

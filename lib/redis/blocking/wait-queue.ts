@@ -5,13 +5,13 @@
  * few requests (*attempts*) serve any number of waiters, and most waiters can time out without a request to
  * the primary.
  *
- * The queue repeats three steps:
- * 1. It sends the command to the primary, where it waits for an element. This is the normal case.
- * 2. If the primary declines that, the queue runs the command without blocking, until the keys are empty.
- * 3. It pauses.
+ * Normally the queue sends the command to the primary, where it blocks until an element arrives. If the
+ * primary declines that, the queue pops without blocking until the keys are empty. It then pauses, and tries
+ * the primary again.
  *
- * Even with a very short timeout, a waiter should get nil only if the keys were empty at some time after it
- * arrived. So the queue numbers its waiters (*tickets*), and remembers the last one for which that is known.
+ * Even `BRPOP jobs 0.001` should get nil only if the list was found empty after the command arrived. So the
+ * queue numbers its waiters in order of arrival (*tickets*). When a request finds the keys empty, the numbers
+ * tell which waiters arrived before that request, and may therefore get nil.
  */
 import type { Clock, Timer } from '../../env/time/clock.ts';
 import { type Reply, isErrorReply, isNil, stringsOf } from '../../evaluator/resp/reply.ts';
@@ -37,37 +37,40 @@ export interface WaitQueueHost {
    */
   readonly pauseMs: number;
   /**
-   * Returns true if the clients in `waitQueue` must not pop yet, because an element may be about to return to
-   * one of their keys. For example, a client in another wait queue has disconnected during `BRPOP jobs 0`. If
-   * a job was popped for it, the gateway must push that job back first, to keep the jobs in order.
+   * If a client disconnects during `BRPOP jobs 0`, the gateway pushes back any job that was popped for it.
+   * Until then, other clients must not pop from `jobs`, or they would get the jobs out of order. Returns true
+   * if the clients in `waitQueue` must wait for this reason, because of a client in another wait queue.
    */
   isHeldUp(waitQueue: WaitQueue): boolean;
   /**
-   * Called each time the queue has started or cancelled pops to match its blocked clients. The gateway then
-   * removes the queue if it has no work left, and resumes any queues that no longer need to wait for it.
+   * A wait queue calls this after it has adjusted its requests to the primary, for example because a client
+   * has blocked or left. The gateway removes the queue if it has no work left. If other queues were waiting
+   * for this one to push back a popped element, the gateway checks whether they can resume.
    */
   noteBalanced(waitQueue: WaitQueue): void;
   /**
-   * Moves a client whose XREAD has found no entries on its first try into a shared wait queue. That try has
-   * revealed which id `$` stands for. So the client can now share one request with all clients that wait for
-   * the same entries.
+   * Clients that wait for the same stream entries share a wait queue, and so one request to the primary. A
+   * client with `XREAD BLOCK 0 STREAMS s $` must first read alone, to learn which id `$` stands for. If that
+   * read finds no entries, this method moves the client into the shared queue for that id.
    */
   readmit(waiter: Waiter, command: BlockedCommand, replies: readonly Reply[]): void;
 }
 
 interface Attempt {
   /**
-   * The blocked client for which the gateway started this pop. The earlier this client began to wait, the
-   * earlier the primary serves the pop. If the pop is rejected, this client gets the error. A popped element,
-   * however, goes to whichever client in the queue has waited longest.
+   * The blocked client for which the gateway started this pop. The pop's priority on the primary depends on
+   * how long this client has waited. Only an error is returned to this particular client. A popped element
+   * goes to the client that has waited longest, which may be another one.
    */
   readonly owner: Waiter;
   readonly isNonBlocking: boolean;
   /**
-   * Tells which clients may time out with nil if this pop finds no element: those whose arrival number is at
-   * most `ticket`. They were already waiting when the keys were found empty, so nil is correct for them.
+   * A client whose BRPOP times out may get nil only if the keys were found empty after it arrived. Clients
+   * are numbered in order of arrival. If this pop finds nothing, that proves the keys empty for the clients
+   * up to this number.
    *
-   * It is set to the newest client's number when a non-blocking pop starts, or a blocking pop is cancelled.
+   * It is the newest client's number at the time when the gateway asks for the pop's result: by sending a
+   * non-blocking pop, or by cancelling a blocking one.
    */
   ticket: number;
   withdraw(): void;
@@ -177,9 +180,10 @@ export class WaitQueue implements QueueOfWaiter {
   }
 
   /**
-   * Schedules a pass that answers timed-out clients, and starts or cancels pop requests to match the number
-   * of clients that are still blocked. The pass runs in a microtask, so that it runs only once if the primary
-   * delivers many results in one response.
+   * Call this when the blocked clients or their pop requests have changed. Replies to the clients that have
+   * timed out. Then starts or cancels pop requests, to match the number of clients that are still blocked.
+   *
+   * The work is deferred to a microtask, so that it is done only once for many calls in a row.
    */
   balanceSoon(): void {
     if (this.#isBalanceDue) return;
@@ -238,17 +242,17 @@ export class WaitQueue implements QueueOfWaiter {
   }
 
   /**
-   * Cancels blocking pops on the primary if there are more of them than clients that still want an element.
-   *
-   * It also cancels a pop if a client has timed out, but the gateway does not know yet whether the keys are
-   * empty. The primary answers the cancellation with the pop's result, which shows whether nil is correct.
+   * Cancels blocking pops that the gateway has sent to the primary, in two cases:
+   * - There are more pops than clients that still want an element.
+   * - A client has timed out, and the gateway must confirm that the keys are empty before it replies nil.
+   *   Cancelling one pop makes the primary report whether that pop has found an element.
    */
   #withdrawAttempts(): void {
     const surplus = this.#standing.length - (this.#waiters.size - this.#expired.size);
     const needsEmptyCheck = this.#expired.size > 0 && this.#ending.size === 0 && this.#standing.length > 0;
     for (let count = Math.max(surplus, Number(needsEmptyCheck)); count > 0; count -= 1) {
-      // Cancel a blocking pop whose client has timed out or no longer waits. If there is none, cancel the
-      // newest pop: `index` is then -1, which `splice` takes as the last element.
+      // Choose which blocking pop to cancel. Prefer one whose client has timed out or no longer waits.
+      // Otherwise `findIndex` returns -1, so `splice` takes the last pop, which is the newest.
       const index = this.#standing.findIndex(({ owner }) => owner.isExpired || !this.#waiters.has(owner));
       const registration = this.#standing.splice(index, 1)[0]!;
       registration.ticket = this.#ticketCount;

@@ -39,15 +39,12 @@ const GRID_TIMEOUT_MS_MIN = 500;
 export class Waiter implements Sleeper {
   readonly startMs: number;
   /**
-   * True if the command's timeout is at least `FIRST_ATTEMPT_MS`, as in `BRPOP jobs 5`. That is ample time
-   * for the primary to check the keys. So if the command is still waiting on the primary when it times out,
-   * the gateway may reply nil without asking whether the keys are really empty.
+   * True if the timeout is long enough (`FIRST_ATTEMPT_MS`) to assume that the primary has checked the keys
+   * by then. For example, if the primary has not answered `BRPOP jobs 5` at the timeout, the gateway may
+   * reply nil at once. With `BRPOP jobs 0.001`, it first needs to hear that the list is empty.
    */
   readonly waitsLong: boolean;
-  /**
-   * The queue in which this blocked client waits. When the queue adds the client, it sets this field, and
-   * stores the client's sequence number in `ticket`.
-   */
+  /** The queue in which this blocked client waits. The queue sets this field when it adds the client. */
   waitQueue!: QueueOfWaiter;
   ticket = 0;
   isExpired = false;

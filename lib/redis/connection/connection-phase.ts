@@ -24,8 +24,8 @@ export type Phase =
 export type PhaseEvent = 'drain' | 'half-close' | 'end' | 'abandon' | 'close';
 
 /**
- * The next phase for each phase and event. A missing entry is a programming error. Timers may fire late, so
- * most events are accepted in every phase.
+ * Maps a connection's current phase and an event to its next phase. Most events are allowed in every phase,
+ * because a timer may still fire after the phase has changed. An event without an entry fails an assertion.
  */
 const TRANSITIONS: Readonly<Record<Phase, Partial<Record<PhaseEvent, Phase>>>> = {
   open: { drain: 'draining', 'half-close': 'half-closed', end: 'ending', abandon: 'abandoned' },

@@ -207,8 +207,9 @@ export class Connection implements ConnectionControl, MemoryConsumer {
   evict(reason: string): void {
     this.#dependencies.stats.counts.evictedConnections += 1;
     this.#dependencies.warn(`closed a connection: ${reason}`);
-    // A client that is disconnected without a reply may resend its commands, so they could run twice. The
-    // socket therefore stays open for the error replies, unless the client has stopped reading from it.
+    // Close the socket at once only if the client is not reading its replies. Otherwise `abandon` first sends
+    // an error reply for the running commands. A client that got no reply might resend them, and they would
+    // run twice.
     if (this.#socket.writableNeedDrain) this.#socket.destroy();
     this.abandon();
   }
@@ -238,9 +239,9 @@ export class Connection implements ConnectionControl, MemoryConsumer {
   }
 
   #onInputEnd(): void {
-    // The socket's `end` and `close` events both call this method. Ignore the second call, because the code
-    // below needs the time at which the client stopped sending. With the later time, it could wrongly
-    // conclude that the client had waited long for a reply and given up.
+    // The socket's `end` and `close` events both call this method, but only the first call counts. The code
+    // below measures how long the client waited for a reply before it closed the connection. A second call
+    // would measure too long a wait, and could cancel the client's commands as if the client had timed out.
     if (this.#phase === 'half-closed') return;
     this.#apply('half-close');
     if (!this.#isServing) return void this.#serve();
@@ -264,9 +265,10 @@ export class Connection implements ConnectionControl, MemoryConsumer {
   }
 
   /**
-   * Makes later writes wait for this client's unfinished writes to the same keys, by putting a placeholder in
-   * the gateway's transaction queue. This is for a client that has closed its side of the socket. It may have
-   * timed out and reconnected, and its writes on the new connection must not overtake the old ones.
+   * Call this when the client has closed its side of the socket. The client may have timed out, and may send
+   * newer writes on a new connection. Its unfinished writes on this connection must not overwrite those. So
+   * this method adds a placeholder for the unfinished writes to the gateway's transaction queue. Later writes
+   * to the same keys wait behind it.
    */
   #setPlaceholder(): void {
     const { caller, multi, databaseIndex } = this.#session;

@@ -1,7 +1,10 @@
 /**
- * Pure functions for handling a client that has closed its side of the connection. TCP does not tell whether
- * the client still reads replies, as `nc` does, or has timed out and is about to send newer values on another
- * connection. The gateway guesses from the timing.
+ * Pure functions for handling a client that has closed its side of the connection. That can mean two things:
+ * - The client has finished sending, and still reads the replies, as `nc` does.
+ * - The client has timed out. It may reconnect and write newer values, which its old commands must not
+ *   overwrite.
+ *
+ * Both are the same in TCP, so the gateway guesses from the timing.
  */
 import { COMMANDS } from '../session/command-table.ts';
 import { keysOf, mayWriteAnyKey, nameOf } from '../../evaluator/commands/command.ts';
@@ -11,15 +14,16 @@ import type { Databases } from '../store/databases.ts';
 import type { KeyClaim } from '../transactions/key-queues.ts';
 
 /**
- * A client that closes its side of the connection may still want its replies: `nc` closes right after
- * sending, and keeps reading. If a client instead waits at least this long between sending and closing, the
- * gateway assumes that the client has timed out.
+ * Tells apart two kinds of client that close their side of the connection before they have their replies. One
+ * that closes within this time after sending, as `nc` does, probably still reads the replies. One that waits
+ * longer for its running command and then closes has probably timed out.
  */
 const WAIT_MS_MIN = 50;
 /**
- * If a client closes its side of the connection when its current commands have been running this long, the
- * gateway assumes that the client has timed out. Unlike `WAIT_MS_MIN`, this also works for a long pipeline,
- * whose client may still be receiving replies long after it sent its last byte.
+ * A client that closes its side of the connection may have timed out, or may still be reading replies. The
+ * gateway assumes a timeout if the client's current commands have been running for at least this long. The
+ * time counts from their start, not from their arrival, because even a healthy pipeline can take long to
+ * reach its last commands.
  */
 const STALL_MS_MIN = 400;
 
@@ -37,8 +41,8 @@ export function hasGivenUp({ lastInputMs, startedMs, closedMs }: CloseTimes): bo
 
 export interface UnansweredCommands {
   /**
-   * The client's commands that have started, but have no reply yet. The gateway already makes newer writes of
-   * the same keys wait for these commands. Only the commands in `waiting` still need that protection.
+   * The client's commands that have started, but have no reply yet. `claimOf` leaves their keys out of its
+   * result, because the transaction queue already makes newer writes to those keys wait.
    */
   readonly running: readonly Argv[];
   readonly waiting: readonly Argv[];

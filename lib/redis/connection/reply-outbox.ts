@@ -4,7 +4,8 @@ import { sizeOfArgv } from '../../evaluator/resp/argv.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
 
 /**
- * Large replies are written in chunks of this size, because the socket immediately copies all it is given.
+ * A large reply is written to the socket in chunks of this size. `socket.write` copies its argument at once,
+ * so a single call would put a second copy of the whole reply in memory.
  */
 const PART_BYTES = MIB;
 

@@ -25,9 +25,11 @@ interface SharedMessage {
 
 const SHARED_BYTES_MIN = 16 * KIB;
 /**
- * Small pub/sub messages are buffered until the end of the event loop iteration, or until they exceed this
- * many bytes across all subscribers. The gateway then writes them to the sockets, and checks its memory
- * limit. Each socket needs its own copy, so writing a whole burst at once could far exceed that limit.
+ * The gateway buffers small pub/sub messages until the end of the event loop iteration. It sends them earlier
+ * if they exceed this many bytes across all subscribers.
+ *
+ * Sending copies a message for each subscriber's socket, and the gateway checks its memory limit only
+ * afterwards. Sending a whole burst at once could therefore far exceed the memory limit.
  */
 const PENDING_BYTES_MAX = 4 * MIB;
 
@@ -125,7 +127,9 @@ export class Deliveries {
     return this.#shared.values().reduce((sum, { bytes }) => sum + bytes.length, 0);
   }
 
-  /** Returns the subscribers that are behind, each with the bytes that it has not read. */
+  /**
+   * Returns each subscriber that has unread messages, with their total size. The largest backlog comes first.
+   */
   #slowestFirst(): [Subscriber, number][] {
     const unread = new Map(this.#lagging.values().map((each) => [each, each.outlet.unsentBytes]));
     for (const { bytes, recipients } of this.#shared) {

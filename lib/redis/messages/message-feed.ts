@@ -51,8 +51,9 @@ export class MessageFeed {
   }
 
   /**
-   * Starts the watch for pub/sub messages, unless it is already running.
-   * @throws ReplyError during an outage; the errors of Shiplog's client.
+   * Starts receiving pub/sub messages from the cluster, unless that has already started.
+   * @throws ReplyError if the cluster is known to be down.
+   * @throws the errors of Shiplog's client library, if the request to the cluster fails.
    */
   start(): Promise<void> {
     this.#wasUsed = true;
@@ -81,8 +82,9 @@ export class MessageFeed {
   async #open(): Promise<void> {
     const { clock, watchClient, cluster, subscriptions, closed } = this.#dependencies;
     const { layout } = cluster.channels;
-    // Get the current log position by reading from an in-sync node. Without a start position, a watch on a
-    // lagging node would deliver messages that were published before the subscription.
+    // A subscriber must not receive messages that were published before it subscribed, but a lagging node
+    // would report them as new. So get the current log position from an up-to-date node, and deliver only the
+    // messages after it. The read below serves only to learn that position.
     const after = await cluster.read(async (client) => {
       const reader = client.at(client.position);
       await reader.getBytes(layout.prefix, { signal: closed });

@@ -36,9 +36,10 @@ export class MessageWatch {
   #stream = new AbortController();
   #position: string | undefined;
   /**
-   * The log position of the last message received, or the position at which the watch started. `#position`
-   * may be further ahead, because it advances even while no messages arrive. If a failover discards the log
-   * at `#position`, the watch tries to resume from here instead.
+   * Where to resume reading pub/sub messages if a failover discards the end of the log, including
+   * `#position`. This is the log position of the last message received, or the start position if there was
+   * none. It can be older than `#position`, which advances even without messages, so it may survive the
+   * failover.
    */
   #lastMessagePosition: string | undefined;
   #hasStarted = false;
@@ -60,7 +61,10 @@ export class MessageWatch {
     return this.#started.promise;
   }
 
-  /** Resolves when all messages up to this log position have been delivered, or the watch has stopped. */
+  /**
+   * The gateway reads pub/sub messages from the cluster's log. This method waits until it has delivered all
+   * messages up to `position` in that log, or has stopped reading for good.
+   */
   async untilReached(position: string, signal?: AbortSignal): Promise<void> {
     while (!this.hasReached(position)) await this.#advanced.next(signal);
   }
@@ -92,9 +96,9 @@ export class MessageWatch {
       } catch (error) {
         if (signal.aborted) continue;
         if (error instanceof PositionLost && this.#position !== this.#lastMessagePosition) {
-          // The watch tried to resume at a log position that a failover has discarded. That position came
-          // from a heartbeat, after the last pub/sub message. Try the position of that message instead: it
-          // may have survived, and resuming there neither skips nor repeats a message.
+          // A failover has discarded the end of the log, including `#position`. Try to resume at the last
+          // message received, which is earlier in the log and may have survived. No message lay between the
+          // two positions, so none is repeated.
           this.#position = this.#lastMessagePosition;
           continue;
         }
@@ -109,9 +113,9 @@ export class MessageWatch {
     const { client, selection } = this.#options;
     const onPosition = (position: string): void => this.#advanceTo(position);
     const batch: Change<Uint8Array>[] = [];
-    // The client library remembers the newest log position that it has seen, and normally reads only from
-    // nodes that have reached it. If the gateway has been given new node URLs, that position may belong to a
-    // different cluster. So `at(undefined)` drops the requirement.
+    // The client library normally reads only from nodes that have reached the newest log position it has
+    // seen. `at(undefined)` turns that rule off. The operator may have pointed the gateway at a different
+    // cluster, whose nodes would never reach that position.
     const changes = client
       .at(undefined)
       .watchBytes({ ...selection, after: this.#position, onPosition, signal });

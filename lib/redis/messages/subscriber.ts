@@ -5,7 +5,10 @@ export type SubscriptionKind = 'channel' | 'pattern';
 
 /** The part of a client connection that is used to deliver pub/sub messages. */
 export interface Outlet {
-  /** The size of the output that has not been sent yet, excluding buffers passed to `pushShared`. */
+  /**
+   * The size of the connection's output that has not been sent yet. It excludes large messages whose buffer
+   * is shared by all their subscribers (`pushShared`).
+   */
   readonly unsentBytes: number;
   /** Sends out-of-band data, such as a pub/sub message. */
   push(encoded: Bytes): void;

@@ -60,8 +60,9 @@ export class Subscriptions {
   }
 
   /**
-   * Returns the subscriber counts that a script needs for the return value of PUBLISH. If there are many
-   * subscribed channels, only the channels that appear in the script's arguments are included.
+   * PUBLISH returns the number of receivers, so a Lua script is given the subscriber counts before it runs.
+   * Returns those counts, by channel and by pattern. If there are too many channels to pass them all, only
+   * those named in the script's `args` are included.
    */
   subscriberCountsFor(args: Argv): SubscriberCounts {
     const { channel, pattern } = this.#byName;

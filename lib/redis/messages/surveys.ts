@@ -59,7 +59,10 @@ export class Surveys {
   readonly #dependencies: SurveyDependencies;
   readonly #gatewayId: string;
   readonly #otherIds = new Set<string>();
-  /** For each open broadcast question, by its id: the ids of the gateways that have not answered yet. */
+  /**
+   * For a command such as CLIENT LIST, a gateway queries all other gateways. This maps the id of each
+   * unfinished query to the ids of the gateways that have not answered yet.
+   */
   readonly #awaitedIds = new Map<string, Set<string>>();
   readonly #own = new Map<string, OwnSurvey>();
   readonly #changed = new Broadcast();
@@ -85,7 +88,10 @@ export class Surveys {
     if (this.#phase !== 'idle') this.#start();
   }
 
-  /** Broadcasts a question, and returns the answers of all live gateways. The local answer comes first. */
+  /**
+   * Asks all live gateways for their part of the reply to a command such as CLIENT LIST or PUBSUB CHANNELS.
+   * Returns their answers, beginning with this gateway's own.
+   */
   async ask(question: Argv, options: CallOptions): Promise<Argv[]> {
     const { cluster, answer, warn } = this.#dependencies;
     this.join();

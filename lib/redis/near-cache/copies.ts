@@ -1,9 +1,9 @@
 /**
- * Stores the near cache's entries by key, within a memory limit.
+ * Stores the keys that the gateway caches in its own memory (the near cache), within a size limit.
  *
- * An entry may serve reads only under a cache lease, which is the primary's promise to invalidate the entry
- * before it writes the key. An entry passes through three states: it needs a lease, the gateway has requested
- * the lease in a poll (an "offer"), and the primary has granted it.
+ * An entry may serve reads only while it has a lease: the primary's promise to invalidate the entry before it
+ * writes the key. A new entry has no lease. The gateway then requests one (the code calls this an "offer"),
+ * and finally the primary grants it.
  */
 import { MIB } from '../../base/limits.ts';
 import {
@@ -56,7 +56,10 @@ const COPIES_MAX = 100_000;
  * current.
  */
 const OFFERED_BYTES_MAX = 4 * MIB;
-/** After each poll of the primary, this many cache entries are checked for expiry. */
+/**
+ * The primary sends no invalidation when a key expires. So the gateway checks the TTLs of this many cached
+ * keys each time the primary answers its request for invalidations.
+ */
 const SWEPT_COPIES_MAX = 256;
 
 export class Copies {
@@ -99,7 +102,10 @@ export class Copies {
     return copy?.state === 'leased' ? copy.row : undefined;
   }
 
-  /** Returns true if the key has a cache entry, even if the primary has not granted its lease yet. */
+  /**
+   * Returns true if the key has a cache entry. The entry may not be usable yet, because the primary must
+   * first agree to report the key's changes.
+   */
   has(key: string): boolean {
     return this.#copies.has(key);
   }
@@ -145,8 +151,8 @@ export class Copies {
   }
 
   /**
-   * Removes a cache entry. If a lease was requested for it, the gateway's next poll of the primary releases
-   * the lease, so that the primary stops tracking the key.
+   * Removes a key from the cache. If the gateway has asked the primary for the key's invalidations, its next
+   * request for invalidations says that it no longer caches the key.
    */
   giveBack(key: string): void {
     if ((this.#copies.get(key)?.state ?? 'wanted') !== 'wanted') this.#returnedKeys.add(key);
@@ -175,8 +181,9 @@ export class Copies {
   }
 
   /**
-   * Dequeues what the gateway's next poll has to tell the primary: the newly cached keys that need a lease
-   * (`offers`), and the keys that are no longer cached, whose leases can end (`returns`).
+   * Dequeues the changes to the cache that the gateway has yet to send to the primary:
+   * - `offers`: the newly cached keys, whose writes the primary should report from now on.
+   * - `returns`: the keys that are no longer cached, whose writes it need not report any more.
    */
   takeChanges(): Pick<CacheLeasePoll, 'offers' | 'returns'> {
     const offers: Offer[] = [];
@@ -189,9 +196,9 @@ export class Copies {
       offers.push({ key, position: item?.position ?? null, deadlineMs: item?.deadlineMs ?? null });
       offeredBytes += bytesOf(key, copy.row);
       this.#wantedKeys.delete(key);
-      // This poll asks the primary for a lease to cache the key. If the gateway was about to give up an older
-      // lease on that key, cancel that message. It names only the key, so it would end the new lease. The
-      // primary replaces the old lease anyway.
+      // The gateway is now asking for permission to cache this key. If it dropped an earlier copy, it may
+      // still have an unsent notice that it no longer caches the key. Discard that notice, or the primary
+      // would take it as giving up the new permission.
       this.#returnedKeys.delete(key);
     }
     const returns = [...this.#returnedKeys].slice(0, POLL_KEYS_MAX);

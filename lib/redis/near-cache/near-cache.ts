@@ -53,7 +53,10 @@ export interface NearCacheFigures {
  * so the gateway must itself avoid serving an expired key.
  */
 const DEADLINE_MARGIN_MS = 2_000;
-/** If the cache is unused for this long, the gateway gives up its lease and stops polling the primary. */
+/**
+ * To keep its cache valid, the gateway constantly asks the primary for invalidations. If the cache is unused
+ * for this long, the gateway stops asking, and no longer serves the cached values.
+ */
 const IDLE_MS = 10_000;
 /** The bounds of the exponential back-off after failed requests for cache leases. */
 const PAUSE_MS_MIN = 100;
@@ -74,15 +77,16 @@ export class NearCache {
   #phase: 'idle' | 'polling' | 'paused' | 'closed' = 'idle';
   #pollCount = 0;
   /**
-   * The number of the last poll sent before the cluster's URLs changed. Its response is ignored, because it
-   * may come from another cluster.
+   * The gateway fetches cache invalidations from the primary with numbered requests (polls). It ignores the
+   * responses to polls up to this number. They were sent before the configured node URLs changed, so they may
+   * have gone to a different cluster.
    */
   #lastObsoletePoll = 0;
   #reportedHits = 0;
   /**
-   * The id under which the primary has granted the current cache leases. The primary changes the id after a
-   * failover or a clock correction, which invalidates all cached keys. If undefined, the gateway has no
-   * leases, and its next poll registers it with the primary afresh.
+   * The id that the primary sent with its permission to cache keys. The primary changes the id after a
+   * failover or a clock correction, which invalidates all cached keys. Undefined while the gateway has no
+   * such permission. Its next request for invalidations then registers it with the primary afresh.
    */
   #basisId: string | undefined;
   #leaseEndsMs = -Infinity;
@@ -135,8 +139,9 @@ export class NearCache {
   }
 
   /**
-   * Records a row that was read from a node. If the key is read often or tracked with CLIENT TRACKING, the
-   * row is cached, and a lease on it is requested from the primary.
+   * Call this after a cache miss, with the row that was read from a node. The gateway caches the row if the
+   * key is read often, or is tracked with CLIENT TRACKING. It then asks the primary to report the key's next
+   * write.
    */
   noteRead(key: string, row: Row): void {
     this.#counts.misses += 1;
@@ -156,7 +161,10 @@ export class NearCache {
     this.#tracking = tracking;
   }
 
-  /** Returns a cached key's remaining TTL (Infinity without a TTL), or undefined if it has no valid lease. */
+  /**
+   * Returns a cached key's remaining TTL, or Infinity if it has none. Returns undefined if the key is not
+   * cached, or if the primary's permission to use the cache (the lease) has expired.
+   */
   lifetimeMsOf(key: string): number | undefined {
     const nowMs = this.#options.clock.monotonicMs();
     const row = this.#copies.peek(key);
@@ -169,9 +177,10 @@ export class NearCache {
   }
 
   /**
-   * Call this with the `version` that a client has just written. Drops any other version of the key from the
-   * cache. The write itself may not have invalidated the old version: if the key was cached only a moment
-   * ago, the primary may not know yet that the gateway has it.
+   * Drops the key from the cache, unless the cache holds `version`, which a client has just written.
+   *
+   * The primary normally invalidates the old version during the write. But if the gateway cached the key only
+   * a moment ago, the primary may not know of that copy yet.
    */
   keepOnly(key: string, version: Version): void {
     if (this.versionOf(key) !== version) this.#copies.giveBack(key);
@@ -261,9 +270,9 @@ export class NearCache {
     const { clock } = this.#options;
     const isUsed = (): boolean => clock.monotonicMs() - this.#usedMs < IDLE_MS;
     this.#phase = 'polling';
-    // Counts failed polls, to decide when to back off. After a failure, the next poll only registers the
-    // gateway with the primary again. That may succeed even though all other polls fail, so the count is
-    // reset only when one of the other polls succeeds.
+    // The gateway backs off if its requests for cache invalidations (polls) keep failing. After each failure,
+    // it registers with the primary again. A successful registration does not reset this count. Otherwise
+    // registrations and failed polls could alternate forever without a pause.
     let failureCount = 0;
     const keepsFailing = (): boolean => failureCount >= FAILURES_BEFORE_PAUSE;
     const owesLease = (): boolean => this.#isPenalized && this.#hasLeaseAt(clock.monotonicMs());
@@ -273,9 +282,9 @@ export class NearCache {
       const isAnswered = await this.#poll(wantsLease);
       if (!isAnswered) failureCount += 1;
       else if (!startsOver) failureCount = 0;
-      // After a failed poll, the gateway empties its cache. The primary does not know that, and may still be
-      // delaying writes to the keys that were cached. So poll again at once to inform it. Pause only if that
-      // poll fails too, or if the regular polls keep failing.
+      // When a request for invalidations fails, the gateway empties its cache and registers with the primary
+      // again. Don't pause before that: until then, the primary may delay writes to the keys that were
+      // cached. Pause only afterwards, if the registration has failed too or the requests keep failing.
       if (startsOver && (!isAnswered || keepsFailing())) await this.#pause();
       else if (!wantsLease && !isUsed() && this.#phase === 'polling') this.#phase = 'idle';
     }
@@ -314,9 +323,9 @@ export class NearCache {
   #send(wantsLease: boolean): Promise<CacheLeaseAnswer> {
     const { borrowerId, name, send } = this.#options;
     const basisId = this.#basisId;
-    // Don't ask to cache any keys in the first poll, which registers this gateway with the primary. If the
-    // client library retries that poll on another node, both nodes could accept it, and grant the same keys.
-    // A later poll carries a `basisId`, so only the node that issued that id accepts it.
+    // Don't ask for permission to cache keys in the first request. The client library may retry that request
+    // on another node, and both nodes could then grant the same keys. Later requests are safe: they carry an
+    // id from an earlier response (`basisId`), and only the node that issued the id accepts them.
     const changes = basisId === undefined ? { offers: [], returns: [] } : this.#copies.takeChanges();
     const hits = this.#counts.hits - this.#reportedHits;
     this.#reportedHits += hits;

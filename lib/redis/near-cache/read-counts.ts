@@ -41,16 +41,19 @@ export class ReadCounts {
   }
 
   /**
-   * Counts a read towards the number of reads after which the gateway caches a key. Use this if the command
-   * ran on the primary, so that the gateway has no value to cache. Such reads raise the count to at most one
-   * below the required number. The final read must be one that fetches the value.
+   * Counts a read that ran on the primary, and so gave the gateway no value to cache. The gateway caches a
+   * key when its read count reaches a threshold. This method stops one short of it, so that the read that
+   * reaches the threshold is one that has fetched the value.
    */
   noteWithoutRow(key: string): void {
     const slot = this.#claim(key);
     if (!this.#isDue(slot)) this.#reads[slot] = this.#reads[slot]! + 1;
   }
 
-  /** Returns true if one more read makes the key worth caching, provided that the key has not changed. */
+  /**
+   * The gateway caches a key after a certain number of reads with no write in between. Returns true if this
+   * key needs only one more read.
+   */
   isDue(key: string): boolean {
     const slot = this.#slotOf(key);
     return slot !== undefined && this.#isDue(slot);
@@ -95,9 +98,9 @@ export class ReadCounts {
   /**
    * Resets a key's read count, because its value has changed.
    *
-   * A key is cached once its read count reaches a threshold. The threshold rises when the key is cached but
-   * gets no hits. If caching the old value would have paid off, this method lowers the threshold again.
-   * Otherwise a few badly timed writes could keep a popular key out of the cache forever.
+   * If the old value was read so often that caching it would have paid off, this also lowers the number of
+   * reads that the key needs to get cached. That number rises when the key leaves the cache without a hit. If
+   * it never fell, a few badly timed writes could keep a popular key out of the cache forever.
    */
   #noteWrite(slot: number): void {
     const wouldHavePaid = this.#reads[slot]! >= READS_BEFORE_OFFER[0] + PAYING_HITS;
@@ -145,9 +148,11 @@ function hashOf(key: string): number {
 }
 
 /**
- * Returns the index at which a key's bucket starts in the hash table. The table stores 32-bit hashes instead
- * of keys, so two keys with the same hash and bucket would share one read count. Equal hashes are a real risk
- * with 50,000 keys, so the bucket also depends on the key's last characters.
+ * Returns the index at which a key's bucket starts in the table of read counts.
+ *
+ * Within a bucket, a key is identified only by its 32-bit hash. Among 50,000 keys, two may well have the same
+ * hash. Mixing in the key's last characters usually puts those two in different buckets, so that their reads
+ * are counted separately.
  */
 function bucketOf(key: string, keyHash: number): number {
   return (scatter(mixText(keyHash, key.slice(-KEY_END_LENGTH))) * BUCKET_SLOTS) % SLOT_COUNT;

@@ -35,7 +35,7 @@ const CHECK_INTERVAL_MS = 100;
  * asks the primary to report the key's next write. If the primary has not agreed within this time, the
  * gateway tells the client to drop the key from its cache.
  *
- * Half of this time may pass before the gateway even asks, because its previous long poll must return first.
+ * The gateway can ask only after its previous request has returned, which may take half of this time.
  */
 const LEASE_WAIT_MS = 400;
 /** A timer can't wait for weeks, so a tracked key with a longer TTL is invalidated early, after this time. */
@@ -50,8 +50,9 @@ export class TrackedKeys {
   readonly #nearCache: NearCache | undefined;
   readonly #keys = new Map<string, TrackedKey>();
   /**
-   * The tracked keys that are waiting for a cache lease, without which the primary does not report their
-   * writes. Each maps to the time at which the gateway gives up, and tells the clients to drop the key.
+   * The keys that clients have cached, but whose changes the primary has not yet agreed to report to this
+   * gateway. Each key maps to a deadline. If the primary has not agreed by then, the gateway tells the
+   * clients to drop the key, because their copies could become stale unnoticed.
    */
   readonly #unconfirmed = new Map<TrackedKey, number>();
   #isCheckDue = false;
@@ -67,13 +68,13 @@ export class TrackedKeys {
   }
 
   /**
-   * Call this before a client with CLIENT TRACKING reads the key, and call `endRead` afterwards.
-   *
-   * The client must be told when the key changes. But the primary reports changes only for the keys in the
-   * gateway's own cache (the near cache).
-   * @param passesNearCache true if this read is certain to go through the near cache, and so adds the key.
-   * @returns undefined if the gateway might miss the key's next change. The caller must then send the client
-   *   an invalidation, so that the client does not keep the value.
+   * Starts to watch a key for changes, before a client with CLIENT TRACKING reads it. Call `endRead` after
+   * the read. The gateway can watch only the keys in its own cache (the near cache), because the primary
+   * reports changes only for those.
+   * @param passesNearCache true if the read will go through the near cache. The key need not be cached yet in
+   *   that case.
+   * @returns undefined if the key can't be watched. The caller must then send the client an invalidation, so
+   *   that the client does not keep the value.
    */
   beginRead(storedKey: string, name: Bytes, passesNearCache: boolean): TrackedKey | undefined {
     if (this.#nearCache === undefined) return undefined;
@@ -112,9 +113,9 @@ export class TrackedKeys {
   }
 
   /**
-   * Call this after this gateway has written keys, to invalidate clients' cached copies of them. It handles
-   * only the keys that have no cache lease yet. For a key with a lease, the primary reports the write, and
-   * that report triggers the invalidation.
+   * Call this after this gateway has written keys. Tells the clients that have cached them (CLIENT TRACKING)
+   * to drop their copies. Keys in the gateway's own cache are skipped: the primary reports every write to
+   * those, and the clients are told when that report arrives.
    */
   noteWrite(storedKeys: readonly string[]): void {
     this.#end(storedKeys.filter((key) => this.#nearCache?.lifetimeMsOf(key) === undefined));
@@ -145,8 +146,8 @@ export class TrackedKeys {
   }
 
   /**
-   * Records that the primary has granted the key's cache lease, and so will report the key's next write. The
-   * primary does not report expiry, so a key with a TTL gets a timer that invalidates clients' copies.
+   * Call this when the primary has agreed to tell this gateway about the key's next write. The primary does
+   * not report expiry. So if the key has a TTL, a timer sends the CLIENT TRACKING invalidation instead.
    */
   #confirm(key: TrackedKey, lifetimeMs: number): void {
     key.state = 'leased';

@@ -36,8 +36,8 @@ export interface GatewayCounts {
   /** The number of delivered pub/sub messages, counted once for each receiving subscriber. */
   deliveredMessages: number;
   /**
-   * The number of subscribers disconnected because the gateway's message stream could not resume without a
-   * gap.
+   * The number of subscribers that the gateway has disconnected because it may have missed pub/sub messages
+   * from the cluster. The disconnect lets the clients notice the loss.
    */
   lostSubscribers: number;
 }

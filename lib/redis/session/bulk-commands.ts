@@ -87,9 +87,11 @@ export async function flushAll(session: Session): Promise<void> {
 }
 
 /**
- * Selects the keys that FLUSHALL deletes in one database, and skips those that may belong to another gateway.
- * For example, the stored key `redis/42/0/x` may be `0/x` in our database 42, or `x` in database 0 of a
- * gateway with `--prefix redis/42/`. Such a key is deleted only if the client's current database is 42.
+ * Selects the keys that FLUSHALL deletes in the database `index`.
+ *
+ * A stored key may belong to another gateway. For example, `redis/42/0/x` may be our key `0/x` in database
+ * 42, or the key `x` of a gateway with `--prefix redis/42/`. FLUSHALL skips such ambiguous keys, except in
+ * the database that the client has chosen with SELECT.
  */
 function ownKeysOf({ context, databaseIndex }: Session, index: number): Selection {
   const { prefix } = context.databases.get(index).layout;

@@ -88,7 +88,8 @@ function dispatch(session: Session, argv: Argv): Reply | Promise<Reply> {
     if (command.flags.includes('no_multi')) {
       throw session.refusal(`ERR Command '${name}' not allowed inside a transaction`);
     }
-    // For an EVAL, this call caches the script, or rejects it if it is too large.
+    // Cache an EVAL's script as soon as MULTI queues it, so that EVALSHA can find it. A script that is too
+    // large is thus rejected now, rather than at EXEC.
     context.scripts.resolve(argv);
     return addToMulti(session, multi, argv);
   }
@@ -108,9 +109,10 @@ function dispatch(session: Session, argv: Argv): Reply | Promise<Reply> {
 }
 
 /**
- * Runs a blocking command, such as BRPOP or XREAD BLOCK. It marks the connection as a job-queue worker, so
- * that the gateway retries its commands during an outage. It also counts each popped job, so that the job can
- * be requeued even if storage is full.
+ * Runs a blocking command, such as BRPOP or XREAD BLOCK. A client that blocks is probably a job-queue worker,
+ * so this function also grants two privileges:
+ * - During a cluster outage, the connection's commands wait instead of failing.
+ * - Each successful pop permits one write while storage is full, so that the worker can put the job back.
  */
 async function serveBlocking(session: Session, command: Command, argv: Argv): Promise<Reply> {
   const { queueUse, workers, connection } = session;
@@ -203,8 +205,8 @@ function repliesFrom(
   decoder: Rows['decoder'],
 ): Reply[] | undefined {
   const { pageCache, scoreCache } = context;
-  // Read commands use only `prefix`, which keeps the sorted sets of different databases apart in
-  // `scoreCache`. The other two fields affect only writes, so their values don't matter here.
+  // These commands only read, so `isAllowed` and `leafBytes`, which control writes, get dummy values.
+  // `prefix` must be real: `scoreCache` uses it to tell apart sorted sets in different databases.
   const paging = { isAllowed: false, leafBytes: 0, prefix: database.layout.prefix };
   const rows = { items, nowMs: 0, pages: pageCache, isMainThread: true, decoder, scoreCache, paging };
   const { results, missingPages, reports } = evaluate([{ commands }], rows);

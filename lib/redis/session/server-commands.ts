@@ -57,7 +57,7 @@ function describeCommands(session: Session, [subcommand = 'INFO', ...given]: Arg
       return names.map((name) => describe(name, commands.get(name)));
     case 'GETKEYS':
       return keysNamedBy(given, commands);
-    // After this error, valkey-cli falls back on its own docs.
+    // COMMAND DOCS is not supported. valkey-cli sends it, but uses its built-in help if it gets an error.
     case 'DOCS':
       return { error: 'ERR the gateway has no docs of its commands' };
     default:

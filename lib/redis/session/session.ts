@@ -63,11 +63,12 @@ export interface GatewayContext extends WaitQueueDependencies {
   readonly hasOnlyWorkers: boolean;
   /**
    * For each database, the connections that have sent a blocking pop such as BRPOP. A worker may pop a job on
-   * one connection and requeue it on another. So after such a pop, the gateway lets some writes of other
-   * connections wait through an outage, or exceed a full quota.
+   * one connection and requeue it on a second. So a pop also gives privileges to other connections: some of
+   * their writes may exceed a full quota, or wait for an outage to end instead of failing.
    *
-   * `declared` has the connections that logged in as `worker`, and `detected` has the rest. They are kept
-   * apart, so that a logged-in worker's pops don't give these privileges to ordinary connections.
+   * A pop gives these privileges only within its own group of connections:
+   * - `declared`: the connections that have logged in as the user `worker`.
+   * - `detected`: all other connections.
    */
   readonly workers: Readonly<Record<'declared' | 'detected', WeakMap<Database, BlockingWorkers>>>;
   readonly stats: GatewayStats;
@@ -86,7 +87,11 @@ export interface GatewayContext extends WaitQueueDependencies {
 type Serve = (session: Session, args: Arguments) => Reply | Promise<Reply>;
 
 export interface Command extends CommandSpec {
-  /** The handler that runs the command outside MULTI and Lua. Without it, the evaluator runs the command. */
+  /**
+   * A custom handler for the command, with access to the client's connection. It is used when the client
+   * sends the command directly, outside MULTI and Lua. A command without a handler, such as SET, runs through
+   * its implementation in lib/evaluator.
+   */
   readonly serve?: Serve;
 }
 
@@ -121,8 +126,8 @@ export interface ConnectionControl extends Outlet {
   /** Delays pub/sub messages to this connection until the replies to the running commands have been sent. */
   holdMessages(): void;
   /**
-   * Sends an out-of-band message, such as a CLIENT TRACKING invalidation. It never waits for the replies to
-   * the running commands, as pub/sub messages do after `holdMessages`.
+   * Sends an out-of-band message, such as a CLIENT TRACKING invalidation, without waiting for the replies to
+   * the running commands. `holdMessages` does not delay it.
    */
   pushAtOnce(encoded: Bytes): void;
   quit(): void;
@@ -137,7 +142,7 @@ export interface ConnectionControl extends Outlet {
 /** An open MULTI block, with the commands queued so far. */
 export interface Multi {
   readonly commands: Argv[];
-  /** True if the client did not wait for the reply to MULTI. */
+  /** True if the client sent further commands right after MULTI, without waiting for its reply. */
   readonly isPipelined: boolean;
   bytes: number;
   /** True if a command was rejected while being queued. EXEC then fails with EXECABORT. */

@@ -69,12 +69,15 @@ export interface TrackedRun {
 
 interface Reads {
   /**
-   * Maps each key that the commands may read to its tracking state. The state is undefined if the gateway
-   * might not learn of the key's next change. To be safe, the client then gets an invalidation soon after the
-   * read.
+   * The CLIENT TRACKING state of each key that the commands may read. A key maps to undefined if the gateway
+   * can't be sure that it will hear of changes to that key. The gateway then sends an invalidation soon after
+   * the read, even without a change, so that the client can't keep a stale value.
    */
   readonly keys: Map<Bytes, TrackedKey | undefined>;
-  /** The keys to track once the commands finish. Keys that a Lua script reads are added when it has run. */
+  /**
+   * The keys that the commands read. Once the commands finish, CLIENT TRACKING notifies the client of changes
+   * to these keys. A Lua script's reads are not known in advance, so they are added after it has run.
+   */
   readonly names: Set<Bytes>;
 }
 
@@ -91,9 +94,9 @@ interface DueInvalidation {
 interface OwnWrite {
   readonly recorder: WriteRecorder;
   /**
-   * The gateway delays the client's invalidations while the client's write runs, but at most until this time.
-   * The primary does not say who changed a key. So only the write's result shows which invalidations the
-   * client has caused itself. NOLOOP drops those.
+   * With NOLOOP, a client must not get invalidations for its own writes. The gateway can tell which ones
+   * those are only from the write's result. So it holds back the client's invalidations until the result
+   * arrives, but no later than this time.
    */
   readonly untilMs: number;
   readonly deferredKeys: Set<string>;
@@ -101,8 +104,8 @@ interface OwnWrite {
 
 const INVALIDATION_CHANNEL = '__redis__:invalidate';
 /**
- * Some CLIENT TRACKING invalidations are scheduled for later instead of being sent at once. The gateway
- * checks this often which of them are due, and sends those.
+ * How often the gateway sends the delayed CLIENT TRACKING invalidations that have become due. For example,
+ * with NOLOOP an invalidation is delayed until it is clear whether the client's own write has caused it.
  */
 const SOON_MS = 100;
 /**
@@ -219,11 +222,13 @@ export class Tracker implements KeyTracker {
   #beginReads(commands: readonly Argv[]): Reads {
     const { context, caller, database } = this.#session;
     const reads: Reads = { keys: new Map(), names: new Set(this.#keysOf(commands, 'readonly')) };
-    // For CLIENT TRACKING, the gateway must learn when a key changes. It does so only for keys that were read
-    // through its own cache (the near cache). The commands are sure to read through that cache in two cases:
-    // - None of them writes, blocks or runs a script. Such commands may run on the primary instead.
-    // - The gateway runs them itself, in order to record a NOLOOP client's own writes. Then a script's KEYS
-    //   are read through the cache too.
+    // CLIENT TRACKING needs to know when a key changes, but the primary reports that only for keys in the
+    // gateway's cache (the near cache). So work out whether these commands are sure to read through that
+    // cache.
+    //
+    // A command that writes, blocks or runs a script may run on the primary, which bypasses the cache. The
+    // exception is a NOLOOP client's write (`isRecorded`). The gateway always runs that itself, and reads
+    // even a script's KEYS through the cache.
     const isRecorded = this.#ownWrite !== undefined;
     const passesNearCache =
       isRecorded || !commands.some((argv) => this.#hasFlag(argv, 'write', 'blocking', 'script_runner'));
@@ -312,9 +317,10 @@ export class Tracker implements KeyTracker {
   }
 
   /**
-   * With CLIENT TRACKING NOLOOP, a client gets no invalidations for its own writes. Call this after its
-   * commands have run, to drop those invalidations and send the others. Returns the client's writes by key,
-   * or undefined if the gateway did not record them.
+   * With CLIENT TRACKING NOLOOP, a client gets no invalidations for its own writes. So while it writes, the
+   * gateway delays its invalidations, and records what it has written. Call this when its commands have run.
+   * It drops the invalidations that the client itself has caused, and schedules the others for sending.
+   * @returns the client's writes by key, or undefined if they were not recorded.
    */
   #endOwnWrite(): WriteRecorder['writes'] | undefined {
     if (this.#ownWrite === undefined) return undefined;
@@ -396,10 +402,10 @@ export class Tracker implements KeyTracker {
 }
 
 /**
- * With CLIENT TRACKING NOLOOP, a client gets no invalidation for its own write. But it must still learn if
- * another client changed the key just before. Returns true if the invalidation can safely be dropped:
- * - the write's result does not depend on the old value (`ANY_VERSION`), or
- * - the write found the key still at the `version` that the client has cached.
+ * With CLIENT TRACKING NOLOOP, the gateway drops the invalidation for a client's own write. That could hide
+ * another client's change just before the write. Returns true if dropping it is safe, because either:
+ * - the write replaced the value regardless of what it was, as a plain SET does (`ANY_VERSION`), or
+ * - nobody else had changed the key: the write found it at the `version` that the client has cached.
  */
 function hidesNoChange({ before }: RecordedWrite, version: Version | undefined): boolean {
   return before === ANY_VERSION || (before !== undefined && before === version);

@@ -48,10 +48,11 @@ async function execute(session: Session): Promise<Reply> {
   try {
     return (await runQueued(session, multi.commands, watched)) ?? { isNullArray: true };
   } catch (error) {
-    // phpredis 5 hangs if EXEC replies with an error: it keeps waiting for one reply per queued command,
-    // unless it sent the transaction as a pipeline. So if the client may be phpredis, close the connection
-    // unless it soon sends another command. Replying with an array of errors won't do, because other clients
-    // would take the array for success.
+    // If EXEC fails, phpredis 5 hangs: it keeps waiting for one reply per queued command. Sending one error
+    // per command won't do, because other clients would take that array for success. So close the connection,
+    // unless the client soon sends another command, which shows that it does not hang.
+    //
+    // A client that has sent HELLO or CLIENT SETINFO is not phpredis 5, and a pipelined EXEC does not hang.
     const mayBePhpredis = !session.hasIntroducedItself && !multi.isPipelined;
     if (mayBePhpredis && multi.commands.length > 0) session.connection.endUnlessUsed(messageOf(error));
     throw error;

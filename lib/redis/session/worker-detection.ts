@@ -40,11 +40,11 @@ const POPPED_KEY_BYTES_MAX = 256;
 const NOTE_MS = 2_000;
 const COUNTED_JOBS_MAX = 128;
 /**
- * When storage is full, workers must still be able to requeue jobs. So each job that a blocking pop delivers
- * allows one rejected write to be retried in reserved space.
+ * When storage is full, workers may use reserved space to requeue jobs: one write for each job that a
+ * blocking pop has delivered. A connection that tries to write more than that is probably adding new jobs.
  *
- * A connection that asks for such a retry when none is left is probably adding new jobs. It gets no retry
- * until it has stopped asking for this long. Otherwise it would use up the retries that workers need.
+ * The gateway bars such a connection from the reserved space for this long, to save the space for workers.
+ * Each further attempt restarts this time.
  */
 const SENDER_MS = 10_000;
 
@@ -70,7 +70,10 @@ export class QueueUse {
   #creditBytes = 0;
   #hasStoredSinceRemoval = false;
 
-  /** True if the connection blocks on or polls a queue. It is then taken for a background worker. */
+  /**
+   * True if the connection behaves like a job-queue worker: it has sent a blocking command such as BRPOP, or
+   * two pops such as RPOP within its last `POLL_COMMANDS` commands.
+   */
   get awaitsJobs(): boolean {
     return this.hasBlocked || this.#commandCount - this.#previousPop <= POLL_COMMANDS;
   }
@@ -85,9 +88,11 @@ export class QueueUse {
   }
 
   /**
-   * Classifies a transaction as coming from a job-queue `worker`, which may exceed a full quota, or from a
-   * `sender` of new jobs, which may not. If the transaction requeues a job that the connection has just
-   * removed, the job's size is deducted from the connection's allowance (`#creditBytes`).
+   * Guesses whether these commands come from a job-queue `worker` or from a `sender` of new jobs. Only a
+   * worker may exceed a full storage quota.
+   *
+   * A connection that has just removed jobs may put back a limited number of bytes (`#creditBytes`). If the
+   * commands do put jobs back, this method subtracts their size from that number.
    */
   claimRole(commands: readonly Argv[]): QueueRole {
     if (this.#hasJustRemoved && this.#spendCredit(storedBytesOf(commands))) return 'worker';
@@ -101,17 +106,18 @@ export class QueueUse {
   }
 
   /**
-   * A worker that has dequeued a job must be able to store it again even at a full quota, or the job is lost.
-   * So when a transaction has removed jobs, this method lets the connection write extra bytes in proportion
-   * to their size (`#creditBytes`). If their size is unknown, the extra bytes are unlimited.
+   * Call this when a transaction has finished. If it has removed jobs from a queue, the connection may need
+   * to put them back, even if the storage quota is full. So this method raises `#creditBytes`, the number of
+   * bytes that the connection may requeue, in proportion to the jobs' size. An unknown size counts as
+   * infinite.
    */
   noteResult({ dequeue, keys, transaction, removedBytes = Infinity }: Readonly<PendingTransaction>): void {
     if (dequeue === undefined) return;
     if (dequeue !== 'removed') this.notePop(keys);
     if (dequeue === 'asked') return;
-    // The allowance for writing beyond a full quota adds up only over removals in quick succession, with
-    // nothing added in between. Otherwise a rate limiter that alternates ZREM and ZADD could save up enough
-    // allowance for its connection to enqueue a new job.
+    // Removing jobs lets a connection requeue `#creditBytes` bytes despite a full quota. Restart that count
+    // if the previous removal was not recent, or if the connection has added elements since. Otherwise a rate
+    // limiter that alternates ZREM and ZADD could save up enough bytes to enqueue a new job.
     if (this.#hasStoredSinceRemoval || !this.#hasJustRemoved) this.#creditBytes = 0;
     this.#creditBytes += JOB_GROWTH_FACTOR * Math.max(0, removedBytes - storedBytesOf(transaction.commands));
     this.#hasStoredSinceRemoval = false;
@@ -143,8 +149,10 @@ export class QueueUse {
 
 /**
  * Tracks the connections that have sent a blocking pop, such as BRPOP, and counts the jobs that they
- * received. A database's connections share this state, because a worker may pop a job on one connection and
- * requeue it on another. Connections that have logged in as `worker` share a separate instance.
+ * received. The count is shared, because a worker may pop a job on one connection and requeue it on another.
+ *
+ * Each database has two instances: one for the connections that have logged in as the user `worker`, and one
+ * for all others.
  */
 export class BlockingWorkers {
   readonly #clock: Clock;
@@ -153,8 +161,9 @@ export class BlockingWorkers {
   #lastJobMs = -Infinity;
   #jobCount = 0;
   /**
-   * When `redeemJob` last refused each connection. A recently refused connection is assumed to be adding new
-   * jobs, so it may not use the storage space that is reserved for workers.
+   * When each connection was last refused the storage space that is reserved for putting popped jobs back. A
+   * connection that asks for this space more often than jobs are popped is probably adding new jobs. So
+   * `redeemJob` keeps refusing it until it has not asked for `SENDER_MS`.
    */
   readonly #refusedMs = new WeakMap<QueueUse, number>();
 
@@ -185,8 +194,8 @@ export class BlockingWorkers {
    * Call this when a write was rejected for lack of space. Returns true if the gateway may retry it in the
    * space that is reserved for job-queue workers.
    *
-   * The write might put back a job that a worker has popped. So each job delivered by a blocking pop, such as
-   * BRPOP, permits one such retry in this database.
+   * A worker must be able to put back a job that it has popped, but that write looks like any other. So the
+   * gateway allows one retry for each job that a blocking pop, such as BRPOP, has delivered in this database.
    */
   redeemJob(connection: QueueUse): boolean {
     const nowMs = this.#clock.monotonicMs();

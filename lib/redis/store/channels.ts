@@ -16,7 +16,10 @@ export class Channels {
     this.layout = new ChannelLayout(`${gatewayPrefix}channels/`);
   }
 
-  /** The position of the latest batch with messages that the cluster has confirmed to this gateway. */
+  /**
+   * The log position of the latest acknowledged PUBLISH through this gateway. Once the gateway has read the
+   * log up to there, it has received its own messages, and can deliver them to its subscribers.
+   */
   get publishedPosition(): string | undefined {
     return this.#publishedPosition;
   }
@@ -35,8 +38,9 @@ export class Channels {
   }
 
   /**
-   * Records the log position of a write that has published messages, unless a later position is recorded
-   * already. Ignores null, which means that the primary acknowledged the write before it had a position.
+   * Remembers the highest log position at which this gateway has published a pub/sub message, so that it can
+   * later wait until its messages are delivered.
+   * @param position null if the primary responded before it had logged the write. The call then does nothing.
    */
   notePublished(position: string | null): void {
     if (position !== null && comparePositions(position, this.#publishedPosition ?? position) >= 0) {
@@ -45,14 +49,18 @@ export class Channels {
   }
 
   /**
-   * Call this when the gateway may have switched to another cluster, whose log positions are not comparable.
+   * Forgets the log position of this gateway's latest PUBLISH. Call this when the gateway may have switched
+   * to another cluster, in whose log that position means nothing.
    */
   forgetPosition(): void {
     this.#publishedPosition = undefined;
   }
 }
 
-/** Returns a set and a delete of the same key. They put the message into the log without leaving a row. */
+/**
+ * Returns the writes that publish a pub/sub message: a set of a key, followed by its delete. Gateways read
+ * the message from the cluster's log, so the key need not stay in the store.
+ */
 export function passingOperations({ key, value }: StoredMessage): Operation[] {
   return [{ set: key, value }, { del: key }];
 }

@@ -28,8 +28,9 @@ export interface BreakerDependencies {
 
 const PROBE_PAUSE_MS = 250;
 /**
- * The circuit breaker declares an outage once requests have been failing for the command timeout minus this
- * tolerance. The tolerance is needed because a request gives up early if it has no time left for a retry.
+ * The circuit breaker declares an outage when requests have been failing for a whole command timeout. It
+ * accepts a period that is up to this much shorter, because a request gives up just before its timeout if no
+ * time is left for a retry.
  */
 const EARLY_END_MS = 1_000;
 /**
@@ -67,7 +68,10 @@ export class CircuitBreaker {
     return this.#doubtSinceMs !== undefined;
   }
 
-  /** @throws Outage during an outage, without making the call; the call's errors. */
+  /**
+   * Runs `call`, a request to the cluster, and passes on its result or error.
+   * @throws Outage if the cluster is known to be down. `call` is then not run.
+   */
   run<Result>(call: () => Promise<Result>): Promise<Result> {
     return this.isAvailable ? this.#observe(call) : this.check().then(() => this.#observe(call));
   }

@@ -60,8 +60,9 @@ export class Cluster {
   readonly #client: GatewayClient;
   readonly #routeCheck: RouteCheck;
   /**
-   * A key that the gateway never writes. `countCopies` needs a write request that succeeds but changes
-   * nothing, so it sends only the condition "this key does not exist".
+   * A key that the gateway never writes. To answer WAIT, the gateway sends a write request that changes
+   * nothing, and counts the replicas that acknowledge it. That request contains only the condition "this key
+   * does not exist".
    */
   readonly #absentKey: string;
   readonly #dependencies: BreakerDependencies;
@@ -72,8 +73,9 @@ export class Cluster {
     gatewayPrefix: string,
     dependencies: BreakerDependencies & { readonly warn: (message: string) => void },
   ) {
-    // To test whether the cluster serves reads and writes, the gateway sends requests for this key that never
-    // change it. The key is in Redis database 0, so the gateway's access token needs no extra permission.
+    // The gateway's health checks use this key to test whether the cluster serves reads and writes. The test
+    // write only checks a condition, and stores nothing. The key is in Redis database 0, so the gateway's
+    // access token needs no extra permission.
     const probeKey = `${gatewayPrefix}0/`;
     this.channels = new Channels(gatewayPrefix);
     this.#client = client;
@@ -127,9 +129,9 @@ export class Cluster {
   }
 
   /**
-   * Returns true if the cluster allows large collections to be split into pages. The answer comes from the
-   * cluster's status, which is fetched unless it is cached. To avoid that request, call this right after
-   * `nowMs` or `primaryRoute.isOpen`, which both cache the status.
+   * Returns true if the cluster allows large collections to be split into pages. This may cost a request for
+   * the cluster's status. Right after `nowMs()` or `primaryRoute.isOpen()` it costs none, because those calls
+   * cache the status.
    */
   allowsPages(): Promise<boolean> {
     return this.#client.allowsFormat('pages');
@@ -178,8 +180,9 @@ export class Cluster {
     terms: BatchTerms = {},
   ): Promise<BatchWritten> {
     checkKeyCount(operations.length, LIMITS.batchOperationsMax);
-    // A Pub/Sub message is a write to its channel's key. `anyKeyUnder` lets the client library send such
-    // writes without waiting for each other, so that messages to one channel can share a disk sync.
+    // PUBLISH is stored as a write to the channel's key. The client library normally sends writes of the same
+    // key one at a time, so each message would need its own disk sync. `anyKeyUnder` lifts that rule for the
+    // keys under the channels' prefix.
     const anyKeyUnder = this.channels.hasMessages(operations) ? this.channels.layout.prefix : undefined;
     const written = await this.writes
       .run(() => this.#client.batchOnTerms(operations.map(inJsonForm), { ...terms, anyKeyUnder }, options))
@@ -198,8 +201,8 @@ export class Cluster {
   }
 
   /**
-   * Sends one unconditional set. It has the same ordering guarantees as a batch, but is cheaper for the
-   * primary.
+   * Sets one key unconditionally. This is cheaper for the primary than a batch with one operation. Like a
+   * batch, the request is sent at once, and is never merged with other writes.
    */
   set(
     key: string,
@@ -226,8 +229,8 @@ export class Cluster {
         await this.#client.batch(checks, { ack: count + 1, timeout: COPIES_TIMEOUT, signal: options.signal });
       }
     } catch (error) {
-      // A ShiplogError is expected here: the request could not get `count + 1` replicas to confirm in time.
-      // So ignore it, and return `count`.
+      // The request fails with a ShiplogError if no further replica confirms it in time. That just ends the
+      // counting: the result is the number of replicas that have confirmed so far.
       if (!isShiplogError(error)) throw error;
     }
     return count;
@@ -254,9 +257,9 @@ export class Cluster {
     options: CallOptions,
   ): Promise<void> {
     if (this.writes.isAvailable) return this.#client.settle(keys, options);
-    // The cluster is not accepting writes, so avoid a long wait. First try with a timeout of 1 ms, which is
-    // enough if the outcomes of all earlier writes to these keys are known. If that fails, the cluster must
-    // be asked, and `writes.check` throws unless the outage has ended.
+    // The cluster is not accepting writes, so a request to it could hang. `settle` needs no request if the
+    // gateway already knows how its earlier writes to these keys ended, so try it with a 1 ms timeout. If
+    // that fails, try again with the full timeout, but only if the outage is over. Otherwise `check` throws.
     await this.#client.settle(keys, { timeout: '1ms' }).catch(async () => {
       await this.writes.check();
       await this.#client.settle(keys, options);

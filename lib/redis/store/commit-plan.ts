@@ -53,18 +53,18 @@ export function planCommit(layout: KeyLayout, rows: Rows, evaluation: Evaluation
     item?.replacedIds?.forEach((id) => replacedKeys.push(layout.pageKey(key, id)));
   }
   const goAhead = inParts(pages, GUARDED_PAGE_BYTES_MAX).length > 1;
-  // A large write uploads its pages before it commits. Until the commit, those pages seem unused, so the
-  // primary may garbage-collect them. The commit must then fail, so it requires that the first pages still
-  // exist. That is enough, because the primary collects the oldest pages first.
+  // A large write uploads a collection's new pages before it commits. Nothing references them until the
+  // commit, so the primary may delete them as garbage. The commit must then fail. The primary deletes the
+  // oldest pages first, so the commit only checks that the first pages that it uploaded still exist.
   //
-  // Current primaries also reject a collection with missing pages by themselves, but release 0.31 does not.
-  // If the primary may be that old, the commit checks as many pages as fit in the request.
+  // As a second safeguard, the primary rejects a collection with missing pages. Release 0.31 lacks this
+  // safeguard. If the primary may run that release, the commit checks as many pages as fit into the request.
   const checkedCount = mayAcceptMissingPages(rows) ? PAGE_OPERATIONS_MAX : COMMAND_LIMITS.partPages;
   const forPages = goAhead
     ? pages.slice(0, checkedCount).map(({ key }): Operation => ({ check: key, ifMatch: '*' }))
     : pages.map(putOf);
-  // If the deletes of replaced pages don't fit into the batch, the primary garbage-collects those pages
-  // later.
+  // This write makes some of the collections' old pages obsolete (`replacedKeys`). Delete them in the same
+  // request if it has room. Otherwise leave them to the primary's garbage collection.
   const hasRoom = forPages.length + roots.length + replacedKeys.length <= PAGE_OPERATIONS_MAX;
   return {
     pagesAhead: goAhead ? inParts(pages, PART_BYTES).map((part) => () => part.map(putOf)) : [],

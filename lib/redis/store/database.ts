@@ -15,11 +15,10 @@ export interface ReadRequest {
   readonly keys: Argv;
   readonly needsValues: boolean;
   /**
-   * The read fails if it has more keys than this.
+   * The most keys that the caller allows in this read. With more keys, the read fails.
    *
-   * This number also decides what happens if the values are too large for one response. If it is above
-   * `LIMITS.readKeysMax` (the most keys in one request), the read is split into several requests. Otherwise
-   * the read fails.
+   * By allowing more keys than fit in one request (`LIMITS.readKeysMax`), the caller accepts a read in
+   * several requests. Only then may the read also be split because its values are too large for one response.
    */
   readonly keysMax: number;
   /**
@@ -129,7 +128,10 @@ export class Database {
     });
   }
 
-  /** Resolves when every earlier write to these keys has either been applied, or can no longer be applied. */
+  /**
+   * A write that has timed out or was aborted may still take effect later. This method waits until each such
+   * write from this gateway to `keys` has either taken effect, or never can.
+   */
   resolveInDoubt(keys: Argv, options: CallOptions): Promise<void> {
     const storedKeys = keys.map((key) => this.layout.storedKey(key));
     return this.cluster.resolveInDoubt(storedKeys, options);

@@ -48,8 +48,8 @@ export class Databases {
   }
 
   /**
-   * Waits until no earlier write to any database is in doubt, as a write is after a timeout. Each has then
-   * either been applied, or can no longer be applied.
+   * A write whose request has timed out may still be applied later. Waits until each such write, in any
+   * database, has either been applied or can no longer be applied.
    */
   resolveInDoubt(options: CallOptions): Promise<void> {
     return this.#cluster.resolveInDoubt({ prefix: this.#prefix }, options);

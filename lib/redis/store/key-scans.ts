@@ -13,8 +13,9 @@ import type { Database } from './database.ts';
 import { START, type ScanCursors, type ScanPoint } from './scan-cursors.ts';
 
 /**
- * Callbacks that apply a client's timeout and memory accounting to SCAN and KEYS. `read` runs each request
- * for more keys. `hold` receives the total size of the keys that KEYS has collected so far.
+ * Lets the caller limit the time and memory that a SCAN or KEYS uses:
+ * - `read` wraps each request to the cluster, and applies the client's timeout to it.
+ * - `hold` is told how many bytes KEYS has collected so far, and counts them as the client's memory use.
  */
 export interface ListingReader {
   read<Result>(start: (options: CallOptions) => Promise<Result>): Promise<Result>;

@@ -42,8 +42,8 @@ export class PrimaryRoute {
   /**
    * Returns true if the gateway should send transactions to the primary instead of evaluating them itself.
    *
-   * Returns false while the cluster is failing writes. Some write commands only need to read, such as SET NX
-   * on an existing key, and the gateway can still answer those itself.
+   * While writes to the cluster are failing, it returns false. By evaluating commands itself, the gateway can
+   * still answer those that turn out to write nothing, such as SET NX on an existing key.
    */
   async isOpen(): Promise<boolean> {
     if (this.#writes.isInDoubt || this.#clock.monotonicMs() < this.#backoffEndsMs) return false;
@@ -51,8 +51,9 @@ export class PrimaryRoute {
   }
 
   /**
-   * Sends a request. If the response says `declined`, nothing was written. @throws the client library's
-   * errors.
+   * Asks the primary to run Redis commands. If the result says `declined`, nothing was written, and the
+   * gateway may run the commands itself.
+   * @throws the client library's error if the request fails.
    */
   async send(request: RedisRequest, terms: RedisTerms, options: CallOptions): Promise<RedisResult> {
     const body = JSON.stringify(request);

@@ -41,17 +41,16 @@ export class RemoteTransaction {
   }
 
   /**
-   * To commit this transaction, send this value with a write request. The primary then does two things
-   * atomically: it applies the request's writes, and it deletes the keys that the latest `stage` call has
-   * marked for deletion.
+   * To commit this transaction, send this value in the `transaction` field of a write request. The primary
+   * then atomically applies that request's writes and the deletes that the latest call of `stage` uploaded.
    */
   get commitStep(): WritingStep {
     return { id: this.#id, step: 'commit', attempt: this.#attempt, partCount: this.#partCount };
   }
 
   /**
-   * Writes to the keys that this transaction has locked normally have to wait. To let a write through without
-   * committing the transaction, send this value in the request's `transaction` field.
+   * Marks a write request as this transaction's own, so that the transaction's locks don't block it. Send the
+   * value in the request's `transaction` field. Such a request does not commit the transaction.
    */
   get writeStep(): WritingStep {
     return { id: this.#id, step: 'write' };
@@ -97,9 +96,9 @@ export class RemoteTransaction {
     const waitEndMs = clock.monotonicMs() + STAGING_MS_MAX;
     for (;;) {
       const { changed = [], isBlocked = false } = await database.cluster.stage(step, operations, call);
-      // Another transaction may have locked the keys. While waiting for it, keep restarting the timeout of
-      // the Redis client's command. Stop doing so after `STAGING_MS_MAX`, so that the command times out and
-      // this loop ends.
+      // This loop retries while another transaction has locked the keys. The Redis command should not time
+      // out during that wait, so `noteProgress` restarts its timeout. After `STAGING_MS_MAX`, let the command
+      // time out, which ends the loop.
       if (clock.monotonicMs() < waitEndMs) noteProgress();
       if (!isBlocked) return changed;
       await sleep(clock, BLOCKED_RETRY_MS, call.signal);

@@ -1,6 +1,7 @@
 /**
- * Probes whether `POST /redis` is reachable through each of the gateway's URLs. Trying it with a real write
- * would be unsafe, because a proxy's error page or 502 would leave the write's outcome unknown.
+ * A gateway sends Redis commands to the nodes at `POST /redis`, but a proxy in between may block that path.
+ * This module tests each node URL with a harmless request. A real write can't serve as the test, because a
+ * proxy's error, such as a 502, does not say whether the write was applied.
  */
 import type { RouteState } from '../../client/gateway-client.ts';
 import type { Clock } from '../../env/time/clock.ts';
@@ -11,15 +12,19 @@ import type { Clock } from '../../env/time/clock.ts';
  */
 const RECHECK_MS = 10_000;
 /**
- * Commands wait this long for the first check of whether the primary is reachable at `POST /redis`. If the
- * check takes longer, the gateway evaluates the commands itself.
+ * Before the gateway forwards commands to the primary, it tests the HTTP endpoint `POST /redis`, which a
+ * proxy might block. Commands wait at most this long for the first test's result. After that, the gateway
+ * runs them itself.
  */
 const WAIT_MS = 1_000;
 
 export class RouteCheck {
   readonly #probe: () => Promise<readonly RouteState[]>;
   readonly #clock: Clock;
-  /** Whether `POST /redis` is usable. Undefined until a probe has reached a node. */
+  /**
+   * Whether the gateway can send Redis commands to the nodes at `POST /redis`, which a proxy may block.
+   * Undefined until a test request has reached a node.
+   */
   #isPassed: boolean | undefined;
   #dueMs = -Infinity;
   /**
@@ -43,7 +48,10 @@ export class RouteCheck {
     return this.#isPassed === true;
   }
 
-  /** Discards the cached result, and ignores the result of any probe that is still running. */
+  /**
+   * Forgets whether `POST /redis` is reachable, so that the next `isPassed` call tests it again. The result
+   * of a test that is still running will be ignored.
+   */
   forget(): void {
     this.#isPassed = this.#probing = undefined;
     this.#dueMs = -Infinity;
@@ -63,8 +71,8 @@ export class RouteCheck {
 
   #note(states: readonly RouteState[]): void {
     this.#probing = undefined;
-    // If no node was reachable, it is still unknown whether `POST /redis` works. Cache no result, so that the
-    // next command probes again.
+    // The probe tests whether the nodes accept forwarded Redis commands (`POST /redis`). If it reached no
+    // node, it has shown nothing. Cache no result, so that the next command probes again.
     if (states.every((state) => state === 'unreachable')) return;
     // A proxy in front of a node may block `POST /redis`. The gateway then avoids this route on all nodes,
     // because a retry could go to any of them.

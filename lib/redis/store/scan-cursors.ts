@@ -1,9 +1,10 @@
 /**
- * Maps SCAN cursors to scan positions. Redis clients parse a cursor as a number, so it can't contain the last
- * key. Instead, the cursor is a hash of the position, and the position is stored for an hour under
- * `<prefix>cursors/<cursor>`, where every gateway can read it.
+ * Maps each SCAN cursor to the key after which the scan continues. Redis clients parse a cursor as a number,
+ * so it can't contain the key itself. Instead, the cursor is a hash. The gateway stores the key in the
+ * cluster for an hour, under `<prefix>cursors/<cursor>`, so that any gateway can continue the scan.
  *
- * SCAN is a read, so it waits only briefly for that write, and not at all while such writes are failing.
+ * SCAN should work even while the cluster accepts no writes. So it waits only briefly for its cursor to be
+ * stored, and does not wait at all if the last attempt failed.
  */
 import { hash } from 'node:crypto';
 import { LruCache } from '../../base/lru-cache.ts';
@@ -27,7 +28,8 @@ export const START: ScanPoint = { isHashed: false };
  */
 const CURSOR_MAX = 10 ** 14 - 1;
 /**
- * SCAN waits up to this long for its cursor to be stored, because the next SCAN may reach another gateway.
+ * The gateway saves each SCAN cursor in the cluster, so that the client can continue the scan on another
+ * gateway. SCAN waits up to this long for that write before it replies.
  */
 const STORE_WAIT_MS = 250;
 const STORED_POINT = /^(hashed|ordinary) (.*)$/s;
@@ -71,9 +73,11 @@ export class ScanCursors {
     if (!/^\d{1,20}$/.test(cursor)) throw invalidCursor();
     const point = this.#recent.peek(cursor) ?? (await this.#readPoint(cursor, options));
     if (point !== undefined) return point;
-    // Gateways share their SCAN cursors by storing them as keys. This cursor's key is missing, perhaps after
-    // a FLUSHALL, so restart the scan: SCAN is allowed to return duplicates. But fail if this gateway can't
-    // store cursors. A client that alternates between such gateways would otherwise restart its scan forever.
+    // The cursor is unknown. Gateways share cursors by storing them as keys, so a FLUSHALL may have deleted
+    // it. Restart the scan, which is safe because SCAN may return duplicates.
+    //
+    // If this gateway can't store cursors, fail instead. Other gateways would not know the next cursor
+    // either, so a client that alternates between gateways could restart forever.
     if (this.#canStore) return START;
     throw invalidCursor();
   }

@@ -32,11 +32,11 @@ export class SequenceSupport {
   }
 
   /**
-   * Logs a warning if `value` is a list or a stream, and some node's release is too old for these types. It
-   * checks the nodes at most once a minute.
+   * Warns if the gateway stores a list or stream while some node runs a release that is too old for these
+   * types. It asks the nodes at most once a minute.
    *
-   * Call it for each value that the gateway itself computes and writes. Commands that run on the primary need
-   * no check, because the primary declines them while any node is that old.
+   * Call it with each value that the gateway writes after running a command itself. Commands that it forwards
+   * are covered too: while any node is that old, the primary sends them back for the gateway to run.
    */
   noteStored(value: Bytes): void {
     if (!isSequenceType(typeOf(value)) || this.#clock.monotonicMs() < this.#dueMs) return;

@@ -29,14 +29,15 @@ export class WriteRecorder {
    */
   readonly writes = new Map<string, RecordedWrite>();
   /**
-   * True once the gateway has begun to record the client's writes here. If false, ignore `writes`: the
-   * client's commands may have run without being recorded.
+   * Set when the gateway starts to run the client's transaction with this recorder. While it is false,
+   * nothing is recorded, so an empty `writes` does not prove that the client has written nothing.
    */
   isAttached = false;
 
   /**
-   * Records the old and the new version of each key that `operations` have written. `results` is the
-   * primary's response, with one entry for each operation.
+   * Call this after a client's write has committed. Records each written key's version before and after the
+   * write, so that CLIENT TRACKING NOLOOP can recognize the write as the client's own. `results[i]` is the
+   * primary's result for `operations[i]`.
    */
   record(operations: readonly GuardedOperation[], { results }: BatchWritten): void {
     for (const [index, { set, touch, del, ifAbsent, ifMatch = ANY_VERSION }] of operations.entries()) {

@@ -64,9 +64,9 @@ export class BulkCommit {
     if (!(await cluster.allowsStaging())) return this.#commitWithoutLocks(rows, evaluation);
     if (changesLog(evaluation)) return this.#commitWithLocks(rows, evaluation);
 
-    // The script wrote nothing, but its keys were read in several requests, and may have changed in between.
-    // To rule that out, have the primary lock and check them. That requires write access to the primary.
-    // Without it, return the script's result unchecked, and log a warning.
+    // The script wrote nothing, but it may have seen inconsistent data, because its keys were read in several
+    // requests. So ask the primary to lock the keys and verify that none has changed. Locking counts as a
+    // write. If this gateway can't write to the primary, accept the unverified result and log a warning.
     try {
       if (cluster.writes.isAvailable) return await this.#commitWithLocks(rows, evaluation);
     } catch (error) {
@@ -87,9 +87,9 @@ export class BulkCommit {
     const { pending, dependencies, call, onChanged } = this.#options;
     const { reads, writes, bulk } = evaluation;
     const transaction = (this.#transaction ??= await this.#begin());
-    // Before the commit, the primary must lock the script's keys and check that they are unchanged, so upload
-    // them all. The keys in `bulk` are uploaded with their writes. The keys in `reads` are uploaded without,
-    // because their writes follow in the commit request.
+    // Send the script's keys to the primary, which locks them and reports those that have changed since the
+    // script read them. `bulk` holds the keys that don't fit into the final commit request, so their deletes
+    // are sent now too. The writes of the other keys (`reads`) follow in that request, so omit them here.
     const batchParts = keyPartsOf(reads.keys(), rows.items, { reads, writes: new Map() });
     const changedKeys = await transaction.stage([...batchParts, ...bulk.parts]);
     onChanged(changedKeys);

@@ -19,9 +19,9 @@ const NAMES_MAX = 16;
 export class DataReturns {
   readonly #scripts: ScriptCache;
   /**
-   * The kinds of transactions whose last run wrote a key and also replied with stored data, such as a GETSET
-   * that returned a large value. A kind is a list of command names and script hashes. The primary would
-   * refuse these transactions, so the gateway runs them itself. The oldest entry comes first.
+   * The primary refuses to run a transaction that both writes and returns stored data, such as GET plus
+   * EXPIRE. This set remembers such transactions by their command names and script hashes, oldest first. Next
+   * time, the gateway runs them itself without asking the primary.
    */
   readonly #kinds = new Set<string>();
 
@@ -34,9 +34,11 @@ export class DataReturns {
   }
 
   /**
-   * Call this after the gateway has run a transaction itself. It remembers whether the transaction both
-   * changed a key and replied with stored data, as GETSET does. The primary declines such transactions, so
-   * next time the gateway can run the same commands without asking it first (see `expects`).
+   * The primary refuses to run a transaction that both writes and returns stored data, as GETSET does,
+   * because it would have to log the reply. The gateway must run such a transaction itself.
+   *
+   * Call this after the gateway has run a transaction. It remembers whether the commands were of that kind,
+   * so that next time the gateway need not try the primary first (see `expects`).
    */
   note(transaction: Transaction, { hasWritten, returnsData }: TransactionReport): void {
     if (hasWritten && returnsData) this.#kinds.add(this.#kindOf(transaction));

@@ -1,6 +1,7 @@
 /**
- * Sends the conditional batches of one transaction group, and manages its key reservation. After a conflict,
- * the primary reserves the keys for the group's retry, so that competing writers can't starve it.
+ * Sends the writes of a group of transactions to the primary, which rejects them if a key has changed since
+ * the group read it. On a busy key, every retry could fail in that way. So the group asks the primary to
+ * *reserve* its keys after a conflict: competing writers then wait briefly while the group retries.
  * lib/write/reservations/README.md explains the protocol.
  */
 import { type BatchTerms, type GrantedReservation, reservationIn } from '../../client/gateway-client.ts';
@@ -84,9 +85,9 @@ export class GroupReservation {
   }
 
   /**
-   * Sends a transaction's writes to the primary. `items` are the rows that the transaction has read.
-   * @throws PreconditionFailed if another client has changed one of those rows. The primary may then reserve
-   *   the keys for this gateway for a short time, so that a retry can succeed.
+   * Sends a transaction's writes to the primary. `items` holds the keys and values that the transaction read.
+   * @throws PreconditionFailed if another client has changed one of those keys. To help a retry succeed, the
+   *   primary may then make competing writers wait for a short time.
    */
   async send(operations: readonly Operation[], { items }: Rows, call?: CallOptions): Promise<void> {
     const { clock, isWanted } = this.#options;
@@ -101,8 +102,9 @@ export class GroupReservation {
 
   /**
    * Asks the primary to reserve a slow transaction's keys, so that other writers wait instead of forcing the
-   * transaction to start over. A key is reserved only if the commands have read it, and they either name it
-   * in their arguments (`declaredKeys`) or store a new value in it.
+   * transaction to start over. Of the keys that the commands have read, it reserves:
+   * - Those that the commands name in their arguments (`declaredKeys`).
+   * - Those that get a new value.
    * @returns false if one of these keys has already changed since it was read.
    */
   async hold(declaredKeys: readonly Bytes[], { items }: Rows, evaluation: Evaluation): Promise<boolean> {
@@ -152,9 +154,9 @@ export class GroupReservation {
   }
 
   /**
-   * Releases the key reservation on the primary, and the key locks in this gateway. Otherwise other gateways
-   * would wait until the reservation expires, and their clients might time out. The primary would then
-   * reserve the keys for those clients in vain, which would delay the next writers too.
+   * Lets other transactions write the keys again: releases the reservation on the primary, and the locks in
+   * this gateway. The reservation would also expire by itself, but the clients that wait for it on other
+   * gateways might time out first.
    */
   giveBack(): void {
     if (this.#granted !== undefined) this.#options.database.cluster.releaseReservation(this.#granted);

@@ -15,12 +15,12 @@
 import { assert } from '../../base/errors.ts';
 
 /**
- * The keys on which a write must stay in order with other writes. `queueKeys` lists each key once, with its
- * database's prefix, so that equal names in different databases don't wait for each other.
+ * The keys for which a write must wait behind earlier writes. `queueKeys` has no duplicates. Each key
+ * includes its database's prefix, so that `SET x` in database 0 does not wait for `SET x` in database 1.
  */
 export interface KeyClaim {
   readonly queueKeys: readonly string[];
-  /** True for a flush, and for a script that declares no keys. */
+  /** True for FLUSHDB, FLUSHALL, and a script without KEYS, which don't name the keys that they write. */
   readonly mayWriteAnyKey: boolean;
 }
 
@@ -58,9 +58,9 @@ export class KeyQueues<Pending extends QueuedTransaction> {
   readonly #queues = new Map<string, (Pending | Placeholder)[]>();
   readonly #placeholders = new Map<object, Placeholder>();
   /**
-   * A client may close its side of the connection before its commands have run, and later writes must not
-   * overtake them. This map has an entry for each such connection whose commands may write any key, as
-   * FLUSHDB does. The queues of individual keys can't keep those commands in order.
+   * The clients that have closed their side of the connection with an unfinished command that may write any
+   * key, such as FLUSHDB. Later writes must wait for that command, or it could destroy their data. The
+   * command does not name the keys that it writes, so it is tracked here and not just in the per-key queues.
    */
   readonly #wildcards = new Map<object, Placeholder>();
   /**
@@ -116,9 +116,10 @@ export class KeyQueues<Pending extends QueuedTransaction> {
   }
 
   /**
-   * If a client sends writes and then closes its side of the connection, a placeholder makes later writes of
-   * the same keys wait for them. This method removes the placeholder of `caller`, if it has one. Returns the
-   * waiting transactions that may now be able to run.
+   * When a client closes its side of the connection, its last writes may still be unfinished. A placeholder
+   * in each key's queue keeps other writes from overtaking them. This method removes the client's
+   * placeholder, if it has one.
+   * @returns the waiting transactions that may now be able to start.
    */
   release(caller: object): Pending[] {
     const placeholder = this.#placeholders.get(caller);
@@ -129,7 +130,10 @@ export class KeyQueues<Pending extends QueuedTransaction> {
     return [...this.#withdraw(placeholder), ...this.#heldBack];
   }
 
-  /** Returns true if one of these keys has a pending write from a client that may have disconnected. */
+  /**
+   * Returns true if a write to one of these keys is still pending, although its client has timed out or
+   * closed its side of the connection.
+   */
   hasAbandoned(keys: readonly string[]): boolean {
     const isAbandoned = (entry: Pending | Placeholder): boolean =>
       entry instanceof Placeholder || this.#abandoned.has(entry);
@@ -137,9 +141,9 @@ export class KeyQueues<Pending extends QueuedTransaction> {
   }
 
   /**
-   * A client may send writes and close its side of the connection before they have run. Returns one promise
-   * for each such client that is queued ahead of `caller`. The promise resolves when `caller` no longer has
-   * to wait for that client (see `release`).
+   * Lets the client `caller` wait for earlier clients that sent writes and then closed their side of the
+   * connection, so that it does not overtake those writes. Returns one promise for each such client, which
+   * resolves when `release` is called for that client.
    */
   placeholdersAhead(caller: object): Promise<void>[] {
     const ticket = this.#placeholders.get(caller)?.ticket ?? Infinity;
@@ -158,9 +162,9 @@ export class KeyQueues<Pending extends QueuedTransaction> {
   }
 
   /**
-   * Lets queued transactions join the `running` group that they are waiting for. A transaction may join only
-   * if all earlier transactions on its keys are in the group. Marks those that join as running, and returns
-   * them.
+   * Adds waiting transactions to a group that is already `running`, so that they can commit together with it.
+   * A transaction is not added if it would overtake one that stays in the queue for the same key. Marks the
+   * added transactions as running, and returns them.
    */
   extendGroup(running: readonly Pending[]): Pending[] {
     return this.#grow(running, []);
@@ -208,9 +212,9 @@ export class KeyQueues<Pending extends QueuedTransaction> {
   }
 
   /**
-   * Returns true if the transaction must wait for an earlier write of a disconnected or timed-out client. The
-   * two need not name the same key, because a script or FLUSHDB can write keys that it does not name. Also
-   * adds the transaction to `#heldBack`, or removes it.
+   * Returns true if the transaction must wait for an earlier write of a disconnected or timed-out client.
+   * That can be so even if they name different keys, because a script or FLUSHDB can write any key. Records
+   * the answer in `#heldBack`, the set of transactions that wait for this reason.
    */
   #holdBack(pending: Pending): boolean {
     if (this.#placeholders.size + this.#abandoned.size + this.#heldBack.size === 0) return false;
@@ -221,13 +225,16 @@ export class KeyQueues<Pending extends QueuedTransaction> {
   }
 
   /**
-   * A client may send commands and close its side of the connection before they have run. Returns true if
-   * `pending` arrived later and must wait for such commands, because either it or they may write any key. For
-   * example, a SET must wait for that client's FLUSHDB, and a FLUSHDB for that client's SET.
+   * A client may close its side of the connection before its commands have run. Later writes of other clients
+   * must not overtake those commands. The per-key queues can't ensure that for a command that may write any
+   * key, such as FLUSHDB. So this method returns true if `pending` arrived later, and must wait because:
+   * - the closing client has sent such a command, or
+   * - `pending` itself contains such a command.
    */
   #meetsPlaceholder(pending: Pending): boolean {
-    // If two half-closed connections each have a command that may write any key, neither waits for the other.
-    // Otherwise such connections would run one at a time, and could arrive faster than they finish.
+    // An exception: this transaction's own client may also have closed its side with a command outstanding
+    // that may write any key, such as FLUSHDB. Such clients (`#wildcards`) don't wait for each other.
+    // Otherwise they would run one at a time, and could arrive faster than they finish.
     const ignoresWildcards = this.#wildcards.has(pending.caller);
     for (const [caller, { ticket }] of pending.mayWriteAnyKey ? this.#placeholders : this.#wildcards) {
       if (ticket <= pending.ticket && !(ignoresWildcards && this.#wildcards.has(caller))) return true;

@@ -18,8 +18,8 @@ export interface Work {
 const PAUSE_MS = 10;
 
 /**
- * Lets other clients run between the steps of a large transaction. Sleeps for `PAUSE_MS` if the transaction
- * has more than `COMMAND_LIMITS.partKeys` keys, commands or pages, and began more than `PAUSE_MS` ago.
+ * Call this between the steps of a transaction, so that a large one does not stall other clients. Returns a
+ * promise for a short pause if the transaction is large and has already run for more than `PAUSE_MS`.
  * Otherwise returns undefined.
  */
 export function pauseIn(clock: Clock, { startMs, itemCount }: Work): Promise<void> | undefined {
@@ -28,10 +28,10 @@ export function pauseIn(clock: Clock, { startMs, itemCount }: Work): Promise<voi
 }
 
 /**
- * Returns the age and size of a group of transactions, from which `pauseIn` decides whether to pause for
- * other clients. `startMs` is when the oldest transaction began. `itemCount` is the highest number of keys or
- * commands in a single transaction.
- * @param knownCount the number of rows or pages that the group uses, if known. `itemCount` is at least this.
+ * Large transactions pause now and then, so that other clients can run. This function returns what `pauseIn`
+ * needs to decide that: when the oldest of `transactions` began, and the size of the largest. The size is the
+ * number of keys or of commands, whichever is higher.
+ * @param knownCount a minimum for the size, such as the number of rows that the transactions have read.
  */
 export function workOf(transactions: readonly PendingTransaction[], knownCount = 0): Work {
   let [startMs, itemCount] = [Infinity, knownCount];

@@ -26,11 +26,12 @@ import { ReadSet } from './read-set.ts';
 export interface Contention {
   readonly attemptsMax: number;
   /**
-   * Called before a group of transactions is retried. It lets transactions that have since arrived for the
-   * same keys join the group.
+   * Transactions on the same keys run together as a group. Before the group is retried after a conflict, this
+   * callback may add newly arrived transactions to it.
    *
-   * Leave it undefined if the group's transactions use unrelated keys. That also stops the group from
-   * reserving its keys on the primary, where waiting for one busy key would delay all its transactions.
+   * Setting the callback also allows the group to reserve its keys on the primary, so that other writers
+   * wait. Leave it undefined for transactions on unrelated keys: all of them would have to wait for the
+   * reservation of one busy key.
    */
   readonly admitFollowers?: (() => void) | undefined;
   /**
@@ -48,10 +49,11 @@ export interface Contention {
 /**
  * The result of one attempt to read, evaluate and commit the transactions:
  * - `done`: no further attempt is needed.
- * - `given-up`: the caller has allowed only reads (`onlyReads`), but the commands write or may run for long.
- * - `whole-read`: the commands would block the main thread, like a large HGETALL, and restart in another.
+ * - `given-up`: the caller has allowed only quick reads (`onlyReads`), but the commands write or may be slow.
+ * - `whole-read`: the commands read too much for the main thread, as a large HGETALL does. They start again
+ *   in a worker thread.
  * - `incomplete`: the commands need keys that were not fetched, or had to wait for a key lock. They run
- *   again, but this does not count as a conflict.
+ *   again.
  * - `conflict`: another client has changed data that the commands have read.
  */
 type Outcome = 'done' | 'given-up' | 'whole-read' | 'incomplete' | 'conflict';
@@ -180,9 +182,9 @@ export class OptimisticRun {
       if (!this.#reservation.isHeld) {
         await sleep(clock, random.uniform() * Math.min(conflictCount, PAUSE_MS_MAX));
       }
-      // Add the transactions that wait for the same keys to the retry, so that they share its commit. Don't
-      // add any to a long script. It may need several requests to commit, and only a transaction that runs
-      // alone may do that.
+      // Other transactions may be waiting for the same keys. Include them in the retry, so that one commit
+      // serves them all. A long Lua script must stay alone, though: it may need several requests to commit,
+      // and a group of transactions has to commit in one.
       else if (!this.#usesLongThread) admitFollowers?.();
     }
     return 'done';
@@ -218,16 +220,18 @@ export class OptimisticRun {
       const transactions = this.#transactions.filter(isAwaited);
       const evaluation = await this.#evaluate(transactions, { ...rows, nowUs });
       if (evaluation === undefined) return 'whole-read';
-      // A script may build a key name from TIME. Each attempt gets a new time, so the script would always ask
-      // for a key that has not been fetched, and never finish. So if it called TIME and lacked data, run it
-      // again with the first attempt's time. Other scripts keep the new time, because they may read data that
-      // was written after the first attempt.
+      // A script may build a key name from TIME. The gateway fetches that key and retries, but with a new
+      // time the script asks for yet another key, and never finishes. So a script that has called TIME and
+      // lacks data runs again with the time of its first attempt. This is not the default, because a script
+      // could then see data that is newer than its clock.
       if (evaluation.usesTime && nowUs !== firstUs && readSet.fallsShortOf(evaluation)) nowUs = firstUs;
       else if (readSet.growFor(evaluation)) {
-        // The script needs keys that were not loaded, so it must run again. If it was stopped early
-        // (`isCutShort`), the next run may just discover more keys, so don't make other writers wait.
-        // Otherwise the next run will probably commit. With very many keys, that run takes seconds, so
-        // reserve the keys to keep other writers from changing them meanwhile.
+        // The script needs keys that were not loaded, so it must run again. Decide whether other writers of
+        // its keys should wait meanwhile:
+        // - If it was stopped for lacking too many keys (`isCutShort`), the next run may only discover more.
+        //   Let the other writers proceed.
+        // - If it ran to its end and uses very many keys (`bulk`), the next run will probably commit, but
+        //   takes seconds. Make the other writers wait, so that they cause no conflict.
         if (readSet.isCutShort) this.#reservation.giveBack();
         else if (evaluation.bulk !== undefined && !this.#holdsLocks) await this.#holdKeys(rows, evaluation);
         return readSet.isBulkRead && !this.#isWholeRead ? 'whole-read' : 'incomplete';
@@ -353,9 +357,9 @@ export class OptimisticRun {
       const { pagesAhead, guarded } = planCommit(layout, rows, evaluation);
       await pause();
       const claiming = this.#reservation.claim(Array.from(writes.keys(), (key) => layout.storedKey(key)));
-      // Other transactions of this gateway are writing the same keys. Wait for them, and then start over, so
-      // that the wait does not count towards the attempt's duration. After a conflict, that duration decides
-      // for how long the keys are reserved, so including the wait would block other writers for too long.
+      // Other transactions of this gateway are writing the same keys, so wait for them. Then start a new
+      // attempt, because the wait would make this one seem slow. If a slow attempt hits a conflict, the
+      // gateway reserves the keys for longer, which blocks other writers.
       if (claiming !== undefined) return claiming.then(() => 'incomplete');
       // The new pages of a large collection may not fit in the commit request, and are then uploaded before
       // it. Ask the primary to reserve the keys first. Otherwise another writer could change them during the

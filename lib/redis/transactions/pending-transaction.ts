@@ -44,15 +44,21 @@ export class PendingTransaction implements QueuedTransaction {
   isAbandoned = false;
   /**
    * True if the gateway expects a script in this transaction to PUBLISH, or to write keys outside its KEYS.
-   * The transaction must then also wait for earlier writes to other keys. If the flag is false and a script
-   * does either anyway, the primary commits nothing, and the gateway retries with the flag set.
+   * Such a script may write any key. So it waits for all earlier writes in its database that have timed out
+   * or lost their client, because they could still commit and overwrite its changes.
+   *
+   * If a script has such effects unexpectedly, the primary commits nothing. The gateway then sets this flag
+   * and retries.
    */
   hasUndeclaredWrites = false;
   /**
-   * True if this transaction started while an older write was in flight whose client had timed out or
-   * disconnected. That client may have reconnected and sent this transaction, so the older write must not
-   * overwrite it. If a script here writes keys outside its KEYS, the gateway therefore runs the script
-   * itself, to learn those keys and wait for older writes to them.
+   * True if this transaction started while an abandoned write was in flight: one whose client had timed out
+   * or disconnected. The same client may have reconnected and sent this transaction, so the abandoned write
+   * must not be applied after it.
+   *
+   * This matters for a script that writes keys outside its KEYS. With this flag set, the script runs in the
+   * gateway instead of on the primary. The gateway thus learns the keys, and can wait for older writes to
+   * them.
    */
   isBesideAbandoned = false;
   /**
@@ -102,7 +108,8 @@ export class PendingTransaction implements QueuedTransaction {
   }
 
   /**
-   * True if the transaction writes one collection and nothing else, like a typical update of a web session.
+   * True if the transaction may write, has no script, and uses just one key, with at least one collection
+   * command. An example is HSET followed by EXPIRE of the same key.
    */
   get writesOneCollection(): boolean {
     if (!this.mayWrite || this.hasScript || this.keys.length !== 1) return false;
@@ -153,8 +160,9 @@ function blindWritesOf(commands: readonly Argv[], layout: KeyLayout): PendingTra
   for (const argv of commands) {
     const writes = dataCommandOf(argv).blind?.(argumentsOf(argv));
     if (writes === undefined) return undefined;
-    // Some keys, such as very long ones, are stored under their SHA-256, with the real name in front of the
-    // value. The stored value is then not a plain number, so a node's `incr` operation can't increment it.
+    // A node's `incr` operation needs a stored value that is a plain number. That rules out some keys, such
+    // as very long ones: they are stored under a hash of their name, so their stored value begins with the
+    // real name.
     if (writes.some(({ kind, key }) => kind === 'incr' && !layout.isOrdinary(key))) return undefined;
     all.push(writes);
   }

@@ -58,9 +58,10 @@ export async function runOnPrimary(
     else if (answer.declined !== 'undeclared-key' || !transactions.some(declaresWrites)) return false;
     else {
       noteUndeclaredWrites(transactions, dependencies.scripts);
-      // The primary declined the script, because it writes keys that are not in KEYS. A write whose client
-      // has timed out or disconnected may still be in flight to one of them, and must be applied first. If
-      // there may be such a write, run the script in the gateway, which can wait for it before committing.
+      // The primary declined the script because it writes keys outside its KEYS. The loop normally resends it
+      // with such writes allowed. That is unsafe if an older write of a timed-out or disconnected client may
+      // be in flight: it could arrive later, and overwrite one of those keys. In that case run the script in
+      // the gateway, which learns the keys and waits for older writes to them.
       if (transactions.some((pending) => pending.isBesideAbandoned)) return false;
     }
   }
@@ -85,10 +86,11 @@ function noteUndeclaredWrites(transactions: readonly PendingTransaction[], scrip
 }
 
 /**
- * Some commands write keys that are not among their key arguments. Returns the prefix of such keys:
- * - the database's prefix, if a script writes keys outside its KEYS, or a transaction names no key at all;
- * - otherwise the prefix of the keys that carry pub/sub messages, if a transaction publishes;
- * - otherwise undefined.
+ * To keep writes to a key in order, the client library must know which keys a request may write. Returns a
+ * prefix that covers the keys that the commands don't name, or undefined if there are none. The first case
+ * that applies decides:
+ * - A script writes outside its KEYS, or a transaction names no key: the prefix of the whole database.
+ * - A transaction publishes: the prefix of the internal keys that carry pub/sub messages.
  */
 function undeclaredPrefixOf(transactions: readonly PendingTransaction[]): string | undefined {
   const { layout, cluster } = transactions[0]!.database;

@@ -46,8 +46,8 @@ export class ReadPages {
    * @throws SplitAndRetry if the pages are too large in total, or the collection is damaged.
    */
   async load(key: Bytes, root: StoredItem, ids: readonly string[]): Promise<void> {
-    // Pages are immutable, so first ask any node. Only an in-sync node can confirm that a page is really
-    // missing.
+    // A page never changes, so the first attempt may read from any node, even a lagging replica. That replica
+    // may not have a new page yet, so the second attempt requires an up-to-date node.
     for (const mayBeStale of [true, false]) {
       const lacking = ids.filter((id) => this.get(id) === undefined);
       await this.#database.readPages(key, { ids: lacking, mayBeStale }, this.#options, (id, value) => {

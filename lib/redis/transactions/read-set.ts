@@ -29,16 +29,18 @@ import type { ListingRequest, ListingResult, Rows, StoredItem } from '../../eval
  */
 const FEW_KEYS = 8;
 /**
- * A script is rerun after the gateway has loaded the rows that it lacked. If that happens this many times,
- * the script probably follows a chain in which each row names the next key. The script then moves to the
- * thread for long scripts, which fetches missing rows while the script runs.
+ * When a script needs keys that are not loaded, the gateway fetches them and reruns the script. That is slow
+ * if each value names the next key, as in a linked list. So after this many reruns, the script moves to a
+ * thread that can pause it during a fetch instead.
  */
 const GROWTHS_MAX = 4;
 /**
  * When a script needs a page of a large collection that is not loaded, the gateway fetches the page and
- * reruns the script. After this many reruns, the script moves to the thread for long scripts, which can fetch
- * pages while it runs. A single HSET should stay below this limit, although it may need one rerun for each
- * level of the hash's tree of pages, and one more for a neighbouring page.
+ * reruns the script. After this many reruns, it moves the script to a thread that can fetch pages without a
+ * rerun.
+ *
+ * The limit is high enough that a single HSET should not reach it. A hash's pages form a tree, and HSET may
+ * need one rerun per level of the tree, plus one for a neighbouring page.
  */
 const PAGE_MISSES_MAX = 6;
 /**
@@ -58,9 +60,12 @@ const FEW_REMOVALS = 64;
  */
 const FIRST_WAITS_MAX = 64;
 /**
- * A script that reads keys which are not loaded yet may have to run several times. Each run limits how many
- * keys the script may fetch immediately (`#waitsMax`), and how many it may request for the next run
- * (`#unreadMax`). If a limit proves too low, the gateway multiplies it by this factor, to save further runs.
+ * Two limits apply when a Lua script reads keys that are not loaded:
+ * - `#waitsMax`: how often the script may pause while a key is fetched. After that, it continues without the
+ *   missing keys, and must run again once they are loaded.
+ * - `#unreadMax`: how many keys may be missing before the run is stopped.
+ *
+ * If a limit proves too low, the gateway multiplies it by this factor, so that the script needs fewer runs.
  */
 const RUN_GROWTH = 16;
 
@@ -154,9 +159,10 @@ export class ReadSet {
   }
 
   /**
-   * True if the Lua scripts should run in the worker thread for long scripts, for example because they read a
-   * lot of data, or keep needing keys that are not loaded. That thread pauses a script while a key is
-   * fetched. In the ordinary thread, the script would start over each time, which takes quadratic time.
+   * True if the Lua scripts should run in the worker thread for long scripts. The main reasons are:
+   * - They read a lot of data, and would delay short scripts.
+   * - They keep asking for keys that are not loaded. The ordinary thread restarts a script after each fetch,
+   *   which takes quadratic time. The thread for long scripts can pause the script instead.
    */
   get isForLongScript(): boolean {
     const growsSlowly = this.#growthCount >= GROWTHS_MAX || this.#pageMissCount >= PAGE_MISSES_MAX;
@@ -199,9 +205,9 @@ export class ReadSet {
     this.#pageMissCount = 0;
     this.#hasFetched = false;
     const keysMax = this.#allowsParts ? LIMITS.batchOperationsMax : LIMITS.readKeysMax;
-    // If another client changes a key between this read and the commit, the transaction may have to run
-    // again. To keep that interval short for the keys that the commands use, read them last. First read the
-    // keys that the commands only delete.
+    // A transaction may have to run again if another client changes a key between its read and its commit.
+    // The later a key is read, the lower that risk. So first read the keys that the commands only delete, and
+    // then the keys that their results depend on.
     const removed =
       this.#removedKeys.size > 0 && (await this.#read(this.#removedKeys, { needsValues: false, keysMax }));
     const kept = await this.#read(this.#keys, {
@@ -239,10 +245,10 @@ export class ReadSet {
     const keyCount = this.#keys.size + this.#removedKeys.size;
     for (const key of unread) (hasManyRemovals && removed.has(key) ? this.#removedKeys : this.#keys).add(key);
     const hasGrown = this.#keys.size + this.#removedKeys.size > keyCount;
-    // The commands must run again if they needed data that was not loaded at the start. That holds even if a
-    // script fetched the rows as it ran, because rows read at different times may be inconsistent.
-    // A script with too many keys for one request (`bulk`) need not run again just for that reason: the
-    // primary checks at commit that none of its rows has changed.
+    // The commands must run again if they needed data that was not loaded at the start. Even rows that a
+    // script fetched while it ran count as missing, because rows read at different times may be inconsistent.
+    // The exception is a script with too many keys for one request (`bulk`). It may use such rows, because
+    // the primary verifies at the commit that none of them has changed.
     const hasMissed =
       hasGrown || missingListings.size > 0 || (bulk ? evaluation.isIncomplete : this.#hasFetched);
     const hasScript = this.#transactions.some((pending) => pending.hasScript);
@@ -280,8 +286,8 @@ export class ReadSet {
   }
 
   /**
-   * Returns the evaluation options that let a long script fetch missing rows, pages and key listings on
-   * demand.
+   * Returns the options for running a long Lua script. They let the script pause while the gateway fetches
+   * data that it lacks: a key's value, pages of a large collection, or the result of SCAN or KEYS.
    */
   optionsForLongScript(): EvaluationOptions {
     this.#hasFetched = false;
@@ -312,9 +318,10 @@ export class ReadSet {
     if ('pageIds' in miss) {
       await this.pages.load(miss.key, miss.root, miss.pageIds).catch((error: unknown) => {
         if (!(error instanceof PageReplaced)) throw error;
-        // The page is gone, because another client has changed the collection while the script was running.
-        // Note the key, so that the retry reads the collection again. Don't throw: the gateway would not know
-        // which keys the script has used so far, and could not fetch them for the retry.
+        // Another client has changed the collection and replaced this page, so the script must run again.
+        // Note the key, so that the gateway rereads the collection first. Don't throw, because that would
+        // discard this run's list of the keys that the script uses. The gateway needs the list to fetch them
+        // for the next run.
         this.#replacedKeys.add(miss.key);
       });
       this.#hold(this.#rowBytes);
@@ -339,13 +346,12 @@ export class ReadSet {
   };
 
   /**
-   * A Lua script that reads keys that the gateway has not loaded must run again. To keep such reruns few,
-   * this method may raise one of two limits:
-   * - `#unreadMax`: how many unloaded keys the script may ask for before it is stopped. This limit is raised
-   *   if the script has reached it.
-   * - `#waitsMax`: how often the script may pause while the gateway loads a key. This limit is raised if the
-   *   script has paused, but ended with few keys unloaded. It is then probably following a linked list of
-   *   keys, which can only be loaded one by one.
+   * When a Lua script reads a key that the gateway has not loaded, it either pauses until the key is loaded,
+   * or continues without it and must run again. After a run, this method adjusts two limits to save reruns:
+   * - A script is stopped once it has missed `#unreadMax` keys. If that happened, the limit is raised, so
+   *   that the next run discovers more of the keys to load.
+   * - A script may pause `#waitsMax` times. If it paused and missed only a few keys, this limit is raised.
+   *   Such a script probably finds each key's name in the previous key, so a rerun would discover little.
    */
   #adaptTo({ unreadCount, bulk }: Evaluation): void {
     this.#exceedsBatch ||= bulk !== undefined && bulk.keyCount > COMMAND_LIMITS.partKeys;
@@ -372,8 +378,9 @@ export class ReadSet {
   }
 
   async #readKeys(keys: readonly Bytes[], request: Omit<ReadRequest, 'keys'>): Promise<FetchedRows> {
-    // Resolve in-doubt writes to these keys first. A DEL that finds no key sends no write, so an earlier SET
-    // that timed out could otherwise be applied after the DEL.
+    // An earlier write that timed out may still take effect. Before reading its keys, wait until it has taken
+    // effect or never can. Otherwise a DEL could find no key and do nothing, and an earlier SET could then
+    // create the key.
     if (this.#transactions[0]!.mayWrite && this.#awaitsWrites && keys.length > 0) {
       await this.#database.resolveInDoubt(keys, this.#options);
     }

@@ -31,9 +31,10 @@ interface Visit {
 
 const WAIT_MS_MAX = 10;
 /**
- * The gateway briefly waits for a busy key's clients, so that their next transactions can share a request. It
- * does not wait if those clients and the queued transactions add up to more than this number. Requests are
- * then large enough, and it is better that some clients work while the others' request is in flight.
+ * After replying to the clients of a busy key, the gateway briefly waits for their next transactions, to send
+ * them to the primary in one request. It skips the wait if it expects more than this many transactions,
+ * including those already queued. With so many, requests are large enough anyway, and waiting would only
+ * leave clients idle.
  */
 const TRANSACTIONS_MAX = 16;
 /**

@@ -1,7 +1,9 @@
 /**
- * Commits a group of clients' transactions together. If none needs to read a key (a blind write, such as a
- * plain SET), the gateway sends the writes straight to the store. Otherwise the primary evaluates the
- * commands. As a fallback, the gateway evaluates them with optimistic concurrency control (`OptimisticRun`).
+ * Commits several clients' transactions together, in one of three ways:
+ * - If no command needs to read a key (a plain SET, for example), the gateway sends them as ordinary writes.
+ * - Otherwise the gateway forwards the Redis commands to the primary, which runs them.
+ * - If that is not possible, the gateway reads the keys and runs the commands itself. It retries if another
+ *   writer changes the keys before the commit (`OptimisticRun`).
  */
 import { refusalOf } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -28,12 +30,12 @@ import { runOnPrimary } from './primary-run.ts';
  */
 const DIVISIBLE_ATTEMPTS_MAX = 5;
 
-/** The transactions that are queued behind a running group. */
+/** Gives a running group of transactions access to the later transactions that are waiting for its keys. */
 export interface Followers {
   /**
-   * Call this before retrying a group of transactions after a conflict. It adds the transactions that are
-   * waiting for the group's keys to the group, and returns them. It skips any that must also wait for a
-   * transaction outside the group.
+   * While a group of transactions runs, later transactions on the same keys wait. If the group must retry
+   * after a conflict, call this to let them join the retry. Returns those that have joined. A transaction
+   * can't join if it also waits for a transaction outside the group.
    */
   readonly admit: () => readonly PendingTransaction[];
   readonly noteProgress: () => void;
@@ -136,17 +138,18 @@ export class TransactionGroup {
     recorder!.isAttached = true;
     await new OptimisticRun([pending], this.#dependencies, Object.assign(options, { [RECORDER]: recorder }), {
       attemptsMax: attemptsMaxOf([pending]),
-      // This transaction must run alone, so the callback adds no other clients' transactions to its retries.
-      // Don't omit the callback: only if it is set does `OptimisticRun` ask the primary to reserve the keys
-      // after a conflict.
+      // This callback normally lets other queued transactions join a retry. Here it does nothing, because
+      // this transaction must run alone. It can't be omitted: without it, `OptimisticRun` would not reserve
+      // the keys against other writers after a conflict.
       admitFollowers: () => {},
       noteProgress: this.#followers.noteProgress,
     }).run();
   }
 
   /**
-   * Logs that a transaction exceeded a limit, unless it is a pipeline, which is split and retried
-   * automatically.
+   * Logs a warning that a transaction has exceeded a limit, for example on its size. Pipelined commands that
+   * the gateway has combined into one transaction cause no warning: the gateway retries them in smaller
+   * groups.
    */
   #warnOfLimit(
     { transaction: { commands, isDivisible } }: PendingTransaction,
@@ -173,16 +176,17 @@ export class TransactionGroup {
     const { cluster } = this.#dependencies;
     for (const operation of cluster.channels.operationsOf(messages)) operations.push(operation);
     const first = operations[0]!;
-    // A client that has logged in as `worker` may use the space reserved for job-queue workers. The role
-    // `declared` tells the primary so. Other roles matter only for enqueuing jobs, which these commands (SET,
-    // INCR and the like) never do. A single-key request has no field for the role, so even one SET of such a
-    // client is sent as a batch.
+    // A client that has logged in as `worker` may use the storage reserved for job queue workers. The gateway
+    // tells the primary so by sending the role `declared`. Only a batch request has a field for the role, so
+    // even a single SET of such a client is sent as a batch.
+    //
+    // Other roles are not sent. They matter only for enqueuing jobs, which SET, INCR and the like never do.
     const role = roleOf(transactions) === 'declared' ? 'declared' : undefined;
     const maySendAlone = operations.length === 1 && role === undefined;
     try {
-      // A lone SET needs no batch request. But if its value exceeds the size limit, send it as a batch
-      // anyway, to get a clear error. A node would reject a single-key request in the middle of the upload,
-      // which the gateway could mistake for a lost connection.
+      // Send a single SET as a single-key request, unless its value is too large. A node would reject that
+      // request in the middle of the upload, which can look like a lost connection. The batch request below
+      // rejects such a value with a clear error.
       if (maySendAlone && 'set' in first && first.value.length <= LIMITS.valueBytesMax) {
         await sendFor(transactions, () => cluster.set(first.set, first.value, first.ttl, this.#options));
         return transactions[0]!.result.resolve([OK]);
@@ -243,11 +247,12 @@ export class TransactionGroup {
   }
 
   /**
-   * Evaluates the transactions on the primary if they may write and the primary accepts them. Otherwise the
-   * gateway evaluates them, and retries if another writer changes their keys. A retry may also include
-   * transactions that have since queued up for the same keys.
-   * @param isWholeGroup false if `transactions` may be only a part of this group. A retry then includes no
-   *   newer transactions, because they would run before the rest of the group.
+   * Runs transactions that need their keys' current values. If they may write, the gateway first asks the
+   * primary to run them. If they only read, or the primary declines, the gateway runs them itself, and
+   * retries when another writer changes their keys.
+   * @param isWholeGroup true if `transactions` holds all transactions of this `TransactionGroup`. Only then
+   *   may newly queued transactions on the same keys join a retry. Otherwise they would overtake the rest of
+   *   the group.
    */
   async #runOnView(transactions: PendingTransaction[], isWholeGroup: boolean): Promise<void> {
     if (transactions[0]!.mayWrite && (await this.#tryPrimary(transactions))) return;
@@ -272,11 +277,12 @@ function mayBeCausedByOneTransaction(error: unknown): boolean {
 }
 
 /**
- * Writes such as INCR are first sent as native store operations. Returns true if such a write has failed, and
- * should be retried through the Redis command evaluator, which can do more:
- * - It produces Redis's error messages for counters.
- * - It supports the lowest 64-bit integer, which the store's counters don't.
- * - It merges writes to the same key, so an oversized transaction may then fit into one request.
+ * As a fast path, the gateway translates simple writes such as INCR directly into store operations. Returns
+ * true if, after `error` on that path, it should retry with its full implementation of the Redis commands.
+ * That helps in three cases:
+ * - An increment is invalid. The retry produces Redis's exact error message.
+ * - A counter reaches -2^63, which Redis allows and the store's own counters don't.
+ * - A transaction is too large for one request. The retry merges writes to the same key, so it may then fit.
  */
 function maySucceedOnView({ transaction }: PendingTransaction, error: unknown): boolean {
   if (error instanceof SplitAndRetry) return transaction.isDivisible !== true;

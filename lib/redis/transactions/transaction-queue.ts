@@ -1,9 +1,11 @@
 /**
- * Schedules a gateway's transactions, and groups them into batches.
+ * Decides when a gateway's transactions run, and which of them share a request to the cluster.
  *
  * Transactions that write wait in per-key queues, so they neither overtake nor conflict with each other.
- * Those that have waited for the same keys share one read and one batch. Blind writes (which need no read)
- * and writes to a single collection are also batched across keys. Read-only transactions never wait.
+ * Read-only transactions never wait. To save requests, these transactions run together:
+ * - Those that have waited for the same keys, such as many INCRs of one counter.
+ * - Writes that need no read, such as plain SETs, even of different keys.
+ * - Transactions that each write only one collection, such as HSETs of different hashes.
  */
 import { assert } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
@@ -161,8 +163,9 @@ export class TransactionQueue {
   }
 
   /**
-   * Tries transactions on unrelated keys as one batch. After a conflict or a rejection, each runs separately,
-   * so that one busy key does not delay the others.
+   * Saves round trips by committing several transactions, which share no keys, in one request. If that fails,
+   * for example because another client has changed a key, each transaction is retried separately. That way,
+   * repeated conflicts on one key don't delay the other transactions.
    */
   async #runUnrelated(transactions: PendingTransaction[]): Promise<void> {
     const isDone = transactions.length > 1 && (await this.#groupOf(transactions).tryTogether());

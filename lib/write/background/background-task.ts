@@ -1,6 +1,7 @@
 /**
- * The base class of the primary's background tasks, such as expiry and eviction. A task loops: it plans a
- * pass, pauses, and runs the pass. An idle task has no timer, and a stopped task never restarts.
+ * The base class of the primary's background tasks, such as expiry and eviction. The subclass's `plan` says
+ * what to run next (a *pass*), and after what delay. After each pass, `plan` is asked again. If it has no
+ * work, the task sleeps until `wake` is called. A stopped task never restarts.
  */
 import type { Clock, Timer } from '../../env/time/clock.ts';
 import { setPauseTimer } from '../../env/time/ticks.ts';
@@ -42,7 +43,10 @@ export abstract class BackgroundTask {
     this.#timer?.cancel();
   }
 
-  /** Returns the next pass, or undefined if the task has nothing to do until it is woken. */
+  /**
+   * Returns what the task should run next, and after what delay. Returns undefined if there is no work. The
+   * task then stays idle until `wake` is called.
+   */
   protected abstract plan(): PlannedPass | undefined;
 
   protected get stopping(): AbortSignal {

@@ -171,8 +171,8 @@ export class EvictionPass {
 }
 
 /**
- * Returns true if keys that may not be evicted take so much of a prefix's size limit that the prefix is
- * allowed to exceed the limit (see `CROWDED_SHARE`).
+ * Returns true if keys that are exempt from eviction, such as locks, use most of a key prefix's size limit.
+ * Enforcing the limit would then evict nearly all other keys, so the prefix may exceed it.
  */
 export function isCrowded({ boundBytes }: EvictionBound, { sparedBytes }: SparedKeys): boolean {
   return sparedBytes > CROWDED_SHARE * boundBytes;

@@ -43,23 +43,22 @@ interface BoundState {
   isRunning: boolean;
   lastChange?: { readonly bytes: number; readonly atMs: number };
   /**
-   * Set after an unsuccessful eviction, to delay the next one. The evictor tries again at the time `untilMs`,
-   * or as soon as the keys under the prefix take more than `untilBytes`.
+   * Set if eviction has failed or could not free enough space, since an immediate retry would be futile. The
+   * evictor tries again at the time `untilMs`, or sooner if the key prefix grows beyond `untilBytes`.
    */
   pause?: { readonly untilMs: number; readonly untilBytes: number } | undefined;
 }
 
 const INTERVAL_MS = 100;
 /**
- * How far the keys under a prefix may exceed their size limit before the evictor notices, as a fraction of
- * the limit. The evictor reads their size from SQLite, which lags behind the log. If the writes that SQLite
- * still lacks could cause a larger excess, the evictor has SQLite apply them sooner.
+ * The evictor reads a key prefix's size from SQLite, which does not have the latest writes yet. So the prefix
+ * can exceed its size limit unnoticed. If the excess could be more than this fraction of the limit, the
+ * evictor makes SQLite apply writes sooner.
  */
 const LAG_SHARE = 0.1;
 /**
- * The measured size of a key prefix omits the latest writes, which have not reached SQLite yet. If the size
- * has not changed for this long, the evictor assumes that nobody is writing to the prefix, and so that the
- * size is up to date.
+ * If the total size of the keys under a prefix has not changed for this long, the evictor assumes that nobody
+ * is writing to them. Until then, it allows for recent writes that the measured size does not include yet.
  */
 const ACTIVE_MS = 5_000;
 const PAUSE_MS_MIN = 5_000;
@@ -169,9 +168,9 @@ export class Evictor extends BackgroundTask {
   }
 
   /**
-   * Keeps a key prefix from growing far beyond its size limit unnoticed. The evictor does not see the logged
-   * writes that still wait for SQLite (the backlog), which can be several times as large as a small limit. If
-   * they could take a prefix well over its limit, this method makes SQLite apply them sooner.
+   * Makes SQLite catch up with the log sooner if eviction could otherwise start too late. The measured size
+   * of a key prefix includes only the writes that SQLite has applied. So a large backlog of unapplied writes
+   * could take the prefix far over its size limit before the evictor notices.
    */
   #watchBacklog(): void {
     const { meters, table, clock, isWritable } = this.#options;

@@ -26,8 +26,8 @@ export interface ExpirerOptions {
   /** Returns whether this node accepts writes now. */
   readonly isWritable: () => boolean;
   /**
-   * Called about once a second, on both primaries and replicas, but not until some key has been given a TTL.
-   * The node uses it to save the offset between its own clock and the cluster's time.
+   * Lets the node regularly save the offset between its own clock and the cluster's clock, by which keys
+   * expire. Called about once a second, on replicas too. The calls begin when the first key gets a TTL.
    */
   readonly onSecond: () => void;
 }
@@ -35,8 +35,8 @@ export interface ExpirerOptions {
 const INTERVAL_MS = 1_000;
 const KEYS_PER_BATCH = 512;
 /**
- * One SQLite query fetches at most this many times `KEYS_PER_BATCH` expired keys. The query blocks the event
- * loop, and this limit keeps it to a few milliseconds.
+ * Expired keys are deleted in batches of `KEYS_PER_BATCH`. One SQLite query finds the keys for at most this
+ * many batches, so that it blocks the event loop for only a few milliseconds.
  */
 const BATCHES_PER_ROUND_MAX = 16;
 
@@ -52,8 +52,8 @@ export class Expirer extends BackgroundTask {
   }
 
   /**
-   * Schedules the next search for expired keys. No search is needed if no key has ever had a TTL. That is the
-   * case while the table's `writeLevel` is below the level that writes with a TTL require.
+   * Schedules the next search for expired keys, unless no key has ever had a TTL. The first write with a TTL
+   * raises the table's format version (`writeLevel`), so a lower version proves that there was none.
    */
   protected plan(): PlannedPass | undefined {
     if (this.#options.table.writeLevel < WRITE_KINDS.expiry.level) return undefined;

@@ -52,14 +52,17 @@ interface Pass {
   lastPauseMs: number;
 }
 
-/** The pages that a collection's root references as of `lsn`. */
+/** The pages that a large collection was using at log position `lsn`. */
 interface Tree extends WalkedTree {
   readonly lsn: number;
 }
 
 /**
- * The time between two garbage collections. After a writer has stored a page, it has at least this long to
- * make the collection reference the page. An unreferenced page is deleted within two intervals.
+ * The time between two searches for unused pages of large hashes, lists and other collections. An unused page
+ * is deleted within two intervals.
+ *
+ * A writer may upload a page first, and link it into its collection in a later request. It has at least this
+ * long to do so before the page is deleted as unused.
  */
 const INTERVAL_MS = 8_000;
 const KEYS_PER_LISTING = 1_024;
@@ -74,7 +77,8 @@ export class PageSweeper extends BackgroundTask {
   readonly #options: PageSweeperOptions;
   readonly #warning: LogOnce;
   /**
-   * The subscription to commits that tracks which collections have changed. It exists only on the primary.
+   * On the primary, the sweeper listens to commits, to learn which collections it must search for unused
+   * pages. `roots` records those collections, and `stop` removes the listener. Undefined on a replica.
    */
   #following: { readonly roots: PagedRoots; readonly stop: () => void } | undefined;
   /**
@@ -151,9 +155,9 @@ export class PageSweeper extends BackgroundTask {
   }
 
   /**
-   * Finds the stored pages that a collection no longer references, and queues them for deletion. Recently
-   * written pages are kept, because a client may be about to reference them. If any page is unreferenced, the
-   * next garbage collection inspects this collection again.
+   * Finds the stored pages that a collection does not use, and queues them for deletion. Recently written
+   * pages are left for a later garbage collection, because they may belong to a write that has yet to commit.
+   * The collection is inspected again each time, until no unused page is found.
    */
   async #inspect(pass: Pass, root: string): Promise<void> {
     const { table } = this.#options;
@@ -173,9 +177,9 @@ export class PageSweeper extends BackgroundTask {
         if (rootKey !== root && rootKey !== tree?.rootKey) pass.roots.suspect(rootKey, listing.lsn);
         if (rootKey !== tree?.rootKey) tree = this.#treeOf(rootKey);
         if (!tree.isComplete || tree.keys.has(key)) continue;
-        // Don't delete a page that was written after `tree` or `listing` was read: the collection may use it
-        // by now. If the page is unused after all, a later sweep finds it, because every write that may leave
-        // unused pages schedules a sweep of its collection.
+        // The page seems unused. But if it was written after this sweep read the collection (`tree`) or
+        // listed its pages (`listing`), it may be in use by now, so keep it. This leaks nothing: a write that
+        // may leave unused pages schedules another sweep.
         if (lsn! > tree.lsn || table.hasChanged(key, listing.lsn)) continue;
         hasOrphan = true;
         if (lsn! <= pass.throughLsn) pass.orphans.set(key, lsn!);
@@ -183,9 +187,9 @@ export class PageSweeper extends BackgroundTask {
       }
       await this.#pause(pass);
       if (listing.isLast) {
-        // Unused pages are normally collected, and deleted later in one batch. But deleting a page requires
-        // checking again which pages its collection uses, which is slow for a large collection. So delete its
-        // unused pages now, while `tree` still has that information.
+        // If the collection is large, delete its unused pages now, instead of batching them with those of
+        // other collections. Each delete is checked against the list of pages in use. `tree` has that list
+        // now, and building it again later would be slow.
         if (tree !== undefined && tree.keys.size > PAGES_PER_BATCH) await this.#deleteOrphans(pass, tree);
         const hasPages = first.entries.length > 0 || hasIndex(table.storedRow(root)?.value);
         if (!hasOrphan) pass.roots.clear(root, first.lsn, hasPages);

@@ -20,10 +20,10 @@ export class PagedRoots {
   /** The collections that may have unreferenced pages, each with the LSN of its last change. */
   readonly #suspects = new Map<string, number>();
   /**
-   * If set, writes up to this LSN may have left unused pages in collections that `#suspects` does not list.
-   * Either the writes happened before this object existed, or it was already tracking `ROOTS_MAX`
-   * collections. Garbage collection must then scan the store to find those collections. The field is cleared
-   * when a scan starts after the store has applied this LSN.
+   * The LSN of the last write that this object could not track. It misses the writes from before it was
+   * created, and those to further collections once it tracks `ROOTS_MAX`. Such writes may have left unused
+   * pages, which garbage collection can find only by scanning the store. Undefined once a scan that covers
+   * these writes has started.
    */
   #missedLsn: number | undefined;
 
@@ -36,9 +36,9 @@ export class PagedRoots {
   }
 
   /**
-   * Returns true if garbage collection must scan the whole store for unused pages, because the in-memory list
-   * of collections to check (`suspects`) may be incomplete. This method assumes that the caller then does the
-   * scan, and may not ask for it again.
+   * Garbage collection normally looks for unused pages only in the collections listed in `suspects`. Returns
+   * true if that list may be incomplete. The caller must then scan the whole store, because this call already
+   * counts the scan as done.
    * @param lsn the LSN of the last write that the scan will see.
    */
   takeScan(lsn: number): boolean {
@@ -74,8 +74,9 @@ export class PagedRoots {
   }
 
   /**
-   * Notes that garbage collection found a collection free of unreferenced pages as of `lsn`, so that it needs
-   * no further inspection. Does nothing if a change after `lsn` may have left new unreferenced pages.
+   * Takes the collection at the key `root` off the list that garbage collection must search for unused pages.
+   * Call this when a search at the log position `lsn` has found none. The collection stays on the list if a
+   * later write has put it there again (see `suspect`).
    */
   clear(root: string, lsn: number, hasPages: boolean): void {
     if ((this.#suspects.get(root) ?? 0) > lsn) return;

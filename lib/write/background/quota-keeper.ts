@@ -26,15 +26,18 @@ export interface QuotaKeeperOptions {
 }
 
 /**
- * A storage quota, with this node's counts of the writes that it has rejected or allowed beyond the quota.
+ * A storage quota, with this node's counters for it: how many writes it has rejected, and how many bytes it
+ * has accepted although the quota was full.
  */
 interface QuotaState extends Quota {
   refusals: number;
   nextWarningMs: number;
   period: Period;
   /**
-   * Job-queue workers may exceed the quota by a margin. Once half of the margin is used, this counts the
-   * bytes that their small writes, such as heartbeats, add. It is reset when usage falls below that half.
+   * Job-queue workers get extra space beyond a full quota, so that they can drain their queues. Their small
+   * writes, such as heartbeats, must not use it all up. So once half of that space is used, such writes may
+   * add only `OVERDRAFT_BYTES_MAX` more. This field counts those bytes. It is reset when usage falls below
+   * the half again.
    */
   overdraftBytes: number;
   readonly dequeuedJobs: DequeuedJobs;
@@ -61,9 +64,9 @@ const WARNING_INTERVAL_MS = 60_000;
 const AHEAD_BYTES_PER_PERIOD = 128 * MIB;
 const PERIOD_MS = 20_000;
 /**
- * Once this fraction of a storage quota is used, the primary starts to count the jobs that workers dequeue.
- * It needs the count later, when space is so short that workers may enqueue only one job for each dequeued
- * job (see `SPARE_EXCESS_SHARE`).
+ * When a storage quota is far exceeded, workers may enqueue only as many jobs as they have dequeued (see
+ * `SPARE_EXCESS_SHARE`). To have that number ready, the primary starts to count dequeued jobs once this
+ * fraction of the quota is used.
  */
 const TIGHT_SHARE = 0.8;
 const PUSH_SHARE = 0.9;
@@ -80,15 +83,17 @@ const DEQUEUE_EXCESS_BYTES_MIN = 64 * MIB;
  */
 const SPARE_EXCESS_SHARE = 0.5;
 /**
- * A client that is configured as a worker may exceed a storage quota with any kind of write, until this
- * fraction of the workers' extra space is used. The rest is kept for writes that dequeue jobs, because
+ * Job-queue workers may exceed a storage quota by a margin. A client that is configured as a worker may use
+ * this fraction of the margin for any kind of write. The rest is kept for writes that dequeue jobs, because
  * finishing jobs frees space.
  */
 const DECLARED_EXCESS_SHARE = 0.75;
 /**
- * Moving many scheduled jobs at once can briefly push usage far above a quota, because the jobs' old copies
- * count until they are garbage-collected. Queue workers' heartbeats and other small writes must still
- * succeed. They may add this many bytes in total during such a spike (while `hasSpareRoom` is false).
+ * Even when usage is far above a quota (`hasSpareRoom` is false), job queue workers must be able to make
+ * small writes, such as heartbeats. Those writes may then add this many bytes in total.
+ *
+ * Usage can briefly get that high when many scheduled jobs move to a queue at once. Their old copies count
+ * towards the quota until they are garbage-collected.
  */
 const OVERDRAFT_BYTES_MAX = 4 * MIB;
 
@@ -186,9 +191,12 @@ export class QuotaKeeper {
       if (isDequeue(flow) || storesTakenJob()) return 'dequeue';
       return isBookkeeping(change) ? 'bookkeeping' : undefined;
     }
-    // The quota is nearly or completely used up, so pushes are rejected, while pops may exceed the quota. But
-    // a merged request may hold one client's RPOP and another's LPUSH or SET, which must not benefit from the
-    // pop. So a merged request must pop more elements than it pushes, and gets no extra space.
+    // The quota is nearly or completely used up. New jobs are rejected, but a request that dequeues a job may
+    // exceed the quota.
+    //
+    // A request that combines several transactions (`isMerged`) may not exceed it. Otherwise one client's
+    // RPOP would let another client's SET through. Such a request is also rejected unless it pops more
+    // elements than it pushes.
     if (isMerged) {
       if (flow.listGain < 0) return undefined;
     } else {

@@ -1,6 +1,7 @@
 /**
- * The primary's state for one caching gateway: the keys that the gateway caches, its lease, and the grants
- * and invalidations to send in the next poll response.
+ * What the primary knows about one gateway's cache: which keys are in it, and until when the gateway may
+ * serve reads from it. The primary also collects here what it has yet to tell the gateway: which further keys
+ * it may cache, and which keys it must drop.
  */
 import type { Clock } from '../../env/time/clock.ts';
 import {
@@ -22,14 +23,15 @@ const PENALTY_MS = 10_000;
 const FREE_WAIT_MS = 50;
 const DEBT_MS_MAX = 250;
 /**
- * A single write adds at most this much to the total time for which a gateway has delayed writes. One long
- * delay may be due to a stall of the primary itself, so it must not suffice to bar the gateway from caching.
+ * A gateway is barred from caching if writes have waited too long in total for it to drop cached keys
+ * (`DEBT_MS_MAX`). One wait adds at most this much to the total. A single long wait thus can't bar the
+ * gateway, since the cause may be a stall of the primary itself.
  */
 const CHARGE_MS_MAX = 150;
 /**
- * A gateway is barred from caching if its cache has delayed writes for too long in total. But a cache also
- * saves time, so each cache hit reduces that total by this much: about the time that a node would have spent
- * on the read.
+ * A write must wait until gateways have dropped its key from their caches. The primary adds up these delays
+ * for each gateway, and temporarily bars the gateway from caching if the total gets too high. Each cache hit
+ * subtracts this much from the total, because the hit saves a node about this much work.
  */
 const REPAID_MS_PER_HIT = 0.01;
 /**
@@ -37,7 +39,11 @@ const REPAID_MS_PER_HIT = 0.01;
  * share of the elapsed time (10 ms per second). It does not shrink while the gateway is barred from caching.
  */
 const REPAID_TIME_SHARE = 0.01;
-/** A gateway that has not polled for this long, which is longer than a lease, is idle or dead. */
+/**
+ * A gateway that uses its cache keeps asking the primary for invalidations. After this long without such a
+ * request, the primary may forget which keys the gateway has cached. This must be longer than the gateway's
+ * permission to cache (its lease) lasts.
+ */
 const SILENT_MS = 2_000;
 
 /**
@@ -51,11 +57,12 @@ export type Offence = 'lease-ran-out' | 'slow';
 export class Account {
   readonly name: string;
   /**
-   * Lets the primary detect that this gateway must empty its cache. The id names the epoch (the primary's
-   * term) and the latest correction of the cluster's clock, as of the gateway's last accepted poll. If either
-   * has changed since then, the cached values or their expiry times may be wrong.
+   * A gateway must empty its cache after a failover or a correction of the cluster's clock, because cached
+   * values or expiry times may then be wrong. The primary has an id that changes with each such event. This
+   * field holds the id from when the primary last accepted a cache request from this gateway.
    *
-   * The primary can also force the gateway to empty its cache, by setting this field to undefined.
+   * If the two ids differ, the primary tells the gateway to empty its cache. Set this field to undefined to
+   * force that.
    */
   basisId: string | undefined;
   lastNumber = 0;
@@ -76,25 +83,26 @@ export class Account {
    */
   readonly #accepted = new Set<string>();
   /**
-   * For each key that the gateway may have cached, the time until which it may answer reads from that copy.
-   *
-   * The time is Infinity until the key is written. It then becomes the expiry of the gateway's lease (its
-   * time-limited permission to use its cache). Renewing the lease does not change that time, because the
-   * response that renews it also tells the gateway to drop the key.
+   * For each key that the gateway may have cached, the time until which it may answer reads from that copy:
+   * - Infinity, if no write of the key has arrived.
+   * - Otherwise, the time at which the gateway's permission to use its cache (its lease) was due to expire
+   *   when the write arrived. A later renewal doesn't count, because it also tells the gateway to drop the
+   *   key.
    */
   readonly #leasedKeys = new Map<string, number>();
   readonly #unsentInvalidations = new Set<string>();
   #sentInvalidations: readonly string[] = [];
   /**
-   * A write of a cached key waits until this gateway confirms that it has dropped the key. These two fields
-   * hold the earliest start and the earliest deadline of such waits. Each poll from the gateway resets both
-   * to Infinity.
+   * A write of a cached key waits until the gateway confirms that it has dropped the key. To detect a slow
+   * gateway, this field records when the first such wait began, and `#awaitedUntilMs` records the earliest
+   * deadline. Both are reset to Infinity whenever the gateway asks for further invalidations.
    */
   #awaitedSinceMs = Infinity;
   #awaitedUntilMs = Infinity;
   /**
-   * The total time by which this gateway's late confirmations have delayed writes. It is gradually forgiven.
-   * At `DEBT_MS_MAX`, the primary stops the gateway from caching for a while.
+   * A write of a cached key waits until the gateway has dropped its copy. This field adds up how long this
+   * gateway has kept writes waiting beyond the normal delay. The sum shrinks over time and with cache hits.
+   * If it reaches `DEBT_MS_MAX`, the gateway may cache nothing for a while.
    */
   #debtMs = 0;
   #penaltyEndsMs = -Infinity;
@@ -122,11 +130,12 @@ export class Account {
   }
 
   /**
-   * Processes a gateway's poll. The poll confirms that the gateway has dropped the keys that the previous
-   * response invalidated. It also lists the keys that the gateway has evicted.
+   * Handles a gateway's request for more cache invalidations (a poll). Each poll confirms that the gateway
+   * has applied the previous invalidations. It also lists the keys that the gateway has evicted by itself.
    *
-   * Writes wait for these confirmations, so the primary bars a slow gateway from caching for a while.
-   * @returns the reason if the primary bars the gateway now, and otherwise undefined.
+   * A write of a cached key must wait for that confirmation. So if a gateway confirms too slowly, the primary
+   * forbids it to cache for a while.
+   * @returns the reason for such a ban if one starts now, and otherwise undefined.
    */
   notePoll({ number, basisId, wantsLease, returns, hits }: CacheLeasePoll): Offence | undefined {
     const offence = this.#settleWait(hits);
@@ -205,7 +214,10 @@ export class Account {
     });
   }
 
-  /** Wakes the gateway's long poll, if it is waiting in `untilNews`. */
+  /**
+   * Ends the wait in `untilNews`, if there is one, so that the primary answers the gateway's open request
+   * now.
+   */
   wake(): void {
     this.#wake?.();
     this.#wake = undefined;
@@ -229,10 +241,11 @@ export class Account {
   }
 
   /**
-   * Updates the total time for which writes have waited for this gateway to drop cached keys. A slow response
-   * raises the total. Cache hits and the passing of time lower it.
-   * @returns a reason to bar the gateway from caching for a while, if there is one: the total has reached its
-   *   limit, or a write had to wait until the gateway's lease expired.
+   * Decides whether this gateway's cache delays writes too much. A write to a cached key waits until the
+   * gateway has dropped the key, and long waits add up in `#debtMs`. That total shrinks over time. It also
+   * shrinks with each cache hit, so that a useful cache may cause more delay.
+   * @returns a reason to bar the gateway from caching for a while: `slow` if the total has reached its limit,
+   *   or `lease-ran-out` if a write had to wait until the gateway's permission to cache expired.
    */
   #settleWait(hits: number): Offence | undefined {
     const nowMs = this.#clock.monotonicMs();

@@ -30,9 +30,9 @@ export interface CacheLeaseTerms {
   /** Returns true while this node is the primary, and is not about to hand over or stop. */
   isPrimary(): boolean;
   /**
-   * Returns true if a failover can't make the gateways' caches stale. That holds if any new primary would
-   * delay its writes until the cache leases granted by this node have expired. It also holds in a cluster of
-   * one node.
+   * Returns true if a failover can't make the gateways' caches stale. This node allows gateways to cache keys
+   * for a limited time (a lease). A failover is safe if every node that could take over would wait for those
+   * leases to expire before it writes. Always true in a cluster of one node.
    */
   isOutwaited(): boolean;
   /**
@@ -43,7 +43,8 @@ export interface CacheLeaseTerms {
   /** Returns the highest LSN that all in-sync nodes have applied. */
   minAppliedLsn(): number;
   /**
-   * Returns true if the data directory has the flag that says that this node may have granted cache leases.
+   * Returns true if a flag on disk says that this node may have allowed gateways to cache keys. After a
+   * restart, the node no longer knows which keys, so it must wait for those permissions (leases) to expire.
    */
   hasMark(): boolean;
   /**
@@ -76,7 +77,10 @@ export const HONOURED_LEASE_MS = 1.01 * CACHE_LEASE_MS;
  * lease is renewed before it expires.
  */
 const POLL_MS = CACHE_LEASE_MS / 3;
-/** The primary forgets the cached keys of a gateway that has not polled for this long. */
+/**
+ * A gateway that caches keys regularly asks the primary for invalidations. If it has not asked for this long,
+ * the primary forgets which keys it caches.
+ */
 const IDLE_MS_MAX = 600_000;
 const GATEWAYS_MAX = 256;
 /**
@@ -95,11 +99,14 @@ export class CacheLeaseGranter {
   readonly gate: InvalidationGate;
   readonly #options: CacheLeaseGranterOptions;
   readonly #accounts = new Map<string, Account>();
-  /** Fires when a gateway's poll arrives. */
+  /**
+   * Fires when a gateway asks for its next invalidations. That request also confirms the earlier ones, so it
+   * wakes `endLeases`, which waits for all gateways to drop their cached keys.
+   */
   readonly #polls = new Broadcast();
   /**
-   * After a restart, all keys count as cached until this time, because the previous process may have granted
-   * leases that this process does not know.
+   * After a restart, the primary no longer knows which keys it has allowed gateways to cache. So it assumes
+   * that every key is cached until this time, when all permissions from before the restart have expired.
    */
   #presumedUntilMs: number | undefined;
 
@@ -153,11 +160,12 @@ export class CacheLeaseGranter {
     account.basisId = basisId;
     metrics.nearCacheHits.increment(poll.hits);
     this.#takeOffers(account, poll.offers);
-    // A long poll normally waits until the primary has news for the gateway. Answer at once in two cases:
-    // - The gateway has just been barred from caching for being slow. The response makes it give up its
-    //   lease, so that writes stop waiting for it.
-    // - The gateway is shrinking its cache: it reports the maximum number of evicted keys for one poll, and
-    //   asks to cache no new ones. It probably needs another poll to report the rest.
+    // The primary normally keeps the gateway's request open until it has something to report, such as an
+    // invalidated key (long polling). Answer at once in two cases:
+    // - The gateway has just been barred from caching, because it confirms invalidations too slowly. Writes
+    //   keep waiting for it until it learns that.
+    // - The gateway is shrinking its cache: the request lists as many evicted keys as fit, and no new keys.
+    //   The gateway probably has more evicted keys to report in its next request.
     const isUrgent =
       offence === 'slow' || (poll.returns.length === POLL_KEYS_MAX && poll.offers.length === 0);
     return await this.#answer(account, poll, isUrgent);
@@ -203,8 +211,8 @@ export class CacheLeaseGranter {
   }
 
   /**
-   * Registers a new caching gateway. If too many are registered, the new gateway replaces one that has no
-   * lease. Returns undefined if none can be replaced.
+   * Registers a gateway that wants to cache keys. If `GATEWAYS_MAX` are already registered, it replaces one
+   * that currently has no permission to use its cache (no lease). Returns undefined if they all have a lease.
    */
   #open(poll: CacheLeasePoll): Account | undefined {
     if (this.#accounts.size >= GATEWAYS_MAX) {
@@ -236,9 +244,9 @@ export class CacheLeaseGranter {
         account.wasFull = true;
         logger.warn("a gateway's near cache has filled its share of the memory", { gateway: account.name });
       }
-      // The primary has `shareBytes` of memory for tracking this gateway's cached keys. The newly requested
-      // keys are already counted in `account.bytes`. Each rejected key lowers that total, so later keys in
-      // this loop may fit.
+      // Reject keys while tracking them would take more of the primary's memory than this gateway may use
+      // (`shareBytes`). At first, `account.bytes` includes all the keys that the gateway has asked to cache.
+      // It shrinks with each rejected key, until the remaining keys fit.
       for (const offer of offers) {
         account.decide(offer, account.bytes <= shareBytes && this.#isCurrent(offer));
       }

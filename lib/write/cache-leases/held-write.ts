@@ -39,7 +39,10 @@ export function bytesOf(write: CommitRequest): number {
   );
 }
 
-/** Returns a write that shares no memory with the buffer of its connection, which the next request overwrites. */
+/**
+ * A parsed write may point into its connection's input buffer, which the next request overwrites. Returns the
+ * write with its own copy of those bytes, so that it can be kept for later.
+ */
 export function detached(write: CommitRequest): CommitRequest {
   if (write.kind === 'puts') {
     return { ...write, puts: { ...write.puts, payload: Buffer.from(write.puts.payload) } };

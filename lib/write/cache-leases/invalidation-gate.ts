@@ -32,9 +32,9 @@ export interface InvalidationGateOptions {
   readonly metrics: Pick<Metrics, 'recallWaits'>;
   readonly groupCommit: Pick<GroupCommit, 'execute' | 'whenFlushed' | 'queueOperations'>;
   /**
-   * Returns the limit on the total size of the writes that wait here, for example for a cache invalidation.
-   * Further writes that would have to wait fail with `overloaded`. The write queue uses the same limit, but
-   * counts its bytes separately.
+   * Returns how many bytes of writes may wait to enter the write queue, for example until gateways have
+   * dropped their keys from their caches. Beyond that, a write fails with `overloaded` instead of waiting.
+   * Writes that are already in the queue don't count.
    */
   readonly queueBytesMax: () => number;
   /**
@@ -56,8 +56,8 @@ export interface WriteBarrier {
    */
   readonly ready: Promise<void>;
   /**
-   * Removes the write barrier. If `write` is given, it goes ahead of the writes that waited behind the
-   * barrier. Only the first call has an effect.
+   * Lets the writes that this barrier has held back continue. Only the first call has an effect.
+   * @param write the caller's own write, which is queued ahead of them.
    */
   end(write?: CommitRequest): void;
 }
@@ -69,9 +69,9 @@ interface HeldWrite {
    */
   write: CommitRequest | undefined;
   /**
-   * Set only if this entry blocks `keys` for a write that has yet to be computed (see `addBarrier`). Called
-   * once, when the keys are ready for that write: no gateway caches them, no other transaction has locked
-   * them, and no earlier write is waiting for them.
+   * A caller of `addBarrier` blocks other writes of `keys`, so that it can read the keys and then compute its
+   * own write. Only such entries have this callback. It is called once, when the keys are no longer cached by
+   * a gateway, locked by another transaction, or awaited by an earlier write.
    */
   onFree?: (() => void) | undefined;
   readonly ownLocks: KeyLocks | undefined;
@@ -88,8 +88,8 @@ interface PastWait extends InvalidationWait, Pick<HeldWrite, 'sinceMs'> {
 
 const PAST_WAITS_MAX = 256;
 /**
- * A waiting write records the name of the gateway that must first drop the key from its cache. It records
- * this value instead if it waits for no gateway, but for another request that has locked the key.
+ * The `gatewayName` of a write that waits only because another request has locked its key, and not because a
+ * gateway must first drop the key from its cache.
  */
 const NO_GATEWAY = '';
 
@@ -102,7 +102,10 @@ export class InvalidationGate {
   readonly #locks = new Set<KeyLocks>();
   #timer: Timer | undefined;
   #timerDueMs = Infinity;
-  /** The pending `whenFlushed` calls. Each waits for the writes that were submitted up to its `sinceMs`. */
+  /**
+   * The callbacks passed to `whenFlushed`, each with the time of that call (`sinceMs`). A callback stays here
+   * until all writes that had arrived by that time have entered the write queue.
+   */
   #flushWaiters: { readonly sinceMs: number; readonly callback: () => void }[] = [];
   readonly #pastWaits: PastWait[] = [];
 
@@ -189,9 +192,11 @@ export class InvalidationGate {
   }
 
   /**
-   * Moves each waiting write to the write queue, unless one of its keys is still cached by a gateway or
-   * blocked by another request. A gateway may have asked to cache one of those keys during the wait, so this
-   * method invalidates the keys again.
+   * A write must wait while a gateway caches one of its keys, or while another request blocks one. This
+   * method checks all waiting writes, and queues for commit those that no longer have to wait.
+   *
+   * The check also invalidates each write's keys again, because a gateway may have asked to cache one of them
+   * during the wait.
    */
   review(): void {
     if (this.holdsWrites) this.#reviewAll();
@@ -229,11 +234,12 @@ export class InvalidationGate {
   }
 
   /**
-   * Asks the gateways to drop these keys from their caches. Returns why a write of the keys must wait:
-   * - A gateway's name: that gateway has yet to confirm that it has dropped a key. The key belongs to this
-   *   write, or to an earlier write that this one must follow.
-   * - `NO_GATEWAY`: another request has locked one of the keys, or is still computing its new value.
-   * - undefined: the write need not wait.
+   * Asks the gateways to drop these keys from their caches. Returns what a write of the keys must wait for:
+   * - A gateway's name, if that gateway has yet to confirm that it has dropped a key.
+   * - `NO_GATEWAY`, if another request has locked one of the keys, or is still computing its new value.
+   * - undefined, if the write need not wait.
+   *
+   * A write that only waits behind an earlier write of the same key inherits its reason for waiting.
    */
   #obstacleOf(keys: readonly string[], ownLocks: KeyLocks | undefined): string | undefined {
     const open = this.#options.invalidate(keys);

@@ -2,14 +2,15 @@
 import type { Account } from './account.ts';
 
 /**
- * All gateways together may exceed the memory budget by this factor, so that a new gateway need not wait
- * until the others have shrunk their caches.
+ * The primary has a memory budget for tracking which keys the gateways cache. It may use up to this multiple
+ * of the budget, so that a new gateway can start caching before the others have shrunk their caches.
  */
 const OVERDRAFT = 1.25;
 
 /**
- * Returns the ids of the gateways to forget in order to meet the memory budget. Only gateways that have
- * stopped polling qualify, beginning with the least recently seen.
+ * The primary remembers which keys each gateway caches. If that takes more memory than `roomBytes`, this
+ * function chooses the gateways to forget. It chooses only gateways that have stopped contacting the primary,
+ * beginning with the least recently seen.
  */
 export function idsToClose(accounts: ReadonlyMap<string, Account>, roomBytes: number): readonly string[] {
   let excessBytes = bytesOf([...accounts.values()]) - roomBytes;
@@ -36,8 +37,8 @@ export function shareOf(account: Account, accounts: readonly Account[], roomByte
     leftBytes -= bytes;
     sharerCount -= 1;
   }
-  // A gateway of release 0.31 keeps its cached keys even if its share of the memory budget shrinks. To bound
-  // the total anyway, grant a gateway at most what it uses now, plus what no gateway is using.
+  // Other gateways may be using more than their fair share: those of release 0.31 don't evict keys when their
+  // share shrinks. To keep the total bounded, let this gateway grow only by the memory that is still free.
   const freeBytes = OVERDRAFT * roomBytes - bytesOf(accounts);
   return Math.floor(Math.min(leftBytes / sharerCount, account.bytes + freeBytes));
 }

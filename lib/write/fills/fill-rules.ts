@@ -33,8 +33,8 @@ export class FillRules {
   }
 
   /**
-   * Call this with the size limits that the option `evict` sets for key prefixes. Writes under a prefix may
-   * be asynchronous only if its limit has the flag `,async`.
+   * Sets the key prefixes under which a write may be acknowledged before it is on disk. Pass all entries of
+   * the option `evict`. Only those with the flag `,async` allow such writes.
    */
   apply(bounds: readonly EvictionBound[]): void {
     this.#bounds = bounds.filter(({ isAsync }) => isAsync === true);
@@ -45,9 +45,10 @@ export class FillRules {
   }
 
   /**
-   * Under some key prefixes, the primary may acknowledge a write before reads can see it. Returns those of a
-   * read's keys that lie under such a prefix, or undefined if there are none. A read of a whole prefix is
-   * returned unchanged if it overlaps such a prefix.
+   * Under key prefixes that are used as a cache, the primary may acknowledge a write before reads can see it.
+   * Returns the keys for which `read` could miss such a write, or undefined if there are none:
+   * - For a list of keys, these are the keys under a cache prefix.
+   * - For a prefix scan that overlaps a cache prefix, the result is `read` itself.
    */
   covered(read: ReadKeys): ReadKeys | undefined {
     if ('keys' in read) {
@@ -59,10 +60,11 @@ export class FillRules {
   }
 
   /**
-   * A write that only creates evictable keys may be acknowledged before it is on disk. This method returns
-   * undefined if the operations rule that out, for example because one is a delete. Otherwise it returns an
-   * object whose `isAllowed()` makes the final decision. The write queue calls that later, because another
-   * client may create one of the keys in the meantime.
+   * A write that only creates new cache entries (evictable keys) may be acknowledged before it is on disk.
+   * Whether a write qualifies is decided in two steps:
+   * - This method checks the operations. It returns undefined if one does not qualify, such as a delete.
+   * - The write queue later calls `isAllowed()` on the result, which checks, among other things, that the
+   *   keys don't exist. Checking that now would be too early, because another client could still create them.
    */
   fillOf(operations: readonly ConditionalOperation[], request: AliasedRequest | undefined): Fill | undefined {
     const isPlain = ({ operation, condition }: ConditionalOperation): boolean =>
@@ -75,9 +77,10 @@ export class FillRules {
   }
 
   /**
-   * Returns true if the operation puts an evictable cache entry. Lists and streams don't qualify, because
-   * they may hold jobs. Neither do the parts (root and pages) of a large collection, because their validation
-   * in `PageKeeper` could reject a write that has already been acknowledged.
+   * Returns true if the operation stores an evictable cache entry. Only such a write may be acknowledged
+   * before it is committed. These values never qualify:
+   * - Lists and streams, because they may hold jobs.
+   * - The rows of a large collection, because `PageKeeper` could still reject them at the commit.
    */
   #putsEvictable(operation: RequestedOperation): boolean {
     if (operation.kind !== 'put' && operation.kind !== 'timed-put') return false;
@@ -102,9 +105,11 @@ export class FillRules {
   }
 
   /**
-   * Returns true if the key does not exist. A deleted key counts only once the delete is as durable as the
-   * default ack level requires. Before that, a failover could undo the delete, and clients would read the old
-   * value instead of getting a cache miss.
+   * Returns true if the key does not exist, and no failover is expected to bring it back. So after a DEL, it
+   * returns false until the delete has reached the nodes that the default ack level requires.
+   *
+   * Only a SET of such a key may be acknowledged before it is on disk. If that SET is lost, clients get a
+   * cache miss, and not an outdated value.
    */
   #isAbsent(key: string): boolean {
     const { table, ackPolicy, settings } = this.#options;

@@ -1,9 +1,9 @@
 /** Tracks the keys of asynchronous cache writes that are acknowledged, but not yet visible to reads. */
 
 /**
- * A read must not overlook a key whose write is acknowledged but not yet visible. This type says which keys a
- * read may have overlooked: the `keys` that a lookup did not find, or any key under the `prefix` of a
- * listing.
+ * The primary acknowledges some writes before reads can see them, so a read may wrongly find a key missing.
+ * These are the keys to check for such writes: the `keys` that a lookup did not find, or all keys under the
+ * `prefix` that was listed.
  */
 export type ReadKeys = { readonly keys: readonly string[] } | { readonly prefix: string };
 
@@ -27,8 +27,9 @@ export class UnshownFills<Entry> {
   }
 
   /**
-   * Forgets the writes that are no longer in `queue`, on the assumption that reads can see them by now. Don't
-   * call this during a disk sync: the writes being synced have left the queue, but reads can't see them yet.
+   * Stops tracking the writes that have left the write queue, because they are now committed and visible to
+   * reads. Don't call this during a disk sync: the writes being synced have already left the queue, but are
+   * not visible yet.
    */
   keepOnly(queue: readonly Entry[]): void {
     if (this.#entries.size === 0) return;

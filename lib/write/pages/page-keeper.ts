@@ -14,8 +14,9 @@ export interface PageHold extends Disposable {
 }
 
 /**
- * Gateways of release 0.31 write a temporary key that looks like a page with this id, but holds no part of
- * the collection. That key is exempt from the checks on a page's content and TTL.
+ * A page id that is exempt from validation. Normally, a page of a large collection must have intact content
+ * and no TTL. But gateways of release 0.31 use this id for a temporary key that is not a real page, and the
+ * primary must accept that write.
  */
 const MARKER_ID = '0'.repeat(PAGE_ID_LENGTH);
 
@@ -23,10 +24,11 @@ export class PageKeeper {
   readonly #holds = new Set<PageHold>();
 
   /**
-   * Protects a collection's pages from deletion, whether by garbage collection or by another client's update.
-   * A writer may store pages before the key that references them, so the pages look unused for a while. The
-   * writer adds that key to `roots` in the returned handle, and disposes of the handle once it has written
-   * the key.
+   * Protects the pages of large collections from deletion. A writer needs this if it stores pages first, and
+   * the collection's key that references them later. In between, the pages look unused.
+   *
+   * To protect a collection, add its key to `roots` in the returned handle. Dispose of the handle once that
+   * key has been written.
    */
   hold(): PageHold {
     const hold = { roots: new Set<string>(), [Symbol.dispose]: () => void this.#holds.delete(hold) };
@@ -55,9 +57,9 @@ export class PageKeeper {
   }
 
   /**
-   * A writer can protect a collection's pages from deletion by calling `hold`. Returns true if the operation
-   * would delete such a page, and must therefore be skipped. If the page turns out to be unused, garbage
-   * collection (`PageSweeper`) deletes it later.
+   * Returns true if the operation deletes a page of a collection that a writer has protected with `hold`. The
+   * delete must then be skipped, because that writer may need the page. Skipping leaks no space:
+   * `PageSweeper` deletes unused pages later.
    */
   #isHeld({ kind, key }: DataOperation, change: PagedChange): boolean {
     if (this.#holds.size === 0 || kind !== 'delete' || !isPageKey(key)) return false;

@@ -1,7 +1,7 @@
 /**
- * Compares the data before and after one write request, so that the primary can check the request before
- * committing it. For a large collection, which is stored as a tree of pages, this includes the pages that it
- * gains and loses. Finding those needs a walk of the tree, so it is done on first use, and then cached.
+ * Works out what a write request would change, so that the primary can validate the request before committing
+ * it. This includes which pages it adds to or removes from a large collection, which is stored as a tree of
+ * pages. Comparing the old and new trees is costly, so it is done only on demand, and the result is cached.
  */
 import type { DataOperation } from '../../protocol/operation.ts';
 import {
@@ -19,9 +19,9 @@ export interface Growth {
   /** How many more bytes the keys and values take after the request than before, or 0 if they take no more. */
   readonly addedBytes: number;
   /**
-   * A large collection is stored in pages, which may be uploaded before the request that makes them part of
-   * the collection. This is the size of such pages in this request. They count towards the later request's
-   * `addedBytes`, not this one's.
+   * The size of the pages that this request uploads in advance. A large write to a collection may first
+   * upload its pages, and then attach them to the collection in a final request. Only that final request
+   * counts them in `addedBytes`.
    */
   readonly aheadBytes: number;
 }
@@ -147,9 +147,11 @@ export class PagedChange {
   }
 
   /**
-   * Returns how many bytes of data the request adds, for checks against storage limits. A large collection is
-   * stored in pages, which may be written before the collection uses them, and deleted long afterwards. A
-   * page's bytes are added for the request that starts using it, and subtracted for the one that stops.
+   * Returns how many bytes of data the request adds, for checks against storage limits.
+   *
+   * A page of a large collection counts as data only while the collection references it. So a request that
+   * removes the reference frees the page's bytes at once, even if the page is deleted much later. Pages that
+   * are uploaded for a later request to reference are reported separately, as `aheadBytes`.
    */
   growth(): Growth {
     return (this.#growth ??= this.#weigh());
@@ -172,8 +174,8 @@ export class PagedChange {
       if (kind === 'delete' || this.treeOf(rootKey).added.keys.has(key)) continue;
       aheadBytes += ownBytes;
     }
-    // Pages that the request removes from collections free space, so subtract their sizes from the bytes that
-    // it adds. The result is never reported as less than 0, so stop there to avoid reading further pages.
+    // Subtract the sizes of the pages that the request removes, to get its net growth. Negative growth is
+    // reported as 0, so once `bytes` reaches 0, the remaining pages need not be read.
     for (const key of freedKeys.values().flatMap((keys) => keys)) {
       if (bytes <= 0) break;
       bytes -= bytesOf(key, this.rowBefore(key));

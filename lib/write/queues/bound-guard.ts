@@ -16,8 +16,9 @@ export class BoundGuard {
   }
 
   /**
-   * Takes the size limits of the option `evict`, and remembers the prefixes whose limit has the suffix
-   * `,all`. Under those prefixes, even keys without a TTL are evicted, so `review` rejects new job queues.
+   * Remembers the key prefixes under which any key may be evicted, even one without a TTL. The operator marks
+   * them with `,all`, as in `--evict redis/1/=512MiB,all`. A job queue there could lose its jobs, so `review`
+   * rejects new queues under these prefixes.
    */
   apply(bounds: readonly EvictionBound[]): void {
     this.#prefixes = bounds.filter(({ evictsAll }) => evictsAll).map(({ prefix }) => prefix);
@@ -32,8 +33,9 @@ export class BoundGuard {
       if (!isSequence(change.rowAfter(key)?.value)) continue;
       const prefix = this.#prefixes.find((each) => key.startsWith(each));
       if (prefix === undefined || isSequence(change.rowBefore(key)?.value)) continue;
-      // Allow the new list if the request dequeues jobs, as LMOVE does. Workers must be able to drain a queue
-      // that existed before eviction was configured, even if they move each job to a new list.
+      // New lists are normally refused under this prefix, because eviction could delete their jobs. But a
+      // queue may be older than the eviction setting, and workers must be able to drain it. So allow a
+      // request that also dequeues a job, such as `LMOVE jobs processing LEFT RIGHT`.
       if (isDequeue(flowOf(change))) return;
       throw new ShiplogError(
         'evictable-queue',

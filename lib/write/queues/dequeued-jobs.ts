@@ -8,18 +8,19 @@ import type { QueueFlow } from './queue-flow.ts';
 
 const COUNTED_JOBS_MAX = 256;
 /**
- * Some requests, such as those of older gateways, don't say whether the client is a queue worker. For this
- * long after any job was dequeued, the primary assumes that it is one. Such a request may then store jobs in
- * the space that is reserved for workers.
+ * When storage is full, only job-queue workers may store jobs in the reserved space. But some requests, such
+ * as those of older gateways, don't say whether they come from a worker. The primary treats such a request as
+ * a worker's if any client has dequeued a job within this time.
  */
 const DEQUEUE_MEMORY_MS = 600_000;
 
 export class DequeuedJobs {
   /**
-   * How many jobs workers may still add to lists (or streams), and to sorted sets, when the quota or the disk
-   * is full. Each dequeued job raises both counts by one, up to `COUNTED_JOBS_MAX`. Workers put failed jobs
-   * into sorted sets to retry them later, and the separate counts keep pushes to lists from using up that
-   * allowance.
+   * How many jobs workers may still store when the quota or the disk is full. `list` is for lists and
+   * streams, and `sorted` for sorted sets. Each dequeued job raises both counts by one, up to
+   * `COUNTED_JOBS_MAX`.
+   *
+   * With a single count, LPUSHes could use it all up. A worker could then not ZADD a failed job for a retry.
    */
   readonly #counts = { list: 0, sorted: 0 };
   #lastDequeueMs = -Infinity;
@@ -36,10 +37,11 @@ export class DequeuedJobs {
   }
 
   /**
-   * When a disk or quota is nearly full, job-queue workers may still use reserved space, for example to
-   * requeue a failed job. Returns true if this request may store its jobs there. Each dequeued job earns the
-   * right to store another.
-   * @param hasSpareRoom true if much of the reserved space is free. Workers then have no such limit.
+   * Returns true if this request may store its jobs in the space that a nearly full disk or quota reserves
+   * for workers, for example to requeue a failed job. Workers may normally store one job for each job that
+   * was dequeued, and this call deducts the request's jobs from that allowance.
+   * @param hasSpareRoom true if much of the reserved space is free. Workers may then store any number of
+   *   jobs.
    */
   admits(flow: QueueFlow, role: QueueRole | undefined, nowMs: number, hasSpareRoom: boolean): boolean {
     const pushCount = Math.max(0, flow.listGain) + flow.streamGain;

@@ -22,8 +22,9 @@ export class DiskGuard {
   readonly #dequeuedJobs = new DequeuedJobs();
 
   /**
-   * Rejects a batch unless it may use the space that is left on a nearly full disk.
-   * @throws ShiplogError `disk-full`.
+   * Decides whether a write request may use the remaining space of a nearly full disk. The space is kept for
+   * deletes, and for the writes that workers need to drain job queues.
+   * @throws ShiplogError `disk-full` if the request may not use it.
    */
   review(batch: ReviewedBatch, shortage: DiskShortage): void {
     const { change, isMerged, role, onlyDeletes, groupBytes, nowMs } = batch;
@@ -51,11 +52,11 @@ export class DiskGuard {
 }
 
 /**
- * On a nearly full disk, the remaining space is reserved for workers that drain job queues. A request that
- * combines several transactions may use this space only if it adds no data. Otherwise a producer's LPUSH
- * could get in by sharing a request with a worker's RPOP.
+ * Decides whether a request that combines several transactions may use the last free disk space, which is
+ * reserved for draining job queues. It may only if it adds no data. Otherwise a producer's LPUSH could use
+ * the space by sharing a request with a worker's RPOP.
  *
- * The RPOP is not locked out: a rejected request is split and retried, until the RPOP is checked alone.
+ * A rejected request is split and retried, so the RPOP can still succeed on its own.
  */
 function mergedUseOf(change: PagedChange, { listKeys, listGain }: QueueFlow): ReserveUse | undefined {
   const drains = listKeys.length === 0 || listGain < 0;

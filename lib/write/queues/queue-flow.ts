@@ -43,7 +43,8 @@ export const BOOKKEEPING_BYTES_MAX = 16 * KIB;
 const SMALL_SET_BYTES_MAX = 32 * KIB;
 const MARK_BYTES = Buffer.from(COLLECTION_MARK);
 /**
- * One job may add this many list elements: Laravel pushes the job to one list, and a notification to another.
+ * A worker that moves due jobs out of a sorted set may push this many list elements per job. Any more count
+ * as new jobs. It is 2 because Laravel pushes the job to one list, and a notification to another.
  */
 const ELEMENTS_PER_JOB_MAX = 2;
 
@@ -110,8 +111,8 @@ export function isDequeue(flow: QueueFlow): boolean {
  */
 export function isBookkeeping(change: PagedChange): boolean {
   const rows = [...change.writtenKeys].flatMap((key) => change.rowAfter(key) ?? []);
-  // Decide by the keys that are not streams. A worker may log an event with XADD while it renews a lock, and
-  // that write should still return true. An XADD alone may enqueue a job, so it must return false.
+  // Ignore streams, because an XADD could either log an event or enqueue a job. The request's other keys
+  // decide: an XADD together with a lock renewal counts as bookkeeping, but an XADD alone does not.
   const others = rows.filter(({ value }) => !hasType(value, 'stream'));
   return (
     !others.some(({ value }) => isLarge(value) || hasType(value, 'list')) &&
@@ -121,9 +122,9 @@ export function isBookkeeping(change: PagedChange): boolean {
 }
 
 /**
- * Returns true if the value is a large collection. Any collection that is split into pages counts as large,
- * except a sorted set of up to `SMALL_SET_BYTES_MAX`. The exception is needed because the sorted sets of job
- * queues are split even when they are small.
+ * Returns true if the value is a large collection, which means one that is stored in several pages. A sorted
+ * set must also exceed `SMALL_SET_BYTES_MAX`, because job queues' sorted sets use pages even when they are
+ * small.
  */
 function isLarge(value: Value): boolean {
   if (!hasIndex(value)) return false;

@@ -52,8 +52,8 @@ export class KeyReservations {
     this.#kept.delete(id);
     reservation.timer!.cancel();
     const further = keys.filter((key) => !reservation.keys.has(key));
-    // Another client holds or awaits one of the additional keys. Waiting for that key while holding the
-    // others could deadlock, so release the whole reservation instead.
+    // The client wants to add keys to its reservation. If another client holds or awaits one of them, the two
+    // could end up waiting for each other. To avoid that deadlock, release the whole reservation.
     if (further.some((key) => this.#queues.has(key))) {
       this.end(reservation);
       return undefined;
@@ -91,8 +91,8 @@ export class KeyReservations {
   }
 
   /**
-   * Keeps the keys reserved for the client's next request, for at most `lengthMs`. Returns the id for
-   * `resume`.
+   * Keeps the keys reserved after the client's current request has ended, for `lengthMs`. Returns an id. The
+   * client's next request sends this id to continue using the reservation (see `resume`).
    */
   keep(reservation: KeyReservation, lengthMs: number): string {
     const id = randomId(this.#environment.random);
@@ -102,7 +102,8 @@ export class KeyReservations {
   }
 
   /**
-   * Extends a reservation to `lengthMs` from now, unless it has expired or has been extended for too long.
+   * Extends a reservation of keys until `lengthMs` from now. Does nothing if it has already expired, or if
+   * its first extension was more than `RENEWED_MS_MAX` ago.
    */
   renew(id: string, lengthMs: number): void {
     const reservation = this.#kept.get(id);

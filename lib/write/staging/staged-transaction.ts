@@ -1,4 +1,8 @@
-/** The locked keys and the staged deletes of one large transaction on the primary. */
+/**
+ * A Lua script may use too many keys for one request. The gateway then uploads their names to the primary
+ * before the commit (staging). This module remembers which keys the primary has locked for one such script,
+ * and which of them the commit will delete.
+ */
 import type { DataOperation } from '../../protocol/operation.ts';
 import { encodeOperations } from '../../protocol/operation-codec.ts';
 import type { StoredRow } from '../../protocol/row.ts';
@@ -80,8 +84,9 @@ export class StagedTransaction implements KeyLocks {
       freedBytes += version.bytes;
     }
     if (attempt > this.#attempt) this.#beginAttempt(attempt);
-    // After a conflict, the gateway uploads all chunks again under a higher attempt number. Ignore a chunk
-    // with an older number, which can arrive late if a proxy has delayed it.
+    // Store this chunk of the transaction only if its keys are unchanged, it belongs to the current attempt,
+    // and it is not a duplicate. After a conflict, the gateway uploads all chunks again as a new attempt, but
+    // a delayed chunk of the old attempt may still arrive.
     if (changed.length === 0 && attempt === this.#attempt && !this.#parts.has(part)) {
       const payload = encodeOperations(deletes);
       this.#parts.set(part, { payload, operationCount: deletes.length, freedBytes });
@@ -111,11 +116,11 @@ export class StagedTransaction implements KeyLocks {
   }
 
   /**
-   * Returns whether a key has the version that the gateway's script expects.
+   * Checks that a key has not changed since a Lua script read it, so that the script may commit.
    *
-   * A locked key can change only by expiring. An expired key passes if it had the expected version when it
-   * was locked. This matches Redis, where keys don't expire during a script. Without this rule, a script that
-   * deletes a large cache might never commit, because some key would expire during every attempt.
+   * If the key expires after the transaction has locked it, that does not count as a change. In Redis, too,
+   * keys don't expire during a script. Without this exception, a script that deletes a large cache might
+   * never commit, because some key would expire during every attempt.
    */
   #holds({ operation: { key }, condition }: ConditionalOperation, currentLsn: number | null): boolean {
     const lockedLsn = this.#lockedLsns.get(key);

@@ -82,8 +82,8 @@ export class StagingArea {
   }
 
   /**
-   * Aborts all open transactions. Call it before a switchover or a shutdown, to unblock writes of locked
-   * keys.
+   * Aborts all open transactions, so that other writes stop waiting for their locks. Call it before this node
+   * shuts down, or hands the primary role to another node.
    */
   endAll(): void {
     for (const id of this.#open.keys()) this.#end(id);
@@ -122,7 +122,10 @@ export class StagingArea {
     return transaction;
   }
 
-  /** Releases a transaction's locks, and discards the deletes that it has sent ahead of its commit. */
+  /**
+   * Forgets a committed or aborted transaction, including the list of keys to delete that it has uploaded.
+   * Unlocks its keys, so that other clients can write them again.
+   */
   #end(id: string): void {
     const open = this.#open.get(id);
     if (open === undefined) return;
@@ -209,11 +212,11 @@ export class StagingArea {
 }
 
 /**
- * Throws unless a large transaction may upload this operation before its commit request. Only `check` and
- * `delete` operations are allowed.
+ * A transaction that is too large for one request uploads operations ahead of its commit. This function
+ * throws unless such an operation is a `check` or a `delete`.
  *
- * The key must not be a page (a part of a large collection). Operations that are uploaded early bypass the
- * validation that keeps a page from being deleted while its collection still uses it.
+ * It also throws if the key stores a page of a large collection. Uploaded deletes skip the usual validation,
+ * so they could otherwise remove a page that its collection still uses.
  */
 function checkStageable({ operation: { kind, key } }: ConditionalOperation): void {
   if ((kind === 'check' || kind === 'delete') && !isPageKey(key)) return;

@@ -48,18 +48,18 @@ export class RegisteredWaiter extends RedisCall {
   readonly #session: WaiterSession;
   #state: State = 'idle';
   /**
-   * True while the primary pops nothing for this command, because the command's gateway has stopped
-   * responding. The gateway's next poll clears the flag. It can't be a value of `#state`, which continues to
-   * change in the meantime.
+   * True while the primary skips this blocked command, such as BRPOP, because its gateway is unresponsive and
+   * a popped element could be lost. The flag is cleared when the gateway asks for results again. It is
+   * separate from `#state`, because a suspended command can still change state.
    */
   #isSuspended = false;
   #cancelReason: CancelReason | undefined;
   /** True once the command has found no element and blocked. */
   #hasWaited = false;
   /**
-   * Keeps a blocked command from missing an element when its evaluation fails. The flag is set when the
-   * primary starts to evaluate the command after a wake-up, and cleared when the keys turn out to be empty.
-   * If it is still set afterwards and the command has no reply, the primary evaluates the command again.
+   * True if the primary has begun to check this blocked command's keys for an element, and has not yet found
+   * them empty. If the check fails midway, the flag stays set, so the primary tries again. Otherwise a BRPOP
+   * could stay blocked although its list has an element.
    */
   #isCheckPending = false;
   #waiterCount = 1;
@@ -91,10 +91,11 @@ export class RegisteredWaiter extends RedisCall {
   }
 
   /**
-   * True if the primary must evaluate this blocked command again, without waiting for a key to change. There
-   * are two reasons:
-   * - The last evaluation ended before it could tell whether the keys are empty.
-   * - An earlier attempt may have popped an element, whose reply the client has yet to receive.
+   * True if the primary must run this blocked command (such as BRPOP) again now, instead of waiting for a
+   * push. There are two cases:
+   * - The last attempt failed before it had checked the keys, so an element may be waiting there.
+   * - An earlier attempt may have popped an element without the client getting it. The retry finds that
+   *   attempt's stored reply.
    */
   get needsRetry(): boolean {
     return !this.isAnswered && (this.#isCheckPending || this.mayHaveRecord);
@@ -169,9 +170,9 @@ export class RegisteredWaiter extends RedisCall {
   }
 
   /**
-   * Resolves with true if the primary can safely serve this blocked command. An element that is popped for a
-   * dead gateway would be lost, so the gateway must have polled shortly before `monotonicMs`, or since. A
-   * command that only reads, such as XREAD, is always safe.
+   * Resolves with true if the primary can serve this blocked command without losing an element. If it ran a
+   * BRPOP for a dead gateway, no client would get the element. So this method checks that the gateway was
+   * alive at about `monotonicMs`. A command that only reads, such as XREAD, needs no check.
    */
   async mayBeServedAt(monotonicMs: number): Promise<boolean> {
     return !this.#dequeues || this.#session.wasAliveAt(monotonicMs);
@@ -179,8 +180,8 @@ export class RegisteredWaiter extends RedisCall {
 
   /**
    * Call this when the primary has tried a blocking command, such as BRPOP, and the command must keep
-   * waiting. That also proves that no earlier attempt has popped an element. So later attempts need not check
-   * for a stored reply (an idempotency record).
+   * waiting. If an earlier attempt had popped an element, this attempt would have found its stored reply. So
+   * there is no such reply, and the next attempt can skip the lookup.
    */
   noteWaiting(): void {
     this.#hasWaited = true;
@@ -188,8 +189,9 @@ export class RegisteredWaiter extends RedisCall {
   }
 
   /**
-   * Call this when the command's batch has failed, but may still have been committed. The next evaluation
-   * must then check the command's idempotency record, so that it does not pop a second element.
+   * Call this when an error leaves it unknown whether the command's pop was committed. Running the command
+   * again could pop a second element. So the next attempt first checks whether the primary has stored a reply
+   * for the command (its idempotency record).
    */
   noteInDoubt(): void {
     this.mayHaveRecord = true;

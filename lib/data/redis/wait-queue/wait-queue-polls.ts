@@ -26,9 +26,8 @@ export interface PollDependencies {
 }
 
 /**
- * The primary limits the memory that each access token uses for blocked commands such as BLPOP. It counts
- * this many bytes for each command, on top of the command's own data. It counts the same amount for each
- * session in which a gateway polls for the results.
+ * The approximate memory overhead of one blocked command (such as BLPOP) on the primary, or of one gateway's
+ * session for such commands. It counts towards the memory limit of the gateway's access token.
  */
 const ENTRY_BYTES = 2 * KIB;
 const FAILED: RedisOutcome = { text: '{"declined":"failed"}', isRecorded: false, lsn: undefined };
@@ -44,7 +43,11 @@ export class WaitQueuePolls {
     this.#dependencies = dependencies;
   }
 
-  /** @throws ShiplogError `not-primary` or `overloaded`. */
+  /**
+   * Handles a long-polling request in which a gateway adds or cancels blocked commands, such as BRPOP. The
+   * response has the results of the commands that have finished.
+   * @throws ShiplogError `not-primary` or `overloaded`.
+   */
   async answer(write: RedisWrite, poll: PollWrite): Promise<RedisOutcome> {
     const filling = this.#untilFillsShown(poll);
     if (filling !== undefined) await filling;
@@ -81,10 +84,12 @@ export class WaitQueuePolls {
   }
 
   /**
-   * The primary may acknowledge a write of a cache entry (a fill) before reads can see it. A blocking command
-   * that arrives next, such as BZPOPMIN, could miss that write and block wrongly. The conflict check at
-   * commit would not notice, because a command that blocks commits nothing. So this method waits until reads
-   * can see those writes. Returns undefined if there is nothing to wait for.
+   * Waits until reads can see the writes that the primary has already acknowledged. Returns undefined if
+   * there is nothing to wait for.
+   *
+   * For speed, the primary may acknowledge the write of a new cache entry (a fill) before it is readable.
+   * Without this wait, a BZPOPMIN that follows such a write could find the key empty, and block. No conflict
+   * check would catch that, because a command that blocks commits nothing.
    */
   #untilFillsShown({ places }: PollWrite): Promise<void> | undefined {
     const { groupCommit } = this.#dependencies.commits.target();
@@ -174,9 +179,9 @@ export class WaitQueuePolls {
 /**
  * Builds the response that gives a gateway the results of its blocked commands.
  *
- * A deposed primary must not return stale results. So a response with an `lsn` is sent only once this node is
- * sure that it is still the primary. A command that wrote nothing, such as XREAD, needs that check too, and
- * so uses the LSN of the latest visible write.
+ * The results may be stale if another node has become the primary. Setting `lsn` delays the response until
+ * this node is sure that it is still the primary. A read such as XREAD has no LSN of its own, so it uses the
+ * LSN of the latest visible write.
  */
 function answerOf(session: string, outcomes: readonly NamedOutcome[], engine: Engine): RedisOutcome {
   const lsns = outcomes.map(([, { lsn }]) => (typeof lsn === 'number' ? lsn : engine.visibleLsn));

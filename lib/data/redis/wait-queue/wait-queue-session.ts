@@ -13,7 +13,8 @@ import type { RegisteredWaiter, WaiterSession } from './registered-waiter.ts';
 export type NamedOutcome = readonly [id: string, outcome: RedisOutcome];
 
 /**
- * Once a poll's response exceeds this size, the remaining results of blocked commands wait for the next poll.
+ * A gateway fetches the results of its blocked commands, such as BLPOP, by long polling. Once a response
+ * exceeds this size, the primary leaves the remaining results for the gateway's next request.
  */
 const ANSWER_BYTES = 256 * KIB;
 /**
@@ -23,12 +24,15 @@ const ANSWER_BYTES = 256 * KIB;
  */
 const JITTER_MS = 50;
 /**
- * Before the primary pops an element for a gateway, it checks that the gateway is alive. A poll from the
- * gateway counts as proof for this long, so that frequent pops need no extra round trip.
+ * An element that is popped for a dead gateway would be lost, so the primary first checks that the gateway is
+ * alive. If the gateway has asked for results within this time, it counts as alive without another round
+ * trip.
  */
 const ALIVE_MS = 100;
 /**
- * A gateway polls again right after each response. It counts as unresponsive after this long without a poll.
+ * A gateway long-polls the primary for the results of blocked commands, such as BRPOP. If its next request
+ * does not arrive within this time after a response, the gateway may have crashed. The primary then pops no
+ * elements for it until it hears from it again.
  */
 const NEXT_POLL_TIMEOUT_MS = 500;
 
@@ -36,12 +40,18 @@ export class WaitQueueSession implements WaiterSession {
   /** The gateway's blocked commands that have not finished, by id. */
   readonly waiters = new Map<string, RegisteredWaiter>();
   isEnded = false;
-  /** True while the gateway's next poll is overdue. */
+  /**
+   * A gateway fetches the results of its blocked commands, such as BRPOP, by long polling. True if it has not
+   * sent its next request within `NEXT_POLL_TIMEOUT_MS`, and so may have died.
+   */
   isUnresponsive = false;
   readonly #clock: Clock;
   readonly #onEnd: () => void;
   readonly #outcomes: NamedOutcome[] = [];
-  /** Fires when a poll arrives or becomes overdue, and when the session ends. */
+  /**
+   * Wakes the code that waits for the gateway's next long-poll request. Fires when that request arrives or is
+   * overdue, and when the session ends.
+   */
   readonly #changed = new Broadcast();
   #lastNumber = 0;
   #lastPollMs = -Infinity;
@@ -57,8 +67,9 @@ export class WaitQueueSession implements WaiterSession {
   }
 
   /**
-   * A gateway numbers its poll requests, which may reach the primary out of order. This delays poll `number`
-   * until all earlier polls have arrived. Returns false if the gateway's session has ended.
+   * A gateway numbers its requests for the results of blocked commands, because they may reach the primary
+   * out of order. Waits until all requests before `number` have arrived. Returns false if the gateway's
+   * session has ended.
    */
   async takeTurn(number: number): Promise<boolean> {
     while (!this.isEnded && number > this.#lastNumber + 1) await this.#changed.next();
@@ -75,11 +86,12 @@ export class WaitQueueSession implements WaiterSession {
   }
 
   /**
-   * Resolves with true if the gateway was still alive at about `monotonicMs`. The proof is a poll request
-   * that arrives no earlier than `ALIVE_MS` before that time.
+   * Resolves with true if the gateway was alive at about `monotonicMs`. An open connection does not prove
+   * that, because the gateway may be frozen, or dead behind a proxy.
    *
-   * An open connection is no proof, because the gateway may be frozen, or dead behind a proxy. So if the last
-   * poll is too old, this method answers it now, and waits to see whether the gateway polls again.
+   * A live gateway keeps asking for the results of its blocked commands (long polling). A request that
+   * arrived at `monotonicMs - ALIVE_MS` or later counts as proof. If the latest request is older, this method
+   * answers it now, and waits to see whether the gateway sends another.
    */
   async wasAliveAt(monotonicMs: number): Promise<boolean> {
     while (this.#lastPollMs < monotonicMs - ALIVE_MS) {
@@ -138,9 +150,9 @@ export class WaitQueueSession implements WaiterSession {
   }
 
   /**
-   * Ends the gateway's session and drops its blocked commands, which the gateway then sends again in a new
-   * session. An element that was popped but not yet delivered is not lost: the resent command gets the
-   * original reply from its idempotency record.
+   * Ends a gateway's session on the primary, and drops the session's blocked commands, such as BRPOP. The
+   * gateway sends them again in a new session. If a command has already popped an element, the element is not
+   * lost: the primary has stored the reply, and returns it for the resent command.
    */
   end(): void {
     if (this.isEnded) return;

@@ -1,6 +1,6 @@
 /**
- * Keeps a queue of registered waiters (blocked commands) for each key, and decides which waiters an
- * evaluation batch serves. lib/redis/blocking/README.md explains the design.
+ * Keeps a queue of blocked commands, such as BLPOP, for each key on the primary. When a key is written, this
+ * module decides which of them to try again. lib/redis/blocking/README.md explains the design.
  */
 import type { Gauge } from '../../../env/observe/metrics.ts';
 import type { Clock } from '../../../env/time/clock.ts';
@@ -38,9 +38,11 @@ export class WaitQueues {
   }
 
   /**
-   * Queues a blocked command, such as `BLPOP a b 0`, under each of its keys until the command ends. The keys
-   * may already hold elements, so the command is also tried right away. That attempt is normally skipped if
-   * none of the keys exists.
+   * Adds a blocking command to the wait queue of each of its keys: `BLPOP a b 0` waits under both `a` and
+   * `b`. It stays there until it is answered.
+   *
+   * Also schedules the command to run now if it might not have to wait. That is so if one of its keys exists,
+   * if an earlier attempt may already have popped an element, or if it is an XREADGROUP.
    */
   enter(waiter: RegisteredWaiter, engine: Engine): void {
     this.#registrationCount.add(1);
@@ -120,9 +122,12 @@ export class WaitQueues {
   }
 
   /**
-   * Selects the blocked commands to evaluate together with a batch, such as a BRPOP on a list to which the
-   * batch pushes. Maps each command to the keys from which it may pop. Each key serves its oldest command
-   * first, so if that command can't join the batch, newer ones may not pop from the key either.
+   * Selects the blocked commands to run together with a batch. For example, if the batch pushes to a list, a
+   * waiting BRPOP can pop the element in the same commit.
+   *
+   * The commands that wait on a key are selected oldest first. Selection stops at the first one that can't
+   * join the batch, so that newer commands don't overtake it.
+   * @returns each selected command, with the keys from which it may pop.
    */
   #waitersFor(
     members: readonly RedisCall[],
