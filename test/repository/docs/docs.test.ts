@@ -77,13 +77,13 @@ describe('the manual', () => {
     expect(new Set(hosts.map(([, host]) => host))).to.deep.equal(new Set(['YOUR-GIT-HOST']));
   });
 
-  it('quotes the apt line that CI runs', () => {
+  it('gives contributors the apt line that CI runs', () => {
     const [, packages] = /^apt-get install -y --no-install-recommends (.+)$/m.exec(
       readFileSync(join(PROJECT, '.ci/run'), 'utf8'),
     )!;
-    expect(
-      PAGES.some(({ text }) => text.includes(`apt-get install -y --no-install-recommends ${packages}`)),
-    ).to.equal(true);
+    expect(readFileSync(join(PROJECT, 'CONTRIBUTING.md'), 'utf8')).to.include(
+      `apt-get install -y --no-install-recommends ${packages}`,
+    );
   });
 
   it('leads to files and headings that are there, as all documents beside it do', () => {
