@@ -14,11 +14,17 @@ export const FILL_MUTANTS: readonly Mutant[] = [
     from: 'table.storedRow(key) === undefined &&',
     to: '',
   }),
-  mutantOf('key-filled-twice', 'premature-ack', 'a key whose fill is still queued counts as absent', {
-    file: QUEUE,
-    from: '!this.#isUnderWay(fill.keys)',
-    to: 'true',
-  }),
+  mutantOf(
+    'key-filled-twice',
+    'premature-ack',
+    'a key whose fill is still queued counts as absent',
+    {
+      file: QUEUE,
+      from: '!this.#isUnderWay(fill.keys)',
+      to: 'true',
+    },
+    29,
+  ),
   mutantOf('fill-overtaken', 'lost-update', 'a write goes ahead of the fills that wait in the queue', {
     file: QUEUE,
     from: 'this.#queue.push(entry);',
