@@ -17,6 +17,15 @@ export interface JobLibrary {
   /** The numbers of senders in each program. */
   readonly senderCounts: readonly number[];
   readonly runsOnPostgres?: true;
+  /** The number of finished jobs that the library's program keeps in the store. */
+  readonly keptJobCount?: number;
+}
+
+export interface JobStore {
+  /** The store's URL on each application machine. */
+  readonly urls: readonly string[];
+  /** The same URLs with the workers' login, if the store has one. */
+  readonly workerUrls?: readonly string[];
 }
 
 const POLL_MS = 10;
@@ -36,6 +45,7 @@ export const JOB_LIBRARIES: readonly JobLibrary[] = [
     needs: [],
     senderCounts: [1, 10],
     runsOnPostgres: true,
+    keptJobCount: 1_000,
   },
   {
     name: 'Sidekiq',
@@ -69,10 +79,14 @@ export class JobPrograms {
   #sentCount = 0;
 
   /** Starts a worker and a sender for each URL. */
-  constructor(rig: Rig, { command }: JobLibrary, urls: readonly string[]) {
+  constructor(rig: Rig, { command }: JobLibrary, { urls, workerUrls = urls }: JobStore) {
     this.#rig = rig;
-    this.#workers = urls.map((url) => rig.start([...command(), 'worker', url], undefined));
+    this.#workers = workerUrls.map((url) => rig.start([...command(), 'worker', url], undefined));
     this.#senders = urls.map((url) => rig.start([...command(), 'sender', url], undefined, 'pipe'));
+  }
+
+  get sentCount(): number {
+    return this.#sentCount;
   }
 
   /** Sends jobs, and returns their number once the workers have run them all. @throws Error if one is lost or repeated. */

@@ -10,8 +10,10 @@ use Illuminate\Queue\Capsule\Manager;
 use Illuminate\Redis\RedisManager;
 
 [, $role, $url] = $argv;
+$address = parse_url($url);
+$login = isset($address['user']) ? ['password' => [$address['user'], $address['pass']]] : [];
 $container = new Container();
-$container['redis'] = new RedisManager($container, 'phpredis', ['default' => ['scheme' => 'tcp', 'read_timeout' => 20] + parse_url($url)]);
+$container['redis'] = new RedisManager($container, 'phpredis', ['default' => ['scheme' => 'tcp', 'read_timeout' => 20] + $login + $address]);
 $queues = new Manager($container);
 $queues->addConnection(['driver' => 'redis', 'queue' => 'default', 'retry_after' => 90, 'block_for' => 5]);
 $queue = $queues->getConnection();

@@ -33,7 +33,7 @@ const bullMq: JobLibrary = {
     const queue = isOnPostgres
       ? new Queue('reports', postgres, createPostgresBackend)
       : new Queue('reports', { connection: { url } });
-    return () => queue.add('report', TEXT, { removeOnComplete: true });
+    return () => queue.add('report', TEXT, { removeOnComplete: 1_000, removeOnFail: 5_000 });
   },
   work(onJob) {
     const options = { concurrency: WORKER_CONCURRENCY };

@@ -7,7 +7,14 @@ import {
   startPostgresPair,
   startShiplogPair,
 } from '../deployed/pairs.ts';
-import { JOB_LIBRARIES, type JobLibrary, JobPrograms, isInstalled } from '../jobs/job-program.ts';
+import { SYNC_DELAY_MS, assertSlowSyncs, buildSlowSyncLauncher } from '../deployed/slow-sync.ts';
+import {
+  JOB_LIBRARIES,
+  type JobLibrary,
+  type JobStore,
+  JobPrograms,
+  isInstalled,
+} from '../jobs/job-program.ts';
 import { table, whole, withRange } from '../markdown.ts';
 import { PEER } from '../peer.ts';
 import { cpuSeconds } from '../process-figures.ts';
@@ -34,7 +41,8 @@ const WARM_UP_S = 10;
 const METHOD = [
   'Three application machines each run one worker process and one sender process. All of them, and the servers, share the same cores.',
   'The jobs have an argument of 160 bytes and do nothing, and each sender waits for its enqueue. A round ends when the last job has run.',
-  "A worker process runs 10 jobs at once, except for Laravel's one and Celery's two. BullMQ removes finished jobs, and Celery stores no results.",
+  "A worker process runs 10 jobs at once, except for Laravel's one and Celery's two. Celery stores no results.",
+  "As [the manual advises](job-queues.md#settings), Shiplog's workers log in as `worker`, and BullMQ keeps the last 1,000 finished jobs.",
   '',
   '- Shiplog is the pair of `shiplog init` with TLS, and a gateway for each machine. A job is on two disks before its enqueue returns.',
   `- ${PEER.name} fsyncs each write, but does not wait for its replica. So a failover can lose jobs.`,
@@ -44,20 +52,39 @@ const METHOD = [
 export const jobLibraries: Row = { name: 'jobs', heading: 'Job libraries', run };
 
 async function run(rig: Rig): Promise<RowReport> {
-  const pair = await startShiplogPair(rig, 'https');
+  const lines = [...METHOD, '', ...(await measureAll(rig))];
+  if (!isOnPath('gcc')) {
+    rig.options.onStep('leaving out the slower disk: gcc is not on the PATH');
+    return { lines };
+  }
+  await rig.stopAll();
+  const slowTable = await measureAll(rig, buildSlowSyncLauncher(rig.directory));
+  const slowMethod = `Each fsync takes ${SYNC_DELAY_MS} ms longer, [as on a network volume](#on-a-slower-disk).`;
+  return { lines: [...lines, '', '### Jobs on a slower disk', '', slowMethod, '', ...slowTable] };
+}
+
+/** Starts the stores, and returns the table of all libraries. */
+async function measureAll(rig: Rig, slowSyncLauncher?: readonly string[]): Promise<readonly string[]> {
+  const pair = await startShiplogPair(rig, 'https', slowSyncLauncher);
+  const peer = await startPeerPair(rig, slowSyncLauncher);
+  const postgres = isOnPath('postgres') ? await startPostgresPair(rig, slowSyncLauncher) : undefined;
+  if (slowSyncLauncher !== undefined) {
+    for (const each of [pair, peer, postgres]) if (each !== undefined) assertSlowSyncs(each);
+  }
   const gateways = await Promise.all(Array.from({ length: MACHINE_COUNT }, () => startGateway(rig, pair)));
   const urlsOf = (scheme: string, { target }: Pair): string[] =>
     Array.from({ length: MACHINE_COUNT }, () => target.url.replace('http://', scheme));
-  const urls = {
-    shiplog: gateways.map((gateway) => urlsOf('redis://', gateway)[0]!),
-    peer: urlsOf('redis://', await startPeerPair(rig)),
-    postgres: isOnPath('postgres')
-      ? urlsOf('postgresql://postgres@', await startPostgresPair(rig))
-      : undefined,
+  const stores = {
+    shiplog: {
+      urls: gateways.map((gateway) => urlsOf('redis://', gateway)[0]!),
+      workerUrls: gateways.map((gateway) => urlsOf('redis://worker:any@', gateway)[0]!),
+    },
+    peer: { urls: urlsOf('redis://', peer) },
+    postgres: postgres && { urls: urlsOf('postgresql://postgres@', postgres) },
   };
   const rows: string[][] = [];
   for (const library of JOB_LIBRARIES) {
-    if (isInstalled(library)) rows.push(...(await measure(rig, library, urls, pair.pids[0]!)));
+    if (isInstalled(library)) rows.push(...(await measure(rig, library, stores, pair.pids[0]!)));
     else rig.options.onStep(`leaving out ${library.name}, which is not installed`);
   }
   const head = [
@@ -70,20 +97,20 @@ async function run(rig: Rig): Promise<RowReport> {
     '× PostgreSQL',
     "primary's CPU time for a job",
   ];
-  return { lines: [...METHOD, '', ...table(head, rows)] };
+  return table(head, rows);
 }
 
 async function measure(
   rig: Rig,
   library: JobLibrary,
-  urls: Stores<readonly string[]>,
+  stores: Stores<JobStore>,
   primaryPid: number,
 ): Promise<string[][]> {
   const { seconds, warmUp } = rig.options;
   const programs = [
-    urls.shiplog,
-    urls.peer,
-    ...(library.runsOnPostgres && urls.postgres ? [urls.postgres] : []),
+    stores.shiplog,
+    stores.peer,
+    ...(library.runsOnPostgres && stores.postgres ? [stores.postgres] : []),
   ].map((each) => new JobPrograms(rig, library, each));
   const takeSample = async (each: JobPrograms, senderCount: number): Promise<Sample> => {
     const [startMs, startCpuS] = [performance.now(), cpuSeconds(primaryPid)];
@@ -95,7 +122,13 @@ async function measure(
   };
   // The first job waits until all programs have started.
   for (const each of programs) await each.run(0, Math.max(...library.senderCounts));
-  if (warmUp) await programs[0]!.run(WARM_UP_S, 1);
+  if (warmUp) {
+    await programs[0]!.run(WARM_UP_S, 1);
+    // A job costs more once each finished job displaces an old one, so the rounds begin only then.
+    for (const each of programs) {
+      while (each.sentCount < (library.keptJobCount ?? 0)) await each.run(1, 1);
+    }
+  }
   const rows = [];
   for (const senderCount of library.senderCounts) {
     const rounds = await rig.rounds(async (_count, onStep) => {

@@ -34,6 +34,7 @@ const EXPECTED: Readonly<Record<string, readonly RegExp[]>> = {
     /Sidekiq \| 3 \| [1-9]/,
     /Laravel \| 3/,
     /Celery \| 3/,
+    /Jobs on a slower disk.*BullMQ \| 30 \| [1-9]/s,
   ],
   'long-queues': [/2,500 \| \d.* ms .* [1-9][\d,]* B \| [1-9][\d,]* B/],
   messages: [/Shiplog \| \d.* ms \| \d.* ms \| \d.* \| [1-9]/, /to 50 subscribers/],
