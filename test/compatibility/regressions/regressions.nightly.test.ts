@@ -1,0 +1,90 @@
+import { mkdtempDisposableSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect } from 'chai';
+import { type Release, checkOut, isInHistory, releases } from '../../support/previous-version.ts';
+import { LAUNCHER } from '../../support/program.ts';
+import { skipNaming } from '../../support/requires.ts';
+import { type Difference, differencesBetween, mismatches } from './differences.ts';
+import { INTENDED_DIFFERENCES, INTENDED_SINCE } from './intended-differences.ts';
+import { type Observation, observe } from './observe.ts';
+
+const CHECKOUT = 'this checkout';
+type Build = Release | typeof CHECKOUT;
+
+/** Two comparisons with the same release share one run. */
+const runs = new Map<string, Promise<readonly Observation[]>>();
+
+describe('ordinary workloads', () => {
+  const previous = releases()[0]!;
+  const earlier = chosenBy('EARLIER_COMMIT') ?? previous;
+  const later = chosenBy('LATER_COMMIT') ?? CHECKOUT;
+  const isDefaultPair = earlier === previous && later === CHECKOUT;
+
+  it(`differ only as intended between ${nameOf(earlier)} and ${nameOf(later)}`, async function () {
+    if (isDefaultPair) {
+      expect(INTENDED_SINCE, 'begin a new list in intended-differences.ts').to.equal(previous.version);
+    }
+    const lines = mismatches(await compare(this, earlier, later), isDefaultPair ? INTENDED_DIFFERENCES : []);
+    if (lines.length > 0) expect.fail(`the releases differ:\n${lines.join('\n')}`);
+  });
+
+  if (isDefaultPair) {
+    it('reveal three known regressions between 0.33.0 and 0.34.0', async function () {
+      const found = await compare(
+        this,
+        { version: '0.33.0', commit: '13bfbd07' },
+        { version: '0.34.0', commit: '38d8bbae' },
+      );
+      expect(found.map(({ name }) => name)).to.include.members([
+        // The gateway took a rate limiter for a worker, so the reads on its connection hung.
+        'outage / rate limiter / read a page: fails -> waits',
+        // A sender that had trimmed a list could exceed the quota.
+        'full quota / capped lists / send a job: fails -> succeeds',
+        // Small sorted sets were split into pages, which the gateway had to fetch separately.
+        'healthy / small rankings / read many timelines: more requests',
+      ]);
+    });
+  }
+});
+
+function chosenBy(variable: string): Release | undefined {
+  const commit = process.env[variable];
+  if (commit === undefined || commit === '') return undefined;
+  const release = { version: commit, commit };
+  if (!isInHistory(release)) {
+    throw new Error(`${variable} is ${commit}, expected a commit of this repository`);
+  }
+  return release;
+}
+
+function nameOf(build: Build): string {
+  return build === CHECKOUT ? build : build.version;
+}
+
+async function compare(context: Mocha.Context, earlier: Build, later: Build): Promise<readonly Difference[]> {
+  for (const build of [earlier, later]) {
+    if (build !== CHECKOUT && !isInHistory(build)) {
+      skipNaming(context, `needs commit ${build.commit}, which a shallow clone lacks`);
+    }
+  }
+  const [before, after] = [runOnce(earlier), runOnce(later)];
+  // If one run fails, the other must still end its processes before the test ends.
+  await Promise.allSettled([before, after]);
+  return differencesBetween(await before, await after);
+}
+
+function runOnce(build: Build): Promise<readonly Observation[]> {
+  const name = nameOf(build);
+  if (!runs.has(name)) runs.set(name, run(build));
+  return runs.get(name)!;
+}
+
+async function run(build: Build): Promise<readonly Observation[]> {
+  using directory = mkdtempDisposableSync(join(tmpdir(), 'shiplog-release-'));
+  try {
+    return await observe(build === CHECKOUT ? LAUNCHER : checkOut(build, directory.path));
+  } catch (error) {
+    throw new Error(`the workloads did not finish on ${nameOf(build)}: ${String(error)}`, { cause: error });
+  }
+}
