@@ -76,8 +76,8 @@ export class FaultyLink implements AsyncDisposable {
     this.answers = (text) => (pattern?.test(text) === true ? problem(503, 'no-primary') : undefined);
   }
 
-  untilHolding(): Promise<void> {
-    return eventually(async () => this.#held.length > 0);
+  untilHolding(withinMs?: number): Promise<void> {
+    return eventually(async () => this.#held.length > 0, withinMs);
   }
 
   /** Closes the connections of the held requests, which stay under way all the same. Later requests pass. */

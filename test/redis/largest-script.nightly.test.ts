@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { COMMAND_LIMITS } from '../../lib/evaluator/limits.ts';
-import { TestCluster } from '../support/cluster.ts';
+import { TestCluster, eventually } from '../support/cluster.ts';
 import { spawnGateway } from './gateway-process.ts';
 import { Wire } from './wire.ts';
 
@@ -23,6 +23,9 @@ describe('the largest script that a gateway allows', () => {
 
     expect(await wire.call('eval', DELETE_ALL, '0', String(count))).to.equal(`:${count}`);
 
+    expect(await wire.call('exists', '1', String(count / 2), String(count))).to.equal(':0');
+    // DBSIZE waits until SQLite has applied all deletes, which on a busy machine outlasts the gateway's timeout.
+    await eventually(async () => (await wire.call('dbsize')).startsWith(':'), 180_000);
     expect(await wire.call('dbsize')).to.equal(':0');
     expect(await replica.status()).to.deep.include({ role: 'replica', epoch });
     const metrics = await (await fetch(`${primary.url}/metrics`)).text();

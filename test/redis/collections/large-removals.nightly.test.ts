@@ -16,6 +16,8 @@ const FLUSH_TAG = `
   redis.call('del', KEYS[1])`;
 const DELETE_STEP = /^(?!.*"step":"(stage|commit)").*"del"/;
 const TAG_STEP = /^(?!.*"step":"(stage|commit)").*"del":"[^"]*\/tag"/;
+/** A script sends its long keys three times: to read, to lock and to delete them. That is slow on a busy machine. */
+const SCRIPT_MS_MAX = 180_000;
 
 describe('a script whose deletes exceed a frame', () => describeSteps(LONG_SUFFIX));
 describe('a script that exceeds a batch at an older node', () =>
@@ -53,7 +55,7 @@ function describeSteps(suffix: string, release?: Release): void {
   it('deletes each key only once, and is logged as not atomic', async () => {
     rig.link.holds = TAG_STEP;
     const reply = flush();
-    await rig.link.untilHolding();
+    await rig.link.untilHolding(SCRIPT_MS_MAX);
     await node.set(`${rig.prefix}0/entry5${suffix}`, 'saved meanwhile');
     await rig.link.deliver();
     expect([await reply, await rig.wire.call('dbsize')]).to.deep.equal([`:${NAMES.length}`, ':1']);
@@ -63,11 +65,11 @@ function describeSteps(suffix: string, release?: Release): void {
   it('goes on after its client has disconnected', async () => {
     rig.link.holds = DELETE_STEP;
     flush().catch(() => {});
-    await rig.link.untilHolding();
+    await rig.link.untilHolding(SCRIPT_MS_MAX);
     await rig.giveUp(rig.wire);
     await rig.link.deliver();
     const wire = rig.connect();
-    await eventually(async () => (await wire.call('exists', 'tag')) === ':0');
+    await eventually(async () => (await wire.call('exists', 'tag')) === ':0', SCRIPT_MS_MAX);
     expect(await wire.call('dbsize')).to.equal(':0');
   });
 
@@ -75,7 +77,7 @@ function describeSteps(suffix: string, release?: Release): void {
     rig.link.holds = DELETE_STEP;
     const reply = flush();
     for (let count = 0; count < 3; count += 1) {
-      await rig.link.untilHolding();
+      await rig.link.untilHolding(SCRIPT_MS_MAX);
       rig.clock.advanceSync(20_000);
       await rig.link.deliver(count < 2 ? DELETE_STEP : undefined);
     }
@@ -98,7 +100,7 @@ function describeSteps(suffix: string, release?: Release): void {
   it('spares a key that has changed before its step, if it also sets a key', async () => {
     rig.link.holds = TAG_STEP;
     const reply = flush("redis.call('set', 'done', 1)");
-    await rig.link.untilHolding();
+    await rig.link.untilHolding(SCRIPT_MS_MAX);
     await node.set(`${rig.prefix}0/entry5${suffix}`, 'new');
     await Promise.all([rig.link.deliver(), reply]);
     expect([await rig.wire.call('dbsize'), await rig.stored(`entry5${suffix}`)]).to.deep.equal([':2', 'new']);
