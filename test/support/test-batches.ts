@@ -5,11 +5,15 @@ import type { Pace } from './work-queue.ts';
 /** These files mostly wait: for timeouts, for health checks, or for threads of low priority. */
 const MOSTLY_IDLE =
   /\/(sqlite-store|snapshot-service|slow-clients|(slow-followers|steady-readers)\.long|(suites|haproxy|installed-chart)\.nightly)\.test\./;
-/** This file keeps two cores busy, and compares the rates of its clients. Other tests would distort those rates. */
-const EXCLUSIVE = 'test/faults/torture/gateway/gateway.long.test.ts';
+/** These files run while no other test does. */
+const EXCLUSIVE = new Set([
+  // It keeps two cores busy, and compares the rates of its clients. Other tests would distort those rates.
+  'test/faults/torture/gateway/gateway.long.test.ts',
+  // Its libraries keep their default timeouts. Beside other tests, BullMQ's trim outlasts a job's lock of 30 s.
+  'test/redis/job-queues/backlog.nightly.test.ts',
+]);
 /** These files take longest. They start first, in this order, so that the run does not end with one. */
 const LONGEST = [
-  'test/redis/job-queues/backlog.nightly.test.ts',
   'test/repository/docs/docs.test.ts',
   'test/deployment/package/installed-package.nightly.test.ts',
   'test/faults/torture/rows.long.test.ts',
@@ -71,7 +75,7 @@ export function needsRealHeap(file: string): boolean {
 }
 
 function kindOf(file: string): 'exclusive' | 'idle' | 'single' | 'withNodes' | 'shared' | 'small' {
-  if (file === EXCLUSIVE) return 'exclusive';
+  if (EXCLUSIVE.has(file)) return 'exclusive';
   if (MOSTLY_IDLE.test(file)) return 'idle';
   if (suiteOf(file) !== 'regular') return 'single';
   if (WITH_NODES.test(file)) return 'withNodes';
