@@ -222,7 +222,8 @@ describeOnBothPaths('the near cache', (path) => {
     expect(pollCount()).to.equal(5);
     link.answers = () => undefined;
     await eventually(async () => {
-      clock.advanceSync(100);
+      // The gateway's clock must not outrun the node's, or each lease may expire before it arrives.
+      clock.advanceSync(10);
       await read();
       return figures().hits > 0;
     });

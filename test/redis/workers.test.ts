@@ -44,6 +44,8 @@ describeOnBothPaths('in an outage', (path) => {
     await rig.wire.call('get', 'probe');
     await rig.wire.call('set', 'probe', '');
     await eventually(async () => {
+      // After an earlier outage, the gateway may still be pausing before the probe that detects this one.
+      rig.clock.advanceSync(10);
       const { canRead, canWrite } = rig.local.gateway.figures();
       return !canRead && !canWrite;
     });
