@@ -11,6 +11,7 @@ import { pathToFileURL } from 'node:url';
 
 import { startArbitratedCluster, untilHealed } from '../rig/arbitrated-cluster.ts';
 import type { Finding } from '../checks/history-check.ts';
+import { runPromote } from '../clients/promotion.ts';
 import type { RoundProgress, RowContext, RowResult } from '../runner/row.ts';
 import { within } from '../rig/within.ts';
 import { GATEWAY_TIMEOUT_MS, POWER_CUT_ROUND, type TimedFault, gatewayFaults } from './faults.ts';
@@ -34,7 +35,7 @@ import { RedisLoad } from './redis-load.ts';
 import { FILLED_BOUND } from './site/fills.ts';
 import { Site } from './site/site.ts';
 import { Turns } from './site/turns.ts';
-import { measureSlowness } from './slowness.ts';
+import { loadDivisorOf, measureSlowness } from './slowness.ts';
 import { writeTokenFiles } from './tokens.ts';
 
 const RECOVERY_POLL_INTERVAL_MS = 200;
@@ -76,7 +77,7 @@ export async function runCampaign(context: RowContext): Promise<RowResult> {
   while (round < context.rounds && findings.length === 0) {
     round += 1;
     using load = new RedisLoad(ports, round, random, premises.slowness);
-    if (round === 1) await sleep(slowness * WARM_UP_MS);
+    if (round === 1) await warmUp(premises);
     const fault = faults[(round - 1) % faults.length]!;
     const roundRecoveries = await disturb(load, fault, premises);
     recoveries.push(...roundRecoveries);
@@ -110,12 +111,28 @@ export async function runCampaign(context: RowContext): Promise<RowResult> {
     );
   }
   const notes = [
-    `this machine gets ${Math.round(100 / slowness)} % of the full load`,
+    `this machine gets ${Math.round(100 / loadDivisorOf(slowness))} % of the full load`,
     `clients hung up on ${countOf(writes, 'abandoned')} of the unknown writes`,
     ...describeRecoveries(recoveries),
     ...site.notes,
   ];
   return { rounds: round, ...totalsOf(writes), findings, notes };
+}
+
+/**
+ * Lets each node be the primary for half of the warm-up. Otherwise the first round would compare a primary that has
+ * compiled its code with one that has not.
+ */
+async function warmUp({ cluster, turns, adminTokenFile, slowness }: Premises): Promise<void> {
+  const halfMs = (loadDivisorOf(slowness) * WARM_UP_MS) / 2;
+  await sleep(halfMs);
+  await turns.take(async () => {
+    const primary = await untilHealed(cluster);
+    const replica = cluster.seats.find((seat) => seat !== primary)!;
+    const end = await runPromote(replica.url, { ...process.env, SHIPLOG_TOKEN_FILE: adminTokenFile });
+    if (end.type === 'refused') throw new Error(`the switchover of the warm-up was refused: ${end.message}`);
+  });
+  await sleep(halfMs);
 }
 
 /** Strikes and mends, and returns how each group of clients recovered. */

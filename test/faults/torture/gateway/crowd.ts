@@ -36,7 +36,7 @@ export interface CrowdJob {
 export interface CrowdOptions {
   readonly prefix: string;
   readonly random: SeededRandom;
-  readonly slowness: number;
+  readonly loadDivisor: number;
 }
 
 export const CROWD_JOBS: readonly CrowdJob[] = [
@@ -63,22 +63,22 @@ export class Crowd {
   readonly #job: CrowdJob;
   readonly #prefix: string;
   readonly #random: SeededRandom;
-  readonly #slowness: number;
+  readonly #loadDivisor: number;
   readonly #durationsMs: number[] = [];
   #attemptsMax = 1;
   #firstTimeoutMs = FIRST_TIMEOUT_MS_MAX;
 
-  constructor(job: CrowdJob, ports: readonly number[], { prefix, random, slowness }: CrowdOptions) {
+  constructor(job: CrowdJob, ports: readonly number[], { prefix, random, loadDivisor }: CrowdOptions) {
     this.name = job.name;
     // The workers close with FIN, as Redis clients do. A gateway can't tell that from a half-close.
     this.callers = Array.from(
-      { length: Math.round(WORKER_COUNT / slowness) },
+      { length: Math.round(WORKER_COUNT / loadDivisor) },
       (_, worker) => new BareCaller(ports[worker % ports.length]!, { timeoutMs: TIMEOUT_MS, hangUp: 'FIN' }),
     );
     this.#job = job;
     this.#prefix = prefix;
     this.#random = random;
-    this.#slowness = slowness;
+    this.#loadDivisor = loadDivisor;
   }
 
   /** Calls until the signal aborts, and resolves when the last call has ended. */
@@ -94,7 +94,7 @@ export class Crowd {
   async calibrate(): Promise<number> {
     await sleep(REQUEST_INTERVAL_MS + FIRST_TIMEOUT_MS_MAX);
     // The measured calls may have met a calm moment of a slow machine.
-    const leastMs = Math.ceil(this.#slowness * TIMEOUT_MS);
+    const leastMs = Math.ceil(this.#loadDivisor * TIMEOUT_MS);
     this.#firstTimeoutMs = Math.max(firstTimeoutMsFor(this.#durationsMs), leastMs);
     return this.#firstTimeoutMs;
   }

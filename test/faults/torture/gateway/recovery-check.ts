@@ -1,5 +1,6 @@
 /** Judges whether a group of clients gets as many answers after a fault as before it. */
 import type { Finding } from '../checks/history-check.ts';
+import { loadDivisorOf } from './slowness.ts';
 
 /** The rate before a fault is the mean over this time. */
 export const BASELINE_MS = 2_000;
@@ -52,7 +53,7 @@ export function recoveryOf(
     afterPerSecond = Math.max(afterPerSecond, perSecond(last - first + 1, WINDOW_MS));
     if (afterPerSecond >= RATE_SHARE_MIN * beforePerSecond) recoveryMs ??= timeMs;
   }
-  const isJudged = beforePerSecond >= BASELINE_PER_SECOND_MIN / slowness;
+  const isJudged = beforePerSecond >= BASELINE_PER_SECOND_MIN / loadDivisorOf(slowness);
   return { group, beforePerSecond, isJudged, afterPerSecond, recoveryMs };
 }
 

@@ -11,6 +11,7 @@ import { DATA_TYPES } from './data-types.ts';
 import { FORMS } from './forms.ts';
 import type { Write } from './key-check.ts';
 import type { Answer } from './recovery-check.ts';
+import { loadDivisorOf } from './slowness.ts';
 import { Writer, variantOf } from './writer.ts';
 
 const CLIENT_TIMEOUTS_MS = [100, 200, 400, 700, 1_200, 2_000];
@@ -31,17 +32,18 @@ export class RedisLoad implements Disposable {
   /** Starts the writers. */
   constructor(ports: readonly number[], round: number, random: SeededRandom, slowness: number) {
     const prefix = `round${round}`;
+    const loadDivisor = loadDivisorOf(slowness);
     this.#writers = ports.flatMap(callersOf).map(
       (caller, index) =>
         new Writer(caller, {
           prefix,
           name: `client${index}:${caller.name}`,
           random: random.fork(),
-          slowness,
+          loadDivisor,
         }),
     );
     this.#crowds = CROWD_JOBS.map(
-      (job) => new Crowd(job, ports, { prefix, random: random.fork(), slowness }),
+      (job) => new Crowd(job, ports, { prefix, random: random.fork(), loadDivisor }),
     );
     this.#callers = [
       ...this.#writers.map(({ caller }) => caller),
@@ -77,7 +79,7 @@ export class RedisLoad implements Disposable {
   }
 
   startRetrying(): void {
-    for (const crowd of this.#crowds) crowd.startRetrying();
+    for (const clients of [...this.#writers, ...this.#crowds]) clients.startRetrying();
   }
 
   stopCrowds(): void {

@@ -15,10 +15,10 @@ import type { Answer } from './recovery-check.ts';
 /** The writers must leave two cores enough room to answer the crowds in time. */
 const PAUSE_MS_MAX = 600;
 /**
- * A writer that has hung up calls again at once. On a slow machine it sometimes pauses, so that these calls
- * shrink like the others.
+ * From the fault on, a writer that has hung up calls again at once. On a slow machine it sometimes pauses,
+ * so that these calls shrink like the others.
  */
-const PAUSE_SHARE_PER_SLOWNESS = 1 / 8;
+const PAUSE_SHARE_PER_DIVISOR = 1 / 8;
 const COUNTER_SHARE = 0.3;
 const DELETION_SHARE = 0.2;
 const OVERWRITE_SHARE = 0.3;
@@ -39,7 +39,7 @@ export interface WriterOptions {
   readonly prefix: string;
   readonly name: string;
   readonly random: SeededRandom;
-  readonly slowness: number;
+  readonly loadDivisor: number;
 }
 
 /** Names one of the ways in which a round must have written. */
@@ -55,14 +55,20 @@ export class Writer {
   readonly #prefix: string;
   readonly #name: string;
   readonly #random: SeededRandom;
-  readonly #slowness: number;
+  readonly #loadDivisor: number;
+  #isRetrying = false;
 
-  constructor(caller: Caller, { prefix, name, random, slowness }: WriterOptions) {
+  constructor(caller: Caller, { prefix, name, random, loadDivisor }: WriterOptions) {
     this.caller = caller;
     this.#prefix = prefix;
     this.#name = name;
     this.#random = random;
-    this.#slowness = slowness;
+    this.#loadDivisor = loadDivisor;
+  }
+
+  /** Retries begin with the fault. Earlier ones would overload a slow machine while its processes warm up. */
+  startRetrying(): void {
+    this.#isRetrying = true;
   }
 
   /** Writes until the signal aborts, and resolves when the last call has ended. */
@@ -122,8 +128,10 @@ export class Writer {
       this.acknowledgedVariants.add(variantOf(form, type));
     }
     const rests =
-      last !== 'abandoned' || this.#random.chance(PAUSE_SHARE_PER_SLOWNESS * (this.#slowness - 1));
-    if (rests) await sleep(this.#slowness * this.#random.below(PAUSE_MS_MAX));
+      last !== 'abandoned' ||
+      !this.#isRetrying ||
+      this.#random.chance(PAUSE_SHARE_PER_DIVISOR * (this.#loadDivisor - 1));
+    if (rests) await sleep(this.#loadDivisor * this.#random.below(PAUSE_MS_MAX));
     return last;
   }
 }

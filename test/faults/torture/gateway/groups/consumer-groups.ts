@@ -60,10 +60,10 @@ async function useStream(lane: Lane, producers: readonly LedgerClient[], key: st
   if (deliveries.some(({ isClaim }) => isClaim)) tally.count('claimedStreams');
 }
 
-async function produce({ random }: Lane, client: LedgerClient, key: string): Promise<Add[]> {
+async function produce({ random, slowness }: Lane, client: LedgerClient, key: string): Promise<Add[]> {
   const adds: Add[] = [];
   for (let number = 1; number <= JOBS_PER_PRODUCER; number += 1) {
-    await sleep(random.below(PAUSE_MS_MAX));
+    await sleep(slowness * random.below(PAUSE_MS_MAX));
     const job = `${client.gatewayName}:${number}`;
     adds.push({ job, outcome: await client.write(key, (redis) => redis.xadd(key, '*', 'job', job)) });
   }

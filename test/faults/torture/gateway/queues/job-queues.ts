@@ -139,11 +139,16 @@ async function useQueue(lane: Lane, { producers, witnesses }: Clients, queue: Qu
   return history();
 }
 
-async function produce({ random }: Lane, client: LedgerClient, queue: Queue, pushes: Push[]): Promise<void> {
+async function produce(
+  { random, slowness }: Lane,
+  client: LedgerClient,
+  queue: Queue,
+  pushes: Push[],
+): Promise<void> {
   const { kind, key } = queue;
   const producer = client.gatewayName;
   for (let number = 1; number <= JOBS_PER_PRODUCER; number += 1) {
-    if (!random.chance(BURST_SHARE)) await sleep(random.below(PAUSE_MS_MAX));
+    if (!random.chance(BURST_SHARE)) await sleep(slowness * random.below(PAUSE_MS_MAX));
     const job = `${producer}:${number}${JOB_PADDING}`;
     const argv = kind.push(key, job, number);
     const [name, ...args] = random.chance(SCRIPT_SHARE) ? ['EVAL', SCRIPT, '1', key, ...argv] : argv;

@@ -10,6 +10,7 @@ import type { Lull } from '../pages/lull.ts';
 import { positionAt } from '../pages/node-calls.ts';
 import type { Gateway } from '../gateways.ts';
 import type { Lane } from '../site/lane.ts';
+import { loadDivisorOf } from '../slowness.ts';
 import { writeByHttp, writeByImport, writeByUndo } from './http-writes.ts';
 import { ReadJudge } from './read-judge.ts';
 import type { Command, Subject, Value, Way } from './subjects.ts';
@@ -27,10 +28,10 @@ export class SubjectClients implements Disposable {
   readonly #nodeUrls: readonly string[];
   readonly #lull: Lull;
   readonly #random: SeededRandom;
-  readonly #slowness: number;
+  readonly #loadDivisor: number;
   readonly #readers: ReadonlyMap<string, Redis>;
   readonly #writers: readonly Redis[];
-  readonly #readTimer = setInterval(() => this.#readEverywhere(), READ_INTERVAL_MS);
+  readonly #readTimer: NodeJS.Timeout;
   readonly #writing: Promise<void>;
   #current: { readonly key: string; readonly judge: ReadJudge } | undefined;
   #pausing = new AbortController();
@@ -43,9 +44,10 @@ export class SubjectClients implements Disposable {
     this.#nodeUrls = nodeUrls;
     this.#lull = lull;
     this.#random = random.fork();
-    this.#slowness = slowness;
+    this.#loadDivisor = loadDivisorOf(slowness);
     this.#readers = new Map(gateways.map(({ name, connect }) => [name, connect()]));
     this.#writers = gateways.map(({ connect }) => connect());
+    this.#readTimer = setInterval(() => this.#readEverywhere(), this.#loadDivisor * READ_INTERVAL_MS);
     this.#writing = this.#keepWriting();
   }
 
@@ -145,7 +147,7 @@ export class SubjectClients implements Disposable {
 
   #pause(): Promise<void> {
     const pauseMs = WRITE_PAUSE_MS_MIN + this.#random.below(WRITE_PAUSE_MS_MAX - WRITE_PAUSE_MS_MIN);
-    return sleep(this.#slowness * pauseMs, undefined, { signal: this.#pausing.signal }).catch(() => {});
+    return sleep(this.#loadDivisor * pauseMs, undefined, { signal: this.#pausing.signal }).catch(() => {});
   }
 }
 

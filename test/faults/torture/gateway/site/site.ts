@@ -26,6 +26,7 @@ import { type PageCensus, censusOf, damageIn } from '../pages/page-check.ts';
 import { useQueues } from '../queues/job-queues.ts';
 import { ReadLoad } from '../reads/read-load.ts';
 import { runLargeScripts } from '../scripts/large-scripts.ts';
+import { loadDivisorOf } from '../slowness.ts';
 import { trackKeys } from '../tracking/tracking.ts';
 import { countLostFills } from './fills.ts';
 import type { Lane } from './lane.ts';
@@ -156,7 +157,8 @@ export class Site implements Disposable {
   #newLane(random: SeededRandom, { yieldsTime = false } = {}): Lane {
     const { signal } = this.#stopping;
     const slowness = this.#slowness;
-    const pauseFactor = (): number => (yieldsTime && !this.#isFinishing ? slowness ** 2 : slowness);
+    const pauseFactor = (): number =>
+      yieldsTime && !this.#isFinishing ? slowness * loadDivisorOf(slowness) : slowness;
     return {
       nodeUrls: this.#cluster.urls,
       gateways: this.#gateways,
