@@ -11,7 +11,7 @@ import { pathToFileURL } from 'node:url';
 
 import { startArbitratedCluster, untilHealed } from '../rig/arbitrated-cluster.ts';
 import type { Finding } from '../checks/history-check.ts';
-import { runPromote } from '../clients/promotion.ts';
+import { promoteFurthest } from '../clients/promotion.ts';
 import type { RoundProgress, RowContext, RowResult } from '../runner/row.ts';
 import { within } from '../rig/within.ts';
 import { GATEWAY_TIMEOUT_MS, POWER_CUT_ROUND, type TimedFault, gatewayFaults } from './faults.ts';
@@ -129,8 +129,7 @@ async function warmUp({ cluster, turns, adminTokenFile, slowness }: Premises): P
   await turns.take(async () => {
     const primary = await untilHealed(cluster);
     const replica = cluster.seats.find((seat) => seat !== primary)!;
-    const end = await runPromote(replica.url, { ...process.env, SHIPLOG_TOKEN_FILE: adminTokenFile });
-    if (end.type === 'refused') throw new Error(`the switchover of the warm-up was refused: ${end.message}`);
+    await promoteFurthest(replica.url, { ...process.env, SHIPLOG_TOKEN_FILE: adminTokenFile });
   });
   await sleep(halfMs);
 }
