@@ -232,15 +232,10 @@ export class Recovery {
    */
   async #findCopyDamage(): Promise<string | undefined> {
     const { node, directory } = this.#options;
-    const {
-      current,
-      closedTable,
-      identity: { tableFile },
-    } = directory;
+    const { current, closedTable } = directory;
     if (current === undefined) return undefined;
     const { databasePath } = current.generation;
-    const isInPlace =
-      !directory.isCopy && [undefined, node.stores.fileMarkOf(databasePath)].includes(tableFile);
+    const isInPlace = directory.isInPlace(node.stores.fileMarkOf(databasePath));
     if (isInPlace || (closedTable !== undefined && node.stores.isAsClosed(databasePath, closedTable))) {
       return undefined;
     }

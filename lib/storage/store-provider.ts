@@ -2,7 +2,6 @@
 import type { Disk } from '../env/disk/disk.ts';
 import type { IdempotencyBounds } from './table/idempotency-bounds.ts';
 import { isAsClosed, markOfClosedTable, markOfTableFile } from './sqlite/closed-table.ts';
-import { lsnOfFileAlone } from './sqlite/file-position.ts';
 import { SqliteStore, createSqliteDatabase, rewindSqliteDatabase } from './sqlite/sqlite-store.ts';
 import { type ExpectedSnapshot, SnapshotVerifier } from './snapshot/install.ts';
 import type { AppliedState, Store, TableRewind } from './table/store.ts';
@@ -32,8 +31,8 @@ export interface StoreProvider {
    */
   fileMarkOf(path: string): string | undefined;
   /**
-   * Checks that the whole database and the log are intact and agree with each other. Call it before opening
-   * the database or the log.
+   * Checks that the database and the log of a copied directory are intact and agree with each other. Call it
+   * before opening the database or the log.
    * @returns a description of the damage, or undefined if there is none.
    */
   findDamage(disk: Disk, current: Current): Promise<string | undefined>;
@@ -65,17 +64,10 @@ export const sqliteStores = (idempotencyBounds?: IdempotencyBounds): StoreProvid
   isAsClosed,
   fileMarkOf: markOfTableFile,
   findDamage: async (disk, { generation, clusterId, base }) => {
-    const { findings, findingCount, log } = await verifyGeneration(
+    const { findings, findingCount } = await verifyGeneration(
       { disk, comparesValues: false },
-      { ...generation, clusterId, base },
+      { ...generation, clusterId, base, isCopy: true },
     );
-    // A database file that was copied from a running node may mix old and new pages. To detect such a mix,
-    // the verification needs every log record after `fileLsn`, the LSN stored in the file. If the log starts
-    // later than that, report the file as damaged.
-    const fileLsn = lsnOfFileAlone(generation.databasePath);
-    if (findings.length === 0 && fileLsn !== undefined && fileLsn < log.start.lsn) {
-      return `store.sqlite is of LSN ${fileLsn}, the log begins after LSN ${log.start.lsn}`;
-    }
     // Report only the first problem. SQLite puts several into one message, below a headline with asterisks.
     const first = findings[0]?.message.split('\n').find((line) => !line.includes('***'));
     return findings.length === 0

@@ -4,8 +4,9 @@ import { ShiplogError, unreachable } from '../../base/errors.ts';
 import { describeDamage } from '../../protocol/damage-search.ts';
 import { formatPosition } from '../../protocol/position.ts';
 import { VoteBook } from '../../cluster/failover/vote-book.ts';
-import { readCurrent, readDataDirectory } from '../../storage/directory/data-directory.ts';
+import { hasOriginalFiles, readCurrent, readDataDirectory } from '../../storage/directory/data-directory.ts';
 import { RewindDirectory } from '../../storage/directory/rewind-directory.ts';
+import { markOfTableFile } from '../../storage/sqlite/closed-table.ts';
 import { MemberList } from '../../cluster/membership/member-list.ts';
 import { type DirectoryVerification, verifyDirectory } from '../../storage/verify/directory-verification.ts';
 import type { Finding } from '../../storage/verify/finding.ts';
@@ -46,13 +47,15 @@ export async function verifyDataDirectory(
       verifyDirectory({
         disk,
         lockPath: `${path}/lock`,
-        readCurrent: async () => {
+        readCurrent: async (lockMark) => {
           const { generation, clusterId, base } = (await readCurrent(disk, path))!;
+          const marks = { lockMark, tableMark: markOfTableFile(generation.databasePath) };
           return {
             databasePath: generation.databasePath,
             walDirectory: generation.walDirectory,
             clusterId,
             base,
+            isCopy: identity !== undefined && !hasOriginalFiles(identity, marks),
           };
         },
         onProgress: (stage, doneBytes, totalBytes) => {

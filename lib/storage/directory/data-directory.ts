@@ -166,6 +166,11 @@ export class DataDirectory {
     return !isSameFile(this.#identity.lockMark, this.#lock.fileMark);
   }
 
+  /** True if neither the directory nor its database file, whose mark is `tableMark`, is a copy. */
+  isInPlace(tableMark: string | undefined): boolean {
+    return hasOriginalFiles(this.#identity, { lockMark: this.#lock.fileMark, tableMark });
+  }
+
   /**
    * Records in node.json that this node has taken over a copied data directory. Afterwards `isCopy` is false.
    */
@@ -326,6 +331,14 @@ export class DataDirectory {
 export function generationNamed(path: string, name: string): Generation {
   const directory = `${path}/${name}`;
   return { name, directory, databasePath: `${directory}/store.sqlite`, walDirectory: `${directory}/wal` };
+}
+
+/** Returns true if the lock file and the database file are those that the node last used, and not copies. */
+export function hasOriginalFiles(
+  identity: Identity,
+  { lockMark, tableMark }: { readonly lockMark: string; readonly tableMark: string | undefined },
+): boolean {
+  return isSameFile(identity.lockMark, lockMark) && [undefined, tableMark].includes(identity.tableFile);
 }
 
 /**

@@ -16,6 +16,7 @@ import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { COLLECTION_MARK } from '../../protocol/collection-mark.ts';
 import { DamageSearch, type DamagedCollections } from '../../protocol/damage-search.ts';
 import type { Disk } from '../../env/disk/disk.ts';
+import { lsnOfFileAlone } from '../sqlite/file-position.ts';
 import { readAppliedState } from '../sqlite/schema.ts';
 import { openReader } from '../sqlite/sqlite-connection.ts';
 import type { AppliedState } from '../table/store.ts';
@@ -33,6 +34,8 @@ export interface VerifiedGeneration {
    * position.
    */
   readonly base: LogPoint;
+  /** True if the files were copied, possibly while their node was writing. The default is false. */
+  readonly isCopy?: boolean;
 }
 
 export interface VerificationOptions {
@@ -49,8 +52,8 @@ export interface VerificationOptions {
 export interface DirectoryVerificationOptions extends VerificationOptions {
   /** The file that a node locks while it uses the directory. */
   readonly lockPath: string;
-  /** Reads the CURRENT file. It is called after the directory is locked. */
-  readonly readCurrent: () => Promise<VerifiedGeneration>;
+  /** Reads the CURRENT file. It is called after the directory is locked, with the lock file's mark. */
+  readonly readCurrent: (lockMark: string) => Promise<VerifiedGeneration>;
 }
 
 export interface DirectoryVerification {
@@ -82,7 +85,7 @@ export interface DirectoryVerification {
 export async function verifyDirectory(options: DirectoryVerificationOptions): Promise<DirectoryVerification> {
   const lock = await options.disk.lock(options.lockPath);
   try {
-    return await verifyGeneration(options, await options.readCurrent());
+    return await verifyGeneration(options, await options.readCurrent(lock.fileMark));
   } finally {
     await lock.release();
   }
@@ -98,6 +101,7 @@ export async function verifyGeneration(
   const { disk } = options;
   const findings = new FindingList();
   const leftBehind = await filesOfReader(disk, generation.databasePath);
+  const fileLsn = generation.isCopy ? await lsnBeforeSqliteWal(disk, generation.databasePath) : undefined;
   const database = await openDatabase(disk, generation.databasePath, findings);
   try {
     const applied =
@@ -125,6 +129,7 @@ export async function verifyGeneration(
       log,
       findings,
     });
+    if (findings.count === 0 && fileLsn !== undefined) checkFileLsn(fileLsn, log, findings);
     return {
       isSound: findings.count === 0,
       log,
@@ -150,6 +155,30 @@ export async function verifyGeneration(
 async function filesOfReader(disk: Disk, databasePath: string): Promise<string[]> {
   if (await disk.exists(`${databasePath}-wal`)) return [];
   return [`${databasePath}-wal`, `${databasePath}-shm`];
+}
+
+/**
+ * Returns the LSN stored in the database file itself, if a -wal file may hold later transactions. Call it
+ * before opening the database.
+ */
+async function lsnBeforeSqliteWal(disk: Disk, databasePath: string): Promise<number | undefined> {
+  return (await disk.exists(`${databasePath}-wal`)) ? lsnOfFileAlone(databasePath) : undefined;
+}
+
+/**
+ * A database file that was copied from a running node may mix old and new pages. To detect such a mix, the
+ * verification needs every log record after `fileLsn`, the LSN stored in the file. If the log starts later,
+ * report the copy as damaged.
+ *
+ * Check only copies. After a power cut or on a full disk, a node's own file may lag that far behind its -wal
+ * file, and is still sound.
+ */
+function checkFileLsn(fileLsn: number, log: LogVerification, findings: FindingList): void {
+  if (fileLsn >= log.start.lsn) return;
+  findings.add({
+    about: 'database',
+    message: `store.sqlite is of LSN ${fileLsn}, the log begins after LSN ${log.start.lsn}`,
+  });
 }
 
 async function openDatabase(disk: Disk, path: string, findings: FindingList): Promise<Database | undefined> {

@@ -1,7 +1,9 @@
 import { chown, mkdir, readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { expect } from 'chai';
 import { RealDisk } from '../../../lib/env/disk/real-disk.ts';
+import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
 import { EpochHistory } from '../../../lib/protocol/epoch-history.ts';
+import { DataDirectory } from '../../../lib/storage/directory/data-directory.ts';
 import { sqliteStores } from '../../../lib/storage/store-provider.ts';
 import {
   NodeUnderTest,
@@ -75,6 +77,51 @@ describe('shiplog verify DIRECTORY', () => {
       position: '1.1e1e-4',
       table: { rowCount: 1, checkedCount: 1, olderCount: 0, deletedCount: 1 },
       findings: [],
+    });
+  });
+
+  describe("if a killed node's log lacks a segment after the last checkpoint", () => {
+    let copy: string;
+
+    beforeEach(async () => {
+      for (let index = 0; index < 10; index += 1) await node.write(put(`key ${index}`, 'x'.repeat(200)));
+      copy = node.copyKilled(`${room.path}/killed`);
+      const directory = `${copy}/${node.generation.name}/wal`;
+      const segments = (await readdir(directory)).filter((name) => name.endsWith('.wal')).sort();
+      await rm(`${directory}/${segments.at(-3)}`);
+    });
+
+    /** Makes the copy pass for the directory that its node has used, with this mark of the database file. */
+    async function adoptCopy(tableFile: string | undefined): Promise<void> {
+      const directory = await DataDirectory.open({
+        disk: new RealDisk(),
+        logger: SILENT_LOGGER,
+        path: copy,
+        newNodeId: () => expect.fail('the copy has an id'),
+      });
+      await directory.own(Date.now());
+      await directory.changeIdentity({ kind: 'note', facts: { tableFile } });
+      await directory.close();
+    }
+
+    async function expectDamage(): Promise<void> {
+      const { code, stderr } = await shiplog(['verify', copy]);
+      expect(stderr).to.match(/store\.sqlite is of LSN \d+, the log begins after LSN \d+/);
+      expect(code).to.equal(5);
+    }
+
+    it('reports a copied directory, on which a node would refuse to start (slow)', expectDamage);
+
+    it('reports a database file that was copied into the original directory (slow)', async () => {
+      await adoptCopy(sqliteStores().fileMarkOf(node.generation.databasePath));
+      await expectDamage();
+    });
+
+    it('finds nothing wrong in the original files, on which the node starts (slow)', async () => {
+      await adoptCopy(sqliteStores().fileMarkOf(`${copy}/${node.generation.name}/store.sqlite`));
+      const { code, stderr } = await shiplog(['verify', copy]);
+      expect(stderr).to.include('found nothing wrong');
+      expect(code).to.equal(9);
     });
   });
 
