@@ -40,7 +40,10 @@ class Application {
     await eventually(
       () => linesOf(this.#sender, 'sent|failed').length === this.#sendCount,
       PROGRESS_TIMEOUT_MS,
-    );
+    ).catch(() => {
+      const { child, isRunning, output } = this.#sender;
+      expect.fail(`${child.spawnargs.join(' ')} ${isRunning ? 'hangs' : 'has ended'} at ${id}:\n${output}`);
+    });
     return linesOf(this.#sender, `failed ${id}`)[0];
   }
 
