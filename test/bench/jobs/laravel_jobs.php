@@ -25,6 +25,8 @@ while ($role === 'worker') {
     }
 }
 
+// Node.js passes a socket as standard input, on which a read of PHP would give up after 60 idle seconds.
+stream_set_timeout(STDIN, -1);
 while ($line = fgets(STDIN)) {
     $endTime = microtime(true) + (float) $line;
     $count = 0;

@@ -48,6 +48,8 @@ if ($role === 'work') {
 }
 
 $queue = $queues->getConnection();
+// Node.js passes a socket as standard input, on which a read of PHP would give up after 60 idle seconds.
+stream_set_timeout(STDIN, -1);
 while ($line = fgets(STDIN)) {
     [$id, $delay] = sscanf($line, '%s %d');
     try {

@@ -22,6 +22,8 @@ $login = getenv('REDIS_USER') ? getenv('REDIS_USER') . ':any@' : '';
 $transport = new RedisTransport(Connection::fromDsn("redis://{$login}127.0.0.1:$port/messages", $options));
 
 if ($role === 'send') {
+    // Node.js passes a socket as standard input, on which a read of PHP would give up after 60 idle seconds.
+    stream_set_timeout(STDIN, -1);
     while ($line = fgets(STDIN)) {
         [$id, $delay] = sscanf($line, '%s %d');
         try {

@@ -45,6 +45,8 @@ $calls = [
     'clear' => fn () => $queue->clear('default'),
 ];
 
+// Node.js passes a socket as standard input, on which a read of PHP would give up after 60 idle seconds.
+stream_set_timeout(STDIN, -1);
 while ($line = fgets(STDIN)) {
     [$name, $number] = sscanf($line, '%s %d');
     try {
