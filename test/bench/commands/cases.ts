@@ -223,25 +223,31 @@ export const CASES: readonly Case[] = [
   ...casesOf(WHOLE_COMMANDS, 500),
 ];
 
-/** Returns the commands that create all keys. The second word of each is its key. */
-export function fillingOf(size: number): Argv[] {
+/** The commands that create each key. */
+export type Filling = Readonly<Record<string, readonly Argv[]>>;
+
+export function fillingOf(size: number): Filling {
   const places = Array.from({ length: size }, (_, place) => place);
   const members = places.map(memberAt);
-  return [
-    ['set', 'number', '1'],
-    ['set', 'text', '0123456789'.repeat(size)],
-    ['pfadd', 'visitors', ...members],
-    ['hset', 'hash', ...members.flatMap((member) => [member, '1'])],
-    ['sadd', 'set', ...members],
-    ['sadd', 'few', ...members.slice(0, 3)],
-    ['zadd', 'zset', ...members.flatMap((member, place) => [String(place), member])],
-    ['rpush', 'list', ...members],
-    ['rpush', 'digits', ...places.map((place) => String(place % 10))],
-    ...members.map((member, place) => ['xadd', 'stream', `${place + 1}-0`, 'job', member]),
-    ...members.map((member, place) => ['xadd', 'jobs', `${place + 1}-0`, 'job', member]),
-    ['xgroup', 'create', 'jobs', 'workers', '0'],
-    ['xreadgroup', 'group', 'workers', 'ann', 'count', String(size / 2), 'streams', 'jobs', '>'],
-  ];
+  const entriesOf = (key: string): Argv[] =>
+    members.map((member, place) => ['xadd', key, `${place + 1}-0`, 'job', member]);
+  return {
+    number: [['set', 'number', '1']],
+    text: [['set', 'text', '0123456789'.repeat(size)]],
+    visitors: [['pfadd', 'visitors', ...members]],
+    hash: [['hset', 'hash', ...members.flatMap((member) => [member, '1'])]],
+    set: [['sadd', 'set', ...members]],
+    few: [['sadd', 'few', ...members.slice(0, 3)]],
+    zset: [['zadd', 'zset', ...members.flatMap((member, place) => [String(place), member])]],
+    list: [['rpush', 'list', ...members]],
+    digits: [['rpush', 'digits', ...places.map((place) => String(place % 10))]],
+    stream: entriesOf('stream'),
+    jobs: [
+      ...entriesOf('jobs'),
+      ['xgroup', 'create', 'jobs', 'workers', '0'],
+      ['xreadgroup', 'group', 'workers', 'ann', 'count', String(size / 2), 'streams', 'jobs', '>'],
+    ],
+  };
 }
 
 export function transactionOf({ commands, rarity }: Case, count: number, size: number): Argv[] {

@@ -5,6 +5,7 @@ import { isErrorReply } from '../../../lib/evaluator/resp/reply.ts';
 import type { Argv } from '../../../lib/evaluator/resp/argv.ts';
 import { evaluate } from '../../../lib/evaluator/run/evaluate.ts';
 import type { Interpreter, Listing, Rows, StoredItem } from '../../../lib/evaluator/view/view.ts';
+import type { Filling } from './cases.ts';
 
 /** Runs a transaction, and returns its time in ms. */
 export type Subject = (commands: readonly Argv[]) => number | Promise<number>;
@@ -16,15 +17,20 @@ const MS_MAX = 5_000;
 const NO_KEYS: Listing = { cursor: '0', keys: [] };
 
 /** Measures the processor time of `evaluate`, with all pages at hand but none decoded. */
-export function evaluatorWith(filling: readonly Argv[], interpreter: Interpreter): Subject {
-  const keys = ['absent', 'other', ...filling.map(([, key]) => key!)];
+export function evaluatorWith(filling: Filling, interpreter: Interpreter): Subject {
+  const keys = ['absent', 'other', ...Object.keys(filling)];
   const items = new Map<string, StoredItem | undefined>(keys.map((key) => [key, undefined]));
   const pages = new Map<string, string>();
   const listings = Object.assign(new Map<string, Listing>(), { get: () => NO_KEYS });
-  const paging = { isAllowed: true, leafBytes: COMMAND_LIMITS.leafBytes, prefix: 'redis/0/' };
+  const paging = {
+    isAllowed: true,
+    allowsGroups: true,
+    leafBytes: COMMAND_LIMITS.leafBytes,
+    prefix: 'redis/0/',
+  };
   const rows: Rows = { items, pages, listings, paging, nowMs: Date.now() };
-  for (const key of new Set(keys)) {
-    const item = evaluate([{ commands: filling.filter((words) => words[1] === key) }], rows).writes.get(key);
+  for (const [key, commands] of Object.entries(filling)) {
+    const item = evaluate([{ commands }], rows).writes.get(key);
     items.set(key, item && { value: item.value, position: '1' });
     item?.pages?.forEach((page, id) => pages.set(id, page));
   }
@@ -49,18 +55,14 @@ export function evaluatorWith(filling: readonly Argv[], interpreter: Interpreter
 }
 
 /** Measures the time of EXEC, as Valkey reports it. Valkey keeps the filled keys in this database, and runs in database 0. */
-export async function valkeyWith(
-  filling: readonly Argv[],
-  valkey: Redis,
-  database: number,
-): Promise<Subject> {
-  const keys = new Set(filling.map(([, key]) => key!));
+export async function valkeyWith(filling: Filling, valkey: Redis, database: number): Promise<Subject> {
+  const keys = new Set(Object.keys(filling));
   const send = async (commands: readonly Argv[]): Promise<void> => {
     const pipeline = valkey.pipeline();
     for (const [name, ...args] of commands) pipeline.call(name!.toUpperCase(), [...args]);
     await pipeline.exec();
   };
-  await send([['select', String(database)], ...filling]);
+  await send([['select', String(database)], ...Object.values(filling).flat()]);
   return async (commands) => {
     const used = [...new Set(commands[0])].filter((word) => keys.has(word));
     await send([
