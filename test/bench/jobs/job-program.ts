@@ -5,10 +5,11 @@
  * enqueues jobs for that long, and answers `= COUNT`. Only the programs in JavaScript can run several senders.
  */
 import { join } from 'node:path';
+import { setTimeout as wait } from 'node:timers/promises';
 import { djangoPython } from '../../redis/gateway-process.ts';
 import { type Requirement, missingOf } from '../../support/requires.ts';
 import type { BenchProcess } from '../bench-process.ts';
-import { type Rig, until } from '../rows/rig.ts';
+import type { Rig } from '../rows/rig.ts';
 
 export interface JobLibrary {
   readonly name: string;
@@ -22,6 +23,7 @@ export interface JobLibrary {
 }
 
 export interface JobStore {
+  readonly name: string;
   /** The store's URL on each application machine. */
   readonly urls: readonly string[];
   /** The same URLs with the workers' login, if the store has one. */
@@ -30,6 +32,7 @@ export interface JobStore {
 
 const POLL_MS = 10;
 const DRAIN_MS_MAX = 120_000;
+const LOG_SHOWN_MAX = 2_000;
 const pathOf = (name: string): string => join(import.meta.dirname, name);
 
 export const JOB_LIBRARIES: readonly JobLibrary[] = [
@@ -74,13 +77,16 @@ export function isInstalled({ needs }: JobLibrary): boolean {
 
 export class JobPrograms {
   readonly #rig: Rig;
+  readonly #title: string;
   readonly #workers: readonly BenchProcess[];
   readonly #senders: readonly BenchProcess[];
   #sentCount = 0;
 
   /** Starts a worker and a sender for each URL. */
-  constructor(rig: Rig, { command }: JobLibrary, { urls, workerUrls = urls }: JobStore) {
+  constructor(rig: Rig, { name, command }: JobLibrary, store: JobStore) {
+    const { urls, workerUrls = urls } = store;
     this.#rig = rig;
+    this.#title = `${name} on ${store.name}`;
     this.#workers = workerUrls.map((url) => rig.start([...command(), 'worker', url], undefined));
     this.#senders = urls.map((url) => rig.start([...command(), 'sender', url], undefined, 'pipe'));
   }
@@ -100,16 +106,23 @@ export class JobPrograms {
     );
     const count = counts.reduce((sum, each) => sum + each);
     this.#sentCount += count;
-    const doneCount = (): number => this.#workers.reduce((sum, { stdout }) => sum + stdout.length, 0);
-    const isDone = (): Promise<boolean> => Promise.resolve(doneCount() >= this.#sentCount);
-    await until(isDone, POLL_MS, 'the workers have not run all jobs', DRAIN_MS_MAX);
-    if (doneCount() > this.#sentCount) {
-      throw new Error(`${doneCount()} jobs ran, but ${this.#sentCount} were sent`);
-    }
+    const deadlineMs = performance.now() + DRAIN_MS_MAX;
+    while (this.#doneCount() < this.#sentCount && performance.now() < deadlineMs) await wait(POLL_MS);
+    if (this.#doneCount() !== this.#sentCount) throw this.#miscount();
     return count;
   }
 
   async stop(): Promise<void> {
     await Promise.all([...this.#workers, ...this.#senders].map((process) => this.#rig.stop({ process })));
+  }
+
+  #doneCount(): number {
+    return this.#workers.reduce((sum, { stdout }) => sum + stdout.length, 0);
+  }
+
+  #miscount(): Error {
+    const summary = `${this.#title}: ${this.#doneCount()} jobs ran, but ${this.#sentCount} were sent`;
+    const logs = this.#workers.map(({ stderr }) => stderr.slice(-LOG_SHOWN_MAX));
+    return new Error([summary, ...logs].join('\n'));
   }
 }

@@ -33,7 +33,9 @@ const bullMq: JobLibrary = {
     const queue = isOnPostgres
       ? new Queue('reports', postgres, createPostgresBackend)
       : new Queue('reports', { connection: { url } });
-    return () => queue.add('report', TEXT, { removeOnComplete: 1_000, removeOnFail: 5_000 });
+    // On PostgreSQL, workers that trim the finished jobs at the same time deadlock, and their jobs fail.
+    const removeOnComplete = isOnPostgres ? true : 1_000;
+    return () => queue.add('report', TEXT, { removeOnComplete, removeOnFail: 5_000 });
   },
   work(onJob) {
     const options = { concurrency: WORKER_CONCURRENCY };

@@ -47,6 +47,7 @@ const METHOD = [
   '- Shiplog is the pair of `shiplog init` with TLS, and a gateway for each machine. A job is on two disks before its enqueue returns.',
   `- ${PEER.name} fsyncs each write, but does not wait for its replica. So a failover can lose jobs.`,
   '- PostgreSQL waits for its synchronous standby, which promises what Shiplog does. Only BullMQ can use it in place of Redis.',
+  '  There, BullMQ removes each finished job at once, which is less work. Keeping the last 1,000 makes jobs fail with deadlocks.',
 ];
 
 export const jobLibraries: Row = { name: 'jobs', heading: 'Job libraries', run };
@@ -76,11 +77,12 @@ async function measureAll(rig: Rig, slowSyncLauncher?: readonly string[]): Promi
     Array.from({ length: MACHINE_COUNT }, () => target.url.replace('http://', scheme));
   const stores = {
     shiplog: {
+      name: 'Shiplog',
       urls: gateways.map((gateway) => urlsOf('redis://', gateway)[0]!),
       workerUrls: gateways.map((gateway) => urlsOf('redis://worker:any@', gateway)[0]!),
     },
-    peer: { urls: urlsOf('redis://', peer) },
-    postgres: postgres && { urls: urlsOf('postgresql://postgres@', postgres) },
+    peer: { name: PEER.name, urls: urlsOf('redis://', peer) },
+    postgres: postgres && { name: 'PostgreSQL', urls: urlsOf('postgresql://postgres@', postgres) },
   };
   const rows: string[][] = [];
   for (const library of JOB_LIBRARIES) {
