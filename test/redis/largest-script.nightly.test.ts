@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { COMMAND_LIMITS } from '../../lib/evaluator/limits.ts';
-import { TestCluster, eventually } from '../support/cluster.ts';
+import { TestCluster } from '../support/cluster.ts';
 import { spawnGateway } from './gateway-process.ts';
 import { Wire } from './wire.ts';
 
@@ -14,7 +14,8 @@ describe('the largest script that a gateway allows', () => {
     await using resources = new AsyncDisposableStack();
     const cluster = resources.adopt(await TestCluster.create(), (created) => created.dispose());
     const [primary, replica] = await cluster.startPair({ arbiter: `file://${cluster.directory}/arbiter` });
-    const gateway = resources.use(await spawnGateway([primary, replica]));
+    // The manual advises a longer timeout for such scripts. On a busy machine, this one outlasts the default.
+    const gateway = resources.use(await spawnGateway([primary, replica], '--timeout', '180s'));
     const wire = resources.use(new Wire(gateway.port));
     const lines = Array.from({ length: count }, (_, index) => `{"key":"redis/0/${index + 1}","value":""}\n`);
     await (await fetch(`${primary.url}/import`, { method: 'POST', body: lines.join('') })).text();
@@ -24,8 +25,6 @@ describe('the largest script that a gateway allows', () => {
     expect(await wire.call('eval', DELETE_ALL, '0', String(count))).to.equal(`:${count}`);
 
     expect(await wire.call('exists', '1', String(count / 2), String(count))).to.equal(':0');
-    // DBSIZE waits until SQLite has applied all deletes, which on a busy machine outlasts the gateway's timeout.
-    await eventually(async () => (await wire.call('dbsize')).startsWith(':'), 180_000);
     expect(await wire.call('dbsize')).to.equal(':0');
     expect(await replica.status()).to.deep.include({ role: 'replica', epoch });
     const metrics = await (await fetch(`${primary.url}/metrics`)).text();
