@@ -13,6 +13,8 @@ const NODE_GROWTH_BYTES_MAX = 250 * MIB;
 const ADDED =
   /^-ERR .*nothing was written: (the commands have added more than 201326592 bytes|it ran for more than)/;
 const MEMORY = /^-ERR .*nothing was written: it has used up Lua's 62 MiB of memory/;
+const TOO_SLOW = /^-ERR .*nothing was written: it ran for more than/;
+const ATTEMPTS_MAX = 5;
 
 /** Each script has the variables `text`, with a megabyte, and `i`. */
 const LOOPS: Readonly<Record<string, readonly [body: string, refusal: RegExp]>> = {
@@ -40,10 +42,20 @@ describe('the limits of Redis commands', () => {
   });
   after(() => Promise.all([gateway?.server.kill(), cluster?.dispose()]));
 
+  /** On a busy machine, the time limit can end a script before the limit under test does. It then runs again. */
+  async function lastReply(commands: readonly (readonly string[])[], refusal: RegExp): Promise<string> {
+    for (let attempt = 1; ; attempt += 1) {
+      const reply = (await wire.pipeline(commands)).at(-1)!.slice(0, 200);
+      if (refusal.test(reply) || !TOO_SLOW.test(reply) || attempt === ATTEMPTS_MAX) return reply;
+    }
+  }
+
   async function expectRefusal(commands: readonly (readonly string[])[], refusal: RegExp): Promise<void> {
     const gatewayMemory = PeakMemory.from(gateway.server.child.pid!);
     const nodeMemory = PeakMemory.from(node.pid);
-    expect((await wire.pipeline(commands)).at(-1)!.slice(0, 200)).to.match(refusal);
+    const reply = await lastReply(commands, refusal);
+    // Chai shortens the value in its own message, which hides the reason for the refusal.
+    expect(reply, reply).to.match(refusal);
     expect(gatewayMemory.grownBytes).to.be.below(GATEWAY_GROWTH_BYTES_MAX);
     expect(nodeMemory.grownBytes).to.be.below(NODE_GROWTH_BYTES_MAX);
     expect(await wire.call('dbsize')).to.equal(':0');
