@@ -42,7 +42,7 @@ describe('the limits of Redis commands', () => {
   });
   after(() => Promise.all([gateway?.server.kill(), cluster?.dispose()]));
 
-  /** On a busy machine, the time limit can end a script before the limit under test does. It then runs again. */
+  /** Repeats the commands if the time limit ends them before the limit under test, as on a busy machine. */
   async function lastReply(commands: readonly (readonly string[])[], refusal: RegExp): Promise<string> {
     for (let attempt = 1; ; attempt += 1) {
       const reply = (await wire.pipeline(commands)).at(-1)!.slice(0, 200);
