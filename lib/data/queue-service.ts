@@ -18,7 +18,7 @@ import type { EngineSource } from './engine-source.ts';
 import { type NamedQueue, QUEUES_MAX } from './queues/known-queues.ts';
 import { QueueActivity } from './queues/queue-activity.ts';
 import { QueueCensus } from './queues/queue-census.ts';
-import { QueuePatterns } from './queues/queue-patterns.ts';
+import { QueuePatterns, bullMqMetaKeyOf } from './queues/queue-patterns.ts';
 import { StallTimers } from './queues/stall-timers.ts';
 import type { Reads } from './read-api.ts';
 
@@ -135,16 +135,28 @@ export class QueueService {
   }
 
   /** Judges a key without reading it. To be a queue, a stream also needs a consumer group. */
-  #mayBeQueue({ key, type }: NamedQueue): boolean {
-    const verdict = this.#patterns.verdictOn(this.#redisKeyOf(key));
-    return verdict ?? (type === 'stream' || this.activity.isAwaitedList(key));
+  #mayBeQueue(candidate: NamedQueue): boolean {
+    const { key, type } = candidate;
+    const verdict = this.#patterns.verdictOn(candidate, this.#databasePrefixOf(key));
+    return verdict ?? (type === 'stream' || this.activity.isAwaitedList(key) || this.#isBullMq(candidate));
   }
 
-  /** Removes the site's prefix and the database's number. If no gateway has reported, the first number counts. */
-  #redisKeyOf(key: string): string {
+  #isBullMq(candidate: NamedQueue): boolean {
+    const metaKey = bullMqMetaKeyOf(candidate);
+    try {
+      return metaKey !== undefined && this.#host.engine()?.table.get(metaKey) !== undefined;
+    } catch (error) {
+      // The timers ask during a commit that is already durable. A damaged table must not fail that commit.
+      if (isShiplogError(error)) return false;
+      throw error;
+    }
+  }
+
+  /** Returns the site's prefix with the database's number. If no gateway has reported, the first number counts. */
+  #databasePrefixOf(key: string): string {
     let siteLength = 0;
     for (const site of this.#sites) if (key.startsWith(site)) siteLength = Math.max(siteLength, site.length);
-    return key.slice(siteLength).replace(/^(?:[^/]*\/)*?\d+\//, '');
+    return key.slice(0, siteLength) + (/^(?:[^/]*\/)*?\d+\//.exec(key.slice(siteLength))?.[0] ?? '');
   }
 
   async #describe(found: Queue): Promise<Queue> {

@@ -77,6 +77,8 @@ export interface QueuesDocument {
 
 /** The default of the option `queueStuckMs`. */
 export const STUCK_AFTER_MS = 300_000;
+/** The longest entry of the option `queueKeys`. */
+export const QUEUE_PATTERN_LENGTH_MAX = 200;
 /** A worker that polls may need this long to notice a job. */
 const UNSERVED_MS_MIN = 5_000;
 

@@ -66,6 +66,27 @@ describe('stuck job queues', () => {
     });
   });
 
+  it("include BullMQ's under any prefix, but no other list named wait", async () => {
+    await redis.call('rpush', 'flight:7:wait', 'passenger');
+    await redis.call('hset', '{shop}:mail:meta', 'version', 'bullmq');
+    await redis.call('rpush', '{shop}:mail:wait', 'job');
+    await redis.call('zadd', '{shop}:mail:prioritized', '1', 'job');
+    for (const name of ['{shop}:mail:wait', '{shop}:mail:prioritized']) await untilStuck(name);
+    expect(await queueOf('flight:7:wait')).to.include({ isQueue: false });
+  });
+
+  it('leave out a key that is excluded as the status advises (slow)', async () => {
+    const name = 'free slots,eu';
+    await redis.call('blpop', name, '0.3');
+    await redis.call('rpush', name, 'token');
+    await untilStuck(name);
+    const advice = /add "(.+)" to the nodes' option queueKeys/.exec(status().stderr);
+    expect(advice).not.to.equal(null);
+    configure({ queueKeys: [advice![1]] });
+    primary.signal('SIGHUP');
+    await eventually(async () => (await queueOf(name))?.isQueue === false);
+  });
+
   it('include a queue that a scheduler fills', async () => {
     await redis.call('zadd', 'schedule', '1', 'a', '2', 'b');
     const script = "redis.call('lpush', KEYS[2], redis.call('zpopmin', KEYS[1])[1])";

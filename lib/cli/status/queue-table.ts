@@ -1,7 +1,7 @@
 /** Shows the primary's job queues below the status of the nodes. */
 import { counted } from '../../base/counted.ts';
 import { readableDuration } from '../../base/readable-units.ts';
-import { type Queue, type Stall, isStuck } from '../../protocol/queues-document.ts';
+import { QUEUE_PATTERN_LENGTH_MAX, type Queue, type Stall, isStuck } from '../../protocol/queues-document.ts';
 import type { NodeAnswer } from './status-survey.ts';
 
 export const QUEUE_HEADING = [
@@ -81,16 +81,27 @@ function remarksOnStuck({ key, stall, groups }: Queue): readonly string[] {
   if (stall === undefined) {
     return [`the queue ${key} grows, and nothing has left it in the last minute: check its workers`];
   }
+  const exclusion = `If it is no job queue, add "!${patternFor(key)}" to the nodes' option queueKeys`;
   if (groups === undefined) {
-    return [`the queue ${key} has jobs, and none was taken for ${durationOf(stall)}: check its workers`];
+    return [
+      `the queue ${key} has jobs, and none was taken for ${durationOf(stall)}: check its workers. ${exclusion}`,
+    ];
   }
   return groups
     .filter((group) => group.stall!.isStuck)
     .map(
       (group) =>
         `the group ${group.name} (${group.label}) of the stream ${key} is behind, and has read nothing for ` +
-        `${durationOf(group.stall!)}: check its consumers`,
+        `${durationOf(group.stall!)}: check its consumers. ${exclusion}`,
     );
+}
+
+/** Returns a pattern that matches the key, and that a flag or a JSON file takes as it is. */
+function patternFor(key: string): string {
+  const pattern = key.replaceAll(/[\s\p{Cc},"\\]+/gu, '*');
+  return pattern.length < QUEUE_PATTERN_LENGTH_MAX
+    ? pattern
+    : `${pattern.slice(0, QUEUE_PATTERN_LENGTH_MAX - 2)}*`;
 }
 
 function durationOf({ durationMs }: Stall): string {

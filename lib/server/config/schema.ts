@@ -7,7 +7,7 @@
 import { GIB, LIMITS, MIB } from '../../base/limits.ts';
 import { strongerAck } from '../../protocol/ack-level.ts';
 import { isLoopback } from '../../protocol/node-url.ts';
-import { STUCK_AFTER_MS } from '../../protocol/queues-document.ts';
+import { QUEUE_PATTERN_LENGTH_MAX, STUCK_AFTER_MS } from '../../protocol/queues-document.ts';
 import { evictionBounds } from './eviction-option.ts';
 import {
   type OptionType,
@@ -184,7 +184,10 @@ export const OPTIONS = {
   }),
   queueKeys: option({
     type: listOf(
-      text('a pattern of Redis keys without spaces, such as "jobs:*" or "!jobs:done"', /^(?!!$)\S{1,200}$/),
+      text(
+        'a pattern of Redis keys without spaces, such as "jobs:*" or "!jobs:done"',
+        new RegExp(`^(?!!$)\\S{1,${QUEUE_PATTERN_LENGTH_MAX}}$`),
+      ),
     ),
     fallback: [],
     group: 'node',
