@@ -7,7 +7,7 @@ import { isShiplogError } from '../base/coded-error.ts';
 import { GATEWAYS_ROUTE, type GatewayReport } from '../protocol/gateway-document.ts';
 import type { WaitQueueAnswer } from '../protocol/wait-queue-document.ts';
 import type { CacheLeaseAnswer, CacheLeasePoll } from '../protocol/cache-lease-document.ts';
-import { type QueueRole, roleHeadersOf } from '../protocol/redis-document.ts';
+import { DISCARDS_HEADER, type QueueRole, roleHeadersOf } from '../protocol/redis-document.ts';
 import type { StagingAnswer, StagingStep, WritingStep } from '../protocol/staging-document.ts';
 import type { ReservationRequest } from '../protocol/reservation-document.ts';
 import { WRITE_KINDS, type WriteKind } from '../protocol/write-level.ts';
@@ -54,6 +54,7 @@ export interface BatchTerms {
   /** Lets the primary answer at `ack=memory`, if the batch is a fill. */
   readonly mayFill?: boolean;
   readonly role?: QueueRole | undefined;
+  readonly discardsJobs?: boolean | undefined;
   readonly transaction?: WritingStep | undefined;
   /** Under this prefix, the batch is ordered like a script: it waits only for writes that may have been given up. */
   readonly anyKeyUnder?: string | undefined;
@@ -80,7 +81,7 @@ export class GatewayClient extends Client {
   /** Works like `batch`, with the terms that only a gateway sets. */
   async batchOnTerms(
     operations: Parameters<typeof batch>[0],
-    { keyReservation, mayFill = false, role, anyKeyUnder, transaction }: BatchTerms,
+    { keyReservation, mayFill = false, role, discardsJobs, anyKeyUnder, transaction }: BatchTerms,
     options: CallOptions,
   ): Promise<BatchWritten> {
     let plain = transaction === undefined ? batch(operations, {}) : transactionBatch(transaction, operations);
@@ -89,6 +90,7 @@ export class GatewayClient extends Client {
       plain = { ...plain, anyKeyUnder, writtenKeys: () => keys };
     }
     if (role !== undefined) plain = { ...plain, headers: { ...plain.headers, ...roleHeadersOf(role) } };
+    if (discardsJobs === true) plain = { ...plain, headers: { ...plain.headers, [DISCARDS_HEADER]: 'true' } };
     const call = mayFill ? askingForFill(plain) : plain;
     return this.#noteFill(
       await this.session.run(

@@ -50,7 +50,7 @@ export class QueueService {
     this.#host = host;
     this.#reads = reads;
     this.#census = new QueueCensus(host.clock, (candidate) => this.#isQueue(candidate));
-    this.activity = new QueueActivity(host.clock);
+    this.activity = new QueueActivity(host.clock, (key, lsn) => this.#timers?.noteDiscard(key, lsn));
   }
 
   get stuckAfterMs(): number {
@@ -173,7 +173,7 @@ export class QueueService {
     if (timers === undefined) return queue;
     const timer = timers.timerOf(found);
     // One commit may hold both a pop and a push, and then the length does not show the pop.
-    const sinceMs = timer && Math.max(timer.sinceMs, this.activity.lastLeftMsOf(key));
+    const sinceMs = timer && Math.max(timer.sinceMs, this.activity.lastTakenMsOf(key));
     return { ...queue, stall: this.#stallSince(sinceMs) };
   }
 

@@ -151,6 +151,8 @@ export interface Batch extends WriteOptions, ResultCallbacks<BatchResult> {
    */
   readonly keyReservation?: ReservationRequest | undefined;
   readonly role?: QueueRole | undefined;
+  /** True if the batch shortens job queues without taking a job, so that they stay stalled. */
+  readonly discardsJobs?: boolean | undefined;
   /** Present if the batch belongs to a large transaction: see write/staging/README.md. */
   readonly transaction?: WritingStep | undefined;
   /** Tells whether the client has disconnected, in which case no keys stay reserved for it. */

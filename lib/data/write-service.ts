@@ -300,7 +300,17 @@ export class WriteService implements Writes {
   }
 
   async #executeBatch(
-    { writes: batch, durability, awaitsSync, request, quotaName, keyReservation, role, transaction }: Batch,
+    {
+      writes: batch,
+      durability,
+      awaitsSync,
+      request,
+      quotaName,
+      keyReservation,
+      role,
+      discardsJobs,
+      transaction,
+    }: Batch,
     onWritten?: () => void,
   ): Promise<BatchResult> {
     // Slow down bulk imports (the only batches that set `awaitsSync`) while storage is behind. They wait
@@ -357,6 +367,9 @@ export class WriteService implements Writes {
       return this.#failBatch(error, engine, level, durability);
     }
     if (result.outcome !== 'precondition-failed') onWritten?.();
+    if (discardsJobs === true && result.outcome === 'written') {
+      for (const { operation } of writes) this.#queueActivity.onDiscard(operation.key, result.endLsn);
+    }
     const hasCommitted = transaction?.step === 'commit' && result.outcome === 'written';
     if (hasCommitted) staging.noteCommitted(transaction.id);
     if (result.outcome === 'accepted') return batchResultOf(result, 'memory', engine);

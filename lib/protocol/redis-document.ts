@@ -21,6 +21,8 @@ export const IDEMPOTENCY_RECORD_HEADER = 'shiplog-record';
 /** When a gateway evaluates commands itself and sends a batch, these two headers carry the `RoleFields`. */
 export const ROLE_HEADER = 'shiplog-queue-role';
 export const DECLARED_HEADER = 'shiplog-declared-worker';
+/** Marks a batch whose commands have removed members from lists or sorted sets, but have taken no job. */
+export const DISCARDS_HEADER = 'shiplog-discards';
 
 /**
  * A client's role in a job queue, which decides what it may write when space runs out. A `declared` worker
@@ -98,6 +100,11 @@ export interface RedisTransaction {
    * commands.
    */
   readonly isDivisible?: true | undefined;
+  /**
+   * Whether the client is a declared worker. The request's role can't tell, because several clients may share
+   * it. Gateways up to release 1.0.0 omit this field.
+   */
+  readonly isDeclared?: boolean | undefined;
   /**
    * If set, the primary declines a script that publishes, or that writes a key which the commands don't
    * declare.

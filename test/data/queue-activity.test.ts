@@ -10,6 +10,7 @@ describe('the activity of queues', () => {
     left: 0,
     popped: 0,
     isByWorker: false,
+    takesJob: false,
   });
 
   it('keeps the totals when the last minute is over', () => {

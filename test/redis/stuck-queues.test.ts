@@ -2,6 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { expect } from 'chai';
 import { type Queue, type QueuesDocument, isStuck } from '../../lib/protocol/queues-document.ts';
+import { documentOf } from '../data/redis/redis-request.ts';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 import { LAUNCHER } from '../support/program.ts';
 import { type GatewayProcess, spawnGateway } from './gateway-process.ts';
@@ -50,6 +51,14 @@ describe('stuck job queues', () => {
     const { stall } = (await queueOf(name))!;
     expect(stall!.durationMs).to.be.at.most(Math.ceil(performance.now() - beganMs));
   }
+  async function expectNoRestartBy(name: string, remove: () => Promise<unknown>): Promise<void> {
+    const before = await untilStuck(name);
+    const sinceMs = performance.now();
+    await remove();
+    const passedMs = Math.floor(performance.now() - sinceMs);
+    const { stall } = (await queueOf(name))!;
+    expect(stall!.durationMs).to.be.at.least(before.stall!.durationMs + passedMs - 1);
+  }
   const status = (...flags: readonly string[]) =>
     spawnSync(LAUNCHER, ['status', primary.url, ...flags], { encoding: 'utf8' });
 
@@ -64,6 +73,78 @@ describe('stuck job queues', () => {
       await redis.call('del', 'queue:mail');
       await redis.call('rpush', 'queue:mail', 'e', 'f', 'g');
     });
+  });
+
+  for (const runner of ['primary', 'gateway']) {
+    describe(`whose commands the ${runner} runs`, () => {
+      const jobs = Array.from({ length: 9 }, (_, index) => `job${index}`);
+      const runOnPrimary = async (runRedisCommands: boolean): Promise<void> => {
+        configure({ runRedisCommands, queueKeys: ['due', `runs:${runRedisCommands}`] });
+        primary.signal('SIGHUP');
+        await redis.call('rpush', `runs:${runRedisCommands}`, 'job');
+        await untilStuck(`runs:${runRedisCommands}`);
+      };
+      before(() => runOnPrimary(runner === 'primary'));
+
+      it('stay stuck while senders trim them or cancel jobs', async () => {
+        await redis.call('rpush', 'queue:capped', ...jobs);
+        await redis.call('zadd', 'due', ...jobs.flatMap((job) => ['1', job]));
+        const capped = [
+          ['lpush', 'queue:capped', 'new'],
+          ['ltrim', 'queue:capped', '0', '5'],
+        ];
+        const cancel = "redis.call('lrem', KEYS[1], 0, ARGV[1]) return 1";
+        for (const commands of [
+          [['ltrim', 'queue:capped', '0', '7']],
+          capped,
+          [['multi'], ...capped, ['exec']],
+          [['lrem', 'queue:capped', '1', 'job0']],
+          [['eval', cancel, '1', 'queue:capped', 'job1']],
+        ]) {
+          await expectNoRestartBy('queue:capped', () => redis.pipeline(commands));
+        }
+        await expectNoRestartBy('due', () => redis.call('zrem', 'due', 'job0'));
+        await expectNoRestartBy('due', () => redis.call('zremrangebyrank', 'due', '0', '0'));
+      });
+
+      it("recover by a pop, a move, or a declared worker's removal", async () => {
+        using worker = new Wire(gateway.port);
+        await worker.call('auth', 'worker', 'any');
+        await redis.call('rpush', 'queue:mail', ...jobs);
+        await redis.call('zadd', 'due', ...jobs.flatMap((job) => ['1', job]));
+        const popDue = "redis.call('zrem', KEYS[1], ARGV[1]) return ARGV[1]";
+        await expectRestartBy('queue:mail', () => redis.call('rpop', 'queue:mail'));
+        await expectRestartBy('queue:mail', () => redis.call('rpoplpush', 'queue:mail', 'running'));
+        await expectRestartBy('queue:mail', () => worker.call('ltrim', 'queue:mail', '1', '-1'));
+        await expectRestartBy('due', () => redis.call('eval', popDue, '1', 'due', 'job0'));
+        // The gateway sends the commands that wait behind the first one in one request.
+        await expectRestartBy('due', async () => {
+          using one = new Wire(gateway.port);
+          using other = new Wire(gateway.port);
+          await Promise.all([one.call('ping'), other.call('ping')]);
+          await Promise.all([
+            one.call('zadd', 'due', '2', 'job1'),
+            other.call('zadd', 'due', '2', 'job2'),
+            redis.call('zadd', 'due', '2', 'job3'),
+            worker.call('zrem', 'due', 'job4'),
+          ]);
+        });
+      });
+
+      after(() => runOnPrimary(true));
+    });
+  }
+
+  it('recover by a removal in a shared request of release 1.0.0, which names no declared worker', async () => {
+    await redis.call('rpush', 'queue:mail', 'a', 'b', 'c', 'd');
+    const send = async (...commands: readonly string[]): Promise<void> => {
+      const transactions = commands.flatMap((command) => documentOf([command]).transactions);
+      const body = JSON.stringify({ ...documentOf([]), prefix: 'shop/7/0/', role: 'sender', transactions });
+      const headers = { 'content-type': 'application/json', 'idempotency-key': commands[0]!.at(-1)! };
+      expect(await primary.request('POST', '/redis', { headers, body })).to.include({ status: 200 });
+    };
+    await expectNoRestartBy('queue:mail', () => send('lrem queue:mail 1 a'));
+    await expectRestartBy('queue:mail', () => send('lrem queue:mail 1 b', 'rpush queue:other job'));
   });
 
   it("include BullMQ's under any prefix, but no other list named wait", async () => {

@@ -9,6 +9,8 @@ import type { MemberFlow, QueueTraffic, QueueType } from '../../protocol/queues-
 export interface KeyFlow extends MemberFlow {
   readonly key: string;
   readonly isByWorker: boolean;
+  /** False if the elements that left were only discarded. */
+  readonly takesJob: boolean;
   /**
    * The length of the list or sorted set before the transaction. If several transactions on the key were
    * committed together, only the first one's `KeyFlow` has this field.
@@ -58,7 +60,7 @@ interface Tally {
    */
   expectedGroups: readonly GroupProgress[];
   unservedSinceMs?: number | undefined;
-  lastLeftMs?: number;
+  lastTakenMs?: number;
 }
 
 const SLOT_MS = 5_000;
@@ -71,17 +73,21 @@ const KEPT_COUNT = 1_000;
 const AWAITED_LISTS_MAX = 10_000;
 
 export class QueueActivity {
+  /** Reports that the commit which includes `lsn` has taken no job from the key, even if it removed some. */
+  readonly onDiscard: (key: string, lsn: number) => void;
   readonly #clock: Clock;
   #tallies = new Map<string, Tally>();
   readonly #waitQueues = new Map<string, WaitQueue>();
   /** The lists on which a client has blocked, for example with BLPOP. The most recent comes last. */
   readonly #awaitedLists = new Set<string>();
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, onDiscard: QueueActivity['onDiscard'] = () => {}) {
+    this.onDiscard = onDiscard;
     this.#clock = clock;
   }
 
-  noteFlows(flows: readonly KeyFlow[]): void {
+  /** @param lsn an LSN of the commit that holds these flows. A fill has none yet, and changes no queue. */
+  noteFlows(flows: readonly KeyFlow[], lsn?: number): void {
     for (const flow of flows) {
       const tally = this.#tallyFor(flow.key, flow.type);
       const { entered, popped, isByWorker, groups, foundLength = tally.expectedLength } = flow;
@@ -103,7 +109,8 @@ export class QueueActivity {
       tally.total.left += left;
       tally.total.popped += popped;
       tally.unservedSinceMs = left > 0 ? undefined : (tally.unservedSinceMs ?? this.#clock.monotonicMs());
-      if (flow.left > 0) tally.lastLeftMs = this.#clock.monotonicMs();
+      if (flow.takesJob) tally.lastTakenMs = this.#clock.monotonicMs();
+      else if (flow.left > 0 && lsn !== undefined) this.onDiscard(flow.key, lsn);
       tally.hasSender ||= entered > 0 && !isByWorker;
     }
     if (this.#tallies.size >= 2 * KEPT_COUNT) this.#forgetQuietest();
@@ -132,9 +139,9 @@ export class QueueActivity {
     this.#awaitedLists.clear();
   }
 
-  /** Returns the monotonic time at which a command last removed an element from this queue. */
-  lastLeftMsOf(key: string): number {
-    return this.#tallies.get(key)?.lastLeftMs ?? -Infinity;
+  /** Returns the monotonic time at which a command last took a job from this queue. */
+  lastTakenMsOf(key: string): number {
+    return this.#tallies.get(key)?.lastTakenMs ?? -Infinity;
   }
 
   /**

@@ -2,9 +2,10 @@
  * Measures for how long each queue has had waiting jobs while none was dequeued.
  *
  * The timers are updated from the node's committed writes, so they see changes from every source, including
- * gateways, imports and undos. The timer of a list or sorted set restarts when it gets shorter. The timer of
- * a stream's consumer group restarts when its last delivered id changes, so trimming the stream does not
- * count as a dequeue. An empty queue has no timer.
+ * gateways, imports and undos. The timer of a list or sorted set restarts when it gets shorter, unless the
+ * writer then reports that it has only discarded jobs. So a writer that reports nothing, such as an older
+ * gateway, raises no false alarm. The timer of a stream's consumer group restarts when its last delivered id
+ * changes, so trimming the stream does not count as a dequeue. An empty queue has no timer.
  */
 import type { Clock } from '../../env/time/clock.ts';
 import { countMembers, groupsBehindIn } from '../../protocol/collection-mark.ts';
@@ -14,6 +15,8 @@ import type { QueueType } from '../../protocol/queues-document.ts';
 import type { Engine } from '../../storage/engine.ts';
 import type { NamedQueue, QueueTest } from './known-queues.ts';
 import { queueTypeIn } from './queue-census.ts';
+
+type LsnRange = Pick<Batch, 'firstLsn' | 'lastLsn'>;
 
 interface GroupTimer {
   readonly lastId: string;
@@ -28,6 +31,8 @@ interface QueueTimer {
    * consumer group, and this is the earliest of them.
    */
   readonly sinceMs: number;
+  /** Set if the latest commit has restarted the timer: that commit's LSNs, and the former `sinceMs`. */
+  readonly restart?: (LsnRange & { readonly sinceMs: number }) | undefined;
   /**
    * For a stream: since when each consumer group has had new entries without reading any. Groups that have
    * read everything are omitted. The map's keys are the JSON-encoded group names.
@@ -79,9 +84,16 @@ export class StallTimers {
     const row = this.#engine.table.get(queue.key);
     if (typeof row?.value !== 'string') return undefined;
     if (!this.#timers.has(queue.key)) {
-      this.#update(queue, row.value, row.lsn <= this.#start.lsn ? this.#start.timeMs : undefined);
+      this.#update(queue, row.value, undefined, row.lsn <= this.#start.lsn ? this.#start.timeMs : undefined);
     }
     return this.#timers.get(queue.key);
+  }
+
+  /** Takes back the restart by the commit that includes `lsn`, because that commit has taken no job. */
+  noteDiscard(key: string, lsn: number): void {
+    const timer = this.#timers.get(key);
+    if (timer?.restart === undefined || lsn < timer.restart.firstLsn || lsn > timer.restart.lastLsn) return;
+    this.#timers.set(key, { ...timer, sinceMs: timer.restart.sinceMs });
   }
 
   /**
@@ -92,7 +104,8 @@ export class StallTimers {
     for (const [key, { type }] of this.#timers) if (!this.#isQueue({ key, type })) this.#timers.delete(key);
   }
 
-  #note({ payload }: Batch): void {
+  #note(batch: Batch): void {
+    const { payload } = batch;
     const operation = new OperationCursor(payload);
     while (operation.next()) {
       const type = queueTypeIn(operation, payload);
@@ -100,18 +113,27 @@ export class StallTimers {
       const key = payload.toString('utf8', operation.keyStart, operation.valueStart);
       if (type === undefined) this.#timers.delete(key);
       else if (this.#timers.has(key) || this.#isQueue({ key, type })) {
-        this.#update({ key, type }, payload.toString('utf8', operation.valueStart, operation.end));
+        this.#update({ key, type }, payload.toString('utf8', operation.valueStart, operation.end), batch);
       }
     }
   }
 
-  #update({ key, type }: NamedQueue, stored: string, changedMs = this.#clock.monotonicMs()): void {
+  #update(
+    { key, type }: NamedQueue,
+    stored: string,
+    commit: LsnRange | undefined,
+    changedMs = this.#clock.monotonicMs(),
+  ): void {
     const earlier = this.#timers.get(key);
     if (earlier === undefined && this.#timers.size >= TIMERS_MAX) return;
     const length = countMembers(stored);
     if (type !== 'stream') {
-      const sinceMs = earlier === undefined || length < earlier.length ? changedMs : earlier.sinceMs;
-      this.#timers.set(key, { type, length, sinceMs });
+      const sinceMs = earlier?.sinceMs ?? changedMs;
+      const isShortened = commit !== undefined && length < (earlier?.length ?? 0);
+      const restart = isShortened
+        ? { firstLsn: commit.firstLsn, lastLsn: commit.lastLsn, sinceMs }
+        : undefined;
+      this.#timers.set(key, { type, length, sinceMs: isShortened ? changedMs : sinceMs, restart });
       return;
     }
     const groups = new Map<string, GroupTimer>();

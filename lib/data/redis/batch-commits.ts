@@ -126,8 +126,8 @@ export class BatchCommits {
     if (result.outcome === 'precondition-failed') {
       return result.index < 0 ? [] : [operations[result.index]!.operation.key];
     }
-    this.#host.queueActivity.noteFlows(flows);
     const lsn = result.outcome === 'accepted' ? 'fill' : result.endLsn;
+    this.#host.queueActivity.noteFlows(flows, lsn === 'fill' ? undefined : lsn);
     for (const [index, call] of calls.entries()) {
       call.resolve({
         text: answers[index]!.text,

@@ -7,9 +7,10 @@ import { type Effect, effectOn } from '../../evaluator/run/effects.ts';
 import { ChannelLayout } from '../../evaluator/stored/channel-layout.ts';
 import { groupsIn } from '../../evaluator/stored/group-format.ts';
 import { type KeyLayout, sendable } from '../../evaluator/stored/key-layout.ts';
+import { takesJob } from '../../evaluator/view/member-flows.ts';
 import { checkSizes } from '../../evaluator/view/size-limit.ts';
 import { countMembers, markedTypeOf } from '../../protocol/collection-mark.ts';
-import type { RedisReply, RedisResults } from '../../protocol/redis-document.ts';
+import type { RedisReply, RedisRequest, RedisResults } from '../../protocol/redis-document.ts';
 import type { RequestedOperation } from '../../protocol/requested-operation.ts';
 import { type Value, valueOf } from '../../protocol/value.ts';
 import type { CommitCondition, ConditionalOperation } from '../../write/commit-request.ts';
@@ -176,11 +177,13 @@ function replyOf(reply: Reply, version: RespVersion): RedisReply {
  * queues.
  */
 function flowsOf(calls: readonly RedisCall[], { evaluation, rows }: EvaluatedBatch): KeyFlow[] {
-  const callOfEach = calls.flatMap((call) => call.transactions.map(() => call));
+  const origins = calls.flatMap((call) => call.transactions.map((_, place) => ({ call, place })));
   const keyFlows: KeyFlow[] = [];
   const seenKeys = new Set<string>();
-  for (const [index, { flows, dequeue }] of evaluation.reports.entries()) {
-    const { layout, write } = callOfEach[index]!;
+  for (const [index, report] of evaluation.reports.entries()) {
+    const { flows, dequeue } = report;
+    const { call, place } = origins[index]!;
+    const { layout, write } = call;
     const isByWorker = dequeue === 'taken' || dequeue === 'removed' || write.document.role === 'worker';
     for (const [key, flow] of flows) {
       const found = rows.items.get(key);
@@ -192,11 +195,20 @@ function flowsOf(calls: readonly RedisCall[], { evaluation, rows }: EvaluatedBat
         ...flow,
         key: layout.storedKey(key),
         isByWorker,
+        takesJob: takesJob(report, key, mayBeDeclared(write.document, place)),
         ...(isFirst && stateOf(flow.type, found?.value, written?.value)),
       });
     }
   }
   return keyFlows;
+}
+
+/**
+ * An older gateway does not say which transactions of a shared request are a declared worker's. They all
+ * count as such, because a missed removal would raise a false alarm.
+ */
+function mayBeDeclared({ transactions, isDeclared = false }: RedisRequest, place: number): boolean {
+  return transactions[place]?.isDeclared ?? (isDeclared || transactions.length > 1);
 }
 
 function stateOf(

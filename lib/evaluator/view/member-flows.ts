@@ -3,6 +3,7 @@
  * queue metrics.
  */
 import type { MemberFlow, QueueType } from '../../protocol/queues-document.ts';
+import type { Dequeue } from '../../protocol/redis-document.ts';
 import type { Bytes } from '../resp/reply.ts';
 
 export class MemberFlows {
@@ -25,4 +26,20 @@ export class MemberFlows {
       popped: popped + (this.isPopping ? loss : 0),
     });
   }
+}
+
+/**
+ * Returns true if a transaction has taken a job from the key: by a pop, a move, or a declared worker's
+ * removal. Other removals discard jobs, as when a sender caps a list or cancels a job.
+ */
+export function takesJob(
+  { flows, dequeue }: { readonly flows: MemberFlows['byKey']; readonly dequeue: Dequeue | undefined },
+  key: Bytes,
+  isDeclared: boolean,
+): boolean {
+  const { left = 0, popped = 0 } = flows.get(key) ?? {};
+  if (left === 0) return false;
+  if (popped > 0 || isDeclared) return true;
+  // A script can pop without a pop command, by returning the member that it has removed.
+  return dequeue === 'taken' && flows.values().every((flow) => flow.popped === 0);
 }

@@ -4,7 +4,13 @@ import { LIMITS } from '../../base/limits.ts';
 import { parseTtl } from '../../protocol/expiry.ts';
 import { type ByteRange, type EncodedPuts, OperationCursor } from '../../protocol/operation-codec.ts';
 import { type Position, formatPosition, parsePosition } from '../../protocol/position.ts';
-import { DECLARED_HEADER, ROLE_HEADER, decodeRole, isRoleField } from '../../protocol/redis-document.ts';
+import {
+  DECLARED_HEADER,
+  DISCARDS_HEADER,
+  ROLE_HEADER,
+  decodeRole,
+  isRoleField,
+} from '../../protocol/redis-document.ts';
 import {
   EXPIRY_FIELDS,
   putIn,
@@ -82,6 +88,7 @@ function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
     transaction: step,
     keyReservation: request.head.keyReservation,
     role: isRoleField(role) ? decodeRole({ role, isDeclared }) : undefined,
+    discardsJobs: request.head.headers[DISCARDS_HEADER] === 'true',
     caller: request.requester,
     request: call.idempotentRequestOf([body!]),
     onResult: (result) => call.respond(withReplay(answerTo(result, writes, call.visiblePosition()), result)),

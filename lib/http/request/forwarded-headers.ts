@@ -13,6 +13,7 @@ const REQUEST_HEADERS = [
   'shiplog-fill',
   'shiplog-queue-role',
   'shiplog-declared-worker',
+  'shiplog-discards',
   'shiplog-sees-fills',
   'shiplog-turn',
   'traceparent',

@@ -9,6 +9,7 @@ import { type Timer, sleep } from '../../env/time/clock.ts';
 import { SplitAndRetry } from '../../evaluator/resp/split-and-retry.ts';
 import { type Evaluation, type Transaction, changesLog, evaluate } from '../../evaluator/run/evaluate.ts';
 import { describeTransaction } from '../../evaluator/run/limit-warning.ts';
+import { takesJob } from '../../evaluator/view/member-flows.ts';
 import { checkDecodable, checkSizes } from '../../evaluator/view/size-limit.ts';
 import type { Rows } from '../../evaluator/view/view.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
@@ -90,6 +91,7 @@ export class OptimisticRun {
    */
   #firstUs: number | undefined;
   #isWholeRead = false;
+  #discardsJobs = false;
   #bulkCommit: BulkCommit | undefined;
   /**
    * Restarts the clients' timeouts. The timeouts exist to detect a failing cluster, and should not abort a
@@ -120,7 +122,11 @@ export class OptimisticRun {
       database,
       call: options,
       isWanted,
-      terms: () => ({ mayFill: mayFill(transactions), role: roleOf(transactions) }),
+      terms: () => ({
+        mayFill: mayFill(transactions),
+        role: roleOf(transactions),
+        discardsJobs: this.#discardsJobs,
+      }),
     });
   }
 
@@ -341,6 +347,7 @@ export class OptimisticRun {
     const pause = (): Promise<void> | undefined => pauseIn(this.#dependencies.clock, work);
     await pause();
     if (!transactions.every(isAwaited)) return undefined;
+    this.#discardsJobs = discardsJobs(transactions, evaluation);
     const sizeWarnings = checkSizes(rows, writes, sizeWatch.bytesMax);
     // If the rows were read in several requests, a write may have come in between. So even a read-only
     // transaction must then ask the primary to check that the rows are unchanged.
@@ -422,4 +429,14 @@ export class OptimisticRun {
       pending.result.resolve(results[index]);
     }
   }
+}
+
+/** Returns true if the transactions remove members that may be jobs, and none of them takes a job. */
+function discardsJobs(transactions: readonly PendingTransaction[], { reports }: Evaluation): boolean {
+  return (
+    reports.some(({ flows }) => flows.values().some(({ left }) => left > 0)) &&
+    !reports.some((report, index) =>
+      report.flows.keys().some((key) => takesJob(report, key, transactions[index]!.role === 'declared')),
+    )
+  );
 }

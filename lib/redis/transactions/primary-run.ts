@@ -146,6 +146,7 @@ function transactionOf(pending: PendingTransaction, scripts: ScriptCache): Redis
     respVersion: version,
     audience: subscriberCounts,
     isDivisible: isDivisible || undefined,
+    isDeclared: pending.role === 'declared',
     declaresWrites: declaresWrites(pending) || undefined,
   };
 }
