@@ -1,4 +1,7 @@
 # Alerts wait for at least a minute: a switchover or a restart meets some of these conditions for a moment.
+#
+# If a target has a label such as "type", Prometheus renames the metric's own label to "exported_type". So the rules
+# read each label under both names.
 groups:
   - name: shiplog
     rules:
@@ -17,14 +20,17 @@ groups:
           summary: '{{ $labels.job }} has more than one primary. The older one steps down once they can connect.'
 
       - alert: ShiplogFailoverImpossible
-        expr: shiplog_failover_obstacle{kind!="paused"} == 1
+        expr: (shiplog_failover_obstacle{exported_kind!~"paused|"} or shiplog_failover_obstacle{exported_kind="", kind!="paused"}) == 1
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.instance }} reports that no replica could take over ({{ $labels.kind }}). Run shiplog status.'
+          summary: '{{ $labels.instance }} reports that no replica could take over ({{ or $labels.exported_kind $labels.kind }}). Run shiplog status.'
 
       - alert: ShiplogFailoverPaused
-        expr: group by (job) (shiplog_failover_obstacle{kind="paused"} == 1)
+        expr: >
+          group by (job) (
+            (shiplog_failover_obstacle{exported_kind="paused"} or shiplog_failover_obstacle{exported_kind="", kind="paused"}) == 1
+          )
         for: 60m
         labels: { severity: warning }
         annotations:
@@ -42,7 +48,7 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: '{{ $labels.follower }} is not connected. If it is gone for good, run shiplog forget.'
+          summary: '{{ or $labels.exported_follower $labels.follower }} is not connected. If it is gone for good, run shiplog forget.'
 
       - alert: ShiplogReplicaBehind
         expr: shiplog_upstream_lag_seconds > 5
@@ -120,10 +126,13 @@ groups:
       # The node's check applies certificateMargin. The 30 days are for releases without that check.
       - alert: ShiplogCertificateEnding
         expr: >
-          group without (check, verdict) (shiplog_check{check="certificates", verdict="failed"} == 1)
-          or (
-            shiplog_certificate_expiry_timestamp_seconds - time() < 30 * 86400
-            unless on (job, instance) shiplog_check{check="certificates"}
+          group without (check, verdict, exported_check, exported_verdict) (
+            (shiplog_check{exported_check="certificates"} or shiplog_check{exported_check="", check="certificates"}) == 1
+            and (shiplog_check{exported_verdict="failed"} or shiplog_check{exported_verdict="", verdict="failed"})
+            or (
+              shiplog_certificate_expiry_timestamp_seconds - time() < 30 * 86400
+              unless on (job, instance) (shiplog_check{exported_check="certificates"} or shiplog_check{exported_check="", check="certificates"})
+            )
           )
         for: 1m
         labels: { severity: warning }
@@ -139,36 +148,43 @@ groups:
 
       # This alert leaves out the checks that have alerts of their own.
       - alert: ShiplogCheckFailed
-        expr: shiplog_check{verdict="failed", check!~"failover|arbiter|table|salvage|versions|certificates"} == 1
+        expr: >
+          (shiplog_check{exported_verdict="failed"} or shiplog_check{exported_verdict="", verdict="failed"}) == 1
+          unless shiplog_check{exported_check=~"failover|arbiter|table|salvage|versions|certificates"}
+          unless shiplog_check{exported_check="", check=~"failover|arbiter|table|salvage|versions|certificates"}
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'The check {{ $labels.check }} fails on {{ $labels.instance }}. Run shiplog status.'
+          summary: 'The check {{ or $labels.exported_check $labels.check }} fails on {{ $labels.instance }}. Run shiplog status.'
 
       - alert: ShiplogCheckPending
-        expr: shiplog_check{verdict="unknown"} == 1
+        expr: (shiplog_check{exported_verdict="unknown"} or shiplog_check{exported_verdict="", verdict="unknown"}) == 1
         for: 60m
         labels: { severity: warning }
         annotations:
-          summary: 'The check {{ $labels.check }} has had no verdict on {{ $labels.instance }} for an hour. Run shiplog status.'
+          summary: 'The check {{ or $labels.exported_check $labels.check }} has had no verdict on {{ $labels.instance }} for an hour. Run shiplog status.'
 
       - alert: ShiplogQuotaNearlyUsed
-        expr: max by (job, token) (shiplog_quota_used_bytes / shiplog_quota_bytes) >= 0.8
+        expr: max by (job, token, exported_token) (shiplog_quota_used_bytes / shiplog_quota_bytes) >= 0.8
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: 'The token {{ $labels.token }} uses {{ $value | humanizePercentage }} of its quota. Run shiplog du.'
+          summary: 'The token {{ or $labels.exported_token $labels.token }} uses {{ $value | humanizePercentage }} of its quota. Run shiplog du.'
 
       # A full cache is normal, so this alert fires only if a cache stays far above its bound.
       - alert: ShiplogBoundExceeded
-        expr: max by (job, prefix) (shiplog_eviction_used_bytes / shiplog_eviction_bound_bytes) >= 1.5
+        expr: max by (job, prefix, exported_prefix) (shiplog_eviction_used_bytes / shiplog_eviction_bound_bytes) >= 1.5
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: 'The keys under {{ $labels.prefix }} take {{ $value | humanizePercentage }} of their bound. Run shiplog status.'
+          summary: 'The keys under {{ or $labels.exported_prefix $labels.prefix }} take {{ $value | humanizePercentage }} of their bound. Run shiplog status.'
 
       - alert: ShiplogMixedVersions
-        expr: group by (job) (shiplog_check{verdict="failed", check="versions"} == 1)
+        expr: >
+          group by (job) (
+            (shiplog_check{exported_check="versions"} or shiplog_check{exported_check="", check="versions"}) == 1
+            and (shiplog_check{exported_verdict="failed"} or shiplog_check{exported_verdict="", verdict="failed"})
+          )
         for: 60m
         labels: { severity: warning }
         annotations:
@@ -186,26 +202,29 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: 'No node serves the {{ $labels.kind }} of the gateway {{ $labels.instance }}. Read its log.'
+          summary: 'No node serves the {{ or $labels.exported_kind $labels.kind }} of the gateway {{ $labels.instance }}. Read its log.'
 
       # The nodes' options queueKeys and queueStuckMs say which keys are queues, and when they are stuck.
       - alert: ShiplogQueueStuck
         expr: |
-          shiplog_job_queue_stalled_seconds{type!="stream"}
-          > ignoring (queue, type) group_left shiplog_job_queue_stuck_after_seconds
+          (
+            shiplog_job_queue_stalled_seconds{exported_type!~"stream|"}
+            or shiplog_job_queue_stalled_seconds{exported_type="", type!="stream"}
+          )
+          > ignoring (queue, type, exported_queue, exported_type) group_left shiplog_job_queue_stuck_after_seconds
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: 'Jobs wait in the queue {{ $labels.queue }}, and no worker takes them. Run shiplog status.'
+          summary: 'Jobs wait in the queue {{ or $labels.exported_queue $labels.queue }}, and no worker takes them. Run shiplog status.'
 
       - alert: ShiplogGroupStuck
         expr: |
           shiplog_job_queue_group_stalled_seconds
-          > ignoring (queue, group) group_left shiplog_job_queue_stuck_after_seconds
+          > ignoring (queue, group, exported_queue, exported_group) group_left shiplog_job_queue_stuck_after_seconds
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: 'No consumer reads for the group {{ $labels.group }} of the stream {{ $labels.queue }}. Run shiplog status.'
+          summary: 'No consumer reads for the group {{ or $labels.exported_group $labels.group }} of the stream {{ or $labels.exported_queue $labels.queue }}. Run shiplog status.'
 
       - alert: ShiplogGatewayCollectionLarge
         expr: increase(shiplog_gateway_large_collection_writes_total[1h]) > 0
