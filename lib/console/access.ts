@@ -9,10 +9,11 @@ import { Exchange, type ExchangeOptions } from '../client/request/exchange.ts';
 import { fetchChannel } from '../client/request/fetch-channel.ts';
 import { jsonLines } from '../client/request/json-lines.ts';
 import type { LimitedStatus, NodeStatus } from '../protocol/status-document.ts';
-import { ConsoleClient } from './console-client.ts';
+import { ConsoleClient, NODE_URL } from './console-client.ts';
 import { byId, say } from './page.ts';
 
-const STORED_AS = 'token';
+/** Clusters under different paths of one proxy share the tab's storage, but must not get each other's token. */
+const STORED_AS = `token${NODE_URL.slice(location.origin.length)}`;
 const STATUS_TIMEOUT_MS = 3_000;
 /** A node reports progress every second, but it may first wait for a slow archive. */
 const SILENCE_MS_MAX = 120_000;
@@ -109,7 +110,7 @@ export class Access {
   }
 
   async #send(request: HttpRequest, options: ExchangeOptions): Promise<Exchange> {
-    const exchange = new Exchange(fetchChannel(undefined), location.origin, {
+    const exchange = new Exchange(fetchChannel(undefined), NODE_URL, {
       ...options,
       token: this.#token,
     });

@@ -5,10 +5,13 @@ import { Nodes } from '../client/nodes.ts';
 import type { CollectionPage, CollectionRequest } from '../protocol/collection-document.ts';
 import type { RedisRequest, RedisResponse } from '../protocol/redis-document.ts';
 
+/** The URL of the node that served this module as `console/console/…`. Behind a proxy, it may have a path. */
+export const NODE_URL = new URL('../..', import.meta.url).href.slice(0, -1);
+
 /** A client of the node that served this page. It adds the inner routes for collections to the public calls. */
 export class ConsoleClient extends Client {
   constructor(token: string | undefined) {
-    super(new Nodes([location.origin], { token }));
+    super(new Nodes([NODE_URL], { token }));
   }
 
   /** Returns undefined if the key holds no collection. */

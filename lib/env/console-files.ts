@@ -30,10 +30,12 @@ export async function readConsoleFiles(): Promise<ReadonlyMap<string, string>> {
   const modules = new Set(['console/main']);
   for (const name of modules) {
     const source = await sourceOf(name);
+    // The URLs are relative, because a proxy may serve the node under a path.
+    const toRoot = `./${'../'.repeat(name.split('/').length - 1)}`;
     const linked = source.replaceAll(IMPORT, (_all, start: string, specifier: string) => {
       const imported = specifier.startsWith('.') ? posix.join(name, '..', specifier) : specifier;
       if (!files.has(`${imported}.js`)) modules.add(imported);
-      return `${start}'/console/${imported}.js'`;
+      return `${start}'${toRoot}${imported}.js'`;
     });
     files.set(`${name}.js`, linked);
   }

@@ -1,3 +1,4 @@
+import { posix } from 'node:path';
 import { expect } from 'chai';
 import { readConsoleFiles } from '../../lib/env/console-files.ts';
 import { type NodeProcess, TestCluster } from '../support/cluster.ts';
@@ -31,12 +32,12 @@ describe('the files of the console', () => {
   it('import only files of the console, also where an import spans several lines', async () => {
     const files = await readConsoleFiles();
     const imported = [...files].flatMap(([name, text]) =>
-      name === 'uplot.js' ? [] : [...text.matchAll(/^[^*\n]*\bfrom '(.+)';?$/gm)],
+      name === 'uplot.js'
+        ? []
+        : [...text.matchAll(/^[^*\n]*\bfrom '(.+)';?$/gm)].map(([, path]) => posix.join(name, '..', path!)),
     );
     expect(imported.length).to.be.greaterThan(20);
-    expect(
-      imported.map(([, path]) => path!).filter((path) => !files.has(path.replace('/console/', ''))),
-    ).to.deep.equal([]);
+    expect(imported.filter((path) => !files.has(path))).to.deep.equal([]);
   });
 
   it('are those that the page imports, and no others', async () => {

@@ -36,6 +36,7 @@ const packageOf = {
   mmdebstrap: 'mmdebstrap',
   mount: 'mount',
   nft: 'nftables',
+  nginx: 'nginx',
   openssl: 'openssl',
   perl: 'perl-base',
   php: 'php-cli php-redis php-illuminate-cache php-illuminate-redis php-symfony-cache php-symfony-lock php-illuminate-queue php-illuminate-events php-symfony-messenger php-symfony-redis-messenger',

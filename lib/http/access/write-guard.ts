@@ -84,7 +84,8 @@ function checkOrigin(origin: string, host: string): void {
   }
   throw new ShiplogError(
     'foreign-origin',
-    `the Origin is ${JSON.stringify(origin.slice(0, 100))}, expected none or that of ${host}: ` +
-      'pages of other origins may not change data',
+    `the Origin is ${JSON.stringify(origin.slice(0, 100))}, expected none or that of the Host ${host}: ` +
+      "pages of other origins may not change data; a proxy has to pass on the client's Host header " +
+      '(in nginx: proxy_set_header Host $http_host)',
   );
 }

@@ -90,7 +90,8 @@ function nextTarget(asked: Query, after: string): string {
   // Build the URL of the next page from the same query, with a new `after` key. Drop `min` and `wait`, which
   // make a request wait until this node reaches a log position. The node has already reached it.
   const kept = [...asked].filter(([name]) => name !== 'after' && name !== 'min' && name !== 'wait');
-  return `/keys?${[...kept, ['after', after] as const].map(([name, value]) => `${name}=${encodeKeepingSlashes(value)}`).join('&')}`;
+  // The URL is relative, because a proxy may serve the node under a path.
+  return `keys?${[...kept, ['after', after] as const].map(([name, value]) => `${name}=${encodeKeepingSlashes(value)}`).join('&')}`;
 }
 
 /**

@@ -18,7 +18,8 @@ const HEADERS = {
 export function addConsoleRoute(router: Router<HttpState>): void {
   let files: ReturnType<typeof readConsoleFiles> | undefined;
   router.get(CONSOLE_ROUTE, async (ctx: HttpContext) => {
-    const name = ctx.state.target.raw.split('?')[0]!.slice(CONSOLE_ROUTE.length) || 'index.html';
+    const path = ctx.state.target.raw.split('?')[0]!;
+    const name = path.slice(CONSOLE_ROUTE.length) || 'index.html';
     files ??= readConsoleFiles().catch((error: unknown) => {
       files = undefined;
       throw error;
@@ -27,6 +28,8 @@ export function addConsoleRoute(router: Router<HttpState>): void {
     if (text === undefined) throw new ShiplogError('not-found', 'the console has no such file');
     ctx.set(HEADERS);
     ctx.type = extname(name);
-    ctx.body = text;
+    // The page's URLs are relative to `/`, but it is also served below the console's route.
+    const isMovedPage = name === 'index.html' && path.startsWith(CONSOLE_ROUTE);
+    ctx.body = isMovedPage ? text.replaceAll('="console/', '="') : text;
   });
 }

@@ -57,7 +57,7 @@ export function testInProject(machine: UserMachine): void {
       await run('curl', ['-sf', `${primary}/set/key?ack=1`, '-d', 'value=kept']);
       expect((await run('curl', ['-sf', `${replica}/get/key`])).stdout).to.equal('kept');
       expect((await run('curl', ['-sf', `${replica}/console/console/chart.js`])).stdout).to.contain(
-        "from '/console/uplot.js'",
+        "from './../uplot.js'",
       );
       expect((await run('curl', ['-sf', `${replica}/openapi.json`])).stdout).to.contain('"openapi":"3.1.0"');
     });

@@ -85,6 +85,11 @@ describe('writes that a web page might have sent', () => {
     });
   }
 
+  it('are refused with advice if a proxy has replaced the Host header', async () => {
+    const answer = await server.raw(write('Host: 127.0.0.1:4455\r\nOrigin: https://kv.example\r\n'));
+    expect(rawProblemOf(answer, 403, 'foreign-origin')['detail']).to.match(/proxy.*Host header/);
+  });
+
   for (const origin of [
     'http://evil.example',
     'http://localhost:3000',

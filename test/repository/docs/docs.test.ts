@@ -109,7 +109,7 @@ describe('the manual', () => {
   });
 
   it('fences its blocks only with known languages, so that no misspelt one goes untyped', () => {
-    const known = ['sh', 'console', 'json', 'yaml', 'js', 'ts', ''];
+    const known = ['sh', 'console', 'json', 'nginx', 'yaml', 'js', 'ts', ''];
     const blocks = PAGES.flatMap((page) => page.blocks);
     expect(blocks.filter(({ language }) => !known.includes(language))).to.deep.equal([]);
   });
