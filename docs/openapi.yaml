@@ -19,8 +19,8 @@ info:
     - **Streams** of the type `application/x-ndjson` have one JSON object a line. Their schema describes one
       line. The status is sent before the first line, so only the last line tells whether the call succeeded.
 
-    `HEAD` works wherever `GET` does. An unknown query parameter is an error. Later releases may add members
-    to answers, and error codes.
+    `HEAD` works wherever `GET` does. An unknown query parameter is an error. So is a write's parameter in
+    another place or spelling than described here. Later releases may add members to answers, and error codes.
 servers:
   - url: '{node}'
     variables:
@@ -223,6 +223,7 @@ paths:
             Shiplog-Position: { $ref: '#/components/headers/Position' }
             Shiplog-Ack: { $ref: '#/components/headers/Ack' }
             Shiplog-Replayed: { $ref: '#/components/headers/Replayed' }
+            Shiplog-Warning: { $ref: '#/components/headers/Warning' }
             Shiplog-Step: { $ref: '#/components/headers/Step' }
             ETag: { $ref: '#/components/headers/ETag' }
           content:
@@ -274,6 +275,7 @@ paths:
             Shiplog-Position: { $ref: '#/components/headers/Position' }
             Shiplog-Ack: { $ref: '#/components/headers/Ack' }
             Shiplog-Replayed: { $ref: '#/components/headers/Replayed' }
+            Shiplog-Warning: { $ref: '#/components/headers/Warning' }
             Shiplog-Step: { $ref: '#/components/headers/Step' }
           content:
             application/json: { schema: { $ref: '#/components/schemas/BatchResponse' } }
@@ -382,7 +384,7 @@ paths:
             Shiplog-Position: { $ref: '#/components/headers/Position' }
             Shiplog-Step: { $ref: '#/components/headers/Step' }
             Link:
-              description: The next page, with `rel="next"`. The last page has no such header.
+              description: The relative URL of the next page, with `rel="next"`. The last page has no such header.
               schema: { type: string }
           content:
             application/json: { schema: { $ref: '#/components/schemas/KeyPage' } }
@@ -407,6 +409,7 @@ paths:
           headers:
             Shiplog-Position: { $ref: '#/components/headers/OptionalPosition' }
             Shiplog-Step: { $ref: '#/components/headers/Step' }
+            Shiplog-Warning: { $ref: '#/components/headers/Warning' }
           content:
             application/x-ndjson: { schema: { $ref: '#/components/schemas/DeletionLine' } }
         '307': { $ref: '#/components/responses/Redirect' }
@@ -506,6 +509,7 @@ paths:
           headers:
             Shiplog-Position: { $ref: '#/components/headers/OptionalPosition' }
             Shiplog-Step: { $ref: '#/components/headers/Step' }
+            Shiplog-Warning: { $ref: '#/components/headers/Warning' }
           content:
             application/x-ndjson: { schema: { $ref: '#/components/schemas/ImportProgressLine' } }
         '307': { $ref: '#/components/responses/Redirect' }
@@ -730,6 +734,7 @@ paths:
           headers:
             Shiplog-Position: { $ref: '#/components/headers/OptionalPosition' }
             Shiplog-Step: { $ref: '#/components/headers/Step' }
+            Shiplog-Warning: { $ref: '#/components/headers/Warning' }
           content:
             application/x-ndjson: { schema: { $ref: '#/components/schemas/UndoLine' } }
         '307': { $ref: '#/components/responses/Redirect' }
@@ -1017,6 +1022,9 @@ components:
     Step:
       description: Present if the answer may be old.
       schema: { $ref: '#/components/schemas/Doubt' }
+    Warning:
+      description: Present if the node has ignored a part of the request, or has stored a whole form as the value.
+      schema: { type: string }
     RetryAfter:
       description: The seconds after which a retry may succeed.
       schema: { type: integer }
@@ -1028,6 +1036,7 @@ components:
         Shiplog-Position: { $ref: '#/components/headers/Position' }
         Shiplog-Ack: { $ref: '#/components/headers/Ack' }
         Shiplog-Replayed: { $ref: '#/components/headers/Replayed' }
+        Shiplog-Warning: { $ref: '#/components/headers/Warning' }
         Shiplog-Step: { $ref: '#/components/headers/Step' }
         ETag: { $ref: '#/components/headers/ETag' }
       content:
@@ -1050,6 +1059,7 @@ components:
       headers:
         Shiplog-Position: { $ref: '#/components/headers/Position' }
         Shiplog-Replayed: { $ref: '#/components/headers/Replayed' }
+        Shiplog-Warning: { $ref: '#/components/headers/Warning' }
         Shiplog-Step: { $ref: '#/components/headers/Step' }
       content:
         application/problem+json: { schema: { $ref: '#/components/schemas/Problem' } }
@@ -1065,6 +1075,7 @@ components:
       headers:
         Shiplog-Position: { $ref: '#/components/headers/Position' }
         Shiplog-Replayed: { $ref: '#/components/headers/Replayed' }
+        Shiplog-Warning: { $ref: '#/components/headers/Warning' }
         Shiplog-Step: { $ref: '#/components/headers/Step' }
         ETag: { $ref: '#/components/headers/ETag' }
       content:

@@ -6,6 +6,7 @@
  * - `answers` turns errors into JSON error responses, and closes the connection if a body is left unread.
  * - `admission` checks the URL, the Host and Expect headers, the client certificate, the access token and
  *   its prefixes, and the origin of a write.
+ * - `strayInputCheck` refuses a change that has a parameter in the wrong place or spelling.
  * - The router runs the matching route. If there is none, `unrouted` responds with 404 or 405.
  */
 import { createRequire } from 'node:module';
@@ -18,6 +19,7 @@ import type { HttpState, RouteOptions } from './http-context.ts';
 import { admission } from './middleware/admission.ts';
 import { answers } from './middleware/answers.ts';
 import { metering } from './middleware/metering.ts';
+import { strayInputCheck } from './middleware/stray-input-check.ts';
 import { tokenTracking } from './middleware/token-tracking.ts';
 import { unrouted } from './middleware/unrouted.ts';
 import { addCacheLeaseRoute } from './routes/cache-leases.ts';
@@ -88,6 +90,7 @@ export function createApp({
   app.use(answers(options));
   app.use(admission(options, new WriteGuard(allowedHosts)));
   app.use(tokenTracking(options));
+  app.use(strayInputCheck(options));
   app.use(router.routes());
   app.use(unrouted);
   // Log broken connections at debug level. Without this listener, Koa would print each of them.

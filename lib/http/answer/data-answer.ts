@@ -38,6 +38,7 @@ export const ACK_HEADER = 'Shiplog-Ack';
 export const EXPIRES_HEADER = 'Shiplog-Expires';
 export const REPLAYED_HEADER = 'Shiplog-Replayed';
 export const STEP_HEADER = 'Shiplog-Step';
+export const WARNING_HEADER = 'Shiplog-Warning';
 
 const CONTENT_TYPES: Readonly<Record<ValueFormat, string>> = {
   text: 'text/plain; charset=utf-8',

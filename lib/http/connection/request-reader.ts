@@ -17,6 +17,8 @@ import type { WriteGuard } from '../access/write-guard.ts';
 import { DATA_CALLS } from '../data/data-calls.ts';
 import { type DataCall, DataRequest, type Requester } from '../data/data-request.ts';
 import { IDEMPOTENCY_KEY_LENGTH_MAX } from '../request/idempotency-key.ts';
+import { ROUTE_PARAMETERS, type RouteParameters } from '../request/route-parameters.ts';
+import { strayInputIn } from '../request/stray-input.ts';
 import { RequestHead } from '../data/request-head.ts';
 
 /** The reasons why `RequestReader` leaves a request to node:http, which then serves or refuses it. */
@@ -156,6 +158,7 @@ export class RequestReader {
         : parseFields(bytes.subarray(fieldsStart, end), start.takesBody);
     if (typeof fields === 'string') return fields;
     const head = new RequestHead(start.method, start.call, text.slice(0, searchEnd - keyEnd), fields.headers);
+    if (start.parameters !== undefined && strayInputIn(start.parameters, head) !== undefined) return 'field';
     const read = {
       rest: Buffer.from(rest, 'latin1'),
       afterIdempotencyKey:
@@ -197,6 +200,8 @@ interface Start {
   readonly index: number;
   readonly call: DataCall;
   readonly method: string;
+  /** Undefined if the route changes nothing, or is internal. */
+  readonly parameters: RouteParameters | undefined;
   readonly takesKey: boolean;
   readonly takesBody: boolean;
   readonly text: string;
@@ -213,6 +218,7 @@ const STARTS: readonly Start[] = DATA_CALLS.flatMap((call) =>
     index,
     call,
     method,
+    parameters: ROUTE_PARAMETERS.get(text),
     takesKey: call.route.endsWith('/'),
     takesBody: call.bodies !== 'none',
     text,

@@ -20,6 +20,7 @@ import { logIfInternal } from '../answer/problem.ts';
 import { stepStamp } from '../answer/step-stamp.ts';
 import { COUNTING_PARAMETERS } from '../request/counting.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
+import { RequestWarnings } from '../traffic/request-warnings.ts';
 import { admitBatch, batch } from './batch.ts';
 import type { CallAccounting } from './call-accounting.ts';
 import type { CallContext, DataCall, DataNode, DataRequest } from './data-request.ts';
@@ -114,6 +115,7 @@ export class DataCalls implements CallContext {
   readonly node: DataNode;
   readonly clock: PacedClock;
   readonly largeAnswers: BodyBudget;
+  readonly warnings: RequestWarnings;
   readonly #logger: Logger;
   readonly #accounting: CallAccounting | undefined;
   readonly #seconds: ReadonlyMap<DataCall, BulkHistogram | undefined>;
@@ -129,6 +131,7 @@ export class DataCalls implements CallContext {
     this.node = options.node;
     this.clock = new PacedClock(options.clock);
     this.largeAnswers = options.largeAnswers ?? new BodyBudget(LIMITS.requestBodiesBytesMax);
+    this.warnings = new RequestWarnings(options.clock, options.logger);
     this.#accounting = options.accounting;
     this.#logger = options.logger;
     this.#seconds = new Map(

@@ -13,6 +13,7 @@ import {
   POSITION_HEADER,
   REPLAYED_HEADER,
   STEP_HEADER,
+  WARNING_HEADER,
   writtenAnswer,
 } from '../answer/data-answer.ts';
 import { rangeOf } from '../answer/json-value.ts';
@@ -90,6 +91,7 @@ const SPELLED = new Map(
     ETAG_HEADER,
     REPLAYED_HEADER,
     STEP_HEADER,
+    WARNING_HEADER,
     'Content-Type',
     'Retry-After',
     'WWW-Authenticate',

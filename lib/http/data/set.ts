@@ -3,6 +3,7 @@ import { type ByteRange, type ValueRange, textOf, valueOfRange } from '../../pro
 import type { AliasedRequest } from '../../protocol/requested-operation.ts';
 import type { PlainSet } from '../../data/write-api.ts';
 import type { RequestHead } from './request-head.ts';
+import { storedFormWarning } from '../request/stray-input.ts';
 import { VALUE_BOUNDS, valueBytesOf } from '../request/value.ts';
 import type { CallContext, DataRequest } from './data-request.ts';
 import { contentOf, singleWrite } from './one-key.ts';
@@ -25,6 +26,7 @@ function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
   const { expiry } = head;
   const value = valueBytesOf(head.bodyKind, body!);
   call.hasBinaryValue = value.isBinary === true;
+  if (head.bodyKind === 'form') call.warning = storedFormWarning(body!);
   // A plain `/set` request (see `isPlainSet`) goes to the log as bytes. Its key and value are not decoded
   // into strings.
   if (expiry !== 'keep' && isPlainSet(head)) {

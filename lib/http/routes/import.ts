@@ -14,11 +14,12 @@ import type { Grant } from '../access/grant.ts';
 import { DATA_HEADERS, POSITION_HEADER } from '../answer/data-answer.ts';
 import { drainAfter } from '../connection/lingering-close.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
-import { PROGRESS_PARAMETER, ProgressLines, wantsProgress } from '../answer/progress-lines.ts';
+import { ProgressLines, wantsProgress } from '../answer/progress-lines.ts';
 import { ClientGoneError, RequestChunks } from '../request/request-chunks.ts';
 import { announcesBody } from '../request/request-body.ts';
 import { refuseUnsynced } from '../request/parameters.ts';
 import type { Query } from '../request/query.ts';
+import { IMPORT_PARAMETERS } from '../request/route-parameters.ts';
 import { bodyKindOf } from '../request/value.ts';
 import { relayImport } from './import-relay.ts';
 import { BulkRelay } from './bulk-relay.ts';
@@ -29,7 +30,7 @@ export function addImportRoutes(router: Router<HttpState>, options: RouteOptions
 
   router.post('/import', async (ctx: HttpContext): Promise<void> => {
     ctx.set(DATA_HEADERS);
-    const request = stampedRequestOf(ctx, node, ['skip', 'id', PROGRESS_PARAMETER]);
+    const request = stampedRequestOf(ctx, node, IMPORT_PARAMETERS);
     const {
       writing: { durability },
       query,

@@ -8,11 +8,11 @@ import { formatPosition } from '../../protocol/position.ts';
 import type { KeyRemoval } from '../../data/write-api.ts';
 import { callerOf } from '../access/caller.ts';
 import { DATA_HEADERS } from '../answer/data-answer.ts';
-import { PROGRESS_PARAMETER, type Progress, ProgressLines } from '../answer/progress-lines.ts';
+import { type Progress, ProgressLines } from '../answer/progress-lines.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { refuseUnsynced } from '../request/parameters.ts';
-import { RANGE_PARAMETERS } from '../request/query.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
+import { RANGE_DELETE_PARAMETERS } from '../request/route-parameters.ts';
 import { BulkRelay } from './bulk-relay.ts';
 import { redirect, routeOfBulkRequest, stampedRequestOf } from './koa-request.ts';
 
@@ -21,7 +21,7 @@ export function addKeysRoute(router: Router<HttpState>, options: RouteOptions): 
 
   router.delete('/keys', async (ctx: HttpContext): Promise<void> => {
     ctx.set(DATA_HEADERS);
-    const request = stampedRequestOf(ctx, node, [...RANGE_PARAMETERS, 'all', PROGRESS_PARAMETER]);
+    const request = stampedRequestOf(ctx, node, RANGE_DELETE_PARAMETERS);
     const {
       writing: { durability },
       query: asked,

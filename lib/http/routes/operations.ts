@@ -8,10 +8,11 @@ import {
   type PromotionRefusal,
   promoteOptionsIn,
 } from '../../protocol/promotion-document.ts';
-import type { TransportRequest, TransportResponse } from '../../env/network/transport.ts';
+import type { TransportResponse } from '../../env/network/transport.ts';
 import { callerOf } from '../access/caller.ts';
 import { wantsProgress } from '../answer/progress-lines.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
+import { checkStrayInput } from '../middleware/stray-input-check.ts';
 import { Query } from '../request/query.ts';
 import { transportRoute } from './transport-adapter.ts';
 
@@ -23,7 +24,9 @@ export function addOperationRoutes(router: Router<HttpState>, options: RouteOpti
 
   router.post('/promote', (ctx: HttpContext) =>
     transportRoute(options, async (request) => {
-      const asked = promoteOptionsOf(request);
+      const body = Buffer.from((request.body as Uint8Array | undefined) ?? []).toString('utf8');
+      const asked = promoteOptionsIn(body);
+      checkStrayInput(ctx, options, body);
       const isStreamed = wantsProgress(new Query(ctx.state.target.search.slice(1)));
       if (!asked.isDryRun) {
         logger.info('an operator asks to promote this node', { ...callerOf(ctx), force: asked.force });
@@ -77,10 +80,6 @@ async function setFailoverPaused(
   const outcome = await node.admin.setFailoverPaused(isPaused);
   ctx.set('Content-Type', 'application/json');
   ctx.body = `${JSON.stringify(outcome)}\n`;
-}
-
-function promoteOptionsOf({ body }: TransportRequest): PromoteOptions {
-  return promoteOptionsIn(Buffer.from((body as Uint8Array | undefined) ?? []).toString('utf8'));
 }
 
 /**

@@ -12,33 +12,23 @@ import type { LogFields } from '../../env/observe/logger.ts';
 import type { RunningUndo, UndoRequest } from '../../data/past/past-api.ts';
 import { callerOf } from '../access/caller.ts';
 import { DATA_HEADERS } from '../answer/data-answer.ts';
-import { PROGRESS_PARAMETER, type Progress, ProgressLines } from '../answer/progress-lines.ts';
+import { type Progress, ProgressLines } from '../answer/progress-lines.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import { MOMENT_EXPECTED, momentIn } from '../request/moment.ts';
-import { BYTES_PARAMETER, acceptsBase64, refuseUnsynced } from '../request/parameters.ts';
+import { acceptsBase64, refuseUnsynced } from '../request/parameters.ts';
 import { type Query, RANGE_PARAMETERS } from '../request/query.ts';
 import { ClientGoneError } from '../request/request-chunks.ts';
+import { UNDO_PARAMETERS } from '../request/route-parameters.ts';
 import type { RequestHead } from '../data/request-head.ts';
 import { BulkRelay } from './bulk-relay.ts';
 import { redirect, routeOfBulkRequest, stampedRequestOf } from './koa-request.ts';
-
-const PARAMETERS = [
-  ...RANGE_PARAMETERS,
-  'all',
-  'key',
-  'to',
-  'until',
-  'dry-run',
-  BYTES_PARAMETER,
-  PROGRESS_PARAMETER,
-];
 
 export function addUndoRoute(router: Router<HttpState>, options: RouteOptions): void {
   const { node, clock, streams, logger, stallMs } = options;
 
   router.post('/undo', async (ctx: HttpContext): Promise<void> => {
     ctx.set(DATA_HEADERS);
-    const request = stampedRequestOf(ctx, node, PARAMETERS);
+    const request = stampedRequestOf(ctx, node, UNDO_PARAMETERS);
     const asked = undoRequestOf(request.head);
     const hasBase64 = acceptsBase64(request.head.query);
     const route = await routeOfBulkRequest(request, node);

@@ -1,0 +1,161 @@
+/**
+ * Finds input that a changing route would ignore, and decides what happens to the request:
+ * - One of the route's parameters in the wrong place or spelling refuses it, because the route would do something
+ *   other than the caller wants. So does a dry run on a route that has none.
+ * - Any other input only causes a warning, because working programs may send it.
+ */
+import type { IncomingHttpHeaders } from 'node:http';
+
+import { KIB } from '../../base/limits.ts';
+import type { ByteRange } from '../../protocol/operation-codec.ts';
+import { type Field, LIKE_JSON, fieldsIn } from './body-fields.ts';
+import { quoted } from './query.ts';
+import { ROUTE_PARAMETERS, type RouteParameters } from './route-parameters.ts';
+
+export interface RequestInput {
+  /** The query string with its question mark, still encoded, or an empty string. */
+  readonly search: string;
+  readonly headers: IncomingHttpHeaders;
+  /** The beginning of the body. It is absent if the route's body is `parsed`. */
+  readonly body?: string | undefined;
+}
+
+export interface StrayInput {
+  readonly isRefused: boolean;
+  /** A warning goes into a header and the log, so it holds no value from the request. */
+  readonly message: string;
+}
+
+/** A search for parameters covers this much of a body. */
+export const SEARCHED_BYTES = 16 * KIB;
+
+type Place = 'query' | 'header' | 'body';
+
+interface Parameter {
+  readonly place: Place;
+  readonly name: string;
+}
+
+const DRY_RUN = 'dryrun';
+const SYNONYMS = new Map([
+  ['isdryrun', DRY_RUN],
+  ['minposition', 'min'],
+  ['ifabsent', 'ifnonematch'],
+]);
+const DEFAULTS = new Map([
+  [DRY_RUN, 'false'],
+  ['force', 'false'],
+  ['progress', 'true'],
+  ['ttl', 'never'],
+  ['skip', '0'],
+  ['by', '1'],
+]);
+/** HTTP libraries and proxies send these headers for their own purposes, so they prove no mistake. */
+const FOREIGN_HEADER = /^(?:from|timeout|x-(?:from|to|id|key|node|prefix|timeout(?:-ms)?))$/;
+/** A client may expect these headers to affect any write. */
+const NOTABLE_HEADER = /^(?:if-(?:match|none-match|unmodified-since)|shiplog-(?:turn|expires|position))$/;
+
+/** Maps the stem of each parameter's name to the parameter, for each route. */
+const BY_STEM = new Map(
+  [...ROUTE_PARAMETERS.values()].map((route) => [
+    route,
+    new Map(parametersOf(route).map((parameter) => [stemOf(parameter.name), parameter])),
+  ]),
+);
+
+/** Returns undefined if the route reads or refuses everything in the request. */
+export function strayInputIn(route: RouteParameters, input: RequestInput): StrayInput | undefined {
+  let warning: string | undefined;
+  for (const [place, [name, value]] of unreadFieldsIn(route, input)) {
+    const stem = stemOf(name);
+    const meant = BY_STEM.get(route)!.get(stem);
+    const isForeign = place === 'header' && FOREIGN_HEADER.test(name);
+    const isParameter = meant !== undefined || stem === DRY_RUN;
+    if (isParameter && !isForeign && value !== (givenValue(meant, input) ?? DEFAULTS.get(stem))) {
+      const given = place === 'header' ? 'the request has the header' : `the ${place} has`;
+      const advice = meant === undefined ? 'but this route has no dry run' : `expected ${describe(meant)}`;
+      return { isRefused: true, message: `${given} ${quoted(name)}, ${advice}; nothing was changed` };
+    }
+    if (place === 'query') warning ??= 'this route ignores a parameter of the query';
+    else if (place === 'header' && (isParameter || NOTABLE_HEADER.test(name))) {
+      warning ??= `this route ignores the header ${name}`;
+    }
+  }
+  if (route.body === 'ignored' && input.body) warning ??= 'this route ignores the body';
+  return warning === undefined ? undefined : { isRefused: false, message: warning };
+}
+
+/**
+ * Returns a warning if `/set` stores a form that seems to hold the value or a parameter as a field. That is no
+ * error, because the text may really be the value.
+ */
+export function storedFormWarning({ bytes, start, end }: ByteRange): string | undefined {
+  const text = bytes.toString('latin1', start, Math.min(end, start + SEARCHED_BYTES));
+  if (text.startsWith('value=')) return undefined;
+  // Many values are JSON. Only one with both a value and a TTL looks like a request.
+  const isSuspect = LIKE_JSON.test(text)
+    ? text.includes('"value"') && text.includes('"ttl"')
+    : text.includes('=') && fieldsIn(text).some(([name]) => SET_STEMS.has(stemOf(name)));
+  return isSuspect
+    ? 'the whole form is stored as the value; send value= as its only field, and parameters such as ttl in the query'
+    : undefined;
+}
+
+const SET_STEMS = new Set(['value', DRY_RUN, ...BY_STEM.get(ROUTE_PARAMETERS.get('POST /set/')!)!.keys()]);
+
+function* unreadFieldsIn(
+  route: RouteParameters,
+  { search, headers, body = '' }: RequestInput,
+): Generator<readonly [Place, Field]> {
+  if (route.ignoresQuery) {
+    for (const field of new URLSearchParams(search)) {
+      if (!route.query.includes(field[0])) yield ['query', field];
+    }
+  }
+  for (const name in headers) {
+    if (USUAL_HEADERS.has(name) || route.headers.some((own) => own.toLowerCase() === name)) continue;
+    yield ['header', [name, String(headers[name])]];
+  }
+  if (route.body === 'ignored') for (const field of fieldsIn(body)) yield ['body', field];
+}
+
+/** These headers are never stray. Skipping them saves time when the fast path meets a new request head. */
+const USUAL_HEADERS = new Set([
+  'host',
+  'connection',
+  'content-length',
+  'content-type',
+  'accept',
+  'accept-encoding',
+  'authorization',
+  'idempotency-key',
+  'traceparent',
+  'user-agent',
+]);
+
+/** Reduces all spellings of a name, such as `dry-run`, `dryRun` and `X-Dry-Run`, to one. */
+function stemOf(name: string): string {
+  const stem = name.toLowerCase().replaceAll(/^(?:x[-_])?(?:shiplog)?|[^a-z\d]|ms$/g, '');
+  return SYNONYMS.get(stem) ?? stem;
+}
+
+function parametersOf({ query, headers, fields = [] }: RouteParameters): readonly Parameter[] {
+  return [
+    ...headers.map((name) => ({ place: 'header', name }) as const),
+    ...fields.map((name) => ({ place: 'body', name }) as const),
+    ...query.map((name) => ({ place: 'query', name }) as const),
+  ];
+}
+
+/** Returns the value that the request has in the parameter's right place. */
+function givenValue(parameter: Parameter | undefined, { search, headers, body = '' }: RequestInput): unknown {
+  if (parameter === undefined) return undefined;
+  const { place, name } = parameter;
+  if (place === 'header') return headers[name.toLowerCase()];
+  return new Map(place === 'query' ? new URLSearchParams(search) : fieldsIn(body)).get(name);
+}
+
+function describe({ place, name }: Parameter): string {
+  if (place === 'header') return `the header ${name}`;
+  return `${name} in the ${place === 'query' ? 'query' : 'JSON body'}`;
+}
