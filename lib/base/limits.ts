@@ -226,7 +226,12 @@ export const LIMITS = {
   resignationMs: 4_000,
   /** The same wait under systemd. A machine that shuts down is busy, because it stops all its services at once. */
   resignationUnderSystemdMs: 15_000,
-  cleanStopMs: 10_000,
+  /** A process that has not stopped after this long exits. It fits the stop timeouts in `config/`. */
+  cleanStopMs: 12_000,
+  /** Requests in flight get this much of `cleanStopMs`. */
+  stopGraceMs: 5_000,
+  /** The last upload to the archive may go on until this much of `cleanStopMs` has passed. */
+  lastUploadMs: 9_000,
   /** The default size of the row cache. */
   cacheBytes: 64 * MIB,
   membersMax: 1_000,

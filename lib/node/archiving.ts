@@ -3,6 +3,7 @@ import { loadCatalog } from '../archive/load-catalog.ts';
 import { Archiver } from '../archive/upload/archiver.ts';
 import { furthestPointOf } from '../archive/upload/find-resume-point.ts';
 import { unreachable } from '../base/errors.ts';
+import { LIMITS } from '../base/limits.ts';
 import type { LogRetainer } from '../cluster/replication/log-retainer.ts';
 import type { HeartbeatFrame } from '../cluster/replication/stream-protocol.ts';
 import { type RoleState, commitsWrites } from '../cluster/role-machine.ts';
@@ -23,6 +24,8 @@ export class Archiving implements LogRetainer {
   #archiver: Archiver | undefined;
   #isClosed = false;
   #isPrimary = false;
+  /** Set once the node stops: when its last upload has to end. */
+  #uploadEndMs: number | undefined;
 
   constructor(options: ArchivingOptions) {
     this.#options = options;
@@ -102,12 +105,14 @@ export class Archiving implements LogRetainer {
       case 'bootstrapping':
       case 'failed':
         return this.#archiver?.abort();
+      case 'stopping':
+        this.#uploadEndMs ??= this.#options.source.environment.clock.monotonicMs() + LIMITS.lastUploadMs;
+        return;
       case 'starting':
       case 'proving':
       case 'handing-over':
       case 'following':
       case 'promised':
-      case 'stopping':
         return;
       default:
         return unreachable(state);
@@ -127,9 +132,9 @@ export class Archiving implements LogRetainer {
     });
   }
 
-  /** Gives a running archiver a moment for its last upload. Resolves when it no longer reads the log. */
+  /** Lets a running archiver make its last upload. Resolves when it no longer reads the log. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    await Promise.all([this.#standby.close(), this.#archiver?.finish()]);
+    await Promise.all([this.#standby.close(), this.#archiver?.finish(this.#uploadEndMs)]);
   }
 }

@@ -201,7 +201,7 @@ export async function startServedNode({
     stop: async () => {
       // Let the requests in flight finish before stopping the node, because they may be writes that still
       // wait for the log to be synced.
-      await listener.close({ graceMs: LIMITS.cleanStopMs / 2, endStreams: () => node.beginStop() });
+      await listener.close({ graceMs: LIMITS.stopGraceMs, endStreams: () => node.beginStop() });
       await stopNode();
     },
   };

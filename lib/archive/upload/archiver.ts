@@ -39,8 +39,10 @@ import { SnapshotScheduler } from './snapshot-scheduler.ts';
 const TICK_MS_MAX = 1_000;
 /** After a failure, the next attempt comes after one interval, but no later than this. */
 const RETRY_MS_MAX = 10_000;
-/** A stop waits at most this long for the last upload. */
-const FINISH_MS_MAX = 2_000;
+/** The last upload gets this long if a successor archives the rest, or if the store is already failing. */
+const BRIEF_FINISH_MS = 2_000;
+/** Otherwise it is given up if the store has taken no object for this long. */
+const STALL_MS_MAX = 5_000;
 /** The archive is behind if a write waits this much longer than one interval. */
 const BEHIND_MS = 300_000;
 
@@ -77,6 +79,7 @@ export class Archiver {
   #isRetentionStarted = false;
   #uploadableLsn = -1;
   #finishing: Promise<void> | undefined;
+  #lastStoredMs = -Infinity;
 
   /** Starts archiving. */
   constructor({ archive, source, epoch, onArchiving }: ArchiverOptions) {
@@ -94,6 +97,7 @@ export class Archiver {
       uploadableLsn: () => this.#updateUploadableLsn(),
       put: async ({ name, body }) => {
         await archive.store.put(name, body, signal);
+        this.#lastStoredMs = environment.clock.monotonicMs();
         this.#retention.noteStored(body.length);
         const kind = parseObject({ name, sizeBytes: body.length })?.kind;
         if (kind === 'mark' || kind === 'manifest') this.#storedName = name;
@@ -208,11 +212,14 @@ export class Archiver {
     return { url: archive.store.url, storedName: this.#storedName, gapBeforeLsn };
   }
 
-  /** Uploads the rest of the log if the store takes it soon, and ends the archiver. Never rejects. */
-  finish(): Promise<void> {
+  /**
+   * Uploads the rest of the log, and ends the archiver. Never rejects.
+   * @param untilMs the monotonic time until which an upload may go on while it makes progress.
+   */
+  finish(untilMs = -Infinity): Promise<void> {
     if (!this.isRunning) return Promise.resolve();
     this.#updateUploadableLsn();
-    this.#finishing ??= this.#finish();
+    this.#finishing ??= this.#finish(untilMs);
     return this.#finishing;
   }
 
@@ -222,12 +229,22 @@ export class Archiver {
     this.#ending.abort(new Error('this node no longer archives'));
   }
 
-  async #finish(): Promise<void> {
+  async #finish(untilMs: number): Promise<void> {
     const { source, signal } = this.#term;
-    const deadline = source.environment.clock.setTimer(FINISH_MS_MAX, () => {
+    const { clock } = source.environment;
+    const startMs = clock.monotonicMs();
+    const isFailing = this.#failure.reason !== undefined;
+    const abortIfDue = (): void => {
+      const progressMs = Math.max(this.#lastStoredMs, isFailing ? -Infinity : startMs);
+      const leftMs = Math.min(untilMs, progressMs + STALL_MS_MAX) - clock.monotonicMs();
+      if (leftMs > 0) {
+        deadline = clock.setTimer(leftMs, abortIfDue);
+        return;
+      }
       source.logger.warn('the last upload takes too long; the next primary archives the rest');
       this.abort();
-    });
+    };
+    let deadline = clock.setTimer(BRIEF_FINISH_MS, abortIfDue);
     await unlessAborted(this.#uploadRest(), signal);
     deadline.cancel();
     this.abort();

@@ -170,6 +170,31 @@ describe('the archiver', () => {
     });
   });
 
+  describe('at a stop with a slow store', () => {
+    async function stopWithLatency(latencyMs: number): Promise<number> {
+      const a = await startPrimary({}, { intervalMs: 3_600_000 });
+      cluster.objectStore.latencyMsOf = () => latencyMs;
+      await cluster.expectWritten(a, 'last');
+      const startMs = cluster.clock.monotonicMs();
+      await a.stop();
+      cluster.objectStore.latencyMsOf = () => 2;
+      return cluster.clock.monotonicMs() - startMs;
+    }
+
+    it('waits while the upload makes progress', async () => {
+      expect(await stopWithLatency(4_000)).to.be.within(8_000, 8_100);
+      expect(await cluster.restoredKeys()).to.deep.equal(['last']);
+    });
+
+    it('ends the upload in time for the stop timeout', async () => {
+      expect(await stopWithLatency(4_900)).to.be.within(9_000, 9_100);
+    });
+
+    it('gives up an upload that stalls', async () => {
+      expect(await stopWithLatency(20_000)).to.be.within(5_000, 5_100);
+    });
+  });
+
   describe('with a store that fails', () => {
     it('holds up neither writes nor a stop, and reports the age and the error', async () => {
       const a = await startPrimary();
