@@ -3,7 +3,7 @@
  * `EIO: i/o error, write`.
  */
 import { constants } from 'node:os';
-import { DiskFullError } from '../base/errors.ts';
+import { DiskFullError, ShiplogError } from '../base/errors.ts';
 
 /**
  * An error that wraps an operating system error as its `cause`, and copies its `code`, `errno` and `syscall`.
@@ -43,6 +43,14 @@ export function describeSystemError(cause: NodeJS.ErrnoException, action: string
  */
 export function describeSyncError(cause: NodeJS.ErrnoException, path: string): Error {
   return new SystemError(`can not sync ${path}: ${reasonOf(cause)}`, cause, path);
+}
+
+/** Returns the error for a file that the configuration names. It gives the path and the reason once each. */
+export function unreadableFile(path: string, error: unknown): ShiplogError {
+  const cause = error instanceof SystemError ? error.cause : error;
+  return new ShiplogError('bad-config', `${path} can't be read: ${reasonOf(cause as Error)}`, {
+    cause: error,
+  });
 }
 
 export function isMissing(error: unknown): boolean {

@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import { ShiplogError, messageOf } from '../../base/errors.ts';
+import { unreadableFile } from '../../env/system-error.ts';
 import { decodeConfigFile } from '../../server/config/config-file.ts';
 
 /**
@@ -11,7 +11,7 @@ export function readCredentialFile(file: string): string {
   try {
     bytes = readFileSync(file);
   } catch (error) {
-    throw new ShiplogError('bad-config', `${file} can't be read: ${messageOf(error)}`, { cause: error });
+    throw unreadableFile(file, error);
   }
   return decodeConfigFile(file, bytes);
 }

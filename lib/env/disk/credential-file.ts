@@ -1,6 +1,6 @@
-import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
 import { isUtf16 } from '../../base/typed-text.ts';
+import { unreadableFile } from '../system-error.ts';
 import type { Disk } from './disk.ts';
 
 const BYTES_MAX = 1 * MIB;
@@ -34,9 +34,7 @@ export class CredentialFile {
       if (isUtf16(bytes)) throw new Error('it is UTF-16 text: save it as UTF-8');
       return bytes.toString();
     } catch (error) {
-      throw new ShiplogError('bad-config', `${this.path} can't be read: ${messageOf(error)}`, {
-        cause: error,
-      });
+      throw unreadableFile(this.path, error);
     } finally {
       if (!isStream) this.#reading = undefined;
     }

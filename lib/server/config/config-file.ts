@@ -1,7 +1,8 @@
 /** Reads the text files of a configuration: options, access tokens, certificates and keys. */
-import { ShiplogError, messageOf } from '../../base/errors.ts';
+import { ShiplogError } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
 import { isUtf16 } from '../../base/typed-text.ts';
+import { unreadableFile } from '../../env/system-error.ts';
 import type { Disk } from '../../env/disk/disk.ts';
 
 /**
@@ -19,7 +20,7 @@ export async function readConfigFile(disk: Disk, path: string): Promise<string> 
   try {
     bytes = await disk.readAll(path, BYTES_MAX);
   } catch (error) {
-    throw new ShiplogError('bad-config', `${path} can't be read: ${messageOf(error)}`, { cause: error });
+    throw unreadableFile(path, error);
   }
   return decodeConfigFile(path, bytes);
 }

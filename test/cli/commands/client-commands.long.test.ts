@@ -552,7 +552,9 @@ describe('shiplog', () => {
       const missing = await shiplog(['get', 'k', '--url', url, '--token-file', join(directory, 'missing')]);
       await rm(directory, { recursive: true });
       expect(missing.code).to.equal(78);
-      expect(missing.stderr).to.match(/^shiplog: .*missing can't be read: ENOENT/);
+      expect(missing.stderr).to.match(
+        /^shiplog: .*missing can't be read: there is no such file or directory \(ENOENT\)/,
+      );
       expect(shown).to.have.lengthOf(3);
     });
   });

@@ -17,7 +17,9 @@ describe('CredentialFile', () => {
   afterEach(() => directory.remove());
 
   it('reads a file again after it was missing', async () => {
-    expect((await rejectionOf(file.read())).message).to.include(`${file.path} can't be read`);
+    expect((await rejectionOf(file.read())).message).to.equal(
+      `${file.path} can't be read: there is no such file or directory (ENOENT)`,
+    );
     await writeFile(file.path, 'secret');
     expect(await file.read()).to.equal('secret');
   });
