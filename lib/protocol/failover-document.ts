@@ -56,3 +56,6 @@ export interface FailoverPauseOutcome {
   /** The names of the members that have not stored the change yet. */
   readonly unreached: readonly string[];
 }
+
+/** Begins the log line and the remark of `status` about obstacles. */
+export const NO_FAILOVER = 'automatic failover is not possible now';

@@ -1,6 +1,7 @@
 /** Says whether an automatic failover could happen now, and if not, why not. */
 import { takesWrites } from '../../client/admin/find-primary.ts';
 import type { StatusDocument } from '../../client/admin/status-document.ts';
+import { NO_FAILOVER } from '../../protocol/failover-document.ts';
 import { type NodeAnswer, waitsForCluster } from './status-survey.ts';
 
 /** Returns one warning for each obstacle to an automatic failover. Without an arbiter there is none. */
@@ -9,7 +10,7 @@ export function remarksOnFailover(answers: readonly NodeAnswer[]): readonly stri
   const statuses = statusesWithArbiter(answers).filter((status) => !waitsForCluster(status));
   const primary = statuses.find(takesWrites);
   const primaryObstacles = primary?.failover!.obstacles ?? [];
-  const ofPrimary = primaryObstacles.map(({ reason }) => `automatic failover is not possible now: ${reason}`);
+  const ofPrimary = primaryObstacles.map(({ reason }) => `${NO_FAILOVER}: ${reason}`);
   // A replica can have an obstacle that the primary does not see, such as a broken route to the arbiter.
   const ofReplicas = statuses.flatMap(({ name, failover }) =>
     failover!.obstacles

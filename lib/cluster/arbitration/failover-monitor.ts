@@ -1,7 +1,7 @@
 /** Reports whether a failover could happen now, and logs each lasting change of that. */
 import { LIMITS } from '../../base/limits.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
-import type { FailoverStatus } from '../../protocol/failover-document.ts';
+import { type FailoverStatus, NO_FAILOVER } from '../../protocol/failover-document.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
 import type { NodeFacts } from '../failover/node-facts.ts';
 import type { FailoverFile } from '../record/failover-file.ts';
@@ -92,7 +92,7 @@ export class FailoverMonitor {
     if (kinds === this.#loggedKinds || nowMs - this.#seen.sinceMs < LASTING_MS) return;
     this.#loggedKinds = kinds;
     if (obstacles.length === 0) return logger.info('automatic failover is possible');
-    logger.warn('automatic failover is not possible now', {
+    logger.warn(NO_FAILOVER, {
       obstacles: kinds,
       reason: obstacles.map(({ reason }) => reason).join('; '),
     });

@@ -371,6 +371,7 @@ describe('cluster', () => {
       context = createTestContext({ PATH: process.env['PATH'] ?? '' });
       const running = runIn(context, '--auto-failover');
       await until(areReady);
+      expect(context.said.stderr).to.not.include('not possible');
       process.kill(Number(/kill -9 (\d+)/.exec(context.said.stderr)![1]), 'SIGKILL');
       await until(() => context.said.stderr.includes('primary runs again'));
       expect(await isAnswering(port)).to.equal(true);

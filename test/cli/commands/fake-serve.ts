@@ -57,6 +57,9 @@ function status(): object {
 }
 
 log('info', 'starting', { follow: values.follow ?? null });
+if (values.arbiter !== undefined && role() === 'primary') {
+  log('warn', 'automatic failover is not possible now');
+}
 if (process.env['FAKE_FAIL'] === values.name) {
   log('error', 'the log is damaged at byte 4096');
   process.exitCode = 66;
