@@ -305,6 +305,10 @@ paths:
           in: query
           description: With `true`, the answer also has `timeMs` and `failover`, and `keys` may be empty.
           schema: { type: boolean }
+        - name: absence
+          in: query
+          description: With `true`, each missing key has `absentSince`.
+          schema: { type: boolean }
       requestBody:
         required: true
         content:
@@ -1189,13 +1193,16 @@ components:
         expires: { $ref: '#/components/schemas/Time' }
         ifMatch: { $ref: '#/components/schemas/IfMatch' }
         ifAbsent: { $ref: '#/components/schemas/IfAbsent' }
+        ifAbsentSince: { $ref: '#/components/schemas/IfAbsentSince' }
     DeleteOperation:
       type: object
       required: [del]
       properties:
         del: { $ref: '#/components/schemas/Key' }
+        force: { type: boolean, description: 'With `true`, the delete is logged even if the key is missing.' }
         ifMatch: { $ref: '#/components/schemas/IfMatch' }
         ifAbsent: { $ref: '#/components/schemas/IfAbsent' }
+        ifAbsentSince: { $ref: '#/components/schemas/IfAbsentSince' }
     IncrementOperation:
       description: The members mean the same as the parameters of `/incr`.
       type: object
@@ -1208,6 +1215,7 @@ components:
         window: { $ref: '#/components/schemas/Duration' }
         ifMatch: { $ref: '#/components/schemas/IfMatch' }
         ifAbsent: { $ref: '#/components/schemas/IfAbsent' }
+        ifAbsentSince: { $ref: '#/components/schemas/IfAbsentSince' }
     CheckOperation:
       description: Writes nothing, and needs a condition. Its result is `absent`, as for any operation without a write.
       type: object
@@ -1216,6 +1224,7 @@ components:
         check: { $ref: '#/components/schemas/Key' }
         ifMatch: { $ref: '#/components/schemas/IfMatch' }
         ifAbsent: { $ref: '#/components/schemas/IfAbsent' }
+        ifAbsentSince: { $ref: '#/components/schemas/IfAbsentSince' }
     TouchOperation:
       type: object
       required: [touch, ttl]
@@ -1224,12 +1233,16 @@ components:
         ttl: { type: string, description: 'A duration, or `never`.' }
         ifMatch: { $ref: '#/components/schemas/IfMatch' }
         ifAbsent: { $ref: '#/components/schemas/IfAbsent' }
+        ifAbsentSince: { $ref: '#/components/schemas/IfAbsentSince' }
     IfMatch:
       description: The position that the key's last write must have, without quotes. With `*`, the key must exist.
       type: string
     IfAbsent:
       description: The key must not exist. The node refuses `false`; leave the member out instead.
       type: boolean
+    IfAbsentSince:
+      description: The key must not exist, and must not have been written after this position.
+      type: string
     BatchResponse:
       type: object
       required: [position, ack, results]
@@ -1308,6 +1321,8 @@ components:
         base64: { $ref: '#/components/schemas/Base64' }
         position:
           { $ref: '#/components/schemas/Position', description: The position of the key's last write. }
+        absentSince:
+          { $ref: '#/components/schemas/Position', description: The missing key was not written after this position. }
         expires: { $ref: '#/components/schemas/Time' }
         type: { type: string, description: 'With `types=true`: `string`, `hash`, `set`, `zset`, `list` or `stream`.' }
         bytes: { type: integer, description: 'With `types=true`, the size of a string.' }

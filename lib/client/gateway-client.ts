@@ -17,7 +17,9 @@ import {
   askingForFill,
   batch,
   document,
+  documentWithList,
   getManyBytes,
+  getVersions,
   keysWrittenBy,
   set,
 } from './calls/calls.ts';
@@ -44,6 +46,12 @@ export { type GrantedReservation, reservationIn } from './calls/key-reservation.
 const POLL_TIMEOUT = '1500ms';
 /** A report ends before the next one is due. */
 const REPORT_TIMEOUT = '2s';
+
+/** Has `position` if the key exists, and otherwise `absentSince`: a position after which it was not written. */
+export interface KeyVersion {
+  readonly position?: string;
+  readonly absentSince?: string;
+}
 
 export interface BatchTerms {
   /**
@@ -162,6 +170,18 @@ export class GatewayClient extends Client {
     options: CallOptions,
   ): Promise<readonly (ReadValue<Uint8Array> | undefined)[]> {
     return this.session.run({ ...getManyBytes(keys, 'base64'), mayBeStale: true }, options);
+  }
+
+  /** Returns the keys' versions, and the position at which they were read. The nodes must know `recentDeletes`. */
+  keyVersions(
+    keys: readonly string[],
+    options: CallOptions,
+  ): Promise<{ readonly position: string; readonly values: readonly KeyVersion[] }> {
+    const call = getVersions(keys, 'values=false&absence=true');
+    return this.session.run(
+      { ...call, read: (body) => documentWithList(body, 'values', keys.length) },
+      options,
+    );
   }
 
   poll(poll: CacheLeasePoll): Promise<CacheLeaseAnswer> {

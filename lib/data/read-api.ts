@@ -21,6 +21,9 @@ export interface Reads {
    */
   read(key: string): ReadResult | undefined;
 
+  /** For a key that `read` does not find, returns a position after which the key has not been written. */
+  absentSince(key: string): Position;
+
   /**
    * Returns a page of a Redis collection's members, or undefined if the key holds no collection.
    * @throws ShiplogError `damages-collection` if the collection is damaged; `bad-request`; `not-ready`.

@@ -28,6 +28,7 @@ import type {
   TableExport,
 } from './read-api.ts';
 import { UsageScans } from './keys/usage-scans.ts';
+import { absentSince } from './write-results.ts';
 import type { UsageDocument, UsageRequest } from '../protocol/usage-document.ts';
 
 export interface ReadHost extends EngineSource {
@@ -60,6 +61,10 @@ export class ReadService implements Reads {
           position: engine.history.positionOf(row.lsn),
           expiresAtMs: engine.timeOfDay.shownDeadline(row.expiresAtMs),
         };
+  }
+
+  absentSince(key: string): Position {
+    return absentSince(key, this.#host.readableEngine());
   }
 
   /** Reads one row. If SQLite fails, this method stops the node, so that clients move to another node. */

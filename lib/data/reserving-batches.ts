@@ -122,7 +122,7 @@ function keysOf(writes: readonly BatchWrite[]): {
   const isCheck = ({ operation }: BatchWrite): boolean => operation.kind === 'check';
   const keyOf = ({ operation }: BatchWrite): string => operation.key;
   const conditional = writes.filter(
-    ({ condition }) => (condition.ifMatch ?? condition.ifNoneMatch) !== undefined,
+    ({ condition }) => (condition.ifMatch ?? condition.ifNoneMatch ?? condition.ifAbsentSince) !== undefined,
   );
   const conditionalKeys = conditional.map(keyOf);
   const onlyChecks = writes.every(isCheck);

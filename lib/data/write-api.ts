@@ -249,6 +249,8 @@ export interface WriteCondition {
    * exists.
    */
   readonly ifNoneMatch?: '*' | readonly Position[];
+  /** Allows the write only if the key is missing, and has certainly not been written after this position. */
+  readonly ifAbsentSince?: Position;
 }
 
 /** Says how durable a write has to be before the client gets its response. */

@@ -5,7 +5,7 @@
 import { ShiplogError, expectedError, unreachable } from '../base/errors.ts';
 import type { AckLevel, ReachedAck } from '../protocol/ack-level.ts';
 import type { CountRefusal } from '../protocol/increment.ts';
-import { POSITION_ZERO, type Position, formatPosition } from '../protocol/position.ts';
+import { POSITION_ZERO, type Position, formatPosition, isLater } from '../protocol/position.ts';
 import type { Engine } from '../storage/engine.ts';
 import type { CommitCondition, CommitOutcome, FinalOutcome } from '../write/commit-request.ts';
 import type { BatchResult, BatchWriteOutcome, Refused, WriteCondition, WriteResult } from './write-api.ts';
@@ -13,9 +13,11 @@ import type { BatchResult, BatchWriteOutcome, Refused, WriteCondition, WriteResu
 const ABSENT: BatchWriteOutcome = { outcome: 'absent' };
 
 export function commitCondition(
-  { ifMatch, ifNoneMatch }: WriteCondition,
+  { ifMatch, ifNoneMatch, ifAbsentSince }: WriteCondition,
+  key: string,
   engine: Engine,
 ): CommitCondition | undefined {
+  if (ifAbsentSince !== undefined) return absenceCondition(key, ifAbsentSince, engine);
   if (ifMatch === undefined && ifNoneMatch === undefined) return undefined;
   const names = (list: '*' | readonly Position[], lsn: number | null): boolean => {
     if (lsn === null) return false;
@@ -25,6 +27,16 @@ export function commitCondition(
   };
   return (lsn) =>
     (ifMatch === undefined || names(ifMatch, lsn)) && (ifNoneMatch === undefined || !names(ifNoneMatch, lsn));
+}
+
+export function absenceCondition(key: string, since: Position, engine: Engine): CommitCondition {
+  return (lsn, hasUnsyncedWrite = false) =>
+    lsn === null && !hasUnsyncedWrite && !isLater(absentSince(key, engine), since);
+}
+
+/** For a missing key, returns a position after which the key has not been written. */
+export function absentSince(key: string, { history, table }: Engine): Position {
+  return history.positionOf(table.absentSinceLsn(key));
 }
 
 export function hasWritten(result: FinalOutcome): boolean {

@@ -245,7 +245,7 @@ export class WriteService implements Writes {
       ackBoundKeeper.noteLocalWrite();
       gate.execute({
         kind: 'operations',
-        operations: [{ operation, condition: commitCondition(condition, engine) }],
+        operations: [{ operation, condition: commitCondition(condition, operation.key, engine) }],
         isBatch: false,
         awaitsSync: true,
         request,
@@ -271,7 +271,7 @@ export class WriteService implements Writes {
     if (this.#role.isPrimaryChanging) await this.#role.untilRoleSettled();
     const { engine, gate, quotas, fillRules } = this.#writable([operation], request);
     const level = this.#admit(durability.ack);
-    const operations = [{ operation, condition: commitCondition(condition, engine) }];
+    const operations = [{ operation, condition: commitCondition(condition, operation.key, engine) }];
     const result = await new Promise<CommitOutcome>((onResult, onFailed) =>
       gate.execute({
         kind: 'operations',
@@ -329,7 +329,7 @@ export class WriteService implements Writes {
     const inClusterTime = operationTranslator(engine);
     const operations = writes.map(({ operation, condition }) => ({
       operation: inClusterTime(operation),
-      condition: commitCondition(condition, engine),
+      condition: commitCondition(condition, operation.key, engine),
     }));
     const fill =
       this.#mayFill(durability) && transaction === undefined
@@ -407,7 +407,7 @@ export class WriteService implements Writes {
     const { engine, staging } = this.#writable([], undefined);
     const operations = writes.map(({ operation, condition }) => ({
       operation,
-      condition: commitCondition(condition, engine),
+      condition: commitCondition(condition, operation.key, engine),
     }));
     return staging.execute(step, operations);
   }

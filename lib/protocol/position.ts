@@ -29,6 +29,15 @@ export function parsePosition(text: string): Position | undefined {
   return { epochNumber: Number(match[1]), epochTag: match[2]!, lsn: Number(match[3]) };
 }
 
+/**
+ * Returns true if a write at `position` may have come after `other`. A failover can reuse LSNs, so the epoch decides
+ * first.
+ */
+export function isLater(position: Position, other: Position): boolean {
+  if (position.epochNumber !== other.epochNumber) return position.epochNumber > other.epochNumber;
+  return position.lsn > other.lsn || position.epochTag !== other.epochTag;
+}
+
 export function epochTagOf(epochId: string): string {
   return epochId.slice(0, 4);
 }

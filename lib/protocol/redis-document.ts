@@ -89,8 +89,8 @@ export interface RedisRequest extends RoleFields {
 export interface RedisTransaction {
   /** An EVAL has the SHA-1 of its script in place of the source. */
   readonly commands: readonly (readonly string[])[];
-  /** Each watched key comes with its position, or with null if it was missing. */
-  readonly watched: readonly (readonly [key: string, position: string | null])[];
+  /** The fields of each key's `Watch`. Release 1.0 ignores `absentSince`. */
+  readonly watched: readonly (readonly [key: string, version: string | null, absentSince?: string])[];
   readonly seed: number;
   readonly respVersion: 2 | 3;
   /** The gateway's subscriber counts, for scripts that publish. */

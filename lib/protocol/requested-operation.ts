@@ -7,7 +7,7 @@ import { type Expiry, parseDeadline, parseTtl } from './expiry.ts';
 import type { IdempotentRequest } from './idempotency-record.ts';
 import { type CountRefusal, type Increment, LONGEST_COUNT, incremented } from './increment.ts';
 import { type JsonObject, kindOf } from './json-document.ts';
-import type { DataOperation, PutOperation } from './operation.ts';
+import type { DataOperation, DeleteOperation, PutOperation } from './operation.ts';
 import type { RowContent } from './row.ts';
 import { type Value, isBinary } from './value.ts';
 import { isPageKey } from './pages.ts';
@@ -38,8 +38,13 @@ export interface KeyCheck {
   readonly key: string;
 }
 
+/** A delete that is logged even if the key is missing. It stands for a key that a transaction created and deleted. */
+export interface ForcedDelete extends DeleteOperation {
+  readonly isForced: true;
+}
+
 export type DerivedOperation = Increment | TimedPut | Touch | KeyCheck;
-export type RequestedOperation = DataOperation | DerivedOperation;
+export type RequestedOperation = DataOperation | ForcedDelete | DerivedOperation;
 
 /**
  * A request with an idempotency key. The key can be turned into an id in several ways (see

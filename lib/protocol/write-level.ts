@@ -45,6 +45,11 @@ export const WRITE_KINDS = {
    * format changes. But it would refuse their requests, as the primary or as a replica that forwards them.
    */
   staging: { level: 11, what: 'atomic large scripts' },
+  /**
+   * The fields `ifAbsentSince` and `force` of a batch, and `absence` of a read. No format changes, but an older release
+   * would refuse them.
+   */
+  recentDeletes: { level: 12, what: 'WATCH on missing keys' },
 } as const satisfies Readonly<Record<string, { readonly level: number; readonly what: string }>>;
 
 export type WriteKind = keyof typeof WRITE_KINDS;

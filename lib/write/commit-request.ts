@@ -239,9 +239,9 @@ export interface ConditionalOperation {
 
 /**
  * Returns whether an operation may go ahead. `currentLsn` is the LSN of the key's last write, or null if the
- * key does not exist.
+ * key does not exist. `hasUnsyncedWrite` is true if the table does not show that write or delete yet.
  */
-export type CommitCondition = (currentLsn: number | null) => boolean;
+export type CommitCondition = (currentLsn: number | null, hasUnsyncedWrite?: boolean) => boolean;
 
 export type CommitOutcome = FinalOutcome | Accepted;
 

@@ -37,7 +37,7 @@ export class QueuedOperations implements QueueEntry {
     for (const [index, { operation, condition }] of this.commit.operations.entries()) {
       if (condition === undefined) continue;
       const currentLsn = group.get(operation.key)?.lsn ?? null;
-      if (condition(currentLsn)) continue;
+      if (condition(currentLsn, group.unsyncedWriteOf(operation.key) !== undefined)) continue;
       return unwritten({
         outcome: 'precondition-failed',
         index,
@@ -76,7 +76,7 @@ export class QueuedOperations implements QueueEntry {
       const isWritten =
         operation !== undefined &&
         (guard?.(operation, (each) => group.unsyncedWriteOf(each)) ??
-          (operation.kind === 'put' || present() !== undefined));
+          (operation.kind === 'put' || 'isForced' in operation || present() !== undefined));
       if (!isWritten) {
         lsns.push(null);
         continue;

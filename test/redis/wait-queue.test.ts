@@ -120,12 +120,14 @@ describe('the wait queue of blocked commands', () => {
       expect(await last.reply).to.equal('*2 $5 third $1 a');
     });
 
-    it('logs no list for a job that goes straight to a worker', async () => {
+    it('logs only the delete of a list whose job goes straight to a worker', async () => {
       const { reply } = await block('blpop jobs 0');
       const lsnBefore = await node.visibleLsn();
       await sender.call('rpush', 'jobs', 'a');
       await reply;
-      expect((await node.visibleLsn()) - lsnBefore, 'the records of the push and of the pop').to.equal(2);
+      expect((await node.visibleLsn()) - lsnBefore, 'the delete, and the records of push and pop').to.equal(
+        3,
+      );
     });
 
     it('leaves a registered waiter blocked while its key has another type, and refuses a new waiter', async () => {

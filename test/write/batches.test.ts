@@ -195,6 +195,24 @@ describe('a batch in group commit', () => {
     expect(both.map(({ outcome }) => outcome)).to.deep.equal(['written', 'precondition-failed']);
   });
 
+  it('tells a condition that the key came and went in the same group', async () => {
+    const test = await CommitUnderTest.create();
+    const isUntouched = (lsn: number | null, hasUnsyncedWrite?: boolean): boolean =>
+      lsn === null && !hasUnsyncedWrite;
+    const outcomes = await test.clock.until(
+      Promise.all([
+        commitBatch(test.groupCommit, [put('k'), del('k')]),
+        commitBatch(test.groupCommit, [put('other', 'v', isUntouched)]),
+        commitBatch(test.groupCommit, [put('k', 'v', isUntouched)]),
+      ]),
+    );
+    expect(outcomes.map(({ outcome }) => outcome)).to.deep.equal([
+      'written',
+      'written',
+      'precondition-failed',
+    ]);
+  });
+
   it('is never split, and shares a group only if it fits', async () => {
     const test = await CommitUnderTest.create();
     const half = 'x'.repeat(LIMITS.groupBytesMax / 2 - 100);

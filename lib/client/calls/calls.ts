@@ -112,7 +112,7 @@ export function getManyBytes(
 /** @param query `values=false`, or `bytes=base64` for a node that can only answer with the values. */
 export function getVersions(
   keys: readonly string[],
-  query: 'values=false' | 'bytes=base64',
+  query: 'values=false' | 'values=false&absence=true' | 'bytes=base64',
 ): Call<readonly (Omit<ReadValue, 'value'> | undefined)[]> {
   return {
     method: 'POST',
@@ -391,7 +391,7 @@ function positionIn(headers: ResponseHeaders): string {
 }
 
 /** Parses a JSON response that must have a list of `length` items in the field `name`. */
-function documentWithList<Document>(
+export function documentWithList<Document>(
   body: Uint8Array,
   name: keyof Document & string,
   length: number,

@@ -22,7 +22,7 @@ import { TableRows } from './table-rows.ts';
 export interface EvaluatedBatch {
   readonly evaluation: Evaluation;
   readonly rows: Rows;
-  readonly lsns: TableRows['lsns'];
+  readonly table: Pick<TableRows, 'lsns' | 'absenceCondition'>;
 }
 
 interface Work {
@@ -119,11 +119,13 @@ export class BatchEvaluator {
   #workOf(calls: readonly RedisCall[], engine: Engine): Work {
     const { layout, write } = calls[0]!;
     const { prefix, allowsPages, leafBytes } = write.document;
-    const transactions = calls.flatMap((call) => call.transactions);
+    const table = new TableRows(engine, layout, write.grant);
+    const transactions = calls.flatMap((call) =>
+      call.transactions.map((each) => table.withWatchesChecked(each)),
+    );
     const commandCount = transactions.reduce((count, { commands }) => count + commands.length, 0);
     const nowMs = engine.timeOfDay.shownDeadline(engine.table.nowMs())!;
     const nowUs = this.#commandClock.reserve(nowMs, commandCount);
-    const table = new TableRows(engine, layout, write.grant);
     const paging = { isAllowed: allowsPages, allowsGroups: this.#allowsGroups(), leafBytes, prefix };
     return {
       calls,
@@ -165,7 +167,7 @@ export class BatchEvaluator {
         { bounds: BOUNDS, afterCommand },
       );
       if (evaluation.missingListings.size > 0) throw new Declined('listing');
-      return { evaluation, rows, lsns: table.lsns };
+      return { evaluation, rows, table };
     } catch (error) {
       if (error instanceof TooHeavy) return undefined;
       throw error;
@@ -231,7 +233,7 @@ async function evaluateIn(
     const evaluation = await thread.evaluate(transactions, rows, { fetch, waitsMax, bounds: BOUNDS });
     if (!evaluation.isIncomplete && evaluation.missingPages.size === 0) {
       derivedKeys.learn(evals, [...evaluation.reads.keys().filter((key) => !declared.has(key))]);
-      return { evaluation, rows, lsns: table.lsns };
+      return { evaluation, rows, table };
     }
     await table.readMissed([...evaluation.reads.keys()], waitsMax === Infinity);
   }

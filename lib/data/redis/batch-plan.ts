@@ -3,7 +3,7 @@
  * storage operations to commit, and the response to each gateway request. It has no side effects.
  */
 import { type Reply, type RespVersion, encodeReply, isErrorReply } from '../../evaluator/resp/reply.ts';
-import { type Effect, effectOn } from '../../evaluator/run/effects.ts';
+import { type Effect, effectOn, watchedAbsencesOf } from '../../evaluator/run/effects.ts';
 import { ChannelLayout } from '../../evaluator/stored/channel-layout.ts';
 import { groupsIn } from '../../evaluator/stored/group-format.ts';
 import { type KeyLayout, sendable } from '../../evaluator/stored/key-layout.ts';
@@ -75,7 +75,7 @@ export function planBatch(calls: readonly RedisCall[], batch: EvaluatedBatch): B
   checkDeclarations(calls, batch);
   const answered = answersOf(calls, batch);
   const answers = [...answered.values()];
-  const operations = operationsOf(layout, batch);
+  const operations = operationsOf(calls, batch);
   const channels = new ChannelLayout(write.document.channelPrefix);
   const messages = batch.evaluation.messages.map((message) => channels.stored(message));
   for (const { key, value } of messages) {
@@ -226,16 +226,28 @@ function stateOf(
  * 2. Write or delete each changed Redis key, and check each key that was only read.
  * 3. Delete the pages that the new pages replace.
  */
-function operationsOf(layout: KeyLayout, { evaluation, rows, lsns }: EvaluatedBatch): ConditionalOperation[] {
+function operationsOf(
+  calls: readonly RedisCall[],
+  { evaluation, rows, table }: EvaluatedBatch,
+): ConditionalOperation[] {
+  const { layout } = calls[0]!;
   const { reads, writes } = evaluation;
+  const absences = watchedAbsencesOf(
+    calls.flatMap((call) => call.transactions),
+    evaluation,
+  );
   const pagePuts: ConditionalOperation[] = [];
   const roots: ConditionalOperation[] = [];
   const pageDeletes: ConditionalOperation[] = [];
   for (const key of new Set([...reads.keys(), ...writes.keys()])) {
     const effect = effectOn(key, rows, evaluation);
+    const since = absences.get(key);
     roots.push({
       operation: operationOf(layout, key, effect),
-      condition: conditionOf(effect, lsns.get(key) ?? null),
+      condition:
+        since === undefined
+          ? conditionOf(effect, table.lsns.get(key) ?? null)
+          : table.absenceCondition(key, since),
     });
     const item = writes.get(key);
     item?.pages?.forEach((page, id) =>
@@ -256,7 +268,7 @@ function operationOf(layout: KeyLayout, name: string, effect: Effect): Requested
     case 'check':
       return { kind: 'check', key };
     case 'del':
-      return { kind: 'delete', key };
+      return effect.isForced ? { kind: 'delete', key, isForced: true } : { kind: 'delete', key };
     case 'touch':
       return { kind: 'touch', key, expiry: effect.ttlMs === undefined ? undefined : { ttlMs: effect.ttlMs } };
     case 'set': {

@@ -138,7 +138,9 @@ export class RedisCalls {
     scripts.learn(write);
     return transactions.map(({ commands, watched, seed, respVersion, audience, isDivisible }) => ({
       commands: commands.map((argv) => scripts.resolve(argv, write)),
-      watched: new Map(watched.map(([key, position]) => [key, position ?? undefined])),
+      watched: new Map(
+        watched.map(([key, version, absentSince]) => [key, { version: version ?? undefined, absentSince }]),
+      ),
       seed,
       version: respVersion,
       subscriberCounts: audience,

@@ -3,13 +3,16 @@
  * committed only if no other write has changed those rows in the meantime.
  */
 import type { Bytes } from '../../evaluator/resp/reply.ts';
+import type { Transaction } from '../../evaluator/run/evaluate.ts';
 import { type KeyLayout, bytesOfValue } from '../../evaluator/stored/key-layout.ts';
 import { pageIdOf } from '../../evaluator/stored/page-refs.ts';
 import type { StoredItem } from '../../evaluator/view/view.ts';
-import { formatPosition } from '../../protocol/position.ts';
+import { formatPosition, parsePosition } from '../../protocol/position.ts';
 import type { StoredRow } from '../../protocol/row.ts';
 import type { Engine } from '../../storage/engine.ts';
+import type { CommitCondition } from '../../write/commit-request.ts';
 import type { RedisWrite } from '../write-api.ts';
+import { absenceCondition } from '../write-results.ts';
 import { REDIS_LIMITS } from './limits.ts';
 import { Declined } from './redis-call.ts';
 
@@ -96,6 +99,20 @@ export class TableRows {
     return this.#engine.prefetchFromDisk(
       pageIds?.map((id) => layout.pageKey(key, id)) ?? [layout.storedKey(key)],
     );
+  }
+
+  /** Returns the condition that a missing key has not been written after the position `since`. */
+  absenceCondition(key: Bytes, since: string): CommitCondition {
+    return absenceCondition(this.#layout.storedKey(key), parsePosition(since)!, this.#engine);
+  }
+
+  /** Marks the transaction if a key that was missing at its WATCH may have been written since. */
+  withWatchesChecked(transaction: Transaction): Transaction {
+    for (const [key, { absentSince }] of transaction.watched ?? []) {
+      if (absentSince === undefined || this.absenceCondition(key, absentSince)(null)) continue;
+      return { ...transaction, hasMissingKeyChanged: true };
+    }
+    return transaction;
   }
 
   #rowOf(storedKey: string): StoredRow | undefined {

@@ -17,13 +17,19 @@ import type { BulkKeys } from './key-parts.ts';
 import { limitWarning } from './limit-warning.ts';
 import { type Wait, Waiters } from './waiters.ts';
 
+/** The state of a key at its WATCH. Both fields are log positions. */
+export interface Watch {
+  /** The key's last write, or undefined if it was missing. */
+  readonly version?: string | undefined;
+  /** Where the log ended if the key was missing. Undefined while a node's release can't check that. */
+  readonly absentSince?: string | undefined;
+}
+
 export interface Transaction {
   readonly commands: readonly Argv[];
-  /**
-   * The version (log position) of each watched key at the time of its WATCH. Undefined means that it did not
-   * exist.
-   */
-  readonly watched?: ReadonlyMap<Bytes, string | undefined> | undefined;
+  readonly watched?: ReadonlyMap<Bytes, Watch> | undefined;
+  /** True if a watched key may have been created and deleted again. The rows can't show that, so the caller checks it. */
+  readonly hasMissingKeyChanged?: boolean;
   /**
    * True if the commands need not be atomic, as in a pipeline. If they exceed a limit, the caller may split
    * them and retry.
@@ -213,7 +219,9 @@ function runTransaction(view: View, transaction: Transaction, noteReply: (bytes:
     noteReply(bytes);
     return reply;
   };
-  const isUnchanged = [...(watched ?? [])].every(([key, position]) => view.isAt(key, position));
+  const isUnchanged =
+    transaction.hasMissingKeyChanged !== true &&
+    [...(watched ?? [])].every(([key, { version }]) => view.isAt(key, version));
   const replies = isUnchanged ? commands.map(run) : undefined;
   if (transaction.guardsTouches === true) {
     for (const [key, item] of view.writes) if (item?.keepsValue === true) view.reads.set(key, 'row');
@@ -278,7 +286,10 @@ function evaluationOf(view: View, outcomes: readonly Outcome[]): Evaluation {
 
 /** Returns true if the commands write a key or publish a message. */
 export function changesLog({ writes, messages, bulk }: Evaluation): boolean {
-  return writes.size + messages.length > 0 || bulk?.parts.some(({ isDeleted }) => isDeleted) === true;
+  return (
+    writes.size + messages.length > 0 ||
+    bulk?.parts.some(({ isDeleted, isForced }) => isDeleted || isForced) === true
+  );
 }
 
 export function namedKeysOf(commands: readonly Argv[]): Bytes[] {

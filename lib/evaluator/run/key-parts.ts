@@ -40,6 +40,8 @@ export interface KeyPart {
    */
   readonly dependency: Dependency | undefined;
   readonly isDeleted: boolean;
+  /** True if the script has created these keys before it deleted them (see `Effect`). */
+  readonly isForced: boolean;
   /** The keys and their versions as JSON, which `keysIn` parses. */
   readonly json: string;
 }
@@ -64,15 +66,19 @@ export function keyPartsOf(
     const item = reads.has(key) ? items.get(key) : undefined;
     return item === undefined ? [key] : [key, item.position];
   };
-  // No delete is needed for a key that the script found absent, then created, and then deleted again.
-  const needsDelete = (key: Bytes): boolean =>
-    writes.has(key) && (!reads.has(key) || items.get(key) !== undefined);
+  const changeOf = (key: Bytes): 'none' | 'delete' | 'forced-delete' => {
+    if (!writes.has(key)) return 'none';
+    return reads.has(key) && items.get(key) !== undefined ? 'delete' : 'forced-delete';
+  };
   const parts: KeyPart[] = [];
   for (const [dependency, dependent] of Map.groupBy(keys, (key) => reads.get(key))) {
-    for (const [isDeleted, alike] of Map.groupBy(dependent, needsDelete)) {
+    for (const [change, alike] of Map.groupBy(dependent, changeOf)) {
+      const isForced = change === 'forced-delete';
+      // A key that the script found missing has no row to delete.
+      const isDeleted = change === 'delete' || (isForced && dependency === undefined);
       for (let start = 0; start < alike.length; start += COMMAND_LIMITS.partKeys) {
         const slice = alike.slice(start, start + COMMAND_LIMITS.partKeys);
-        parts.push({ dependency, isDeleted, json: JSON.stringify(slice.map(withPosition)) });
+        parts.push({ dependency, isDeleted, isForced, json: JSON.stringify(slice.map(withPosition)) });
       }
     }
   }

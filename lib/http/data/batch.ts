@@ -205,10 +205,11 @@ function conditionFailed(
   { index, current, keyReservation }: Extract<BatchResult, { readonly outcome: 'precondition-failed' }>,
   writes: readonly BatchWrite[],
 ): ShiplogError {
-  const { key } = writes[index]!.operation;
+  const { operation, condition } = writes[index]!;
+  const { key } = operation;
   const state =
     current === null
-      ? 'the key does not exist'
+      ? `the key does not exist${condition.ifAbsentSince ? ', but may have been written since that position' : ''}`
       : `the last write of the key has the position ${formatPosition(current)}`;
   return expectedError(
     'precondition-failed',
@@ -238,7 +239,7 @@ function batchIn(body: ByteRange, namespace: string): ParsedBatch {
   return { writes: checkEach(list, 'operations', writeOf), step };
 }
 
-const CONDITION_FIELDS = ['ifMatch', 'ifAbsent'];
+const CONDITION_FIELDS = ['ifMatch', 'ifAbsent', 'ifAbsentSince'];
 /**
  * The kinds of operation in a batch, each with its allowed JSON fields and its parser. The name of a kind is
  * also the field that holds the key, as in `{"del":"key"}`.
@@ -248,7 +249,7 @@ const KINDS = {
     fields: ['set', ...VALUE_FIELDS, ...EXPIRY_FIELDS, ...CONDITION_FIELDS],
     read: (key, fields, where) => putIn(fields, { key, value: valueIn(fields, `${where}.`) }, `${where}.`),
   },
-  del: { fields: ['del', ...CONDITION_FIELDS], read: (key) => ({ kind: 'delete', key }) },
+  del: { fields: ['del', 'force', ...CONDITION_FIELDS], read: deleteOf },
   incr: {
     fields: ['incr', ...COUNTING_PARAMETERS, ...CONDITION_FIELDS],
     read: incrementOf,
@@ -290,6 +291,10 @@ function writeOf(each: unknown, where: string): BatchWrite {
   };
 }
 
+function deleteOf(key: string, { force }: JsonObject, where: string): RequestedOperation {
+  return isSet(force, `${where}.force`) ? { kind: 'delete', key, isForced: true } : { kind: 'delete', key };
+}
+
 function incrementOf(key: string, { by, max, ttl, window }: JsonObject, where: string): RequestedOperation {
   const lifetime = { ttl: textIn(ttl, `${where}.ttl`), window: textIn(window, `${where}.window`) };
   return {
@@ -309,8 +314,8 @@ function touchOf(key: string, { ttl }: JsonObject, where: string): RequestedOper
   return { kind: 'touch', key, expiry: parseTtl(`${where}.ttl`, text) };
 }
 
-function checkOf(key: string, { ifMatch, ifAbsent }: JsonObject, where: string): RequestedOperation {
-  if (ifMatch === undefined && ifAbsent === undefined) {
+function checkOf(key: string, fields: JsonObject, where: string): RequestedOperation {
+  if (CONDITION_FIELDS.every((name) => fields[name] === undefined)) {
     throw new ShiplogError('bad-request', `${where} checks nothing, expected ifMatch or ifAbsent`);
   }
   return { kind: 'check', key };
@@ -338,12 +343,25 @@ function countOf(value: unknown, where: string): bigint {
   return countIn(where, String(value));
 }
 
-function conditionOf({ ifMatch, ifAbsent }: JsonObject, where: string): WriteCondition {
-  if (ifMatch === undefined && ifAbsent === undefined) return UNCONDITIONAL;
-  if (ifAbsent !== undefined && ifAbsent !== true) {
+/** Parses a field that is either true or left out. */
+function isSet(value: unknown, where: string): boolean {
+  if (value === undefined || value === true) return value === true;
+  throw new ShiplogError(
+    'bad-request',
+    `${where} is ${JSON.stringify(value).slice(0, 100)}, expected true or no such field`,
+  );
+}
+
+function conditionOf({ ifMatch, ifAbsent, ifAbsentSince }: JsonObject, where: string): WriteCondition {
+  if (ifMatch === undefined && ifAbsent === undefined && ifAbsentSince === undefined) return UNCONDITIONAL;
+  const mustBeAbsent = isSet(ifAbsent, `${where}.ifAbsent`);
+  if (ifAbsentSince !== undefined) {
+    const since = typeof ifAbsentSince === 'string' ? parsePosition(ifAbsentSince) : undefined;
+    if (since !== undefined && ifMatch === undefined) return { ifAbsentSince: since };
     throw new ShiplogError(
       'bad-request',
-      `${where}.ifAbsent is ${JSON.stringify(ifAbsent).slice(0, 100)}, expected true or no such field`,
+      `${where}.ifAbsentSince is ${JSON.stringify(ifAbsentSince).slice(0, 100)}, ` +
+        'expected a position like "1.c04d-42", and no ifMatch beside it',
     );
   }
   const position = typeof ifMatch === 'string' ? parsePosition(ifMatch) : undefined;
@@ -357,6 +375,6 @@ function conditionOf({ ifMatch, ifAbsent }: JsonObject, where: string): WriteCon
   }
   return {
     ...(ifMatch !== undefined && { ifMatch: position === undefined ? ('*' as const) : [position] }),
-    ...(ifAbsent === true && { ifNoneMatch: '*' as const }),
+    ...(mustBeAbsent && { ifNoneMatch: '*' as const }),
   };
 }

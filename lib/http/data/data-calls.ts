@@ -76,9 +76,10 @@ export const DATA_CALLS: readonly DataCall[] = [
       acceptsBase64(head.query),
       head.query.flag('values'),
       head.query.flag('facts'),
+      head.query.flag('absence'),
     ],
     answer: mget,
-    parameters: [BYTES_PARAMETER, 'values', 'facts'],
+    parameters: [BYTES_PARAMETER, 'values', 'facts', 'absence'],
   },
   {
     route: '/keys',

@@ -3,6 +3,8 @@
  *
  * With `facts=true`, it adds the few facts of the cluster that clients need, because a proxy may pass only data
  * calls. The list of keys may then be empty, so a client need not know a key that its token covers.
+ *
+ * With `absence=true`, each missing key has `absentSince`: a position after which it has not been written.
  */
 import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -79,11 +81,14 @@ function answerWith(
     .filter((each) => each !== undefined);
   const hasBase64 = acceptsBase64(request.head.query);
   const facts = request.head.query.flag('facts') ? factMembers(node) : '';
+  const absences = request.head.query.flag('absence')
+    ? keys.map((key, index) => (values[index] === undefined ? absenceText(key, node.reads) : undefined))
+    : undefined;
   const answer = (): DataAnswer =>
     documentAnswer(
       'json',
       position,
-      `{"position":"${formatPosition(position)}",${facts}"values":[${values.map((found, index) => shownText(keys[index]!, found, hasBase64)).join(',')}]}\n`,
+      `{"position":"${formatPosition(position)}",${facts}"values":[${values.map((found, index) => absences?.[index] ?? shownText(keys[index]!, found, hasBase64)).join(',')}]}\n`,
       largeAnswers,
     );
   return waiting.length === 0 ? answer() : Promise.all(waiting).then(answer);
@@ -115,6 +120,10 @@ function shownText(key: string, found: Found | undefined, hasBase64: boolean): s
   const expires =
     typeof found.expiresAtMs !== 'number' ? '' : `,"expires":"${formatDeadline(found.expiresAtMs)}"`;
   return `{"key":${JSON.stringify(key)}${member}${expires},"position":"${formatPosition(found.position)}"}`;
+}
+
+function absenceText(key: string, reads: Reads): string {
+  return JSON.stringify({ key, value: null, absentSince: formatPosition(reads.absentSince(key)) });
 }
 
 function valueMember(key: string, value: Value, hasBase64: boolean): string {

@@ -4,6 +4,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { type DocumentShape, type JsonObject, parseJsonObject } from '../../protocol/json-document.ts';
 import { POLL_REGISTRATIONS_MAX, type WaitQueuePoll } from '../../protocol/wait-queue-document.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
+import { parsePosition } from '../../protocol/position.ts';
 import { PAGE_MARK } from '../../protocol/pages.ts';
 import {
   LEAF_BYTES_MAX,
@@ -113,7 +114,10 @@ function isSubscriberCounts(value: unknown): boolean {
 }
 
 function isWatch(value: unknown): boolean {
-  return Array.isArray(value) && isBytes(value[0]) && (value[1] === null || isBytes(value[1]));
+  if (!Array.isArray(value)) return false;
+  const [key, version, absentSince] = value as unknown[];
+  const isPosition = typeof absentSince === 'string' && parsePosition(absentSince) !== undefined;
+  return isBytes(key) && (version === null || isBytes(version)) && (absentSince === undefined || isPosition);
 }
 
 /** A prefix ends with a slash, so no key can complete it to the mark of a page. */

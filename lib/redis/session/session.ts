@@ -29,7 +29,7 @@ import type { Databases } from '../store/databases.ts';
 import type { KeyScans } from '../store/key-scans.ts';
 import type { PageCache } from '../store/page-cache.ts';
 import type { ScanCursors } from '../store/scan-cursors.ts';
-import type { Transaction, TransactionResult } from '../../evaluator/run/evaluate.ts';
+import type { Transaction, TransactionResult, Watch } from '../../evaluator/run/evaluate.ts';
 import type { TransactionQueue } from '../transactions/transaction-queue.ts';
 import type { Listing, ListingRequest } from '../../evaluator/view/view.ts';
 import { WORKER_RETRY_TIMEOUT_MS, runWithRetries } from './outage-retries.ts';
@@ -173,7 +173,7 @@ export class Session {
    * which hangs after a failed EXEC unless the gateway closes its connection.
    */
   hasIntroducedItself = false;
-  watched = new Map<Bytes, string | undefined>();
+  watched = new Map<Bytes, Watch>();
   watchedBytes = 0;
   /** The size of the reply that the running command has put together so far. */
   replyBytes = 0;

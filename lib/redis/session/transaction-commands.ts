@@ -7,6 +7,7 @@ import { GATEWAY_LIMITS } from '../limits.ts';
 import { type Argv, sizeOfArgv } from '../../evaluator/resp/argv.ts';
 import { OK, type Reply, ReplyError } from '../../evaluator/resp/reply.ts';
 import type { TransactionResult } from '../../evaluator/run/evaluate.ts';
+import { watchKeys } from '../store/watched-keys.ts';
 import { pauseIn } from '../transactions/large-work.ts';
 import { errorReply } from './error-reply.ts';
 import { type Commands, type Multi, type Session, sessionCommand } from './session.ts';
@@ -116,10 +117,9 @@ async function watch(session: Session, keys: Argv): Promise<Reply> {
   if (all.length > LIMITS.batchOperationsMax || sizeOfArgv(all) > GATEWAY_LIMITS.commandBytesMax) {
     throw new ReplyError('ERR the connection watches more keys than a transaction can have');
   }
-  const request = { keys: added, needsValues: false, keysMax: LIMITS.batchOperationsMax };
-  const { items } = await caller.call('read', (options) => database.read(request, options));
+  const watches = await caller.call('read', (options) => watchKeys(database, added, options));
   session.watchedBytes = sizeOfArgv(all);
-  for (const [key, item] of items) watched.set(key, item?.position);
+  for (const [key, state] of watches) watched.set(key, state);
   return OK;
 }
 

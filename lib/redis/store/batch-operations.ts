@@ -4,8 +4,9 @@ import type { BlindWrite } from '../../evaluator/commands/blind-writes.ts';
 import { type Bytes, OK, type Reply } from '../../evaluator/resp/reply.ts';
 import { type Effect, effectOn } from '../../evaluator/run/effects.ts';
 import type { Evaluation } from '../../evaluator/run/evaluate.ts';
-import type { Dependency, Rows } from '../../evaluator/view/view.ts';
+import type { Dependency } from '../../evaluator/view/view.ts';
 import type { Operation } from './cluster.ts';
+import type { FetchedRows } from './database.ts';
 import type { KeyLayout } from '../../evaluator/stored/key-layout.ts';
 
 export function blindOperation(
@@ -43,14 +44,17 @@ export function blindReply(writes: readonly BlindWrite[], results: BatchWritten[
 export function conditionalOperations(
   layout: KeyLayout,
   keys: readonly Bytes[],
-  rows: Rows,
+  rows: FetchedRows,
   evaluation: Evaluation,
 ): Operation[] {
   return keys.map((key) => {
     const effect = effectOn(key, rows, evaluation);
+    const ifAbsentSince = rows.absences?.get(key);
     return {
       ...operationOf(layout, key, effect),
       ...conditionOf(effect.dependency, rows.items.get(key)?.position),
+      ...(ifAbsentSince !== undefined && { ifAbsentSince }),
+      ...(effect.kind === 'del' && effect.isForced && rows.absences !== undefined && { force: true }),
     };
   });
 }

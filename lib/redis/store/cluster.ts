@@ -32,7 +32,11 @@ import { RouteCheck } from './route-check.ts';
 import { SequenceSupport } from './sequence-support.ts';
 import { RECORDER, type WriteRecorder } from './write-recorder.ts';
 
-export type Operation = BatchOperation<string | Uint8Array> | BatchCheck;
+export type Operation = (BatchOperation<string | Uint8Array> | BatchCheck) & {
+  /** These two fields need `Cluster.tracksDeletes`. */
+  readonly ifAbsentSince?: string;
+  readonly force?: true;
+};
 
 /**
  * The timeout of a health check of the cluster. It is long enough for the client library to give up on an
@@ -143,6 +147,10 @@ export class Cluster {
    */
   allowsGroups(): Promise<boolean> {
     return this.#client.allMembersKnow('groups');
+  }
+
+  tracksDeletes(): Promise<boolean> {
+    return this.#client.allMembersKnow('recentDeletes');
   }
 
   allowsStaging(): Promise<boolean> {

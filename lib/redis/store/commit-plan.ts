@@ -10,6 +10,7 @@ import type { Evaluation } from '../../evaluator/run/evaluate.ts';
 import type { Rows } from '../../evaluator/view/view.ts';
 import { conditionalOperations } from './batch-operations.ts';
 import type { Operation } from './cluster.ts';
+import type { FetchedRows } from './database.ts';
 import { type KeyLayout, sendable } from '../../evaluator/stored/key-layout.ts';
 
 export interface CommitPlan {
@@ -38,7 +39,7 @@ interface NewPage {
 const GUARDED_PAGE_BYTES_MAX = 4 * MIB;
 const PART_BYTES = MIB;
 
-export function planCommit(layout: KeyLayout, rows: Rows, evaluation: Evaluation): CommitPlan {
+export function planCommit(layout: KeyLayout, rows: FetchedRows, evaluation: Evaluation): CommitPlan {
   const { reads, writes } = evaluation;
   const roots = conditionalOperations(
     layout,

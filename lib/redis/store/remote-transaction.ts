@@ -65,7 +65,8 @@ export class RemoteTransaction {
    * @returns the keys that have changed since the script read them.
    */
   async stage(parts: readonly KeyPart[]): Promise<Bytes[]> {
-    const { layout } = this.#options.database;
+    const { layout, cluster } = this.#options.database;
+    const mayForce = await cluster.tracksDeletes();
     this.#attempt += 1;
     this.#partCount = Math.max(1, parts.length);
     // The primary opens the transaction when the first chunk of keys arrives. So send an empty chunk if the
@@ -77,6 +78,7 @@ export class RemoteTransaction {
       const operations = keys.map(([key, position]): Operation => {
         const condition = conditionOf(part.dependency, position);
         const storedKey = layout.storedKey(key);
+        if (part.isForced && mayForce) return { del: storedKey, force: true, ...condition };
         return part.isDeleted ? { del: storedKey, ...condition } : { check: storedKey, ...condition };
       });
       for (const index of await this.#stagePart(partIndex, operations)) changedKeys.push(keys[index]![0]);

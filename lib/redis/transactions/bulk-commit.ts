@@ -97,8 +97,10 @@ export class BulkCommit {
 
     // A key can expire even while it is locked. Suppose that the script has read a counter as 5 and set it to
     // 6. If the counter has expired since, 6 is wrong. So the commit checks once more that each key that the
-    // script both read and set is unchanged.
-    const conditions = new Map(reads.entries().filter(([key]) => writes.get(key) !== undefined));
+    // script both read and set is unchanged. A watched key may have come and gone before it was locked.
+    const isChecked = (key: Bytes): boolean =>
+      writes.get(key) !== undefined || rows.absences?.has(key) === true;
+    const conditions = new Map(reads.entries().filter(([key]) => isChecked(key)));
     const lastBatch = await this.#prepareLastBatch(rows, { ...evaluation, reads: conditions });
     const terms = { role: pending.role, transaction: transaction.commitStep };
     call.signal?.throwIfAborted();

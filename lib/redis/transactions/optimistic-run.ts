@@ -8,6 +8,7 @@ import { type CallOptions, PreconditionFailed } from '../../client/index.ts';
 import { type Timer, sleep } from '../../env/time/clock.ts';
 import { SplitAndRetry } from '../../evaluator/resp/split-and-retry.ts';
 import { type Evaluation, type Transaction, changesLog, evaluate } from '../../evaluator/run/evaluate.ts';
+import { watchedAbsencesOf } from '../../evaluator/run/effects.ts';
 import { describeTransaction } from '../../evaluator/run/limit-warning.ts';
 import { takesJob } from '../../evaluator/view/member-flows.ts';
 import { checkDecodable, checkSizes } from '../../evaluator/view/size-limit.ts';
@@ -15,6 +16,7 @@ import type { Rows } from '../../evaluator/view/view.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import { planCommit } from '../store/commit-plan.ts';
 import type { Database, FetchedRows } from '../store/database.ts';
+import { hasMissingKeyChanged } from '../store/watched-keys.ts';
 import { BulkCommit } from './bulk-commit.ts';
 import type { GroupDependencies } from './group-dependencies.ts';
 import { GroupReservation } from './group-reservation.ts';
@@ -206,6 +208,12 @@ export class OptimisticRun {
   async #read(): Promise<FetchedRows> {
     const { cluster, leafBytes } = this.#dependencies;
     const rows = await this.#readSet.read();
+    for (const pending of this.#transactions) {
+      const { watched, hasMissingKeyChanged: isKnown = false } = pending.transaction;
+      if (watched?.size && !isKnown && (await hasMissingKeyChanged(this.#database, watched, this.#options))) {
+        pending.transaction = { ...pending.transaction, hasMissingKeyChanged: true };
+      }
+    }
     const { prefix } = this.#database.layout;
     const [isAllowed, allowsGroups] = await Promise.all([cluster.allowsPages(), cluster.allowsGroups()]);
     return { ...rows, paging: { isAllowed, allowsGroups, leafBytes, prefix } };
@@ -248,10 +256,24 @@ export class OptimisticRun {
         for (const pending of transactions) {
           if (pending.hasScript) pending.caller.onScriptReads?.(evaluation.reads.keys());
         }
-        const outcome = await this.#commit(transactions, rows, evaluation);
+        const outcome = await this.#commit(
+          transactions,
+          await this.#withAbsences(transactions, rows, evaluation),
+          evaluation,
+        );
         if (outcome !== undefined) return outcome;
       }
     }
+  }
+
+  async #withAbsences(
+    transactions: readonly PendingTransaction[],
+    rows: FetchedRows,
+    evaluation: Evaluation,
+  ): Promise<FetchedRows> {
+    if (!changesLog(evaluation) || !(await this.#dependencies.cluster.tracksDeletes())) return rows;
+    const inputs = transactions.map((pending) => pending.transaction);
+    return { ...rows, absences: watchedAbsencesOf(inputs, evaluation) };
   }
 
   /** Returns undefined if the commands are too heavy for the main thread. */

@@ -14,7 +14,7 @@ import type { QueuedTransaction } from './key-queues.ts';
 
 /** A pending transaction: its commands, its client, and its progress from being queued to having a result. */
 export class PendingTransaction implements QueuedTransaction {
-  readonly transaction: Transaction;
+  transaction: Transaction;
   readonly database: Database;
   readonly caller: Caller;
   readonly role: QueueRole;

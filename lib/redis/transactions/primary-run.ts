@@ -141,7 +141,9 @@ function transactionOf(pending: PendingTransaction, scripts: ScriptCache): Redis
   const withSha = (argv: Argv): Argv => (isEval(argv) ? argv.with(1, scripts.shaOf(argv[1]!)) : argv);
   return {
     commands: commands.map(withSha),
-    watched: Array.from(watched, ([key, position]) => [key, position ?? null]),
+    watched: Array.from(watched, ([key, { version = null, absentSince }]) =>
+      absentSince === undefined ? [key, version] : [key, version, absentSince],
+    ),
     seed,
     respVersion: version,
     audience: subscriberCounts,

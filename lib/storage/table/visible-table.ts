@@ -26,6 +26,7 @@ import type { ClusterTime } from './cluster-time.ts';
 import { type IndexedFrame, indexFrame } from './indexed-frame.ts';
 import { hashOfKey } from './key-hash.ts';
 import { PendingRows } from './pending-rows.ts';
+import { RecentDeletes } from './recent-deletes.ts';
 import { RowCache } from './row-cache.ts';
 import { FOREIGN_LOCK_REMEDY, FOREIGN_LOCKS, refuseIfLocked } from './foreign-lock.ts';
 import { StepTimer } from './step-timer.ts';
@@ -105,6 +106,7 @@ export class VisibleTable implements Backlog {
    */
   #buffersToCommonEnd = 0;
   readonly #cache: RowCache;
+  readonly #recentDeletes: RecentDeletes;
   /** Scratch buffers for the request id and the key of a lookup. */
   readonly #idBytes = Buffer.alloc(16);
   readonly #keyBytes = Buffer.allocUnsafeSlow(CHARACTER_BYTES_MAX * LIMITS.keyBytesMax);
@@ -147,6 +149,7 @@ export class VisibleTable implements Backlog {
       () => options.time.nowMs(),
       (rowCount) => options.metrics.rowsEvicted.increment(rowCount),
     );
+    this.#recentDeletes = new RecentDeletes(options.store.applied.lsn);
     this.renewedValues = new RenewedValues(options.store, (key) => this.storedRow(key));
     this.#transactionTimer = new StepTimer(options.clock);
     this.#writeLevel = options.store.writeLevel;
@@ -242,6 +245,14 @@ export class VisibleTable implements Backlog {
     return this.applied.lsn;
   }
 
+  /** For a key that `get` does not find, returns an LSN after which the key has not been written. */
+  absentSinceLsn(key: string): number {
+    const end = this.#keyBytes.write(key, 'utf8');
+    const hash = hashOfKey(this.#keyBytes, 0, end);
+    // The key may have expired, and still have its row.
+    return this.#uncachedRow(key, end, hash)?.lsn ?? this.#recentDeletes.lastLsnOf(hash);
+  }
+
   #rowOf(key: string): StoredRow | undefined {
     // A key above the size limit can't exist, and might overflow `#keyBytes`. Comparing characters with a
     // limit in bytes rejects no valid key, because each character takes at least one byte.
@@ -311,7 +322,7 @@ export class VisibleTable implements Backlog {
       if (isCommonEnd) this.#buffersToCommonEnd = this.#pending.length;
       const newest = this.#pending.at(-1)!;
       const frame = indexed?.find(({ rows }) => rows.adopt(batch));
-      if (frame !== undefined) this.#addIndexed(frame);
+      if (frame !== undefined) this.#addIndexed(frame, batch);
       else (isCommonEnd || isFull(newest) ? this.#beginPending() : newest).add(batch, this.#noteOperation);
       this.#newestWallMs = batch.wallMs;
       this.#unappliedBytes += batch.payload.length;
@@ -326,12 +337,13 @@ export class VisibleTable implements Backlog {
     return indexFrame(payload, this.#options.clock);
   }
 
-  #addIndexed({ rows, writeLevel }: IndexedFrame): void {
+  #addIndexed({ rows, writeLevel }: IndexedFrame, { lastLsn }: Batch): void {
     if (this.#pending.at(-1)!.isEmpty) this.#pending.pop();
     this.#pending.push(rows);
     this.#writeLevel = Math.max(this.#writeLevel, writeLevel);
-    // Updating the cache for each operation would stall the node after all.
+    // Updating these two for each operation would stall the node after all.
     this.#cache.clear();
+    this.#recentDeletes.skipThrough(lastLsn);
   }
 
   /** Gives a batch's renewals their values. If the store can't be read, no later batch may be shown either. */
@@ -373,7 +385,9 @@ export class VisibleTable implements Backlog {
     if (operation.flags !== 0 || operation.isIdempotencyRecord || operation.isPagePut) {
       this.#writeLevel = Math.max(this.#writeLevel, operation.writeLevel);
     }
-    if (operation.isData) this.#cache.update(bytes, operation, hash, lsn);
+    if (!operation.isData) return;
+    this.#cache.update(bytes, operation, hash, lsn);
+    if (!operation.isPut) this.#recentDeletes.add(hash, lsn);
   };
 
   get hasCapacity(): boolean {

@@ -79,9 +79,11 @@ export class StagedTransaction implements KeyLocks {
     for (const [index, each] of operations.entries()) {
       const version = versions[index];
       if (!this.#holds(each, version?.lsn ?? null)) changed.push(index);
-      if (each.operation.kind !== 'delete' || version === undefined) continue;
+      if (each.operation.kind !== 'delete' || (version === undefined && !('isForced' in each.operation))) {
+        continue;
+      }
       deletes.push(each.operation);
-      freedBytes += version.bytes;
+      freedBytes += version?.bytes ?? 0;
     }
     if (attempt > this.#attempt) this.#beginAttempt(attempt);
     // Store this chunk of the transaction only if its keys are unchanged, it belongs to the current attempt,

@@ -46,6 +46,7 @@ export const FORMS = {
   'long pipeline': { weight: 1, draw: longPipeline },
   multi: { weight: 4, draw: transaction },
   watch: { weight: 3, draw: watchedTransaction },
+  'watch of a key that comes and goes': { weight: 2, draw: watchOfPassingKey },
   script: { weight: 4, draw: script },
   'script that looks first': { weight: 4, draw: scriptThatLooksFirst },
   'script that relays': { weight: 2, draw: scriptThatRelays },
@@ -115,7 +116,6 @@ function transaction(visit: Visit): Exchange[] {
   return send(visit, [callOf('multi'), ...inner, end]);
 }
 
-/** Only one command comes between WATCH and MULTI, because WATCH misses a key that is created and deleted again. */
 function watchedTransaction(visit: Visit): Exchange[] {
   const { scene, repertoire } = visit;
   const { random, keys } = scene;
@@ -124,6 +124,27 @@ function watchedTransaction(visit: Visit): Exchange[] {
   return [
     ...atOnce(visit, [callOf('watch', ...watched.map(({ name }) => name))]),
     ...(random.chance(0.6) ? [rival] : []),
+    ...transaction(visit),
+  ];
+}
+
+/** Other gateways may create and delete the missing key, in separate steps or in one. Or they do so before the WATCH. */
+function watchOfPassingKey(visit: Visit): Exchange[] {
+  const { scene, repertoire, subject } = visit;
+  const { random } = scene;
+  const removal = callOf('del', subject.name);
+  const passing = [repertoire.drawWrite(subject), removal];
+  const [first, second] = [elsewhere(visit), elsewhere(visit)];
+  const change = random.pick([
+    [...atOnce(first, passing.slice(0, 1)), ...atOnce(second, [removal])],
+    atOnce(first, passing),
+    atOnce(first, [callOf('multi'), ...passing, { argv: ['exec'], inner: passing }]),
+    atOnce(first, [scriptOf(passing, { caller: 'pcall', keys: [subject.name] })]),
+  ]);
+  const watch = atOnce(visit, [callOf('watch', subject.name)]);
+  return [
+    ...atOnce(visit, [removal]),
+    ...(random.chance(0.7) ? [...watch, ...change] : [...change, ...watch]),
     ...transaction(visit),
   ];
 }
