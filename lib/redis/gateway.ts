@@ -32,6 +32,7 @@ import { TrackedKeys } from './near-cache/tracked-keys.ts';
 import { type GatewayLog, throttledWarnings } from './observe/gateway-log.ts';
 import { GatewayReports } from './observe/gateway-reports.ts';
 import { type GatewayFigures, GatewayStats, NO_NEAR_CACHE } from './observe/gateway-stats.ts';
+import { TrafficRates } from './observe/traffic-rates.ts';
 import { KeyspaceCensus } from './store/keyspace-census.ts';
 import { bytesOfText } from '../evaluator/resp/reply.ts';
 import { Cluster } from './store/cluster.ts';
@@ -345,6 +346,7 @@ export class Gateway {
       decodeCache: new DecodeCache(() => DECODED_SHARE * cacheBytesMax()),
       hasOnlyWorkers,
       workers: { declared: new WeakMap(), detected: new WeakMap() },
+      rates: new TrafficRates(clock, stats, closed),
       census: new KeyspaceCensus(clock, databases),
       budget,
       password: () => this.#password && bytesOfText(this.#password),

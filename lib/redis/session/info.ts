@@ -1,9 +1,11 @@
 /**
  * The INFO command. Fields that also exist in Redis have Redis' names, so that exporters and GUIs find them.
  */
+import { totalmem } from 'node:os';
 import { KIB, MIB } from '../../base/limits.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import type { GatewayFigures } from '../observe/gateway-stats.ts';
+import type { Traffic } from '../observe/traffic-rates.ts';
 import type { Argv } from '../../evaluator/resp/argv.ts';
 import { type Reply, bytesOfText, plainText } from '../../evaluator/resp/reply.ts';
 import type { Session, GatewayContext } from './session.ts';
@@ -27,6 +29,7 @@ const SECTIONS: Readonly<Record<string, Section>> = {
     redis_version: REDIS_VERSION,
     redis_mode: 'standalone',
     arch_bits: process.arch === 'arm' || process.arch === 'ia32' ? 32 : 64,
+    process_id: process.pid,
     shiplog_version: version,
     uptime_in_seconds: Math.floor(uptimeMs / 1_000),
     uptime_in_days: Math.floor(uptimeMs / 86_400_000),
@@ -35,16 +38,18 @@ const SECTIONS: Readonly<Record<string, Section>> = {
     connected_clients: connections,
     blocked_clients: blockedClients,
     tracking_clients: sessions().filter(({ tracker }) => tracker.options !== undefined).length,
+    watching_clients: sessions().filter(({ watched }) => watched.size > 0).length,
     pubsub_clients: subscriptions.subscribers,
     maxclients: GATEWAY_LIMITS.connectionsMax,
   }),
   Memory: memory,
   Persistence: () => ({ loading: 0 }),
-  Stats: (figures, { trackedKeys }) => ({
+  Stats: (figures, { trackedKeys, rates }) => ({
     total_connections_received: figures.acceptedConnections,
     total_commands_processed: [...figures.commands.values()].reduce((sum, { calls }) => sum + calls, 0),
     total_net_input_bytes: figures.receivedBytes,
     total_net_output_bytes: figures.sentBytes,
+    ...instantaneous(rates.perSecond()),
     total_error_replies: figures.errorReplies,
     rejected_connections: figures.rejectedConnections,
     evicted_clients: figures.evictedConnections,
@@ -54,7 +59,8 @@ const SECTIONS: Readonly<Record<string, Section>> = {
     pubsub_patterns: figures.subscriptions.patterns,
     tracking_total_keys: trackedKeys.count,
   }),
-  Replication: () => ({ role: 'master' }),
+  Replication: () => ({ role: 'master', connected_slaves: 0 }),
+  CPU: cpu,
   Commandstats: commandStats,
   Cluster: () => ({ cluster_enabled: 0 }),
   Shiplog: ({ nearCache, ...figures }) => ({
@@ -97,12 +103,32 @@ function memory({ bufferedBytes }: GatewayFigures): Fields {
   return {
     used_memory: residentBytes,
     used_memory_human: inMebibytes(residentBytes),
+    used_memory_rss: residentBytes,
+    used_memory_rss_human: inMebibytes(residentBytes),
     used_memory_peak: peakBytes,
     used_memory_peak_human: inMebibytes(peakBytes),
+    total_system_memory: totalmem(),
+    total_system_memory_human: inMebibytes(totalmem()),
+    // The ratio of `used_memory_rss` to `used_memory`.
+    mem_fragmentation_ratio: '1.00',
     mem_clients_normal: bufferedBytes,
     maxmemory: 0,
+    maxmemory_human: '0B',
     maxmemory_policy: 'noeviction',
   };
+}
+
+function instantaneous({ commands, receivedBytes, sentBytes }: Traffic): Fields {
+  return {
+    instantaneous_ops_per_sec: Math.round(commands),
+    instantaneous_input_kbps: (receivedBytes / KIB).toFixed(2),
+    instantaneous_output_kbps: (sentBytes / KIB).toFixed(2),
+  };
+}
+
+function cpu(): Fields {
+  const { system, user } = process.cpuUsage();
+  return { used_cpu_sys: (system / 1e6).toFixed(6), used_cpu_user: (user / 1e6).toFixed(6) };
 }
 
 function commandStats({ commands }: GatewayFigures): Fields {

@@ -3,6 +3,7 @@ import type { WaitingRoom } from '../blocking/waiting-room.ts';
 import type { Caller } from '../caller.ts';
 import type { DecodeCache } from '../../evaluator/stored/decode-cache.ts';
 import type { ScoreCache } from '../../evaluator/stored/score-cache.ts';
+import type { TrafficRates } from '../observe/traffic-rates.ts';
 import type { SizeWatch } from '../transactions/size-watch.ts';
 import {
   type Arguments,
@@ -54,6 +55,7 @@ export interface GatewayContext extends WaitQueueDependencies {
   readonly scripts: ScriptCache;
   readonly scriptThread: ScriptThread;
   readonly sizeWatch: SizeWatch;
+  readonly rates: TrafficRates;
   readonly subscriptions: Subscriptions;
   readonly trackedKeys: TrackedKeys;
   readonly feed: MessageFeed;
