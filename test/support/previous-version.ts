@@ -33,8 +33,8 @@ export function isInHistory({ commit }: Release): boolean {
 }
 
 /**
- * Lays its sources out in a directory, and bundles them with the dependencies of this checkout. Of those, zod is
- * there for releases before 0.5 alone.
+ * Lays its sources out in a directory, and bundles them with the dependencies of this checkout. Of those, zod and prom-client
+ * are there for earlier releases alone.
  * @returns the path of its `bin/shiplog`.
  */
 export function checkOut({ commit }: Release, directory: string): string {

@@ -1,5 +1,5 @@
 /** Describes the values of metrics at one scrape, and turns them into Prometheus' text format. */
-import { Counter, Gauge, Registry } from 'prom-client';
+import { Counter, Gauge, Registry } from '@prometheus-io/client';
 
 /** An unknown value is left out. Exporting 0 would mislead: for a lag, it would claim that there is none. */
 type Figure = number | boolean | null | undefined;
@@ -18,7 +18,7 @@ export function renderReadings(readings: readonly MetricReading[]): Promise<stri
     const labelNames = Object.keys(series[0]?.[0] ?? {});
     const options = { name, help, labelNames, registers: [registry] };
     const metric = name.endsWith('_total') ? new Counter(options) : new Gauge(options);
-    // prom-client gives a new metric without labels the value 0.
+    // The Prometheus client gives a new metric without labels the value 0.
     if (labelNames.length === 0) metric.remove();
     for (const [labels, figure] of series) {
       if (figure === null || figure === undefined) continue;

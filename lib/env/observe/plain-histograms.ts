@@ -1,8 +1,8 @@
 /**
- * Histograms that keep their counts in plain arrays. prom-client's histograms look up their labels for each
+ * Histograms that keep their counts in plain arrays. The Prometheus client's histograms look up their labels for each
  * recorded value, which is too slow to do on every request.
  */
-import type { Metric, Registry } from 'prom-client';
+import type { Metric, Registry } from '@prometheus-io/client';
 import type { BulkHistogram } from './metrics.ts';
 
 type Labels = Readonly<Record<string, string>>;
@@ -24,7 +24,7 @@ export function registerHistograms(
     type: 'histogram',
     values: [...series].flatMap(([labels, histogram]) => histogram.samples(name, labels)),
   });
-  // The cast is safe, because prom-client's registry uses only a metric's `name` and `get`.
+  // The cast is safe, because the Prometheus client's registry uses only a metric's `name` and `get`.
   registry.registerMetric({ name, get } as unknown as Metric);
   return (labels) => series.set(labels, new PlainHistogram(bounds)).get(labels)!;
 }

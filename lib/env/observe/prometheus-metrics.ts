@@ -1,5 +1,5 @@
 /** The metrics of one node. They use no global registry, because several nodes may run in one process. */
-import { Registry } from 'prom-client';
+import { Registry } from '@prometheus-io/client';
 import { RealClock } from '../time/real-clock.ts';
 import { EventLoopDelay } from './event-loop-delay.ts';
 import { METRICS_CONTENT_TYPE, type MetricReading, renderReadings, secondsOf } from './metric-reading.ts';
@@ -50,7 +50,7 @@ export function createMetrics({ clock, defaultMetrics }: PrometheusMetricsOption
 
   const instruments = createInstruments(
     (name, help) => {
-      // A plain number is cheaper than prom-client's counter, and some counters rise 100,000 times a second.
+      // A plain number is cheaper than the Prometheus client's counter, and some counters rise 100,000 times a second.
       const counter = { total: 0, increment: (count = 1): void => void (counter.total += count) };
       addSource(name, () => [[name, help, counter.total]]);
       return counter;
@@ -106,7 +106,7 @@ export function createMetrics({ clock, defaultMetrics }: PrometheusMetricsOption
 }
 
 /**
- * Reads the event-loop delay, memory and CPU time of the process. prom-client's default metrics are not
+ * Reads the event-loop delay, memory and CPU time of the process. The Prometheus client's default metrics are not
  * used, because their monitors can't be stopped when the Shiplog node closes.
  */
 class ProcessGauges {

@@ -1,5 +1,5 @@
 /**
- * Names the counts of requests for Prometheus. The HTTP server keeps them itself, because calling prom-client
+ * Names the counts of requests for Prometheus. The HTTP server keeps them itself, because calling the Prometheus client
  * for each request would be slow.
  */
 import type { MetricReading } from './metric-reading.ts';

@@ -27,7 +27,7 @@ const HOMES: Readonly<Record<string, readonly string[]>> = {
   'js-yaml': ['env'],
   chokidar: ['server/config'],
   winston: ['env/observe'],
-  'prom-client': ['env/observe'],
+  '@prometheus-io/client': ['env/observe'],
   commander: ['cli'],
   'chrono-node': ['cli'],
   'csv-parse': ['cli'],
