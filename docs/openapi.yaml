@@ -388,7 +388,7 @@ paths:
             Shiplog-Position: { $ref: '#/components/headers/Position' }
             Shiplog-Step: { $ref: '#/components/headers/Step' }
             Link:
-              description: The relative URL of the next page, with `rel="next"`. The last page has no such header.
+              description: The URL of the next page, with `rel="next"`. The last page has no such header.
               schema: { type: string }
           content:
             application/json: { schema: { $ref: '#/components/schemas/KeyPage' } }

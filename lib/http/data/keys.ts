@@ -60,7 +60,10 @@ export async function keys(request: DataRequest, { node, largeAnswers }: CallCon
     () => page.entries.map(({ key }) => `${encodeKey(key)}\n`).join(''),
     () => documentOf(page, wanted, next, hasBase64),
   );
-  return next === undefined ? listed : withHeader(listed, 'Link', `<${nextTarget(asked, next)}>; rel="next"`);
+  if (next === undefined) return listed;
+  // Under a proxy's path, only a relative URL works. Elsewhere, programs may append the link to the host.
+  const root = request.head.headers['x-forwarded-prefix'] === undefined ? '/' : '';
+  return withHeader(listed, 'Link', `<${root}${nextTarget(asked, next)}>; rel="next"`);
 }
 
 function documentOf(
@@ -90,7 +93,6 @@ function nextTarget(asked: Query, after: string): string {
   // Build the URL of the next page from the same query, with a new `after` key. Drop `min` and `wait`, which
   // make a request wait until this node reaches a log position. The node has already reached it.
   const kept = [...asked].filter(([name]) => name !== 'after' && name !== 'min' && name !== 'wait');
-  // The URL is relative, because a proxy may serve the node under a path.
   return `keys?${[...kept, ['after', after] as const].map(([name, value]) => `${name}=${encodeKeepingSlashes(value)}`).join('&')}`;
 }
 

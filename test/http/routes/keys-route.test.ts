@@ -61,7 +61,7 @@ describe('the list of keys', () => {
     expect(values).to.deep.equal(keys.map((key) => `of ${key}`));
 
     const link = (await server.fetch('/keys?prefix=tmp/..&limit=2')).headers.get('link')!;
-    expect(await lines(`/${/<(.*)>/.exec(link)![1]!}`)).to.deep.equal(['tmp/..a/.b']);
+    expect(await lines(/<(.*)>/.exec(link)![1]!)).to.deep.equal(['tmp/..a/.b']);
   });
 
   // deno#19798
@@ -101,14 +101,19 @@ describe('the list of keys', () => {
 
   it('links to the next page, until the last page', async () => {
     const found: string[] = [];
-    let target: string | undefined = 'keys?prefix=user&limit=2&wait=1s&min=1.c04d-48';
+    let target: string | undefined = '/keys?prefix=user&limit=2&wait=1s&min=1.c04d-48';
     for (let pages = 0; target !== undefined; pages += 1) {
       expect(pages).to.be.below(4);
-      const response: Response = await server.fetch(`/${target}`);
+      const response: Response = await server.fetch(target);
       found.push(...(await response.text()).split('\n').slice(0, -1));
       target = /^<(.*)>; rel="next"$/.exec(response.headers.get('link') ?? '')?.[1];
     }
     expect(found).to.deep.equal(['user/ann', 'user/bob/1', 'user/bob/2', 'user/%C3%A7a%20va', 'user0']);
+  });
+
+  it('links relatively if a proxy serves the node under a path', async () => {
+    const { headers } = await server.fetch('/keys?limit=1', { headers: { 'x-forwarded-prefix': '/kv' } });
+    expect(headers.get('link')).to.match(/^<keys\?limit=1&after=/);
   });
 
   it('has positions and, where they are asked for, values as JSON', async () => {
