@@ -22,6 +22,7 @@ import { GroupCommit } from '../write/group-commit.ts';
 import type { BackgroundTask } from '../write/background/background-task.ts';
 import { Evictor } from '../write/background/evictor.ts';
 import { Expirer } from '../write/background/expirer.ts';
+import { FormatStarter } from '../write/background/format-starter.ts';
 import { MeteredPrefixes } from '../write/background/metered-prefixes.ts';
 import { PageSweeper } from '../write/background/page-sweeper.ts';
 import { QuotaKeeper } from '../write/background/quota-keeper.ts';
@@ -37,7 +38,7 @@ import { Archiving, type ArchivingOptions } from './archiving.ts';
 import type { LiveNodeOptions, NodeOptions } from './node-options.ts';
 import { Renewer } from '../write/renewer.ts';
 import { WRITE_KINDS } from '../protocol/write-level.ts';
-import { judgeFormats } from '../protocol/format-gate.ts';
+import { type GatedFormat, judgeFormats } from '../protocol/format-gate.ts';
 
 export interface OpenGenerationOptions {
   readonly node: NodeOptions;
@@ -183,7 +184,12 @@ export class OpenGeneration {
     this.quotas = new QuotaKeeper({ ...dependencies, meters });
     this.quotas.apply(live().quotas ?? []);
     this.evictor = new Evictor({ ...dependencies, meters });
-    this.#backgroundTasks = [expirer, sweeper, this.evictor, meters];
+    const formatStarter = new FormatStarter({
+      ...dependencies,
+      random: environment.random,
+      admit: () => this.#admitFormat('expiryBuckets'),
+    });
+    this.#backgroundTasks = [expirer, sweeper, this.evictor, meters, formatStarter];
     this.fillRules = new FillRules({
       table: engine.table,
       ackPolicy: options.acknowledgements,
@@ -270,15 +276,17 @@ export class OpenGeneration {
     return role === 'replica' && mayTakeOver ? lastHeartbeat() : undefined;
   }
 
-  /** The first renewal shuts older followers out, and no client has asked for that. So it needs a permission. */
   #newRenewer(): Renewer {
     const { wal, table } = this.engine;
-    const admitRenewal = (): boolean => {
-      if (table.writeLevel >= WRITE_KINDS.renewals.level) return true;
-      const { allowed } = judgeFormats(wal.history, table.writeLevel);
-      return allowed.includes('renewals') && this.downstream?.knownWrites.tryAdmit('renewals') === true;
-    };
-    return new Renewer({ wal, table, admitRenewal });
+    return new Renewer({ wal, table, admitRenewal: () => this.#admitFormat('renewals') });
+  }
+
+  /** A new format shuts older followers out, and no client has asked for that. So it needs a permission. */
+  #admitFormat(format: GatedFormat): boolean {
+    const { wal, table } = this.engine;
+    if (table.writeLevel >= WRITE_KINDS[format].level) return true;
+    const { allowed } = judgeFormats(wal.history, table.writeLevel);
+    return allowed.includes(format) && this.downstream?.knownWrites.tryAdmit(format) === true;
   }
 
   #newDownstream(): Downstream {

@@ -12,7 +12,7 @@ import type { IdempotentRequest } from './idempotency-record.ts';
 import { FIRST_WRITE_LEVEL, WRITE_KINDS, type WriteKind } from './write-level.ts';
 
 /** The level of each of these formats must be a format of the table too: see `allowGatedFormats`. */
-const GATED_FORMATS = ['renewals', 'pages'] as const satisfies readonly WriteKind[];
+const GATED_FORMATS = ['renewals', 'pages', 'expiryBuckets'] as const satisfies readonly WriteKind[];
 
 /** The permissions name this kind's level. Later levels change no format. */
 export const NEWEST_FORMAT = GATED_FORMATS.at(-1)!;

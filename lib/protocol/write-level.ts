@@ -4,7 +4,7 @@
  * Each kind has a write level, which works like a version number. A node at level 3 supports every kind up to
  * level 3. Each node tells its peers its level.
  *
- * Levels 1, 2, 3, 5, 7 and 8 also serve as the format versions of the SQLite table (storage/sqlite/schema).
+ * Levels 1, 2, 3, 5, 7, 8 and 13 also serve as the format versions of the SQLite table (storage/sqlite/schema).
  */
 export const WRITE_KINDS = {
   /**
@@ -50,6 +50,8 @@ export const WRITE_KINDS = {
    * would refuse them.
    */
   recentDeletes: { level: 12, what: 'WATCH on missing keys' },
+  /** A table that indexes its expiry times by bucket. Only the upgrade record is logged. */
+  expiryBuckets: { level: 13, what: 'expiry times indexed by bucket' },
 } as const satisfies Readonly<Record<string, { readonly level: number; readonly what: string }>>;
 
 export type WriteKind = keyof typeof WRITE_KINDS;

@@ -58,16 +58,27 @@ describe('a cluster that an earlier release has founded', () => {
     await cluster.clock.advance(11 * 60_000);
     expect(await logsTouchedValue(a)).to.equal(true);
     const { formats, checks } = a.node.report.status();
-    expect(formats).to.deep.equal({ allowed: [], waiting: ['renewals', 'pages'], olderNodes: [] });
+    expect(formats).to.deep.equal({
+      allowed: [],
+      waiting: ['renewals', 'pages', 'expiryBuckets'],
+      olderNodes: [],
+    });
     expect(checks.filter(({ verdict }) => verdict !== 'ok')).to.deep.equal([]);
     await finish(a);
     expect(await logsTouchedValue(a)).to.equal(false);
   });
 
+  it('keeps its index of expiry times, however large its table is', async () => {
+    stub(engineOf(a).store, 'sizeBytes').returns(2 ** 30);
+    await logsTouchedValue(a);
+    await cluster.clock.advance(5_000);
+    expect(engineOf(a).table.writeLevel).to.equal(2);
+  });
+
   it('tells clients of no new format until the upgrade is finished', async () => {
     expect(a.node.report.allowedFormats()).to.deep.equal([]);
     await finish(a);
-    expect(a.node.report.allowedFormats()).to.deep.equal(['renewals', 'pages']);
+    expect(a.node.report.allowedFormats()).to.deep.equal(['renewals', 'pages', 'expiryBuckets']);
   });
 
   it('stays finished after a crash, on old and new replicas, and after a promotion', async () => {
@@ -79,7 +90,10 @@ describe('a cluster that an earlier release has founded', () => {
     await cluster.clock.advance(10_000);
     const late = await follow('late', a);
     for (const { node } of [a, b, late]) {
-      expect(node.report.status().formats).to.deep.include({ allowed: ['renewals', 'pages'], waiting: [] });
+      expect(node.report.status().formats).to.deep.include({
+        allowed: ['renewals', 'pages', 'expiryBuckets'],
+        waiting: [],
+      });
     }
     await promote(cluster, late);
     expect(await logsTouchedValue(late)).to.equal(false);

@@ -204,7 +204,7 @@ export class MemoryStore implements Store {
     return this.get(key) !== undefined;
   }
 
-  dueKeys(untilMs: number, after: DueKey | undefined, countMax: number): readonly DueKey[] {
+  async dueKeys(untilMs: number, after: DueKey | undefined, countMax: number): Promise<readonly DueKey[]> {
     this.#assertOpen();
     const due = [...this.#newest.rows].flatMap(([key, { expiresAtMs }]) =>
       expiresAtMs !== null && expiresAtMs <= untilMs ? [{ key, expiresAtMs }] : [],

@@ -84,10 +84,11 @@ export class PointReader {
 
   /**
    * Returns up to `countMax` keys that expire at or before `untilMs`, ordered by expiry time and then by key.
-   * The result starts after the entry `after`.
+   * The result starts after the entry `after`. It is undefined if the table has only the index of expiry buckets.
    */
-  dueKeys(untilMs: number, after: DueKey | undefined, countMax: number): readonly DueKey[] {
+  dueKeys(untilMs: number, after: DueKey | undefined, countMax: number): readonly DueKey[] | undefined {
     this.#beginReads();
+    if (this.#isInSchema.get('kv_by_expiry_bucket') !== undefined) return undefined;
     if (this.#selectDue === undefined) {
       // The writer creates the index with the first row that has an expiry time. The expirer may ask before
       // that, because it starts as soon as such a row is visible.
@@ -98,6 +99,12 @@ export class PointReader {
       );
     }
     return this.#selectDue.all(untilMs, after?.expiresAtMs ?? -1, after?.key ?? '', countMax);
+  }
+
+  /** Runs a short query in this turn's read transaction. */
+  query<Result>(run: (database: Database) => Result): Result {
+    this.#beginReads();
+    return run(this.#database);
   }
 
   idempotencyRecordOf(requestId: Buffer): IdempotencyRecord | undefined {

@@ -1,7 +1,7 @@
 /**
  * Defines the schema of a Shiplog database, and checks that a file has it. Snapshots have the same schema.
  *
- *   kv       one row per key (format 2 adds an index by expiry time, and the first page one of pages)
+ *   kv       one row per key, with an index of expiry times (from format 2 on), and one of pages if it has had any
  *   applied  one row: the cluster's id, and the log position up to which `kv` has been updated
  *   epochs   the epoch history up to that position
  *   answers  idempotency records (from format 3 on): see idempotency-table.ts
@@ -36,6 +36,7 @@ const FORMAT = {
   withBinaryValues: WRITE_KINDS.binary.level,
   withRenewals: WRITE_KINDS.renewals.level,
   withPages: WRITE_KINDS.pages.level,
+  withExpiryBuckets: WRITE_KINDS.expiryBuckets.level,
 } as const;
 
 const TABLES = {
@@ -66,6 +67,18 @@ const TABLES = {
 /** An index of the keys by expiry time. It is a partial index, so rows that never expire cost nothing. */
 const DEADLINE_INDEX = {
   kv_by_deadline: 'CREATE INDEX kv_by_deadline ON kv(expires_at_ms, key) WHERE expires_at_ms IS NOT NULL',
+} as const;
+/** The bucket of a row's expiry time. A bucket spans about 17 minutes. */
+export const EXPIRY_BUCKET = 'expires_at_ms >> 20';
+export const EXPIRY_BUCKET_MS = 2 ** 20;
+/**
+ * Replaces `DEADLINE_INDEX` in format 13. Its entries sort by bucket and row id, so new rows go to the ends of their
+ * buckets, and share pages. Exact times would put nearly every row of a transaction on a page of its own.
+ *
+ * A node that lacks the disk space to build it keeps the old index, so a file of that format has either one.
+ */
+const BUCKET_INDEX = {
+  kv_by_expiry_bucket: `CREATE INDEX kv_by_expiry_bucket ON kv(${EXPIRY_BUCKET}) WHERE expires_at_ms IS NOT NULL`,
 } as const;
 /** The table of idempotency records. It is created when the first record is written. */
 const ANSWERS = `CREATE TABLE answers(
@@ -151,8 +164,34 @@ export function allowRenewals(database: Database): void {
 
 /** Raises the file's format version to that of the gated formats at `writeLevel`: see protocol/format-gate. */
 export function allowGatedFormats(database: Database, writeLevel: number): void {
+  if (writeLevel >= FORMAT.withExpiryBuckets && formatOf(database) < FORMAT.withDeadlines) {
+    // The file has no index to replace, for example because it is being loaded from a backup.
+    database.exec(BUCKET_INDEX.kv_by_expiry_bucket);
+    database.pragma(`user_version = ${FORMAT.withDeadlines}`);
+  }
   if (writeLevel >= FORMAT.withRenewals) allowRenewals(database);
-  if (writeLevel >= FORMAT.withPages) database.pragma(`user_version = ${FORMAT.withPages}`);
+  for (const format of [FORMAT.withPages, FORMAT.withExpiryBuckets]) {
+    if (writeLevel >= format && formatOf(database) < format) database.pragma(`user_version = ${format}`);
+  }
+}
+
+/** Returns true if the file's format allows the index of expiry buckets, but the file still has the old index. */
+export function lacksExpiryBuckets(database: Database): boolean {
+  return formatOf(database) >= FORMAT.withExpiryBuckets && !hasExpiryBuckets(database);
+}
+
+export function hasExpiryBuckets(database: Database): boolean {
+  return formatOf(database) >= FORMAT.withExpiryBuckets && hasIndex(database, 'kv_by_expiry_bucket');
+}
+
+/** Replaces the index of expiry times, which reads the whole table once. Call it in a transaction. */
+export function indexExpiryBuckets(database: Database): void {
+  database.exec('DROP INDEX kv_by_deadline');
+  database.exec(BUCKET_INDEX.kv_by_expiry_bucket);
+}
+
+function hasIndex(database: Database, name: string): boolean {
+  return database.prepare('SELECT 1 FROM sqlite_schema WHERE name = ?').get(name) !== undefined;
 }
 
 /**
@@ -166,10 +205,7 @@ export function allowPages(database: Database): void {
 }
 
 export function hasHadPages(database: Database): boolean {
-  return (
-    formatOf(database) >= FORMAT.withPages &&
-    database.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'kv_marked'").get() !== undefined
-  );
+  return formatOf(database) >= FORMAT.withPages && hasIndex(database, 'kv_marked');
 }
 
 export function allowsRenewals(database: Database): boolean {
@@ -211,11 +247,11 @@ export function assertSchema(database: Database, path: string): void {
     );
   }
   const format = formatOf(database);
-  if (format < FORMAT.first || format > FORMAT.withPages) {
+  if (format < FORMAT.first || format > FORMAT.withExpiryBuckets) {
     throw new ShiplogError(
       'data-directory-invalid',
-      `${path} has format ${format}, this version of Shiplog reads up to ${FORMAT.withPages}: ` +
-        (format > FORMAT.withPages
+      `${path} has format ${format}, this version of Shiplog reads up to ${FORMAT.withExpiryBuckets}: ` +
+        (format > FORMAT.withExpiryBuckets
           ? 'run the newer Shiplog that wrote it'
           : 'it was never completely written'),
     );
@@ -231,7 +267,7 @@ export function assertSchema(database: Database, path: string): void {
   const expected = new Map<string, string>(
     Object.entries({
       ...TABLES,
-      ...(format >= FORMAT.withDeadlines && DEADLINE_INDEX),
+      ...(format >= FORMAT.withDeadlines && (hasExpiryBuckets(database) ? BUCKET_INDEX : DEADLINE_INDEX)),
       ...(format >= FORMAT.withAnswers && { answers: ANSWERS }),
       ...(format >= FORMAT.withRenewals && RENEWED),
       ...(hasHadPages(database) && MARKED_INDEX),

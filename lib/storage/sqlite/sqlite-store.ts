@@ -4,7 +4,7 @@
  *   main thread    reads single rows for get() in a few microseconds, on a read-only connection
  *   writer         makes all changes, in one transaction per apply()
  *   checkpointer   copies SQLite's WAL into the database file while the writer continues
- *   lister         reads pages of keys, and their sizes
+ *   lister         reads pages of keys, their sizes, and the expiring rows of a large table
  *   counter        counts the keys of a large table
  *   prefetchers    load rows into memory ahead of get(); used only when reads have been slow
  *   temporary      one thread for each export, digest or count
@@ -57,6 +57,8 @@ import type {
 } from '../table/store.ts';
 import { ColdReads } from './cold-reads.ts';
 import { flushingCopy } from './copy-flush.ts';
+import { readBucketSlice, readDueRows } from './expiry-reads.ts';
+import { ExpirySchedule } from './expiry-schedule.ts';
 import { EarlyFlush } from './early-flush.ts';
 import { createSchema } from './schema.ts';
 import { removeCopy } from './snapshot-export.ts';
@@ -149,13 +151,28 @@ const SHARED_BYTES_KEPT = 16 * MIB;
 /** A larger table gets a thread for counting keys, because listings could wait for seconds behind a count. */
 const QUICKLY_COUNTED_BYTES_MAX = 256 * MIB;
 
+const EXPIRY_IN_MAIN_THREAD_BYTES_MAX = 64 * MIB;
+
 /** The names of the worker threads that start on first use and then keep running. */
 type LastingThread = 'checkpointer' | 'lister' | 'counter' | `prefetcher ${number}`;
 
 export class SqliteStore implements Store {
   readonly #path: string;
   readonly #reader: PointReader;
+  readonly #clock: Pick<Clock, 'defer'>;
   readonly #coldReads: ColdReads;
+  readonly #expiries = new ExpirySchedule({
+    bucketSlice: (request) =>
+      this.#readForExpiry(
+        (database) => readBucketSlice(database, request),
+        (thread) => thread.call('bucketSlice', request),
+      ),
+    dueRows: (request) =>
+      this.#readForExpiry(
+        (database) => readDueRows(database, request),
+        (thread) => thread.call('dueRows', request),
+      ),
+  });
   readonly #earlyFlush: EarlyFlush;
   readonly writeLevel: number;
   #hasHadPages: boolean;
@@ -236,6 +253,7 @@ export class SqliteStore implements Store {
   }) {
     this.#path = parts.path;
     this.#reader = parts.reader;
+    this.#clock = parts.clock;
     this.#earlyFlush = new EarlyFlush(parts.path, new RealClock());
     this.#coldReads = new ColdReads({
       clock: parts.clock,
@@ -295,12 +313,24 @@ export class SqliteStore implements Store {
     return this.#coldReads.prefetch(keys);
   }
 
-  dueKeys(untilMs: number, after: DueKey | undefined, countMax: number): readonly DueKey[] {
+  async dueKeys(untilMs: number, after: DueKey | undefined, countMax: number): Promise<readonly DueKey[]> {
     try {
-      return this.#reader.dueKeys(untilMs, after, countMax);
+      return (
+        this.#reader.dueKeys(untilMs, after, countMax) ?? (await this.#expiries.dueKeys(untilMs, countMax))
+      );
     } catch (error) {
       throw storeError(error, `can't read from ${this.#path}`);
     }
+  }
+
+  /** The rows of a large table may be on the disk, so a thread reads them. A small table saves the thread's memory. */
+  async #readForExpiry<Result>(
+    here: (database: Database) => Result,
+    inThread: (thread: StoreThread) => Promise<Result>,
+  ): Promise<Result> {
+    if (this.sizeBytes() > EXPIRY_IN_MAIN_THREAD_BYTES_MAX) return this.#list(inThread);
+    await new Promise<void>((resolve) => this.#clock.defer(resolve));
+    return this.#reader.query(here);
   }
 
   idempotencyRecordOf(requestId: Buffer): IdempotencyRecord | undefined {
@@ -325,10 +355,14 @@ export class SqliteStore implements Store {
     const { request, next } = joined(this.#applied, batches, (bytes) => this.#sharedBytes(bytes));
     this.#isApplying = true;
     try {
-      const { digest, freeBytes, writtenBytes } = await this.#earlyFlush.during(
-        this.#applyInWriter({ ...request, renewed }),
-      );
+      const {
+        digest,
+        freeBytes,
+        writtenBytes,
+        deadlines = [],
+      } = await this.#earlyFlush.during(this.#applyInWriter({ ...request, renewed }));
       this.#reader.noteApplied();
+      this.#expiries.noteWritten(deadlines);
       this.#isWriteLocked = false;
       this.#applied = next;
       this.#freeBytes = freeBytes;

@@ -14,12 +14,21 @@ import { DamageSearch } from '../../protocol/damage-search.ts';
 import type { TableDigest } from '../table/store.ts';
 import { TableDigester } from '../table/table-digest.ts';
 import { adoptDatabaseFile, verifyDatabaseFile } from './database-file.ts';
+import { readBucketSlice, readDueRows } from './expiry-reads.ts';
 import { readEvictionSlice } from './eviction-scan.ts';
 import { DEFAULT_IDEMPOTENCY_BOUNDS } from './idempotency-table.ts';
 import { countKeys, readKeyPage, readUsageSlice } from './key-pages.ts';
 import { KEYED_ROW_FIELDS, type RowTuple } from './row-columns.ts';
 import { RowHints } from './row-hints.ts';
-import { formatOf, givesSpaceBack, hasHadPages, readAppliedRecord, readAppliedState } from './schema.ts';
+import {
+  formatOf,
+  givesSpaceBack,
+  hasExpiryBuckets,
+  hasHadPages,
+  lacksExpiryBuckets,
+  readAppliedRecord,
+  readAppliedState,
+} from './schema.ts';
 import { copyDatabase, digestFile, exportSnapshot } from './snapshot-export.ts';
 import { SqliteCheckpointer } from './sqlite-checkpointer.ts';
 import { sqliteCodeOf } from './sqlite-code.ts';
@@ -63,6 +72,8 @@ const PAGE_LENGTH_MAX = 1024 * 1024;
 const NICENESS = 10;
 
 const COUNTED_ROWS_PER_OPERATION = 4;
+/** Rebuilding an index leaves this much space to the log. */
+const REBUILD_MARGIN_BYTES = 128 * 1024 * 1024;
 
 const port = parentPort;
 assert(port !== null, 'sqlite-worker.ts runs as a worker thread only');
@@ -71,6 +82,7 @@ class SqliteWorker {
   #database: Database | undefined;
   #writer: SqliteWriter | undefined;
   readonly #meters = new PrefixMeters();
+  #mayRebuildIndex = true;
 
   readonly calls: {
     readonly [Name in StoreCallName]: (request: StoreCalls[Name]['request']) => StoreCalls[Name]['result'];
@@ -94,6 +106,8 @@ class SqliteWorker {
     keyPage: (request) => readKeyPage(this.#databaseOrThrow(), request),
     countKeys: (range) => countKeys(this.#databaseOrThrow(), range),
     evictionSlice: (request) => readEvictionSlice(this.#databaseOrThrow(), request),
+    bucketSlice: (request) => readBucketSlice(this.#databaseOrThrow(), request),
+    dueRows: (request) => readDueRows(this.#databaseOrThrow(), request),
     usageSlice: (request) => readUsageSlice(this.#databaseOrThrow(), request),
     prefetch: ({ keys }) => this.#prefetch(keys),
     countRows: () => this.#databaseOrThrow().prepare('SELECT count(*) FROM kv').pluck().get() as number,
@@ -152,13 +166,22 @@ class SqliteWorker {
     const { result: digest, writtenBytes } = measureWalGrowth(database, () =>
       this.#writerOrThrow().apply(request),
     );
+    this.#rebuildIndexIfDue(database);
     return {
+      deadlines: hasExpiryBuckets(database) ? Float64Array.from(this.#writerOrThrow().deadlines) : undefined,
       digest,
       writtenBytes,
       hasHadPages: hasHadPages(database),
       prefixSizes: this.#meters.sizes,
       freeBytes: freeBytesAfterCheckpoint(database),
     };
+  }
+
+  /** The rebuild waits for enough free space. If it still runs out, the next attempt comes after a restart. */
+  #rebuildIndexIfDue(database: Database): void {
+    if (!this.#mayRebuildIndex || !lacksExpiryBuckets(database)) return;
+    if (freeBytesAfterCheckpoint(database) < tableBytesOf(database) / 4 + REBUILD_MARGIN_BYTES) return;
+    this.#mayRebuildIndex = this.#writerOrThrow().indexExpiryBuckets();
   }
 
   #meterPrefixes(prefixes: readonly string[]): PrefixSizes {
@@ -316,14 +339,18 @@ function replyTo({ id, name, request }: StoreCallMessage): StoreReplyMessage {
   }
 }
 
-function freeBytesAfterCheckpoint(database: Database): number {
-  const tableBytes =
+function tableBytesOf(database: Database): number {
+  return (
     (database.pragma('page_count', { simple: true }) as number) *
-    (database.pragma('page_size', { simple: true }) as number);
+    (database.pragma('page_size', { simple: true }) as number)
+  );
+}
+
+function freeBytesAfterCheckpoint(database: Database): number {
   // Subtract the bytes that the next checkpoint will add to the database file.
   //
   // Measure that growth first and the free space second. If a checkpoint runs between the two measurements,
   // the result is too low, which is safe. In the opposite order, the result could be too high.
-  const growthBytes = bytesLacking(database.name, tableBytes);
+  const growthBytes = bytesLacking(database.name, tableBytesOf(database));
   return freeBytesBeside(database.name) - growthBytes;
 }

@@ -19,6 +19,7 @@ import {
   allowGatedFormats,
   allowPages,
   givesSpaceBack,
+  indexExpiryBuckets,
   readAppliedState,
   replaceEpochs,
 } from './schema.ts';
@@ -61,6 +62,8 @@ const SLICE_LENGTH_MAX = 1024 * 1024;
 const INCREMENTAL = 2;
 /** When the database file is shrunk on a full disk, each step releases this many pages (2 MiB). */
 const PAGES_PER_STEP = 512;
+/** Otherwise, each transaction releases the pages of this many steps. */
+const STEPS_PER_TRANSACTION = 8;
 
 export interface SqliteWriterOptions {
   readonly idempotencyBounds: IdempotencyBounds;
@@ -84,9 +87,11 @@ export class SqliteWriter {
   readonly #bytesOfRow: Statement<[number], number>;
   readonly #records: IdempotencyTable;
   readonly #sleeps = new ShortSleeps();
+  /** The expiry time and the row id of each row with a TTL that the last transaction wrote, in turn. */
+  deadlines: number[] = [];
   #scannedRows = 0;
   /**
-   * True if the database file still has unused pages to release, because a full disk kept it from shrinking.
+   * True if auto-vacuum is paused, and the database file may still have unused pages to release.
    */
   #owesSpace: boolean;
 
@@ -124,11 +129,7 @@ export class SqliteWriter {
    * @returns the checksum of all rows afterwards, or null if it is not known yet.
    */
   apply(request: ApplyRequest): string | null {
-    // An earlier transaction turned SQLite's auto-vacuum off because the disk was full. Try to turn it back
-    // on, so that this transaction releases the file's unused pages.
-    if (this.#owesSpace) {
-      this.#owesSpace = !this.#hadSpaceTo(() => this.#database.pragma('auto_vacuum = FULL'));
-    }
+    if (this.#owesSpace) this.#giveSomeSpaceBack();
     try {
       return this.#applyAtOnce(request);
     } catch (error) {
@@ -141,6 +142,37 @@ export class SqliteWriter {
     } finally {
       this.#giveSpaceBackInSteps();
     }
+  }
+
+  /**
+   * Builds the index of expiry buckets in one transaction, so a crash leaves either index complete.
+   * @returns false if it lacked disk space, a temporary file or the write lock. The table then keeps its old index.
+   */
+  indexExpiryBuckets(): boolean {
+    const database = this.#database;
+    // The old index frees more pages than the new one needs. Moving them all in this commit would hold up later writes.
+    this.#owesSpace ||= givesSpaceBack(database);
+    // SQLite sorts the entries, which may not fit into memory.
+    database.pragma('temp_store = FILE');
+    try {
+      if (this.#owesSpace) database.pragma('auto_vacuum = INCREMENTAL');
+      database.transaction(() => indexExpiryBuckets(database)).immediate();
+      return true;
+    } catch (error) {
+      const isPassing = /^SQLITE_(BUSY|CANTOPEN|IOERR_GETTEMPPATH)/.test(sqliteCodeOf(error, database.name));
+      if (!isPassing && !this.#isFullDisk(error)) throw error;
+      return false;
+    } finally {
+      database.pragma('temp_store = MEMORY');
+    }
+  }
+
+  /** Releases some unused pages. Once few are left, it turns auto-vacuum back on, which releases the rest. */
+  #giveSomeSpaceBack(): void {
+    const pageCount = STEPS_PER_TRANSACTION * PAGES_PER_STEP;
+    if ((this.#database.pragma('freelist_count', { simple: true }) as number) > pageCount) {
+      this.#hadSpaceTo(() => this.#database.exec(`PRAGMA incremental_vacuum(${pageCount})`));
+    } else this.#owesSpace = !this.#hadSpaceTo(() => this.#database.pragma('auto_vacuum = FULL'));
   }
 
   /**
@@ -302,7 +334,7 @@ export class SqliteWriter {
     // scanned id, or the scan would miss the row. The last scanned id can exceed `lastRowId`, because rows
     // may have been deleted after the scan read them.
     let newRowId = Math.max(lastRowId, this.#digest.scannedRowId);
-    let hasDeadline = false;
+    this.deadlines = [];
     let hasBinaryValue = false;
     for (const entry of inOrderOf(rowIds, noRow)) {
       this.#sleeps.count(1);
@@ -326,10 +358,10 @@ export class SqliteWriter {
       };
       this.#digest.note(rowId, digestOfRow(row), isNew);
       (operation.isBinary ? this.#binaryUpserts : this.#textUpserts).add(rowId, parametersOf(row));
-      hasDeadline ||= row.expiresAtMs !== null;
+      if (row.expiresAtMs !== null) this.deadlines.push(row.expiresAtMs, rowId);
       hasBinaryValue ||= operation.isBinary;
     }
-    if (hasDeadline) allowDeadlines(this.#database);
+    if (this.deadlines.length > 0) allowDeadlines(this.#database);
     if (hasBinaryValue) allowBinaryValues(this.#database);
     this.#textUpserts.flush();
     this.#binaryUpserts.flush();

@@ -13,6 +13,7 @@ import type {
   TableRewind,
   RenewedValueChanges,
 } from '../table/store.ts';
+import type { BucketSlice, BucketSliceRequest, DueRow, DueRowsRequest } from './expiry-reads.ts';
 import type { AppliedRecord } from './applied-record.ts';
 import type { SentKeyPage } from './key-pages.ts';
 import type { RowTuple } from './row-columns.ts';
@@ -71,6 +72,8 @@ export interface StoreCalls {
     readonly result: PrefixSizes;
   };
   readonly evictionSlice: { readonly request: EvictionSliceRequest; readonly result: EvictionSlice };
+  readonly bucketSlice: { readonly request: BucketSliceRequest; readonly result: BucketSlice };
+  readonly dueRows: { readonly request: DueRowsRequest; readonly result: readonly DueRow[] };
   readonly usageSlice: { readonly request: UsageSliceRequest; readonly result: UsageSlice };
   readonly countKeys: {
     readonly request: ListedRange;
@@ -155,6 +158,8 @@ export interface EmptyWalRequest {
 }
 
 export interface ApplyResult {
+  /** `SqliteWriter.deadlines`, or undefined unless the table has the index of expiry buckets. */
+  readonly deadlines: Float64Array | undefined;
   readonly hasHadPages: boolean;
   readonly prefixSizes: PrefixSizes;
   /** The number of bytes that the transaction added to SQLite's WAL. */

@@ -185,10 +185,10 @@ export interface Store {
   idempotencyRecordOf(requestId: Buffer): IdempotencyRecord | undefined;
 
   /**
-   * Returns up to `countMax` keys whose deadline is at or before `untilMs`. The keys are ordered by deadline,
-   * then by their bytes. If `after` is given, only keys that come later in this order are returned.
+   * Returns up to `countMax` keys whose deadline is at or before `untilMs`, the earliest first. Pass the last one as
+   * `after` to get more. A key that stays in the table is returned again within a few seconds. Calls must not overlap.
    */
-  dueKeys(untilMs: number, after: DueKey | undefined, countMax: number): readonly DueKey[];
+  dueKeys(untilMs: number, after: DueKey | undefined, countMax: number): Promise<readonly DueKey[]>;
 
   /**
    * Applies whole batches in one transaction, including any change to the epoch history. The batches must be

@@ -285,7 +285,7 @@ export class VisibleTable implements Backlog {
    * Returns keys whose expiry time in SQLite has passed. A newer write to such a key may not have reached
    * SQLite yet, so the caller must check each key with `hasChanged`.
    */
-  expiredKeys(after: DueKey | undefined, countMax: number): readonly DueKey[] {
+  expiredKeys(after: DueKey | undefined, countMax: number): Promise<readonly DueKey[]> {
     return this.#options.store.dueKeys(this.nowMs(), after, countMax);
   }
 

@@ -66,7 +66,7 @@ export class Expirer extends BackgroundTask {
       await this.#deleteExpired();
       this.#warning.end();
     } catch (error) {
-      // Only warn, because the next pass finds the same keys again. Do not warn if this node is stopping or
+      // Only warn, because a later pass finds the same keys again. Do not warn if this node is stopping or
       // is no longer the primary: the failure is expected then.
       if (!this.stopping.aborted && this.#options.isWritable()) this.#warning.note(error);
     }
@@ -80,8 +80,8 @@ export class Expirer extends BackgroundTask {
       const begunMs = clock.monotonicMs();
       const begunLsn = table.visible.lsn;
       const foundAtLsn = table.applied.lsn;
-      const due = table.expiredKeys(last, batchCount * KEYS_PER_BATCH);
-      if (due.length === 0) return;
+      const due = await table.expiredKeys(last, batchCount * KEYS_PER_BATCH);
+      if (due.length === 0 || this.stopping.aborted) return;
       last = due.at(-1);
       const deletedCount = await this.#delete(due, foundAtLsn);
       // Pause for as long as this iteration took, so that deleting expired keys uses at most half of the

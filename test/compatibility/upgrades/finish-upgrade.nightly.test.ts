@@ -51,7 +51,7 @@ describe(`a pair of ${RELEASE.version} with a chained replica`, () => {
     expect(refused.stderr).to.include('chained was last seen with an earlier release');
     expect(refused.code).to.equal(1);
     expect((await shiplog(['upgrade', 'finish', '--url', a.url, '--force', '--dry-run'])).code).to.equal(0);
-    expect((await a.status()).formats!.waiting).to.deep.equal(['renewals', 'pages']);
+    expect((await a.status()).formats!.waiting).to.deep.equal(['renewals', 'pages', 'expiryBuckets']);
   });
 
   it('names the older replica in a check once the upgrade is finished by force', async () => {
@@ -73,7 +73,7 @@ describe(`a pair of ${RELEASE.version} with a chained replica`, () => {
     expect(restore.code, restore.stderr).to.equal(0);
     const restored = await cluster.start('restored');
     expect(await restored.get('session')).to.have.length(4_000);
-    expect((await restored.status()).formats!.allowed).to.deep.equal(['renewals', 'pages']);
+    expect((await restored.status()).formats!.allowed).to.deep.equal(['renewals', 'pages', 'expiryBuckets']);
   });
 
   /** Renews a session, and waits until the chained replica shows a write that follows the renewal. */

@@ -21,7 +21,7 @@ describe('/mget with facts=true', () => {
       clusterId: server.node.report.status().clusterId,
       timeMs: server.memory.clock.wallMs(),
       failover: null,
-      allowedFormats: ['renewals', 'pages'],
+      allowedFormats: ['renewals', 'pages', 'expiryBuckets'],
       values: [],
     });
   });

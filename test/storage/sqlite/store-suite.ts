@@ -250,9 +250,9 @@ export function storeSuite(name: string, createFixture: () => Promise<StoreFixtu
 
     it('has no due keys before the first row with a deadline is applied, and finds that row after', async () => {
       await store.apply([log.beginEpoch(1), log.write(put('a', '1'))]);
-      expect(store.dueKeys(10, undefined, 5)).to.deep.equal([]);
+      expect(await store.dueKeys(10, undefined, 5)).to.deep.equal([]);
       await store.apply([log.write(put('b', '2', 7))]);
-      expect(store.dueKeys(10, undefined, 5)).to.deep.equal([{ key: 'b', expiresAtMs: 7 }]);
+      expect(await store.dueKeys(10, undefined, 5)).to.deep.equal([{ key: 'b', expiresAtMs: 7 }]);
     });
 
     it('keeps the first answers to requests, in copies too, and none of them is a row', async () => {

@@ -77,7 +77,7 @@ describe('the expirer', () => {
     // Each round writes 2,000 keys. A fixed batch of 512 deletes for each group would need sixteen rounds.
     let rounds = 0;
     await test.clock.advance(999);
-    while (rounds < 20 && test.table.expiredKeys(undefined, 1).length > 0) {
+    while (rounds < 20 && (await test.table.expiredKeys(undefined, 1)).length > 0) {
       const writing = setMany(`new${(rounds += 1)}-`, 2_000, 3_600_000);
       await test.clock.until(writing);
       await test.clock.advance(1);

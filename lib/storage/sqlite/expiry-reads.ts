@@ -1,0 +1,67 @@
+/** The two queries of `ExpirySchedule`. They need the index of expiry buckets. */
+import type { Database } from 'better-sqlite3';
+import type { DueKey } from '../table/store.ts';
+import { EXPIRY_BUCKET } from './schema.ts';
+
+/** A place in the index of expiry buckets. */
+export interface BucketCursor {
+  readonly bucket: number;
+  readonly rowId: number;
+}
+
+export interface BucketSliceRequest {
+  /** Undefined at the beginning of the index. */
+  readonly after: BucketCursor | undefined;
+  readonly lastBucket: number;
+  readonly countMax: number;
+}
+
+export interface BucketSlice {
+  /** The expiry time and the row id of each row, in turn. */
+  readonly deadlines: readonly number[];
+  /** Undefined if no rows are left through `lastBucket`. */
+  readonly next: BucketCursor | undefined;
+}
+
+export interface DueRowsRequest {
+  readonly rowIds: readonly number[];
+  readonly untilMs: number;
+}
+
+export interface DueRow extends DueKey {
+  readonly rowId: number;
+}
+
+const FROM_INDEX = 'FROM kv INDEXED BY kv_by_expiry_bucket WHERE expires_at_ms IS NOT NULL';
+
+/** Reads the next rows of one bucket. They come in row order, and so in the order of the table's pages. */
+export function readBucketSlice(
+  database: Database,
+  { after = { bucket: 0, rowId: -Infinity }, lastBucket, countMax }: BucketSliceRequest,
+): BucketSlice {
+  const rows = database
+    .prepare<[number, number, number], [number, number]>(
+      `SELECT expires_at_ms, rowid ${FROM_INDEX} AND ${EXPIRY_BUCKET} = ? AND rowid > ? ORDER BY rowid LIMIT ?`,
+    )
+    .raw()
+    .all(after.bucket, after.rowId, countMax);
+  const deadlines = rows.flat();
+  if (rows.length === countMax) return { deadlines, next: { ...after, rowId: rows.at(-1)![1] } };
+  const bucket = database
+    .prepare<[number, number], number>(
+      `SELECT ${EXPIRY_BUCKET} ${FROM_INDEX} AND ${EXPIRY_BUCKET} BETWEEN ? AND ? ORDER BY 1 LIMIT 1`,
+    )
+    .pluck()
+    .get(after.bucket + 1, lastBucket);
+  return { deadlines, next: bucket === undefined ? undefined : { bucket, rowId: -Infinity } };
+}
+
+/** Returns those of the rows that still exist, and expire at or before `untilMs`. The earliest comes first. */
+export function readDueRows(database: Database, { rowIds, untilMs }: DueRowsRequest): readonly DueRow[] {
+  return database
+    .prepare<[string, number], DueRow>(
+      'SELECT rowid AS rowId, key, expires_at_ms AS expiresAtMs FROM kv NOT INDEXED ' +
+        'WHERE rowid IN (SELECT value FROM json_each(?)) AND expires_at_ms <= ? ORDER BY expires_at_ms, key',
+    )
+    .all(JSON.stringify(rowIds), untilMs);
+}

@@ -1,0 +1,129 @@
+/**
+ * Finds the expired keys of a table whose index knows only each row's bucket of expiry times.
+ *
+ * A heap in memory orders the rows that expire soon. The invariant is that every row that expires before the
+ * *horizon* has an entry there. Two sources keep it:
+ * - Shortly before the horizon, a scan of the index adds the next bucket, and moves the horizon to its end.
+ * - Each transaction reports the expiry times that it has written.
+ *
+ * Writes remove no entries. An entry is checked against its row when it is due, and dropped if the row is gone or
+ * expires later. A full heap drops its latest entries and lowers the horizon, so a later scan reads them again.
+ */
+import { Broadcast } from '../../base/async/broadcast.ts';
+import type { DueKey } from '../table/store.ts';
+import { DeadlineHeap } from './deadline-heap.ts';
+import type {
+  BucketCursor,
+  BucketSlice,
+  BucketSliceRequest,
+  DueRow,
+  DueRowsRequest,
+} from './expiry-reads.ts';
+import { EXPIRY_BUCKET_MS } from './schema.ts';
+
+/** A read must see all transactions that have been passed to `noteWritten`. */
+export interface ExpiryReads {
+  bucketSlice(request: BucketSliceRequest): Promise<BucketSlice>;
+  dueRows(request: DueRowsRequest): Promise<readonly DueRow[]>;
+}
+
+/** The heap takes at most 16 MiB. */
+const ENTRIES_MAX = 2 ** 20;
+/** A bucket is scanned this long before it begins, because its rows may have to come from the disk. */
+const SCAN_AHEAD_MS = 120_000;
+const SLICE_ROWS = 2_048;
+/** An expired row stays scheduled until it is gone, because its delete may fail. It is checked again after this time. */
+const RECHECK_MS = 5_000;
+
+export class ExpirySchedule {
+  readonly #reads: ExpiryReads;
+  readonly #entriesMax: number;
+  readonly #heap = new DeadlineHeap();
+  /** It first moves when somebody asks for due keys, so a replica schedules nothing. */
+  #horizonMs = -Infinity;
+  /** While a scan runs, the invariant holds only up to the horizon that it began with. */
+  #scanningFromMs: number | undefined;
+  #scanFailure: { readonly error: unknown } | undefined;
+  readonly #scanProgress = new Broadcast();
+
+  constructor(reads: ExpiryReads, entriesMax = ENTRIES_MAX) {
+    this.#reads = reads;
+    this.#entriesMax = entriesMax;
+  }
+
+  /** @param deadlines the expiry time and the row id of each written row, in turn. */
+  noteWritten(deadlines: ArrayLike<number>): void {
+    for (let index = 0; index < deadlines.length; index += 2) {
+      this.#add(deadlines[index]!, deadlines[index + 1]!);
+    }
+  }
+
+  /**
+   * Returns up to `countMax` keys that expire at or before `untilMs`, and were not returned in the last
+   * `RECHECK_MS`. Calls must not overlap.
+   */
+  async dueKeys(untilMs: number, countMax: number): Promise<readonly DueKey[]> {
+    for (;;) {
+      const failure = this.#scanFailure;
+      this.#scanFailure = undefined;
+      if (failure !== undefined) throw failure.error;
+      this.#scanIfDue(untilMs);
+      if (this.#heap.earliestMs <= untilMs) {
+        const due = await this.#takeDue(untilMs, countMax);
+        if (due.length > 0) return due;
+      } else if ((this.#scanningFromMs ?? Infinity) <= untilMs) await this.#scanProgress.next();
+      else return [];
+    }
+  }
+
+  async #takeDue(untilMs: number, countMax: number): Promise<readonly DueKey[]> {
+    const rowIds = [];
+    while (rowIds.length < countMax && this.#heap.earliestMs <= untilMs) rowIds.push(this.#heap.pop());
+    try {
+      const rows = await this.#reads.dueRows({ rowIds, untilMs });
+      for (const { rowId } of rows) this.#add(untilMs + RECHECK_MS, rowId);
+      return rows.map(({ key, expiresAtMs }) => ({ key, expiresAtMs }));
+    } catch (error) {
+      for (const rowId of rowIds) this.#add(untilMs, rowId);
+      throw error;
+    }
+  }
+
+  #add(atMs: number, rowId: number): void {
+    if (atMs >= this.#horizonMs) return;
+    this.#heap.push(atMs, rowId);
+    if (this.#heap.size >= this.#entriesMax) this.#horizonMs = this.#heap.keepEarliest(3 / 4);
+  }
+
+  /** A scan waits until the heap has room, or it would only fill the heap again with the same rows. */
+  #scanIfDue(nowMs: number): void {
+    const hasRoom = this.#heap.size < this.#entriesMax / 4;
+    if (this.#scanningFromMs !== undefined || !hasRoom || nowMs + SCAN_AHEAD_MS < this.#horizonMs) return;
+    this.#scanningFromMs = this.#horizonMs;
+    this.#horizonMs = (Math.floor((nowMs + SCAN_AHEAD_MS) / EXPIRY_BUCKET_MS) + 1) * EXPIRY_BUCKET_MS;
+    void this.#scan();
+  }
+
+  /** Starts at the first bucket, and so also finds expired rows whose next check lay beyond the horizon. */
+  async #scan(): Promise<void> {
+    try {
+      let after: BucketCursor | undefined;
+      do {
+        const lastBucket = Math.ceil(this.#horizonMs / EXPIRY_BUCKET_MS) - 1;
+        const { deadlines, next } = await this.#reads.bucketSlice({
+          after,
+          lastBucket,
+          countMax: SLICE_ROWS,
+        });
+        this.noteWritten(deadlines);
+        this.#scanProgress.fire();
+        after = next;
+      } while (after !== undefined);
+    } catch (error) {
+      this.#scanFailure = { error };
+      this.#horizonMs = Math.min(this.#horizonMs, this.#scanningFromMs!);
+    }
+    this.#scanningFromMs = undefined;
+    this.#scanProgress.fire();
+  }
+}

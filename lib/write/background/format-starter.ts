@@ -1,0 +1,62 @@
+/**
+ * Begins the format `expiryBuckets` in a cluster that has been allowed it from its start (see protocol/format-gate).
+ *
+ * It waits until the table has expiry times and some size. A smaller table gains nothing, and earlier releases can
+ * still open it. At this size, building the new index takes a fraction of a second.
+ */
+import { MIB } from '../../base/limits.ts';
+import { type Random, randomId } from '../../env/random.ts';
+import type { Clock } from '../../env/time/clock.ts';
+import { upgradeRequest } from '../../protocol/format-gate.ts';
+import { WRITE_KINDS } from '../../protocol/write-level.ts';
+import type { Store } from '../../storage/table/store.ts';
+import type { VisibleTable } from '../../storage/table/visible-table.ts';
+import type { GroupCommit } from '../group-commit.ts';
+import { BackgroundTask, type PlannedPass } from './background-task.ts';
+
+export interface FormatStarterOptions {
+  readonly store: Pick<Store, 'sizeBytes'>;
+  readonly table: Pick<VisibleTable, 'writeLevel'>;
+  readonly groupCommit: Pick<GroupCommit, 'execute'>;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly isWritable: () => boolean;
+  /** Returns true if the cluster may begin the format. From then on, it refuses followers that don't know it. */
+  readonly admit: () => boolean;
+}
+
+const TABLE_BYTES_MIN = 16 * MIB;
+const PAUSE_MS = 100;
+
+export class FormatStarter extends BackgroundTask {
+  readonly #options: FormatStarterOptions;
+
+  constructor(options: FormatStarterOptions) {
+    super(options.clock);
+    this.#options = options;
+  }
+
+  protected plan(): PlannedPass | undefined {
+    const { table, store, isWritable, admit } = this.#options;
+    const isWanted =
+      table.writeLevel >= WRITE_KINDS.expiry.level && table.writeLevel < WRITE_KINDS.expiryBuckets.level;
+    if (!isWanted || !isWritable() || store.sizeBytes() < TABLE_BYTES_MIN || !admit()) return undefined;
+    return { pauseMs: PAUSE_MS, meetsTicks: false, run: () => this.#logUpgradeRecord() };
+  }
+
+  /** After a failure, the write level is still low, so the next pass tries again. */
+  #logUpgradeRecord(): Promise<void> {
+    const { groupCommit, random } = this.#options;
+    return new Promise((resolve) => {
+      groupCommit.execute({
+        kind: 'operations',
+        operations: [{ operation: { kind: 'check', key: '.shiplog/upgrade' } }],
+        request: upgradeRequest(randomId(random)),
+        isBatch: true,
+        awaitsSync: true,
+        onResult: () => resolve(),
+        onFailed: () => resolve(),
+      });
+    });
+  }
+}

@@ -1,0 +1,139 @@
+import SqliteDatabase, { type Database } from 'better-sqlite3';
+import { expect } from 'chai';
+import * as fc from 'fast-check';
+import { readBucketSlice, readDueRows } from '../../../lib/storage/sqlite/expiry-reads.ts';
+import { ExpirySchedule } from '../../../lib/storage/sqlite/expiry-schedule.ts';
+import { EXPIRY_BUCKET_MS, allowGatedFormats, createSchema } from '../../../lib/storage/sqlite/schema.ts';
+import { rejectionOf } from '../../env/rejection.ts';
+import { TEST_CLUSTER_ID } from './store-suite.ts';
+
+const START_MS = 1_000 * EXPIRY_BUCKET_MS;
+
+/** A table of format 13 with its schedule. A scan reads three rows at a time, so that writes fall between its slices. */
+class ScheduledTable {
+  readonly schedule: ExpirySchedule;
+  failingRead: 'bucketSlice' | 'dueRows' | undefined;
+  scannedCount = 0;
+  readonly #database: Database = new SqliteDatabase(':memory:');
+
+  constructor(entriesMax?: number) {
+    createSchema(this.#database, TEST_CLUSTER_ID);
+    allowGatedFormats(this.#database, 13);
+    const reads = {
+      bucketSlice: async (request: Parameters<typeof readBucketSlice>[1]) => {
+        if (this.failingRead === 'bucketSlice') throw new Error('the disk fails');
+        const slice = readBucketSlice(this.#database, { ...request, countMax: 3 });
+        this.scannedCount += slice.deadlines.length / 2;
+        return slice;
+      },
+      dueRows: async (request: Parameters<typeof readDueRows>[1]) => {
+        if (this.failingRead === 'dueRows') throw new Error('the disk fails');
+        return readDueRows(this.#database, request);
+      },
+    };
+    this.schedule = new ExpirySchedule(reads, entriesMax);
+  }
+
+  put(key: string, expiresAtMs: number | null): void {
+    const rowId = this.#database
+      .prepare<[string, number | null], number>(
+        "INSERT INTO kv(key, value, lsn, expires_at_ms) VALUES (?, '', 1, ?) " +
+          'ON CONFLICT DO UPDATE SET expires_at_ms = excluded.expires_at_ms RETURNING rowid',
+      )
+      .pluck()
+      .get(key, expiresAtMs)!;
+    if (expiresAtMs !== null) this.schedule.noteWritten([expiresAtMs, rowId]);
+  }
+
+  delete(key: string): void {
+    this.#database.prepare('DELETE FROM kv WHERE key = ?').run(key);
+  }
+
+  /** Finds the expired keys without any index. */
+  expiredAt(nowMs: number): string[] {
+    const select = 'SELECT key FROM kv NOT INDEXED WHERE expires_at_ms <= ? ORDER BY key';
+    return this.#database.prepare<[number], string>(select).pluck().all(nowMs);
+  }
+
+  async dueAt(nowMs: number): Promise<string[]> {
+    return (await this.schedule.dueKeys(nowMs, 5)).map(({ key }) => key);
+  }
+
+  /** Deletes what the schedule finds, as the expirer does. */
+  async expire(nowMs: number): Promise<string[]> {
+    const deleted = [];
+    for (let keys = await this.dueAt(nowMs); keys.length > 0; keys = await this.dueAt(nowMs)) {
+      for (const key of keys) this.delete(key);
+      deleted.push(...keys);
+    }
+    return deleted.toSorted();
+  }
+}
+
+describe('the expiry schedule', () => {
+  const duration = fc.oneof(
+    fc.constantFrom(0, 1, 100, EXPIRY_BUCKET_MS - 1, EXPIRY_BUCKET_MS),
+    fc.nat(5_000),
+    fc.nat(4 * EXPIRY_BUCKET_MS),
+  );
+  const steps = fc.array(
+    fc.oneof(
+      { weight: 6, arbitrary: fc.record({ key: fc.nat(60), ttlMs: fc.option(duration) }) },
+      { weight: 1, arbitrary: fc.record({ deletedKey: fc.nat(60) }) },
+      { weight: 1, arbitrary: fc.record({ passedMs: duration }) },
+    ),
+    { minLength: 50, maxLength: 250 },
+  );
+
+  for (const entriesMax of [8, 1_000]) {
+    it(`finds the same keys as a scan of the table, with room for ${entriesMax} entries`, async () => {
+      const property = fc.asyncProperty(steps, async (list) => {
+        const table = new ScheduledTable(entriesMax);
+        let nowMs = START_MS;
+        for (const step of [...list, { passedMs: 5 * EXPIRY_BUCKET_MS }]) {
+          if ('key' in step) table.put(`k${step.key}`, step.ttlMs === null ? null : nowMs + step.ttlMs);
+          else if ('deletedKey' in step) table.delete(`k${step.deletedKey}`);
+          else {
+            nowMs += step.passedMs;
+            const expected = table.expiredAt(nowMs);
+            expect(await table.expire(nowMs)).to.deep.equal(expected);
+          }
+        }
+      });
+      await fc.assert(property, { numRuns: 30 });
+    });
+  }
+
+  it('finds more keys with one expiry time than it has room for', async () => {
+    const table = new ScheduledTable(8);
+    for (let index = 0; index < 50; index += 1) table.put(`k${index}`, START_MS);
+    expect(await table.expire(START_MS)).to.have.length(50);
+  });
+
+  it('reads no row of a later bucket, and no row twice while it waits', async () => {
+    const table = new ScheduledTable();
+    table.put('soon', START_MS + 60_000);
+    table.put('later', START_MS + EXPIRY_BUCKET_MS);
+    for (let second = 0; second < 10; second += 1) await table.dueAt(START_MS + 1_000 * second);
+    expect(table.scannedCount).to.equal(1);
+  });
+
+  it('returns a key again after some seconds if nobody has deleted it', async () => {
+    const table = new ScheduledTable();
+    table.put('k', START_MS);
+    expect(await table.dueAt(START_MS)).to.deep.equal(['k']);
+    expect(await table.dueAt(START_MS + 1_000)).to.deep.equal([]);
+    expect(await table.dueAt(START_MS + 5_000)).to.deep.equal(['k']);
+  });
+
+  for (const read of ['bucketSlice', 'dueRows'] as const) {
+    it(`forgets no key when ${read} fails`, async () => {
+      const table = new ScheduledTable();
+      table.put('k', START_MS);
+      table.failingRead = read;
+      expect((await rejectionOf(table.dueAt(START_MS))).message).to.equal('the disk fails');
+      table.failingRead = undefined;
+      expect(await table.dueAt(START_MS)).to.deep.equal(['k']);
+    });
+  }
+});
