@@ -6,7 +6,7 @@ import { EXPIRY_BUCKET } from './schema.ts';
 /** A place in the index of expiry buckets. */
 export interface BucketCursor {
   readonly bucket: number;
-  readonly rowId: number;
+  readonly lsn: number;
 }
 
 export interface BucketSliceRequest {
@@ -34,26 +34,26 @@ export interface DueRow extends DueKey {
 
 const FROM_INDEX = 'FROM kv INDEXED BY kv_by_expiry_bucket WHERE expires_at_ms IS NOT NULL';
 
-/** Reads the next rows of one bucket. They come in row order, and so in the order of the table's pages. */
+/** Reads the next entries of one bucket from the index. */
 export function readBucketSlice(
   database: Database,
-  { after = { bucket: 0, rowId: -Infinity }, lastBucket, countMax }: BucketSliceRequest,
+  { after = { bucket: 0, lsn: -1 }, lastBucket, countMax }: BucketSliceRequest,
 ): BucketSlice {
   const rows = database
-    .prepare<[number, number, number], [number, number]>(
-      `SELECT expires_at_ms, rowid ${FROM_INDEX} AND ${EXPIRY_BUCKET} = ? AND rowid > ? ORDER BY rowid LIMIT ?`,
+    .prepare<[number, number, number], [number, number, number]>(
+      `SELECT expires_at_ms, rowid, lsn ${FROM_INDEX} AND ${EXPIRY_BUCKET} = ? AND lsn > ? ORDER BY lsn LIMIT ?`,
     )
     .raw()
-    .all(after.bucket, after.rowId, countMax);
-  const deadlines = rows.flat();
-  if (rows.length === countMax) return { deadlines, next: { ...after, rowId: rows.at(-1)![1] } };
+    .all(after.bucket, after.lsn, countMax);
+  const deadlines = rows.flatMap(([expiresAtMs, rowId]) => [expiresAtMs, rowId]);
+  if (rows.length === countMax) return { deadlines, next: { ...after, lsn: rows.at(-1)![2] } };
   const bucket = database
     .prepare<[number, number], number>(
       `SELECT ${EXPIRY_BUCKET} ${FROM_INDEX} AND ${EXPIRY_BUCKET} BETWEEN ? AND ? ORDER BY 1 LIMIT 1`,
     )
     .pluck()
     .get(after.bucket + 1, lastBucket);
-  return { deadlines, next: bucket === undefined ? undefined : { bucket, rowId: -Infinity } };
+  return { deadlines, next: bucket === undefined ? undefined : { bucket, lsn: -1 } };
 }
 
 /** Returns those of the rows that still exist, and expire at or before `untilMs`. The earliest comes first. */

@@ -1,5 +1,5 @@
 /**
- * Finds the expired keys of a table whose index knows only each row's bucket of expiry times.
+ * Finds the expired keys of a table whose index is sorted only by buckets of expiry times.
  *
  * A heap in memory orders the rows that expire soon. The invariant is that every row that expires before the
  * *horizon* has an entry there. Two sources keep it:
@@ -29,8 +29,8 @@ export interface ExpiryReads {
 
 /** The heap takes at most 16 MiB. */
 const ENTRIES_MAX = 2 ** 20;
-/** A bucket is scanned this long before it begins, because its rows may have to come from the disk. */
-const SCAN_AHEAD_MS = 120_000;
+/** A bucket is scanned this long before it begins, because it may be large. */
+const SCAN_AHEAD_MS = 60_000;
 const SLICE_ROWS = 2_048;
 /** An expired row stays scheduled until it is gone, because its delete may fail. It is checked again after this time. */
 const RECHECK_MS = 5_000;

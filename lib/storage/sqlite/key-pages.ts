@@ -9,7 +9,15 @@ import { type KeyBounds, type KeyDetail, upperBoundOf, foldedKey } from '../../p
 import { COLLECTION_MARK } from '../../protocol/collection-mark.ts';
 import { summaryOf } from '../../protocol/value-summary.ts';
 import { PAGE_ID_LENGTH, isPageKey } from '../../protocol/pages.ts';
-import { HAS_PAGE_MARK, IS_PAGE, hasHadPages, readAppliedState } from './schema.ts';
+import {
+  EXPIRY_BUCKET,
+  EXPIRY_BUCKET_MS,
+  HAS_PAGE_MARK,
+  IS_PAGE,
+  hasExpiryBuckets,
+  hasHadPages,
+  readAppliedState,
+} from './schema.ts';
 import { BYTES_FIELD, KEYED_ROW_FIELDS } from './row-columns.ts';
 import type { KeyPage, KeyPageRequest, ListedKey, ListedRange } from '../table/store.ts';
 import {
@@ -27,14 +35,20 @@ export type SentKeyPage = Omit<KeyPage, 'entries'> & { readonly entries: readonl
 
 const WITHIN_BOUNDS = 'key >= CAST(? AS TEXT) AND key < CAST(? AS TEXT)';
 const EXPIRED = 'expires_at_ms <= ?';
+/** The entries of the index of expiry buckets that may have expired by `now`. */
+const IN_DUE_BUCKETS =
+  '(SELECT ? AS now) CROSS JOIN kv INDEXED BY kv_by_expiry_bucket ' +
+  `WHERE expires_at_ms IS NOT NULL AND ${EXPIRY_BUCKET} <= now / ${EXPIRY_BUCKET_MS}`;
+const EXPIRED_IN_BUCKETS = `${IN_DUE_BUCKETS} AND expires_at_ms <= now`;
 
 /**
- * The two ways to leave out expired keys. Usually few keys are expired, so finding them all in the expiry
+ * The ways to leave out expired keys. Usually few keys are expired, so finding them all in the expiry
  * index is cheaper than reading each listed row. After an outage or a restore, millions may be expired. A page,
  * or the count of a small range, then reads its own rows.
  */
 const UNEXPIRED = {
   'by-index': `key NOT IN (SELECT key FROM kv WHERE ${EXPIRED})`,
+  'by-buckets': `rowid NOT IN (SELECT kv.rowid FROM ${EXPIRED_IN_BUCKETS})`,
   'by-row': `(${EXPIRED}) IS NOT TRUE`,
 } as const;
 type ExpiryCheck = keyof typeof UNEXPIRED;
@@ -50,6 +64,8 @@ const SOURCES = {
 
 const FEW_EXPIRED_KEYS_MAX = 10_000;
 const SMALL_RANGE_KEYS_MAX = 1_000;
+/** Reading a row, which may be on the disk, costs about as much as scanning this many index entries. */
+const ENTRIES_PER_ROW = 50;
 
 export function readKeyPage(database: Database, request: KeyPageRequest): SentKeyPage {
   return inOneState(database, () => {
@@ -64,8 +80,8 @@ export function countKeys(
   range: ListedRange,
 ): { readonly lsn: number; readonly count: number } {
   return inOneState(database, () => {
-    const isByRow = hasManyExpiredKeys(database, range) && isSmallRange(database, range);
-    const condition = conditionOf(range, isByRow ? 'by-row' : 'by-index');
+    const isByRow = isIndexCostly(database, range, SMALL_RANGE_KEYS_MAX) && isSmallRange(database, range);
+    const condition = conditionOf(range, isByRow ? 'by-row' : indexCheckOf(database));
     const countIn = (source: string): number =>
       database
         .prepare<unknown[], number>(`SELECT count(*) FROM ${source} ${condition}`)
@@ -99,22 +115,29 @@ function conditionOf({ nowMs, throughLsn }: ListedRange, expiryCheck: ExpiryChec
   return conditions.join(' AND ');
 }
 
-function hasManyExpiredKeys(database: Database, { nowMs }: ListedRange): boolean {
-  return nowMs !== undefined && hasMoreKeysThan(database, FEW_EXPIRED_KEYS_MAX, EXPIRED, [nowMs]);
+function indexCheckOf(database: Database): ExpiryCheck {
+  return hasExpiryBuckets(database) ? 'by-buckets' : 'by-index';
+}
+
+/** Returns true if finding all expired keys costs more than reading `rowCount` rows. */
+function isIndexCostly(database: Database, { nowMs }: ListedRange, rowCount: number): boolean {
+  if (nowMs === undefined) return false;
+  if (!hasExpiryBuckets(database)) {
+    return hasMoreThan(database, FEW_EXPIRED_KEYS_MAX, `kv WHERE ${EXPIRED}`, [nowMs]);
+  }
+  return (
+    hasMoreThan(database, ENTRIES_PER_ROW * rowCount, IN_DUE_BUCKETS, [nowMs]) ||
+    hasMoreThan(database, FEW_EXPIRED_KEYS_MAX, EXPIRED_IN_BUCKETS, [nowMs])
+  );
 }
 
 function isSmallRange(database: Database, { bounds: { low, high } }: ListedRange): boolean {
-  return !hasMoreKeysThan(database, SMALL_RANGE_KEYS_MAX, WITHIN_BOUNDS, [low, high]);
+  return !hasMoreThan(database, SMALL_RANGE_KEYS_MAX, `kv WHERE ${WITHIN_BOUNDS}`, [low, high]);
 }
 
-function hasMoreKeysThan(
-  database: Database,
-  count: number,
-  condition: string,
-  parameters: unknown[],
-): boolean {
-  const sql = `SELECT key FROM kv WHERE ${condition} LIMIT 1 OFFSET ${count}`;
-  return statementOf(database, sql).get(...parameters) !== undefined;
+function hasMoreThan(database: Database, count: number, rows: string, parameters: unknown[]): boolean {
+  const sql = `SELECT 1 FROM ${rows} LIMIT 1 OFFSET ?`;
+  return statementOf(database, sql).get(...parameters, count) !== undefined;
 }
 
 function parametersOf({
@@ -164,7 +187,9 @@ class PageBuilder {
     }
     const skipsPages = pages === 'hidden' && hasPages;
     const source = pages === 'only' ? SOURCES.pages : SOURCES.all;
-    const expiryCheck = hasManyExpiredKeys(this.#database, this.#request) ? 'by-row' : 'by-index';
+    const expiryCheck = isIndexCostly(this.#database, this.#request, limit)
+      ? 'by-row'
+      : indexCheckOf(this.#database);
     const statement = statementOf(
       this.#database,
       `SELECT ${COLUMNS[detail]} FROM ${source} ${conditionOf(this.#request, expiryCheck)} ORDER BY ` +

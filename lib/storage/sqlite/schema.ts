@@ -72,13 +72,14 @@ const DEADLINE_INDEX = {
 export const EXPIRY_BUCKET = 'expires_at_ms >> 20';
 export const EXPIRY_BUCKET_MS = 2 ** 20;
 /**
- * Replaces `DEADLINE_INDEX` in format 13. Its entries sort by bucket and row id, so new rows go to the ends of their
- * buckets, and share pages. Exact times would put nearly every row of a transaction on a page of its own.
+ * Replaces `DEADLINE_INDEX` in format 13. Its entries sort by bucket and LSN, so written rows go to the ends of their
+ * buckets, and share pages. Sorted by exact time, nearly every row of a transaction would be on a page of its own.
+ * The entries still hold that time, so finding expired rows reads only the index.
  *
  * A node that lacks the disk space to build it keeps the old index, so a file of that format has either one.
  */
 const BUCKET_INDEX = {
-  kv_by_expiry_bucket: `CREATE INDEX kv_by_expiry_bucket ON kv(${EXPIRY_BUCKET}) WHERE expires_at_ms IS NOT NULL`,
+  kv_by_expiry_bucket: `CREATE INDEX kv_by_expiry_bucket ON kv(${EXPIRY_BUCKET}, lsn, expires_at_ms) WHERE expires_at_ms IS NOT NULL`,
 } as const;
 /** The table of idempotency records. It is created when the first record is written. */
 const ANSWERS = `CREATE TABLE answers(

@@ -2,16 +2,17 @@ import { join } from 'node:path';
 import SqliteDatabase, { type Database } from 'better-sqlite3';
 import { expect } from 'chai';
 import { upgradeRequest } from '../../../lib/protocol/format-gate.ts';
+import { boundsOf } from '../../../lib/protocol/key-range.ts';
 import { PAGE_ID_LENGTH, PAGE_MARK } from '../../../lib/protocol/pages.ts';
 import { SqliteStore, createSqliteDatabase } from '../../../lib/storage/sqlite/sqlite-store.ts';
 import { LogWriter, answer, put } from '../../support/log-writer.ts';
-import { type TemporaryDirectory, makeTemporaryDirectory } from '../../env/temporary-directory.ts';
+import { makeTemporaryDirectory } from '../../env/temporary-directory.ts';
 import { TEST_CLUSTER_ID } from './store-suite.ts';
 
 const UPGRADE = { ...answer('0'), ...upgradeRequest('0'.repeat(32)) };
 
 describe('the index of expiry buckets (slow)', () => {
-  let directory: TemporaryDirectory;
+  let directory: Awaited<ReturnType<typeof makeTemporaryDirectory>>;
   let path: string;
   let log: LogWriter;
   let store: SqliteStore;
@@ -66,6 +67,28 @@ describe('the index of expiry buckets (slow)', () => {
     expect(await dueAt(10)).to.deep.equal(['old']);
     await store.apply([log.write(put('k', 'v'))]);
     expect(await describeFile()).to.deep.equal([13, 'ok', 'kv_by_expiry_bucket']);
+  });
+
+  it('leaves expired keys out of listings and counts, whether few or many share their bucket', async () => {
+    const nowMs = 2 ** 20 + 50;
+    const list = async (limit: number): Promise<string[]> => {
+      const page = {
+        limit,
+        detail: 'key',
+        isReverse: false,
+        delimiter: undefined,
+        bytesMax: 0,
+        prefix: '',
+      } as const;
+      return (await store.keyPage({ bounds: boundsOf({}), nowMs, ...page })).entries.map(({ key }) => key);
+    };
+    await store.apply([log.write(UPGRADE, put('a', 'v', nowMs), put('b', 'v', nowMs + 1), put('c', 'v'))]);
+    expect(await list(9)).to.deep.equal(['b', 'c', 'late']);
+    await store.apply([
+      log.write(...Array.from({ length: 500 }, (_, index) => put(`z${index}`, 'v', nowMs + 1))),
+    ]);
+    expect(await list(3)).to.deep.equal(['b', 'c', 'late']);
+    expect((await store.countKeys({ bounds: boundsOf({}), nowMs })).count).to.equal(503);
   });
 
   it('keeps its format at the first page of a collection', async () => {

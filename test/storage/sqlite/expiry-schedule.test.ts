@@ -14,6 +14,7 @@ class ScheduledTable {
   readonly schedule: ExpirySchedule;
   failingRead: 'bucketSlice' | 'dueRows' | undefined;
   scannedCount = 0;
+  #lsn = 0;
   readonly #database: Database = new SqliteDatabase(':memory:');
 
   constructor(entriesMax?: number) {
@@ -36,12 +37,12 @@ class ScheduledTable {
 
   put(key: string, expiresAtMs: number | null): void {
     const rowId = this.#database
-      .prepare<[string, number | null], number>(
-        "INSERT INTO kv(key, value, lsn, expires_at_ms) VALUES (?, '', 1, ?) " +
-          'ON CONFLICT DO UPDATE SET expires_at_ms = excluded.expires_at_ms RETURNING rowid',
+      .prepare<[string, number, number | null], number>(
+        "INSERT INTO kv(key, value, lsn, expires_at_ms) VALUES (?, '', ?, ?) " +
+          'ON CONFLICT DO UPDATE SET lsn = excluded.lsn, expires_at_ms = excluded.expires_at_ms RETURNING rowid',
       )
       .pluck()
-      .get(key, expiresAtMs)!;
+      .get(key, (this.#lsn += 1), expiresAtMs)!;
     if (expiresAtMs !== null) this.schedule.noteWritten([expiresAtMs, rowId]);
   }
 

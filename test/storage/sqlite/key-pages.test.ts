@@ -2,13 +2,41 @@ import SqliteDatabase, { type Database } from 'better-sqlite3';
 import { expect } from 'chai';
 import { boundsOf } from '../../../lib/protocol/key-range.ts';
 import { countKeys, readKeyPage } from '../../../lib/storage/sqlite/key-pages.ts';
-import { allowDeadlines, createSchema } from '../../../lib/storage/sqlite/schema.ts';
+import { allowDeadlines, allowGatedFormats, createSchema } from '../../../lib/storage/sqlite/schema.ts';
 import type { ListedRange } from '../../../lib/storage/table/store.ts';
 import { TEST_CLUSTER_ID } from './store-suite.ts';
 
 const NOW_MS = 1_000;
 const EXPIRED_KEYS = 30_000;
 const LIVE_KEYS = 2_000;
+
+describe('listing keys in a table with the index of expiry buckets', () => {
+  it('scans neither the table nor its rows to find the expired keys', () => {
+    const queries: string[] = [];
+    const database = new SqliteDatabase(':memory:', { verbose: (sql) => queries.push(String(sql)) });
+    createSchema(database, TEST_CLUSTER_ID);
+    allowGatedFormats(database, 13);
+    queries.length = 0;
+    const range = { bounds: boundsOf({}), nowMs: NOW_MS };
+    countKeys(database, range);
+    readKeyPage(database, {
+      ...range,
+      limit: 9,
+      detail: 'key',
+      isReverse: false,
+      delimiter: undefined,
+      bytesMax: 0,
+      prefix: '',
+    });
+    const steps = queries
+      .filter((sql) => sql.includes('expires_at_ms'))
+      .flatMap((sql) => database.prepare<[], { detail: string }>(`EXPLAIN QUERY PLAN ${sql}`).all())
+      .filter(({ detail }) => detail.includes(' kv'));
+    expect(steps).to.have.length.above(5);
+    for (const { detail } of steps) expect(detail).to.match(/^SEARCH kv USING COVERING INDEX/);
+    database.close();
+  });
+});
 
 describe('listing keys while many expired keys wait for their deletion', () => {
   let database: Database;
