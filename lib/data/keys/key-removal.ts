@@ -8,7 +8,7 @@
  * The deletion pauses regularly to let SQLite apply the logged deletes. Without the pauses, logging and
  * applying would run at the same time. That would occupy two CPU cores and delay reads.
  */
-import { type KeyRange, boundsOf } from '../../protocol/key-range.ts';
+import { type KeyBounds, type KeyRange, boundsOf } from '../../protocol/key-range.ts';
 import { type Clock, deadlineAfter } from '../../env/time/clock.ts';
 import { whileOverloaded } from '../../env/time/while-overloaded.ts';
 import type { KeyPage } from '../../storage/table/store.ts';
@@ -80,10 +80,30 @@ async function* batchesOf(
   dependencies: RemovalDependencies,
   range: KeyRange,
 ): AsyncGenerator<FoundBatch, void> {
-  const { store, nowMs } = dependencies.listed;
-  const pageAfter = (after?: string, throughLsn?: number): Promise<KeyPage> => {
-    const bounds = boundsOf({ ...range, ...(after !== undefined && { after }) });
-    return store.keyPage({
+  const pages = pagesOf(dependencies.listed, range);
+  let page = await pages.next();
+  let lastPageOfTurn = PAGES_PER_TURN;
+  for (let pageCount = 1; page.done !== true; pageCount += 1) {
+    const { entries, lsn, isLast } = page.value;
+    const next = isLast || pageCount === lastPageOfTurn ? undefined : pages.next();
+    // Prevent an unhandled rejection. If deleting the current page fails, `next` is never awaited.
+    next?.catch(() => {});
+    for (let at = 0; at < entries.length; at += BATCH_KEYS) {
+      yield { keys: entries.slice(at, at + BATCH_KEYS).map(({ key }) => key), foundAtLsn: lsn };
+    }
+    if (isLast) return;
+    if (next === undefined) lastPageOfTurn += await pauseForStore(dependencies);
+    page = await (next ?? pages.next());
+  }
+}
+
+/** The first page comes in key order, so a small range needs only one query. The store may order the rest. */
+async function* pagesOf(
+  { store, nowMs }: RemovalDependencies['listed'],
+  range: KeyRange,
+): AsyncGenerator<KeyPage, void> {
+  const pageIn = (bounds: KeyBounds, throughLsn?: number): Promise<KeyPage> =>
+    store.keyPage({
       bounds,
       // Don't delete pages here. A collection that is written meanwhile survives, and needs its pages.
       // `PageSweeper` deletes the pages of the deleted collections.
@@ -97,23 +117,17 @@ async function* batchesOf(
       prefix: '',
       delimiter: undefined,
     });
-  };
-  let page = await pageAfter();
+  let page = await pageIn(boundsOf(range));
   // Keys that are written after this LSN are not deleted.
   const throughLsn = page.lsn;
-  let lastPageOfTurn = PAGES_PER_TURN;
-  for (let pageCount = 1; ; pageCount += 1) {
-    const { entries, lsn, isLast } = page;
-    const readNext = (): Promise<KeyPage> => pageAfter(entries.at(-1)!.key, throughLsn);
-    const next = isLast || pageCount === lastPageOfTurn ? undefined : readNext();
-    // Prevent an unhandled rejection. If deleting the current page fails, `next` is never awaited.
-    next?.catch(() => {});
-    for (let at = 0; at < entries.length; at += BATCH_KEYS) {
-      yield { keys: entries.slice(at, at + BATCH_KEYS).map(({ key }) => key), foundAtLsn: lsn };
+  yield page;
+  while (!page.isLast) {
+    const bounds = boundsOf({ ...range, after: page.entries.at(-1)!.key });
+    if (store.keysInRowOrder !== undefined) {
+      return yield* store.keysInRowOrder({ bounds, nowMs, throughLsn, limit: PAGE_KEYS });
     }
-    if (isLast) return;
-    if (next === undefined) lastPageOfTurn += await pauseForStore(dependencies);
-    page = await (next ?? readNext());
+    page = await pageIn(bounds, throughLsn);
+    yield page;
   }
 }
 

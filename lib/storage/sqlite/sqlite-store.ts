@@ -5,7 +5,7 @@
  *   writer         makes all changes, in one transaction per apply()
  *   checkpointer   copies SQLite's WAL into the database file while the writer continues
  *   lister         reads pages of keys, their sizes, and the expiring rows of a large table
- *   counter        counts the keys of a large table
+ *   counter        counts the keys of a large table, or collects their row ids
  *   prefetchers    load rows into memory ahead of get(); used only when reads have been slow
  *   temporary      one thread for each export, digest or count
  *
@@ -47,6 +47,7 @@ import type {
   KeyPageRequest,
   ListedRange,
   PrefixSizes,
+  RowOrderRequest,
   RowsCheck,
   SnapshotFile,
   Store,
@@ -59,6 +60,7 @@ import { ColdReads } from './cold-reads.ts';
 import { flushingCopy } from './copy-flush.ts';
 import { readBucketSlice, readDueRows } from './expiry-reads.ts';
 import { ExpirySchedule } from './expiry-schedule.ts';
+import { type RowOrderReads, keysInRowOrder } from './row-order.ts';
 import { EarlyFlush } from './early-flush.ts';
 import { createSchema } from './schema.ts';
 import { removeCopy } from './snapshot-export.ts';
@@ -583,8 +585,19 @@ export class SqliteStore implements Store {
   }
 
   async countKeys(range: ListedRange): Promise<{ readonly lsn: number; readonly count: number }> {
-    const name = this.sizeBytes() > QUICKLY_COUNTED_BYTES_MAX ? 'counter' : 'lister';
-    return this.#list((thread) => thread.call('countKeys', range), name);
+    return this.#list((thread) => thread.call('countKeys', range), this.#threadForIndexScan);
+  }
+
+  keysInRowOrder(request: RowOrderRequest): AsyncGenerator<KeyPage, void> {
+    const reads: RowOrderReads = {
+      rowIds: (range) => this.#list((thread) => thread.call('rowIds', range), this.#threadForIndexScan),
+      keysOfRows: (rows) => this.#list((thread) => thread.call('keysOfRows', rows)),
+    };
+    return keysInRowOrder(reads, request);
+  }
+
+  get #threadForIndexScan(): LastingThread {
+    return this.sizeBytes() > QUICKLY_COUNTED_BYTES_MAX ? 'counter' : 'lister';
   }
 
   usageSlice(request: UsageSliceRequest): Promise<UsageSlice> {

@@ -15,6 +15,7 @@ import type { TableDigest } from '../table/store.ts';
 import { TableDigester } from '../table/table-digest.ts';
 import { adoptDatabaseFile, verifyDatabaseFile } from './database-file.ts';
 import { readBucketSlice, readDueRows } from './expiry-reads.ts';
+import { readKeysOfRows, readRowIds } from './row-order.ts';
 import { readEvictionSlice } from './eviction-scan.ts';
 import { DEFAULT_IDEMPOTENCY_BOUNDS } from './idempotency-table.ts';
 import { countKeys, readKeyPage, readUsageSlice } from './key-pages.ts';
@@ -106,6 +107,8 @@ class SqliteWorker {
     keyPage: (request) => readKeyPage(this.#databaseOrThrow(), request),
     countKeys: (range) => countKeys(this.#databaseOrThrow(), range),
     evictionSlice: (request) => readEvictionSlice(this.#databaseOrThrow(), request),
+    rowIds: (request) => readRowIds(this.#databaseOrThrow(), request),
+    keysOfRows: (request) => readKeysOfRows(this.#databaseOrThrow(), request),
     bucketSlice: (request) => readBucketSlice(this.#databaseOrThrow(), request),
     dueRows: (request) => readDueRows(this.#databaseOrThrow(), request),
     usageSlice: (request) => readUsageSlice(this.#databaseOrThrow(), request),

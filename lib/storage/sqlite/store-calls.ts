@@ -14,6 +14,7 @@ import type {
   RenewedValueChanges,
 } from '../table/store.ts';
 import type { BucketSlice, BucketSliceRequest, DueRow, DueRowsRequest } from './expiry-reads.ts';
+import type { KeysOfRows, KeysOfRowsRequest, RowIds, RowIdsRequest } from './row-order.ts';
 import type { AppliedRecord } from './applied-record.ts';
 import type { SentKeyPage } from './key-pages.ts';
 import type { RowTuple } from './row-columns.ts';
@@ -72,6 +73,8 @@ export interface StoreCalls {
     readonly result: PrefixSizes;
   };
   readonly evictionSlice: { readonly request: EvictionSliceRequest; readonly result: EvictionSlice };
+  readonly rowIds: { readonly request: RowIdsRequest; readonly result: RowIds };
+  readonly keysOfRows: { readonly request: KeysOfRowsRequest; readonly result: KeysOfRows };
   readonly bucketSlice: { readonly request: BucketSliceRequest; readonly result: BucketSlice };
   readonly dueRows: { readonly request: DueRowsRequest; readonly result: readonly DueRow[] };
   readonly usageSlice: { readonly request: UsageSliceRequest; readonly result: UsageSlice };

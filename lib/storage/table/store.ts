@@ -120,6 +120,10 @@ export interface KeyPageRequest extends ListedRange {
   readonly delimiter: string | undefined;
 }
 
+export interface RowOrderRequest extends Pick<KeyPageRequest, 'bounds' | 'nowMs' | 'limit'> {
+  readonly throughLsn: number;
+}
+
 export interface ListedKey {
   readonly key: string;
   readonly lsn?: number;
@@ -287,6 +291,12 @@ export interface Store {
    * @throws ShiplogError `store-failed`.
    */
   keyPage(request: KeyPageRequest): Promise<KeyPage>;
+
+  /**
+   * Lists keys in the order in which they are cheapest to delete, without the pages of large values. A page of the
+   * listing may be empty. A store for which the order is irrelevant lacks this method.
+   */
+  keysInRowOrder?(request: RowOrderRequest): AsyncGenerator<KeyPage, void>;
 
   /**
    * Counts the keys in the range, one by one.

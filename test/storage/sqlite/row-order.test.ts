@@ -1,0 +1,86 @@
+import SqliteDatabase from 'better-sqlite3';
+import { expect } from 'chai';
+import * as fc from 'fast-check';
+import { boundsOf } from '../../../lib/protocol/key-range.ts';
+import { PAGE_ID_LENGTH, PAGE_MARK } from '../../../lib/protocol/pages.ts';
+import { readKeyPage } from '../../../lib/storage/sqlite/key-pages.ts';
+import {
+  type RowOrderReads,
+  keysInRowOrder,
+  readKeysOfRows,
+  readRowIds,
+} from '../../../lib/storage/sqlite/row-order.ts';
+import { allowPages, createSchema } from '../../../lib/storage/sqlite/schema.ts';
+import { TEST_CLUSTER_ID } from './store-suite.ts';
+
+const NOW_MS = 100;
+
+function newTable(): {
+  database: SqliteDatabase.Database;
+  reads: RowOrderReads;
+  insert: SqliteDatabase.Statement;
+} {
+  const database = new SqliteDatabase(':memory:');
+  createSchema(database, TEST_CLUSTER_ID);
+  allowPages(database);
+  const reads: RowOrderReads = {
+    rowIds: async (request) => readRowIds(database, request),
+    keysOfRows: async (request) => readKeysOfRows(database, request),
+  };
+  const insert = database.prepare(
+    "INSERT OR IGNORE INTO kv(key, value, lsn, expires_at_ms) VALUES (?, '', ?, ?)",
+  );
+  return { database, reads, insert };
+}
+
+describe('listing keys in row order', () => {
+  it('gives the same keys as a listing in key order', async () => {
+    const name = fc.string({ unit: fc.constantFrom('a', 'b', '\0', 'é'), minLength: 1, maxLength: 4 });
+    const key = fc.oneof(
+      name,
+      name.map((root) => root + PAGE_MARK + '0'.repeat(PAGE_ID_LENGTH)),
+    );
+    const rows = fc.array(fc.tuple(key, fc.nat(12), fc.constantFrom(null, NOW_MS, NOW_MS + 1)), {
+      minLength: 40,
+      maxLength: 90,
+    });
+    const property = fc.asyncProperty(rows, fc.constantFrom('', 'a', 'é'), async (list, prefix) => {
+      const { database, reads, insert } = newTable();
+      for (const row of list) insert.run(...row);
+      const range = { bounds: boundsOf({ prefix }), nowMs: NOW_MS, throughLsn: 10 };
+      const pages = [];
+      for await (const found of keysInRowOrder(reads, { ...range, limit: 3 }, 7)) pages.push(found);
+      const page = {
+        limit: 99,
+        detail: 'key',
+        isReverse: false,
+        delimiter: undefined,
+        bytesMax: 0,
+        prefix,
+      } as const;
+      const expected = readKeyPage(database, { ...range, ...page, pages: 'hidden' }).entries;
+      const keys = expected.map((entry) => (typeof entry === 'string' ? entry : entry.key));
+      expect(pages.flatMap(({ entries }) => entries.map((entry) => entry.key))).to.have.members(keys);
+      database.close();
+    });
+    await fc.assert(property, { numRuns: 30 });
+  });
+
+  it('follows the rows, and skips a key that has taken the row id of a deleted one', async () => {
+    const { database, reads, insert } = newTable();
+    for (const key of ['a3', 'a1', 'a2']) insert.run(key, 1, null);
+    const keys = [];
+    for await (const { entries } of keysInRowOrder(reads, {
+      bounds: boundsOf({ prefix: 'a' }),
+      nowMs: undefined,
+      throughLsn: 1,
+      limit: 1,
+    })) {
+      keys.push(...entries.map(({ key }) => key));
+      database.exec("DELETE FROM kv WHERE key = 'a2'");
+      insert.run('other', 2, null);
+    }
+    expect(keys).to.deep.equal(['a3', 'a1']);
+    database.close();
+  });
+});
