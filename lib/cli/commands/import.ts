@@ -8,6 +8,7 @@ import { COMMAND_LIMITS } from '../../evaluator/limits.ts';
 import { formatSize } from '../../server/config/option-types.ts';
 import type { CommandContext } from '../command-context.ts';
 import { parseLifetime, parseSyncedAck, parseText, withNodeOptions } from '../arguments/common-options.ts';
+import { directoryParser } from '../arguments/directory-argument.ts';
 import {
   REDIS_CA_OPTION,
   REDIS_CERT_OPTION,
@@ -27,6 +28,9 @@ import { ImportSource, type ImportUnit } from '../import/import-source.ts';
 import { createUpload, exitOf } from '../import/node-upload.ts';
 import { isRedisUrl } from '../import/redis/redis-address.ts';
 import type { RedisImportOptions } from '../import/redis/redis-import.ts';
+import { noticeSlowdown } from '../import/sort/notice-slowdown.ts';
+import { scratchDirectoryOf } from '../import/sort/scratch-file.ts';
+import { SortedLines } from '../import/sort/sorted-lines.ts';
 import { type ClientFiles, commandLine, flagsOf } from '../terminal/command-line.ts';
 
 interface ImportOptions extends ClientFiles, ImportChoices, RedisImportOptions {
@@ -36,12 +40,15 @@ interface ImportOptions extends ClientFiles, ImportChoices, RedisImportOptions {
 const FILE_FLAGS = ['skip', 'format', 'leased', 'binary', 'flags', 'quotes'];
 const REDIS_FLAGS = ['prefix', 'match', 'add-prefix', 'collections', 'collection-size', ...REDIS_TLS_FLAGS];
 const PIECE_BYTES = 256 * 1024;
+const SORT_HINT =
+  'the import has slowed down, and its keys are not in order. A large import is faster with --sort: ' +
+  'you can interrupt this one, and add --sort to the command that resumes it';
 
 export function addImportCommand(program: Command, context: CommandContext): void {
   withNodeOptions(program.command('import'))
     .summary('import keys from a file, or from Redis')
     .description(
-      'Imports keys and values in the order of the input. The input can be JSON lines from ' +
+      'Imports keys and values in the order of the input, or sorted by key. The input can be JSON lines from ' +
         '`shiplog export`, a JSON array or object, or a table such as CSV. With a Redis URL, the ' +
         'command copies the string keys of a running Redis or Valkey. You can name any node, because ' +
         'a replica redirects the import to the primary.',
@@ -62,6 +69,12 @@ export function addImportCommand(program: Command, context: CommandContext): voi
       'skip this many lines or records at the start, to resume an interrupted import',
       parseSkip,
       0,
+    )
+    .option('--sort', 'import in key order, which is faster for a large input (Redis keys are always sorted)')
+    .option(
+      '--scratch-dir <dir>',
+      "directory for the sort's temporary file (default: TMPDIR, else /var/tmp)",
+      directoryParser(),
     )
     .addOption(
       new Option(
@@ -123,6 +136,9 @@ If the import is interrupted, the error message says how many lines from the sta
 the command that resumes the import. Importing a line twice is harmless, unless another client has written
 the key in between.
 
+--sort checks and sorts the whole input first, in a temporary file of about its size. The lines of one key
+keep their order. --skip still counts lines of the input, so an interrupted sorted import starts over.
+
 Keys from Redis keep their bytes and TTLs. The import changes nothing in Redis, and lists what it skipped.
 rediss:// uses TLS. Other users of this machine can see a password in the URL, so put the password in
 REDISCLI_AUTH instead.
@@ -130,6 +146,7 @@ REDISCLI_AUTH instead.
 Examples:
   $ shiplog import all.ndjson
   $ shiplog import all.ndjson --ack 1 --skip 120000
+  $ shiplog import sessions.ndjson --sort
   $ shiplog import sheet.csv
   $ shiplog import redis://127.0.0.1:6379/0 --prefix session:
   $ shiplog import redis://127.0.0.1:6379/0 --collections --add-prefix redis/0/
@@ -142,6 +159,9 @@ Exit code 6: the import was interrupted, and lines after the reported one may al
     .action(async (source: string, options: ImportOptions, command: Command) => {
       if (!isRedisUrl(source)) {
         refuseFlags(command, REDIS_FLAGS, 'the import of a Redis URL');
+        if (options.sort !== true) {
+          refuseFlags(command, ['scratch-dir'], '--sort and the import of a Redis URL');
+        }
         return importFile(context, source, options);
       }
       refuseFlags(command, FILE_FLAGS, 'the import of a file');
@@ -153,18 +173,30 @@ Exit code 6: the import was interrupted, and lines after the reported one may al
 
 async function importFile(context: CommandContext, file: string, options: ImportOptions): Promise<void> {
   const { terminal, environment } = context;
-  const { disk } = environment;
-  const bar = terminal.progress('import');
-  const bytes =
-    file === '-' ? context.stdin : await openFile(disk, file, (done, total) => bar.show(done, total));
-  const { skip, format } = options;
+  const { disk, clock } = environment;
+  const { skip, format, sort = false } = options;
+  let bar = terminal.progress(sort ? 'sort' : 'import');
+  const onProgress = (done: number, total: number): void => bar.show(done, total);
+  const onSorted = (): void => {
+    bar.stop();
+    bar = terminal.progress('import');
+  };
+  const onSlowdown = (): void => {
+    bar.pause();
+    terminal.warn(SORT_HINT);
+  };
+  const bytes = file === '-' ? context.stdin : await openFile(disk, file, onProgress);
   const source = new ImportSource({ bytes, file, format, choices: options, skip });
-  const { upload, showRemarks } = createUpload(context, options, source.lines());
-  const { account, error } = await upload.run().finally(() => {
+  const directory = scratchDirectoryOf(context, options);
+  using sorted = sort ? new SortedLines({ directory, skip, onSorted, onProgress }) : undefined;
+  const chunks = sorted?.chunks(source.lines()) ?? noticeSlowdown(source.lines(), clock, onSlowdown);
+  const { upload, showRemarks } = createUpload(context, options, chunks);
+  const uploaded = await upload.run().finally(() => {
     bar.stop();
     // Close standard input, or an open pipe would keep the process alive.
     if (file === '-') context.stdin.destroy();
   });
+  const { account, error } = sorted?.inputEndOf(uploaded) ?? uploaded;
   for (const notice of source.notices.lines) terminal.warn(notice);
   if (error === undefined) {
     const { lines, position } = account;
@@ -190,9 +222,20 @@ async function importFile(context: CommandContext, file: string, options: Import
       message,
     });
   }
-  const step = nextStep({ error, isOfSource: error === upload.sourceError, account, unit }, file, options);
-  terminal.fail(isPast ? message : `${message}\n${describeAccount(account, unit)}\n${step}`);
-  context.exitWith(exitOf(error, account));
+  const isOfSource = error === upload.sourceError || error === sorted?.inputError;
+  const step = nextStep({ error, isOfSource, account, unit }, file, options);
+  const stored =
+    sorted === undefined || account.isExact
+      ? describeAccount(account, unit)
+      : describeSortedPart(uploaded.account, sorted.count, unit);
+  terminal.fail(isPast ? message : `${message}\n${stored}\n${step}`);
+  context.exitWith(exitOf(error, uploaded.account));
+}
+
+function describeSortedPart(account: ImportAccount, sortedCount: number, unit: ImportUnit): string {
+  const isExact = account.isExact && account.uncertainThroughLine === undefined;
+  const part = `${isExact ? '' : 'at least '}${account.lines} of ${sortedCount} sorted ${unit}s`;
+  return `the cluster has ${part}; the next import sends them again`;
 }
 
 function describeAccount(
@@ -253,8 +296,9 @@ function nextStep(failure: ImportFailure, file: string, options: ImportOptions):
 }
 
 function commandFor(file: string, options: ImportOptions, skip: number): string {
-  const { url, ack, format, leased, binary, flags, quotes } = options;
-  return commandLine(['shiplog', 'import', file], {
+  const { url, ack, format, leased, binary, flags, quotes, sort, scratchDir } = options;
+  return commandLine(['shiplog', 'import', file, ...(sort === true ? ['--sort'] : [])], {
+    'scratch-dir': scratchDir,
     format,
     leased,
     binary,

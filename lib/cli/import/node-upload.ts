@@ -16,6 +16,8 @@ export interface UploadOptions extends ClientFiles {
   readonly url?: string;
   readonly ack?: AckLevel;
   readonly skip: number;
+  /** If true, the skipped lines are not among the uploaded ones. */
+  readonly sort?: boolean;
   readonly json?: boolean;
 }
 
@@ -31,7 +33,8 @@ export function createUpload(
   options: UploadOptions,
   lines: AsyncIterable<Uint8Array>,
 ): NodeUpload {
-  const { url, ack, skip, json } = options;
+  const { url, ack, json } = options;
+  const skip = options.sort === true ? 0 : options.skip;
   const { random } = context.environment;
   const leave = new AbortController();
   const { stop, stopNow } = context.takeSignals();
@@ -54,7 +57,7 @@ export function createUpload(
     const { positionBefore: to, account } = upload;
     if (keys === undefined || to === undefined || account.position === null || account.lines <= skip) return;
     const command = undoCommand({ keys, to, until: account.position }, options);
-    context.terminal.note(`To take ${skip === 0 ? 'it' : 'this part'} back: ${command}`);
+    context.terminal.note(`To take ${options.skip === 0 ? 'it' : 'this part'} back: ${command}`);
   };
   return { upload, showRemarks };
 }

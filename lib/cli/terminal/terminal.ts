@@ -198,6 +198,12 @@ export class ProgressBar {
     this.#bar.update(done, { left });
   }
 
+  /** Makes room for a message. The next `show` draws the bar again. */
+  pause(): void {
+    this.stop();
+    this.#bar = undefined;
+  }
+
   stop(): void {
     this.#bar?.stop();
   }

@@ -93,10 +93,7 @@ export class ImportLines {
       );
     }
     if (this.#isExport && !this.#hasFooter) {
-      throw new ShiplogError(
-        'export-incomplete',
-        'the export has no footer, so its end is missing; the lines that came were imported',
-      );
+      throw new ShiplogError('export-incomplete', 'the export has no footer, so its end is missing');
     }
   }
 

@@ -17,13 +17,14 @@ import { readCredentialFile } from '../../connection/credential-file.ts';
 import { connectionOf } from '../../connection/node-client.ts';
 import { ImportNotices } from '../import-choices.ts';
 import { type UploadOptions, createUpload, exitOf } from '../node-upload.ts';
+import { type ScratchFlags, scratchDirectoryOf } from '../sort/scratch-file.ts';
 import { type RedisAddress, parseRedisUrl } from './redis-address.ts';
 import type { CollectionRules } from './redis-collections.ts';
 import { RedisError } from './redis-connection.ts';
 import { RedisLines } from './redis-lines.ts';
 import { RedisSource } from './redis-source.ts';
 
-export interface RedisImportOptions extends UploadOptions, RedisTlsFlags {
+export interface RedisImportOptions extends UploadOptions, RedisTlsFlags, ScratchFlags {
   readonly prefix?: string;
   readonly match?: string;
   readonly addPrefix?: string;
@@ -53,6 +54,7 @@ export async function importRedis(
   const doubt = doubtAboutAdding(addedPrefix);
   if (doubt !== undefined) terminal.warn(doubt);
   const notices = new ImportNotices();
+  let listedCount = 0;
   const source = new RedisSource({
     address,
     tls: readTls(address, options),
@@ -61,12 +63,14 @@ export async function importRedis(
     collections: await collectionRulesOf(context, options),
     notices,
     clock,
+    sort: { directory: scratchDirectoryOf(context, options) },
+    onListed: (count) => (listedCount += count),
   });
   const lines = new RedisLines(clock);
   const activity = terminal.activity();
   const showProgress = (): void => {
     const totalCount = pattern === ALL_KEYS ? source.keyCount : undefined;
-    activity.show(describeProgress(lines.keyCount + notices.leftOutCount, totalCount));
+    activity.show(describeProgress(listedCount, lines.keyCount + notices.leftOutCount, totalCount));
   };
   const { upload, showRemarks } = createUpload(context, options, lines.chunks(source.groups(), showProgress));
   const end = await upload
@@ -118,9 +122,12 @@ export function readTls({ usesTls }: RedisAddress, options: RedisTlsFlags): TlsC
   return parseTls({ caFile, certFile, keyFile, clientCaFile: undefined }, readCredentialFile);
 }
 
-function describeProgress(readCount: number, totalCount: number | undefined): string {
-  if (totalCount === undefined) return `import: read ${counted(readCount, 'key')}`;
-  return `import: read ${readCount} of about ${counted(totalCount, 'key')}`;
+function describeProgress(listedCount: number, readCount: number, totalCount: number | undefined): string {
+  const listed =
+    totalCount === undefined
+      ? counted(listedCount, 'key')
+      : `${listedCount} of about ${counted(totalCount, 'key')}`;
+  return `import: listed ${listed}, read ${readCount}`;
 }
 
 /** The upload throws an error that comes before its first line. Those of Redis are reported as later ones are. */

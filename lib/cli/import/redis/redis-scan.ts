@@ -1,7 +1,8 @@
 /**
- * Reads the keys of one Redis server, a page of SCAN at a time:
+ * Reads the keys of one Redis server. It lists and sorts all names first, because a node stores keys fastest in
+ * their order. Then it reads the keys, a thousand at a time:
  *
- *   SCAN ─▶ TYPE ─▶ STRLEN ─▶ GET and PEXPIRETIME, for a few megabytes at a time
+ *   SCAN ─▶ sort ─▶ TYPE ─▶ STRLEN ─▶ GET and PEXPIRETIME, for a few megabytes at a time
  *
  * A collection takes the same steps with the commands of its type, and is also measured. A large one is
  * read alone, with the SCAN of its type. A large list, and any stream, is read alone and in order, and its leaves go
@@ -28,6 +29,8 @@ import type { Bytes } from '../../../evaluator/resp/reply.ts';
 import { KeyLayout, isDatabasePrefix, latin1Of } from '../../../evaluator/stored/key-layout.ts';
 import { type WholeGroup, layOutGroups } from '../../collections/stream-groups.ts';
 import type { ImportNotices } from '../import-choices.ts';
+import { ExternalSort, type SortOptions } from '../sort/external-sort.ts';
+import { ScratchError } from '../sort/scratch-file.ts';
 import {
   type CollectionLimit,
   type CollectionRules,
@@ -61,6 +64,9 @@ export interface RedisScanOptions {
   readonly collections?: CollectionRules | undefined;
   readonly notices: ImportNotices;
   readonly clock: Clock;
+  readonly sort?: SortOptions;
+  /** Is called with the number of names in each reply of SCAN. */
+  readonly onListed?: (count: number) => void;
 }
 
 /** One command can read a small key of these types. */
@@ -155,20 +161,40 @@ export class RedisScan {
    */
   async *groups(): AsyncGenerator<readonly RedisEntry[], void> {
     await this.#chooseDeadlineCommand();
+    using sort = new ExternalSort(this.#options.sort);
     let cursor = '0';
     do {
       const scan = ['SCAN', cursor, 'MATCH', this.#options.pattern, 'COUNT', String(PAGE_KEYS)] as const;
       const [next, names] = (await this.#connection.call(scan)) as [Buffer, Buffer[]];
       cursor = next.toString();
-      const wanted = await this.#wantedAmong(this.#validKeysAmong(names));
-      const { small, large } = await this.#fittingAmong(wanted);
+      this.#options.onListed?.(names.length);
+      for (const name of this.#validKeysAmong(names)) {
+        try {
+          sort.add(this.#storedKey(name), name);
+        } catch (error) {
+          if (!(error instanceof ScratchError)) throw error;
+          // The order only saves time, so a lack of disk space must not end the import.
+          this.#options.notices.addHint(`The keys were sorted in parts, which is slower: ${error.message}.`);
+          yield* this.#readSorted(sort);
+          sort.clear();
+          sort.add(this.#storedKey(name), name);
+        }
+      }
+      yield [];
+    } while (cursor !== '0');
+    yield* this.#readSorted(sort);
+  }
+
+  async *#readSorted(sort: ExternalSort): AsyncGenerator<readonly RedisEntry[], void> {
+    for (const names of pagesOfNames(sort)) {
+      const { small, large } = await this.#fittingAmong(await this.#wantedAmong(names));
       for (const keys of groupedBySize(small)) yield await this.#read(keys);
       for (const { key, type, ...rest } of large) {
         if (isSequenceType(type)) {
           yield* this.#readSequence({ key, type, ...rest }, await this.#groupsOf({ key, type }));
         } else yield await this.#readLarge({ key, type, ...rest });
       }
-    } while (cursor !== '0');
+    }
   }
 
   /** Redis before 7.0 lacks PEXPIRETIME, and tells only the time that is left. */
@@ -488,6 +514,20 @@ function isMarkedType(type: string): type is MarkedType {
 function readCommand(key: Buffer, type: KeyType): RedisCommand {
   if (type === 'list') return ['LRANGE', key, '0', '-1'];
   return type === 'zset' ? ['ZRANGE', key, '0', '-1', 'WITHSCORES'] : [READ_COMMANDS[type], key];
+}
+
+/** Yields the sorted names, `PAGE_KEYS` at a time. A name that SCAN has returned twice comes once. */
+function* pagesOfNames(sort: ExternalSort): Generator<readonly Buffer[], void> {
+  let page: Buffer[] = [];
+  for (const { value: name } of sort.sorted()) {
+    if (page.at(-1)?.equals(name) === true) continue;
+    if (page.length === PAGE_KEYS) {
+      yield page;
+      page = [];
+    }
+    page.push(name);
+  }
+  if (page.length > 0) yield page;
 }
 
 /** Splits keys into groups of at most `GROUP_BYTES_MAX`. Without keys, it yields one empty group. */

@@ -242,7 +242,8 @@ describe('shiplog import redis://…', () => {
     await fill(redis, rows);
     const proxy = await TcpProxy.to(redis.port);
     await using _ = { [Symbol.asyncDispose]: () => proxy.close() };
-    proxy.faultOf = () => ({ cutAfterBytes: 120_000 });
+    // The cut comes after all names and the first thousand keys.
+    proxy.faultOf = () => ({ cutAfterBytes: 160_000 });
     const { code, stdout, stderr } = await runImport([proxy.url.replace('http', 'redis'), '--json']);
     const { size } = await storedRows();
     expect(size).to.be.within(1, rows.size - 1);

@@ -1,3 +1,5 @@
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { expect } from 'chai';
 import { stub } from 'sinon';
@@ -7,6 +9,7 @@ import { parseRedisUrl } from '../../../../lib/cli/import/redis/redis-address.ts
 import type { CollectionRules } from '../../../../lib/cli/import/redis/redis-collections.ts';
 import { RedisConnection } from '../../../../lib/cli/import/redis/redis-connection.ts';
 import { RedisScan } from '../../../../lib/cli/import/redis/redis-scan.ts';
+import type { SortOptions } from '../../../../lib/cli/import/sort/external-sort.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { RedisServer } from '../../../support/redis-server.ts';
 import { requires } from '../../../support/requires.ts';
@@ -178,5 +181,45 @@ describe('a scan of Redis, while another client writes', () => {
     const change = () => redis.client.set('k', 'new', 'PXAT', expiresAtMs);
     const { entries } = await scanWith('GET', change, 'after');
     expect(entries).to.deep.equal([{ key: 'k', value: Buffer.from('new'), expiresAtMs }]);
+  });
+});
+
+describe('the order of a scan of Redis', () => {
+  const keys = Array.from({ length: 2_500 }, (_, index) => `key:${index}`).toSorted();
+  let redis: RedisServer;
+
+  before(async function () {
+    requires(this, 'redis-server');
+    redis = await RedisServer.start();
+    await redis.client.mset(new Map(keys.map((key) => [key, '1'])));
+  });
+
+  after(() => redis?.[Symbol.asyncDispose]());
+
+  async function scan(sort: SortOptions, { repeatsNames = false } = {}) {
+    const connection = await RedisConnection.open(parseRedisUrl(redis.url), undefined);
+    using _ = { [Symbol.dispose]: () => connection.close() };
+    const call = connection.call.bind(connection);
+    stub(connection, 'call').callsFake(async (command) => {
+      const [cursor, names] = (await call(command)) as [Buffer, Buffer[]];
+      return [cursor, repeatsNames ? [...names, ...names] : names];
+    });
+    const notices = new ImportNotices();
+    const options = { pattern: '*', addedPrefix: '', notices, clock: new FakeClock(), sort };
+    const entries = (await Readable.from(new RedisScan(connection, options).groups()).toArray()).flat();
+    return { keys: entries.map(({ key }) => key), notices: notices.lines };
+  }
+
+  it('is that of the keys, each once, also if their names exceed the memory for sorting', async () => {
+    expect(await scan({ directory: tmpdir(), runBytes: 5_000 }, { repeatsNames: true })).to.deep.equal({
+      keys,
+      notices: [],
+    });
+  });
+
+  it('is sorted in parts if no temporary file can be written', async () => {
+    const result = await scan({ directory: join(import.meta.filename, 'no-directory'), runBytes: 5_000 });
+    expect(result.keys).to.have.members(keys);
+    expect(result.notices.join()).to.include('sorted in parts').and.include('--scratch-dir');
   });
 });

@@ -1,0 +1,171 @@
+/**
+ * Puts the lines of `shiplog import --sort` in key order. It reads and checks the whole input before it yields a
+ * line, so invalid input imports nothing.
+ *
+ * The result is that of the unsorted import, because lines that depend on each other keep their order: those of one
+ * key, and those of a large collection's root and pages.
+ *
+ * `--skip` counts lines of the input, as it does without `--sort`. The node gets neither skipped lines nor an
+ * export's header and footer, and so counts other lines than the user does. `inputEndOf` translates its answer.
+ */
+import { ShiplogError, isShiplogError, messageOf } from '../../../base/errors.ts';
+import { KIB, LIMITS } from '../../../base/limits.ts';
+import { LineSplitter } from '../../../base/line-splitter.ts';
+import type { ImportEnd } from '../../../client/admin/import-upload.ts';
+import { ImportLines } from '../../../data/import/import-lines.ts';
+import { isPageKey, splitPageKey } from '../../../protocol/pages.ts';
+import { ExternalSort, type SortOptions } from './external-sort.ts';
+
+export interface SortedLinesOptions extends SortOptions {
+  readonly skip: number;
+  /** Is called when the whole input has been read. */
+  readonly onSorted: () => void;
+  readonly onProgress: (yieldedBytes: number, totalBytes: number) => void;
+}
+
+const CHUNK_BYTES = 256 * KIB;
+const NEWLINE = 0x0a;
+
+export class SortedLines implements Disposable {
+  readonly #options: SortedLinesOptions;
+  readonly #sort: ExternalSort;
+  readonly #input: ImportLines;
+  #count = 0;
+  #sizeBytes = 0;
+  #isDisposed = false;
+  #inputError: Error | undefined;
+  #invalidLine: number | undefined;
+
+  constructor(options: SortedLinesOptions) {
+    this.#options = options;
+    this.#sort = new ExternalSort(options);
+    this.#input = new ImportLines(options.skip);
+  }
+
+  /** The number of lines that go to the node. */
+  get count(): number {
+    return this.#count;
+  }
+
+  /** Says what is wrong with the input, if `chunks` has yielded nothing for that reason. */
+  get inputError(): Error | undefined {
+    return this.#inputError;
+  }
+
+  /** @throws ScratchError, or the system's error for an input that can't be read. */
+  async *chunks(input: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array, void> {
+    try {
+      await this.#read(input);
+    } catch (error) {
+      if (!isShiplogError(error)) throw error;
+      this.#inputError = error;
+      return;
+    }
+    if (this.#isDisposed) return;
+    this.#options.onSorted();
+    let yieldedBytes = 0;
+    for (const chunk of this.#sortedChunks()) {
+      yield chunk;
+      yieldedBytes += chunk.length;
+      this.#options.onProgress(yieldedBytes, this.#sizeBytes);
+    }
+  }
+
+  /**
+   * Restates the end of the upload in lines of the input. A part of the sorted lines is no prefix of the input. So
+   * `lines` then stays at `skip`, from which a second import can safely start.
+   */
+  inputEndOf({ account, error }: ImportEnd): ImportEnd {
+    const { skip } = this.#options;
+    if (this.#inputError !== undefined) {
+      const line = this.#invalidLine;
+      return {
+        account: { lines: skip, position: null, isExact: true, ...(line !== undefined && { line }) },
+        error: this.#inputError,
+      };
+    }
+    const isWhole = error === undefined || (account.lines > 0 && account.lines === this.#count);
+    const isUntouched = account.lines === 0 && account.isExact && account.uncertainThroughLine === undefined;
+    const line = account.line === undefined ? undefined : this.#inputLineOf(account.line);
+    return {
+      account: {
+        lines: isWhole ? this.#input.line : skip,
+        position: account.position,
+        isExact: isWhole || isUntouched,
+        ...(line !== undefined && { line }),
+      },
+      error: line !== undefined && isShiplogError(error) ? atLine(error, line) : error,
+    };
+  }
+
+  [Symbol.dispose](): void {
+    this.#isDisposed = true;
+    this.#sort.clear();
+  }
+
+  async #read(input: AsyncIterable<Uint8Array>): Promise<void> {
+    const splitter = new LineSplitter({ lineBytesMax: LIMITS.importLineBytesMax });
+    for await (const chunk of input) {
+      if (this.#isDisposed) return;
+      this.#takeAll(splitter.lines(chunk));
+    }
+    const rest = splitter.end();
+    if (rest !== undefined) this.#takeAll([rest]);
+    try {
+      this.#input.end();
+    } catch (error) {
+      throw this.#invalidAt(this.#input.line, error);
+    }
+  }
+
+  #takeAll(lines: Iterable<Buffer>): void {
+    // The splitter refuses an overlong line before `#input` has counted it.
+    let number = this.#input.line + 1;
+    try {
+      for (const line of lines) {
+        const key = this.#input.take(line)?.key;
+        if (key !== undefined) {
+          this.#sort.add(isPageKey(key) ? splitPageKey(key).rootKey : key, line, number);
+          this.#count += 1;
+          this.#sizeBytes += line.length + 1;
+        }
+        number += 1;
+      }
+    } catch (error) {
+      throw this.#invalidAt(number, error);
+    }
+  }
+
+  #invalidAt(line: number, error: unknown): unknown {
+    if (!isShiplogError(error)) return error;
+    this.#invalidLine = line;
+    return atLine(error, line);
+  }
+
+  *#sortedChunks(): Generator<Buffer, void> {
+    let chunk = Buffer.alloc(0);
+    let filledBytes = 0;
+    for (const { value: line } of this.#sort.sorted()) {
+      if (filledBytes + line.length >= chunk.length) {
+        if (filledBytes > 0) yield chunk.subarray(0, filledBytes);
+        if (this.#isDisposed) return;
+        chunk = Buffer.allocUnsafe(Math.max(CHUNK_BYTES, line.length + 1));
+        filledBytes = 0;
+      }
+      chunk.set(line, filledBytes);
+      chunk[filledBytes + line.length] = NEWLINE;
+      filledBytes += line.length + 1;
+    }
+    if (filledBytes > 0) yield chunk.subarray(0, filledBytes);
+  }
+
+  /** Merges the runs again, because a table of all line numbers would grow with the input. */
+  #inputLineOf(sortedLine: number): number | undefined {
+    return this.#sort.sorted().find((_, index) => index + 1 === sortedLine)?.tag;
+  }
+}
+
+function atLine(error: ShiplogError, line: number): ShiplogError {
+  const message = messageOf(error).replace(/^line \d+: /, '');
+  return new ShiplogError(error.code, `line ${line}: ${message}`, { cause: error });
+}
