@@ -4,7 +4,9 @@
  * A broken connection is never opened again. The server may have restarted or failed over, and a SCAN cursor
  * from before would then skip keys without any error.
  */
+import { isAscii } from 'node:buffer';
 import { Redis, ReplyError } from 'ioredis';
+import { KIB } from '../../../base/limits.ts';
 import { contextOf, isUnknownCa, reasonOf, serverNameOf } from '../../../env/network/tls-client.ts';
 import type { TlsCredentials } from '../../../env/network/tls-credentials.ts';
 import type { ExitReason } from '../../exit-codes.ts';
@@ -64,6 +66,7 @@ export class RedisError extends Error {
 
 const CONNECT_MS_MAX = 10_000;
 const SILENCE_MS_MAX = 30_000;
+const TEXT_BYTES_MAX = 1 * KIB;
 
 export class RedisConnection {
   readonly #address: RedisAddress;
@@ -128,7 +131,7 @@ export class RedisConnection {
    */
   async pipeline(commands: readonly (RedisCommand | RedisWrite)[]): Promise<readonly unknown[]> {
     const pipeline = this.#client.pipeline();
-    for (const [name, ...args] of commands) pipeline.callBuffer(name, args);
+    for (const [name, ...args] of commands) pipeline.callBuffer(name, args.map(asTextIfShort));
     const results = (await pipeline.exec()) ?? [];
     return results.map(([error, reply]) => {
       if (error === null) return reply;
@@ -198,6 +201,12 @@ export class RedisConnection {
     }
     return reasonOf(cause);
   }
+}
+
+/** The library encodes a command much faster if it has no Buffer. ASCII has the same bytes either way. */
+function asTextIfShort(argument: string | Buffer): string | Buffer {
+  const isShortAscii = typeof argument !== 'string' && argument.length <= TEXT_BYTES_MAX && isAscii(argument);
+  return isShortAscii ? argument.toString('latin1') : argument;
 }
 
 function exitReasonOf(refusal: string): ExitReason {
