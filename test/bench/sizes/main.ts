@@ -29,26 +29,29 @@ async function measureSizes(options: SizesOptions): Promise<void> {
   console.log(table(['sessions', ...options.keys.map(whole)], rows).join('\n'));
 }
 
-async function measureSize(
-  keys: number,
-  { dir, memory, steps, shuffled, keep }: SizesOptions,
-): Promise<Figures> {
+async function measureSize(keys: number, { dir, memory, steps, keep }: SizesOptions): Promise<Figures> {
   const figures = new Map<string, string>();
   const report = (label: string, figure: string): void => {
     figures.set(label, figure);
     console.error(`${new Date().toISOString()} ${whole(keys)} · ${label}: ${figure}`);
   };
-  const site = new Site(join(dir, `sizes-${keys}`));
+  const folder = join(dir, `sizes-${keys}`);
+  let site = new Site(folder);
   const close = async (): Promise<void> => {
     await site.close();
-    if (!keep) rmSync(site.folder, { recursive: true, force: true });
+    if (!keep) rmSync(folder, { recursive: true, force: true });
   };
   const interrupt = (): void => void close().finally(() => process.exit(1));
   process.once('SIGINT', interrupt).once('SIGTERM', interrupt);
   try {
-    await site.open(memory);
-    for (const step of steps) {
-      const faults = await measureStep(step, { site, keys, shuffled, report });
+    for (const [index, step] of steps.entries()) {
+      if (step.startsEmpty === true) {
+        await site.close();
+        rmSync(folder, { recursive: true, force: true });
+        site = new Site(folder);
+      }
+      if (step.startsEmpty === true || index === 0) await site.open(memory);
+      const faults = await measureStep(step, { site, keys, report });
       if (faults.length === 0) continue;
       report(`${step.name}: FAILED`, faults.join('; '));
       process.exitCode = 1;

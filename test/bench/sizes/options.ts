@@ -12,7 +12,6 @@ export interface SizesOptions {
   /** The limit for each node and command, in bytes. */
   readonly memory?: number;
   readonly steps: readonly Step[];
-  readonly shuffled: boolean;
   readonly dir: string;
   readonly keep?: boolean;
 }
@@ -21,7 +20,7 @@ const STEP_NAMES = STEPS.map(({ name }) => name).join();
 const DEFAULT_DIRECTORY = join(import.meta.dirname, '../../../data');
 
 export function readOptions(): SizesOptions {
-  return new Command('npm run bench:sizes --')
+  const { without, ...options } = new Command('npm run bench:sizes --')
     .description('Measures the figures of docs/growing.md. It needs about 3 GB of disk for a million keys.')
     .option('--keys <counts>', 'the sizes of the table, with commas', parseCounts, [1_000_000, 10_000_000])
     .option(
@@ -30,11 +29,21 @@ export function readOptions(): SizesOptions {
       parseMemory,
     )
     .addOption(new Option('--steps <names>', 'what to run').argParser(parseSteps).default(STEPS, STEP_NAMES))
+    .addOption(
+      new Option('--without <names>', 'steps to leave out').argParser(parseSteps).default([], 'none'),
+    )
     .option('--dir <directory>', 'a directory on a real disk', (path) => resolve(path), DEFAULT_DIRECTORY)
-    .option('--shuffled', 'fill in random order, which scatters neighbouring keys over the disk', false)
     .option('--keep', 'keep data and logs, so that the next run can repeat single steps')
+    .addHelpText(
+      'after',
+      `
+Each import begins with an empty pair, and the later steps use the table of the last one.
+random-import is slow for a large table. It scatters neighbouring keys over the disk, as real sessions do.
+The bytes written are the sum for both nodes, the archive and the command.`,
+    )
     .parse()
-    .opts<SizesOptions>();
+    .opts<SizesOptions & { readonly without: readonly Step[] }>();
+  return { ...options, steps: options.steps.filter((step) => !without.includes(step)) };
 }
 
 function parseCounts(text: string): number[] {

@@ -7,8 +7,6 @@ import { DAY_S } from '../rows/sustained-load.ts';
 export interface SessionFolder {
   readonly prefix: string;
   readonly count: number;
-  /** Times to live are multiples of this. With few different ones, the index of deadlines fills faster. */
-  readonly ttlUnitS?: number;
 }
 
 export const FLUSHED_DATABASE = 1;
@@ -22,25 +20,28 @@ export function foldersOf(keys: number): Readonly<Record<'prefixed' | 'database'
   return {
     prefixed: { prefix: 'guest/', count: tenth },
     database: { prefix: `redis/${FLUSHED_DATABASE}/`, count: tenth },
-    rest: { prefix: 'session/', count: keys - 2 * tenth, ttlUnitS: 3_600 },
+    rest: { prefix: 'session/', count: keys - 2 * tenth },
   };
 }
 
-/**
- * The ids look random, and the times to live are random.
- * @param shuffled lets the ids come in random order, as real sessions do. Key order fills a table faster.
- */
-export function sessionLines(
-  { prefix, count, ttlUnitS = 1 }: SessionFolder,
-  shuffled = false,
-): AsyncIterable<Buffer> {
+/** Yields the sessions of all folders, mixed. */
+export function tableLines(keys: number): AsyncIterable<Buffer> {
+  const { prefixed, database, rest } = foldersOf(keys);
+  return sessionLines(keys, (index) => {
+    const folder = [prefixed, database][index % 10] ?? rest;
+    return (index < 10 * prefixed.count ? folder : rest).prefix;
+  });
+}
+
+/** The ids come in random order, and the times to live are scattered over 12 days. */
+export function sessionLines(count: number, prefixAt: (index: number) => string): AsyncIterable<Buffer> {
   return linesOf(count, (index) => {
-    const first = shuffled ? scramble(index + 1) : Math.floor((index / count) * 2 ** 32);
+    const first = scramble(index + 1);
     const start = randomInt(TEXT.length - VALUE_LENGTH.max);
     return {
-      key: prefix + [first, scramble(first), scramble(~first), scramble(index)].map(hex).join(''),
+      key: prefixAt(index) + [first, scramble(first), scramble(~first), scramble(index)].map(hex).join(''),
       value: TEXT.slice(start, start + randomInt(VALUE_LENGTH.min, VALUE_LENGTH.max + 1)),
-      ttlS: ttlUnitS * randomInt(DAY_S / ttlUnitS, (14 * DAY_S) / ttlUnitS),
+      ttlS: randomInt(2 * DAY_S, 14 * DAY_S),
     };
   });
 }

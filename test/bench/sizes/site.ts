@@ -6,6 +6,7 @@ import { ShiplogClient } from '../../../lib/client/admin/shiplog-client.ts';
 import { LAUNCHER } from '../../support/program.ts';
 import { BenchProcess } from '../bench-process.ts';
 import { NODE_NAMES, type NodeName, initPair, nodeUrl, serveCommand } from '../deployed/pair-folder.ts';
+import { diskBytesWritten } from '../process-figures.ts';
 import { until } from '../rows/rig.ts';
 import { MemoryGroup } from './memory-group.ts';
 
@@ -75,6 +76,12 @@ export class Site {
 
   process(machine: Machine): BenchProcess {
     return this.#processes.get(machine)!;
+  }
+
+  /** Returns what all processes have written to disk. Linux adds the bytes of an ended one to its parent's. */
+  bytesWritten(): number {
+    const running = [...this.#processes.values()].filter(({ isRunning }) => isRunning);
+    return [process, ...running].reduce((sum, { pid }) => sum + diskBytesWritten(pid), 0);
   }
 
   async connectRedis(db: number): Promise<Redis> {

@@ -1,5 +1,5 @@
 /** The operations that are timed. Each begins on a healthy pair, and checks its result outside its time. */
-import { rm } from 'node:fs/promises';
+import { rm, writeFile } from 'node:fs/promises';
 import { readableBytes } from '../../../lib/base/readable-units.ts';
 import { openAccess } from '../../../lib/client/admin/access.ts';
 import { ShiplogClient } from '../../../lib/client/admin/shiplog-client.ts';
@@ -11,26 +11,32 @@ import { importAll } from '../rows/import-lines.ts';
 import { lsnOf } from '../rows/node-status.ts';
 import { until, untilReady } from '../rows/rig.ts';
 import { PROBE_DATABASE, writeAndRead } from './probe.ts';
-import { FLUSHED_DATABASE, type SessionFolder, foldersOf, sessionLines } from './sessions.ts';
+import { FLUSHED_DATABASE, type SessionFolder, foldersOf, sessionLines, tableLines } from './sessions.ts';
 import { POLL_MS, type Roles, type Site, WAIT_MS_MAX } from './site.ts';
 
 export interface StepContext extends Roles {
   readonly site: Site;
   readonly keys: number;
-  readonly shuffled: boolean;
   readonly report: (label: string, figure: string) => void;
-  /** Runs the action, and reports its time. */
-  readonly time: <Result>(label: string, action: () => Promise<Result>) => Promise<Result>;
+  /** Runs the action, and reports its time. With `keyCount`, it also reports the bytes written for each key. */
+  readonly time: <Result>(label: string, action: () => Promise<Result>, keyCount?: number) => Promise<Result>;
 }
 
 export interface Step {
   readonly name: string;
   readonly plannedFailovers?: number;
+  /** If true, the step gets a new pair without data. */
+  readonly startsEmpty?: boolean;
   readonly run: (context: StepContext) => Promise<void>;
 }
 
 export const STEPS: readonly Step[] = [
-  { name: 'fill', run: fill },
+  { name: 'sorted-import', run: importSorted, startsEmpty: true },
+  {
+    name: 'random-import',
+    run: (context) => importFile(context, 'import in random order', []),
+    startsEmpty: true,
+  },
   { name: 'restart', run: restart },
   { name: 'failover', run: failOver, plannedFailovers: 1 },
   { name: 'du', run: du },
@@ -45,16 +51,25 @@ export const STEPS: readonly Step[] = [
 const FEW_KEYS = 100;
 const SMALL_DATABASE = 2;
 
-/** On data that an earlier run has kept, this step fills only the folders that were cleared. */
-async function fill({ site, keys, shuffled, primary, time }: StepContext): Promise<void> {
-  const client = site.client(primary);
-  await time('import', async () => {
-    for (const folder of Object.values(foldersOf(keys))) {
-      if ((await client.countKeys({ prefix: folder.prefix })) === folder.count) continue;
-      await importAll(client.url, folder.count, sessionLines(folder, shuffled), site.access);
-    }
-    await untilArchived(client);
-  });
+/** Imports a file whose keys are in random order. */
+async function importFile(
+  { site, keys, primary, time }: StepContext,
+  label: string,
+  flags: readonly string[],
+): Promise<void> {
+  const file = `${site.folder}/sessions.ndjson`;
+  await writeFile(file, tableLines(keys), { flush: true });
+  const run = async (): Promise<void> => {
+    await site.run(['import', file, ...flags, '--url', site.client(primary).url, ...site.accessFlags()]);
+    await untilArchived(site.client(primary));
+  };
+  await time(label, run, keys);
+  await rm(file);
+  await assertBothHold(site, foldersOf(keys).prefixed);
+}
+
+function importSorted(context: StepContext): Promise<void> {
+  return importFile(context, 'import --sort', ['--sort', '--scratch-dir', context.site.folder]);
 }
 
 async function restart({ site, keys, replica, time }: StepContext): Promise<void> {
@@ -91,17 +106,17 @@ async function du({ site, keys, time }: StepContext): Promise<void> {
 async function replaceReplica({ site, keys, replica, time }: StepContext): Promise<void> {
   await site.process(replica).stop();
   await rm(`${site.folder}/${replica}/data`, { recursive: true });
-  await time('new replica', () => site.recover());
+  await time('new replica', () => site.recover(), keys);
   await assertHolds(site.client(replica), foldersOf(keys).rest);
 }
 
 async function saveAndRestoreSnapshot(context: StepContext): Promise<void> {
-  const { site, replica, time, report } = context;
+  const { site, keys, replica, time, report } = context;
   const file = `${site.folder}/backup.shiplog`;
   // The primary could still have the snapshot that it made for a new replica.
   const save = ['snapshot', 'save', site.client(replica).url, file, ...site.accessFlags()];
   try {
-    const { sizeBytes } = await time('snapshot save', () => site.run<{ sizeBytes: number }>(save));
+    const { sizeBytes } = await time('snapshot save', () => site.run<{ sizeBytes: number }>(save), keys);
     report('size of the snapshot', readableBytes(sizeBytes));
     await timeRestore(context, 'snapshot restore', ['snapshot', 'restore', file]);
   } finally {
@@ -114,7 +129,12 @@ async function clearFew({ site, primary, time }: StepContext): Promise<void> {
   const redis = await site.connectRedis(SMALL_DATABASE);
   const ways = { 'keys --delete': () => deleteFolder(site, folder), FLUSHDB: () => redis.flushdb() };
   for (const [way, clear] of Object.entries(ways)) {
-    await importAll(site.client(primary).url, folder.count, sessionLines(folder), site.access);
+    await importAll(
+      site.client(primary).url,
+      folder.count,
+      sessionLines(folder.count, () => folder.prefix),
+      site.access,
+    );
     await time<unknown>(`${way} of ${FEW_KEYS} keys`, clear);
     await assertBothHold(site, { ...folder, count: 0 });
   }
@@ -122,7 +142,7 @@ async function clearFew({ site, primary, time }: StepContext): Promise<void> {
 
 async function clearPrefix({ site, keys, time }: StepContext): Promise<void> {
   const { prefixed } = foldersOf(keys);
-  await time('keys --delete of a tenth', () => deleteFolder(site, prefixed));
+  await time('keys --delete of a tenth', () => deleteFolder(site, prefixed), prefixed.count);
   await assertBothHold(site, { ...prefixed, count: 0 });
 }
 
@@ -130,7 +150,7 @@ async function flushDatabase({ site, keys, time }: StepContext): Promise<void> {
   const { database } = foldersOf(keys);
   const redis = await site.connectRedis(FLUSHED_DATABASE);
   assertCount(await redis.dbsize(), database);
-  await time('FLUSHDB of a tenth', () => redis.flushdb());
+  await time('FLUSHDB of a tenth', () => redis.flushdb(), database.count);
   await assertBothHold(site, { ...database, count: 0 });
 }
 
@@ -148,13 +168,14 @@ async function timeRestore(
 ): Promise<void> {
   const directory = `${site.folder}/restored`;
   try {
-    const url = await time(label, async () => {
+    const restore = async (): Promise<string> => {
       await site.run([...args, directory]);
       const serve = [LAUNCHER, 'serve', '--data-dir', directory, '--port', String(await freePort())];
       const restoredUrl = await site.start('spare', serve).readyUrl();
       await untilReady(restoredUrl, POLL_MS);
       return restoredUrl;
-    });
+    };
+    const url = await time(label, restore, keys);
     await assertHolds(new ShiplogClient({ ...openAccess(), url }), foldersOf(keys).rest);
   } finally {
     await site.process('spare').kill();
