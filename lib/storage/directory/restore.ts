@@ -1,10 +1,11 @@
 /** Makes the data directory of a new cluster from a backup. */
-import { ShiplogError } from '../../base/errors.ts';
+import { dirname } from 'node:path';
+import { ShiplogError, isShiplogError } from '../../base/errors.ts';
 import type { Disk } from '../../env/disk/disk.ts';
 import type { Environment } from '../../env/environment.ts';
 import { randomId } from '../../env/random.ts';
 import type { Logger } from '../../env/observe/logger.ts';
-import { restoreSnapshot, verifyBackup } from '../snapshot/install.ts';
+import { identifyBackup, restoreSnapshot } from '../snapshot/install.ts';
 import { markOfClosedTable } from '../sqlite/closed-table.ts';
 import type { AppliedState } from '../table/store.ts';
 import { type Current, DataDirectory, type Generation, RESTORE_MARK_FILE } from './data-directory.ts';
@@ -44,10 +45,10 @@ export async function restoreDirectory(
   path: string,
   env: RestoreEnvironment,
 ): Promise<RestoredDirectory> {
-  const verifiedSha256 = await verifyBackup(snapshotPath);
+  await identifyBackup(snapshotPath);
   const { disk } = env.environment;
   const { clusterId, lsn } = await restoreInto(path, env, (table) =>
-    restoreSnapshot({ disk, snapshotPath, verifiedSha256, ...table }),
+    restoreSnapshot({ disk, snapshotPath, ...table }),
   );
   return { clusterId, lsn };
 }
@@ -60,7 +61,7 @@ export async function restoreDirectory(
  * another node that was restored from the same snapshot (see `RestoredPrimary`).
  *
  * A restore that fails or is killed leaves a mark. No node starts on a directory with that mark, where it
- * would found an empty cluster. The next restore begins anew.
+ * would found an empty cluster. The next restore begins anew. A backup that is refused leaves no mark.
  * @param writeTable writes the database, syncs it and closes it.
  * @throws ShiplogError `data-directory-invalid` if the directory holds data.
  */
@@ -80,16 +81,19 @@ export async function restoreInto<State extends RestoredState>(
       );
     }
     const clusterId = randomId(random);
-    await setMark(disk, path);
+    const markPath = `${path}/${RESTORE_MARK_FILE}`;
+    const wasMarked = await disk.exists(markPath);
+    if (!wasMarked) await setMark(disk, markPath);
     const generation = await directory.newGeneration();
     const state = await writeTable({ databasePath: generation.databasePath, clusterId }).catch(
       async (error: unknown) => {
         await disk.remove(generation.directory);
+        if (!wasMarked && isShiplogError(error, 'data-directory-invalid')) await disk.remove(markPath);
         throw error;
       },
     );
     await adopt(directory, generation, state);
-    await disk.remove(`${path}/${RESTORE_MARK_FILE}`);
+    await disk.remove(markPath);
     return state;
   } finally {
     await directory.close();
@@ -103,12 +107,10 @@ export function restoredCurrent(generation: Generation, state: RestoredState): C
   return { generation, clusterId, base: { lsn, chain }, history, kept: [], firstEpochNumber };
 }
 
-async function setMark(disk: Disk, path: string): Promise<void> {
-  const markPath = `${path}/${RESTORE_MARK_FILE}`;
-  if (await disk.exists(markPath)) return;
+async function setMark(disk: Disk, markPath: string): Promise<void> {
   const file = await disk.open(markPath, { mode: 'create' });
   await file.close();
-  await disk.syncDirectory(path);
+  await disk.syncDirectory(dirname(markPath));
 }
 
 async function adopt(directory: DataDirectory, generation: Generation, state: RestoredState): Promise<void> {

@@ -4,7 +4,7 @@
  */
 import { dirname } from 'node:path';
 import type { LogPoint } from '../../protocol/epoch-history.ts';
-import { assert, ShiplogError } from '../../base/errors.ts';
+import { assert, isShiplogError, ShiplogError } from '../../base/errors.ts';
 import { isId } from '../../base/id.ts';
 import { MIB } from '../../base/limits.ts';
 import { type Disk, writeFully } from '../../env/disk/disk.ts';
@@ -29,7 +29,7 @@ export class SnapshotVerifier {
    * Checks every page of a snapshot file. Also checks that the key index matches the rows.
    * @param expected what the sender announced. If it is given, the slow check of the key index is skipped.
    * The caller must then have verified the download's SHA-256. A matching hash proves that the file is
-   * unchanged since the sender built it with VACUUM.
+   * unchanged since the sender made it.
    * @returns the log position and epoch history stored in the file.
    * @throws ShiplogError `data-directory-invalid` if the file is not a Shiplog database, is damaged, or
    * differs from `expected`.
@@ -70,21 +70,16 @@ export interface RestoreSnapshotOptions {
   readonly databasePath: string;
   /** The id of the new cluster. */
   readonly clusterId: string;
-  /** The result of `verifyBackup`. A copy with this hash is not verified again. */
-  readonly verifiedSha256?: string | undefined;
 }
 
 /**
- * Verifies a backup, and returns the SHA-256 that its file had before the check.
+ * Checks that a file is a backup that this release can read. `restoreSnapshot` checks its pages.
  * @throws ShiplogError `data-directory-invalid`.
  */
-export async function verifyBackup(path: string): Promise<string | undefined> {
+export async function identifyBackup(path: string): Promise<void> {
   const thread = new StoreThread('install');
   try {
-    // If the file can't be read, the check below reports that.
-    const sha256 = await thread.call('digestFile', { path }).catch(() => undefined);
-    await thread.call('verifyFile', { path, check: 'all' });
-    return sha256;
+    await thread.call('identifyFile', { path });
   } finally {
     await thread.close();
   }
@@ -98,7 +93,7 @@ export async function verifyBackup(path: string): Promise<string | undefined> {
  * @throws ShiplogError `data-directory-invalid`, `disk-full`.
  */
 export async function restoreSnapshot(options: RestoreSnapshotOptions): Promise<AppliedState> {
-  const { disk, snapshotPath, databasePath, clusterId, verifiedSha256 } = options;
+  const { disk, snapshotPath, databasePath, clusterId } = options;
   assert(isId(clusterId), `cluster id ${clusterId} is not 32 hex digits`);
   if (await disk.exists(databasePath)) {
     throw new ShiplogError(
@@ -112,21 +107,28 @@ export async function restoreSnapshot(options: RestoreSnapshotOptions): Promise<
   await copyFile(disk, snapshotPath, temporary);
   // Copy SQLite's -wal file too. If the backup is the database of a killed node, that file holds the last
   // transactions.
-  const hasWal = await disk.exists(`${snapshotPath}-wal`);
-  if (hasWal) await copyFile(disk, `${snapshotPath}-wal`, `${temporary}-wal`);
-  // The hash does not cover the -wal file.
-  const state = stateOf(await adopt(temporary, clusterId, hasWal ? undefined : verifiedSha256));
+  if (await disk.exists(`${snapshotPath}-wal`)) {
+    await copyFile(disk, `${snapshotPath}-wal`, `${temporary}-wal`);
+  }
+  const state = stateOf(await adopt(temporary, options));
   await disk.rename(temporary, databasePath);
   await disk.syncDirectory(dirname(databasePath));
   return state;
 }
 
-async function adopt(path: string, clusterId: string, verifiedSha256?: string): Promise<AppliedRecord> {
+async function adopt(
+  path: string,
+  { snapshotPath, clusterId }: RestoreSnapshotOptions,
+): Promise<AppliedRecord> {
   const thread = new StoreThread('install');
   try {
-    if (verifiedSha256 === undefined || verifiedSha256 !== (await thread.call('digestFile', { path }))) {
-      await thread.call('verifyFile', { path, check: 'all' });
-    }
+    await thread.call('verifyFile', { path, check: 'all' }).catch(async (error: unknown) => {
+      // If the backup has the damage too, the error should name the backup.
+      if (isShiplogError(error, 'data-directory-invalid')) {
+        await thread.call('verifyFile', { path: snapshotPath, check: 'all' });
+      }
+      throw error;
+    });
     return await thread.call('adoptFile', { path, clusterId });
   } finally {
     await thread.close();

@@ -3,8 +3,10 @@
  * gets the id of the new cluster. Runs in a worker thread.
  */
 import type { Database } from 'better-sqlite3';
+import { statSync } from 'node:fs';
 import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { SCANNED_BYTES_MIN, scanFile } from './scan/file-scan.ts';
 import { assertSchema, readAppliedRecord } from './schema.ts';
 import { keepFewPages, mapBeginning, openUnchecked } from './sqlite-connection.ts';
 import type { AppliedRecord } from './applied-record.ts';
@@ -15,7 +17,19 @@ import type { FileCheck } from './store-calls.ts';
  * is damaged.
  */
 export function verifyDatabaseFile(path: string, depth: FileCheck): AppliedRecord {
-  return withFile(path, { readonly: true }, (database) => check(database, path, depth));
+  const sizeBytes = statSync(path, { throwIfNoEntry: false })?.size ?? 0;
+  const isSound = sizeBytes >= SCANNED_BYTES_MIN && scanFile(path, { comparesIndexes: depth === 'all' });
+  return withFile(path, { readonly: true }, (database) =>
+    isSound ? readAppliedRecord(database) : check(database, path, depth),
+  );
+}
+
+/**
+ * Checks only the file's header and schema.
+ * @throws ShiplogError `data-directory-invalid`.
+ */
+export function identifyDatabaseFile(path: string): void {
+  withFile(path, { readonly: true }, (database) => assertSchema(database, path));
 }
 
 /** Sets the cluster id of a verified database file to `clusterId`, and syncs the file to disk. */
@@ -29,6 +43,7 @@ export function adoptDatabaseFile(path: string, clusterId: string): AppliedRecor
   });
 }
 
+/** Has SQLite judge a file that is small, or that the scan did not accept. This reads the file in random order. */
 function check(database: Database, path: string, depth: FileCheck): AppliedRecord {
   assertSchema(database, path);
   if (depth === 'pages') {

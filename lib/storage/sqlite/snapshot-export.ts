@@ -1,19 +1,44 @@
-/** Writes a consistent copy of the whole database as one plain file. Runs in its own thread. */
+/**
+ * Writes a consistent copy of the whole database as one plain file. Runs in its own thread.
+ *
+ * `VACUUM INTO` makes a compact copy, but reads each index in key order, which in a large file is a random
+ * order. So the snapshot of a large table is a copy of its pages, from which the deleted data is then erased.
+ */
 import SqliteDatabase, { type Database } from 'better-sqlite3';
 import { createHash } from 'node:crypto';
-import { closeSync, existsSync, openSync, readSync, rmSync, statSync } from 'node:fs';
+import {
+  closeSync,
+  existsSync,
+  openSync,
+  readSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+  writeSync,
+} from 'node:fs';
 import { assert } from '../../base/errors.ts';
+import { MIB } from '../../base/limits.ts';
 import { keepFewPages, openReader } from './sqlite-connection.ts';
+import { SCANNED_BYTES_MIN, scanFile } from './scan/file-scan.ts';
+import { PAGE_BYTES } from './scan/page-file.ts';
 import { allowsRenewals, givesSpaceBack, readAppliedRecord } from './schema.ts';
 import type { ExportResult } from './store-calls.ts';
 
-const PIECE_BYTES = 1024 * 1024;
+const PIECE_BYTES = MIB;
+/** The value of `PRAGMA auto_vacuum` in incremental mode. */
+const INCREMENTAL = 2;
+/** These two bytes of a file's header are 2 in WAL mode, and 1 otherwise. */
+const JOURNAL_MODE_OFFSET = 18;
+const FILE_MODE = 0o644;
 
-/** Writes a snapshot to `path` without syncing it, and describes it. On failure the file is removed. */
-export function exportSnapshot(database: Database, path: string): ExportResult {
-  copyDatabase(database, path);
+/** Writes a snapshot to `path`, which need not be durable, and describes it. On failure the file is removed. */
+export async function exportSnapshot(database: Database, path: string): Promise<ExportResult> {
+  assert(!existsSync(path), `${path} exists already`);
   try {
-    if (allowsRenewals(database)) removeRenewedValues(path);
+    if (!suitsPageCopy(database) || !(await copyPages(database, path))) {
+      vacuumInto(database, path);
+      if (allowsRenewals(database)) removeSurplus(path);
+    }
     return { sizeBytes: statSync(path).size, ...describe(path) };
   } catch (error) {
     removeCopy(path);
@@ -21,13 +46,66 @@ export function exportSnapshot(database: Database, path: string): ExportResult {
   }
 }
 
-/** A snapshot comes without the log whose renewals need these values, and must not carry deleted data. */
-function removeRenewedValues(path: string): void {
+function suitsPageCopy(database: Database): boolean {
+  return givesSpaceBack(database) && pageCountOf(database) * PAGE_BYTES >= SCANNED_BYTES_MIN;
+}
+
+function pageCountOf(database: Database): number {
+  return database.pragma('page_count', { simple: true }) as number;
+}
+
+/**
+ * Returns false, and leaves an empty file, if the copy fails or may be damaged. A vacuum then does without the
+ * damaged part or with less space, or else reports the error.
+ */
+async function copyPages(database: Database, path: string): Promise<boolean> {
+  // The file must stay the same one, because `flushingCopy` holds it open. A failed backup removes a new file.
+  const empty = (): void => writeFileSync(path, '', { mode: FILE_MODE });
+  empty();
+  try {
+    await backUp(database, path);
+    leaveWalMode(path);
+    removeSurplus(path);
+    if (scanFile(path, { comparesIndexes: false, erasesUnused: true })) return true;
+  } catch (error) {
+    if (!(error instanceof SqliteDatabase.SqliteError)) throw error;
+  }
+  rmSync(`${path}-journal`, { force: true });
+  empty();
+  return false;
+}
+
+async function backUp(database: Database, path: string): Promise<void> {
+  keepFewPages(database);
+  // Within one read transaction, the copy shows one log position, and no write makes it start over.
+  database.exec('BEGIN');
+  try {
+    const pageCount = pageCountOf(database);
+    await database.backup(path, { progress: () => pageCount });
+  } finally {
+    if (database.inTransaction) database.exec('ROLLBACK');
+  }
+}
+
+/** The pragma for this would first create a WAL and its shared memory beside the copy. */
+function leaveWalMode(path: string): void {
+  const descriptor = openSync(path, 'r+');
+  try {
+    writeSync(descriptor, Uint8Array.of(1, 1), 0, 2, JOURNAL_MODE_OFFSET);
+  } finally {
+    closeSync(descriptor);
+  }
+}
+
+/** Removes the free pages and the renewed values. Only the log needs those values, and they may be deleted data. */
+function removeSurplus(path: string): void {
   const copy = new SqliteDatabase(path, { fileMustExist: true });
   try {
     copy.pragma('synchronous = OFF');
     copy.pragma('secure_delete = FAST');
     if (allowsRenewals(copy)) copy.exec('DELETE FROM renewed');
+    // The writer pauses auto-vacuum while it has many pages to release.
+    if (copy.pragma('auto_vacuum', { simple: true }) === INCREMENTAL) copy.pragma('auto_vacuum = FULL');
   } finally {
     copy.close();
   }
@@ -37,20 +115,24 @@ function removeRenewedValues(path: string): void {
 export function copyDatabase(database: Database, path: string): void {
   assert(!existsSync(path), `${path} exists already`);
   try {
-    // Do not sync the copy. It need not survive a crash, because the next start removes leftover copies.
-    database.pragma('synchronous = OFF');
-    keepFewPages(database);
-    // Enable auto-vacuum for the copy, so that the copy will shrink after deletes.
-    //
-    // Skip the pragma if the source database already has auto-vacuum, because the copy inherits the setting.
-    // In that case the pragma would also write to the source, and so fail on this read-only connection.
-    if (!givesSpaceBack(database)) database.pragma('auto_vacuum = FULL');
-    // VACUUM INTO reads in a single transaction, so the copy shows the table at exactly one log position.
-    database.prepare('VACUUM INTO ?').run(path);
+    vacuumInto(database, path);
   } catch (error) {
     removeCopy(path);
     throw error;
   }
+}
+
+function vacuumInto(database: Database, path: string): void {
+  // Do not sync the copy. It need not survive a crash, because the next start removes leftover copies.
+  database.pragma('synchronous = OFF');
+  keepFewPages(database);
+  // Enable auto-vacuum for the copy, so that the copy will shrink after deletes.
+  //
+  // Skip the pragma if the source database already has auto-vacuum, because the copy inherits the setting.
+  // In that case the pragma would also write to the source, and so fail on this read-only connection.
+  if (!givesSpaceBack(database)) database.pragma('auto_vacuum = FULL');
+  // VACUUM INTO reads in a single transaction, so the copy shows the table at exactly one log position.
+  database.prepare('VACUUM INTO ?').run(path);
 }
 
 export function digestFile(path: string): string {

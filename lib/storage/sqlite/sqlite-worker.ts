@@ -13,10 +13,10 @@ import type { KeyedRow } from '../../protocol/row.ts';
 import { DamageSearch } from '../../protocol/damage-search.ts';
 import type { TableDigest } from '../table/store.ts';
 import { TableDigester } from '../table/table-digest.ts';
-import { adoptDatabaseFile, verifyDatabaseFile } from './database-file.ts';
-import { readBucketSlice, readDueRows } from './expiry-reads.ts';
+import { adoptDatabaseFile, identifyDatabaseFile, verifyDatabaseFile } from './database-file.ts';
 import { readKeysOfRows, readRowIds } from './row-order.ts';
 import { readEvictionSlice } from './eviction-scan.ts';
+import { readBucketSlice, readDueRows } from './expiry-reads.ts';
 import { DEFAULT_IDEMPOTENCY_BOUNDS } from './idempotency-table.ts';
 import { countKeys, readKeyPage, readUsageSlice } from './key-pages.ts';
 import { KEYED_ROW_FIELDS, type RowTuple } from './row-columns.ts';
@@ -86,7 +86,9 @@ class SqliteWorker {
   #mayRebuildIndex = true;
 
   readonly calls: {
-    readonly [Name in StoreCallName]: (request: StoreCalls[Name]['request']) => StoreCalls[Name]['result'];
+    readonly [Name in StoreCallName]: (
+      request: StoreCalls[Name]['request'],
+    ) => StoreCalls[Name]['result'] | Promise<StoreCalls[Name]['result']>;
   } = {
     open: (request) => this.#open(request),
     apply: (request) => this.#apply(request),
@@ -113,8 +115,9 @@ class SqliteWorker {
     dueRows: (request) => readDueRows(this.#databaseOrThrow(), request),
     usageSlice: (request) => readUsageSlice(this.#databaseOrThrow(), request),
     prefetch: ({ keys }) => this.#prefetch(keys),
-    countRows: () => this.#databaseOrThrow().prepare('SELECT count(*) FROM kv').pluck().get() as number,
+    countRows: () => this.#countRows(),
     verifyFile: ({ path, check }) => verifyDatabaseFile(path, check),
+    identifyFile: ({ path }) => identifyDatabaseFile(path),
     adoptFile: ({ path, clusterId }) => adoptDatabaseFile(path, clusterId),
     rewindFile: (request) => rewindDatabaseFile(request),
   };
@@ -264,9 +267,13 @@ class SqliteWorker {
     this.#database = openReader(path);
     return {
       ...readAppliedRecord(this.#database),
-      rowCount: this.calls.countRows(undefined),
+      rowCount: this.#countRows(),
       writeLevel: formatOf(this.#database),
     };
+  }
+
+  #countRows(): number {
+    return this.#databaseOrThrow().prepare('SELECT count(*) FROM kv').pluck().get() as number;
   }
 
   #rowsByKey({ prefix, afterKey }: KeyedRowsRequest): KeyedRowsPage {
@@ -304,13 +311,17 @@ flushCompileCache();
 const worker = new SqliteWorker();
 if (!(workerData as StoreThreadData).isAwaited) lowerPriority();
 
+/** An export is asynchronous, and later messages must wait for it. */
+let handled = Promise.resolve();
 port.on('message', (message: StoreCallMessage | typeof CLOSE_MESSAGE) => {
-  if (message === CLOSE_MESSAGE) {
-    worker.close();
-    port.close();
-    return;
-  }
-  port.postMessage(replyTo(message));
+  handled = handled.then(async () => {
+    if (message === CLOSE_MESSAGE) {
+      worker.close();
+      port.close();
+    } else {
+      port.postMessage(await replyTo(message));
+    }
+  });
 });
 
 /**
@@ -329,9 +340,9 @@ function lowerPriority(): void {
   }
 }
 
-function replyTo({ id, name, request }: StoreCallMessage): StoreReplyMessage {
+async function replyTo({ id, name, request }: StoreCallMessage): Promise<StoreReplyMessage> {
   try {
-    return { id, outcome: 'done', result: worker.calls[name](request as never) };
+    return { id, outcome: 'done', result: await worker.calls[name](request as never) };
   } catch (error) {
     return {
       id,

@@ -93,6 +93,7 @@ export interface StoreCalls {
     readonly request: { readonly path: string; readonly check: FileCheck };
     readonly result: AppliedRecord;
   };
+  readonly identifyFile: { readonly request: { readonly path: string }; readonly result: void };
   readonly adoptFile: {
     readonly request: { readonly path: string; readonly clusterId: string };
     readonly result: AppliedRecord;
@@ -106,8 +107,8 @@ export interface RewindRequest extends Omit<TableRewind, 'history'> {
 }
 
 /**
- * How thoroughly a file is checked. `pages` checks every page and row. `all` also checks that the key index
- * matches the rows, and takes five times as long.
+ * How thoroughly a file is checked. `pages` checks every page and row. `all` also checks that the indexes
+ * match the rows.
  */
 export type FileCheck = 'pages' | 'all';
 

@@ -1,0 +1,147 @@
+import { mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import SqliteDatabase, { type Database } from 'better-sqlite3';
+import { expect } from 'chai';
+import { messageOf } from '../../../lib/base/errors.ts';
+import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
+import { RealDisk } from '../../../lib/env/disk/real-disk.ts';
+import { RealRandom } from '../../../lib/env/real-random.ts';
+import { RESTORE_MARK_FILE } from '../../../lib/storage/directory/data-directory.ts';
+import { restoreDirectory } from '../../../lib/storage/directory/restore.ts';
+import { SCANNED_BYTES_MIN, scanFile } from '../../../lib/storage/sqlite/scan/file-scan.ts';
+import { SqliteStore } from '../../../lib/storage/sqlite/sqlite-store.ts';
+import { encodeOperations } from '../../../lib/protocol/operation-codec.ts';
+import { put } from '../../support/log-writer.ts';
+import { verifySnapshot } from '../snapshot/snapshot-fixture.ts';
+import { DELETED, createWornTable } from './worn-table.ts';
+
+describe('the snapshot of a large table', function () {
+  this.timeout(120_000);
+  let worn: Buffer;
+  let directory: string;
+  let path: string;
+  let copy: string;
+
+  beforeEach(() => {
+    directory = mkdtempSync(join(tmpdir(), 'shiplog-export-'));
+    path = join(directory, 'table.sqlite');
+    copy = join(directory, 'copy.sqlite');
+    if (worn === undefined) {
+      createWornTable(path, { rowCount: 50_000 }).close();
+      worn = readFileSync(path);
+      expect(worn.length).to.be.above(SCANNED_BYTES_MIN);
+    }
+    writeFileSync(path, worn);
+  });
+
+  afterEach(() => rmSync(directory, { recursive: true }));
+
+  function inDatabase<Result>(file: string, run: (database: Database) => Result): Result {
+    const database = new SqliteDatabase(file);
+    try {
+      return run(database);
+    } finally {
+      database.close();
+    }
+  }
+
+  const sumsOf = (file: string): unknown =>
+    inDatabase(file, (database) =>
+      database.prepare('SELECT count(*), sum(lsn), sum(length(value)) FROM kv').get(),
+    );
+  /** A vacuum leaves no free block in any page. */
+  function isVacuumed(): boolean {
+    const file = readFileSync(copy);
+    const leaves = "SELECT pageno FROM dbstat WHERE pagetype = 'leaf' AND name = 'kv'";
+    return inDatabase(copy, (database) => database.prepare<[], number>(leaves).pluck().all()).every(
+      (number) => file.readUInt16BE((number - 1) * 4096 + 1) === 0,
+    );
+  }
+
+  async function exportCopy(): Promise<void> {
+    const store = await SqliteStore.open({ path });
+    try {
+      await (
+        await store.exportSnapshot(copy)
+      ).sha256;
+    } finally {
+      await store.close();
+    }
+  }
+
+  function expectSoundCopy(): void {
+    expect(readdirSync(directory).filter((name) => name.startsWith('copy'))).to.deep.equal(['copy.sqlite']);
+    expect(readFileSync(copy).includes(DELETED)).to.equal(false);
+    expect(readFileSync(copy)[18], 'journal mode in the header').to.equal(1);
+    expect(inDatabase(copy, (database) => database.pragma('integrity_check', { simple: true }))).to.equal(
+      'ok',
+    );
+    expect(sumsOf(copy)).to.deep.equal(sumsOf(path));
+  }
+
+  it('is a copy of its pages without deleted data', async () => {
+    await exportCopy();
+    expectSoundCopy();
+    expect(isVacuumed()).to.equal(false);
+    expect(scanFile(copy, { comparesIndexes: true })).to.equal(true);
+  });
+
+  it('leaves out the free pages of a table whose auto-vacuum is paused', async () => {
+    inDatabase(path, (database) => {
+      database.pragma('auto_vacuum = INCREMENTAL');
+      database.prepare("INSERT INTO kv VALUES ('large', ?, 1, NULL, NULL)").run(DELETED.repeat(100_000));
+      database.exec("DELETE FROM kv WHERE key = 'large'");
+    });
+    await exportCopy();
+    expectSoundCopy();
+    expect(isVacuumed()).to.equal(false);
+  });
+
+  it('is vacuumed if the table has damage that a vacuum leaves behind', async () => {
+    const damaged = Buffer.from(worn);
+    // This is the parent of a page in the pointer map.
+    damaged[4096 + 5 * 400 + 4]! ^= 1;
+    writeFileSync(path, damaged);
+    await exportCopy();
+    expectSoundCopy();
+    expect(isVacuumed()).to.equal(true);
+  });
+
+  it('shows one position while writes go on', async () => {
+    const store = await SqliteStore.open({ path });
+    try {
+      const progress = { isExported: false };
+      const exporting = store.exportSnapshot(copy).finally(() => (progress.isExported = true));
+      while (!progress.isExported) {
+        const lsn = store.applied.lsn + 1;
+        const payload = encodeOperations([put(`new ${lsn}`, 'x'.repeat(3_000))]);
+        await store.apply([{ firstLsn: lsn, lastLsn: lsn, epochNumber: 1, wallMs: 0, chain: lsn, payload }]);
+        await store.checkpoint();
+      }
+      const file = await exporting;
+      await file.sha256;
+      expect((await verifySnapshot(copy)).lsn).to.equal(file.lsn);
+      const count = "SELECT count(*) FROM kv WHERE key GLOB 'new *'";
+      expect(inDatabase(copy, (database) => database.prepare(count).pluck().get())).to.equal(
+        file.lsn - 50_000,
+      );
+    } finally {
+      await store.close();
+    }
+  });
+
+  it('is refused by a restore if a key differs from its index entry, and the directory stays usable', async () => {
+    await exportCopy();
+    const sound = readFileSync(copy, 'latin1');
+    writeFileSync(copy, sound.replace(/([0-9a-f]{32})keptkept/, '$1kepTkept'), 'latin1');
+    const restored = join(directory, 'restored');
+    const env = { environment: { disk: new RealDisk(), random: new RealRandom() }, logger: SILENT_LOGGER };
+    expect(await restoreDirectory(copy, restored, env).catch(messageOf)).to.match(
+      /copy\.sqlite is damaged: .*index/,
+    );
+    expect(readdirSync(restored)).to.not.include(RESTORE_MARK_FILE);
+    writeFileSync(copy, sound, 'latin1');
+    expect(await restoreDirectory(copy, restored, env)).to.include({ lsn: 50_000 });
+  });
+});

@@ -1,0 +1,53 @@
+/** Builds a database file with every table and index, long keys and values, and the traces of many deletes. */
+import { createHash } from 'node:crypto';
+import SqliteDatabase, { type Database } from 'better-sqlite3';
+import { PAGE_MARK, pageKeyOf } from '../../../lib/protocol/pages.ts';
+import { allowPages, indexExpiryBuckets, allowGatedFormats } from '../../../lib/storage/sqlite/schema.ts';
+import { createSqliteDatabase } from '../../../lib/storage/sqlite/sqlite-store.ts';
+import { WRITE_KINDS } from '../../../lib/protocol/write-level.ts';
+import { TEST_CLUSTER_ID } from './store-suite.ts';
+
+/** All deleted keys and values, and all renewed values, consist of this text. */
+export const DELETED = 'GONE';
+
+export interface WornTableOptions {
+  readonly rowCount: number;
+  readonly hasExpiryBuckets?: boolean;
+}
+
+/** Returns the open database. */
+export function createWornTable(path: string, { rowCount, hasExpiryBuckets }: WornTableOptions): Database {
+  createSqliteDatabase(path, { clusterId: TEST_CLUSTER_ID });
+  const database = new SqliteDatabase(path);
+  database.pragma('synchronous = OFF');
+  database.transaction(() => {
+    allowPages(database);
+    if (hasExpiryBuckets === true) {
+      allowGatedFormats(database, WRITE_KINDS.expiryBuckets.level);
+      indexExpiryBuckets(database);
+    }
+    database.prepare('UPDATE applied SET lsn = ?').run(rowCount);
+    database.prepare('INSERT INTO epochs VALUES (1, ?, 1, NULL, NULL)').run('e'.repeat(32));
+    const insert = database.prepare('INSERT INTO kv VALUES (?, ?, ?, ?, NULL)');
+    const answer = database.prepare("INSERT INTO answers VALUES (?, ?, x'00', 'done', 5)");
+    const renew = database.prepare('INSERT INTO renewed VALUES (?, ?, ?)');
+    const remove = database.prepare('DELETE FROM kv WHERE key = ?');
+    const doomed: string[] = [];
+    for (let lsn = 1; lsn <= rowCount; lsn += 1) {
+      const hash = createHash('md5').update(String(lsn)).digest();
+      const id = hash.toString('hex');
+      const isDoomed = hash[1]! % 3 === 0;
+      const filler = isDoomed ? DELETED : 'kept';
+      const name = id + filler.repeat(lsn % 13 === 0 ? 246 : 2);
+      const key = [pageKeyOf(id, id), id + PAGE_MARK][lsn % 17] ?? name;
+      const valueBytes = lsn % 29 === 0 ? 40 * hash[2]! + 3000 : hash[2]!;
+      insert.run(key, filler.repeat(valueBytes >> 2), lsn, lsn % 4 === 0 ? null : hash.readUIntBE(3, 5));
+      if (lsn % 5 === 0) answer.run(lsn, hash);
+      if (lsn % 11 === 0) renew.run(id, hash[4], DELETED.repeat(20));
+      // Later rows reuse the freed pages, so their unused parts hold old data.
+      if (isDoomed) doomed.push(key);
+      if (lsn % 200 === 0 || lsn === rowCount) for (const each of doomed.splice(0)) remove.run(each);
+    }
+  })();
+  return database;
+}
