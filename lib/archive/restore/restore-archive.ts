@@ -11,7 +11,7 @@ import type { ObjectStore } from '../object-store.ts';
 import { ambiguityOf, planRestore, type RestorePlan, spanOf } from '../restore-plan.ts';
 import { byteProgress, type ProgressListener } from './byte-progress.ts';
 import { translateMoment } from './resolve-moment.ts';
-import { applyLog, openSnapshotTable } from './restored-table.ts';
+import { writeTable } from './write-table.ts';
 import type { Environment } from '../../env/environment.ts';
 
 export interface RestoreSource {
@@ -97,24 +97,14 @@ async function restorePlan(
 ): Promise<RestoredTable> {
   const { store, catalog, signal, onProgress } = options;
   const usedEpochNumber = await highestEpochNumber(store, signal);
-  const reader = new ArchiveReader({
-    store,
-    catalog,
-    signal,
-    onRead: byteProgress(plan.sizeBytes, onProgress),
-  });
+  const newReader = (): ArchiveReader =>
+    new ArchiveReader({ store, catalog, signal, onRead: byteProgress(plan.sizeBytes, onProgress) });
   const restored = await place(async (target) => {
-    const table = await openSnapshotTable(reader, plan.snapshot, target);
-    try {
-      const lastWallMs = await applyLog(table, reader.replay(plan));
-      const counted = await table.countRows();
-      signal.throwIfAborted();
-      const restoredMs = lastWallMs ?? plan.snapshot.wallMs;
-      const time = inheritedTime(options, restoredMs);
-      return { ...table.applied, wallMs: restoredMs, rowCount: counted, time, usedEpochNumber };
-    } finally {
-      await table.close();
-    }
+    const { disk } = options.environment;
+    const { state, rowCount, lastWallMs } = await writeTable({ disk, newReader, plan, target, signal });
+    signal.throwIfAborted();
+    const wallMs = lastWallMs ?? plan.snapshot.wallMs;
+    return { ...state, wallMs, rowCount, time: inheritedTime(options, wallMs), usedEpochNumber };
   });
   onProgress?.(plan.sizeBytes, plan.sizeBytes);
   return { ...restored, wallMs: toTimeOfDay(catalog.corrections, restored.wallMs) };

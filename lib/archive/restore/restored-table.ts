@@ -8,7 +8,7 @@ import type { ArchiveReader } from '../archive-reader.ts';
 import type { Snapshot } from '../catalog.ts';
 import { GatheredBatches } from './gathered-batches.ts';
 import type { Value } from '../../protocol/value.ts';
-import { ShiplogError } from '../../base/errors.ts';
+import { orphanRenewal } from './sorted-log.ts';
 
 /** One transaction takes about this much log. Large transactions write each page less often. */
 const TRANSACTION_BYTES = 32 * MIB;
@@ -38,9 +38,7 @@ export async function applyLog(table: Store, batches: AsyncIterable<Batch>): Pro
   let gathered = new GatheredBatches();
   const earlierValueOf = (key: string, lsn: number): Value => {
     const value = previous.lastValueOf(key) ?? table.get(key)?.value;
-    if (value === undefined) {
-      throw new ShiplogError('archive-damaged', `the log renews a key at LSN ${lsn} that the snapshot lacks`);
-    }
+    if (value === undefined) throw orphanRenewal(lsn);
     return value;
   };
   let lastWallMs: number | undefined;

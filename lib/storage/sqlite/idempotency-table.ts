@@ -28,16 +28,22 @@ export function* idempotencyRecordsIn(
 ): Generator<LoggedIdempotencyRecord, void> {
   const operation = new OperationCursor(payload);
   for (let lsn = firstLsn; operation.next(); lsn += 1) {
-    if (!operation.isIdempotencyRecord) continue;
-    const { keyStart, valueStart, end } = operation;
-    const outcomeStart = valueStart + FINGERPRINT_BYTES;
-    yield {
-      lsn,
-      requestId: payload.subarray(keyStart, valueStart),
-      fingerprint: payload.subarray(valueStart, outcomeStart),
-      outcome: payload.toString('utf8', outcomeStart, end),
-    };
+    if (operation.isIdempotencyRecord) yield idempotencyRecordAt(payload, operation, lsn);
   }
+}
+
+export function idempotencyRecordAt(
+  payload: Buffer,
+  { keyStart, valueStart, end }: OperationCursor,
+  lsn: number,
+): LoggedIdempotencyRecord {
+  const outcomeStart = valueStart + FINGERPRINT_BYTES;
+  return {
+    lsn,
+    requestId: payload.subarray(keyStart, valueStart),
+    fingerprint: payload.subarray(valueStart, outcomeStart),
+    outcome: payload.toString('utf8', outcomeStart, end),
+  };
 }
 
 /** A transaction that adds `n` idempotency records removes at most `(2 * n) + REMOVED_MORE` old ones. */

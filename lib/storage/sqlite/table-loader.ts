@@ -4,6 +4,11 @@ import { messageOf } from '../../base/errors.ts';
 import type { StoredRow } from '../../protocol/row.ts';
 import { isPageKeyAt } from '../../protocol/pages.ts';
 import type { AppliedState } from '../table/store.ts';
+import {
+  DEFAULT_IDEMPOTENCY_BOUNDS,
+  IdempotencyTable,
+  type LoggedIdempotencyRecord,
+} from './idempotency-table.ts';
 import { allowBinaryValues, allowDeadlines, allowGatedFormats, allowPages, replaceEpochs } from './schema.ts';
 import { sqliteCodeOf } from './sqlite-code.ts';
 import { openUnchecked } from './sqlite-connection.ts';
@@ -18,9 +23,15 @@ export interface LoadedRow extends Omit<StoredRow, 'value'> {
   readonly isBinary: boolean;
 }
 
-interface LoadedState extends AppliedState {
+export interface LoadedState extends AppliedState {
   /** The write level of the table that the rows come from, if it is known. */
   readonly writeLevel?: number | undefined;
+}
+
+export interface LoadedRecords {
+  readonly records: readonly LoggedIdempotencyRecord[];
+  /** The time from which their age counts. */
+  readonly wallMs: number;
 }
 
 /** One SQL statement inserts this many rows, which saves most of the overhead of calling SQLite. */
@@ -30,25 +41,34 @@ const ROWS_PER_STATEMENT = 32;
  * Creates a synced database that holds `state` and the given rows. The caller syncs the directory. After a
  * failure or a crash the file is useless, and the caller must remove it.
  * @param pages the rows, fastest in the order of their keys' bytes.
+ * @returns the number of rows.
  * @throws ShiplogError `store-failed`, `disk-full`; the errors of `pages`.
  */
 export async function loadTable(
   path: string,
   state: LoadedState,
   pages: AsyncIterable<readonly LoadedRow[]>,
-): Promise<void> {
+  idempotencyRecords: AsyncIterable<LoadedRecords> | readonly LoadedRecords[] = [],
+): Promise<number> {
   createSqliteDatabase(path, state);
   const database = openUnchecked(path, { readonly: false });
   try {
     const loader = inSqlite(path, () => new TableLoader(database));
     for await (const rows of pages) inSqlite(path, () => loader.add(rows));
-    inSqlite(path, () => loader.finish(state));
+    inSqlite(path, () => loader.endRows(state));
+    const table = new IdempotencyTable(database, DEFAULT_IDEMPOTENCY_BOUNDS);
+    for await (const { records, wallMs } of idempotencyRecords) {
+      inSqlite(path, () => table.write(records, wallMs, { count: () => {} }));
+    }
+    inSqlite(path, () => database.exec('COMMIT'));
+    return loader.rowCount;
   } finally {
     database.close();
   }
 }
 
 class TableLoader {
+  rowCount = 0;
   readonly #database: Database;
   readonly #insertOne: Statement;
   readonly #insertMany: Statement;
@@ -67,6 +87,7 @@ class TableLoader {
   }
 
   add(rows: readonly LoadedRow[]): void {
+    this.rowCount += rows.length;
     let values: unknown[] = [];
     for (const { key, value, lsn, expiresAtMs, isBinary } of rows) {
       this.#hasDeadline ||= expiresAtMs !== null;
@@ -80,14 +101,13 @@ class TableLoader {
     while (values.length > 0) this.#insertOne.run(values.splice(0, ROW_COLUMNS.length));
   }
 
-  finish({ lsn, chain, history, writeLevel }: LoadedState): void {
+  endRows({ lsn, chain, history, writeLevel }: LoadedState): void {
     if (writeLevel !== undefined) allowGatedFormats(this.#database, writeLevel);
     if (this.#hasDeadline) allowDeadlines(this.#database);
     if (this.#hasBinaryValue) allowBinaryValues(this.#database);
     if (this.#hasPage) allowPages(this.#database);
     this.#database.prepare('UPDATE applied SET lsn = ?, chain = ?').run(lsn, chain);
     replaceEpochs(this.#database, history.epochs);
-    this.#database.exec('COMMIT');
   }
 }
 

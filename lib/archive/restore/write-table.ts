@@ -1,0 +1,88 @@
+/** Writes the table that a restore plan leads to. A short log is replayed, and a long one is sorted first. */
+import { dirname } from 'node:path';
+import { DiskFullError, isDiskFull, isShiplogError } from '../../base/errors.ts';
+import { MIB } from '../../base/limits.ts';
+import type { Disk } from '../../env/disk/disk.ts';
+import { loadTable } from '../../storage/sqlite/table-loader.ts';
+import type { AppliedState } from '../../storage/table/store.ts';
+import type { ArchiveReader } from '../archive-reader.ts';
+import { totalBytes } from '../object-store.ts';
+import type { RestorePlan } from '../restore-plan.ts';
+import { applyLog, openSnapshotTable } from './restored-table.ts';
+import { RunFile } from './run-file.ts';
+import { SortedLog } from './sorted-log.ts';
+
+/** A log with less than this in the archive takes only a few transactions. */
+const SORTED_LOG_BYTES_MIN = 16 * MIB;
+
+export interface TableWork {
+  readonly disk: Disk;
+  /** Each attempt reads the archive from the start. */
+  readonly newReader: () => ArchiveReader;
+  readonly plan: RestorePlan;
+  readonly target: { readonly databasePath: string; readonly clusterId: string };
+  readonly signal: AbortSignal;
+}
+
+export interface WrittenTable {
+  readonly state: AppliedState;
+  readonly rowCount: number;
+  /** The time of the last batch, or undefined if there was none. */
+  readonly lastWallMs: number | undefined;
+}
+
+/** @throws ShiplogError `archive-damaged`, `store-failed`, `disk-full`; the object store's errors. */
+export async function writeTable(work: TableWork): Promise<WrittenTable> {
+  if (totalBytes(work.plan.log) >= SORTED_LOG_BYTES_MIN) {
+    try {
+      return await writeBySorting(work);
+    } catch (error) {
+      // A replay needs no temporary files for the log. If the fault lies elsewhere, the replay reports it.
+      if (!isDiskFull(error) && !isShiplogError(error, 'store-failed')) throw error;
+      await work.disk.remove(work.target.databasePath);
+    }
+  }
+  return writeByReplay(work);
+}
+
+export async function writeByReplay({ newReader, plan, target }: TableWork): Promise<WrittenTable> {
+  const reader = newReader();
+  const table = await openSnapshotTable(reader, plan.snapshot, target);
+  try {
+    const lastWallMs = await applyLog(table, reader.replay(plan));
+    return { state: table.applied, rowCount: await table.countRows(), lastWallMs };
+  } finally {
+    await table.close();
+  }
+}
+
+export async function writeBySorting(work: TableWork, runBytes?: number): Promise<WrittenTable> {
+  const { disk, plan, signal } = work;
+  const { databasePath, clusterId } = work.target;
+  const reader = work.newReader();
+  const { lsn, chain, history, writeLevel } = plan.snapshot.manifest;
+  const path = `${databasePath}.runs`;
+  const file = await disk.open(path, { mode: 'create' });
+  try {
+    // An open file stays usable without its name. So nothing is left behind, however the process ends.
+    await disk.remove(path);
+    const runs = new RunFile(file);
+    const log = new SortedLog(runs, { clusterId, lsn, chain, history, writeLevel }, runBytes);
+    for await (const batch of reader.replay(plan)) {
+      log.add(batch);
+      if (!log.isRunFull) continue;
+      await log.endRun();
+      // Other programs may use this disk, so give up well before it is full.
+      if ((await disk.freeBytes(dirname(path))) < 2 * runs.sizeBytes) {
+        throw new DiskFullError(`there is too little room to sort the log in ${dirname(path)}`);
+      }
+    }
+    await log.endRun();
+    const rows = log.mergeWith(reader.rows(plan.snapshot), signal);
+    const rowCount = await loadTable(databasePath, log.state, rows, log.records());
+    const { writeLevel: _, ...state } = log.state;
+    return { state, rowCount, lastWallMs: log.lastWallMs };
+  } finally {
+    await file.close();
+  }
+}
