@@ -2,8 +2,13 @@ import { ShiplogError } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { boundsOf } from '../../protocol/key-range.ts';
 import type { UsageDocument, UsageRequest } from '../../protocol/usage-document.ts';
+import { type RowRange, RowUsage } from '../../storage/table/row-usage.ts';
+import type { UsageSlice } from '../../storage/table/usage-slice.ts';
 import type { EngineSource } from '../engine-source.ts';
 import { UsageTally } from './usage-tally.ts';
+
+/** A scan in row order holds all folders and collections in memory. It gives up beyond this many. */
+const HELD_ENTRIES_MAX = 20_000;
 
 /**
  * Measures what takes the space under a prefix. Each slice is a short read of its own, so listings and
@@ -37,14 +42,40 @@ export class UsageScans {
     const { prefix, delimiter } = request;
     const tally = new UsageTally(request);
     let bounds = boundsOf({ prefix });
-    for (;;) {
+    for (let isFirst = true; ; isFirst = false) {
       signal.throwIfAborted();
       // The node may replace its data with a snapshot between two slices.
       const { store, table } = this.#source.readableEngine();
       const slice = await store.usageSlice({ bounds, prefix, delimiter, nowMs: table.nowMs() });
-      tally.add(slice);
-      if (slice.next === undefined) return tally.finish();
+      const whole = isFirst && slice.next !== undefined ? await this.#scanRows(request, signal) : undefined;
+      tally.add(whole ?? slice);
+      if (whole !== undefined || slice.next === undefined) return tally.finish();
       bounds = boundsOf({ prefix, after: slice.next });
     }
+  }
+
+  /** Reads the whole prefix in row order. Returns undefined if it must be read in key order. */
+  async #scanRows({ prefix, delimiter }: UsageRequest, signal: AbortSignal): Promise<UsageSlice | undefined> {
+    const { store } = this.#source.readableEngine();
+    const bounds = boundsOf({ prefix });
+    const usage = new RowUsage();
+    for (let rows: RowRange | undefined; usage.entryCount <= HELD_ENTRIES_MAX;) {
+      signal.throwIfAborted();
+      const engine = this.#source.readableEngine();
+      // Row ids mean nothing in another store.
+      if (engine.store !== store) break;
+      const slice = await store.rowUsageSlice?.({
+        bounds,
+        prefix,
+        delimiter,
+        nowMs: engine.table.nowMs(),
+        rows,
+      });
+      if (slice === undefined) break;
+      usage.addSlice(slice);
+      if (slice.next === undefined) return usage.finish();
+      rows = slice.next;
+    }
+    return undefined;
   }
 }

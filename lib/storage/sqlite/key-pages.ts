@@ -33,7 +33,7 @@ import {
  */
 export type SentKeyPage = Omit<KeyPage, 'entries'> & { readonly entries: readonly (ListedKey | string)[] };
 
-const WITHIN_BOUNDS = 'key >= CAST(? AS TEXT) AND key < CAST(? AS TEXT)';
+export const WITHIN_BOUNDS = 'key >= CAST(? AS TEXT) AND key < CAST(? AS TEXT)';
 const EXPIRED = 'expires_at_ms <= ?';
 /** The entries of the index of expiry buckets that may have expired by `now`. */
 const IN_DUE_BUCKETS =

@@ -28,7 +28,6 @@ import {
 import type { IdempotencyRecord } from '../../protocol/idempotency-record.ts';
 import { MIB } from '../../base/limits.ts';
 import type { Batch } from '../../protocol/operation.ts';
-import { checkOperations, operationCount } from '../../protocol/operation-codec.ts';
 import type { KeyedRow, StoredRow } from '../../protocol/row.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import { bytesLacking } from '../../env/disk/free-bytes.ts';
@@ -78,6 +77,8 @@ import type {
 } from './store-calls.ts';
 import { errorOf, StoreThread } from './store-thread.ts';
 import type { EvictionSlice, EvictionSliceRequest } from '../table/eviction-slice.ts';
+import type { RowUsageRequest, RowUsageSlice } from '../table/row-usage.ts';
+import { stateAfter } from '../table/state-after.ts';
 import type { UsageSlice, UsageSliceRequest } from '../table/usage-slice.ts';
 import type { Value } from '../../protocol/value.ts';
 
@@ -604,6 +605,10 @@ export class SqliteStore implements Store {
     return this.#list((thread) => thread.call('usageSlice', request));
   }
 
+  rowUsageSlice(request: RowUsageRequest): Promise<RowUsageSlice | undefined> {
+    return this.#list((thread) => thread.call('rowUsageSlice', request));
+  }
+
   evictionSlice(request: EvictionSliceRequest): Promise<EvictionSlice> {
     return this.#list((thread) => thread.call('evictionSlice', request));
   }
@@ -762,28 +767,13 @@ function joined(
 ): { readonly request: ApplyRequest; readonly next: AppliedState } {
   const payload = memoryFor(batches.reduce((size, batch) => size + batch.payload.length, 0));
   let offset = 0;
-  let { lsn, chain, history } = applied;
+  let next = applied;
   for (const batch of batches) {
-    assert(
-      batch.firstLsn === lsn + 1,
-      `the batch holds LSNs ${batch.firstLsn} to ${batch.lastLsn}, expected ${lsn + 1} and on`,
-    );
-    // Check whether this batch begins a new epoch. The log record that begins an epoch is always the only
-    // operation of its batch, so larger batches need not be decoded.
-    const control = operationCount(batch) === 1 ? checkOperations(batch.payload, 1) : undefined;
-    if (control?.kind === 'epoch-begin') {
-      const { epoch, parentEnd } = control;
-      assert(
-        parentEnd.lsn === lsn && parentEnd.chain === chain,
-        `epoch ${epoch.number} begins after LSN ${parentEnd.lsn}, the table ends at ${lsn}`,
-      );
-      history = history.opened(epoch, parentEnd);
-    }
+    next = stateAfter(next, batch);
     payload.set(batch.payload, offset);
     offset += batch.payload.length;
-    lsn = batch.lastLsn;
-    chain = batch.chain;
   }
+  const { lsn, chain, history } = next;
   return {
     request: {
       after: { lsn: applied.lsn, chain: applied.chain },
@@ -792,7 +782,7 @@ function joined(
       wallMs: batches.at(-1)!.wallMs,
       epochs: history === applied.history ? null : history.epochs,
     },
-    next: { clusterId: applied.clusterId, lsn, chain, history },
+    next,
   };
 }
 

@@ -20,6 +20,7 @@ import { readBucketSlice, readDueRows } from './expiry-reads.ts';
 import { DEFAULT_IDEMPOTENCY_BOUNDS } from './idempotency-table.ts';
 import { countKeys, readKeyPage, readUsageSlice } from './key-pages.ts';
 import { KEYED_ROW_FIELDS, type RowTuple } from './row-columns.ts';
+import { readRowUsageSlice } from './row-usage-scan.ts';
 import { RowHints } from './row-hints.ts';
 import {
   formatOf,
@@ -83,6 +84,7 @@ class SqliteWorker {
   #database: Database | undefined;
   #writer: SqliteWriter | undefined;
   readonly #meters = new PrefixMeters();
+  #queue = Promise.resolve();
   #mayRebuildIndex = true;
 
   readonly calls: {
@@ -114,6 +116,7 @@ class SqliteWorker {
     bucketSlice: (request) => readBucketSlice(this.#databaseOrThrow(), request),
     dueRows: (request) => readDueRows(this.#databaseOrThrow(), request),
     usageSlice: (request) => readUsageSlice(this.#databaseOrThrow(), request),
+    rowUsageSlice: (request) => readRowUsageSlice(this.#databaseOrThrow(), request),
     prefetch: ({ keys }) => this.#prefetch(keys),
     countRows: () => this.#countRows(),
     verifyFile: ({ path, check }) => verifyDatabaseFile(path, check),
@@ -121,6 +124,11 @@ class SqliteWorker {
     adoptFile: ({ path, clusterId }) => adoptDatabaseFile(path, clusterId),
     rewindFile: (request) => rewindDatabaseFile(request),
   };
+
+  /** An export is asynchronous, and later messages must wait for it. */
+  enqueue(handle: () => Promise<void>): void {
+    this.#queue = this.#queue.then(handle);
+  }
 
   /** Returns the path of the file that a request works on. The default is the open database's path. */
   pathOf(request: StoreCallMessage['request']): string {
@@ -311,10 +319,8 @@ flushCompileCache();
 const worker = new SqliteWorker();
 if (!(workerData as StoreThreadData).isAwaited) lowerPriority();
 
-/** An export is asynchronous, and later messages must wait for it. */
-let handled = Promise.resolve();
 port.on('message', (message: StoreCallMessage | typeof CLOSE_MESSAGE) => {
-  handled = handled.then(async () => {
+  worker.enqueue(async () => {
     if (message === CLOSE_MESSAGE) {
       worker.close();
       port.close();

@@ -19,6 +19,7 @@ import type { AppliedRecord } from './applied-record.ts';
 import type { SentKeyPage } from './key-pages.ts';
 import type { RowTuple } from './row-columns.ts';
 import type { EvictionSlice, EvictionSliceRequest } from '../table/eviction-slice.ts';
+import type { RowUsageRequest, RowUsageSlice } from '../table/row-usage.ts';
 import type { UsageSlice, UsageSliceRequest } from '../table/usage-slice.ts';
 
 export interface StoreCalls {
@@ -78,6 +79,7 @@ export interface StoreCalls {
   readonly bucketSlice: { readonly request: BucketSliceRequest; readonly result: BucketSlice };
   readonly dueRows: { readonly request: DueRowsRequest; readonly result: readonly DueRow[] };
   readonly usageSlice: { readonly request: UsageSliceRequest; readonly result: UsageSlice };
+  readonly rowUsageSlice: { readonly request: RowUsageRequest; readonly result: RowUsageSlice | undefined };
   readonly countKeys: {
     readonly request: ListedRange;
     readonly result: { readonly lsn: number; readonly count: number };

@@ -18,6 +18,7 @@ import type { ValueSummary } from '../../protocol/value-summary.ts';
 import type { Value } from '../../protocol/value.ts';
 import type { EvictionSlice, EvictionSliceRequest } from './eviction-slice.ts';
 import type { ForeignLock } from './foreign-lock.ts';
+import type { RowUsageRequest, RowUsageSlice } from './row-usage.ts';
 import type { UsageSlice, UsageSliceRequest } from './usage-slice.ts';
 
 /** The metadata that the store updates in the same transaction as the rows. */
@@ -309,6 +310,12 @@ export interface Store {
    * @throws ShiplogError `store-failed`.
    */
   usageSlice(request: UsageSliceRequest): Promise<UsageSlice>;
+
+  /**
+   * Works like `usageSlice` in the order in which the rows are stored, if the store has such an order.
+   * @returns undefined in place of the first slice if key order is likely to be faster.
+   */
+  rowUsageSlice?(request: RowUsageRequest): Promise<RowUsageSlice | undefined>;
 
   /**
    * Judges the first rows of a range for eviction, in one short read.
