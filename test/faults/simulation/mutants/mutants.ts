@@ -833,8 +833,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'write/queued-operations.ts',
-        from: 'if (condition(currentLsn)) continue;',
-        to: `if (condition(currentLsn)) continue;
+        from: 'if (condition(currentLsn, group.unsyncedWriteOf(operation.key) !== undefined)) continue;',
+        to: `if (condition(currentLsn, group.unsyncedWriteOf(operation.key) !== undefined)) continue;
         const operations = this.commit.operations.slice(0, index).map((each) => each.operation).filter(({ kind }) => kind === 'put');
         if (operations.length > 0) return { outcome: { outcome: 'precondition-failed', index, currentLsn, endLsn: this.#dependsOnLsn(group) }, payload: encodeOperations(operations), operationCount: operations.length, operations };`,
       },
