@@ -1,6 +1,5 @@
 /** The two queries of `ExpirySchedule`. They need the index of expiry buckets. */
 import type { Database } from 'better-sqlite3';
-import type { DueKey } from '../table/store.ts';
 import { EXPIRY_BUCKET } from './schema.ts';
 
 /** A place in the index of expiry buckets. */
@@ -28,9 +27,7 @@ export interface DueRowsRequest {
   readonly untilMs: number;
 }
 
-export interface DueRow extends DueKey {
-  readonly rowId: number;
-}
+export type DueRow = readonly [rowId: number, key: string, expiresAtMs: number];
 
 const FROM_INDEX = 'FROM kv INDEXED BY kv_by_expiry_bucket WHERE expires_at_ms IS NOT NULL';
 
@@ -60,8 +57,9 @@ export function readBucketSlice(
 export function readDueRows(database: Database, { rowIds, untilMs }: DueRowsRequest): readonly DueRow[] {
   return database
     .prepare<[string, number], DueRow>(
-      'SELECT rowid AS rowId, key, expires_at_ms AS expiresAtMs FROM kv NOT INDEXED ' +
+      'SELECT rowid, key, expires_at_ms FROM kv NOT INDEXED ' +
         'WHERE rowid IN (SELECT value FROM json_each(?)) AND expires_at_ms <= ? ORDER BY expires_at_ms, key',
     )
+    .raw()
     .all(JSON.stringify(rowIds), untilMs);
 }

@@ -81,8 +81,8 @@ export class ExpirySchedule {
     while (rowIds.length < countMax && this.#heap.earliestMs <= untilMs) rowIds.push(this.#heap.pop());
     try {
       const rows = await this.#reads.dueRows({ rowIds, untilMs });
-      for (const { rowId } of rows) this.#add(untilMs + RECHECK_MS, rowId);
-      return rows.map(({ key, expiresAtMs }) => ({ key, expiresAtMs }));
+      for (const [rowId] of rows) this.#add(untilMs + RECHECK_MS, rowId);
+      return rows.map(([, key, expiresAtMs]) => ({ key, expiresAtMs }));
     } catch (error) {
       for (const rowId of rowIds) this.#add(untilMs, rowId);
       throw error;

@@ -83,10 +83,11 @@ export class Expirer extends BackgroundTask {
       const due = await table.expiredKeys(last, batchCount * KEYS_PER_BATCH);
       if (due.length === 0 || this.stopping.aborted) return;
       last = due.at(-1);
+      const searchMs = clock.monotonicMs() - begunMs;
       const deletedCount = await this.#delete(due, foundAtLsn);
-      // Pause for as long as this iteration took, so that deleting expired keys uses at most half of the
-      // time.
-      await sleep(clock, clock.monotonicMs() - begunMs, this.stopping);
+      // Leave the write queue to clients for as long as the deletes took. The next search is part of that time.
+      const deleteMs = clock.monotonicMs() - begunMs - searchMs;
+      await sleep(clock, Math.max(0, deleteMs - searchMs), this.stopping);
       // Let the next iteration delete about two keys for each write that clients made during this one. Every
       // written key may expire later, so deleting has to be faster than writing.
       const clientWrites = table.visible.lsn - begunLsn - deletedCount;
