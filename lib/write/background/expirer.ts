@@ -18,7 +18,10 @@ import { commitGuarded } from '../guarded-commit.ts';
 import { BackgroundTask, type PlannedPass } from './background-task.ts';
 
 export interface ExpirerOptions {
-  readonly table: Pick<VisibleTable, 'writeLevel' | 'visible' | 'applied' | 'expiredKeys' | 'hasChanged'>;
+  readonly table: Pick<
+    VisibleTable,
+    'writeLevel' | 'visible' | 'applied' | 'expiredKeys' | 'hasChanged' | 'nowMs'
+  >;
   readonly groupCommit: Pick<GroupCommit, 'execute'>;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -39,6 +42,9 @@ const KEYS_PER_BATCH = 512;
  * many batches, so that it blocks the event loop for only a few milliseconds.
  */
 const BATCHES_PER_ROUND_MAX = 16;
+/** Once keys are deleted this late, more batches share each search and each sync of the log. */
+const LATE_MS = 2 * INTERVAL_MS;
+const LATE_BATCHES_PER_ROUND = 4;
 
 export class Expirer extends BackgroundTask {
   readonly #options: ExpirerOptions;
@@ -91,7 +97,12 @@ export class Expirer extends BackgroundTask {
       // Let the next iteration delete about two keys for each write that clients made during this one. Every
       // written key may expire later, so deleting has to be faster than writing.
       const clientWrites = table.visible.lsn - begunLsn - deletedCount;
-      batchCount = Math.min(1 + Math.floor((2 * clientWrites) / KEYS_PER_BATCH), BATCHES_PER_ROUND_MAX);
+      const isLate = table.nowMs() - last!.expiresAtMs > LATE_MS;
+      const ownCount = isLate ? LATE_BATCHES_PER_ROUND : 1;
+      batchCount = Math.min(
+        ownCount + Math.floor((2 * clientWrites) / KEYS_PER_BATCH),
+        BATCHES_PER_ROUND_MAX,
+      );
     }
   }
 

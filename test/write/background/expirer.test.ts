@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { spy } from 'sinon';
 import { MIB } from '../../../lib/base/limits.ts';
 import { Expirer } from '../../../lib/write/background/expirer.ts';
 import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
@@ -84,6 +85,21 @@ describe('the expirer', () => {
     }
     expect((await test.clock.until(deletesAfter(0))).flat()).to.have.length(8_000);
     expect(rounds).to.be.below(8);
+    expirer.stop();
+  });
+
+  it('takes larger steps once it is late', async () => {
+    const { test, expirer, state, setFor } = await expirerUnderTest();
+    state.isWritable = false;
+    await test.clock.until(
+      Promise.all(Array.from({ length: 3_000 }, (_, index) => setFor(`k${index}`, 1_000))),
+    );
+    expirer.wake();
+    await test.clock.advance(5_000);
+    const search = spy(test.table, 'expiredKeys');
+    state.isWritable = true;
+    await test.clock.advance(1_500);
+    expect(search.args.slice(0, 2).map(([, countMax]) => countMax)).to.deep.equal([512, 2_048]);
     expirer.stop();
   });
 
