@@ -1,6 +1,7 @@
 /** The primary's side of the invariants in lib/write/staging/README.md, on a fake clock. */
 import { expect } from 'chai';
-import { LIMITS } from '../../lib/base/limits.ts';
+import sinon from 'sinon';
+import { LIMITS, MIB } from '../../lib/base/limits.ts';
 import { SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
 import type { CacheLeaseUpdate, CacheLeasePoll } from '../../lib/protocol/cache-lease-document.ts';
 import { pageKeyOf } from '../../lib/protocol/pages.ts';
@@ -10,6 +11,7 @@ import { INDEXED_OPERATIONS_MIN } from '../../lib/storage/table/indexed-frame.ts
 import { TimeOfDay } from '../../lib/storage/table/time-of-day.ts';
 import type { Commit, CommitOutcome } from '../../lib/write/commit-request.ts';
 import { CacheLeaseGranter } from '../../lib/write/cache-leases/cache-lease-granter.ts';
+import { StagedTransaction } from '../../lib/write/staging/staged-transaction.ts';
 import { StagingArea } from '../../lib/write/staging/staging-area.ts';
 import { commitBatch, commitSingle } from '../support/execute.ts';
 import { noMetrics } from '../support/no-metrics.ts';
@@ -131,6 +133,44 @@ describe('a staged transaction', () => {
     await stage(['b'], { part: 1 });
     expect(await commit({ id: 'younger' })).to.equal('precondition-failed');
     expect(await commit({ partCount: 2 })).to.equal('written');
+  });
+
+  it('reports a key as changed if a write of it was queued before the lock', async () => {
+    const readLsn = test.table.get('a')!.lsn;
+    void put('a');
+    const staged = staging.execute({ id: 'own', step: 'stage', attempt: 1, part: 0 }, [
+      { operation: { kind: 'delete', key: 'a' }, condition: (lsn) => lsn === readLsn },
+    ]);
+    expect(await test.clock.until(staged)).to.deep.equal({ changed: [0] });
+    expect([await commit(), test.table.get('a')?.value]).to.deep.equal(['precondition-failed', 'new']);
+  });
+
+  it('waits while 64 others are open', async () => {
+    for (let index = 0; index < 64; index += 1) await stage([`key${index}`], { id: `other${index}` });
+    expect(await stage(['a'])).to.deep.equal({ isBlocked: true });
+    await staging.execute({ id: 'other0', step: 'abort' }, []);
+    expect(await stage(['a'])).to.deep.equal({ changed: [] });
+  });
+
+  describe('at the memory limit of 384 MiB', () => {
+    const takeEach = (bytes: number): unknown =>
+      sinon.replaceGetter(StagedTransaction.prototype, 'bytes', () => bytes);
+
+    afterEach(() => sinon.restore());
+
+    it('is refused if it exceeds the limit alone', async () => {
+      takeEach(385 * MIB);
+      expect(await stage(['a']).catch((error: unknown) => error)).to.include({ code: 'batch-too-large' });
+    });
+
+    it('waits for the memory of an older transaction, and takes that of a younger one', async () => {
+      await stage(['a']);
+      await stage(['b'], { id: 'younger' });
+      takeEach(200 * MIB);
+      expect(await stage(['c'], { id: 'younger', part: 1 })).to.deep.equal({ isBlocked: true });
+      await stage(['d'], { part: 1 });
+      expect(await commit({ id: 'younger' })).to.equal('precondition-failed');
+    });
   });
 
   it('shows its deletes to a check that is queued right behind its commit', async () => {
