@@ -1,7 +1,7 @@
 /** Copies the pages of a large collection before a delete, because the primary soon sweeps them. */
 import { textOf } from '../client/calls/bytes.ts';
 import type { Client } from '../client/index.ts';
-import { measureRoot } from '../protocol/collection-preview.ts';
+import { measureRoot } from '../redis/protocol/collection-preview.ts';
 import { beginsLikeRoot, pageKeyOf, validIndexIn } from '../protocol/pages.ts';
 import type { StoredValue } from './stored-value.ts';
 

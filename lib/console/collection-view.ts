@@ -1,4 +1,4 @@
-import type { CollectionPage, MemberOrder } from '../protocol/collection-document.ts';
+import type { CollectionPage, MemberOrder } from '../redis/protocol/collection-document.ts';
 import type { Access } from './access.ts';
 import { digits } from './formats.ts';
 import { groupTable } from './group-table.ts';

@@ -1,9 +1,9 @@
-import { collectionCall } from '../client/calls/collection-call.ts';
-import { redisCall } from '../client/calls/redis-call.ts';
+import { collectionCall } from '../redis/client/collection-call.ts';
+import { redisCall } from '../redis/client/redis-call.ts';
 import { Client } from '../client/client.ts';
 import { Nodes } from '../client/nodes.ts';
-import type { CollectionPage, CollectionRequest } from '../protocol/collection-document.ts';
-import type { RedisRequest, RedisResponse } from '../protocol/redis-document.ts';
+import type { CollectionPage, CollectionRequest } from '../redis/protocol/collection-document.ts';
+import type { RedisRequest, RedisResponse } from '../redis/protocol/redis-document.ts';
 
 /** The URL of the node that served this module as `console/console/…`. Behind a proxy, it may have a path. */
 export const NODE_URL = new URL('../..', import.meta.url).href.slice(0, -1);

@@ -3,7 +3,7 @@ import {
   type GatewayReport,
   type GatewaysDocument,
   type HitCounts,
-} from '../protocol/gateway-document.ts';
+} from '../redis/protocol/gateway-document.ts';
 import type { Access } from './access.ts';
 import { amount, digits } from './formats.ts';
 import { byId, element, fillTable, say, visible } from './page.ts';

@@ -1,6 +1,6 @@
 /** Shows the consumer groups of a stream. */
-import type { GroupSummary, MemberText } from '../protocol/collection-document.ts';
-import { readableText } from '../protocol/member-text.ts';
+import type { GroupSummary, MemberText } from '../redis/protocol/collection-document.ts';
+import { readableText } from '../redis/protocol/member-text.ts';
 import { digits } from './formats.ts';
 import { element, visible } from './page.ts';
 

@@ -1,7 +1,7 @@
 import { readableBytes } from '../base/readable-units.ts';
 import { PreconditionFailed } from '../client/index.ts';
 import { isSequenceType, markedTypeOf } from '../protocol/collection-mark.ts';
-import { collectionPreview } from '../protocol/collection-preview.ts';
+import { collectionPreview } from '../redis/protocol/collection-preview.ts';
 import type { Access } from './access.ts';
 import { type DifferenceLine, differenceOf } from './difference.ts';
 import { localTime } from './formats.ts';

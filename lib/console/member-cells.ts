@@ -1,7 +1,7 @@
 /** Says how each type of collection looks in a table. */
-import type { MemberOrder, MemberText } from '../protocol/collection-document.ts';
+import type { MemberOrder, MemberText } from '../redis/protocol/collection-document.ts';
 import type { MarkedType } from '../protocol/collection-mark.ts';
-import { partsOf, readableText } from '../protocol/member-text.ts';
+import { partsOf, readableText } from '../redis/protocol/member-text.ts';
 import { digits, localTime } from './formats.ts';
 import type { MemberRow } from './member-change.ts';
 import { element, visible } from './page.ts';

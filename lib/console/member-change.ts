@@ -6,14 +6,14 @@ import type {
   CollectionRequest,
   Member,
   MemberText,
-} from '../protocol/collection-document.ts';
-import { partsOf } from '../protocol/member-text.ts';
+} from '../redis/protocol/collection-document.ts';
+import { partsOf } from '../redis/protocol/member-text.ts';
 import {
   type DeclineReason,
   EVALUATOR_VERSION,
   LEAF_BYTES_MAX,
   type RedisReply,
-} from '../protocol/redis-document.ts';
+} from '../redis/protocol/redis-document.ts';
 import type { ConsoleClient } from './console-client.ts';
 
 /** A member as the user has seen it, with the request that has found it. */

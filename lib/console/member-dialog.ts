@@ -1,8 +1,8 @@
 import { CodedError } from '../base/coded-error.ts';
 import { bytesIn } from '../client/calls/bytes.ts';
-import type { MemberText } from '../protocol/collection-document.ts';
+import type { MemberText } from '../redis/protocol/collection-document.ts';
 import type { MarkedType } from '../protocol/collection-mark.ts';
-import { partsOf, readableText } from '../protocol/member-text.ts';
+import { partsOf, readableText } from '../redis/protocol/member-text.ts';
 import type { Access } from './access.ts';
 import { JSON_TOKEN, isJsonDocument } from './json-text.ts';
 import { LOOKS, pairsOf } from './member-cells.ts';

@@ -7,7 +7,7 @@ export interface RedisDatabase {
 
 const DEFAULT_PREFIX = 'redis/';
 const DATABASE = /^(0|[1-9]\d{0,3})\//;
-/** A gateway stores keys here whose names a node can't take. evaluator/stored/key-layout.ts has the reason. */
+/** A gateway stores keys here whose names a node can't take. redis/evaluator/stored/key-layout.ts has the reason. */
 const HASHED_KEYS = '~shiplog-long/';
 
 export class RedisSites {

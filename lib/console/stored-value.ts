@@ -1,5 +1,5 @@
 import { markedTypeOf } from '../protocol/collection-mark.ts';
-import { measureRoot } from '../protocol/collection-preview.ts';
+import { measureRoot } from '../redis/protocol/collection-preview.ts';
 import { beginsLikeRoot } from '../protocol/pages.ts';
 import { bytesOf } from '../client/calls/bytes.ts';
 

@@ -1,5 +1,5 @@
 /** Shows what an undo would do or has done: its counts, and some of its keys. */
-import { collectionPreview } from '../protocol/collection-preview.ts';
+import { collectionPreview } from '../redis/protocol/collection-preview.ts';
 import {
   type SampledValue,
   UNDO_OUTCOMES,

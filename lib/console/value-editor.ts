@@ -3,9 +3,9 @@ import {
   WHOLE_COLLECTION_BYTES_MAX,
   asOneValue,
   readWholeCollection,
-} from '../client/calls/collection-call.ts';
+} from '../redis/client/collection-call.ts';
 import { type Entry, PreconditionFailed, isShiplogError } from '../client/index.ts';
-import { prefixOfHashedKey } from '../protocol/collection-document.ts';
+import { prefixOfHashedKey } from '../redis/protocol/collection-document.ts';
 import { isPageKey, splitPageKey } from '../protocol/pages.ts';
 import type { Access } from './access.ts';
 import { type PageCopy, copyPages } from './collection-pages.ts';

@@ -4,7 +4,7 @@ import { TableExports, type TableExportsOptions } from './export/table-exports.t
 import { FillReads, type FillReadsHost } from './fill-reads.ts';
 import { Imports } from './import/imports.ts';
 import { type PastHost, PastService } from './past-service.ts';
-import { type QueueHost, QueueService } from './queue-service.ts';
+import { type QueueHost, QueueService } from '../redis/queue-monitor/queue-service.ts';
 import { type ReadHost, ReadService } from './read-service.ts';
 import { type WatchHost, Watches } from './watch/watches.ts';
 import { type RoutingHost, WriteRouter } from './write-router.ts';

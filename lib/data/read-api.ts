@@ -1,5 +1,5 @@
 /** The reads that a client can request, and their results. */
-import type { CollectionPage, CollectionRequest } from '../protocol/collection-document.ts';
+import type { CollectionPage, CollectionRequest } from '../redis/protocol/collection-document.ts';
 import type { KeyDetail, KeyRange, PageRange } from '../protocol/key-range.ts';
 import type { Position } from '../protocol/position.ts';
 import type { RowContent } from '../protocol/row.ts';

@@ -5,7 +5,7 @@
 import { ShiplogError, isShiplogError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { type ClockCorrections, withShownDeadline } from '../protocol/clock-correction.ts';
-import type { CollectionRequest } from '../protocol/collection-document.ts';
+import type { CollectionRequest } from '../redis/protocol/collection-document.ts';
 import { POSITION_ZERO, type Position, formatPosition } from '../protocol/position.ts';
 import type { KeyedRow, RowContent, StoredRow } from '../protocol/row.ts';
 import { WRITE_KINDS } from '../protocol/write-level.ts';
@@ -79,7 +79,7 @@ export class ReadService implements Reads {
 
   /** The evaluator loads on demand, so that a node without collections spends no memory on it. */
   async readCollection(key: string, request: CollectionRequest): Promise<CollectionResult | undefined> {
-    const { readCollection } = await import('./redis/collection-read.ts');
+    const { readCollection } = await import('../redis/collections/collection-read.ts');
     const rows = {
       read: (rowKey: string) => this.read(rowKey),
       prefetch: (keys: readonly string[]) => this.#host.readableEngine().prefetchFromDisk(keys),

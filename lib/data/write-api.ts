@@ -5,17 +5,17 @@ import type { TransportResponse } from '../env/network/transport.ts';
 import type { AckLevel, ReachedAck } from '../protocol/ack-level.ts';
 import type { IdempotentRequest } from '../protocol/idempotency-record.ts';
 import type { KeyRange } from '../protocol/key-range.ts';
-import type { RegistrationDocument, WaitQueuePoll } from '../protocol/wait-queue-document.ts';
+import type { RegistrationDocument, WaitQueuePoll } from '../redis/protocol/wait-queue-document.ts';
 import type { EncodedPuts } from '../protocol/operation-codec.ts';
 import type { Position } from '../protocol/position.ts';
-import type { DeclineReason, QueueRole, RedisRequest } from '../protocol/redis-document.ts';
+import type { DeclineReason, QueueRole, RedisRequest } from '../redis/protocol/redis-document.ts';
 import type { AliasedRequest, RequestedOperation } from '../protocol/requested-operation.ts';
 import type { SyncTimes } from '../storage/wal/sync-timeline.ts';
 import type { PlainSetCommit, ResultCallbacks, SyncListener } from '../write/commit-request.ts';
-import type { StagingAnswer, StagingStep, WritingStep } from '../protocol/staging-document.ts';
+import type { StagingAnswer, StagingStep, WritingStep } from '../redis/protocol/staging-document.ts';
 import type { ReservationDocument, ReservationRequest } from '../protocol/reservation-document.ts';
 import type { PageHold } from '../write/pages/page-keeper.ts';
-import type { InvalidationWait } from '../write/cache-leases/invalidation-gate.ts';
+import type { InvalidationWait } from '../write/locks/lock-table.ts';
 
 /** Executes writes on this node, which has to be the primary. */
 export interface Writes {
@@ -153,7 +153,7 @@ export interface Batch extends WriteOptions, ResultCallbacks<BatchResult> {
   readonly role?: QueueRole | undefined;
   /** True if the batch shortens job queues without taking a job, so that they stay stalled. */
   readonly discardsJobs?: boolean | undefined;
-  /** Present if the batch belongs to a large transaction: see write/staging/README.md. */
+  /** Present if the batch belongs to a large transaction: see redis/primary/staging/README.md. */
   readonly transaction?: WritingStep | undefined;
   /** Tells whether the client has disconnected, in which case no keys stay reserved for it. */
   readonly caller?: { readonly isGone: boolean } | undefined;
@@ -166,7 +166,7 @@ export interface StagingRequest extends ResultCallbacks<StagingAnswer> {
   readonly writes: readonly BatchWrite[];
 }
 
-/** Redis transactions that a gateway lets the primary evaluate: see redis/README.md. */
+/** Redis transactions that a gateway lets the primary evaluate: see redis/gateway/README.md. */
 export interface RedisCallWrite extends RedisWrite, ResultCallbacks<RedisResult> {
   readonly kind: 'redis';
   /** A poll has no transactions. */

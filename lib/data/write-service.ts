@@ -33,7 +33,7 @@ import {
   putsPage,
 } from '../protocol/requested-operation.ts';
 import { isPageKeyAt } from '../protocol/pages.ts';
-import type { StagingAnswer } from '../protocol/staging-document.ts';
+import type { StagingAnswer } from '../redis/protocol/staging-document.ts';
 import type { Engine } from '../storage/engine.ts';
 import type { SyncTimes } from '../storage/wal/sync-timeline.ts';
 import type { AckPolicy, AckSettings, AcknowledgementWaiter, ReplicaLevel } from '../write/ack-policy.ts';
@@ -45,12 +45,12 @@ import type {
   SyncListener,
 } from '../write/commit-request.ts';
 import { type GuardedCommit, type GuardedOutcome, commitGuarded } from '../write/guarded-commit.ts';
-import type { InvalidationWait } from '../write/cache-leases/invalidation-gate.ts';
+import type { InvalidationWait } from '../write/locks/lock-table.ts';
 import type { PageHold } from '../write/pages/page-keeper.ts';
 import type { Environment } from '../env/environment.ts';
 import { KeyReservations } from '../write/reservations/key-reservations.ts';
-import type { QueueActivity } from './queues/queue-activity.ts';
-import type { RedisCalls, RedisHost } from './redis/redis-calls.ts';
+import type { QueueActivity } from '../redis/queue-monitor/queue-activity.ts';
+import type { RedisCalls, RedisHost } from '../redis/primary/commands/redis-calls.ts';
 import type { EngineSource } from './engine-source.ts';
 import { listedOf } from './keys/key-listing.ts';
 import { deleteKeys } from './keys/key-removal.ts';
@@ -437,7 +437,7 @@ export class WriteService implements Writes {
 
   /** The evaluator loads on demand, so that a node without gateways spends no memory on it. */
   async #loadRedisCalls(): Promise<RedisCalls> {
-    const { RedisCalls } = await import('./redis/redis-calls.ts');
+    const { RedisCalls } = await import('../redis/primary/commands/redis-calls.ts');
     const { clock, random, logger, metrics } = this.#host;
     return new RedisCalls({
       clock,

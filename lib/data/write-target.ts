@@ -3,9 +3,9 @@ import type { AckBoundKeeper } from '../write/ack-bound-keeper.ts';
 import type { FillRules } from '../write/fills/fill-rules.ts';
 import type { GroupCommit } from '../write/group-commit.ts';
 import type { QuotaKeeper } from '../write/background/quota-keeper.ts';
-import type { InvalidationGate } from '../write/cache-leases/invalidation-gate.ts';
+import type { InvalidationGate } from '../write/locks/lock-table.ts';
 import type { PageKeeper } from '../write/pages/page-keeper.ts';
-import type { StagingArea } from '../write/staging/staging-area.ts';
+import type { StagingArea } from '../redis/primary/staging/staging-area.ts';
 
 /** The parts of a node's open data through which a write passes. */
 export interface WriteTarget {

@@ -18,7 +18,7 @@ import { Following } from '../cluster/failover/following.ts';
 import { NodeFacts } from '../cluster/failover/node-facts.ts';
 import type { VoteBook } from '../cluster/failover/vote-book.ts';
 import { FullDiskPolicy } from '../cluster/full-disk-policy.ts';
-import { cacheLeaseTermsOf } from '../cluster/cache-lease-terms.ts';
+import { cacheLeaseTermsOf } from '../redis/primary/cache-leases/cache-lease-terms.ts';
 import type { MemberList } from '../cluster/membership/member-list.ts';
 import { NodeIdChange } from '../cluster/node-id-change.ts';
 import { ReadGate } from '../cluster/read-gate.ts';

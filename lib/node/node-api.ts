@@ -3,7 +3,7 @@
  * requests into these calls, and decides nothing itself.
  */
 import type { FailoverPauseOutcome } from '../protocol/failover-document.ts';
-import type { CacheLeaseAnswer, CacheLeasePoll } from '../protocol/cache-lease-document.ts';
+import type { CacheLeaseAnswer, CacheLeasePoll } from '../redis/protocol/cache-lease-document.ts';
 import type { Position } from '../protocol/position.ts';
 import type { PromoteEvent, PromoteOptions } from '../protocol/promotion-document.ts';
 import type { NodeStatus } from '../protocol/status-document.ts';
@@ -12,7 +12,7 @@ import type { ExecuteWrite } from '../cluster/forwarding/forwarded-write.ts';
 import type { StepReadsApi } from '../cluster/step/step-reads-api.ts';
 import type { NodeImports } from '../data/import/import-api.ts';
 import type { NodePast } from '../data/past/past-api.ts';
-import type { QueueService } from '../data/queue-service.ts';
+import type { QueueService } from '../redis/queue-monitor/queue-service.ts';
 import type { Reads, ShownFills } from '../data/read-api.ts';
 import type { NodeWatches } from '../data/watch/watch-api.ts';
 import type { WriteRouting, Writes } from '../data/write-api.ts';

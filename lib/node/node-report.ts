@@ -13,7 +13,7 @@ import type { Role } from '../cluster/role.ts';
 import type { SalvageKeeper } from '../cluster/salvage/salvage-keeper.ts';
 import type { StepReads } from '../cluster/step/step-reads.ts';
 import { KeyCensus } from '../data/keys/key-census.ts';
-import type { QueueService } from '../data/queue-service.ts';
+import type { QueueService } from '../redis/queue-monitor/queue-service.ts';
 import type { FollowerGauges, NodeGauges } from '../env/observe/metrics.ts';
 import { sleep } from '../env/time/clock.ts';
 import type { CheckSource } from '../protocol/check-document.ts';
@@ -22,7 +22,7 @@ import { EpochHistory } from '../protocol/epoch-history.ts';
 import { judgeFormats } from '../protocol/format-gate.ts';
 import type { FormatsStatus } from '../protocol/formats-document.ts';
 import { POSITION_ZERO, epochTagOf, formatPosition } from '../protocol/position.ts';
-import type { Queue } from '../protocol/queues-document.ts';
+import type { Queue } from '../redis/protocol/queues-document.ts';
 import type {
   DiskStatus,
   FollowerStatus,
@@ -39,7 +39,7 @@ import { keepsStep } from '../write/acknowledgements.ts';
 import type { GenerationSlot } from './generation-slot.ts';
 import type { Verdict } from './node-api.ts';
 import type { LiveNodeOptions, NodeOptions } from './node-options.ts';
-import { QueueReadings } from './queue-readings.ts';
+import { QueueReadings } from '../redis/queue-monitor/queue-readings.ts';
 
 const DISK_WAIT_MS = 200;
 /** The lag of a consumer group may need pages from the disk. */

@@ -27,7 +27,7 @@ import { BearerTransport } from '../env/network/bearer-transport.ts';
 import { LogOnce } from '../env/observe/log-once.ts';
 import { randomId } from '../env/random.ts';
 import { sleep } from '../env/time/clock.ts';
-import type { CacheLeaseAnswer, CacheLeasePoll } from '../protocol/cache-lease-document.ts';
+import type { CacheLeaseAnswer, CacheLeasePoll } from '../redis/protocol/cache-lease-document.ts';
 import type { NodeRole } from '../protocol/status-document.ts';
 import { DataDirectory } from '../storage/directory/data-directory.ts';
 import { DirectoryMonitor } from '../storage/directory/directory-monitor.ts';

@@ -27,12 +27,15 @@ import { MeteredPrefixes } from '../write/background/metered-prefixes.ts';
 import { PageSweeper } from '../write/background/page-sweeper.ts';
 import { QuotaKeeper } from '../write/background/quota-keeper.ts';
 import { backgroundQueue } from '../write/background/background-queue.ts';
-import { CacheLeaseGranter, type CacheLeaseTerms } from '../write/cache-leases/cache-lease-granter.ts';
-import type { InvalidationGate } from '../write/cache-leases/invalidation-gate.ts';
+import {
+  CacheLeaseGranter,
+  type CacheLeaseTerms,
+} from '../redis/primary/cache-leases/cache-lease-granter.ts';
+import type { InvalidationGate } from '../write/locks/lock-table.ts';
 import { PageKeeper } from '../write/pages/page-keeper.ts';
-import { StagingArea } from '../write/staging/staging-area.ts';
-import { BoundGuard } from '../write/queues/bound-guard.ts';
-import { DiskGuard } from '../write/queues/disk-guard.ts';
+import { StagingArea } from '../redis/primary/staging/staging-area.ts';
+import { BoundGuard } from '../redis/primary/queue-limits/bound-guard.ts';
+import { DiskGuard } from '../redis/primary/queue-limits/disk-guard.ts';
 import { missingArchiveCheck } from './archive-standby.ts';
 import { Archiving, type ArchivingOptions } from './archiving.ts';
 import type { LiveNodeOptions, NodeOptions } from './node-options.ts';

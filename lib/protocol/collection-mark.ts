@@ -1,4 +1,4 @@
-/** The mark of a collection of the Redis gateway. lib/evaluator/stored/FORMAT.md describes the value. */
+/** The mark of a collection of the Redis gateway. lib/redis/evaluator/stored/FORMAT.md describes the value. */
 import { beginsLikeRoot, validIndexIn } from './pages.ts';
 
 /** These types find a member by its name. */

@@ -1,6 +1,6 @@
 /**
  * Defines all that a node knows of pages. A large value can be split into a *root*, which is an ordinary key,
- * and immutable *pages*, which belong to that root. lib/evaluator/stored/FORMAT.md has the whole format.
+ * and immutable *pages*, which belong to that root. lib/redis/evaluator/stored/FORMAT.md has the whole format.
  *
  *     key of a page   <key of the root> \x01 ~shiplog-c7f3e19a-page- <id>
  *     index           {"~shiplog-c7f3e19a/pages":[["<id>",…],…],"height":<n>}

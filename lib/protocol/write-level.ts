@@ -41,7 +41,7 @@ export const WRITE_KINDS = {
   /** Streams with consumer groups. An older release stores them whole, but as the primary it could not serve them. */
   groups: { level: 10, what: 'consumer groups' },
   /**
-   * Transactions that a gateway sends in parts (see write/staging). An older release can store their frames, so no
+   * Transactions that a gateway sends in parts (see redis/primary/staging). An older release can store their frames, so no
    * format changes. But it would refuse their requests, as the primary or as a replica that forwards them.
    */
   staging: { level: 11, what: 'atomic large scripts' },

@@ -38,7 +38,7 @@ export interface DiskShortage {
 
 /**
  * The shares of the reserve's two parts that each kind of write must leave free. Deletes may use all of it.
- * write/queues/README.md describes the kinds, and gives the reasons for their order.
+ * redis/primary/queue-limits/README.md describes the kinds, and gives the reasons for their order.
  */
 const SHARES_LEFT = {
   bookkeeping: { base: 7 / 8, log: 1 / 2 },

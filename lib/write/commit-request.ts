@@ -4,7 +4,7 @@ import type { CountRefusal } from '../protocol/increment.ts';
 import type { DataOperation } from '../protocol/operation.ts';
 import type { ByteRange, EncodedPuts, ValueRange } from '../protocol/operation-codec.ts';
 import type { WalkedTree } from '../protocol/page-walk.ts';
-import type { QueueRole } from '../protocol/redis-document.ts';
+import type { QueueRole } from '../redis/protocol/redis-document.ts';
 import type { AliasedRequest, RequestedOperation } from '../protocol/requested-operation.ts';
 import type { Growth, PagedChange } from './pages/paged-change.ts';
 

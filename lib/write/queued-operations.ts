@@ -5,7 +5,7 @@ import { encodeOperations, encodedSize } from '../protocol/operation-codec.ts';
 import { derive, isDerived, sizePlaceholderOf } from '../protocol/requested-operation.ts';
 import type { RowContent } from '../protocol/row.ts';
 import type { OperationsCommit } from './commit-request.ts';
-import { keysOf } from './cache-leases/held-write.ts';
+import { keysOf } from './locks/held-write.ts';
 import { type Decision, type QueueEntry, type WriteGroup, unwritten } from './write-group.ts';
 
 /**

@@ -1,6 +1,6 @@
 import { type EncodedPuts, concernsPages } from '../protocol/operation-codec.ts';
 import type { Commit } from './commit-request.ts';
-import { keysOfPuts } from './cache-leases/held-write.ts';
+import { keysOfPuts } from './locks/held-write.ts';
 import type { Decision, QueueEntry, WriteGroup } from './write-group.ts';
 
 /**

@@ -21,9 +21,9 @@ import { isLargeFrame } from '../storage/wal/frame.ts';
 import type { Commit, CommitOutcome, FinalOutcome, SharingRequest, StagedDeletes } from './commit-request.ts';
 import type { PageKeeper } from './pages/page-keeper.ts';
 import { PagedChange } from './pages/paged-change.ts';
-import type { BoundGuard } from './queues/bound-guard.ts';
-import type { DiskGuard } from './queues/disk-guard.ts';
-import { mayConcernQueues } from './queues/queue-flow.ts';
+import type { BoundGuard } from '../redis/primary/queue-limits/bound-guard.ts';
+import type { DiskGuard } from '../redis/primary/queue-limits/disk-guard.ts';
+import { mayConcernQueues } from '../redis/primary/queue-limits/queue-flow.ts';
 import type { Renewer } from './renewer.ts';
 import { idempotencyRecordsOf, replayedOutcome } from './stored-outcome.ts';
 

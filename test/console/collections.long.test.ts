@@ -5,7 +5,7 @@ import { expect } from 'chai';
 import { Redis } from 'ioredis';
 import type { Browser, Locator, Page } from 'playwright-core';
 import { connect } from '../../lib/client/index.ts';
-import { KeyLayout } from '../../lib/evaluator/stored/key-layout.ts';
+import { KeyLayout } from '../../lib/redis/evaluator/stored/key-layout.ts';
 import { typeMarkOf } from '../../lib/protocol/collection-mark.ts';
 import { pageKeyOf, validIndexIn } from '../../lib/protocol/pages.ts';
 import { type LocalGateway, startLocalGateway } from '../redis/local-gateway.ts';

@@ -8,7 +8,7 @@ import {
   EVALUATOR_VERSION,
   type RedisRequest,
   type RedisResponse,
-} from '../../lib/protocol/redis-document.ts';
+} from '../../lib/redis/protocol/redis-document.ts';
 import { type Answer, type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 
 const secretOf = (word: string): string => word.padEnd(40, '0');

@@ -13,7 +13,7 @@ import {
 import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
 import { executeBatch } from '../../lib/data/write-api.ts';
 import { engineOf } from '../data/past/undo-pair.ts';
-import { executeRedis, newRequest } from '../data/redis/redis-request.ts';
+import { executeRedis, newRequest } from '../redis/primary/commands/redis-request.ts';
 import type { DiskCall, DiskFault } from '../support/memory-disk.ts';
 import { onlyDeletes } from '../support/only-deletes.ts';
 

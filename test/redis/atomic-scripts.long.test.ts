@@ -1,4 +1,4 @@
-/** The rules of lib/write/staging/README.md. A tiny batch limit makes a script of ten keys a large one. */
+/** The rules of lib/redis/primary/staging/README.md. A tiny batch limit makes a script of ten keys a large one. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';

@@ -1,6 +1,6 @@
-/** The rules of blocked commands. lib/redis/blocking/README.md lists them. */
+/** The rules of blocked commands. lib/redis/gateway/blocking/README.md lists them. */
 import { expect } from 'chai';
-import type { GatewayFigures } from '../../lib/redis/observe/gateway-stats.ts';
+import type { GatewayFigures } from '../../lib/redis/gateway/observe/gateway-stats.ts';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 import { problem } from './faulty-link.ts';
 import { GatewayRig, WRITES } from './gateway-rig.ts';

@@ -1,4 +1,4 @@
-/** Fills, as two gateways and plain HTTP show them. test/data/fills.test.ts has the primary's rules. */
+/** Fills, as two gateways and plain HTTP show them. test/write/fills/fills.test.ts has the primary's rules. */
 import { expect } from 'chai';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 import { GatewayRig } from './gateway-rig.ts';

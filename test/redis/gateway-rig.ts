@@ -1,6 +1,6 @@
 /** A gateway on a fake clock, with a link to a real node that the test controls. */
 import { createRealEnvironment } from '../../lib/env/real-environment.ts';
-import type { GatewayOptions } from '../../lib/redis/gateway.ts';
+import type { GatewayOptions } from '../../lib/redis/gateway/gateway.ts';
 import { type NodeProcess, eventually } from '../support/cluster.ts';
 import { FakeClock } from '../support/fake-clock.ts';
 import { FaultyLink } from './faulty-link.ts';

@@ -1,4 +1,4 @@
-/** The rules of consumer groups. lib/evaluator/README.md lists them. */
+/** The rules of consumer groups. lib/redis/evaluator/README.md lists them. */
 import { expect } from 'chai';
 import { createRealEnvironment } from '../../lib/env/real-environment.ts';
 import { countMembers } from '../../lib/protocol/collection-mark.ts';

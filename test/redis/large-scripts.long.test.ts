@@ -1,4 +1,4 @@
-/** Scripts and transactions of the sizes that a backlog of jobs brings. lib/redis/README.md has the rules. */
+/** Scripts and transactions of the sizes that a backlog of jobs brings. lib/redis/gateway/README.md has the rules. */
 import { hash } from 'node:crypto';
 import { expect } from 'chai';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';

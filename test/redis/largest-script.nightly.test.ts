@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { COMMAND_LIMITS } from '../../lib/evaluator/limits.ts';
+import { COMMAND_LIMITS } from '../../lib/redis/evaluator/limits.ts';
 import { TestCluster } from '../support/cluster.ts';
 import { spawnGateway } from './gateway-process.ts';
 import { Wire } from './wire.ts';

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, type Socket, createServer } from 'node:net';
 import { createRealEnvironment } from '../../lib/env/real-environment.ts';
-import { Gateway, type GatewayOptions } from '../../lib/redis/gateway.ts';
+import { Gateway, type GatewayOptions } from '../../lib/redis/gateway/gateway.ts';
 
 export interface LocalGateway extends AsyncDisposable {
   readonly gateway: Gateway;

@@ -1,9 +1,9 @@
-/** The primary's rules for Redis commands, as a gateway's clients meet them. lib/data/redis/README.md lists them. */
+/** The primary's rules for Redis commands, as a gateway's clients meet them. lib/redis/primary/commands/README.md lists them. */
 import { writeFile } from 'node:fs/promises';
 import { expect } from 'chai';
 import { restore, stub } from 'sinon';
 import { RUNTIME_TIMERS } from '../../lib/client/time/timers.ts';
-import type { GatewayOptions } from '../../lib/redis/gateway.ts';
+import type { GatewayOptions } from '../../lib/redis/gateway/gateway.ts';
 import { type NodeProcess, TestCluster, eventually, pause } from '../support/cluster.ts';
 import { type CannedAnswer, problem } from './faulty-link.ts';
 import { GatewayRig } from './gateway-rig.ts';

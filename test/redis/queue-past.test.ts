@@ -1,4 +1,4 @@
-/** Earlier states of queues (lib/write/queues/README.md), with real nodes and the command line. */
+/** Earlier states of queues (lib/redis/primary/queue-limits/README.md), with real nodes and the command line. */
 import { join } from 'node:path';
 import { expect } from 'chai';
 import { shiplog } from '../cli/shiplog-process.ts';

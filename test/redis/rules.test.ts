@@ -1,4 +1,4 @@
-/** Each test fails without the rule of lib/redis/README.md that its group names. */
+/** Each test fails without the rule of lib/redis/gateway/README.md that its group names. */
 import { expect } from 'chai';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 import { GatewayRig, READS, WRITES } from './gateway-rig.ts';

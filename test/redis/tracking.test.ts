@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
 import { MIB } from '../../lib/base/limits.ts';
-import type { GatewayOptions } from '../../lib/redis/gateway.ts';
+import type { GatewayOptions } from '../../lib/redis/gateway/gateway.ts';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 import { FaultyLink } from './faulty-link.ts';
 import { type LocalGateway, startLocalGateway } from './local-gateway.ts';

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect } from 'chai';
-import type { GatewayOptions } from '../../lib/redis/gateway.ts';
+import type { GatewayOptions } from '../../lib/redis/gateway/gateway.ts';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 import { FaultyLink, problem } from './faulty-link.ts';
 import { WRITES } from './gateway-rig.ts';

@@ -1,12 +1,12 @@
 /**
- * The rules by which the primary keeps the wait queue of blocked commands. lib/redis/blocking/README.md lists
+ * The rules by which the primary keeps the wait queue of blocked commands. lib/redis/gateway/blocking/README.md lists
  * them.
  */
 import { randomUUID } from 'node:crypto';
 import { expect } from 'chai';
 import { createRealEnvironment } from '../../lib/env/real-environment.ts';
-import type { WaitQueueAnswer, WaitQueuePoll } from '../../lib/protocol/wait-queue-document.ts';
-import { documentOf } from '../data/redis/redis-request.ts';
+import type { WaitQueueAnswer, WaitQueuePoll } from '../../lib/redis/protocol/wait-queue-document.ts';
+import { documentOf } from './primary/commands/redis-request.ts';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 import { problem } from './faulty-link.ts';
 import { GatewayRig, type RigOptions } from './gateway-rig.ts';

@@ -1,4 +1,4 @@
-/** Who waits in an outage. lib/redis/README.md lists the rules. */
+/** Who waits in an outage. lib/redis/gateway/README.md lists the rules. */
 import { expect } from 'chai';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
 import { problem } from './faulty-link.ts';

@@ -39,6 +39,7 @@ export async function bundleProgram({
     'lib/console',
     'lib/client',
     'lib/protocol',
+    'lib/redis',
     'lib/base',
     'lib/env',
     'docs',

@@ -7,7 +7,7 @@ import { basename, join } from 'node:path';
 import workerThreads, { type WorkerOptions } from 'node:worker_threads';
 import { PROGRAM_DIRECTORY } from './program.ts';
 
-const SOURCES = ['storage/sqlite/sqlite-worker.ts', 'evaluator/run/script-worker.ts'];
+const SOURCES = ['storage/sqlite/sqlite-worker.ts', 'redis/evaluator/run/script-worker.ts'];
 const BUNDLES = new Map<string | URL, string>(
   SOURCES.map((path) => [
     join(import.meta.dirname, '../../lib', path),

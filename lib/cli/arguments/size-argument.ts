@@ -1,7 +1,7 @@
 /** Parses flags that take a size, such as `4MiB`. */
 import { InvalidArgumentError } from 'commander';
 import { KIB } from '../../base/limits.ts';
-import { COMMAND_LIMITS } from '../../evaluator/limits.ts';
+import { COMMAND_LIMITS } from '../../redis/evaluator/limits.ts';
 import { size } from '../../server/config/option-types.ts';
 
 export const COLLECTION_SIZE = size(KIB, COMMAND_LIMITS.collectionBytes);

@@ -35,7 +35,7 @@ import {
   serveFlags,
   serveVariables,
 } from '../local-cluster/cluster-plan.ts';
-import { GATEWAY_DEFAULTS, GatewayServer } from '../redis/gateway-server.ts';
+import { GATEWAY_DEFAULTS, GatewayServer } from '../../redis/server/gateway-server.ts';
 import { remarksOn } from '../status/status-table.ts';
 
 export interface ClusterCommandOptions {

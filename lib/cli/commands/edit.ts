@@ -12,7 +12,7 @@ import { isBinary, valueOf } from '../../protocol/value.ts';
 import type { CommandContext } from '../command-context.ts';
 import { ACK_OPTION, URL_OPTION, parseText, withAccessOptions } from '../arguments/common-options.ts';
 import { describeWritten } from '../terminal/describe-written.ts';
-import { storedFormOf, withoutName } from '../collections/stored-form.ts';
+import { storedFormOf, withoutName } from '../../redis/collections/stored-form.ts';
 import { checkLag } from '../connection/lag-check.ts';
 import { clientOf } from '../connection/node-client.ts';
 import { readValue } from '../../client/admin/read-value.ts';

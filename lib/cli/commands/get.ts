@@ -3,22 +3,22 @@ import { counted } from '../../base/counted.ts';
 import { ShiplogError, isShiplogError } from '../../base/errors.ts';
 import { printable } from '../../env/observe/printable.ts';
 import { markedTypeOf } from '../../protocol/collection-mark.ts';
-import { prefixOfHashedKey } from '../../protocol/collection-document.ts';
-import { measureRoot } from '../../protocol/collection-preview.ts';
-import { partsOf, readableText } from '../../protocol/member-text.ts';
+import { prefixOfHashedKey } from '../../redis/protocol/collection-document.ts';
+import { measureRoot } from '../../redis/protocol/collection-preview.ts';
+import { partsOf, readableText } from '../../redis/protocol/member-text.ts';
 import { type Value, isBinary, valueDocumentOf } from '../../protocol/value.ts';
 import type { CommandContext } from '../command-context.ts';
 import { parseMin, parseText, withNodeOptions } from '../arguments/common-options.ts';
 import { FAIL_IF_BEHIND_OPTION, type LagFlags, checkLag } from '../connection/lag-check.ts';
 import { connectionOf } from '../connection/node-client.ts';
 import type { NodeConnection } from '../../client/admin/past-calls.ts';
-import { readCollection } from '../../client/admin/read-collection.ts';
+import { readCollection } from '../../redis/client/read-collection.ts';
 import { ShiplogClient } from '../../client/admin/shiplog-client.ts';
 import {
   WHOLE_COLLECTION_BYTES_MAX,
   type WholeCollection,
   asOneValue,
-} from '../../client/calls/collection-call.ts';
+} from '../../redis/client/collection-call.ts';
 import type { ReadValue } from '../../client/call-types.ts';
 import { readValue } from '../../client/admin/read-value.ts';
 import { describeValue, previewValue } from '../terminal/describe-value.ts';
@@ -133,7 +133,7 @@ async function membersOf(
       if (isShiplogError(error, 'damages-collection') || isShiplogError(error, 'not-found')) throw error;
       // An older node lacks the route, and a proxy may answer it in any way.
       // This import is lazy because it loads the evaluator.
-      const { membersFromRows } = await import('../collections/members-from-rows.ts');
+      const { membersFromRows } = await import('../../redis/collections/members-from-rows.ts');
       return membersFromRows(new ShiplogClient(node), key, found);
     });
     if (whole.hasChanged) {

@@ -4,7 +4,7 @@ import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
 import type { ImportAccount } from '../../client/admin/import-upload.ts';
 import { shownUrl } from '../../client/request/secrets.ts';
 import type { Disk } from '../../env/disk/disk.ts';
-import { COMMAND_LIMITS } from '../../evaluator/limits.ts';
+import { COMMAND_LIMITS } from '../../redis/evaluator/limits.ts';
 import { formatSize } from '../../server/config/option-types.ts';
 import type { CommandContext } from '../command-context.ts';
 import { parseLifetime, parseSyncedAck, parseText, withNodeOptions } from '../arguments/common-options.ts';
@@ -26,8 +26,8 @@ import {
 import { NAMED_FORMATS, type NamedFormat } from '../import/import-records.ts';
 import { ImportSource, type ImportUnit } from '../import/import-source.ts';
 import { createUpload, exitOf } from '../import/node-upload.ts';
-import { isRedisUrl } from '../import/redis/redis-address.ts';
-import type { RedisImportOptions } from '../import/redis/redis-import.ts';
+import { isRedisUrl } from '../../redis/import/redis-address.ts';
+import type { RedisImportOptions } from '../../redis/import/redis-import.ts';
 import { noticeSlowdown } from '../import/sort/notice-slowdown.ts';
 import { scratchDirectoryOf } from '../import/sort/scratch-file.ts';
 import { SortedLines } from '../import/sort/sorted-lines.ts';
@@ -166,7 +166,7 @@ Exit code 6: the import was interrupted, and lines after the reported one may al
       }
       refuseFlags(command, FILE_FLAGS, 'the import of a file');
       // The Redis client takes a while to load, so only this kind of import loads it.
-      const { importRedis } = await import('../import/redis/redis-import.ts');
+      const { importRedis } = await import('../../redis/import/redis-import.ts');
       return importRedis(context, source, options);
     });
 }

@@ -2,8 +2,8 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { ShiplogError } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
-import { GATEWAY_LIMITS } from '../../redis/limits.ts';
-import { COMMAND_LIMITS } from '../../evaluator/limits.ts';
+import { GATEWAY_LIMITS } from '../../redis/gateway/limits.ts';
+import { COMMAND_LIMITS } from '../../redis/evaluator/limits.ts';
 import { formatDuration, formatSize, size } from '../../server/config/option-types.ts';
 import {
   DEFAULT_URL,
@@ -14,9 +14,9 @@ import {
 } from '../arguments/common-options.ts';
 import { COLLECTION_SIZE, parseSize } from '../arguments/size-argument.ts';
 import type { CommandContext } from '../command-context.ts';
-import { GATEWAY_DEFAULTS } from '../redis/gateway-server.ts';
-import { inheritedSockets } from '../redis/listen-address.ts';
-import { type GatewayFlags, runGateway } from '../redis/run-gateway.ts';
+import { GATEWAY_DEFAULTS } from '../../redis/server/gateway-server.ts';
+import { inheritedSockets } from '../../redis/server/listen-address.ts';
+import { type GatewayFlags, runGateway } from '../../redis/server/run-gateway.ts';
 
 /** The first flag of each pair means nothing without the second. */
 const NEEDED_FLAGS = [

@@ -6,7 +6,7 @@ import { TransportError, readBody } from '../../env/network/transport.ts';
 import type { CommandContext } from '../command-context.ts';
 import { ACK_OPTION, parseLifetime, parseText, withNodeOptions } from '../arguments/common-options.ts';
 import { describeWritten } from '../terminal/describe-written.ts';
-import { storedFormOf } from '../collections/stored-form.ts';
+import { storedFormOf } from '../../redis/collections/stored-form.ts';
 import { clientOf } from '../connection/node-client.ts';
 
 export function addSetCommand(program: Command, context: CommandContext): void {

@@ -1,6 +1,6 @@
 /** `shiplog salvage show` compares a file with the cluster. */
 import type { Command } from 'commander';
-import { collectionPreview } from '../../protocol/collection-preview.ts';
+import { collectionPreview } from '../../redis/protocol/collection-preview.ts';
 import { type Value, isBinary, valueInDocument } from '../../protocol/value.ts';
 import { printable } from '../../env/observe/printable.ts';
 import type { CommandContext } from '../command-context.ts';

@@ -1,5 +1,5 @@
 import { counted } from '../../base/counted.ts';
-import { collectionPreview } from '../../protocol/collection-preview.ts';
+import { collectionPreview } from '../../redis/protocol/collection-preview.ts';
 import { type Value, isBinary } from '../../protocol/value.ts';
 
 /** This many bytes show the signature of most file formats. */

@@ -10,14 +10,14 @@ import {
   ROLE_HEADER,
   decodeRole,
   isRoleField,
-} from '../../protocol/redis-document.ts';
+} from '../../redis/protocol/redis-document.ts';
 import {
   EXPIRY_FIELDS,
   putIn,
   type RequestedOperation,
   setsBinaryValue,
 } from '../../protocol/requested-operation.ts';
-import { type StagingStep, type WritingStep, isStagingStep } from '../../protocol/staging-document.ts';
+import { type StagingStep, type WritingStep, isStagingStep } from '../../redis/protocol/staging-document.ts';
 import type { BatchResult, BatchWrite, StagingRequest, WriteCondition } from '../../data/write-api.ts';
 import {
   type DataAnswer,
@@ -42,7 +42,7 @@ import { UNCONDITIONAL } from '../request/conditions.ts';
 import { COUNTING_PARAMETERS, countIn, lifetimeIn } from '../request/counting.ts';
 import { plainSetsIn } from '../request/plain-sets.ts';
 import { checkIdempotencyKey } from '../request/idempotency-key.ts';
-import { transactionStepIn } from '../request/transaction-step.ts';
+import { transactionStepIn } from '../../redis/routes/transaction-step.ts';
 import type { CallContext, DataRequest } from './data-request.ts';
 import { ENTRIES_PER_ITEM, boundsOf, checkEach, documentIn, listOf } from './many-keys.ts';
 import { type ParsedWrite, WriteCall } from './write-call.ts';

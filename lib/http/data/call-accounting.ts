@@ -1,7 +1,7 @@
 /** Reports each data call to the traffic meter, and explains the slow ones. */
 import { type ByteRange, textOf } from '../../protocol/operation-codec.ts';
 import { parsePosition } from '../../protocol/position.ts';
-import { REDIS_ROUTE } from '../../protocol/redis-document.ts';
+import { REDIS_ROUTE } from '../../redis/protocol/redis-document.ts';
 import type { CallPhases } from '../../protocol/traffic-document.ts';
 import type { Writes } from '../../data/write-api.ts';
 import { type DataAnswer, POSITION_HEADER } from '../answer/data-answer.ts';

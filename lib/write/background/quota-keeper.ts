@@ -5,7 +5,7 @@
  * quota a little. Replicas also track the used space, so a new primary can enforce the quotas at once.
  *
  * Workers of job queues may exceed a quota by a limited amount, so that they can drain a full queue (see
- * ../queues/README.md).
+ * ../../redis/primary/queue-limits/README.md).
  */
 import { ShiplogError } from '../../base/errors.ts';
 import { MIB } from '../../base/limits.ts';
@@ -15,8 +15,13 @@ import type { Clock } from '../../env/time/clock.ts';
 import type { Quota, QuotaStatus } from '../../protocol/quota.ts';
 import type { Origin, ReachedQuota, TightQuota, WorkerWrite } from '../commit-request.ts';
 import type { Growth, PagedChange } from '../pages/paged-change.ts';
-import { BOOKKEEPING_BYTES_MAX, flowOf, isDequeue, isBookkeeping } from '../queues/queue-flow.ts';
-import { DequeuedJobs } from '../queues/dequeued-jobs.ts';
+import {
+  BOOKKEEPING_BYTES_MAX,
+  flowOf,
+  isDequeue,
+  isBookkeeping,
+} from '../../redis/primary/queue-limits/queue-flow.ts';
+import { DequeuedJobs } from '../../redis/primary/queue-limits/dequeued-jobs.ts';
 import type { MeteredPrefixes } from './metered-prefixes.ts';
 
 export interface QuotaKeeperOptions {

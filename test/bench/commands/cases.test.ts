@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { loadInterpreter } from '../../../lib/evaluator/lua/interpreter.ts';
+import { loadInterpreter } from '../../../lib/redis/evaluator/lua/interpreter.ts';
 import { CASES, fillingOf, missingCommands, transactionOf } from './cases.ts';
 import { evaluatorWith } from './subjects.ts';
 

@@ -1,6 +1,6 @@
 /** The data and the commands of `npm run bench:commands`. */
-import { DATA_COMMANDS } from '../../../lib/evaluator/commands/data-commands.ts';
-import type { Argv } from '../../../lib/evaluator/resp/argv.ts';
+import { DATA_COMMANDS } from '../../../lib/redis/evaluator/commands/data-commands.ts';
+import type { Argv } from '../../../lib/redis/evaluator/resp/argv.ts';
 
 /** Describes one call of a transaction. */
 export interface Call {

@@ -1,7 +1,7 @@
 /** `npm run bench:commands -- [COMMAND…]`: shows how the time of each command grows in a transaction, beside Valkey. */
 import { tmpdir } from 'node:os';
 import { Redis } from 'ioredis';
-import { loadInterpreter } from '../../../lib/evaluator/lua/interpreter.ts';
+import { loadInterpreter } from '../../../lib/redis/evaluator/lua/interpreter.ts';
 import { spawnValkey } from '../../redis/like-valkey/valkey-process.ts';
 import { type Row, table } from '../markdown.ts';
 import { CASES, type Case, commandNameOf, fillingOf, missingCommands, transactionOf } from './cases.ts';

@@ -1,10 +1,10 @@
 /** The two things that `npm run bench:commands` compares. Each transaction finds the keys as they were filled. */
 import type { Redis } from 'ioredis';
-import { COMMAND_LIMITS } from '../../../lib/evaluator/limits.ts';
-import { isErrorReply } from '../../../lib/evaluator/resp/reply.ts';
-import type { Argv } from '../../../lib/evaluator/resp/argv.ts';
-import { evaluate } from '../../../lib/evaluator/run/evaluate.ts';
-import type { Interpreter, Listing, Rows, StoredItem } from '../../../lib/evaluator/view/view.ts';
+import { COMMAND_LIMITS } from '../../../lib/redis/evaluator/limits.ts';
+import { isErrorReply } from '../../../lib/redis/evaluator/resp/reply.ts';
+import type { Argv } from '../../../lib/redis/evaluator/resp/argv.ts';
+import { evaluate } from '../../../lib/redis/evaluator/run/evaluate.ts';
+import type { Interpreter, Listing, Rows, StoredItem } from '../../../lib/redis/evaluator/view/view.ts';
 import type { Filling } from './cases.ts';
 
 /** Runs a transaction, and returns its time in ms. */

@@ -1,4 +1,4 @@
-/** Consumer groups need a format that older releases lack: see lib/evaluator/README.md. */
+/** Consumer groups need a format that older releases lack: see lib/redis/evaluator/README.md. */
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { expect } from 'chai';

@@ -2,7 +2,7 @@
 import { expect } from 'chai';
 import * as fc from 'fast-check';
 
-import { documentOf } from '../../data/redis/redis-request.ts';
+import { documentOf } from '../../redis/primary/commands/redis-request.ts';
 import { TestServer } from '../../http/test-server.ts';
 import { hotRequest, oddRequest } from '../../http/connection/request-arbitraries.ts';
 import { type FuzzTarget, alwaysInTheEnd } from './fuzz-target.ts';

@@ -6,13 +6,13 @@ import { expect } from 'chai';
 import * as fc from 'fast-check';
 
 import { ShiplogError } from '../../../lib/base/errors.ts';
-import { HEAVY_COMMANDS } from '../../../lib/data/redis/batch-evaluator.ts';
-import { DATA_COMMANDS } from '../../../lib/evaluator/commands/data-commands.ts';
+import { HEAVY_COMMANDS } from '../../../lib/redis/primary/commands/batch-evaluator.ts';
+import { DATA_COMMANDS } from '../../../lib/redis/evaluator/commands/data-commands.ts';
 import { Grant } from '../../../lib/http/access/grant.ts';
-import { collectionRequestOf } from '../../../lib/http/data/collection.ts';
+import { collectionRequestOf } from '../../../lib/redis/routes/collection.ts';
 import { Query } from '../../../lib/http/request/query.ts';
-import { redisRequestIn } from '../../../lib/http/request/redis-request.ts';
-import { documentOf, executeRedis } from '../../data/redis/redis-request.ts';
+import { redisRequestIn } from '../../../lib/redis/routes/redis-request.ts';
+import { documentOf, executeRedis } from '../../redis/primary/commands/redis-request.ts';
 import { MemoryCluster } from '../../support/memory-cluster.ts';
 import { type FuzzTarget, alwaysInTheEnd } from './fuzz-target.ts';
 import { type Json, spoiledJson } from './spoiled.ts';

@@ -3,12 +3,12 @@ import { expect } from 'chai';
 import * as fc from 'fast-check';
 
 import { KIB } from '../../../lib/base/limits.ts';
-import { COMMAND_LIMITS } from '../../../lib/evaluator/limits.ts';
-import { loadInterpreter } from '../../../lib/evaluator/lua/interpreter.ts';
-import { SplitAndRetry } from '../../../lib/evaluator/resp/split-and-retry.ts';
-import { type Evaluation, evaluate } from '../../../lib/evaluator/run/evaluate.ts';
-import { WIDEST_BOUNDS } from '../../../lib/evaluator/view/bounds.ts';
-import type { Rows } from '../../../lib/evaluator/view/view.ts';
+import { COMMAND_LIMITS } from '../../../lib/redis/evaluator/limits.ts';
+import { loadInterpreter } from '../../../lib/redis/evaluator/lua/interpreter.ts';
+import { SplitAndRetry } from '../../../lib/redis/evaluator/resp/split-and-retry.ts';
+import { type Evaluation, evaluate } from '../../../lib/redis/evaluator/run/evaluate.ts';
+import { WIDEST_BOUNDS } from '../../../lib/redis/evaluator/view/bounds.ts';
+import type { Rows } from '../../../lib/redis/evaluator/view/view.ts';
 import { type FuzzTarget, always } from './fuzz-target.ts';
 
 const BOUNDS = { ...WIDEST_BOUNDS, heldBytesMax: 16 * KIB };

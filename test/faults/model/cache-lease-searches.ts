@@ -1,6 +1,6 @@
 /**
  * Lists the searches of cache-leases.pml. Each mutant lacks one safeguard of
- * lib/write/cache-leases/README.md.
+ * lib/redis/primary/cache-leases/README.md.
  */
 import type { Search } from './search.ts';
 

@@ -1,5 +1,5 @@
 /*
- * Models the near cache: one gateway leases one key from the primary (lib/write/cache-leases, lib/redis/near-cache).
+ * Models the near cache: one gateway leases one key from the primary (lib/redis/primary/cache-leases, lib/redis/gateway/near-cache).
  * Unlike failover.pml, this model has a clock. Each timer holds the ticks that it has left.
  */
 mtype:safeguard = {

@@ -20,7 +20,7 @@ import { untilEverywhere, untilShown } from '../../../lib/http/data/until-shown.
 import { RequestHead } from '../../../lib/http/data/request-head.ts';
 import { parseRequestTarget } from '../../../lib/http/request/request-target.ts';
 import type { Node } from '../../../lib/node/node.ts';
-import type { StoredItem } from '../../../lib/evaluator/view/view.ts';
+import type { StoredItem } from '../../../lib/redis/evaluator/view/view.ts';
 import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
 
 /** What an answer says about a key that holds a number. A missing key counts as 0. */

@@ -1,6 +1,6 @@
 /** Draws the commands of a round, and wraps commands in scripts. */
-import { COMMANDS } from '../../../lib/redis/session/command-table.ts';
-import { type CommandFlag, NO_KEYS } from '../../../lib/evaluator/commands/command.ts';
+import { COMMANDS } from '../../../lib/redis/gateway/session/command-table.ts';
+import { type CommandFlag, NO_KEYS } from '../../../lib/redis/evaluator/commands/command.ts';
 import { COMMANDS_BY_KIND, COMMANDS_FOR_ALL_KINDS, GENERATORS } from './commands/catalog.ts';
 import { wordsOf } from './commands/parts.ts';
 import type { Key, Kind, Scene } from './scene.ts';

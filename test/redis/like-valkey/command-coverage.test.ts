@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { COMMANDS } from '../../../lib/redis/session/command-table.ts';
+import { COMMANDS } from '../../../lib/redis/gateway/session/command-table.ts';
 import { type Filter, fitsMulti, fitsScript, nameOf } from './calls.ts';
 import { EXCUSED_COMMANDS, FRAMING_COMMANDS, GENERATORS } from './commands/catalog.ts';
 import { type Step, roundOf } from './round.ts';

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { TestCluster } from '../../support/cluster.ts';
 import { requires } from '../../support/requires.ts';
 import { spawnGateway } from '../gateway-process.ts';
-import { RECORDED_SCRIPTS } from '../../evaluator/lua/recorded-scripts.ts';
+import { RECORDED_SCRIPTS } from '../evaluator/lua/recorded-scripts.ts';
 import { Wire } from '../wire.ts';
 import { spawnValkey } from './valkey-process.ts';
 import { NODE_FLAGS, describeOnBothPaths } from '../write-paths.ts';

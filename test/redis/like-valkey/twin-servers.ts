@@ -1,4 +1,4 @@
-import { isRoot } from '../../../lib/evaluator/stored/page-refs.ts';
+import { isRoot } from '../../../lib/redis/evaluator/stored/page-refs.ts';
 import { type NodeProcess, TestCluster } from '../../support/cluster.ts';
 import { FaultyLink, problem } from '../faulty-link.ts';
 import { spawnGateway } from '../gateway-process.ts';

@@ -1,4 +1,4 @@
-import { GATEWAY_LIMITS } from '../../../lib/redis/limits.ts';
+import { GATEWAY_LIMITS } from '../../../lib/redis/gateway/limits.ts';
 import { freePort } from '../../support/free-port.ts';
 import { ServerProcess } from '../../support/server-process.ts';
 

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { KIB, MIB } from '../../../lib/base/limits.ts';
-import { Deliveries } from '../../../lib/redis/messages/deliveries.ts';
-import { Subscriber } from '../../../lib/redis/messages/subscriber.ts';
+import { Deliveries } from '../../../lib/redis/gateway/messages/deliveries.ts';
+import { Subscriber } from '../../../lib/redis/gateway/messages/subscriber.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
 describe('a burst of messages for subscribers that do not read', () => {

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
-import { DATA_COMMANDS } from '../../../lib/evaluator/commands/data-commands.ts';
-import { SESSION_COMMAND_NAMES } from '../../../lib/evaluator/commands/unsupported.ts';
-import { COMMANDS } from '../../../lib/redis/session/command-table.ts';
+import { DATA_COMMANDS } from '../../../lib/redis/evaluator/commands/data-commands.ts';
+import { SESSION_COMMAND_NAMES } from '../../../lib/redis/evaluator/commands/unsupported.ts';
+import { COMMANDS } from '../../../lib/redis/gateway/session/command-table.ts';
 import { TestCluster } from '../../support/cluster.ts';
 import { type LocalGateway, startLocalGateway } from '../local-gateway.ts';
 import { caseFileNames, commandNameOf, readCases } from './case-file.ts';

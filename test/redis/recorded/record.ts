@@ -1,5 +1,5 @@
 /** `npm run record-redis-cases` writes the replies of the installed Valkey into the case files. */
-import { GATEWAY_LIMITS } from '../../../lib/redis/limits.ts';
+import { GATEWAY_LIMITS } from '../../../lib/redis/gateway/limits.ts';
 import { RedisServer } from '../../support/redis-server.ts';
 import { caseFileNames, readCases, writeCases } from './case-file.ts';
 import { play } from './play.ts';

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
-import { COMMANDS } from '../../../lib/redis/session/command-table.ts';
-import { GATEWAY_LIMITS } from '../../../lib/redis/limits.ts';
+import { COMMANDS } from '../../../lib/redis/gateway/session/command-table.ts';
+import { GATEWAY_LIMITS } from '../../../lib/redis/gateway/limits.ts';
 import { TestCluster } from '../../support/cluster.ts';
 import { RedisServer } from '../../support/redis-server.ts';
 import { requires } from '../../support/requires.ts';

@@ -3,7 +3,7 @@
  * copy has to show all that was acknowledged or read in step before that instant, and what the latest primary
  * shows.
  */
-import type { Row } from '../../../../lib/redis/near-cache/copies.ts';
+import type { Row } from '../../../../lib/redis/gateway/near-cache/copies.ts';
 import type { World } from '../world.ts';
 
 const LEASED_PREFIX = 'lent-';

@@ -1,8 +1,11 @@
 /** Reads through the product's `NearCache`. Now and then it is cut off, frozen, suspended or idle. */
 import { messageOf } from '../../../../lib/base/errors.ts';
 import type { Clock } from '../../../../lib/env/time/clock.ts';
-import type { CacheLeaseAnswer, CacheLeasePoll } from '../../../../lib/protocol/cache-lease-document.ts';
-import { NearCache } from '../../../../lib/redis/near-cache/near-cache.ts';
+import type {
+  CacheLeaseAnswer,
+  CacheLeasePoll,
+} from '../../../../lib/redis/protocol/cache-lease-document.ts';
+import { NearCache } from '../../../../lib/redis/gateway/near-cache/near-cache.ts';
 import type { SeededRandom } from '../../../support/seeded-random.ts';
 import { Connection } from '../connection.ts';
 import { type SimulatedMachine, isProgramError } from '../simulated-machine.ts';

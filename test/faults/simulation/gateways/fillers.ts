@@ -3,7 +3,7 @@
  * A read has to give that value. Only a fault may lose an entry that a fill has created, and that nobody has seen yet.
  */
 import type { EvictionBound } from '../../../../lib/protocol/eviction-bound.ts';
-import type { Reply } from '../../../../lib/evaluator/resp/reply.ts';
+import type { Reply } from '../../../../lib/redis/evaluator/resp/reply.ts';
 import type { SeededRandom } from '../../../support/seeded-random.ts';
 import type { World } from '../world.ts';
 import { CommandRunner } from './command-runner.ts';

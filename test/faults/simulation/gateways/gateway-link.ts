@@ -3,18 +3,18 @@
  * for each. Only the calls of the simulation's commands are there.
  */
 import { ShiplogError } from '../../../../lib/base/errors.ts';
-import type { BatchTerms, RouteState } from '../../../../lib/client/gateway-client.ts';
+import type { BatchTerms, RouteState } from '../../../../lib/redis/client/gateway-client.ts';
 import type { BatchWritten, ReadValue } from '../../../../lib/client/call-types.ts';
 import { type Call, askingForFill, batch, getManyBytes } from '../../../../lib/client/calls/calls.ts';
-import { type RedisTerms, redisCall } from '../../../../lib/client/calls/redis-call.ts';
+import { type RedisTerms, redisCall } from '../../../../lib/redis/client/redis-call.ts';
 import { withReservation, reservationIn } from '../../../../lib/client/calls/key-reservation.ts';
 import { PreconditionFailed, outcomeUnknown, refusalOf } from '../../../../lib/client/errors.ts';
 // The primary's first call would otherwise load this module from the disk, for which simulated time does not wait.
 // oxlint-disable-next-line import/no-unassigned-import
-import '../../../../lib/data/redis/redis-calls.ts';
+import '../../../../lib/redis/primary/commands/redis-calls.ts';
 import { SEES_FILLS_HEADER } from '../../../../lib/protocol/eviction-bound.ts';
-import type { RedisResponse } from '../../../../lib/protocol/redis-document.ts';
-import type { Operation } from '../../../../lib/redis/store/cluster.ts';
+import type { RedisResponse } from '../../../../lib/redis/protocol/redis-document.ts';
+import type { Operation } from '../../../../lib/redis/gateway/store/cluster.ts';
 import type { SeededRandom } from '../../../support/seeded-random.ts';
 import { Connection } from '../connection.ts';
 import { StampedCalls } from '../stamped-calls.ts';

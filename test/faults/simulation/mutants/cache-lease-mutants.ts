@@ -1,14 +1,14 @@
 /**
  * Takes away the rules under which a primary grants cache leases to gateways: see
- * lib/write/cache-leases/README.md.
+ * lib/redis/primary/cache-leases/README.md.
  */
 import type { SimulationPlan } from '../plan.ts';
 import type { Edit, Mutant } from './mutant.ts';
 import { WITH_ARBITER, drillPlan } from './plans.ts';
 
-const ACCOUNT = 'write/cache-leases/account.ts';
-const GRANTER = 'write/cache-leases/cache-lease-granter.ts';
-const NEAR_CACHE = 'redis/near-cache/near-cache.ts';
+const ACCOUNT = 'redis/primary/cache-leases/account.ts';
+const GRANTER = 'redis/primary/cache-leases/cache-lease-granter.ts';
+const NEAR_CACHE = 'redis/gateway/near-cache/near-cache.ts';
 
 /** Only the gateways have troubles. */
 const CALM = {
@@ -33,7 +33,7 @@ export const CACHE_LEASE_MUTANTS: readonly Mutant[] = [
   mutantOf(
     'write-before-its-invalidation',
     'a write goes ahead before the gateway has confirmed its invalidation',
-    { file: 'write/cache-leases/invalidation-gate.ts', from: 'if (open !== undefined)', to: 'if (false)' },
+    { file: 'write/locks/lock-table.ts', from: 'if (open !== undefined)', to: 'if (false)' },
     CALM,
     3,
   ),

@@ -1,0 +1,103 @@
+/**
+ * Maps the Redis keys of one database to keys of the store. Redis allows any bytes in a key, but the store
+ * accepts only short UTF-8 keys, so other keys are hashed.
+ *
+ *     kind of key    stored key                              stored value
+ *     ordinary       <prefix><key>                           <value>
+ *     any other      <prefix>~shiplog-long/<SHA-256 of key>  <key as JSON>\n<value>
+ */
+import { isUtf8 } from 'node:buffer';
+import { hash } from 'node:crypto';
+import { LIMITS } from '../../../base/limits.ts';
+import { PAGE_MARK, PAGE_SUFFIX_BYTES, pageKeyOf } from '../../../protocol/pages.ts';
+import type { Bytes } from '../resp/reply.ts';
+
+const HASHED_KEYS = '~shiplog-long/';
+const NOT_ASCII = /[\x80-\xff]/;
+
+export class KeyLayout {
+  readonly prefix: string;
+  readonly hashedPrefix: string;
+  readonly #keyBytesMax: number;
+
+  constructor(prefix: string) {
+    this.prefix = prefix;
+    this.hashedPrefix = prefix + HASHED_KEYS;
+    this.#keyBytesMax = LIMITS.keyBytesMax - Buffer.byteLength(prefix);
+  }
+
+  isOrdinary(key: Bytes): boolean {
+    if (key.length > this.#keyBytesMax || key.startsWith(HASHED_KEYS) || key.includes(PAGE_MARK)) {
+      return false;
+    }
+    return !NOT_ASCII.test(key) || isUtf8(Buffer.from(key, 'latin1'));
+  }
+
+  storedKey(key: Bytes): string {
+    if (!this.isOrdinary(key)) return this.hashedPrefix + hash('sha256', Buffer.from(key, 'latin1'));
+    return this.prefix + (NOT_ASCII.test(key) ? Buffer.from(key, 'latin1').toString() : key);
+  }
+
+  /**
+   * Returns true if a collection under this key can be split into pages. That requires two things:
+   * - The key is short enough. Each page is stored under this key plus a suffix, which must fit the length
+   *   limit for keys.
+   * - The key is not stored under its hash, as a binary key is. The value of a hashed key begins with the
+   *   original key, so nodes would not recognize it as a collection that has pages.
+   */
+  hasRoomForPages(key: Bytes): boolean {
+    return key.length + PAGE_SUFFIX_BYTES <= this.#keyBytesMax && this.isOrdinary(key);
+  }
+
+  pageKey(key: Bytes, id: string): string {
+    return pageKeyOf(this.storedKey(key), id);
+  }
+
+  storedValue(key: Bytes, value: Bytes): string | Buffer {
+    return sendable(this.isOrdinary(key) ? value : `${JSON.stringify(key)}\n${value}`);
+  }
+
+  valueIn(key: Bytes, stored: string | Uint8Array): Bytes {
+    const bytes = bytesOfValue(stored);
+    return this.isOrdinary(key) ? bytes : bytes.slice(bytes.indexOf('\n') + 1);
+  }
+
+  /**
+   * Some Redis keys, such as very long ones, are stored under their SHA-256. The stored value then begins
+   * with the original key. Returns that key, or undefined if the value does not begin with a key that matches
+   * the hash.
+   */
+  keyIn(storedKey: string, stored: Uint8Array): Bytes | undefined {
+    try {
+      const key: unknown = JSON.parse(latin1Of(stored).split('\n', 1)[0]!);
+      return typeof key === 'string' && this.storedKey(key) === storedKey ? key : undefined;
+    } catch {
+      return undefined;
+    }
+  }
+}
+
+/**
+ * Returns true if a key prefix ends like that of a Redis database: with the database's number and a slash.
+ */
+export function isDatabasePrefix(prefix: string): boolean {
+  return /\d\/$/.test(prefix);
+}
+
+/**
+ * Returns ASCII as a string and other bytes as a Buffer, so that Shiplog's client does not re-encode them as
+ * UTF-8.
+ */
+export function sendable(bytes: Bytes): string | Buffer {
+  return Buffer.byteLength(bytes) === bytes.length ? bytes : Buffer.from(bytes, 'latin1');
+}
+
+/** Converts a stored value, which is text or binary, to a string with one character per byte. */
+export function bytesOfValue(value: string | Uint8Array): Bytes {
+  if (typeof value !== 'string') return latin1Of(value);
+  return Buffer.byteLength(value) === value.length ? value : Buffer.from(value).toString('latin1');
+}
+
+export function latin1Of(bytes: Uint8Array): Bytes {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1');
+}

@@ -1,0 +1,116 @@
+/**
+ * Caches the decoded pages of sorted sets between evaluations. A page's id is the hash of its content, so
+ * entries never become stale.
+ *
+ * A large set's member names may take 64 MiB, which is too much to cache. Its scores are small enough, so
+ * they are cached separately, where names can't evict them. From the scores, a query such as ZRANGE can tell
+ * which pages contain its result, and decodes only those.
+ */
+import { LruCache } from '../../../base/lru-cache.ts';
+import type { MemberLine } from './member-lines.ts';
+import type { Index, PageRef } from './page-refs.ts';
+import { type Scored, SortedRun } from './sorted-run.ts';
+
+export interface LeafScores {
+  /** The scores of the leaf's members, in ascending order. */
+  readonly scores: Float64Array;
+  /**
+   * The page's first and last member, ordered by score and then by name. A query that needs only a few
+   * members, such as `ZRANGE key 0 9`, compares these to skip pages. Scores alone would not be enough,
+   * because many pages may start with the same score.
+   */
+  readonly lowest: Scored;
+  readonly highest: Scored;
+}
+
+export interface SortedLeaf extends LeafScores {
+  readonly run: SortedRun;
+}
+
+/**
+ * The size limits of a `ScoreCache`. Keep them small in the main thread. An expensive command is detected by
+ * its many cache misses, and then moves to a worker thread. With a large cache, it would have few misses,
+ * stay in the main thread, and stall other clients.
+ */
+export interface ScoreCacheSizes {
+  readonly indexBytes: number;
+  readonly scoreBytes: number;
+  readonly nameBytes: number;
+  /**
+   * The memory limit for caching the members of recently written sorted-set pages, in their stored format.
+   * Leave it unset in the main thread, which turns this cache off. There, a member's name may be a substring
+   * of a large chunk read from a socket, and V8 would keep the whole chunk for as long as the name is cached.
+   */
+  readonly lineBytes?: number;
+}
+
+/** The estimated memory overhead per cached leaf and per index entry, in addition to scores and names. */
+const OVERHEAD_BYTES = 400;
+const LINE_BYTES = 250;
+
+export class ScoreCache {
+  readonly #indexes: LruCache<string, Index>;
+  readonly #lines: LruCache<string, readonly MemberLine[]>;
+  readonly #scores: LruCache<string, LeafScores>;
+  readonly #runs: LruCache<string, { readonly owner: string; readonly run: SortedRun }>;
+
+  constructor({ indexBytes, scoreBytes, nameBytes, lineBytes = 0 }: ScoreCacheSizes) {
+    this.#indexes = new LruCache(() => indexBytes);
+    this.#lines = new LruCache(() => lineBytes);
+    this.#runs = new LruCache(() => nameBytes);
+    // `#scores` and `#runs` share one array of scores for each cached page of a sorted set. To free that
+    // array, a page that is evicted from `#scores` must be evicted from `#runs` too.
+    this.#scores = new LruCache(
+      () => scoreBytes,
+      (_, id) => this.#runs.delete(id),
+    );
+  }
+
+  indexOf(id: string): Index | undefined {
+    return this.#indexes.get(id);
+  }
+
+  addIndex(id: string, index: Index): void {
+    this.#indexes.set(id, index, index.refs.length * OVERHEAD_BYTES);
+  }
+
+  /** Returns the encoded members of a leaf page, if this thread has written the page recently. */
+  linesOf(id: string): readonly MemberLine[] | undefined {
+    return this.#lines.get(id);
+  }
+
+  addLines({ id, bytes }: PageRef, lines: readonly MemberLine[]): void {
+    this.#lines.set(id, lines, 2 * bytes + lines.length * LINE_BYTES);
+  }
+
+  scoresOf(id: string): LeafScores | undefined {
+    return this.#scores.get(id);
+  }
+
+  /**
+   * Returns the members of one leaf page of a sorted set, ordered by score, if that page is cached.
+   * @param owner the sorted set's key, as stored. A page that was cached for another key is not returned,
+   *   because the client may have no permission to read that key.
+   */
+  runOf(id: string, owner: string): SortedRun | undefined {
+    const entry = this.#runs.get(id);
+    return entry?.owner === owner ? entry.run : undefined;
+  }
+
+  addLeaf(id: string, owner: string, { scores, lowest, highest, run }: SortedLeaf): void {
+    const scoreBytes = scores.byteLength + lowest[0].length + highest[0].length + OVERHEAD_BYTES;
+    this.#scores.set(id, { scores, lowest, highest }, scoreBytes);
+    // Copy the key. It may be a slice of a connection's input, and would keep all that input in memory.
+    this.#runs.set(
+      id,
+      { owner: Buffer.from(owner).toString(), run },
+      run.nameBytes + owner.length + OVERHEAD_BYTES,
+    );
+  }
+}
+
+/** Builds the cached form of a sorted set's leaf page. `members` must be in rank order. */
+export function sortedLeafOf(members: readonly Scored[]): SortedLeaf {
+  const run = new SortedRun(members);
+  return { scores: run.scores, lowest: members[0]!, highest: members.at(-1)!, run };
+}

@@ -1,0 +1,670 @@
+/**
+ * The database as Redis commands see it during one evaluation: a snapshot of rows, overlaid with the
+ * uncommitted writes of the commands so far.
+ *
+ * The snapshot may be incomplete. A row that has not been fetched appears not to exist, and an unfetched
+ * value, page or key listing appears empty. The view records each such miss, so that the caller can fetch the
+ * data and evaluate again.
+ */
+import { hash } from 'node:crypto';
+import { LIMITS } from '../../../base/limits.ts';
+import {
+  type CollectionType,
+  type MarkedType,
+  type SequenceType,
+  isSequenceType,
+} from '../../../protocol/collection-mark.ts';
+import { type Caches, MemberMap, memberTreeOf } from '../stored/member-map.ts';
+import { writeMembers } from '../stored/member-writer.ts';
+import { isRoot, measure } from '../stored/page-refs.ts';
+import { asQueue } from '../stored/page-size.ts';
+import { Sequence } from '../stored/sequence.ts';
+import {
+  type Contents,
+  type Members,
+  damageMessage,
+  decodeString,
+  encodeString,
+  typeOf,
+  wrongType,
+} from '../stored/stored-value.ts';
+import type { WrittenCollection } from '../stored/tree-writer.ts';
+import type { Argv } from '../resp/argv.ts';
+import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
+import type { Message } from '../stored/channel-layout.ts';
+import { KeyLayout } from '../stored/key-layout.ts';
+import { type Bounds, WIDEST_BOUNDS } from './bounds.ts';
+import { TransactionState } from './transaction-state.ts';
+
+export type { SubscriberCounts } from './transaction-state.ts';
+
+export interface Item {
+  /** The value in its storage format, which also encodes its Redis type. */
+  readonly value: Bytes;
+  readonly deadlineMs?: number | undefined;
+}
+
+export interface StoredItem extends Item {
+  readonly position: string;
+  /** True if the row was read without its value. */
+  readonly lacksValue?: true;
+}
+
+export interface WrittenItem extends Item, Partial<Omit<WrittenCollection, 'value'>> {
+  /** True if the write changes only the key's TTL. */
+  readonly keepsValue: boolean;
+}
+
+/**
+ * What must stay unchanged between the read of a key and the commit: only whether the key exists, or its
+ * whole row.
+ */
+export type Dependency = 'existence' | 'row';
+
+export interface ListingRequest {
+  readonly pattern: Bytes;
+  /** The SCAN cursor. Without it, all matching keys are listed, as for KEYS. */
+  readonly cursor?: Bytes;
+  readonly type?: string | undefined;
+}
+
+export interface Listing {
+  readonly cursor: Bytes;
+  readonly keys: Bytes[];
+}
+
+export type ListingResult = Listing | { readonly error: Bytes };
+
+export interface Paging {
+  /**
+   * Whether collections may be split into pages. False until everything that reads the cluster's data
+   * supports pages. A collection that already has pages keeps them.
+   */
+  readonly isAllowed: boolean;
+  /**
+   * Whether a stream may get its first consumer group. This is false until all nodes run a release that
+   * supports consumer groups. A stream that already has a group may get more in either case.
+   */
+  readonly allowsGroups?: boolean;
+  readonly leafBytes: number;
+  /** The database's key prefix, which counts towards the length limit of stored keys. */
+  readonly prefix: string;
+}
+
+/**
+ * The snapshot on which commands run. In `items`, a key that does not exist maps to undefined, and a key that
+ * has not been fetched has no entry.
+ */
+export interface Rows extends Caches {
+  readonly items: ReadonlyMap<Bytes, StoredItem | undefined>;
+  /** The cluster's time at the snapshot. None of `items` has expired at this time. */
+  readonly nowMs: number;
+  /** True if `items` were fetched without their values, which then appear empty. */
+  readonly lacksValues?: boolean;
+  /**
+   * A script may access keys that have not been fetched. It keeps running, so that many such keys can be
+   * discovered and fetched together. After this many, it is stopped, and runs again once they are fetched.
+   * The default is the maximum number of keys in one read request.
+   */
+  readonly unreadMax?: number;
+  /**
+   * The time for Redis' TIME command, in microseconds. It starts at this value, and advances by 1 after each
+   * command. The default is `1000 * nowMs`.
+   */
+  readonly nowUs?: number;
+  /**
+   * The fetched results of SCAN and KEYS, by the JSON of their `ListingRequest`. A transaction commits even
+   * if such a result has changed in the meantime.
+   */
+  readonly listings?: ReadonlyMap<string, ListingResult>;
+  /**
+   * The fetched pages of large collections, by id. Pages are immutable, so the commit need not check them for
+   * conflicts.
+   */
+  readonly pages?: { get(id: string): Bytes | undefined };
+  /**
+   * Synchronously fetches these pages of a large collection into `pages`. If the fetch fails, the pages stay
+   * missing. It is undefined in a gateway's main thread, which must not block on the network.
+   */
+  readonly awaitPages?: (key: Bytes, ids: readonly string[]) => void;
+  /**
+   * DEL replies with the number of keys that existed, so it needs their rows. This optional optimization
+   * blocks the thread to fetch those rows into `items`. If it leaves a row unfetched, the script that called
+   * DEL has to run again once the row is loaded.
+   */
+  readonly awaitDeletedRows?: (keys: Argv) => void;
+  /**
+   * True in the thread that serves client connections. A command that needs many pages would stall other
+   * clients, so it must be retried in a worker thread.
+   */
+  readonly isMainThread?: boolean;
+  /**
+   * The settings for splitting collections into pages. They are required if a command writes a collection.
+   */
+  readonly paging?: Paging;
+}
+
+/**
+ * A decoded, mutable form of a string value, so that consecutive commands can change it without re-encoding
+ * it each time.
+ */
+export interface Draft {
+  /** The approximate length of the encoded string. */
+  readonly length: number;
+  encode(): Bytes;
+}
+
+export interface ScriptCall {
+  readonly source: Bytes;
+  readonly keys: Argv;
+  readonly args: Argv;
+  readonly isReadOnly?: boolean;
+  /**
+   * A 31-bit seed for `math.random`. Retries use the same seed, so that the script accesses the same keys
+   * again.
+   */
+  readonly seed: number;
+}
+
+export type Interpreter = (view: View, call: ScriptCall) => Reply;
+
+export const SEED_COUNT = 2 ** 31;
+/**
+ * The increment between consecutive random seeds of a transaction. It is large and odd, so that seeds are far
+ * apart and don't repeat.
+ */
+const SEED_STEP = 0x4f1bbcdd;
+
+/** The most pages that one evaluation may read in the main thread. This many leaf pages hold up to 1 MiB. */
+const SMALL_READ_PAGES_MAX = 64;
+/** The estimated memory overhead per key or message, in addition to its bytes. */
+const ENTRY_BYTES = 200;
+/**
+ * Commands such as PFADD keep a value in decoded form (a `Draft`), so that the next command need not decode
+ * it again. At most this many values stay decoded. They need their own limit, because the memory estimate
+ * `heldBytes` ignores their decoded size, which is 16 KiB even for a small HyperLogLog.
+ */
+const DRAFTS_MAX = 256;
+
+export function mayHavePages(key: Bytes, paging: Paging | undefined): boolean {
+  return paging?.isAllowed === true && new KeyLayout(paging.prefix).hasRoomForPages(key);
+}
+
+export class View {
+  /** The read set: the keys on which the replies or the writes depend. */
+  readonly reads = new Map<Bytes, Dependency>();
+  /** The uncommitted writes. A deleted key maps to undefined. */
+  readonly writes = new Map<Bytes, WrittenItem | undefined>();
+  readonly missingListings = new Map<string, ListingRequest>();
+  /** The ids of the pages that commands needed but that had not been fetched, by collection key. */
+  readonly missingPages = new Map<Bytes, Set<string>>();
+  /**
+   * What the commands tried to read, but had not been fetched from the store. Each entry is either a key, or
+   * a string that identifies a SCAN or KEYS request.
+   */
+  readonly unread = new Set<string>();
+  /** The keys that a command has deleted, or would have deleted if they existed. */
+  readonly removals = new Set<Bytes>();
+  /** Warnings for the gateway to log, for example that a script called an unsupported command. */
+  readonly warnings = new Set<Bytes>();
+  readonly messages: Message[] = [];
+  /**
+   * The keys that have changed since blocked commands (such as BRPOP) were last retried. A command that waits
+   * for one of them may now succeed. Undefined if the evaluation includes no blocked commands.
+   */
+  changedKeys: Set<Bytes> | undefined;
+  /** The state of the running transaction. `evaluate` replaces it for each transaction. */
+  transaction = new TransactionState();
+  /** The estimated memory used by the accessed keys, written values, added members and published messages. */
+  heldBytes = 0;
+  readonly bounds: Bounds;
+  readonly nowMs: number;
+  /** The time that TIME returns. It is constant within a script, and advances after each client command. */
+  nowUs: number;
+  /** True if a command has read a stored value, and not only a key's existence or TTL. */
+  needsValues = false;
+  /** True if TIME has been called. */
+  usesTime = false;
+  /**
+   * True if the commands need so much of a large collection that they would stall the main thread, as HGETALL
+   * of a huge hash would. The caller must then run them again in a worker thread.
+   */
+  hasWholeRead = false;
+  pageMissCount = 0;
+  /** The decoded collections. Each is decoded only once, however many commands use it. */
+  readonly #collections = new Map<Bytes, MemberMap | Sequence>();
+  /** The keys of changed collections that have not been encoded into `writes` yet. */
+  readonly #unencoded = new Set<Bytes>();
+  /**
+   * Mutable copies of string values, by key, so that a series of APPENDs or SETBITs decodes a value only
+   * once. If there are more than `DRAFTS_MAX` copies, the oldest is dropped after its changes are saved in
+   * `writes`.
+   */
+  readonly #drafts = new Map<Bytes, Draft>();
+  /**
+   * The keys of strings that commands such as APPEND or SETBIT have changed. Their new values exist only in
+   * `#drafts`, and still have to be encoded and stored in `writes`.
+   */
+  readonly #unencodedDrafts = new Set<Bytes>();
+  /**
+   * Each collection's member count when a command last accessed it. `saveMembers` compares it with the new
+   * count to find how many members were added or removed.
+   */
+  readonly #sizesBefore = new Map<Bytes, number>();
+  /** How many bytes each written value contributes to the memory estimate `heldBytes`. */
+  readonly #contentBytes = new Map<Bytes, number>();
+  /**
+   * The ids of the collection pages that the commands have asked for. In a gateway's main thread, commands
+   * may read only `SMALL_READ_PAGES_MAX` different pages, so that a large read does not stall other clients.
+   */
+  readonly #pageIds = new Set<string>();
+  readonly #rows: Rows;
+  readonly #interpreter: Interpreter | undefined;
+
+  constructor(rows: Rows, interpreter: Interpreter | undefined, bounds = WIDEST_BOUNDS) {
+    this.#rows = rows;
+    this.bounds = bounds;
+    this.nowMs = rows.nowMs;
+    this.nowUs = rows.nowUs ?? 1_000 * rows.nowMs;
+    this.#interpreter = interpreter;
+  }
+
+  /**
+   * True once a command has needed a row, value, key listing or page that had not been fetched. The replies
+   * and writes must then be discarded.
+   */
+  get hasMissingData(): boolean {
+    return this.unread.size > 0 || this.pageMissCount > 0;
+  }
+
+  /**
+   * True once a script has asked for at least `unreadMax` keys that have not been loaded yet. The caller
+   * should then abort the script, load those keys together, and run the script again.
+   */
+  get hasFoundEnough(): boolean {
+    return this.unread.size >= (this.#rows.unreadMax ?? LIMITS.readKeysMax);
+  }
+
+  get allowsGroups(): boolean {
+    return this.#rows.paging?.allowsGroups === true;
+  }
+
+  /** The number of keys that have a new value. */
+  get valueCount(): number {
+    return this.#contentBytes.size;
+  }
+
+  /** Returns the reply of TIME. */
+  time(): Reply {
+    this.usesTime = true;
+    return [Math.floor(this.nowUs / 1_000_000), this.nowUs % 1_000_000].map(String);
+  }
+
+  typeOf(key: Bytes): MarkedType | 'string' | 'none' {
+    const opened = this.#collections.get(key);
+    if (opened !== undefined) return opened.type;
+    const item = this.#get(key);
+    return item === undefined ? 'none' : typeOf(item.value);
+  }
+
+  /**
+   * Returns the stored size of a value, including its pages. Uncommitted changes to a collection are not
+   * counted.
+   */
+  storedBytesOf(key: Bytes): number | undefined {
+    const item = this.#get(key);
+    if (item === undefined) return undefined;
+    const stored = this.#unencoded.has(key) ? (this.#rows.items.get(key)?.value ?? '') : item.value;
+    try {
+      return measure(stored).bytes;
+    } catch (error) {
+      throw error instanceof SyntaxError ? new ReplyError(damageMessage(key, typeOf(stored))) : error;
+    }
+  }
+
+  /**
+   * Returns a string's value, or undefined if the key does not exist.
+   * @throws ReplyError if the key has another type.
+   */
+  getString(key: Bytes): Bytes | undefined {
+    if (this.#collections.has(key)) throw wrongType();
+    const item = this.#get(key);
+    return item && decodeString(item.value);
+  }
+
+  /**
+   * Returns the key's string value as a mutable object, so that a series of commands such as APPEND or PFADD
+   * decodes the value only once. After changing the object, call `saveDraft`.
+   * @param kind the object's class, such as `StringDraft` or `HyperLogLogDraft`.
+   */
+  draft<Kind extends Draft>(key: Bytes, kind: new (value: Bytes | undefined) => Kind): Kind {
+    const known = this.#drafts.get(key);
+    if (known instanceof kind) return known;
+    const draft = new kind(this.getString(key));
+    this.#keepDraft(key, draft);
+    return draft;
+  }
+
+  /**
+   * Makes `draft` the key's new value, and keeps the key's TTL. Commands such as SETBIT and PFADD get an
+   * editable form of the value from `draft()`, change it, and then call this method.
+   */
+  saveDraft(key: Bytes, draft: Draft): void {
+    this.replaceString(key, '');
+    this.#keepDraft(key, draft);
+    this.#unencodedDrafts.add(key);
+    this.#noteContent(key, draft.length);
+  }
+
+  /**
+   * Returns the members of a hash, set or sorted set, which are empty if the key does not exist. After
+   * changing them, call `saveMembers`.
+   * @throws ReplyError if the key has another type, or its value is corrupt.
+   */
+  members<Type extends CollectionType>(key: Bytes, type: Type): MemberMap<Type> {
+    const found = this.typeOf(key);
+    if (found === 'none') return this.#open(key, type, new Map());
+    if (found !== type) throw wrongType();
+    if (!this.#collections.has(key)) this.#collections.set(key, this.#open(key, type, this.#get(key)!.value));
+    return this.#handOut(key) as MemberMap<Type>;
+  }
+
+  /**
+   * Returns a list or stream, which is empty if the key does not exist. After changing it, call
+   * `saveMembers`.
+   */
+  sequence(key: Bytes, type: SequenceType): Sequence {
+    const found = this.typeOf(key);
+    if (found === 'none') return this.#openSequence(key, type, undefined);
+    if (found !== type) throw wrongType();
+    if (!this.#collections.has(key)) {
+      this.#collections.set(key, this.#openSequence(key, type, this.#get(key)!.value));
+    }
+    return this.#handOut(key) as Sequence;
+  }
+
+  /**
+   * Writes back a changed collection. The key keeps its TTL. An empty collection is deleted, unless it is a
+   * stream.
+   */
+  saveMembers(key: Bytes, members: MemberMap | Sequence): void {
+    const { type, size } = members;
+    const gain = size - (members === this.#collections.get(key) ? this.#sizesBefore.get(key)! : 0);
+    this.#sizesBefore.set(key, size);
+    this.transaction.hasTaken ||= gain < 0;
+    if (type === 'list' || type === 'zset') {
+      this.transaction.flows.note(key, type, gain);
+    }
+    this.#setCollection(key, members, this.deadlineMsOf(key));
+  }
+
+  /** Overwrites the key with a new collection, and clears its TTL. */
+  replaceMembers<Type extends CollectionType>(key: Bytes, type: Type, members: Members<Type>): void {
+    this.#setCollection(key, this.#newMembers(key, type, members), undefined);
+  }
+
+  /** Copies the value and the expiry time of the key `from`, which must exist, to the key `to`. */
+  copy(from: Bytes, to: Bytes): void {
+    const item = this.#get(from)!;
+    if (!this.#unencoded.has(from) && !isRoot(item.value)) return this.set(to, item);
+    // A large collection's value only references the pages that hold its members. Two keys can't share pages,
+    // so copying the value is not enough. Build a new collection from the members.
+    this.#setCollection(to, this.#copyOfMembers(from, to), item.deadlineMs);
+  }
+
+  /** Encodes all changed collections and strings into `writes`. Call this after the last command. */
+  encodeCollections(): void {
+    const { paging } = this.#rows;
+    for (const key of this.#unencodedDrafts) this.#encodeDraft(key);
+    for (const key of this.#unencoded) {
+      if (this.missingPages.size > 0) return;
+      const members = this.#collections.get(key)!;
+      const queue = asQueue(key, members, this.writes.get(key)!.deadlineMs);
+      const written =
+        members instanceof Sequence
+          ? members.write(paging!.leafBytes, mayHavePages(key, paging), queue)
+          : writeMembers(members.tree, paging!.leafBytes, mayHavePages(key, paging), queue);
+      this.writes.set(key, { ...this.writes.get(key)!, ...written });
+      const pageBytes = written.pages.values().reduce((bytes, page) => bytes + page.length, 0);
+      this.#noteContent(key, written.value.length + pageBytes);
+    }
+  }
+
+  has(key: Bytes): boolean {
+    if (!this.writes.has(key)) this.#noteRead(key, 'existence');
+    return this.#peek(key) !== undefined;
+  }
+
+  /** Returns the key's expiry time, or undefined if the key does not exist or has no TTL. */
+  deadlineMsOf(key: Bytes): number | undefined {
+    if (!this.writes.has(key)) this.#noteRead(key, 'row');
+    return this.#peek(key)?.deadlineMs;
+  }
+
+  /** Sets a key's value and expiry time. An expiry time in the past deletes the key. */
+  set(key: Bytes, { value, deadlineMs }: Item): void {
+    this.#forgetDecoded(key);
+    this.#write(key, { value, deadlineMs, keepsValue: false });
+    if (this.writes.get(key) !== undefined) this.#noteContent(key, value.length);
+  }
+
+  /** Sets a string value, and keeps the key's TTL. */
+  replaceString(key: Bytes, value: Bytes): void {
+    this.set(key, { value: encodeString(value), deadlineMs: this.deadlineMsOf(key) });
+  }
+
+  /** Sets or clears the key's expiry time, and keeps its value. Returns whether the key existed. */
+  replaceDeadline(key: Bytes, deadlineMs: number | undefined): boolean {
+    if (!this.has(key)) return false;
+    this.#write(key, { value: this.#peek(key)!.value, deadlineMs, keepsValue: this.#showsStoredValue(key) });
+    return true;
+  }
+
+  /**
+   * DEL must know which of its keys exist. For a script on the primary, where reads are cheap, this method
+   * fetches those keys right away. Elsewhere it does nothing: missing keys are fetched after the script has
+   * run, and the script then runs again.
+   */
+  prepareDeletes(keys: Argv): void {
+    this.#rows.awaitDeletedRows?.(keys.filter((key) => !this.writes.has(key)));
+  }
+
+  /** Deletes a key, and returns whether it existed. */
+  delete(key: Bytes): boolean {
+    this.removals.add(key);
+    this.transaction.noteWriteAttempt(key);
+    const isWritten = this.writes.has(key);
+    if (!isWritten) this.#noteRead(key, 'existence');
+    // If the key has not been fetched, we don't know whether it exists. Fetching keys one by one could cost a
+    // script thousands of round trips. So record the key in `unread`, and return false for now. The commands
+    // run again once all those keys have been fetched together.
+    if (!isWritten && !this.#rows.items.has(key)) {
+      this.unread.add(key);
+      return false;
+    }
+    if ((isWritten ? this.writes : this.#rows.items).get(key) === undefined) return false;
+    this.#forgetDecoded(key);
+    this.heldBytes -= this.#contentBytes.get(key) ?? 0;
+    this.#contentBytes.delete(key);
+    this.writes.set(key, undefined);
+    this.changedKeys?.add(key);
+    this.transaction.hasWritten = true;
+    return true;
+  }
+
+  publish(message: Message): void {
+    this.messages.push(message);
+    this.transaction.notePublished();
+    this.heldBytes += message.channel.length + message.payload.length + ENTRY_BYTES;
+  }
+
+  /**
+   * The check for WATCH: returns whether the key's last write is still at this log position. An undefined
+   * position means that the key must not exist.
+   */
+  isAt(key: Bytes, position: string | undefined): boolean {
+    if (this.writes.has(key)) return false;
+    this.#noteRead(key, 'row');
+    return this.#rows.items.get(key)?.position === position;
+  }
+
+  /** Returns the fetched result of a SCAN or KEYS. It does not reflect uncommitted writes. */
+  list(request: ListingRequest): Listing {
+    const name = JSON.stringify(request);
+    const listing = this.#rows.listings?.get(name);
+    if (listing === undefined) {
+      this.missingListings.set(name, request);
+      this.unread.add(name);
+      return { cursor: '0', keys: [] };
+    }
+    if ('error' in listing) throw new ReplyError(listing.error);
+    return listing;
+  }
+
+  /** Runs a Lua script. The view must have an interpreter, which exists only in a script worker thread. */
+  runScript(call: Omit<ScriptCall, 'seed'>): Reply {
+    return this.#interpreter!(this, { ...call, seed: this.#nextSeed() });
+  }
+
+  /**
+   * Returns a pseudo-random integer below `count`. A retry of the transaction gets the same sequence of
+   * numbers.
+   */
+  randomBelow(count: number): number {
+    return hash('sha1', String(this.#nextSeed()), 'buffer').readUInt32LE() % count;
+  }
+
+  #nextSeed(): number {
+    this.transaction.seed = (this.transaction.seed + SEED_STEP) % SEED_COUNT;
+    return this.transaction.seed;
+  }
+
+  #get(key: Bytes): Item | undefined {
+    this.#encodeDraft(key);
+    if (this.#showsStoredValue(key)) {
+      this.#noteRead(key, 'row');
+      this.needsValues = true;
+      if (this.#rows.lacksValues === true) this.unread.add(key);
+    }
+    const item = this.#peek(key);
+    if (!this.#showsStoredValue(key) || this.#rows.items.get(key)?.lacksValue !== true) return item;
+    this.unread.add(key);
+    return undefined;
+  }
+
+  #noteRead(key: Bytes, dependency: Dependency): void {
+    const before = this.reads.get(key);
+    if (before === undefined) this.heldBytes += key.length + ENTRY_BYTES;
+    if (before !== 'row') this.reads.set(key, dependency);
+  }
+
+  #noteContent(key: Bytes, bytes: number): void {
+    this.heldBytes += bytes - (this.#contentBytes.get(key) ?? 0);
+    this.#contentBytes.set(key, bytes);
+  }
+
+  #keepDraft(key: Bytes, draft: Draft): void {
+    this.#drafts.set(key, draft);
+    if (this.#drafts.size <= DRAFTS_MAX) return;
+    const [oldestKey] = this.#drafts.keys();
+    this.#encodeDraft(oldestKey!);
+    this.#drafts.delete(oldestKey!);
+  }
+
+  #encodeDraft(key: Bytes): void {
+    if (!this.#unencodedDrafts.delete(key)) return;
+    const value = encodeString(this.#drafts.get(key)!.encode());
+    this.writes.set(key, { ...this.writes.get(key)!, value });
+    this.#noteContent(key, value.length);
+  }
+
+  #handOut(key: Bytes): MemberMap | Sequence {
+    const members = this.#collections.get(key)!;
+    this.#sizesBefore.set(key, members.size);
+    return members;
+  }
+
+  #newMembers(
+    key: Bytes,
+    type: CollectionType,
+    entries: Iterable<[Bytes, Contents[CollectionType]]>,
+  ): MemberMap {
+    const members = this.#open(key, type, new Map());
+    for (const [name, content] of entries) members.set(name, content);
+    return members;
+  }
+
+  #open<Type extends CollectionType>(key: Bytes, type: Type, content: Bytes | Members): MemberMap<Type> {
+    return new MemberMap(
+      memberTreeOf(key, type, content, (ids) => this.#pagesOf(key, ids), this.#rows),
+      (this.#rows.paging?.prefix ?? '') + key,
+    );
+  }
+
+  #openSequence(key: Bytes, type: SequenceType, stored: Bytes | undefined): Sequence {
+    return new Sequence(key, type, stored, (ids) => this.#pagesOf(key, ids));
+  }
+
+  #copyOfMembers(from: Bytes, to: Bytes): MemberMap | Sequence {
+    const type = this.typeOf(from) as MarkedType;
+    if (!isSequenceType(type)) return this.#newMembers(to, type, this.members(from, type).entries());
+    const original = this.sequence(from, type);
+    const copy = this.#openSequence(to, type, undefined);
+    copy.insert(0, original.slice(-original.groupLineCount, original.size));
+    copy.lastId = original.lastId;
+    copy.metadata = structuredClone(original.metadata);
+    return copy;
+  }
+
+  #pagesOf(key: Bytes, ids: readonly string[]): Bytes[] | undefined {
+    const { pages, awaitPages, isMainThread = false } = this.#rows;
+    if (isMainThread) for (const id of ids.slice(0, SMALL_READ_PAGES_MAX + 1)) this.#pageIds.add(id);
+    this.hasWholeRead ||= this.#pageIds.size > SMALL_READ_PAGES_MAX;
+    awaitPages?.(key, ids);
+    const values = ids.map((id) => (this.hasWholeRead ? undefined : pages?.get(id)));
+    if (values.every((value) => value !== undefined)) return values;
+    const missingIds = this.missingPages.get(key) ?? new Set();
+    ids.filter((_, index) => values[index] === undefined).forEach((id) => missingIds.add(id));
+    this.missingPages.set(key, missingIds);
+    this.pageMissCount += 1;
+    return undefined;
+  }
+
+  #setCollection(key: Bytes, members: MemberMap | Sequence, deadlineMs: number | undefined): void {
+    if (members.size === 0 && members.type !== 'stream') {
+      this.delete(key);
+      return;
+    }
+    this.set(key, { value: '', deadlineMs });
+    this.#collections.set(key, members);
+    this.#unencoded.add(key);
+    this.#noteContent(key, Math.max(0, members.addedBytes));
+  }
+
+  #forgetDecoded(key: Bytes): void {
+    this.#collections.delete(key);
+    this.#unencoded.delete(key);
+    this.#drafts.delete(key);
+    this.#unencodedDrafts.delete(key);
+  }
+
+  #peek(key: Bytes): Item | undefined {
+    if (this.writes.has(key)) return this.writes.get(key);
+    const item = this.#rows.items.get(key);
+    if (item === undefined && !this.#rows.items.has(key)) this.unread.add(key);
+    return item;
+  }
+
+  #showsStoredValue(key: Bytes): boolean {
+    return !this.writes.has(key) || this.writes.get(key)?.keepsValue === true;
+  }
+
+  #write(key: Bytes, item: WrittenItem): void {
+    if ((item.deadlineMs ?? Infinity) <= this.nowMs) return void this.delete(key);
+    if (!this.reads.has(key) && !this.writes.has(key)) this.heldBytes += key.length + ENTRY_BYTES;
+    this.transaction.noteWriteAttempt(key);
+    this.transaction.hasWritten = true;
+    this.changedKeys?.add(key);
+    this.writes.set(key, item);
+  }
+}

@@ -1,0 +1,170 @@
+/**
+ * Streams the messages that are published under a key or prefix. Each message is delivered once and in log
+ * order, also across failovers and outages.
+ */
+import { Broadcast } from '../../../base/async/broadcast.ts';
+import {
+  type Change,
+  type Client,
+  PositionCompacted,
+  PositionLost,
+  comparePositions,
+  isShiplogError,
+} from '../../../client/index.ts';
+import { type Clock, sleep } from '../../../env/time/clock.ts';
+
+export interface MessageWatchOptions {
+  readonly client: Client;
+  readonly clock: Clock;
+  readonly selection: { readonly prefix: string } | { readonly key: string };
+  /** The log position after which the watch starts. The default is the end of the serving node's log. */
+  readonly after?: string | undefined;
+  readonly onMessage: (key: string, value: Uint8Array) => void;
+  /**
+   * Called once if the stream of messages breaks, and can't continue where it left off. Messages may have
+   * been missed, and no more will arrive. If the stream never started, `started` rejects instead.
+   */
+  readonly onLoss: (error: unknown) => void;
+}
+
+const RETRY_MS = 250;
+
+export class MessageWatch {
+  readonly #options: MessageWatchOptions;
+  readonly #started = Promise.withResolvers<void>();
+  readonly #advanced = new Broadcast();
+  #stream = new AbortController();
+  #position: string | undefined;
+  /**
+   * Where to resume reading pub/sub messages if a failover discards the end of the log, including
+   * `#position`. This is the log position of the last message received, or the start position if there was
+   * none. It can be older than `#position`, which advances even without messages, so it may survive the
+   * failover.
+   */
+  #lastMessagePosition: string | undefined;
+  #hasStarted = false;
+  #isStopped = false;
+
+  constructor(options: MessageWatchOptions) {
+    this.#options = options;
+    this.#position = options.after;
+    this.#lastMessagePosition = options.after;
+    this.#started.promise.catch(() => {});
+    void this.#run();
+  }
+
+  /**
+   * Resolves when a node has accepted the request to stream pub/sub messages to this gateway. Rejects if
+   * `stop` is called first, or if the request fails with an error that is not retried.
+   */
+  get started(): Promise<void> {
+    return this.#started.promise;
+  }
+
+  /**
+   * The gateway reads pub/sub messages from the cluster's log. This method waits until it has delivered all
+   * messages up to `position` in that log, or has stopped reading for good.
+   */
+  async untilReached(position: string, signal?: AbortSignal): Promise<void> {
+    while (!this.hasReached(position)) await this.#advanced.next(signal);
+  }
+
+  hasReached(position: string): boolean {
+    return (
+      this.#isStopped || (this.#position !== undefined && comparePositions(this.#position, position) >= 0)
+    );
+  }
+
+  /** Reopens the stream at the current log position, so that changed URLs or a new token take effect. */
+  reconnect(): void {
+    this.#stream.abort();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#stream.abort();
+    this.#started.reject(new Error('the watch has stopped'));
+    this.#advanced.fire();
+  }
+
+  async #run(): Promise<void> {
+    while (!this.#isStopped) {
+      this.#stream = new AbortController();
+      const { signal } = this.#stream;
+      try {
+        await this.#follow(signal);
+      } catch (error) {
+        if (signal.aborted) continue;
+        if (error instanceof PositionLost && this.#position !== this.#lastMessagePosition) {
+          // A failover has discarded the end of the log, including `#position`. Try to resume at the last
+          // message received, which is earlier in the log and may have survived. No message lay between the
+          // two positions, so none is repeated.
+          this.#position = this.#lastMessagePosition;
+          continue;
+        }
+        if (!mayResumeAfter(error)) return this.#lose(error);
+        // Retry until the outage ends. Nothing is logged here, because the circuit breakers log outages.
+        await sleep(this.#options.clock, RETRY_MS, signal).catch(() => {});
+      }
+    }
+  }
+
+  async #follow(signal: AbortSignal): Promise<void> {
+    const { client, selection } = this.#options;
+    const onPosition = (position: string): void => this.#advanceTo(position);
+    const batch: Change<Uint8Array>[] = [];
+    // The client library normally reads only from nodes that have reached the newest log position it has
+    // seen. `at(undefined)` turns that rule off. The operator may have pointed the gateway at a different
+    // cluster, whose nodes would never reach that position.
+    const changes = client
+      .at(undefined)
+      .watchBytes({ ...selection, after: this.#position, onPosition, signal });
+    for await (const change of changes) {
+      batch.push(change);
+      if (change.position === undefined) continue;
+      this.#passOn(batch.splice(0));
+      this.#lastMessagePosition = change.position;
+      this.#advanceTo(change.position);
+    }
+  }
+
+  /**
+   * Delivers the pub/sub messages among the changes of one atomic write. A published message appears in the
+   * log as a put of a key, directly followed by its delete. A put without the delete, for example from a data
+   * import or an undo of writes, is not a message.
+   */
+  #passOn(batch: readonly Change<Uint8Array>[]): void {
+    for (const [index, { key, value }] of batch.entries()) {
+      const next = batch[index + 1];
+      if (value !== undefined && next?.key === key && next.deleted === 'request') {
+        this.#options.onMessage(key, value);
+      }
+    }
+  }
+
+  #advanceTo(position: string): void {
+    this.#position = position;
+    this.#lastMessagePosition ??= position;
+    this.#hasStarted = true;
+    this.#started.resolve();
+    this.#advanced.fire();
+  }
+
+  #lose(error: unknown): void {
+    this.#started.reject(error);
+    this.stop();
+    if (this.#hasStarted) this.#options.onLoss(error);
+  }
+}
+
+/**
+ * Returns whether the watch should retry after an error. A rejected token or certificate counts as temporary,
+ * because the operator can fix it by reloading the configuration.
+ */
+function mayResumeAfter(error: unknown): boolean {
+  if (!isShiplogError(error) || error instanceof PositionLost || error instanceof PositionCompacted) {
+    return false;
+  }
+  if (error.code === 'bad-config' || error.code === 'peer-protocol') return true;
+  return error.status === 401 || error.status > 500;
+}

@@ -1,0 +1,135 @@
+/** Runs commands that may touch too many keys for one request, such as DEL or FLUSHDB, in several steps. */
+import { LIMITS } from '../../../base/limits.ts';
+import { isShiplogError } from '../../../client/index.ts';
+import { brokenOff } from '../caller.ts';
+import { GATEWAY_LIMITS } from '../limits.ts';
+import { COMMAND_LIMITS } from '../../evaluator/limits.ts';
+import type { Argv } from '../../evaluator/resp/argv.ts';
+import { type Reply, ReplyError, sizeOfReply } from '../../evaluator/resp/reply.ts';
+import { SplitAndRetry } from '../../evaluator/resp/split-and-retry.ts';
+import type { Command, Session } from './session.ts';
+
+interface Selection {
+  readonly prefix: string;
+  readonly spares?: (storedKey: string) => boolean;
+}
+
+/**
+ * A flush deletes this many keys per batch. Nodes of every release accept a batch of this size, even with the
+ * longest keys.
+ */
+const FLUSH_PAGE_KEYS = 4_000;
+
+/**
+ * Runs a multi-key command with the flag `divisible`, such as MGET or DEL, splitting its keys into chunks if
+ * necessary. The chunks' replies are concatenated if they are arrays, and summed if they are numbers.
+ */
+export async function executeInParts(
+  session: Session,
+  command: Command,
+  [name, ...keys]: Argv,
+): Promise<Reply> {
+  const isWrite = command.flags.includes('write');
+  const replies: Reply[] = [];
+  const atomicKeysMax = isWrite ? LIMITS.batchOperationsMax : LIMITS.readKeysMax;
+  // If the keys don't fit into one request, the command can't be atomic anyway. Then use small chunks, which
+  // delay other clients only briefly.
+  let partSize: number = keys.length > atomicKeysMax ? COMMAND_LIMITS.partKeys : atomicKeysMax;
+  let replyBytes = 0;
+  for (let start = 0; start < keys.length;) {
+    const part = keys.slice(start, start + partSize);
+    const isDivisible = part.length > 1;
+    try {
+      const result = await session.execute({ commands: [[name!, ...part]], isDivisible });
+      replies.push(result![0]!);
+      replyBytes += sizeOfReply(result![0]!);
+      start += part.length;
+    } catch (error) {
+      if (!(error instanceof SplitAndRetry && isDivisible)) {
+        throw isWrite && start > 0 ? brokenOff(error) : error;
+      }
+      partSize = Math.ceil(part.length / 2);
+    }
+    session.replyBytes = replyBytes;
+    if (session.replyBytes > GATEWAY_LIMITS.outputBytesMax) {
+      throw new ReplyError(`ERR the replies have more than ${GATEWAY_LIMITS.outputBytesMax} bytes`);
+    }
+  }
+  return replies.every((reply) => typeof reply === 'number')
+    ? replies.reduce((sum, count) => sum + count)
+    : replies.flat();
+}
+
+export async function flushDatabase(session: Session): Promise<void> {
+  const { context, caller, database } = session;
+  await context.queue.waitForPlaceholders(caller);
+  await caller.call('read', (options) =>
+    context.cluster.resolveInDoubt({ prefix: database.layout.prefix }, options),
+  );
+  await deleteUnder(session, [{ prefix: database.layout.prefix }]);
+}
+
+export async function flushAll(session: Session): Promise<void> {
+  const { context, caller } = session;
+  const { queue, databases, cursors } = context;
+  await queue.waitForPlaceholders(caller);
+  await caller.call('read', (options) => databases.resolveInDoubt(options));
+  const indexes = await caller.call('read', (options) => databases.usedIndexes(options));
+  await deleteUnder(
+    session,
+    indexes.map((index) => ownKeysOf(session, index)),
+  );
+  // The gateway stores its SCAN cursors in the cluster, and they contain key names, so delete them too.
+  // Ignore HTTP 403 (forbidden): an access token that may not delete cursors can't have stored any.
+  await deleteUnder(session, [{ prefix: cursors.prefix }]).catch((error: unknown) => {
+    if (!isShiplogError(error) || error.status !== 403) throw brokenOff(error);
+  });
+}
+
+/**
+ * Selects the keys that FLUSHALL deletes in the database `index`.
+ *
+ * A stored key may belong to another gateway. For example, `redis/42/0/x` may be our key `0/x` in database
+ * 42, or the key `x` of a gateway with `--prefix redis/42/`. FLUSHALL skips such ambiguous keys, except in
+ * the database that the client has chosen with SELECT.
+ */
+function ownKeysOf({ context, databaseIndex }: Session, index: number): Selection {
+  const { prefix } = context.databases.get(index).layout;
+  const spares = (key: string): boolean => {
+    if (index === databaseIndex || !context.databases.mayBeNeighbours(index, key)) return false;
+    context.warn(
+      `FLUSHALL spares keys that look like those of a gateway with --prefix ${prefix}; FLUSHDB in database ${index} deletes them`,
+    );
+    return true;
+  };
+  return { prefix, spares };
+}
+
+/**
+ * Lists the selected keys page by page, and deletes each page in one batch. The nodes' range delete is not
+ * used, because it can't be cancelled: after the client has timed out, it could delete the client's later
+ * writes.
+ */
+async function deleteUnder(
+  { context: { cluster }, caller }: Session,
+  selections: readonly Selection[],
+): Promise<void> {
+  let hasDeleted = false;
+  try {
+    for (const { prefix, spares } of selections) {
+      let after: string | undefined;
+      do {
+        const range = { prefix, after, limit: FLUSH_PAGE_KEYS };
+        const { keys, next } = await caller.call('read', (options) =>
+          cluster.read((client) => client.page({ ...range, ...options })),
+        );
+        const deletes = keys.filter(({ key }) => spares?.(key) !== true).map(({ key }) => ({ del: key }));
+        if (deletes.length > 0) await caller.call('write', (options) => cluster.write(deletes, options));
+        hasDeleted ||= deletes.length > 0;
+        after = next;
+      } while (after !== undefined);
+    }
+  } catch (error) {
+    throw hasDeleted ? brokenOff(error) : error;
+  }
+}

@@ -1,0 +1,412 @@
+/**
+ * Implements CLIENT TRACKING for one connection: records which keys the client reads, and sends it an
+ * invalidation when a key may have changed. ../near-cache/README.md explains the design.
+ */
+import { LIMITS } from '../../../base/limits.ts';
+import type { Clock, Timer } from '../../../env/time/clock.ts';
+import {
+  type CommandFlag,
+  type CommandSpec,
+  fitsArity,
+  keysOf,
+  nameOf,
+} from '../../evaluator/commands/command.ts';
+import type { Bytes, Reply, RespVersion } from '../../evaluator/resp/reply.ts';
+import type { Argv } from '../../evaluator/resp/argv.ts';
+import type { Caller } from '../caller.ts';
+import { type Subscriber, encodePush } from '../messages/subscriber.ts';
+import type { Version } from '../near-cache/copies.ts';
+import type { KeyTracker, TrackedKey, TrackedKeys } from '../near-cache/tracked-keys.ts';
+import type { Database } from '../store/database.ts';
+import { ANY_VERSION, type RecordedWrite, WriteRecorder } from '../store/write-recorder.ts';
+
+export interface TrackingSession {
+  readonly context: {
+    readonly clock: Clock;
+    readonly commands: ReadonlyMap<string, CommandSpec>;
+    readonly trackedKeys: TrackedKeys;
+  };
+  readonly connection: {
+    readonly isEnding: boolean;
+    readonly unsentBytes: number;
+    pushAtOnce(encoded: Bytes): void;
+  };
+  readonly id: number;
+  readonly caller: Caller;
+  readonly database: Database;
+  readonly subscriber: Subscriber;
+  readonly version: RespVersion;
+  readonly multi: { readonly commands: readonly Argv[] } | undefined;
+}
+
+export interface TrackingOptions {
+  /** The id of the connection that receives the invalidations (REDIRECT), or 0 without redirection. */
+  readonly redirectId: number;
+  readonly mode: 'optin' | 'optout' | undefined;
+  readonly isNoLoop: boolean;
+}
+
+/**
+ * What CLIENT TRACKING must remember while a client's commands execute, such as the keys that they read.
+ * `Tracker.begin` returns it before the commands run. Pass it to `Tracker.end` afterwards.
+ */
+export interface TrackedRun {
+  /**
+   * The commands that execute now. If the client sent EXEC, they are the commands queued since MULTI. The
+   * array is empty if the client's command is only being queued.
+   */
+  readonly commands: readonly Argv[];
+  readonly isExec: boolean;
+  /**
+   * True if the running command is CLIENT, with any subcommand. CLIENT CACHING normally affects only the next
+   * command, but as in Redis, CLIENT commands don't count: in `CLIENT CACHING YES`, `CLIENT ID`, `GET k`, it
+   * affects the GET.
+   */
+  readonly keepsChoice: boolean;
+  /** The keys that the commands read, or undefined if tracking does not apply to these commands. */
+  readonly reads: Reads | undefined;
+}
+
+interface Reads {
+  /**
+   * The CLIENT TRACKING state of each key that the commands may read. A key maps to undefined if the gateway
+   * can't be sure that it will hear of changes to that key. The gateway then sends an invalidation soon after
+   * the read, even without a change, so that the client can't keep a stale value.
+   */
+  readonly keys: Map<Bytes, TrackedKey | undefined>;
+  /**
+   * The keys that the commands read. Once the commands finish, CLIENT TRACKING notifies the client of changes
+   * to these keys. A Lua script's reads are not known in advance, so they are added after it has run.
+   */
+  readonly names: Set<Bytes>;
+}
+
+interface DueInvalidation {
+  readonly name: Bytes;
+  readonly dueMs: number;
+  /** The version of the key that the client has cached, if known. */
+  readonly version: Version | undefined;
+}
+
+/**
+ * The state kept while a client with CLIENT TRACKING NOLOOP runs commands that may write its tracked keys.
+ */
+interface OwnWrite {
+  readonly recorder: WriteRecorder;
+  /**
+   * With NOLOOP, a client must not get invalidations for its own writes. The gateway can tell which ones
+   * those are only from the write's result. So it holds back the client's invalidations until the result
+   * arrives, but no later than this time.
+   */
+  readonly untilMs: number;
+  readonly deferredKeys: Set<string>;
+}
+
+const INVALIDATION_CHANNEL = '__redis__:invalidate';
+/**
+ * How often the gateway sends the delayed CLIENT TRACKING invalidations that have become due. For example,
+ * with NOLOOP an invalidation is delayed until it is clear whether the client's own write has caused it.
+ */
+const SOON_MS = 100;
+/**
+ * With CLIENT TRACKING NOLOOP, the gateway delays a client's invalidations during the client's write, to see
+ * whether that write has caused them. This is the longest delay.
+ */
+const OWN_WRITE_MS = 400;
+
+export class Tracker implements KeyTracker {
+  /** The options of CLIENT TRACKING ON, or undefined while tracking is off. */
+  options: TrackingOptions | undefined;
+  /** True after CLIENT CACHING, until the end of the next command or transaction. */
+  hasCachingChoice = false;
+  isRedirectBroken = false;
+  readonly #session: TrackingSession;
+  readonly #held = new Map<string, { readonly key: TrackedKey; readonly version: Version | undefined }>();
+  /**
+   * The invalidation messages that have yet to be sent for this client. They are indexed by the key's name in
+   * the store, which includes the database prefix.
+   */
+  readonly #due = new Map<string, DueInvalidation>();
+  #ownWrite: OwnWrite | undefined;
+  #timer: Timer | undefined;
+  #target: TrackingSession | undefined;
+
+  constructor(session: TrackingSession) {
+    this.#session = session;
+  }
+
+  /** Turns tracking on. `target` is the session that receives the invalidations, if REDIRECT was given. */
+  start(options: TrackingOptions, target: TrackingSession | undefined): void {
+    this.options = options;
+    this.#target = target;
+    this.isRedirectBroken = false;
+  }
+
+  stop(): void {
+    for (const { key } of this.#held.values()) this.#session.context.trackedKeys.release(key, this);
+    this.#held.clear();
+    this.#due.clear();
+    this.options = this.#target = undefined;
+    this.hasCachingChoice = this.isRedirectBroken = false;
+  }
+
+  /**
+   * Prepares CLIENT TRACKING for the keys that these commands will read. Call this method before running the
+   * commands. Afterwards, pass its result to `end()` before sending the replies.
+   */
+  begin(sent: readonly Argv[]): TrackedRun {
+    const { multi } = this.#session;
+    const isExec = multi !== undefined && nameOf(sent[0]!) === 'exec';
+    const commands = isExec ? multi.commands : multi === undefined ? sent : [];
+    if (this.options?.isNoLoop === true && this.#mayWriteTracked(commands)) this.#beginOwnWrite();
+    const keepsChoice = this.options !== undefined && nameOf(sent[0]!) === 'client';
+    return {
+      commands,
+      isExec,
+      keepsChoice,
+      reads: this.#tracksNext ? this.#beginReads(commands) : undefined,
+    };
+  }
+
+  /**
+   * Starts tracking the keys that the commands have read.
+   * @param sentReplies is undefined if the commands did not run and will be retried.
+   */
+  end({ commands, isExec, keepsChoice, reads }: TrackedRun, sentReplies: Reply[] | undefined): void {
+    const { context, caller, database, multi } = this.#session;
+    const { trackedKeys } = context;
+    const replies = isExec ? sentReplies!.find((reply) => Array.isArray(reply)) : sentReplies;
+    const ownWrites = this.#endOwnWrite();
+    if (trackedKeys.count > 0) {
+      trackedKeys.noteWrite(ownWrites?.keys().toArray() ?? this.#writtenKeysOf(commands));
+    }
+    if (this.options !== undefined && replies !== undefined) {
+      // Send queued invalidations before the reply to a write. Otherwise the client could still read the old
+      // value from its cache after its own write.
+      if (this.#due.size > 0 && commands.some((argv) => this.#hasFlag(argv, 'write'))) this.#sendDue();
+      // If CLIENT TRACKING ON ran inside this MULTI, tracking was still off when the transaction began. The
+      // client may now cache values whose keys are not tracked, so send it invalidations for those keys.
+      const lateNames = reads === undefined && this.#tracksNext ? this.#keysOf(commands, 'readonly') : [];
+      for (const name of lateNames) this.#sendLater(database.layout.storedKey(name), name, 0);
+      if (reads !== undefined) this.#holdReads(reads, ownWrites);
+    }
+    reads?.keys.forEach((key) => key && trackedKeys.endRead(key));
+    caller.onScriptReads = undefined;
+    if (multi === undefined && !keepsChoice) this.hasCachingChoice = false;
+  }
+
+  invalidate(keys: readonly TrackedKey[]): void {
+    const delayMs = (this.#ownWrite?.untilMs ?? -Infinity) - this.#session.context.clock.monotonicMs();
+    for (const { storedKey, name } of keys) {
+      if (delayMs > 0) {
+        this.#ownWrite!.deferredKeys.add(storedKey);
+        this.#sendLater(storedKey, name, delayMs, this.#held.get(storedKey)?.version);
+      } else if (this.#mayOvertake) this.#sendLater(storedKey, name, 0);
+      this.#held.delete(storedKey);
+    }
+    if (delayMs <= 0) this.#send(keys.map(({ name }) => name));
+  }
+
+  get #tracksNext(): boolean {
+    return this.options !== undefined && this.hasCachingChoice === (this.options.mode === 'optin');
+  }
+
+  /**
+   * True if an invalidation could reach the client before an earlier reply. That can happen with REDIRECT,
+   * which uses a second socket, while the reply is still buffered.
+   */
+  get #mayOvertake(): boolean {
+    return this.#target !== undefined && this.#session.connection.unsentBytes > 0;
+  }
+
+  #beginReads(commands: readonly Argv[]): Reads {
+    const { context, caller, database } = this.#session;
+    const reads: Reads = { keys: new Map(), names: new Set(this.#keysOf(commands, 'readonly')) };
+    // CLIENT TRACKING needs to know when a key changes, but the primary reports that only for keys in the
+    // gateway's cache (the near cache). So work out whether these commands are sure to read through that
+    // cache.
+    //
+    // A command that writes, blocks or runs a script may run on the primary, which bypasses the cache. The
+    // exception is a NOLOOP client's write (`isRecorded`). The gateway always runs that itself, and reads
+    // even a script's KEYS through the cache.
+    const isRecorded = this.#ownWrite !== undefined;
+    const passesNearCache =
+      isRecorded || !commands.some((argv) => this.#hasFlag(argv, 'write', 'blocking', 'script_runner'));
+    const scriptKeys = isRecorded ? this.#keysOf(commands, 'script_runner') : [];
+    for (const name of new Set([...reads.names, ...scriptKeys])) {
+      reads.keys.set(
+        name,
+        context.trackedKeys.beginRead(database.layout.storedKey(name), name, passesNearCache),
+      );
+    }
+    caller.onScriptReads = (names) => {
+      for (const name of names) reads.names.add(name);
+    };
+    return reads;
+  }
+
+  #holdReads({ keys, names }: Reads, ownWrites: WriteRecorder['writes'] | undefined): void {
+    const { layout, cluster } = this.#session.database;
+    const written = new Map<Bytes, Version>();
+    for (const name of names) {
+      const version = ownWrites?.get(layout.storedKey(name))?.after;
+      if (version === undefined || cluster.nearCache === undefined) this.#hold(name, keys.get(name));
+      else written.set(name, version);
+    }
+    if (written.size > 0) void this.#holdWritten(written);
+  }
+
+  /**
+   * With CLIENT TRACKING NOLOOP, a client that reads and writes a key keeps it cached, and must be told of
+   * later changes. But the write has removed the key from the gateway's cache, and the primary reports
+   * changes only for keys in that cache. So this method reads the keys into the gateway's cache again.
+   *
+   * Another client may change a key before that read. So this method first schedules an invalidation message
+   * for each key. It cancels the message if the read finds the version that this client wrote.
+   */
+  async #holdWritten(versions: ReadonlyMap<Bytes, Version>): Promise<void> {
+    const { context, database } = this.#session;
+    const keys = Array.from(versions, ([name, version]) => {
+      const storedKey = database.layout.storedKey(name);
+      database.cluster.nearCache!.keepOnly(storedKey, version);
+      this.#sendLater(storedKey, name, OWN_WRITE_MS, version);
+      return context.trackedKeys.beginRead(storedKey, name, true)!;
+    });
+    const request = { keys: [...versions.keys()], needsValues: false, keysMax: LIMITS.batchOperationsMax };
+    const rows = await database.read(request, {}).catch(() => undefined);
+    for (const key of keys) {
+      const version = rows?.items.get(key.name)?.position ?? null;
+      if (rows !== undefined && key.state !== 'ended' && this.#due.get(key.storedKey)?.version === version) {
+        this.#due.delete(key.storedKey);
+        this.#hold(key.name, key);
+      }
+      context.trackedKeys.endRead(key);
+    }
+  }
+
+  #hold(name: Bytes, key: TrackedKey | undefined): void {
+    const { context, database } = this.#session;
+    if (key === undefined || key.state === 'ended') {
+      return this.#sendLater(database.layout.storedKey(name), name, 0);
+    }
+    context.trackedKeys.hold(key, this);
+    this.#held.set(key.storedKey, { key, version: database.cluster.nearCache?.versionOf(key.storedKey) });
+  }
+
+  #mayWriteTracked(commands: readonly Argv[]): boolean {
+    const { database, multi } = this.#session;
+    // With NOLOOP, the gateway records a client's own writes, so that it can skip their invalidations. It can
+    // record only commands that it runs itself. That excludes a blocking command such as BLPOP outside MULTI,
+    // which runs on the primary.
+    if (multi === undefined && commands.some((argv) => this.#hasFlag(argv, 'blocking'))) return false;
+    const isWritingScript = (argv: Argv): boolean =>
+      this.#hasFlag(argv, 'script_runner') && this.#hasFlag(argv, 'write');
+    if (this.#tracksNext && commands.some(isWritingScript)) return true;
+    const readNames = new Set(this.#tracksNext ? this.#keysOf(commands, 'readonly') : []);
+    return this.#keysOf(commands, 'write').some((name) => {
+      const storedKey = database.layout.storedKey(name);
+      return readNames.has(name) || this.#held.has(storedKey) || this.#due.has(storedKey);
+    });
+  }
+
+  #beginOwnWrite(): void {
+    const { caller, context } = this.#session;
+    const untilMs = context.clock.monotonicMs() + OWN_WRITE_MS;
+    caller.recorder = new WriteRecorder();
+    this.#ownWrite = { recorder: caller.recorder, untilMs, deferredKeys: new Set() };
+  }
+
+  /**
+   * With CLIENT TRACKING NOLOOP, a client gets no invalidations for its own writes. So while it writes, the
+   * gateway delays its invalidations, and records what it has written. Call this when its commands have run.
+   * It drops the invalidations that the client itself has caused, and schedules the others for sending.
+   * @returns the client's writes by key, or undefined if they were not recorded.
+   */
+  #endOwnWrite(): WriteRecorder['writes'] | undefined {
+    if (this.#ownWrite === undefined) return undefined;
+    const { caller, context } = this.#session;
+    const { recorder, deferredKeys } = this.#ownWrite;
+    this.#ownWrite = caller.recorder = undefined;
+    for (const [storedKey, write] of recorder.writes) {
+      if (hidesNoChange(write, this.#due.get(storedKey)?.version)) this.#due.delete(storedKey);
+      const held = this.#held.get(storedKey);
+      if (held === undefined || !hidesNoChange(write, held.version)) continue;
+      this.#held.delete(storedKey);
+      context.trackedKeys.release(held.key, this);
+    }
+    for (const storedKey of deferredKeys.union(recorder.writes)) {
+      const due = this.#due.get(storedKey);
+      if (due !== undefined) this.#sendLater(storedKey, due.name, 0);
+    }
+    return recorder.isAttached ? recorder.writes : undefined;
+  }
+
+  #sendLater(storedKey: string, name: Bytes, delayMs: number, version?: Version): void {
+    const { clock } = this.#session.context;
+    const earlier = this.#due.get(storedKey);
+    const dueMs = Math.min(clock.monotonicMs() + delayMs, earlier?.dueMs ?? Infinity);
+    const isKnown = earlier === undefined || earlier.version === version;
+    this.#due.set(storedKey, { name, dueMs, version: isKnown ? version : undefined });
+    this.#timer ??= clock.setTimer(SOON_MS, () => this.#sendDue());
+  }
+
+  #sendDue(): void {
+    const { clock } = this.#session.context;
+    const nowMs = clock.monotonicMs();
+    const due = this.#mayOvertake ? [] : [...this.#due].filter(([, { dueMs }]) => dueMs <= nowMs);
+    for (const [storedKey] of due) this.#due.delete(storedKey);
+    this.#timer?.cancel();
+    this.#timer = this.#due.size > 0 ? clock.setTimer(SOON_MS, () => this.#sendDue()) : undefined;
+    if (due.length > 0) this.#send(due.map(([, { name }]) => name));
+  }
+
+  /**
+   * Sends an invalidation for the given keys. As in Redis, a RESP2 connection receives it only if the
+   * connection is a REDIRECT target and has a subscription.
+   */
+  #send(names: Bytes[]): void {
+    const own = this.#session;
+    const { connection, version, subscriber, id } = this.#target ?? own;
+    if (this.#target !== undefined && connection.isEnding) {
+      this.isRedirectBroken = true;
+      if (own.version === 3) own.connection.pushAtOnce(encodePush(['tracking-redir-broken', id], 3));
+    } else if (version === 3) connection.pushAtOnce(encodePush(['invalidate', names], 3));
+    else if (this.#target !== undefined && subscriber.count > 0) {
+      connection.pushAtOnce(encodePush(['message', INVALIDATION_CHANNEL, names], 2));
+    }
+  }
+
+  /**
+   * Returns the keys in the arguments of the write commands, in their stored form (with the database prefix).
+   */
+  #writtenKeysOf(commands: readonly Argv[]): string[] {
+    return this.#keysOf(commands, 'write').map((name) => this.#session.database.layout.storedKey(name));
+  }
+
+  #keysOf(commands: readonly Argv[], flag: CommandFlag): Bytes[] {
+    return commands.flatMap((argv) =>
+      this.#hasFlag(argv, flag) ? keysOf(this.#commandOf(argv)!, argv) : [],
+    );
+  }
+
+  #hasFlag(argv: Argv, ...flags: readonly CommandFlag[]): boolean {
+    const command = this.#commandOf(argv);
+    return (
+      command !== undefined && fitsArity(command, argv) && flags.some((flag) => command.flags.includes(flag))
+    );
+  }
+
+  #commandOf(argv: Argv): CommandSpec | undefined {
+    return this.#session.context.commands.get(nameOf(argv));
+  }
+}
+
+/**
+ * With CLIENT TRACKING NOLOOP, the gateway drops the invalidation for a client's own write. That could hide
+ * another client's change just before the write. Returns true if dropping it is safe, because either:
+ * - the write replaced the value regardless of what it was, as a plain SET does (`ANY_VERSION`), or
+ * - nobody else had changed the key: the write found it at the `version` that the client has cached.
+ */
+function hidesNoChange({ before }: RecordedWrite, version: Version | undefined): boolean {
+  return before === ANY_VERSION || (before !== undefined && before === version);
+}

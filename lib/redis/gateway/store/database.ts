@@ -1,0 +1,216 @@
+/** Reads and writes the rows of one numbered database. */
+import { LIMITS } from '../../../base/limits.ts';
+import type { CallOptions, KeysDocument, KeysOptions, ReadValue } from '../../../client/index.ts';
+import { COMMAND_LIMITS } from '../../evaluator/limits.ts';
+import { pageIdOf } from '../../evaluator/stored/page-refs.ts';
+import type { Row } from '../near-cache/copies.ts';
+import type { Argv } from '../../evaluator/resp/argv.ts';
+import type { Bytes } from '../../evaluator/resp/reply.ts';
+import type { Rows, StoredItem } from '../../evaluator/view/view.ts';
+import type { Cluster } from './cluster.ts';
+import { KeyLayout, latin1Of } from '../../evaluator/stored/key-layout.ts';
+import { checkKeyCount, checkReadBytes, isTooLarge, rethrowForSplit } from './request-limits.ts';
+
+export interface ReadRequest {
+  readonly keys: Argv;
+  readonly needsValues: boolean;
+  /**
+   * The most keys that the caller allows in this read. With more keys, the read fails.
+   *
+   * By allowing more keys than fit in one request (`LIMITS.readKeysMax`), the caller accepts a read in
+   * several requests. Only then may the read also be split because its values are too large for one response.
+   */
+  readonly keysMax: number;
+  /**
+   * If true, rows read from a node are not added to the gateway's cache of frequently read keys (the near
+   * cache), and the read does not count towards a key's read frequency.
+   */
+  readonly skipsNearCache?: boolean;
+  /** Called with the number of bytes read so far, for memory accounting. */
+  readonly hold?: (bytes: number) => void;
+}
+
+export interface FetchedRows extends Omit<Rows, 'pages'> {
+  /** True if all rows were read at once, so that they form a consistent snapshot. */
+  readonly isSnapshot: boolean;
+  /** The result of `watchedAbsencesOf`. Set it for the commit, but only if `Cluster.tracksDeletes`. */
+  readonly absences?: ReadonlyMap<Bytes, string> | undefined;
+}
+
+type Entry = Omit<ReadValue, 'value'> & { readonly value?: Uint8Array };
+
+/**
+ * How to split a read of many keys into requests of `size` keys each. If `mayShrink` is true, a request that
+ * fails as too large is retried with half as many keys.
+ */
+interface Parts {
+  readonly size: number;
+  readonly mayShrink: boolean;
+  readonly needsValues: boolean;
+  readonly mayBeStale?: boolean;
+}
+
+export class Database {
+  readonly cluster: Cluster;
+  readonly layout: KeyLayout;
+
+  constructor(cluster: Cluster, prefix: string) {
+    this.cluster = cluster;
+    this.layout = new KeyLayout(prefix);
+  }
+
+  /** Returns the rows of these keys if the near cache has them all. */
+  peek(keys: Argv): readonly Row[] | undefined {
+    return this.cluster.nearCache?.read(
+      keys.map((key) => this.layout.storedKey(key)),
+      true,
+    );
+  }
+
+  /**
+   * Reads a key from a node, bypassing the near cache. Reads in the same event loop turn share one request.
+   */
+  async get(key: Bytes): Promise<StoredItem | undefined> {
+    const storedKey = this.layout.storedKey(key);
+    const item = this.#itemOf(key, await this.cluster.read((client) => client.entryBytes(storedKey)));
+    this.cluster.nearCache?.noteRead(storedKey, { item, hasValue: true });
+    return item;
+  }
+
+  /**
+   * Reads the keys from the near cache if it has all of them, and otherwise from a node.
+   * @throws SplitAndRetry if there are too many keys, or their values are too large.
+   */
+  async read(request: ReadRequest, options: CallOptions): Promise<FetchedRows> {
+    const { keys, needsValues, keysMax, hold } = request;
+    checkKeyCount(keys.length, keysMax);
+    const items = new Map<Bytes, StoredItem | undefined>();
+    let partCount = 0;
+    let bytes = 0;
+    let earliestDeadlineMs = Infinity;
+    const take = (start: number, part: readonly (StoredItem | undefined)[]): void => {
+      for (const [index, item] of part.entries()) {
+        items.set(keys[start + index]!, item);
+        bytes += item?.value.length ?? 0;
+        earliestDeadlineMs = Math.min(earliestDeadlineMs, item?.deadlineMs ?? Infinity);
+      }
+      partCount += 1;
+      checkReadBytes(bytes);
+      hold?.(bytes);
+    };
+    const storedKeys = keys.map((key) => this.layout.storedKey(key));
+    const copies = keys.length > 0 ? this.cluster.nearCache?.read(storedKeys, needsValues) : undefined;
+    if (copies === undefined) await this.#readFromNode(request, storedKeys, options, take);
+    else {
+      take(
+        0,
+        copies.map(({ item }) => (needsValues ? item : item && { ...item, value: '' })),
+      );
+    }
+    // Choose the time that the commands see as "now". Keep it before the earliest expiry among the rows, so
+    // that a key that was live when it was read does not appear expired.
+    const nowMs = Math.min(await this.cluster.nowMs(), earliestDeadlineMs - 1);
+    return { items, nowMs, isSnapshot: partCount <= 1 };
+  }
+
+  /** Reads pages of a collection, and calls back with each page that exists and whose hash matches its id. */
+  readPages(
+    key: Bytes,
+    { ids, mayBeStale }: { readonly ids: readonly string[]; readonly mayBeStale: boolean },
+    options: CallOptions,
+    take: (id: string, value: Bytes) => void,
+  ): Promise<void> {
+    const storedKeys = ids.map((id) => this.layout.pageKey(key, id));
+    const parts = { size: COMMAND_LIMITS.partPages, mayShrink: true, needsValues: true, mayBeStale };
+    return this.#readInParts(storedKeys, parts, options, (start, entries) => {
+      for (const [index, entry] of entries.entries()) {
+        const value = entry && latin1Of(entry.value!);
+        if (value !== undefined && pageIdOf(value) === ids[start + index]) take(ids[start + index]!, value);
+      }
+    });
+  }
+
+  /**
+   * A write that has timed out or was aborted may still take effect later. This method waits until each such
+   * write from this gateway to `keys` has either taken effect, or never can.
+   */
+  resolveInDoubt(keys: Argv, options: CallOptions): Promise<void> {
+    const storedKeys = keys.map((key) => this.layout.storedKey(key));
+    return this.cluster.resolveInDoubt(storedKeys, options);
+  }
+
+  /** Lists stored keys, by default all of this database. */
+  page(options: KeysOptions & CallOptions): Promise<KeysDocument> {
+    return this.cluster.read((client) => client.page({ prefix: this.layout.prefix, ...options }));
+  }
+
+  count(options: CallOptions): Promise<number> {
+    return this.cluster.read((client) => client.count({ prefix: this.layout.prefix, ...options }));
+  }
+
+  #readFromNode(
+    { keys, needsValues, keysMax, skipsNearCache = false }: ReadRequest,
+    storedKeys: readonly string[],
+    options: CallOptions,
+    take: (start: number, items: readonly (StoredItem | undefined)[]) => void,
+  ): Promise<void> {
+    // Read all keys in one request if possible, because that gives a consistent snapshot. With too many keys
+    // for one request, there is no snapshot anyway, so read them in small chunks.
+    const size = keys.length > LIMITS.readKeysMax ? COMMAND_LIMITS.partKeys : LIMITS.readKeysMax;
+    const parts = { size, mayShrink: keysMax > LIMITS.readKeysMax, needsValues };
+    return this.#readInParts(storedKeys, parts, options, (start, entries) => {
+      const items = entries.map((entry, index) => this.#itemOf(keys[start + index]!, entry));
+      for (const [index, item] of skipsNearCache ? [] : items.entries()) {
+        const hasValue = needsValues || item === undefined;
+        this.cluster.nearCache?.noteRead(storedKeys[start + index]!, { item, hasValue });
+      }
+      take(start, items);
+    });
+  }
+
+  async #readInParts(
+    storedKeys: readonly string[],
+    parts: Parts,
+    options: CallOptions,
+    take: (start: number, entries: readonly (Entry | undefined)[]) => void,
+  ): Promise<void> {
+    let partSize = parts.size;
+    for (let start = 0; start < storedKeys.length;) {
+      const part = storedKeys.slice(start, start + partSize);
+      const entries = await this.#entries(part, parts, options).catch((error: unknown) =>
+        parts.mayShrink && part.length > 1 && isTooLarge(error) ? undefined : rethrowForSplit(error),
+      );
+      if (entries === undefined) {
+        partSize = Math.ceil(part.length / 2);
+        continue;
+      }
+      take(start, entries);
+      start += part.length;
+    }
+  }
+
+  #entries(
+    storedKeys: readonly string[],
+    { needsValues, mayBeStale = false }: Parts,
+    options: CallOptions,
+  ): Promise<readonly (Entry | undefined)[]> {
+    return this.cluster.read(async (client) => {
+      if (!needsValues) return client.versions(storedKeys, options);
+      if (storedKeys.length > 1) {
+        return client[mayBeStale ? 'staleEntries' : 'entriesBytes'](storedKeys, options);
+      }
+      // Pass no timeout, because the client library merges a read with other transactions' reads into one
+      // request only if the read has no timeout of its own.
+      return [await client.entryBytes(storedKeys[0]!, { signal: options.signal })];
+    });
+  }
+
+  #itemOf(key: Bytes, entry: Entry | undefined): StoredItem | undefined {
+    if (entry === undefined) return undefined;
+    return {
+      value: entry.value === undefined ? '' : this.layout.valueIn(key, entry.value),
+      position: entry.position,
+      deadlineMs: entry.expires === undefined ? undefined : Date.parse(entry.expires),
+    };
+  }
+}

@@ -1,0 +1,85 @@
+/**
+ * The numbered Redis databases. They are opened lazily, and flushes and key counts skip the unused databases.
+ */
+import { type CallOptions, isShiplogError } from '../../../client/index.ts';
+import { GATEWAY_LIMITS } from '../limits.ts';
+import type { Cluster } from './cluster.ts';
+import { Database } from './database.ts';
+
+/**
+ * Redis has 16 databases by default, so most applications use only those. FLUSHALL and key counts normally
+ * ask the cluster which databases have keys. If the gateway's access token does not permit that, they try
+ * these 16, and any others that this gateway has opened.
+ */
+const USUAL_COUNT = 16;
+const PAGE_KEYS = 1_000;
+
+export class Databases {
+  readonly #cluster: Cluster;
+  readonly #prefix: string;
+  readonly #opened = new Map<number, Database>();
+
+  constructor(cluster: Cluster, gatewayPrefix: string) {
+    this.#cluster = cluster;
+    this.#prefix = gatewayPrefix;
+  }
+
+  get(index: number): Database {
+    let database = this.#opened.get(index);
+    if (database === undefined) {
+      database = new Database(this.#cluster, `${this.#prefix}${index}/`);
+      this.#opened.set(index, database);
+    }
+    return database;
+  }
+
+  /**
+   * Returns true if the key may belong to a gateway with another prefix, so that FLUSHALL should spare it.
+   * For example, the stored key `redis/42/0/x` has two meanings:
+   * - With the prefix `redis/`, it is the key `0/x` in database 42.
+   * - With the prefix `redis/42/`, it is the key `x` in database 0.
+   *
+   * Both prefixes may be in use, because they don't clash in releases up to 0.30, which have 16 databases.
+   */
+  mayBeNeighbours(index: number, storedKey: string): boolean {
+    if (index < USUAL_COUNT) return false;
+    const [, folder] = /^([^/]*)\//.exec(storedKey.slice(this.get(index).layout.prefix.length)) ?? [];
+    return folder !== undefined && (isDatabaseName(folder) || folder === 'cursors');
+  }
+
+  /**
+   * A write whose request has timed out may still be applied later. Waits until each such write, in any
+   * database, has either been applied or can no longer be applied.
+   */
+  resolveInDoubt(options: CallOptions): Promise<void> {
+    return this.#cluster.resolveInDoubt({ prefix: this.#prefix }, options);
+  }
+
+  /** Returns the numbers of the databases that may have keys, in rising order. */
+  async usedIndexes(options: CallOptions): Promise<number[]> {
+    const indexes = await this.#listIndexes(options).catch((error: unknown) => {
+      if (!isShiplogError(error) || error.status !== 403) throw error;
+      return [...new Set([...Array(USUAL_COUNT).keys(), ...this.#opened.keys()])];
+    });
+    return indexes.sort((one, other) => one - other);
+  }
+
+  async #listIndexes(options: CallOptions): Promise<number[]> {
+    const indexes: number[] = [];
+    let after: string | undefined;
+    do {
+      const range = { prefix: this.#prefix, delimiter: '/', after, limit: PAGE_KEYS };
+      const page = await this.#cluster.read((client) => client.page({ ...range, ...options }));
+      for (const folder of page.prefixes ?? []) {
+        const name = folder.slice(this.#prefix.length, -1);
+        if (isDatabaseName(name)) indexes.push(Number(name));
+      }
+      after = page.next;
+    } while (after !== undefined);
+    return indexes;
+  }
+}
+
+function isDatabaseName(name: string): boolean {
+  return /^(?:0|[1-9]\d*)$/.test(name) && Number(name) < GATEWAY_LIMITS.databaseCount;
+}

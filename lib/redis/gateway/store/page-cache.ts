@@ -1,0 +1,41 @@
+import { LruCache } from '../../../base/lru-cache.ts';
+import type { Bytes } from '../../evaluator/resp/reply.ts';
+
+/** An entry costs about this much memory on top of its page. */
+const ENTRY_BYTES = 128;
+/**
+ * This many replaced pages stay cached, for readers that are still on the previous version of a collection.
+ */
+const REPLACED_PAGES_MAX = 256;
+
+/**
+ * An LRU cache of collection pages. A page's id is the hash of its content, so entries never become stale.
+ */
+export class PageCache {
+  readonly #pages: LruCache<string, Bytes>;
+  readonly #replacedIds: string[] = [];
+
+  constructor(bytesMax: () => number) {
+    this.#pages = new LruCache(bytesMax);
+  }
+
+  get(id: string): Bytes | undefined {
+    return this.#pages.get(id);
+  }
+
+  add(id: string, value: Bytes): void {
+    this.#pages.set(id, value, value.length + ENTRY_BYTES);
+  }
+
+  /**
+   * Call this with the pages that a write has replaced, so that obsolete pages don't fill the cache. The last
+   * `REPLACED_PAGES_MAX` replaced pages stay cached for reads that are still in progress. Older ones are
+   * evicted.
+   */
+  noteReplaced(ids: readonly string[]): void {
+    this.#replacedIds.push(...ids);
+    for (const id of this.#replacedIds.splice(0, this.#replacedIds.length - REPLACED_PAGES_MAX)) {
+      this.#pages.delete(id);
+    }
+  }
+}

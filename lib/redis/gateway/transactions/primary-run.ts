@@ -1,0 +1,179 @@
+/** Sends transactions that may write to the primary, which evaluates them. See lib/redis/primary/commands/README.md. */
+import type { CallOptions } from '../../../client/index.ts';
+import { type ScriptCache, isEval } from '../../evaluator/lua/script-cache.ts';
+import type { Bytes, Reply } from '../../evaluator/resp/reply.ts';
+import type { Argv } from '../../evaluator/resp/argv.ts';
+import {
+  EVALUATOR_VERSION,
+  REDIS_BODY_BYTES_MAX,
+  type RedisRequest,
+  type RedisResults,
+  type RedisTransaction,
+  encodeRole,
+} from '../../protocol/redis-document.ts';
+import type { Database } from '../store/database.ts';
+import type { GroupDependencies } from './group-dependencies.ts';
+import { type PendingTransaction, isAwaited, mayFill, roleOf, sendFor } from './pending-transaction.ts';
+
+/**
+ * Asks the primary to run transactions, which must all use the same database, and gives each its replies.
+ * Returns false if the primary can't run them, for example because they are too large. Nothing has been
+ * written in that case, and the gateway must run them itself.
+ * @throws the errors of Shiplog's client library, if the request to the primary fails.
+ */
+export async function runOnPrimary(
+  given: readonly PendingTransaction[],
+  dependencies: GroupDependencies,
+  options: CallOptions,
+): Promise<boolean> {
+  if (isTooLarge(given)) return false;
+  const { cluster } = dependencies;
+  const allowsPages = await cluster.allowsPages();
+  let sendsScripts = false;
+  for (;;) {
+    const transactions = given.filter(isAwaited);
+    if (transactions.length === 0) return true;
+    const { layout } = transactions[0]!.database;
+    const keys = transactions.flatMap((pending) => pending.keys.map((key) => layout.storedKey(key)));
+    const terms = {
+      keys,
+      anyKeyUnder: undeclaredPrefixOf(transactions),
+      mayFill: mayFill(transactions),
+    };
+    const request = requestOf(transactions, dependencies, { allowsPages, sendsScripts });
+    const { answer, isRecorded, position } = await sendFor(transactions, () =>
+      cluster.primaryRoute.send(request, terms, options),
+    );
+    if ('results' in answer) {
+      for (const key of keys) {
+        if (isRecorded) cluster.nearCache?.noteWrite(key);
+        else cluster.nearCache?.noteReadOnPrimary(key);
+      }
+      if (answer.hasMessages === true) cluster.channels.notePublished(position);
+      finish(transactions, answer, dependencies);
+      return true;
+    }
+    for (const pending of transactions) pending.mayHaveWritten = false;
+    if (answer.declined === 'unknown-script' && !sendsScripts) sendsScripts = true;
+    else if (answer.declined !== 'undeclared-key' || !transactions.some(declaresWrites)) return false;
+    else {
+      noteUndeclaredWrites(transactions, dependencies.scripts);
+      // The primary declined the script because it writes keys outside its KEYS. The loop normally resends it
+      // with such writes allowed. That is unsafe if an older write of a timed-out or disconnected client may
+      // be in flight: it could arrive later, and overwrite one of those keys. In that case run the script in
+      // the gateway, which learns the keys and waits for older writes to them.
+      if (transactions.some((pending) => pending.isBesideAbandoned)) return false;
+    }
+  }
+}
+
+/**
+ * Estimates whether the request would be too large. Encoding it just to find out would delay other clients.
+ */
+function isTooLarge(transactions: readonly PendingTransaction[]): boolean {
+  let bytes = 0;
+  for (const argv of transactions.flatMap(({ transaction }) => transaction.commands)) {
+    // JSON adds two quotes and a comma to each argument. A script's source is skipped: it is sent as a SHA-1.
+    for (const arg of isEval(argv) ? argv.slice(2) : argv) bytes += arg.length + 3;
+    if (bytes > REDIS_BODY_BYTES_MAX) return true;
+  }
+  return false;
+}
+
+function noteUndeclaredWrites(transactions: readonly PendingTransaction[], scripts: ScriptCache): void {
+  for (const pending of transactions) pending.hasUndeclaredWrites = pending.hasScript;
+  for (const source of sourcesOf(transactions)) scripts.noteUndeclaredWrite(source);
+}
+
+/**
+ * To keep writes to a key in order, the client library must know which keys a request may write. Returns a
+ * prefix that covers the keys that the commands don't name, or undefined if there are none. The first case
+ * that applies decides:
+ * - A script writes outside its KEYS, or a transaction names no key: the prefix of the whole database.
+ * - A transaction publishes: the prefix of the internal keys that carry pub/sub messages.
+ */
+function undeclaredPrefixOf(transactions: readonly PendingTransaction[]): string | undefined {
+  const { layout, cluster } = transactions[0]!.database;
+  if (transactions.some((pending) => pending.hasUndeclaredWrites || pending.keys.length === 0)) {
+    return layout.prefix;
+  }
+  return transactions.some((pending) => pending.publishes) ? cluster.channels.layout.prefix : undefined;
+}
+
+/** Returns the fields that all requests for one database have in common. */
+export function requestHeadOf(
+  { layout }: Database,
+  { cluster, leafBytes, sizeWatch }: GroupDependencies,
+  allowsPages: boolean,
+): Omit<RedisRequest, 'transactions'> {
+  return {
+    version: EVALUATOR_VERSION,
+    prefix: layout.prefix,
+    channelPrefix: cluster.channels.layout.prefix,
+    allowsPages,
+    leafBytes,
+    collectionBytesMax: sizeWatch.bytesMax,
+  };
+}
+
+function requestOf(
+  transactions: readonly PendingTransaction[],
+  dependencies: GroupDependencies,
+  { allowsPages, sendsScripts }: { readonly allowsPages: boolean; readonly sendsScripts: boolean },
+): RedisRequest {
+  return {
+    ...requestHeadOf(transactions[0]!.database, dependencies, allowsPages),
+    ...encodeRole(roleOf(transactions)),
+    transactions: transactions.map((pending) => transactionOf(pending, dependencies.scripts)),
+    scripts: sendsScripts ? sourcesOf(transactions) : undefined,
+  };
+}
+
+function transactionOf(pending: PendingTransaction, scripts: ScriptCache): RedisTransaction {
+  const {
+    commands,
+    watched = [],
+    seed = 0,
+    version = 2,
+    subscriberCounts,
+    isDivisible,
+  } = pending.transaction;
+  const withSha = (argv: Argv): Argv => (isEval(argv) ? argv.with(1, scripts.shaOf(argv[1]!)) : argv);
+  return {
+    commands: commands.map(withSha),
+    watched: Array.from(watched, ([key, { version = null, absentSince }]) =>
+      absentSince === undefined ? [key, version] : [key, version, absentSince],
+    ),
+    seed,
+    respVersion: version,
+    audience: subscriberCounts,
+    isDivisible: isDivisible || undefined,
+    isDeclared: pending.role === 'declared',
+    declaresWrites: declaresWrites(pending) || undefined,
+  };
+}
+
+function declaresWrites(pending: PendingTransaction): boolean {
+  return pending.hasScript && !pending.hasUndeclaredWrites;
+}
+
+function sourcesOf(transactions: readonly PendingTransaction[]): Bytes[] {
+  const evals = transactions.flatMap(({ transaction }) => transaction.commands.filter(isEval));
+  return [...new Set(evals.map(([, source]) => source!))];
+}
+
+function finish(
+  transactions: readonly PendingTransaction[],
+  answer: RedisResults,
+  { stats, sizeWatch, warn }: GroupDependencies,
+): void {
+  const { results, takes: dequeues, removedBytes, warnings = [], sizeWarnings = [] } = answer;
+  stats.noteReads(answer);
+  sizeWatch.noteWritten(sizeWarnings);
+  for (const warning of warnings) warn(warning);
+  for (const [index, pending] of transactions.entries()) {
+    pending.dequeue = dequeues?.[index] ?? undefined;
+    pending.removedBytes = removedBytes?.[index];
+    pending.result.resolve((results[index] as Reply[] | null) ?? undefined);
+  }
+}

@@ -1,0 +1,81 @@
+/**
+ * A large collection is stored as many pages. This module fetches the pages that a group of transactions
+ * needs. It keeps them for the group's retries, because the gateway's shared page cache may evict them.
+ */
+import { LIMITS } from '../../../base/limits.ts';
+import type { CallOptions } from '../../../client/index.ts';
+import { damageMessage, typeOf } from '../../evaluator/stored/stored-value.ts';
+import { GATEWAY_LIMITS } from '../limits.ts';
+import type { Bytes } from '../../evaluator/resp/reply.ts';
+import type { Database } from '../store/database.ts';
+import type { PageCache } from '../store/page-cache.ts';
+import { SplitAndRetry } from '../../evaluator/resp/split-and-retry.ts';
+import type { StoredItem } from '../../evaluator/view/view.ts';
+
+/**
+ * A large collection is stored as a root key that references separately stored pages. This error is thrown if
+ * a page is gone because another writer has changed the collection since its root was read. The gateway
+ * handles it like any write conflict.
+ */
+export class PageReplaced extends Error {}
+
+export class ReadPages {
+  readonly byId = new Map<string, Bytes>();
+  bytes = 0;
+  readonly #database: Database;
+  readonly #cache: PageCache;
+  readonly #options: CallOptions;
+
+  constructor(database: Database, cache: PageCache, options: CallOptions) {
+    this.#database = database;
+    this.#cache = cache;
+    this.#options = options;
+  }
+
+  /** Returns a page if it is already loaded or cached. Never sends a request. */
+  get(id: string): Bytes | undefined {
+    if (this.byId.has(id)) return this.byId.get(id);
+    const value = this.#cache.get(id);
+    if (value !== undefined) this.#keep(id, value);
+    return value;
+  }
+
+  /**
+   * Loads these pages of a large collection, unless they are already in memory.
+   * @throws PageReplaced if a page is missing, and the collection has changed since `root` was read.
+   * @throws SplitAndRetry if the pages are too large in total, or the collection is damaged.
+   */
+  async load(key: Bytes, root: StoredItem, ids: readonly string[]): Promise<void> {
+    // A page never changes, so the first attempt may read from any node, even a lagging replica. That replica
+    // may not have a new page yet, so the second attempt requires an up-to-date node.
+    for (const mayBeStale of [true, false]) {
+      const lacking = ids.filter((id) => this.get(id) === undefined);
+      await this.#database.readPages(key, { ids: lacking, mayBeStale }, this.#options, (id, value) => {
+        this.#cache.add(id, value);
+        this.#keep(id, value);
+        checkPageBytes(this.bytes);
+      });
+      if (lacking.every((id) => this.byId.has(id))) return;
+      // A page of the collection was not found. That need not mean damage: a concurrent write may have
+      // replaced the page. Such a write also changes the version of the collection's key, so check that
+      // version.
+      const request = { keys: [key], needsValues: false, keysMax: LIMITS.readKeysMax };
+      const { items } = await this.#database.read(request, this.#options);
+      if (items.get(key)?.position !== root.position) throw new PageReplaced();
+    }
+    throw new SplitAndRetry(damageMessage(key, typeOf(root.value)));
+  }
+
+  #keep(id: string, value: Bytes): void {
+    if (!this.byId.has(id)) this.bytes += value.length;
+    this.byId.set(id, value);
+  }
+}
+
+function checkPageBytes(bytes: number): void {
+  const { readPageBytesMax } = GATEWAY_LIMITS;
+  if (bytes <= readPageBytesMax) return;
+  throw new SplitAndRetry(
+    `ERR nothing was written: the collections have more than ${readPageBytesMax} bytes`,
+  );
+}

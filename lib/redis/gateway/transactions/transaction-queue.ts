@@ -1,0 +1,241 @@
+/**
+ * Decides when a gateway's transactions run, and which of them share a request to the cluster.
+ *
+ * Transactions that write wait in per-key queues, so they neither overtake nor conflict with each other.
+ * Read-only transactions never wait. To save requests, these transactions run together:
+ * - Those that have waited for the same keys, such as many INCRs of one counter.
+ * - Writes that need no read, such as plain SETs, even of different keys.
+ * - Transactions that each write only one collection, such as HSETs of different hashes.
+ */
+import { assert } from '../../../base/errors.ts';
+import { MIB } from '../../../base/limits.ts';
+import type { Caller } from '../caller.ts';
+import { type Argv, sizeOfArgv } from '../../evaluator/resp/argv.ts';
+import type { Database } from '../store/database.ts';
+import type { Transaction, TransactionResult } from '../../evaluator/run/evaluate.ts';
+import { TransactionGroup } from './transaction-group.ts';
+import { PendingTransaction } from './pending-transaction.ts';
+import { type KeyClaim, KeyQueues } from './key-queues.ts';
+import { ReturningCallers } from './returning-callers.ts';
+import type { GroupDependencies } from './group-dependencies.ts';
+import { SEED_COUNT } from '../../evaluator/view/view.ts';
+
+/**
+ * Once a batch of blind writes (writes that need no read) has this size, further transactions start a new
+ * batch.
+ */
+const SHARED_BATCH_BYTES = MIB / 4;
+/** Limits how many unrelated collections share a batch, because a conflict on one makes all of them retry. */
+const SHARED_COLLECTIONS_MAX = 32;
+
+export class TransactionQueue {
+  readonly #dependencies: GroupDependencies;
+  readonly #keyQueues = new KeyQueues<PendingTransaction>();
+  readonly #returning: ReturningCallers;
+  readonly #running = new Map<PendingTransaction, TransactionGroup>();
+  /**
+   * The transactions that have just arrived, or whose keys have just become free. At the end of this event
+   * loop iteration, the queue starts those that need not wait for an earlier transaction.
+   */
+  readonly #candidates = new Set<PendingTransaction>();
+
+  constructor(dependencies: GroupDependencies) {
+    this.#dependencies = dependencies;
+    this.#returning = new ReturningCallers(dependencies.clock);
+  }
+
+  /**
+   * Queues a transaction, runs it, and resolves with its replies.
+   * @throws SplitAndRetry if the transaction exceeds a limit. A retry with fewer commands or keys may
+   *   succeed.
+   * @throws the errors of `Caller.wait`, such as a timeout, and those of the client library.
+   */
+  execute(transaction: Transaction, caller: Caller, database: Database): Promise<TransactionResult> {
+    return this.start(transaction, caller, database).result;
+  }
+
+  /**
+   * Like `execute`, but also returns the pending transaction, so that the caller can inspect its progress.
+   */
+  start(
+    { commands, watched, isDivisible, version, subscriberCounts }: Transaction,
+    caller: Caller,
+    database: Database,
+  ): { readonly result: Promise<TransactionResult>; readonly pending: Readonly<PendingTransaction> } {
+    const seed = Math.floor(this.#dependencies.random.uniform() * SEED_COUNT);
+    const pending = new PendingTransaction(
+      {
+        commands,
+        watched,
+        isDivisible,
+        version,
+        subscriberCounts,
+        seed,
+        guardsTouches: caller.recorder !== undefined,
+      },
+      caller,
+      database,
+      this.#dependencies.clock.monotonicMs(),
+    );
+    pending.hasUndeclaredWrites =
+      pending.hasScript && commands.some((argv) => this.#dependencies.scripts.expectsUndeclaredWrites(argv));
+    const result = caller.wait(
+      () => this.#add(pending),
+      () => this.#abandon(pending),
+    );
+    return { result, pending };
+  }
+
+  /**
+   * A client may send writes and close its side of the connection before they have run. Call this to keep
+   * other clients from overtaking those writes. Their later writes to the keys in `claim` then wait until
+   * `release` is called.
+   */
+  setPlaceholder(caller: Caller, claim: KeyClaim): void {
+    this.#considerAll(this.#keyQueues.setPlaceholder(caller, claim));
+  }
+
+  release(caller: Caller): void {
+    this.#considerAll(this.#keyQueues.release(caller));
+  }
+
+  /** Returns true if a write to these keys may still be applied although its client has stopped waiting. */
+  hasAbandoned({ layout, cluster }: Database, keys: Argv): boolean {
+    const isQueued = this.#keyQueues.hasAbandoned(keys.map((key) => layout.prefix + key));
+    return isQueued || cluster.hasGivenUp(keys.map((key) => layout.storedKey(key)));
+  }
+
+  /**
+   * A client may send writes, and close its side of the connection before they have run. This method waits
+   * for such writes, so that `caller` does not overtake them. Call it before a write that bypasses this
+   * queue, such as FLUSHDB.
+   * @throws the errors of `Caller.wait`.
+   */
+  async waitForPlaceholders(caller: Caller): Promise<void> {
+    const ends = this.#keyQueues.placeholdersAhead(caller);
+    if (ends.length > 0) await caller.wait(() => Promise.all(ends));
+  }
+
+  #add(pending: PendingTransaction): Promise<TransactionResult> {
+    if (pending.mayWrite) this.#keyQueues.add(pending);
+    if (isEvaluatedWrite(pending)) this.#returning.noteArrival(pending);
+    this.#consider(pending);
+    return pending.result.promise;
+  }
+
+  #considerAll(transactions: readonly PendingTransaction[]): void {
+    for (const pending of transactions) this.#consider(pending);
+  }
+
+  #consider(pending: PendingTransaction): void {
+    if (this.#candidates.size === 0) this.#dependencies.clock.defer(() => this.#startCandidates());
+    this.#candidates.add(pending);
+  }
+
+  #startCandidates(): void {
+    const unrelated: PendingTransaction[] = [];
+    let blind: PendingTransaction[] = [];
+    let blindBytes = 0;
+    for (const candidate of this.#candidates) {
+      this.#candidates.delete(candidate);
+      const transactions = candidate.mayWrite ? this.#keyQueues.startGroup(candidate) : [candidate];
+      for (const pending of transactions) this.#candidates.delete(pending);
+      if (transactions.some((pending) => pending.blindWrites === undefined)) {
+        const mayShareBatch = transactions.length === 1 && candidate.recorder === undefined;
+        if (mayShareBatch && candidate.writesOneCollection) unrelated.push(candidate);
+        else void this.#run(transactions);
+        continue;
+      }
+      blind.push(...transactions);
+      for (const { transaction } of transactions) {
+        for (const argv of transaction.commands) blindBytes += sizeOfArgv(argv);
+      }
+      if (blindBytes < SHARED_BATCH_BYTES) continue;
+      void this.#run(blind);
+      blind = [];
+      blindBytes = 0;
+    }
+    if (blind.length > 0) void this.#run(blind);
+    if (unrelated.length === 0) return;
+    for (const transactions of Map.groupBy(unrelated, (pending) => pending.database).values()) {
+      while (transactions.length > 0) void this.#runUnrelated(transactions.splice(0, SHARED_COLLECTIONS_MAX));
+    }
+  }
+
+  /**
+   * Saves round trips by committing several transactions, which share no keys, in one request. If that fails,
+   * for example because another client has changed a key, each transaction is retried separately. That way,
+   * repeated conflicts on one key don't delay the other transactions.
+   */
+  async #runUnrelated(transactions: PendingTransaction[]): Promise<void> {
+    const isDone = transactions.length > 1 && (await this.#groupOf(transactions).tryTogether());
+    for (const pending of transactions) {
+      if (isDone) this.#remove(pending);
+      else void this.#run([pending]);
+    }
+  }
+
+  async #run(transactions: PendingTransaction[]): Promise<void> {
+    const { clock } = this.#dependencies;
+    const startMs = clock.monotonicMs();
+    await this.#groupOf(transactions).run();
+    const release = (): void => transactions.forEach((pending) => this.#remove(pending));
+    if (!transactions.some(isEvaluatedWrite)) return release();
+    const waitingCount = this.#keyQueues.waitingBehind(transactions).length;
+    this.#returning.hold(transactions, waitingCount, clock.monotonicMs() - startMs, release);
+  }
+
+  #groupOf(transactions: PendingTransaction[]): TransactionGroup {
+    const admit = (): PendingTransaction[] => {
+      const followers = this.#keyQueues.extendGroup(transactions);
+      for (const pending of followers) {
+        this.#candidates.delete(pending);
+        this.#running.set(pending, group);
+      }
+      transactions.push(...followers);
+      return followers;
+    };
+    const noteProgress = (): void => {
+      for (const { caller } of this.#keyQueues.waitingBehind(transactions)) caller.noteProgress();
+    };
+    const group = new TransactionGroup(transactions, this.#dependencies, { admit, noteProgress });
+    for (const pending of transactions) this.#running.set(pending, group);
+    return group;
+  }
+
+  /**
+   * Gives up a transaction whose client has timed out or disconnected. Returns true if it may already have
+   * written data.
+   *
+   * If it has not started, it is removed at once, so that unwanted work never piles up. If it is running,
+   * later writes to its keys must still wait for it to finish.
+   */
+  #abandon(pending: PendingTransaction): boolean {
+    pending.isAbandoned = true;
+    const group = this.#running.get(pending);
+    if (group !== undefined) group.stopIfAbandoned();
+    else if (!pending.isRunning) this.#remove(pending);
+    if (group !== undefined && pending.mayWrite && pending.mayHaveWritten) {
+      this.#keyQueues.noteAbandoned(pending);
+    }
+    assert(
+      pending.isRunning || !pending.mayHaveWritten || !pending.mayWrite,
+      'only a transaction that has started can have written',
+    );
+    return pending.mayHaveWritten || pending.hasWrittenPart;
+  }
+
+  #remove(pending: PendingTransaction): void {
+    this.#running.delete(pending);
+    this.#candidates.delete(pending);
+    if (pending.mayWrite) this.#considerAll(this.#keyQueues.remove(pending));
+  }
+}
+
+/**
+ * Returns true for a write that has to read first, such as LPUSH. Only such writes are worth delaying to form
+ * larger batches, because writes that need no read, such as SET, are batched anyway.
+ */
+function isEvaluatedWrite(pending: PendingTransaction): boolean {
+  return pending.mayWrite && pending.blindWrites === undefined;
+}

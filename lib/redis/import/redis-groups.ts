@@ -1,0 +1,85 @@
+/**
+ * Reads the consumer groups of a stream from a Redis server, in steps.
+ *
+ * A group's last delivered id is read before its pending entries, and both before the stream's entries. So if
+ * consumers work meanwhile, the copy may deliver an entry again, but it skips none.
+ */
+import type { Clock } from '../../env/time/clock.ts';
+import { ID_MAX, formatId, parseId } from '../evaluator/commands/stream-ids.ts';
+import type { PendingEntry } from '../evaluator/stored/group-format.ts';
+import { latin1Of } from '../evaluator/stored/key-layout.ts';
+import type { WholeGroup } from '../collections/stream-groups.ts';
+import type { RedisConnection } from './redis-connection.ts';
+import { ask, fieldsOf } from './redis-sequences.ts';
+
+type PendingReply = [id: Buffer, consumer: Buffer, idleMs: number, deliveryCount: number];
+
+const STEP_ENTRIES = 5_000;
+
+export class GroupReader {
+  readonly #connection: RedisConnection;
+  readonly #key: Buffer;
+  readonly #clock: Clock;
+
+  constructor(connection: RedisConnection, key: Buffer, clock: Clock) {
+    this.#connection = connection;
+    this.#key = key;
+    this.#clock = clock;
+  }
+
+  /** @throws KeyRefused */
+  async read(): Promise<WholeGroup[]> {
+    const groups: WholeGroup[] = [];
+    for (const fields of await this.#describe(['XINFO', 'GROUPS', this.#key])) {
+      const name = fields['name'] as Buffer;
+      const pending = await this.#pendingOf(name);
+      groups.push({
+        name: latin1Of(name),
+        lastId: String(fields['last-delivered-id']),
+        // Redis before 7.0 does not count the entries that a group has read.
+        entriesRead: (fields['entries-read'] as number | null | undefined) ?? null,
+        ...(await this.#withConsumers(name, pending)),
+      });
+    }
+    return groups;
+  }
+
+  async #pendingOf(group: Buffer): Promise<PendingEntry[]> {
+    const pending: PendingEntry[] = [];
+    // Redis before 6.2 has no exclusive bounds.
+    for (let from = 0n; from <= ID_MAX; from = parseId(pending.at(-1)!.id) + 1n) {
+      const command = ['XPENDING', this.#key, group, formatId(from), '+', String(STEP_ENTRIES)] as const;
+      const step = (await ask(this.#connection, command)) as PendingReply[];
+      for (const [id, consumer, idleMs, deliveryCount] of step) {
+        const deliveredMs = this.#timeBefore(idleMs);
+        pending.push({ id: latin1Of(id), consumer: latin1Of(consumer), deliveredMs, deliveryCount });
+      }
+      if (step.length < STEP_ENTRIES) break;
+    }
+    return pending;
+  }
+
+  /** A consumer that a client has deleted meanwhile takes its pending entries with it, as in Redis. */
+  async #withConsumers(
+    group: Buffer,
+    pending: readonly PendingEntry[],
+  ): Promise<Pick<WholeGroup, 'consumers' | 'pending'>> {
+    const described = await this.#describe(['XINFO', 'CONSUMERS', this.#key, group]);
+    // Redis before 7.2 has one time for both.
+    const consumers = described.map(({ name, idle, inactive = idle }) => ({
+      name: latin1Of(name as Buffer),
+      seenMs: this.#timeBefore(idle as number),
+      activeMs: inactive === -1 ? -1 : this.#timeBefore(inactive as number),
+    }));
+    const names = new Set(consumers.map(({ name }) => name));
+    return { consumers, pending: pending.filter(({ consumer }) => names.has(consumer)) };
+  }
+
+  async #describe(command: Parameters<typeof ask>[1]): Promise<Record<string, unknown>[]> {
+    return ((await ask(this.#connection, command)) as unknown[][]).map(fieldsOf);
+  }
+
+  #timeBefore(idleMs: number): number {
+    return Math.max(0, Math.floor(this.#clock.wallMs()) - idleMs);
+  }
+}

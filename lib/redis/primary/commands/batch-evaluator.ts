@@ -1,0 +1,241 @@
+/**
+ * Evaluates a batch of Redis calls against the primary's table. Cheap commands run in the main thread. Lua
+ * scripts and expensive commands run in worker threads.
+ */
+import type { Clock } from '../../../env/time/clock.ts';
+import { nameOf } from '../../evaluator/commands/command.ts';
+import { isEval } from '../../evaluator/lua/script-cache.ts';
+import type { Bytes } from '../../evaluator/resp/reply.ts';
+import { CommandClock } from '../../evaluator/run/command-clock.ts';
+import { type Evaluation, type Transaction, evaluate } from '../../evaluator/run/evaluate.ts';
+import type { Fetch, ScriptRequest } from '../../evaluator/run/script-messages.ts';
+import { ScriptThread } from '../../evaluator/run/script-thread.ts';
+import { ScoreCache } from '../../evaluator/stored/score-cache.ts';
+import type { Rows, StoredItem } from '../../evaluator/view/view.ts';
+import type { Engine } from '../../../storage/engine.ts';
+import { DerivedKeys } from './derived-keys.ts';
+import { REDIS_LIMITS } from './limits.ts';
+import { Declined, type RedisCall } from './redis-call.ts';
+import { ScriptThreads } from './script-threads.ts';
+import { TableRows } from './table-rows.ts';
+
+export interface EvaluatedBatch {
+  readonly evaluation: Evaluation;
+  readonly rows: Rows;
+  readonly table: Pick<TableRows, 'lsns' | 'absenceCondition'>;
+}
+
+interface Work {
+  readonly calls: readonly RedisCall[];
+  readonly transactions: readonly Transaction[];
+  readonly commandCount: number;
+  readonly table: TableRows;
+  /**
+   * The rows and collection pages that have been loaded for the commands. This is not a copy: when `table`
+   * loads more data, that data appears here too.
+   */
+  readonly rows: ScriptRequest['rows'];
+}
+
+/** Thrown to abort an evaluation in the main thread, so that it can restart in a worker thread. */
+class TooHeavy extends Error {}
+
+/** These commands can be slow even on a small value, so they never run in the main thread. */
+export const HEAVY_COMMANDS: ReadonlySet<string> = new Set([
+  'hscan',
+  'sscan',
+  'zscan',
+  'srandmember',
+  'hrandfield',
+  'zrandmember',
+  'setbit',
+  'setrange',
+  'bitfield',
+]);
+const { replyBytesMax, heldBytesMax, keysMax } = REDIS_LIMITS;
+const BOUNDS = { replyBytesMax, heldBytesMax, keysMax };
+/**
+ * When a script needs a key that is not loaded, its thread pauses while the key is fetched. This array limits
+ * the number of pauses in each attempt to run a batch of commands: 8 in the first, 8 in the second, and then
+ * no limit. If an attempt needs more, the remaining keys are loaded together before the next attempt.
+ *
+ * The first limits are low, because each pause costs about as much as running a short script.
+ */
+const WAITS_BY_RUN = [8, 8, Infinity, Infinity, Infinity];
+/**
+ * A script pauses whenever it has to fetch a key that has not been loaded. A batch may pause this many times
+ * per script, in addition to the base allowance in `WAITS_BY_RUN`. The value is chosen for BullMQ, whose
+ * script for finishing a job needs six fetches.
+ */
+const WAITS_PER_SCRIPT = 7;
+
+export class BatchEvaluator {
+  readonly #clock: Clock;
+  readonly #allowsGroups: () => boolean;
+  readonly #commandClock: CommandClock;
+  readonly #scriptThreads: ScriptThreads;
+  readonly #commandThread: ScriptThread;
+  readonly #derivedKeys = new DerivedKeys();
+  readonly #scoreCache = new ScoreCache(REDIS_LIMITS.mainThreadScoreCache);
+
+  /** The worker threads start lazily, on first use. */
+  constructor(clock: Clock, allowsGroups: () => boolean) {
+    this.#clock = clock;
+    this.#allowsGroups = allowsGroups;
+    this.#commandClock = new CommandClock(clock);
+    this.#scriptThreads = new ScriptThreads(clock);
+    this.#commandThread = new ScriptThread(clock, REDIS_LIMITS.commandThread);
+  }
+
+  /**
+   * Runs the Redis commands of these gateway requests on the stored data, without committing their writes.
+   * @param isOnProbation true if one of the Lua scripts is not yet known to stay within the primary's
+   *   resource limits. Such scripts may occupy only one thread at a time, so that they can't block all other
+   *   scripts.
+   * @throws the errors of `TableRows` and of `ScriptThread.evaluate`.
+   */
+  async evaluate(
+    calls: readonly RedisCall[],
+    engine: Engine,
+    isOnProbation: boolean,
+  ): Promise<EvaluatedBatch> {
+    const prefetching = engine.prefetchFromDisk(calls.flatMap(({ storedKeys }) => storedKeys));
+    if (prefetching !== undefined) await prefetching;
+    // Read the rows only once a thread is free. Reading earlier would give concurrent writes more time to
+    // change the rows, which forces a retry.
+    const inThread = (thread: ScriptThread): Promise<EvaluatedBatch> =>
+      evaluateIn(thread, this.#workOf(calls, engine), this.#derivedKeys);
+    if (calls.some(({ scriptCount }) => scriptCount > 0)) {
+      return this.#scriptThreads.use(isOnProbation, inThread);
+    }
+    const evaluated = isHeavy(calls) ? undefined : this.#evaluateHere(this.#workOf(calls, engine));
+    return evaluated ?? inThread(this.#commandThread);
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all([this.#scriptThreads.stop(), this.#commandThread.stop()]);
+  }
+
+  #workOf(calls: readonly RedisCall[], engine: Engine): Work {
+    const { layout, write } = calls[0]!;
+    const { prefix, allowsPages, leafBytes } = write.document;
+    const table = new TableRows(engine, layout, write.grant);
+    const transactions = calls.flatMap((call) =>
+      call.transactions.map((each) => table.withWatchesChecked(each)),
+    );
+    const commandCount = transactions.reduce((count, { commands }) => count + commands.length, 0);
+    const nowMs = engine.timeOfDay.shownDeadline(engine.table.nowMs())!;
+    const nowUs = this.#commandClock.reserve(nowMs, commandCount);
+    const paging = { isAllowed: allowsPages, allowsGroups: this.#allowsGroups(), leafBytes, prefix };
+    return {
+      calls,
+      transactions,
+      commandCount,
+      table,
+      rows: { items: table.items, pages: table.pages, nowMs, nowUs, paging, waitsForDeletes: true },
+    };
+  }
+
+  /** Returns undefined if the work turns out to be too heavy for the main thread. */
+  #evaluateHere({ transactions, commandCount, table, rows }: Work): EvaluatedBatch | undefined {
+    const { readBytesMax, pagesMax, msMax } = REDIS_LIMITS.mainThread;
+    const endMs = this.#clock.monotonicMs() + msMax;
+    const checkSize = (): void => {
+      if (table.bytes > readBytesMax) throw new TooHeavy();
+    };
+    const items = new ReadingMap((key) => {
+      const item = table.read(key);
+      checkSize();
+      return item;
+    });
+    const awaitPages = (key: Bytes, ids: readonly string[]): void => {
+      if (ids.length > pagesMax || table.prefetch(key, ids) !== undefined) throw new TooHeavy();
+      for (const id of ids) {
+        table.readPages(key, [id]);
+        checkSize();
+      }
+    };
+    let leftCount = commandCount;
+    const afterCommand = (): void => {
+      leftCount -= 1;
+      if (leftCount > 0 && this.#clock.monotonicMs() > endMs) throw new TooHeavy();
+    };
+    try {
+      const evaluation = evaluate(
+        transactions,
+        { ...rows, items, awaitPages, scoreCache: this.#scoreCache },
+        { bounds: BOUNDS, afterCommand },
+      );
+      if (evaluation.missingListings.size > 0) throw new Declined('listing');
+      return { evaluation, rows, table };
+    } catch (error) {
+      if (error instanceof TooHeavy) return undefined;
+      throw error;
+    }
+  }
+}
+
+/**
+ * The evaluator expects a Map of rows that were loaded in advance. This substitute reads each row only when
+ * `get` asks for it. `has` always returns true, so that the evaluator never asks for a row to be loaded.
+ */
+class ReadingMap extends Map<Bytes, StoredItem | undefined> {
+  override readonly get: (key: Bytes) => StoredItem | undefined;
+
+  constructor(read: (key: Bytes) => StoredItem | undefined) {
+    super();
+    this.get = read;
+  }
+
+  override has(): boolean {
+    return true;
+  }
+}
+
+function isHeavy(calls: readonly RedisCall[]): boolean {
+  const bytes = calls.reduce((sum, call) => sum + call.bytes, 0);
+  const hasHeavyCommand = ({ commands }: Transaction): boolean =>
+    commands.some((argv) => HEAVY_COMMANDS.has(nameOf(argv)));
+  return (
+    bytes > REDIS_LIMITS.mainThread.commandBytesMax ||
+    calls.some((call) => call.transactions.some(hasHeavyCommand))
+  );
+}
+
+async function evaluateIn(
+  thread: ScriptThread,
+  { calls, transactions, table, rows }: Work,
+  derivedKeys: DerivedKeys,
+): Promise<EvaluatedBatch> {
+  // Load the keys that the commands name in advance. Otherwise the worker thread would have to pause and ask
+  // the main thread for each of them.
+  for (const { keys } of calls) keys.forEach((key) => table.read(key));
+  const declared = new Set(table.items.keys());
+  const evals = transactions.flatMap(({ commands }) => commands.filter(isEval));
+  const predicted = derivedKeys.predict(evals);
+  if (predicted.length > 0) await table.readMissed(predicted, false);
+  const fetch: Fetch = async (miss) => {
+    if ('listing' in miss) throw new Declined('listing');
+    if ('keys' in miss) {
+      for (const key of miss.keys) await table.prefetch(key);
+      return { items: new Map(miss.keys.map((key) => [key, table.read(key)])) };
+    }
+    await table.prefetch(miss.key, miss.pageIds);
+    table.readPages(miss.key, miss.pageIds);
+    return { pages: new Map(miss.pageIds.map((id) => [id, table.pages.get(id)!])) };
+  };
+  // When a script needs a key that is not loaded, its thread pauses while the key is fetched. A batch that
+  // needs more than `waitsMax` such pauses must run again from the start. That costs more if the batch has
+  // many scripts, so allow extra pauses for each script.
+  const scriptCount = calls.reduce((count, call) => count + call.scriptCount, 0);
+  for (const waitCount of WAITS_BY_RUN) {
+    const waitsMax = waitCount + WAITS_PER_SCRIPT * scriptCount;
+    const evaluation = await thread.evaluate(transactions, rows, { fetch, waitsMax, bounds: BOUNDS });
+    if (!evaluation.isIncomplete && evaluation.missingPages.size === 0) {
+      derivedKeys.learn(evals, [...evaluation.reads.keys().filter((key) => !declared.has(key))]);
+      return { evaluation, rows, table };
+    }
+    await table.readMissed([...evaluation.reads.keys()], waitsMax === Infinity);
+  }
+  throw new Declined('too-large');
+}

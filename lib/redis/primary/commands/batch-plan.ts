@@ -1,0 +1,290 @@
+/**
+ * The primary first runs a batch of Redis transactions in memory. This module turns the result into the
+ * storage operations to commit, and the response to each gateway request. It has no side effects.
+ */
+import { type Reply, type RespVersion, encodeReply, isErrorReply } from '../../evaluator/resp/reply.ts';
+import { type Effect, effectOn, watchedAbsencesOf } from '../../evaluator/run/effects.ts';
+import { ChannelLayout } from '../../evaluator/stored/channel-layout.ts';
+import { groupsIn } from '../../evaluator/stored/group-format.ts';
+import { type KeyLayout, sendable } from '../../evaluator/stored/key-layout.ts';
+import { takesJob } from '../../evaluator/view/member-flows.ts';
+import { checkSizes } from '../../evaluator/view/size-limit.ts';
+import { countMembers, markedTypeOf } from '../../../protocol/collection-mark.ts';
+import type { RedisReply, RedisRequest, RedisResults } from '../../protocol/redis-document.ts';
+import type { RequestedOperation } from '../../../protocol/requested-operation.ts';
+import { type Value, valueOf } from '../../../protocol/value.ts';
+import type { CommitCondition, ConditionalOperation } from '../../../write/commit-request.ts';
+import type { KeyFlow } from '../../queue-monitor/queue-activity.ts';
+import type { RedisWrite } from '../../../data/write-api.ts';
+import { REDIS_LIMITS } from './limits.ts';
+import { Declined, type RedisCall } from './redis-call.ts';
+import type { EvaluatedBatch } from './batch-evaluator.ts';
+
+export interface BatchPlan {
+  /**
+   * The first request in the batch. Its access token and its required number of replica acknowledgements
+   * apply to the whole batch, because requests are batched only if they agree on both.
+   */
+  readonly write: RedisWrite;
+  /**
+   * The calls that get a response. Blocking commands, such as BRPOP, that have found no element are not
+   * included.
+   */
+  readonly calls: readonly RedisCall[];
+  /**
+   * The operations to commit (at least one). Each row that the commands have read has a condition, which
+   * detects concurrent changes.
+   */
+  readonly operations: readonly ConditionalOperation[];
+  readonly answers: readonly PlannedAnswer[];
+  /** The stored keys that the batch changes, excluding the keys of collection pages. */
+  readonly writtenKeys: readonly string[];
+  /**
+   * The keys of the pub/sub channels to which the batch publishes. PUBLISH sets the channel's key and deletes
+   * it at once, just to get the message into the log. These keys are not in `writtenKeys`, because publishing
+   * can't conflict with other transactions, and so needs no exclusive access to the key.
+   */
+  readonly messageKeys: readonly string[];
+  readonly flows: readonly KeyFlow[];
+}
+
+export interface PlannedAnswer {
+  /** The JSON response for the gateway. */
+  readonly text: string;
+  /** The response to store in the idempotency record for retries. It omits statistics, sizes and warnings. */
+  readonly recordText: string;
+  readonly hasWritten: boolean;
+  /**
+   * True if a reply contains stored data, as GET's does, rather than a status, a count or a popped element.
+   *
+   * If the request also writes, the primary declines it, and the gateway runs it instead. The reason is that
+   * the primary logs the replies of every request that writes, in order to answer retries. It would thus fill
+   * the log with data that was only read.
+   */
+  readonly returnsData: boolean;
+}
+
+/**
+ * Turns the results of evaluated Redis commands into the operations to commit and the responses to send.
+ * @throws Declined if the gateway must run the commands itself, for example because the replies are too
+ *   large.
+ * @throws CollectionTooLarge if a collection would exceed its size limit.
+ */
+export function planBatch(calls: readonly RedisCall[], batch: EvaluatedBatch): BatchPlan {
+  const { layout, write } = calls[0]!;
+  checkDeclarations(calls, batch);
+  const answered = answersOf(calls, batch);
+  const answers = [...answered.values()];
+  const operations = operationsOf(calls, batch);
+  const channels = new ChannelLayout(write.document.channelPrefix);
+  const messages = batch.evaluation.messages.map((message) => channels.stored(message));
+  for (const { key, value } of messages) {
+    operations.push(
+      { operation: { kind: 'put', key, value: storable(value) } },
+      { operation: { kind: 'delete', key } },
+    );
+  }
+  const textBytes = answers.reduce((bytes, { text }) => bytes + Buffer.byteLength(text), 0);
+  if (textBytes > REDIS_LIMITS.replyBytesMax || operations.length > 2 * REDIS_LIMITS.keysMax) {
+    throw new Declined('too-large');
+  }
+  const writtenKeys = Array.from(batch.evaluation.writes.keys(), (key) => layout.storedKey(key));
+  const messageKeys = messages.map(({ key }) => key);
+  return {
+    write,
+    calls: [...answered.keys()],
+    operations: operations.length > 0 ? operations : noChange(layout),
+    answers,
+    writtenKeys,
+    messageKeys,
+    flows: flowsOf(calls, batch),
+  };
+}
+
+export function noChange({ prefix }: KeyLayout): readonly ConditionalOperation[] {
+  return [{ operation: { kind: 'check', key: prefix } }];
+}
+
+/**
+ * Checks that each script wrote only the keys in its KEYS, if the gateway has asked for this check
+ * (`declaresWrites`). The gateway uses KEYS to decide which of its requests must wait for each other. So a
+ * write to any other key could overtake an earlier write to that key.
+ * @throws Declined if a script wrote a key outside its KEYS.
+ */
+function checkDeclarations(calls: readonly RedisCall[], { evaluation }: EvaluatedBatch): void {
+  const promises = calls.flatMap(({ write }) =>
+    write.document.transactions.map((each) => each.declaresWrites),
+  );
+  if (evaluation.reports.some((report, index) => report.hasUndeclaredWrites && promises[index] === true)) {
+    throw new Declined('undeclared-key');
+  }
+}
+
+/**
+ * Splits a batch's results into one response for each gateway request. All warnings go into the first
+ * response, so that each warning is reported only once.
+ */
+function answersOf(
+  calls: readonly RedisCall[],
+  { evaluation, rows }: EvaluatedBatch,
+): Map<RedisCall, PlannedAnswer> {
+  const { results, reports, warnings, writes, messages } = evaluation;
+  const sizeWarnings = checkSizes(rows, writes, calls[0]!.write.document.collectionBytesMax);
+  let end = 0;
+  const answers = new Map<RedisCall, PlannedAnswer>();
+  for (const call of calls) {
+    const { transactions } = call;
+    const start = end;
+    end += transactions.length;
+    if (transactions[0]?.wait !== undefined && results[start] === undefined) continue;
+    const own = reports.slice(start, end);
+    const hits = own.reduce((sum, each) => sum + each.hits, 0);
+    const misses = own.reduce((sum, each) => sum + each.misses, 0);
+    const record: RedisResults = {
+      results: transactions.map(
+        ({ version }, index) => results[start + index]?.map((reply) => replyOf(reply, version!)) ?? null,
+      ),
+      ...(own.some(({ dequeue }) => dequeue !== undefined) && {
+        takes: own.map(({ dequeue }) => dequeue ?? null),
+      }),
+      ...(messages.length > 0 && { hasMessages: true }),
+    };
+    const answer: RedisResults = {
+      ...record,
+      ...(record.takes && { removedBytes: own.map(({ removedBytes }) => removedBytes) }),
+      ...(hits > 0 && { hits }),
+      ...(misses > 0 && { misses }),
+      ...(answers.size === 0 && warnings.size > 0 && { warnings: [...warnings] }),
+      ...(answers.size === 0 && sizeWarnings.length > 0 && { sizeWarnings }),
+    };
+    answers.set(call, {
+      text: JSON.stringify(answer),
+      recordText: JSON.stringify(record),
+      hasWritten: own.some(({ hasWritten }) => hasWritten),
+      returnsData: own.some(({ returnsData }) => returnsData),
+    });
+  }
+  return answers;
+}
+
+function replyOf(reply: Reply, version: RespVersion): RedisReply {
+  if (isErrorReply(reply) || (typeof reply === 'number' && Number.isSafeInteger(reply))) return reply;
+  return { encoded: encodeReply(reply, version) };
+}
+
+/**
+ * Collects the pushes and pops of each key for the job queue statistics. Keys with a TTL don't count as
+ * queues.
+ */
+function flowsOf(calls: readonly RedisCall[], { evaluation, rows }: EvaluatedBatch): KeyFlow[] {
+  const origins = calls.flatMap((call) => call.transactions.map((_, place) => ({ call, place })));
+  const keyFlows: KeyFlow[] = [];
+  const seenKeys = new Set<string>();
+  for (const [index, report] of evaluation.reports.entries()) {
+    const { flows, dequeue } = report;
+    const { call, place } = origins[index]!;
+    const { layout, write } = call;
+    const isByWorker = dequeue === 'taken' || dequeue === 'removed' || write.document.role === 'worker';
+    for (const [key, flow] of flows) {
+      const found = rows.items.get(key);
+      const written = evaluation.writes.get(key) ?? found;
+      if (written?.deadlineMs !== undefined) continue;
+      const isFirst = rows.items.has(key) && !seenKeys.has(key);
+      seenKeys.add(key);
+      keyFlows.push({
+        ...flow,
+        key: layout.storedKey(key),
+        isByWorker,
+        takesJob: takesJob(report, key, mayBeDeclared(write.document, place)),
+        ...(isFirst && stateOf(flow.type, found?.value, written?.value)),
+      });
+    }
+  }
+  return keyFlows;
+}
+
+/**
+ * An older gateway does not say which transactions of a shared request are a declared worker's. They all
+ * count as such, because a missed removal would raise a false alarm.
+ */
+function mayBeDeclared({ transactions, isDeclared = false }: RedisRequest, place: number): boolean {
+  return transactions[place]?.isDeclared ?? (isDeclared || transactions.length > 1);
+}
+
+function stateOf(
+  type: KeyFlow['type'],
+  found: string | undefined,
+  written: string | undefined,
+): Pick<KeyFlow, 'foundLength' | 'groups'> {
+  if (type === 'stream') return { groups: { found: groupsIn(found), written: groupsIn(written) } };
+  return { foundLength: found !== undefined && markedTypeOf(found) === type ? countMembers(found) : 0 };
+}
+
+/**
+ * Converts the effects of Redis commands into storage operations, in this order:
+ * 1. Store the new pages of large collections.
+ * 2. Write or delete each changed Redis key, and check each key that was only read.
+ * 3. Delete the pages that the new pages replace.
+ */
+function operationsOf(
+  calls: readonly RedisCall[],
+  { evaluation, rows, table }: EvaluatedBatch,
+): ConditionalOperation[] {
+  const { layout } = calls[0]!;
+  const { reads, writes } = evaluation;
+  const absences = watchedAbsencesOf(
+    calls.flatMap((call) => call.transactions),
+    evaluation,
+  );
+  const pagePuts: ConditionalOperation[] = [];
+  const roots: ConditionalOperation[] = [];
+  const pageDeletes: ConditionalOperation[] = [];
+  for (const key of new Set([...reads.keys(), ...writes.keys()])) {
+    const effect = effectOn(key, rows, evaluation);
+    const since = absences.get(key);
+    roots.push({
+      operation: operationOf(layout, key, effect),
+      condition:
+        since === undefined
+          ? conditionOf(effect, table.lsns.get(key) ?? null)
+          : table.absenceCondition(key, since),
+    });
+    const item = writes.get(key);
+    item?.pages?.forEach((page, id) =>
+      pagePuts.push({
+        operation: { kind: 'put', key: layout.pageKey(key, id), value: storable(sendable(page)) },
+      }),
+    );
+    item?.replacedIds?.forEach((id) =>
+      pageDeletes.push({ operation: { kind: 'delete', key: layout.pageKey(key, id) } }),
+    );
+  }
+  return [...pagePuts, ...roots, ...pageDeletes];
+}
+
+function operationOf(layout: KeyLayout, name: string, effect: Effect): RequestedOperation {
+  const key = layout.storedKey(name);
+  switch (effect.kind) {
+    case 'check':
+      return { kind: 'check', key };
+    case 'del':
+      return effect.isForced ? { kind: 'delete', key, isForced: true } : { kind: 'delete', key };
+    case 'touch':
+      return { kind: 'touch', key, expiry: effect.ttlMs === undefined ? undefined : { ttlMs: effect.ttlMs } };
+    case 'set': {
+      const { ttlMs } = effect;
+      const value = storable(layout.storedValue(name, effect.value));
+      if (ttlMs === undefined) return { kind: 'put', key, value };
+      return { kind: 'timed-put', key, value, expiry: ttlMs === 'keep' ? ttlMs : { ttlMs } };
+    }
+  }
+}
+
+function conditionOf({ dependency }: Effect, readLsn: number | null): CommitCondition | undefined {
+  if (dependency === 'existence') return (lsn) => (lsn === null) === (readLsn === null);
+  return dependency && ((lsn) => lsn === readLsn);
+}
+
+function storable(value: string | Buffer): Value {
+  return typeof value === 'string' ? value : valueOf(value);
+}

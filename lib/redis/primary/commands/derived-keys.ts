@@ -1,0 +1,72 @@
+/**
+ * Predicts which undeclared keys a script will read, so that their rows can be sent to the worker thread
+ * together with the script.
+ *
+ * Scripts often derive keys from declared keys, as in `KEYS[1] .. ':lock'`, and each would cost a round trip
+ * to the main thread. So this class remembers the suffixes of each script's last run. A wrong prediction
+ * costs one read, and changes no reply.
+ */
+import { LruCache } from '../../../base/lru-cache.ts';
+import { COMMAND_LIMITS } from '../../evaluator/limits.ts';
+import type { Bytes } from '../../evaluator/resp/reply.ts';
+import type { Argv } from '../../evaluator/resp/argv.ts';
+import { namedKeysOf } from '../../evaluator/run/evaluate.ts';
+
+interface Derivation {
+  /**
+   * Which of the script's KEYS the suffix is appended to, counted from 0. For `KEYS[1] .. ':lock'`, it is 0.
+   */
+  readonly keyIndex: number;
+  readonly suffix: Bytes;
+}
+
+/**
+ * If a script appends more than this many suffixes (such as `:lock`) to its KEYS, none is remembered. The
+ * script probably computes them from data, so they would not predict the keys of its next run.
+ */
+const DERIVATIONS_MAX = 8;
+const ENTRY_BYTES = 256;
+
+export class DerivedKeys {
+  readonly #bySource = new LruCache<Bytes, readonly Derivation[]>(
+    () => COMMAND_LIMITS.cachedScriptBytesMax / 4,
+  );
+
+  /**
+   * Returns the keys outside KEYS that these EVAL commands will probably read. For example, a script that
+   * read `KEYS[1] .. ':lock'` in its last run will probably do so again.
+   *
+   * Each prediction is used once, and only a successful run renews it (see `learn`). Otherwise a predicted
+   * key whose value is too large to load would make every later run of the script fail.
+   */
+  predict(evals: readonly Argv[]): Bytes[] {
+    const predicted = evals.flatMap((argv) => {
+      const derivations = this.#bySource.get(argv[1]!) ?? [];
+      const declared = derivations.length > 0 ? namedKeysOf([argv]) : [];
+      return derivations.flatMap(({ keyIndex, suffix }) => declared[keyIndex]?.concat(suffix) ?? []);
+    });
+    for (const [, source] of evals) this.#bySource.delete(source!);
+    return predicted;
+  }
+
+  /**
+   * Remembers the suffixes that these scripts have appended to their KEYS, to predict their next reads.
+   * @param undeclared the keys that the scripts have read, but that were not in their KEYS.
+   */
+  learn(evals: readonly Argv[], undeclared: readonly Bytes[]): void {
+    if (undeclared.length === 0) return;
+    const byStem = Map.groupBy(undeclared, (key) => key.slice(0, key.lastIndexOf(':')));
+    for (const [source, argv] of new Map(evals.map((each) => [each[1]!, each]))) {
+      const derivations: Derivation[] = [];
+      let bytes = source.length + ENTRY_BYTES;
+      for (const [keyIndex, stem] of namedKeysOf([argv]).entries()) {
+        for (const key of byStem.get(stem) ?? []) {
+          derivations.push({ keyIndex, suffix: key.slice(stem.length) });
+          bytes += key.length + ENTRY_BYTES;
+        }
+      }
+      const isUseful = derivations.length > 0 && derivations.length <= DERIVATIONS_MAX;
+      if (isUseful) this.#bySource.set(source, derivations, bytes);
+    }
+  }
+}

@@ -1,0 +1,185 @@
+/**
+ * The primary's entry point for Redis transactions from gateways. It validates each request, and either
+ * queues it for evaluation or declines it, so that the gateway runs it. README.md explains the design.
+ */
+import type { Logger } from '../../../env/observe/logger.ts';
+import type { Metrics } from '../../../env/observe/metrics.ts';
+import type { Random } from '../../../env/random.ts';
+import { type Blocking, argumentsOf, fitsArity, nameOf } from '../../evaluator/commands/command.ts';
+import { DATA_COMMANDS, dataCommandOf } from '../../evaluator/commands/data-commands.ts';
+import { ReplyError } from '../../evaluator/resp/reply.ts';
+import type { Argv } from '../../evaluator/resp/argv.ts';
+import type { Transaction } from '../../evaluator/run/evaluate.ts';
+import { EVALUATOR_VERSION } from '../../protocol/redis-document.ts';
+import type { KeyReservations } from '../../../write/reservations/key-reservations.ts';
+import type { RedisCallWrite, RedisWrite, RegistrationWrite } from '../../../data/write-api.ts';
+import { REDIS_LIMITS } from './limits.ts';
+import { WaitQueuePolls } from './wait-queue/wait-queue-polls.ts';
+import { WaitQueues } from './wait-queue/wait-queues.ts';
+import { RegisteredWaiter, type WaiterSession } from './wait-queue/registered-waiter.ts';
+import { PrimaryScripts } from './primary-scripts.ts';
+import { Declined, RedisCall, type RedisOutcome } from './redis-call.ts';
+import { BatchCommits, type CommitHost } from './batch-commits.ts';
+import { BatchEvaluator } from './batch-evaluator.ts';
+import { EvaluationBatch, type EvaluationBatchDependencies } from './evaluation-batch.ts';
+import { BatchScheduler } from './batch-scheduler.ts';
+
+export interface RedisHost extends CommitHost {
+  readonly random: Random;
+  readonly logger: Logger;
+  readonly metrics: Pick<
+    Metrics,
+    'redisTransactions' | 'redisDeclined' | 'redisEvaluationSeconds' | 'redisRegistrations'
+  >;
+  readonly reservations: KeyReservations;
+  readonly allowsGroups: () => boolean;
+  /** Returns false if the primary currently can't run Redis commands for this request. */
+  readonly isOpenFor: (write: RedisWrite) => boolean;
+}
+
+export class RedisCalls {
+  readonly #host: RedisHost;
+  readonly #dependencies: EvaluationBatchDependencies;
+  readonly #scheduler: BatchScheduler<RedisCall>;
+  readonly #polls: WaitQueuePolls;
+
+  constructor(host: RedisHost) {
+    const { clock, random, logger, metrics, reservations, isOpenFor } = host;
+    const scripts = new PrimaryScripts(clock);
+    this.#host = host;
+    this.#dependencies = {
+      clock,
+      logger,
+      metrics,
+      reservations,
+      scripts,
+      evaluator: new BatchEvaluator(clock, host.allowsGroups),
+      commits: new BatchCommits(host),
+    };
+    this.#scheduler = new BatchScheduler(clock, {
+      keysOf: (call) => waitQueues.keysOf(call),
+      run: (members, keys) =>
+        waitQueues.runBatch(members, keys, (calls) => new EvaluationBatch(calls, this.#dependencies).run()),
+    });
+    const waitQueues: WaitQueues = new WaitQueues(
+      clock,
+      this.#scheduler,
+      metrics.redisRegistrations,
+      host.queueActivity,
+    );
+    const waiterOf = (write: RegistrationWrite, session: WaiterSession): RegisteredWaiter =>
+      this.#waiterOf(write, session);
+    this.#polls = new WaitQueuePolls({
+      clock,
+      random,
+      waitQueues,
+      commits: this.#dependencies.commits,
+      isOpenFor,
+      waiterOf,
+    });
+  }
+
+  /**
+   * Runs the Redis commands that a gateway has sent to the primary.
+   * @throws ShiplogError `prefix-required` if the access token does not cover a key, or any error of an
+   *   ordinary write (see `Writes.execute`).
+   */
+  async execute(write: RedisCallWrite): Promise<RedisOutcome & { readonly evaluationMs: number }> {
+    if (write.poll !== undefined) {
+      return { ...(await this.#polls.answer(write, write.poll)), evaluationMs: 0 };
+    }
+    let call;
+    try {
+      if (!this.#host.isOpenFor(write)) throw new Declined('closed');
+      call = new RedisCall(write, this.#transactionsOf(write));
+      checkAdmission(call);
+      this.#scheduler.add(call);
+    } catch (error) {
+      if (!(error instanceof Declined)) throw error;
+      call = new RedisCall(write, []);
+      void this.#dependencies.commits.decline(call, error.reason);
+    }
+    const outcome = await call.outcome;
+    if (outcome.declined === undefined) {
+      this.#host.metrics.redisTransactions.increment(call.transactions.length);
+    }
+    return { ...outcome, evaluationMs: call.evaluationMs };
+  }
+
+  stop(): Promise<void> {
+    this.#polls.endAll();
+    return this.#dependencies.evaluator.stop();
+  }
+
+  /**
+   * Creates the waiter for a blocked command.
+   * @throws Declined unless the request is one valid blocking command.
+   */
+  #waiterOf(registration: RegistrationWrite, session: WaiterSession): RegisteredWaiter {
+    const [transaction, ...others] = this.#transactionsOf(registration.write);
+    const blocking = others.length === 0 ? blockingOf(transaction) : undefined;
+    if (blocking === undefined) throw new Declined('failed');
+    const waiter = new RegisteredWaiter(registration, transaction!, blocking, session);
+    checkAdmission(waiter);
+    return waiter;
+  }
+
+  /**
+   * Decodes a request's transactions.
+   * @throws Declined for an unknown version, command or script, or a banned script.
+   */
+  #transactionsOf(write: RedisWrite): Transaction[] {
+    const { version, transactions } = write.document;
+    const isKnown =
+      version === EVALUATOR_VERSION && transactions.every(({ commands }) => commands.every(isCommand));
+    if (!isKnown) throw new Declined('closed');
+    const { scripts } = this.#dependencies;
+    scripts.checkBans([write]);
+    scripts.learn(write);
+    return transactions.map(({ commands, watched, seed, respVersion, audience, isDivisible }) => ({
+      commands: commands.map((argv) => scripts.resolve(argv, write)),
+      watched: new Map(
+        watched.map(([key, version, absentSince]) => [key, { version: version ?? undefined, absentSince }]),
+      ),
+      seed,
+      version: respVersion,
+      subscriberCounts: audience,
+      isDivisible,
+    }));
+  }
+}
+
+/**
+ * Checks whether the primary may run a gateway's request.
+ * @throws Declined if the request has too many scripts or keys, or names a key for which its access token has
+ * no permission.
+ */
+function checkAdmission({ write, scriptCount, queueKeys, storedKeys }: RedisCall): void {
+  if (scriptCount > REDIS_LIMITS.scriptsMax || storedKeys.length > REDIS_LIMITS.keysMax) {
+    throw new Declined('too-large');
+  }
+  // The access token must cover the request's keys. If the request names no key, the token must cover the
+  // database's key prefix instead. The gateway needs that access if the response is lost: it then sends a
+  // no-op write to the prefix, with the same idempotency key, to learn whether the request was applied.
+  if (!queueKeys.every((key) => write.grant.covers(key))) throw new Declined('token');
+  for (const key of storedKeys) write.noteKey(key);
+}
+
+/**
+ * Returns what a blocking command waits for, or undefined unless the transaction is exactly one such command.
+ */
+function blockingOf(transaction: Transaction | undefined): Blocking | undefined {
+  if (transaction?.commands.length !== 1 || transaction.watched!.size > 0) return undefined;
+  const argv = transaction.commands[0]!;
+  try {
+    return dataCommandOf(argv).blocks?.(argumentsOf(argv));
+  } catch (error) {
+    if (error instanceof ReplyError) return undefined;
+    throw error;
+  }
+}
+
+function isCommand(argv: Argv): boolean {
+  const command = DATA_COMMANDS.get(nameOf(argv));
+  return command !== undefined && fitsArity(command, argv);
+}

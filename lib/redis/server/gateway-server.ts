@@ -1,0 +1,212 @@
+/** A Redis gateway with its listeners, for `shiplog redis` and `shiplog cluster --redis`. */
+import { type AddressInfo, type Server, type Socket, createServer } from 'node:net';
+import { hostname } from 'node:os';
+import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
+import { connectionFailureOf } from '../../client/request/connection-failure.ts';
+import { TlsAcceptor } from '../../env/network/tls-acceptor.ts';
+import type { TlsIdentity } from '../../env/network/tls-credentials.ts';
+import { createMetricsServer } from '../../env/observe/metrics-server.ts';
+import { printable } from '../../env/observe/printable.ts';
+import { Gateway, type GatewayOptions, type GatewaySettings } from '../gateway/gateway.ts';
+import { isMisconfiguration } from '../gateway/store/misconfiguration.ts';
+import type { CommandContext } from '../../cli/command-context.ts';
+import type { LoadedSettings } from './gateway-files.ts';
+import { gatewayMetrics } from './gateway-metrics.ts';
+import {
+  type ListenAddress,
+  type LocalhostAddress,
+  type TcpAddress,
+  isLoopback,
+  lacksIpv6,
+  listenAt,
+} from './listen-address.ts';
+
+export const GATEWAY_DEFAULTS = {
+  host: '127.0.0.1',
+  port: 6379,
+  prefix: 'redis/',
+  timeoutMs: 15_000,
+  hasNearCache: true,
+} as const;
+
+export interface GatewayServerOptions extends Pick<
+  GatewayOptions,
+  | 'prefix'
+  | 'hasNearCache'
+  | 'hasOnlyWorkers'
+  | 'timeoutMs'
+  | 'memoryBytesMax'
+  | 'collectionBytesMax'
+  | 'leafBytes'
+  | 'scriptBatchKeys'
+  | 'pageCacheBytes'
+> {
+  readonly settings: LoadedSettings;
+  readonly addresses: readonly (ListenAddress | LocalhostAddress)[];
+  readonly metricsAddress?: TcpAddress | undefined;
+}
+
+const SOCKET_OPTIONS = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: 60_000 };
+
+export class GatewayServer {
+  readonly #context: CommandContext;
+  readonly #gateway: Gateway;
+  readonly #tls: TlsAcceptor | undefined;
+  readonly #servers: Server[] = [];
+  readonly #sockets = new Set<Socket>();
+  readonly #urls: string[] = [];
+
+  /**
+   * A cluster that is away does not stop the start, because machines boot in any order.
+   * @throws ShiplogError `port-in-use`, `bad-config`; an error of the cluster for which `stopsStart` is true.
+   */
+  static async start(context: CommandContext, options: GatewayServerOptions): Promise<GatewayServer> {
+    const { addresses, metricsAddress, ...gatewayOptions } = options;
+    const server = new GatewayServer(context, gatewayOptions);
+    try {
+      await server.#tryCluster();
+      for (const address of addresses) {
+        if ('localhostPort' in address) await server.#serveLocalhost(address, options.settings);
+        else await server.#serveRedis(address, options.settings);
+      }
+      server.#gateway.joinSurveys();
+      server.#gateway.startReports();
+      // Probes use this port, so it opens last.
+      if (metricsAddress !== undefined) await server.#serveMetrics(metricsAddress);
+      return server;
+    } catch (error) {
+      await server.close();
+      throw error;
+    }
+  }
+
+  private constructor(
+    context: CommandContext,
+    { settings, ...options }: Omit<GatewayServerOptions, 'addresses'>,
+  ) {
+    const { environment, terminal, version } = context;
+    const log = {
+      warn: (message: string) => terminal.warn(message),
+      info: (message: string) => terminal.note(printable(message)),
+    };
+    this.#context = context;
+    const name = `${hostname()}:${process.pid}`;
+    this.#gateway = new Gateway({ ...options, ...accessOf(settings), environment, version, name, log });
+    const { prefix } = GATEWAY_DEFAULTS;
+    if (options.prefix.startsWith(prefix) && /^\d+(?:\/|$)/.test(options.prefix.slice(prefix.length))) {
+      log.warn(
+        `--prefix ${options.prefix} lies within a database of gateways with the prefix ${prefix}, whose flushes can delete its keys`,
+      );
+    }
+    this.#tls = settings.tls?.identity && this.#tlsAcceptor(settings.tls.identity);
+  }
+
+  /** Says where clients reach the gateway. */
+  get url(): string {
+    return this.#urls.join(' and ');
+  }
+
+  reconfigure(settings: LoadedSettings): void {
+    this.#gateway.reconfigure(accessOf(settings));
+    if (settings.tls?.identity !== undefined) this.#tls?.useIdentity(settings.tls.identity);
+  }
+
+  /** Stops listening, and drains the connections. */
+  async close(): Promise<void> {
+    for (const server of this.#servers) server.close();
+    await this.#gateway.close();
+    // Scrapes and unfinished handshakes are left.
+    for (const socket of this.#sockets) socket.destroy();
+  }
+
+  #tlsAcceptor(identity: TlsIdentity): TlsAcceptor {
+    return new TlsAcceptor({
+      clock: this.#context.environment.clock,
+      identity,
+      plainReply: '-ERR this gateway expects TLS: connect with rediss://\r\n',
+      onSecure: (socket) => this.#gateway.accept(socket),
+      onPlain: () =>
+        this.#gateway.warn('a client connected without TLS: its URL has to begin with rediss://'),
+      onFailure: (reason) => this.#gateway.warn(`a client's TLS handshake failed: ${reason}`),
+    });
+  }
+
+  async #tryCluster(): Promise<void> {
+    try {
+      await this.#gateway.tryCluster();
+    } catch (error) {
+      if (isShiplogError(error, 'prefix-required')) {
+        const message = `${error.message}; pass a --prefix that the token covers`;
+        throw new ShiplogError('prefix-required', message, { cause: error });
+      }
+      if (stopsStart(error)) throw error;
+      this.#gateway.warn(`the cluster can't be used yet: ${messageOf(error)}`);
+    }
+  }
+
+  /** Some clients try only one address of `localhost`. The gateway's URL names 127.0.0.1, which always works. */
+  async #serveLocalhost(
+    { localhostPort, reusePort }: LocalhostAddress,
+    settings: LoadedSettings,
+  ): Promise<void> {
+    const first = await this.#serveRedis({ host: '127.0.0.1', port: localhostPort, reusePort }, settings);
+    const { port } = first.address() as AddressInfo;
+    try {
+      await this.#listen(this.#createRedisServer(), { host: '::1', port, reusePort });
+    } catch (error) {
+      if (lacksIpv6(error)) return;
+      this.#gateway.warn(`clients have to name 127.0.0.1, not localhost, because on ::1 ${messageOf(error)}`);
+    }
+  }
+
+  async #serveRedis(address: ListenAddress, { password }: LoadedSettings): Promise<Server> {
+    const server = this.#createRedisServer();
+    await this.#listen(server, address);
+    const bound = server.address();
+    if (bound === null || typeof bound === 'string') {
+      this.#urls.push(bound === null ? "systemd's Unix socket" : `unix://${bound}`);
+      return server;
+    }
+    // The address of an inherited socket is known only now. No connection is accepted within this turn.
+    if ('fd' in address && password === undefined && !isLoopback(bound.address)) {
+      throw new ShiplogError(
+        'bad-config',
+        `systemd's socket at ${bound.address} needs --password-file: anyone who reaches the gateway could use its token`,
+      );
+    }
+    const host = bound.family === 'IPv6' ? `[${bound.address}]` : bound.address;
+    this.#urls.push(`${this.#tls === undefined ? 'redis' : 'rediss'}://${host}:${bound.port}`);
+    return server;
+  }
+
+  #createRedisServer(): Server {
+    return createServer(SOCKET_OPTIONS, (socket) => (this.#tls ?? this.#gateway).accept(socket));
+  }
+
+  #serveMetrics(address: TcpAddress): Promise<void> {
+    const server = createMetricsServer(() => gatewayMetrics(this.#gateway.figures()));
+    return this.#listen(server, address);
+  }
+
+  async #listen(server: Server, address: ListenAddress): Promise<void> {
+    this.#servers.push(server);
+    server.on('connection', (socket) => {
+      this.#sockets.add(socket);
+      socket.once('close', () => this.#sockets.delete(socket));
+    });
+    await listenAt(server, address);
+    server.on('error', (error) => this.#gateway.warn(`can't accept a connection: ${error.message}`));
+  }
+}
+
+/**
+ * Returns true if this error of the first read shows settings that can never work. An unknown host does not:
+ * the name of a container appears in DNS only once that container runs.
+ */
+export function stopsStart(error: unknown): boolean {
+  return isMisconfiguration(error) && connectionFailureOf(error) !== 'unknown-host';
+}
+
+function accessOf({ urls, token, tls, password }: LoadedSettings): GatewaySettings {
+  return { urls, access: { token, ca: tls?.serverCas }, password };
+}
