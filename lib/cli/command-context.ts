@@ -2,8 +2,8 @@
 import type { Readable, Writable } from 'node:stream';
 import type { Environment } from '../env/environment.ts';
 import type { TlsCredentials } from '../env/network/tls-credentials.ts';
-import type { NodeSignals } from '../server/process/node-signals.ts';
-import type { StopSignals } from '../server/process/stop-signals.ts';
+import type { NodeSignals } from '../daemon/process/node-signals.ts';
+import type { StopSignals } from '../daemon/process/stop-signals.ts';
 import type { ExitReason } from './exit-codes.ts';
 import type { Terminal } from './terminal/terminal.ts';
 

@@ -19,9 +19,9 @@ import { resolveNamedNodes } from './connection/named-nodes.ts';
 import type { CommandContext } from './command-context.ts';
 import { EXIT_CODES, type ExitReason, exitCodeOf } from './exit-codes.ts';
 import { userDataDirectory } from './local-cluster/local-data.ts';
-import { takeNodeSignals } from '../server/process/node-signals.ts';
+import { takeNodeSignals } from '../daemon/process/node-signals.ts';
 import { createProgram } from './program.ts';
-import { takeStopSignals } from '../server/process/stop-signals.ts';
+import { takeStopSignals } from '../daemon/process/stop-signals.ts';
 import { openStandardOutput } from './terminal/standard-output.ts';
 import { Terminal } from './terminal/terminal.ts';
 
@@ -62,7 +62,7 @@ async function run(): Promise<void> {
         start: async (input) => {
           // Import the server only when a node is started. The server is half of the program's code, and
           // loading it would dominate the start-up time of other commands.
-          const { startServedNode } = await import('../server/start-served-node.ts');
+          const { startServedNode } = await import('../daemon/start-served-node.ts');
           // Node.js would save the compiled code only at a clean exit, too late for the start after a crash.
           flushCompileCache();
           // Make new files private to this user, because other users must not read the data. SQLite creates

@@ -6,7 +6,7 @@ import { GuardedCommand } from './arguments/guarded-command.ts';
 import type { ClusterCommandOptions } from './commands/cluster.ts';
 import type { CommandContext } from './command-context.ts';
 import { EXIT_CODES, type ExitReason } from './exit-codes.ts';
-import type { ServeOptions } from '../server/serve-node.ts';
+import type { ServeOptions } from '../daemon/serve-node.ts';
 
 export interface ProgramOptions {
   /** The program calls this before a command runs, with the values of `--token-file` and `--ca-file`. */

@@ -5,8 +5,8 @@ import type { AcknowledgementsOptions, ConfirmedMember, RollCall } from '../writ
 import type { ClusterOptions } from './cluster-options.ts';
 import type { MemberList } from './membership/member-list.ts';
 import type { Downstream } from './replication/downstream.ts';
-import type { HolderFence } from './step/holder-fence.ts';
-import type { LeaseGranter } from './step/lease-granter.ts';
+import type { HolderFence } from './read-leases/holder-fence.ts';
+import type { LeaseGranter } from './read-leases/lease-granter.ts';
 
 export interface AcknowledgementRulesDependencies {
   readonly node: Pick<ClusterOptions, 'environment' | 'arbiter'>;

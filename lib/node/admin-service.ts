@@ -3,13 +3,13 @@ import { EventEmitter, on } from 'node:events';
 
 import { ShiplogError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
-import { type Writes, executeBatch } from '../data/write-api.ts';
+import { type Writes, executeBatch } from '../services/write-api.ts';
 import { randomId } from '../env/random.ts';
 import type { FailoverPauseOutcome } from '../protocol/failover-document.ts';
 import { NEWEST_FORMAT, upgradeRequest } from '../protocol/format-gate.ts';
 import type { PromoteEvent, PromoteOptions } from '../protocol/promotion-document.ts';
 import type { DataDirectory } from '../storage/directory/data-directory.ts';
-import { Promotion } from '../cluster/failover/promotion.ts';
+import { Promotion } from '../cluster/promotion/promotion.ts';
 import type { Member, MemberList } from '../cluster/membership/member-list.ts';
 import type { ClusterComponents } from './assemble-cluster.ts';
 import type { AdminApi } from './node-api.ts';

@@ -1,12 +1,12 @@
 /** Supplies the services in data/ with the facts that they need about this node. */
-import type { Arbitration } from '../cluster/arbitration/arbitration.ts';
+import type { Arbitration } from '../cluster/auto-failover/arbitration.ts';
 import type { MemberList } from '../cluster/membership/member-list.ts';
 import type { ReadGate } from '../cluster/read-gate.ts';
 import type { UpstreamAddress } from '../cluster/replication/upstream-address.ts';
 import type { UpstreamLink } from '../cluster/replication/upstream-link.ts';
 import type { Role } from '../cluster/role.ts';
-import type { StepReads } from '../cluster/step/step-reads.ts';
-import type { DataHost } from '../data/data-services.ts';
+import type { StepReads } from '../cluster/read-leases/step-reads.ts';
+import type { DataHost } from '../services/data-services.ts';
 import type { Transport } from '../env/network/transport.ts';
 import type { DataDirectory } from '../storage/directory/data-directory.ts';
 import type { Acknowledgements } from '../write/acknowledgements.ts';

@@ -9,13 +9,13 @@ import type { PromoteEvent, PromoteOptions } from '../protocol/promotion-documen
 import type { NodeStatus } from '../protocol/status-document.ts';
 import type { TransportRequest, TransportResponse } from '../env/network/transport.ts';
 import type { ExecuteWrite } from '../cluster/forwarding/forwarded-write.ts';
-import type { StepReadsApi } from '../cluster/step/step-reads-api.ts';
-import type { NodeImports } from '../data/import/import-api.ts';
-import type { NodePast } from '../data/past/past-api.ts';
+import type { StepReadsApi } from '../cluster/read-leases/step-reads-api.ts';
+import type { NodeImports } from '../services/import/import-api.ts';
+import type { NodePast } from '../services/past/past-api.ts';
 import type { QueueService } from '../redis/queue-monitor/queue-service.ts';
-import type { Reads, ShownFills } from '../data/read-api.ts';
-import type { NodeWatches } from '../data/watch/watch-api.ts';
-import type { WriteRouting, Writes } from '../data/write-api.ts';
+import type { Reads, ShownFills } from '../services/read-api.ts';
+import type { NodeWatches } from '../services/watch/watch-api.ts';
+import type { WriteRouting, Writes } from '../services/write-api.ts';
 
 export interface NodeApi {
   readonly nodeId: string;

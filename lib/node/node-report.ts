@@ -1,9 +1,9 @@
 /** Produces a node's status for operators, its health for load balancers, and its gauges for Prometheus. */
 import { isShiplogError, messageOf } from '../base/errors.ts';
-import type { Arbitration } from '../cluster/arbitration/arbitration.ts';
+import type { Arbitration } from '../cluster/auto-failover/arbitration.ts';
 import type { DataReplacement } from '../cluster/bootstrap/data-replacement.ts';
-import type { Failover } from '../cluster/failover/failover.ts';
-import type { VoteBook } from '../cluster/failover/vote-book.ts';
+import type { Failover } from '../cluster/promotion/failover.ts';
+import type { VoteBook } from '../cluster/promotion/vote-book.ts';
 import type { MemberList, Member } from '../cluster/membership/member-list.ts';
 import type { ReadGate } from '../cluster/read-gate.ts';
 import type { UpstreamAddress } from '../cluster/replication/upstream-address.ts';
@@ -11,8 +11,8 @@ import type { UpstreamLink } from '../cluster/replication/upstream-link.ts';
 import { commitsWrites, isEnding, servesReads, UNPROVEN } from '../cluster/role-machine.ts';
 import type { Role } from '../cluster/role.ts';
 import type { SalvageKeeper } from '../cluster/salvage/salvage-keeper.ts';
-import type { StepReads } from '../cluster/step/step-reads.ts';
-import { KeyCensus } from '../data/keys/key-census.ts';
+import type { StepReads } from '../cluster/read-leases/step-reads.ts';
+import { KeyCensus } from '../services/keys/key-census.ts';
 import type { QueueService } from '../redis/queue-monitor/queue-service.ts';
 import type { FollowerGauges, NodeGauges } from '../env/observe/metrics.ts';
 import { sleep } from '../env/time/clock.ts';

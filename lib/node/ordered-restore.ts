@@ -14,8 +14,8 @@ import { findCatalog, loadCatalogs } from '../archive/load-catalog.ts';
 import { spanOf } from '../archive/restore-plan.ts';
 import { type RestoreOrder, findLaterWriter } from '../archive/restore/restore-order.ts';
 import { ShiplogError, assert } from '../base/errors.ts';
-import { findCluster, readLeaderRecord } from '../cluster/arbitration/find-cluster.ts';
-import { refuseIfAnswering, refuseIfObjecting } from '../cluster/arbitration/signs-of-life.ts';
+import { findCluster, readLeaderRecord } from '../cluster/auto-failover/find-cluster.ts';
+import { refuseIfAnswering, refuseIfObjecting } from '../cluster/auto-failover/signs-of-life.ts';
 import { CALL_TIMEOUT_MS, callArbiter } from '../cluster/record/call-arbiter.ts';
 import {
   type LeaderRecord,

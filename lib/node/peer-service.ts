@@ -4,13 +4,13 @@ import type { Position } from '../protocol/position.ts';
 import { type TransportRequest, type TransportResponse, bodyOf } from '../env/network/transport.ts';
 import type { Clock } from '../env/time/clock.ts';
 import { type SnapshotService, takesRecentFile } from '../storage/snapshot/snapshot-service.ts';
-import { SUCCEED_ROUTE } from '../cluster/arbitration/resignation.ts';
+import { SUCCEED_ROUTE } from '../cluster/auto-failover/resignation.ts';
 import type { ExecuteWrite } from '../cluster/forwarding/forwarded-write.ts';
 import { ROWS_PATH, SharedRowsRoute } from '../cluster/bootstrap/shared-rows.ts';
 import { serveDigest } from '../cluster/replication/digest-route.ts';
 import { EPOCH_PATH, serveEpoch } from '../cluster/salvage/tail-judge.ts';
-import { FILLS_PATH, type FillReads } from '../data/fill-reads.ts';
-import type { WriteRouter } from '../data/write-router.ts';
+import { FILLS_PATH, type FillReads } from '../services/fill-reads.ts';
+import type { WriteRouter } from '../services/write-router.ts';
 import type { ClusterComponents } from './assemble-cluster.ts';
 import type { PeerApi } from './node-api.ts';
 

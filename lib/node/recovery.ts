@@ -3,14 +3,14 @@
  * decides which role the node starts in.
  */
 import { ShiplogError, messageOf, unreachable } from '../base/errors.ts';
-import { findCluster, findFormerCluster } from '../cluster/arbitration/find-cluster.ts';
+import { findCluster, findFormerCluster } from '../cluster/auto-failover/find-cluster.ts';
 import { awaitCluster } from '../cluster/bootstrap/await-cluster.ts';
 import { findNodeId, findUpstream, findUpstreamOfFirst } from '../cluster/bootstrap/peer-search.ts';
 import type { CurrentGeneration } from '../cluster/current-generation.ts';
-import type { EpochChanges } from '../cluster/failover/epoch-changes.ts';
-import type { Fencing } from '../cluster/failover/fencing.ts';
-import { termOf } from '../cluster/failover/term.ts';
-import type { VoteBook } from '../cluster/failover/vote-book.ts';
+import type { EpochChanges } from '../cluster/promotion/epoch-changes.ts';
+import type { Fencing } from '../cluster/promotion/fencing.ts';
+import { termOf } from '../cluster/promotion/term.ts';
+import type { VoteBook } from '../cluster/promotion/vote-book.ts';
 import type { FullDiskPolicy } from '../cluster/full-disk-policy.ts';
 import type { MemberList } from '../cluster/membership/member-list.ts';
 import type { NodeIdChange } from '../cluster/node-id-change.ts';

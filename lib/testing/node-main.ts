@@ -10,8 +10,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { isShiplogError, messageOf } from '../base/errors.ts';
 import { SILENT_LOGGER } from '../env/observe/logger.ts';
-import { composeConfig } from '../server/config/load.ts';
-import { checkRuntime } from '../server/embedded/runtime-check.ts';
+import { composeConfig } from '../daemon/config/load.ts';
+import { checkRuntime } from '../embedded/runtime-check.ts';
 import type { NodeReport } from './node-report.ts';
 
 /** The process exits this long after a request to stop, even if the node has not stopped cleanly. */
@@ -41,7 +41,7 @@ process.stdout.write('', () => process.exit());
 
 async function serveUntilStopped(options: string): Promise<void> {
   checkRuntime('run the tests with a newer one, or pass its path as the option execPath');
-  const { startEmbeddedNode } = await import('../server/embedded/embedded-node.ts');
+  const { startEmbeddedNode } = await import('../embedded/embedded-node.ts');
   const flags = { port: 0, dataDir: createDirectory() };
   // The options are read like a configuration file, so that errors name them in camel case and not as flags.
   const config = composeConfig({ environment: {}, flags, file: 'options' }, options).values;

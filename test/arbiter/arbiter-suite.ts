@@ -6,9 +6,9 @@ import type { Arbiter, SwapResult } from '../../lib/arbiter/arbiter.ts';
 import { UnfitArbiterError } from '../../lib/arbiter/arbiter.ts';
 import { createRealEnvironment } from '../../lib/env/real-environment.ts';
 import type { Variables } from '../../lib/env/variables.ts';
-import { openConfiguredArbiter } from '../../lib/server/arbiter/configured-arbiter.ts';
-import { composeConfig } from '../../lib/server/config/load.ts';
-import type { Config } from '../../lib/server/config/schema.ts';
+import { openConfiguredArbiter } from '../../lib/daemon/arbiter/configured-arbiter.ts';
+import { composeConfig } from '../../lib/daemon/config/load.ts';
+import type { Config } from '../../lib/daemon/config/schema.ts';
 import { rejectionOf } from '../env/rejection.ts';
 
 export interface ArbiterSubject {

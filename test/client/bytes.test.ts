@@ -3,7 +3,7 @@ import { runInNewContext } from 'node:vm';
 import { expect } from 'chai';
 import { type Client, PreconditionFailed, connect } from '../../lib/client/index.ts';
 import { ShiplogClient, openAccess } from '../../lib/client/node-index.ts';
-import { openReplica } from '../../lib/server/embedded/open-replica.ts';
+import { openReplica } from '../../lib/embedded/open-replica.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { type NodeProcess, TestCluster } from '../support/cluster.ts';
 import { type Fetch, inOrder, problem } from './fake-fetch.ts';

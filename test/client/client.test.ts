@@ -11,7 +11,7 @@ import {
   comparePositions,
   connect,
 } from '../../lib/client/index.ts';
-import { openReplica } from '../../lib/server/embedded/open-replica.ts';
+import { openReplica } from '../../lib/embedded/open-replica.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { type NodeProcess, TestCluster, eventually, pause } from '../support/cluster.ts';
 import { freePort } from '../support/free-port.ts';

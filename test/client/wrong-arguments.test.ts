@@ -16,7 +16,7 @@ import { DRIVER, KEYV, LEVEL, SESSION_STORE } from '../../lib/client/adapters/si
 import shiplogDriver from '../../lib/client/adapters/unstorage.ts';
 import { CLIENT, JSON_VIEW, SINGLE_NODE } from '../../lib/client/calls/signatures.ts';
 import { ShiplogClient, connect, openAccess } from '../../lib/client/node-index.ts';
-import { Replica } from '../../lib/server/embedded/replica.ts';
+import { Replica } from '../../lib/embedded/replica.ts';
 import { type NodeProcess, TestCluster } from '../support/cluster.ts';
 import { warningsOf } from './warnings-of.ts';
 

@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import { restore, stub } from 'sinon';
-import { LeaseGranter } from '../../lib/cluster/step/lease-granter.ts';
-import { ArbitratedCluster } from './arbitration/arbitrated-cluster.ts';
-import { stateOf } from './failover/three-nodes.ts';
+import { LeaseGranter } from '../../lib/cluster/read-leases/lease-granter.ts';
+import { ArbitratedCluster } from './auto-failover/arbitrated-cluster.ts';
+import { stateOf } from './promotion/three-nodes.ts';
 
 describe('a broken rule of failover', () => {
   afterEach(() => restore());

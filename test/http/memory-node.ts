@@ -3,7 +3,7 @@
  * so tests can spell out positions. Its clock stands still, unless it has replicas.
  */
 import { createSandbox } from 'sinon';
-import { type Writes, executeBatch } from '../../lib/data/write-api.ts';
+import { type Writes, executeBatch } from '../../lib/services/write-api.ts';
 import type { NodeOptions } from '../../lib/node/node-options.ts';
 import type { Node } from '../../lib/node/node.ts';
 import type { RequestedOperation } from '../../lib/protocol/requested-operation.ts';

@@ -6,8 +6,8 @@ import type {
   ForwardedWrite,
   WriteRoute,
 } from '../../lib/cluster/forwarding/forwarded-write.ts';
-import type { StepReadsApi } from '../../lib/cluster/step/step-reads-api.ts';
-import type { BatchWrite, WriteDurability, WriteRequest, Writes } from '../../lib/data/write-api.ts';
+import type { StepReadsApi } from '../../lib/cluster/read-leases/step-reads-api.ts';
+import type { BatchWrite, WriteDurability, WriteRequest, Writes } from '../../lib/services/write-api.ts';
 import type { NodeApi, PeerApi } from '../../lib/node/node-api.ts';
 import { type ByteRange, decodeOperations } from '../../lib/protocol/operation-codec.ts';
 import type { DataOperation } from '../../lib/protocol/operation.ts';

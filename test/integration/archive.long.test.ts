@@ -6,7 +6,7 @@ import { setTimeout } from 'node:timers/promises';
 import { expect } from 'chai';
 import type { CatalogSummary } from '../../lib/cli/archive/catalog-summary.ts';
 import { createRealEnvironment } from '../../lib/env/real-environment.ts';
-import { openArchiveStore } from '../../lib/server/archive/open-archive-store.ts';
+import { openArchiveStore } from '../../lib/daemon/archive/open-archive-store.ts';
 import { NO_ABORT, namesIn } from '../archive/stores/object-store-suite.ts';
 import { shiplog } from '../cli/shiplog-process.ts';
 import { freezePrimary } from '../support/freeze-primary.ts';

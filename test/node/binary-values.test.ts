@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { executeBatch } from '../../lib/data/write-api.ts';
+import { executeBatch } from '../../lib/services/write-api.ts';
 import type { RequestedOperation } from '../../lib/protocol/requested-operation.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { BINARY, EVERY_BYTE } from '../support/binary-values.ts';

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import type { ByteRange } from '../../lib/protocol/operation-codec.ts';
 import { formatPosition } from '../../lib/protocol/position.ts';
 import type { NodeOptions } from '../../lib/node/node-options.ts';
-import type { WriteDurability, WriteResult } from '../../lib/data/write-api.ts';
+import type { WriteDurability, WriteResult } from '../../lib/services/write-api.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
 import { executeSingle } from '../support/execute.ts';

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { restore, stub } from 'sinon';
 import { MIB } from '../../lib/base/limits.ts';
-import { engineOf } from '../data/past/undo-pair.ts';
+import { engineOf } from '../services/past/undo-pair.ts';
 import { executeSingle } from '../support/execute.ts';
 import { type Machine, MemoryCluster, handlerOf } from '../support/memory-cluster.ts';
 

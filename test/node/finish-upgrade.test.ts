@@ -1,9 +1,9 @@
 import { expect } from 'chai';
 import { stub } from 'sinon';
-import { EpochChanges } from '../../lib/cluster/failover/epoch-changes.ts';
+import { EpochChanges } from '../../lib/cluster/promotion/epoch-changes.ts';
 import { randomId } from '../../lib/env/random.ts';
-import { promote } from '../cluster/failover/three-nodes.ts';
-import { engineOf } from '../data/past/undo-pair.ts';
+import { promote } from '../cluster/promotion/three-nodes.ts';
+import { engineOf } from '../services/past/undo-pair.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { executeSingle } from '../support/execute.ts';
 import { type Machine, MemoryCluster, handlerOf } from '../support/memory-cluster.ts';

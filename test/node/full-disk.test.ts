@@ -9,10 +9,10 @@ import {
   stateOf,
   untilEqual,
   untilMembers,
-} from '../cluster/failover/three-nodes.ts';
+} from '../cluster/promotion/three-nodes.ts';
 import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
-import { executeBatch } from '../../lib/data/write-api.ts';
-import { engineOf } from '../data/past/undo-pair.ts';
+import { executeBatch } from '../../lib/services/write-api.ts';
+import { engineOf } from '../services/past/undo-pair.ts';
 import { executeRedis, newRequest } from '../redis/primary/commands/redis-request.ts';
 import type { DiskCall, DiskFault } from '../support/memory-disk.ts';
 import { onlyDeletes } from '../support/only-deletes.ts';

@@ -2,7 +2,7 @@
 import { expect } from 'chai';
 
 import { isShiplogError } from '../../lib/base/errors.ts';
-import { ImportLines } from '../../lib/data/import/import-lines.ts';
+import { ImportLines } from '../../lib/services/import/import-lines.ts';
 
 function codeOf(line: string): string {
   try {

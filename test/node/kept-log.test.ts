@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { LIMITS } from '../../lib/base/limits.ts';
-import { promote, threeNodes, untilEqual } from '../cluster/failover/three-nodes.ts';
+import { promote, threeNodes, untilEqual } from '../cluster/promotion/three-nodes.ts';
 import { MemoryCluster } from '../support/memory-cluster.ts';
 
 describe('the log that is kept', () => {

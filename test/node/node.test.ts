@@ -5,7 +5,7 @@ import { readBody } from '../../lib/env/network/transport.ts';
 import { SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
 import type { Store } from '../../lib/storage/table/store.ts';
 import { rejectionOf } from '../env/rejection.ts';
-import { FaultyFile } from '../cluster/failover/three-nodes.ts';
+import { FaultyFile } from '../cluster/promotion/three-nodes.ts';
 import { forwardBy } from '../support/forward.ts';
 import { MemoryCluster } from '../support/memory-cluster.ts';
 import type { DiskCall } from '../support/memory-disk.ts';

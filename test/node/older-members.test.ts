@@ -4,7 +4,7 @@ import type { TransportHandler } from '../../lib/env/network/transport.ts';
 import { rangeOf } from '../../lib/http/answer/json-value.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import { MemoryCluster, handlerOf } from '../support/memory-cluster.ts';
-import { executeBatch } from '../../lib/data/write-api.ts';
+import { executeBatch } from '../../lib/services/write-api.ts';
 import { executeSingle } from '../support/execute.ts';
 import { BINARY } from '../support/binary-values.ts';
 

@@ -9,7 +9,7 @@ import { remarksOnArchive } from '../../lib/cli/status/archive-remarks.ts';
 import { SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
 import { randomId } from '../../lib/env/random.ts';
 import { NEVER_ABORTED as signal } from '../archive/restore-in-memory.ts';
-import { ArbitratedCluster, reasonsOf } from '../cluster/arbitration/arbitrated-cluster.ts';
+import { ArbitratedCluster, reasonsOf } from '../cluster/auto-failover/arbitrated-cluster.ts';
 import { rejectionOf } from '../env/rejection.ts';
 import type { Machine } from '../support/memory-cluster.ts';
 import { MemoryStore } from '../support/memory-store.ts';

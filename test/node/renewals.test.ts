@@ -1,15 +1,15 @@
 import { expect } from 'chai';
 import { spy } from 'sinon';
 import { LIMITS } from '../../lib/base/limits.ts';
-import { executeBatch } from '../../lib/data/write-api.ts';
+import { executeBatch } from '../../lib/services/write-api.ts';
 import { operationsOf } from '../../lib/protocol/operation-codec.ts';
 import type { Operation } from '../../lib/protocol/operation.ts';
 import type { RequestedOperation } from '../../lib/protocol/requested-operation.ts';
 import { Checkpointer } from '../../lib/storage/table/checkpointer.ts';
 import { WriteThrottle } from '../../lib/storage/write-throttle.ts';
 import { ForkedPair } from '../cluster/bootstrap/forked-pair.ts';
-import { untilEqual } from '../cluster/failover/three-nodes.ts';
-import { UndoPair, del, engineOf, put } from '../data/past/undo-pair.ts';
+import { untilEqual } from '../cluster/promotion/three-nodes.ts';
+import { UndoPair, del, engineOf, put } from '../services/past/undo-pair.ts';
 import { readSalvage } from '../faults/scenarios/journal.ts';
 import { executeSingle } from '../support/execute.ts';
 import { type Machine, MemoryCluster, handlerOf } from '../support/memory-cluster.ts';

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { sleep } from '../../lib/env/time/clock.ts';
-import { promote, stateOf, threeNodes, untilEqual } from '../cluster/failover/three-nodes.ts';
+import { promote, stateOf, threeNodes, untilEqual } from '../cluster/promotion/three-nodes.ts';
 
 describe('a former primary whose start is slow', () => {
   it('follows the new primary, even if it learns of that primary before it has a role', async () => {

@@ -9,7 +9,7 @@ import type {
   ConditionalOperation,
 } from '../../lib/write/commit-request.ts';
 import type { GroupCommit } from '../../lib/write/group-commit.ts';
-import type { WriteCondition, WriteDurability, WriteResult, Writes } from '../../lib/data/write-api.ts';
+import type { WriteCondition, WriteDurability, WriteResult, Writes } from '../../lib/services/write-api.ts';
 
 type CommitOptions = Pick<Commit, 'awaitsSync' | 'request' | 'reachedQuota'>;
 

@@ -5,7 +5,7 @@ import type {
   ForwardedWrite,
 } from '../../lib/cluster/forwarding/forwarded-write.ts';
 import type { NodeApi } from '../../lib/node/node-api.ts';
-import type { WriteDurability } from '../../lib/data/write-api.ts';
+import type { WriteDurability } from '../../lib/services/write-api.ts';
 
 export type Forwarded = ForwardedResponse | 'local';
 

@@ -19,7 +19,7 @@ const LONGEST = [
   'test/faults/torture/rows.long.test.ts',
   'test/faults/simulation/mutants/mutants.nightly.test.ts',
   'test/console/console.long.test.ts',
-  'test/cluster/failover/any-step.long.test.ts',
+  'test/cluster/promotion/any-step.long.test.ts',
   'test/bench/rows/rows.nightly.test.ts',
   'test/faults/simulation/campaign.long.test.ts',
   'test/faults/torture/checks/instrument.nightly.test.ts',

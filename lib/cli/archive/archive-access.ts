@@ -4,7 +4,7 @@ import { resolve } from 'node:path';
 import { InvalidArgumentError } from 'commander';
 import type { ObjectStore } from '../../archive/object-store.ts';
 import { ObjectStoreError } from '../../archive/stores/object-store-error.ts';
-import { openArchiveStore } from '../../server/archive/open-archive-store.ts';
+import { openArchiveStore } from '../../daemon/archive/open-archive-store.ts';
 import type { CommandContext } from '../command-context.ts';
 
 export const ARCHIVE_HELP = `An archive is a directory, file:///backup/shiplog, 's3://bucket/prefix?region=eu-west-1' or

@@ -1,7 +1,7 @@
 /** Derives the command-line flags of a node from the table of configuration options. */
 import { type Command, Option } from 'commander';
-import { appendBounds } from '../../server/config/eviction-option.ts';
-import { formatDuration, formatSize } from '../../server/config/option-types.ts';
+import { appendBounds } from '../../daemon/config/eviction-option.ts';
+import { formatDuration, formatSize } from '../../daemon/config/option-types.ts';
 import {
   type Config,
   OPTIONS,
@@ -9,8 +9,8 @@ import {
   type OptionGroup,
   type OptionName,
   flagOf,
-} from '../../server/config/schema.ts';
-import type { ConfigInput } from '../../server/config/load.ts';
+} from '../../daemon/config/schema.ts';
+import type { ConfigInput } from '../../daemon/config/load.ts';
 
 const HEADINGS: Readonly<Record<OptionGroup, string>> = {
   node: 'Options:',

@@ -1,7 +1,7 @@
 import { InvalidArgumentError, Option } from 'commander';
-import { appendBounds, evictionBounds } from '../../server/config/eviction-option.ts';
-import { Refusal } from '../../server/config/option-types.ts';
-import { OPTIONS } from '../../server/config/schema.ts';
+import { appendBounds, evictionBounds } from '../../daemon/config/eviction-option.ts';
+import { Refusal } from '../../daemon/config/option-types.ts';
+import { OPTIONS } from '../../daemon/config/schema.ts';
 
 /** Returns `--evict` for a command that passes the bounds on to nodes. It applies the nodes' rules. */
 export function evictOption(): Option {

@@ -3,7 +3,7 @@ import { type Command, Option } from 'commander';
 import type { CommandContext } from '../command-context.ts';
 import { addConfigFlags, configInput } from '../arguments/config-flags.ts';
 import { exitCodeOf } from '../exit-codes.ts';
-import { type ServeOptions, serveNode } from '../../server/serve-node.ts';
+import { type ServeOptions, serveNode } from '../../daemon/serve-node.ts';
 
 /** Adds `shiplog serve`. The `start` function starts a node and its HTTP listener. */
 export function addServeCommand(

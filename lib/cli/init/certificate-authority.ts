@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import { ShiplogError } from '../../base/errors.ts';
 import { isMissing } from '../../env/system-error.ts';
 import type { Scope } from '../../protocol/access-token.ts';
-import { readTls } from '../../server/config/tls-files.ts';
+import { readTls } from '../../daemon/config/tls-files.ts';
 import type { CommandContext } from '../command-context.ts';
 import { isAddress } from './machine.ts';
 import { createFiles, withScratchFolder } from './private-files.ts';

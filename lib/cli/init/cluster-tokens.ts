@@ -8,13 +8,13 @@
 import { join } from 'node:path';
 import { ShiplogError } from '../../base/errors.ts';
 import { type AccessToken, type Scope, isScope, labelOf } from '../../protocol/access-token.ts';
-import { formatToken, newToken } from '../../server/config/token-file.ts';
+import { formatToken, newToken } from '../../daemon/config/token-file.ts';
 import {
   type TokenTerms,
   formatTerms,
   likelyMistakesIn,
   parseTerms,
-} from '../../server/config/token-terms.ts';
+} from '../../daemon/config/token-terms.ts';
 import type { CommandContext } from '../command-context.ts';
 import { type ClusterDescription, readDescription } from './cluster-description.ts';
 import { FolderEditor, type FolderPlace } from './folder-editor.ts';

@@ -10,7 +10,7 @@ import { readFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { ShiplogError } from '../../base/errors.ts';
 import type { Disk } from '../../env/disk/disk.ts';
-import { parseOptions } from '../../server/config/parse-options.ts';
+import { parseOptions } from '../../daemon/config/parse-options.ts';
 import { type ClusterDescription, DESCRIPTION_FILE, machinesOf } from './cluster-description.ts';
 import { dropInOf } from './machine-settings.ts';
 import { type Machine, urlOfMachine } from './machine.ts';

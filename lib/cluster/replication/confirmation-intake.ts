@@ -13,7 +13,7 @@ import {
 import type { Logger } from '../../env/observe/logger.ts';
 import type { Wal } from '../../storage/wal/wal.ts';
 import type { Membership } from '../membership/membership.ts';
-import type { LeaseGranter } from '../step/lease-granter.ts';
+import type { LeaseGranter } from '../read-leases/lease-granter.ts';
 import { ConfirmationDecoder } from './confirmation.ts';
 import type { FollowerTable } from '../membership/follower-table.ts';
 import type { OutgoingStream } from './outgoing-stream.ts';

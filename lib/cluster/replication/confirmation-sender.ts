@@ -7,14 +7,14 @@ import type { Clock } from '../../env/time/clock.ts';
 import { type Transport, readBody } from '../../env/network/transport.ts';
 import { ConfirmationEncoder } from './confirmation.ts';
 import type { MemberList } from '../membership/member-list.ts';
-import type { LongLeases } from '../step/long-leases.ts';
+import type { LongLeases } from '../read-leases/long-leases.ts';
 import {
   RELEASE_REQUEST,
   HeldLease,
   LEASE_MS,
   LEASE_RENEWAL_MS,
   type StepGrant,
-} from '../step/step-lease.ts';
+} from '../read-leases/step-lease.ts';
 import type { HeartbeatFrame, HelloFrame } from './stream-protocol.ts';
 import type { LogSink } from './log-sink.ts';
 

@@ -16,7 +16,7 @@ import { hex32 } from '../../base/integers.ts';
 import { LineSplitter } from '../../base/line-splitter.ts';
 import { validated } from '../../base/schema.ts';
 import type { Confirmation } from '../membership/follower.ts';
-import { LEASE_LENGTH } from '../step/step-lease.ts';
+import { LEASE_LENGTH } from '../read-leases/step-lease.ts';
 
 const LINE_BYTES_MAX = 1024;
 

@@ -19,7 +19,7 @@ import { FIRST_WRITE_LEVEL, OWN_WRITE_LEVEL } from '../../protocol/write-level.t
 import { KnownWrites } from '../membership/known-writes.ts';
 import type { MemberList } from '../membership/member-list.ts';
 import { Membership, type MembershipOptions } from '../membership/membership.ts';
-import { LeaseGranter, type LeaseGranterOptions } from '../step/lease-granter.ts';
+import { LeaseGranter, type LeaseGranterOptions } from '../read-leases/lease-granter.ts';
 import { ConfirmationIntake } from './confirmation-intake.ts';
 import { FollowerRetention, type FollowerRetentionOptions } from './follower-retention.ts';
 import { FollowerTable } from '../membership/follower-table.ts';

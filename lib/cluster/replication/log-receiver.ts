@@ -12,7 +12,7 @@ import type { Random } from '../../env/random.ts';
 import { readBody } from '../../env/network/transport.ts';
 import { OWN_LEVEL_HEADERS } from '../membership/known-writes.ts';
 import type { Member } from '../membership/member-list.ts';
-import { LEASE_RENEWAL_MS } from '../step/step-lease.ts';
+import { LEASE_RENEWAL_MS } from '../read-leases/step-lease.ts';
 import type { ControlFrame, HeartbeatFrame } from './stream-protocol.ts';
 import { SilenceTimer } from './silence-timer.ts';
 import { SinkFailure, StreamSession, type StreamSessionOptions, refuseOutOfReach } from './stream-session.ts';

@@ -20,7 +20,7 @@ import type { UnsyncedGroup } from '../../storage/wal/unsynced-group.ts';
 import { WalCursor } from '../../storage/wal/wal-cursor.ts';
 import type { KnownWrites } from '../membership/known-writes.ts';
 import type { Member, MemberList } from '../membership/member-list.ts';
-import type { LeaseGranter } from '../step/lease-granter.ts';
+import type { LeaseGranter } from '../read-leases/lease-granter.ts';
 import type { FollowerTable } from '../membership/follower-table.ts';
 import type { FollowerIdentity } from '../membership/follower.ts';
 import { type LogRetainer, lowestLsn } from './log-retainer.ts';

@@ -3,10 +3,10 @@ import { OWN_WRITE_LEVEL } from '../../protocol/write-level.ts';
 import type { UnsyncedGroup } from '../../storage/wal/unsynced-group.ts';
 import type { WalCursor } from '../../storage/wal/wal-cursor.ts';
 import type { Member } from '../membership/member-list.ts';
-import type { LeaseStream } from '../step/lease-granter.ts';
-import { ReplicaLink } from '../step/lease-length.ts';
-import type { StepGrant } from '../step/step-lease.ts';
-import { HOLDER_LAG_MS_MAX, STEP_LAG_MS_MAX, StepPace } from '../step/step-pace.ts';
+import type { LeaseStream } from '../read-leases/lease-granter.ts';
+import { ReplicaLink } from '../read-leases/lease-length.ts';
+import type { StepGrant } from '../read-leases/step-lease.ts';
+import { HOLDER_LAG_MS_MAX, STEP_LAG_MS_MAX, StepPace } from '../read-leases/step-pace.ts';
 import type { FollowerIdentity } from '../membership/follower.ts';
 
 /** Holds the sender's state for one open `GET /wal` response. */

@@ -8,7 +8,7 @@
  */
 import type { RollCall } from '../../write/acknowledgements.ts';
 import type { Membership } from '../membership/membership.ts';
-import type { LeaseGranter } from '../step/lease-granter.ts';
+import type { LeaseGranter } from '../read-leases/lease-granter.ts';
 import type { FollowerTable } from '../membership/follower-table.ts';
 import type { OutgoingStream } from './outgoing-stream.ts';
 

@@ -14,7 +14,7 @@ import { ShiplogError, assert } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { ID, validated } from '../../base/schema.ts';
 import { MEMBERS, type Member } from '../membership/member-list.ts';
-import { LEASE_LENGTH, type StepGrant } from '../step/step-lease.ts';
+import { LEASE_LENGTH, type StepGrant } from '../read-leases/step-lease.ts';
 import {
   FRAME_HEADER_BYTES,
   FRAME_MAGIC,

@@ -11,8 +11,8 @@ import type { Member, MemberList } from '../membership/member-list.ts';
 import type { HeartbeatFrame } from './stream-protocol.ts';
 import type { Engine } from '../../storage/engine.ts';
 import type { ClusterOptions } from '../cluster-options.ts';
-import type { LongLeases } from '../step/long-leases.ts';
-import { SUCCESSOR_WAIT_MS } from '../step/step-lease.ts';
+import type { LongLeases } from '../read-leases/long-leases.ts';
+import { SUCCESSOR_WAIT_MS } from '../read-leases/step-lease.ts';
 
 export interface UpstreamListener {
   onHeartbeat(heartbeat: HeartbeatFrame): void;

@@ -6,7 +6,7 @@
  * - For a write, a failover may lose it.
  */
 import type { StepDoubt } from '../../protocol/status-document.ts';
-import type { StepReadsApi } from '../../cluster/step/step-reads-api.ts';
+import type { StepReadsApi } from '../../cluster/read-leases/step-reads-api.ts';
 
 /** The facts about a request that its `Shiplog-Step` header depends on. */
 export interface StampedRequest {

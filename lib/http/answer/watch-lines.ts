@@ -2,7 +2,7 @@
 import { formatPosition } from '../../protocol/position.ts';
 import { formatDeadline } from '../../protocol/row.ts';
 import type { StepDoubt } from '../../protocol/status-document.ts';
-import type { WatchEvent } from '../../data/watch/watcher.ts';
+import type { WatchEvent } from '../../services/watch/watcher.ts';
 import type { Problem } from './problem.ts';
 import { NDJSON_TYPE } from './progress-lines.ts';
 

@@ -18,7 +18,7 @@ import {
   setsBinaryValue,
 } from '../../protocol/requested-operation.ts';
 import { type StagingStep, type WritingStep, isStagingStep } from '../../redis/protocol/staging-document.ts';
-import type { BatchResult, BatchWrite, StagingRequest, WriteCondition } from '../../data/write-api.ts';
+import type { BatchResult, BatchWrite, StagingRequest, WriteCondition } from '../../services/write-api.ts';
 import {
   type DataAnswer,
   UsualAnswer,

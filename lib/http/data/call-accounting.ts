@@ -3,7 +3,7 @@ import { type ByteRange, textOf } from '../../protocol/operation-codec.ts';
 import { parsePosition } from '../../protocol/position.ts';
 import { REDIS_ROUTE } from '../../redis/protocol/redis-document.ts';
 import type { CallPhases } from '../../protocol/traffic-document.ts';
-import type { Writes } from '../../data/write-api.ts';
+import type { Writes } from '../../services/write-api.ts';
 import { type DataAnswer, POSITION_HEADER } from '../answer/data-answer.ts';
 import type { SlowCalls } from '../traffic/slow-calls.ts';
 import { type TrafficMeter, isRefusal } from '../traffic/traffic-meter.ts';

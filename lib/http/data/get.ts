@@ -2,7 +2,7 @@
 import { type ByteRange, type ValueRange, textOf, valueOfRange } from '../../protocol/operation-codec.ts';
 import type { Position } from '../../protocol/position.ts';
 import { isBinary } from '../../protocol/value.ts';
-import type { ReadResult, Reads } from '../../data/read-api.ts';
+import type { ReadResult, Reads } from '../../services/read-api.ts';
 import { binaryValue } from '../answer/binary-value.ts';
 import {
   type DataAnswer,

@@ -7,7 +7,7 @@ import { LIMITS } from '../../base/limits.ts';
 import type { KeyDetail } from '../../protocol/key-range.ts';
 import { type Position, formatPosition } from '../../protocol/position.ts';
 import { formatDeadline } from '../../protocol/row.ts';
-import type { KeyList, KeyListRequest } from '../../data/read-api.ts';
+import type { KeyList, KeyListRequest } from '../../services/read-api.ts';
 import { shownValue } from '../answer/binary-value.ts';
 import { type DataAnswer, documentAnswer, withHeader } from '../answer/data-answer.ts';
 import { encodeKeepingSlashes, encodeKey } from '../request/key.ts';

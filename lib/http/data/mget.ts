@@ -11,7 +11,7 @@ import { LIMITS } from '../../base/limits.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
 import { formatPosition } from '../../protocol/position.ts';
 import { formatDeadline } from '../../protocol/row.ts';
-import type { ReadResult, Reads } from '../../data/read-api.ts';
+import type { ReadResult, Reads } from '../../services/read-api.ts';
 import { binaryValue } from '../answer/binary-value.ts';
 import { type DataAnswer, documentAnswer } from '../answer/data-answer.ts';
 import { LARGE_ANSWER_BYTES, checkJsonBudget, untilTurn } from '../answer/large-answer.ts';

@@ -3,7 +3,7 @@ import { ShiplogError, unreachable } from '../../base/errors.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
 import type { RequestedOperation } from '../../protocol/requested-operation.ts';
 import type { Value } from '../../protocol/value.ts';
-import type { WriteResult } from '../../data/write-api.ts';
+import type { WriteResult } from '../../services/write-api.ts';
 import {
   type DataAnswer,
   countedAnswer,

@@ -1,6 +1,6 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { unexpectedText } from '../../base/errors.ts';
-import type { WriteCondition } from '../../data/write-api.ts';
+import type { WriteCondition } from '../../services/write-api.ts';
 import { type Expiry, parseTtl } from '../../protocol/expiry.ts';
 import {
   RESERVATION_HEADER,

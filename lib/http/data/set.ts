@@ -1,7 +1,7 @@
 /** `POST /set/KEY` stores the body as the key's value. */
 import { type ByteRange, type ValueRange, textOf, valueOfRange } from '../../protocol/operation-codec.ts';
 import type { AliasedRequest } from '../../protocol/requested-operation.ts';
-import type { PlainSet } from '../../data/write-api.ts';
+import type { PlainSet } from '../../services/write-api.ts';
 import type { RequestHead } from './request-head.ts';
 import { storedFormWarning } from '../request/stray-input.ts';
 import { VALUE_BOUNDS, valueBytesOf } from '../request/value.ts';

@@ -9,7 +9,7 @@ import type {
   ForwardedResponse,
   WriteRoute,
 } from '../../cluster/forwarding/forwarded-write.ts';
-import type { PlainSet, PlainSetListener, WriteRequest, WriteResult } from '../../data/write-api.ts';
+import type { PlainSet, PlainSetListener, WriteRequest, WriteResult } from '../../services/write-api.ts';
 import { sleep } from '../../env/time/clock.ts';
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
 import { type ByteRange, textOf } from '../../protocol/operation-codec.ts';

@@ -15,7 +15,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 
 import { ShiplogError } from '../../base/errors.ts';
 import { type Position, formatPosition, parsePosition } from '../../protocol/position.ts';
-import type { WriteCondition } from '../../data/write-api.ts';
+import type { WriteCondition } from '../../services/write-api.ts';
 import type { ValueFormat } from './media-type.ts';
 
 export function formatETag(position: Position, format: ValueFormat): string {

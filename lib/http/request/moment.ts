@@ -3,7 +3,7 @@ import { parseDuration } from '../../base/duration.ts';
 import { unexpectedText } from '../../base/errors.ts';
 import { parseIsoTime } from '../../protocol/expiry.ts';
 import { parsePosition } from '../../protocol/position.ts';
-import type { RequestedMoment } from '../../data/past/past-api.ts';
+import type { RequestedMoment } from '../../services/past/past-api.ts';
 import type { Query } from './query.ts';
 
 export const MOMENT_EXPECTED =

@@ -6,7 +6,7 @@ import { ShiplogError, unexpectedText } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { FILL_HEADER, SEES_FILLS_HEADER } from '../../protocol/eviction-bound.ts';
 import { type Position, parsePosition } from '../../protocol/position.ts';
-import type { WriteDurability } from '../../data/write-api.ts';
+import type { WriteDurability } from '../../services/write-api.ts';
 import type { Query } from './query.ts';
 
 export interface Freshness {

@@ -4,7 +4,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { ShiplogError } from '../../base/errors.ts';
 import { checkKey } from '../../protocol/json-document.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { WatchRequest } from '../../data/watch/watch-api.ts';
+import type { WatchRequest } from '../../services/watch/watch-api.ts';
 import {
   BYTES_PARAMETER,
   type Freshness,

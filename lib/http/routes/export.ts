@@ -7,7 +7,7 @@ import type { Router } from '@koa/router';
 import { isDiskFull, messageOf, ShiplogError, publicErrorOf } from '../../base/errors.ts';
 import { exportChunks, exportLine } from '../../protocol/export-document.ts';
 import { formatPosition } from '../../protocol/position.ts';
-import type { Reads, TableExport } from '../../data/read-api.ts';
+import type { Reads, TableExport } from '../../services/read-api.ts';
 import type { Grant } from '../access/grant.ts';
 import { DATA_HEADERS, POSITION_HEADER } from '../answer/data-answer.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';

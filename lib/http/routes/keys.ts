@@ -5,7 +5,7 @@ import type { Router } from '@koa/router';
 
 import { messageOf, publicErrorOf } from '../../base/errors.ts';
 import { formatPosition } from '../../protocol/position.ts';
-import type { KeyRemoval } from '../../data/write-api.ts';
+import type { KeyRemoval } from '../../services/write-api.ts';
 import { callerOf } from '../access/caller.ts';
 import { DATA_HEADERS } from '../answer/data-answer.ts';
 import { type Progress, ProgressLines } from '../answer/progress-lines.ts';

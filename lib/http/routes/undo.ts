@@ -9,7 +9,7 @@ import { type KeyRange, rangeOfKey } from '../../protocol/key-range.ts';
 import { formatPosition } from '../../protocol/position.ts';
 import type { UndoReport, UndoSample } from '../../protocol/undo-document.ts';
 import type { LogFields } from '../../env/observe/logger.ts';
-import type { RunningUndo, UndoRequest } from '../../data/past/past-api.ts';
+import type { RunningUndo, UndoRequest } from '../../services/past/past-api.ts';
 import { callerOf } from '../access/caller.ts';
 import { DATA_HEADERS } from '../answer/data-answer.ts';
 import { type Progress, ProgressLines } from '../answer/progress-lines.ts';

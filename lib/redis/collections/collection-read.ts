@@ -16,7 +16,7 @@ import {
 import { isIntact } from '../../protocol/page-walk.ts';
 import { isPageKey, pageKeyOf } from '../../protocol/pages.ts';
 import type { Value } from '../../protocol/value.ts';
-import type { CollectionResult, Reads } from '../../data/read-api.ts';
+import type { CollectionResult, Reads } from '../../services/read-api.ts';
 import { readMemberPage } from './member-page.ts';
 
 export interface CollectionRows extends Pick<Reads, 'read'> {

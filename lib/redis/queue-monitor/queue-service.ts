@@ -14,13 +14,13 @@ import {
   type Stall,
   byUrgency,
 } from '../protocol/queues-document.ts';
-import type { EngineSource } from '../../data/engine-source.ts';
+import type { EngineSource } from '../../services/engine-source.ts';
 import { type NamedQueue, QUEUES_MAX } from './known-queues.ts';
 import { QueueActivity } from './queue-activity.ts';
 import { QueueCensus } from './queue-census.ts';
 import { QueuePatterns, bullMqMetaKeyOf } from './queue-patterns.ts';
 import { StallTimers } from './stall-timers.ts';
-import type { Reads } from '../../data/read-api.ts';
+import type { Reads } from '../../services/read-api.ts';
 
 export interface QueueHost extends EngineSource {
   readonly clock: Clock;

@@ -1,6 +1,6 @@
 /** `POST /redis` lets the primary evaluate a gateway's transactions. redis/protocol/redis-document.ts has its messages. */
 import { ShiplogError } from '../../base/errors.ts';
-import type { PollWrite } from '../../data/write-api.ts';
+import type { PollWrite } from '../../services/write-api.ts';
 import { type WaitQueuePoll, emptyPoll } from '../protocol/wait-queue-document.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
 import { IDEMPOTENCY_RECORD_HEADER, REDIS_BODY_BYTES_MAX } from '../protocol/redis-document.ts';

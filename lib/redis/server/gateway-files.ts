@@ -6,10 +6,10 @@ import { isDeepStrictEqual } from 'node:util';
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import type { Environment } from '../../env/environment.ts';
 import type { TlsCredentials } from '../../env/network/tls-credentials.ts';
-import { FileReloader, type Reading } from '../../server/config/file-reloader.ts';
-import { type TlsFiles, namesOf, parseTls } from '../../server/config/tls-files.ts';
-import { TlsReloader } from '../../server/config/tls-reloader.ts';
-import { parseClientToken } from '../../server/config/token-file.ts';
+import { FileReloader, type Reading } from '../../daemon/config/file-reloader.ts';
+import { type TlsFiles, namesOf, parseTls } from '../../daemon/config/tls-files.ts';
+import { TlsReloader } from '../../daemon/config/tls-reloader.ts';
+import { parseClientToken } from '../../daemon/config/token-file.ts';
 import { parseUrlList, urlsIn } from '../../cli/arguments/common-options.ts';
 import { readCredentialFile } from '../../cli/connection/credential-file.ts';
 

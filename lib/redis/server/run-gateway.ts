@@ -2,7 +2,7 @@
 import { ShiplogError } from '../../base/errors.ts';
 import { msOf } from '../../client/time/duration.ts';
 import { printable } from '../../env/observe/printable.ts';
-import { ReloadResult } from '../../server/process/reload-result.ts';
+import { ReloadResult } from '../../daemon/process/reload-result.ts';
 import { DEFAULT_URL, urlsIn } from '../../cli/arguments/common-options.ts';
 import type { CommandContext } from '../../cli/command-context.ts';
 import { type GatewayFileNames, GatewayFiles } from './gateway-files.ts';

@@ -7,7 +7,7 @@ import { decodeManifest } from '../../../lib/archive/format/manifest.ts';
 import { parseObject } from '../../../lib/archive/format/object-names.ts';
 import { decodePart, PartEncoder } from '../../../lib/archive/format/snapshot-part.ts';
 import { LIMITS } from '../../../lib/base/limits.ts';
-import { storedRowOf } from '../../../lib/data/past/archived-past.ts';
+import { storedRowOf } from '../../../lib/services/past/archived-past.ts';
 import { EVERY_BYTE } from '../../support/binary-values.ts';
 import { testEpoch } from '../../support/log-writer.ts';
 import { ArchivedLog, put } from '../archived-log.ts';

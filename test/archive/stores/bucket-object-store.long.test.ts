@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import type { ObjectStore } from '../../../lib/archive/object-store.ts';
 import { createRealEnvironment } from '../../../lib/env/real-environment.ts';
 import type { Variables } from '../../../lib/env/variables.ts';
-import { type OpenedArchiveStore, openArchiveStore } from '../../../lib/server/archive/open-archive-store.ts';
+import { type OpenedArchiveStore, openArchiveStore } from '../../../lib/daemon/archive/open-archive-store.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { MinioServer } from '../../support/minio-server.ts';
 import { requires } from '../../support/requires.ts';

@@ -9,7 +9,7 @@ import type { NodeOptions } from '../../../lib/node/node-options.ts';
 import type { ArchiveStatus } from '../../../lib/protocol/archive-document.ts';
 import type { Moment } from '../../../lib/protocol/moment.ts';
 import { operationsOf } from '../../../lib/protocol/operation-codec.ts';
-import { ArbitratedCluster } from '../../cluster/arbitration/arbitrated-cluster.ts';
+import { ArbitratedCluster } from '../../cluster/auto-failover/arbitrated-cluster.ts';
 import type { Machine } from '../../support/memory-cluster.ts';
 
 const signal = new AbortController().signal;

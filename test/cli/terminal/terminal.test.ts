@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { EventEmitter } from 'node:events';
 import { PassThrough } from 'node:stream';
 import { stripVTControlCharacters } from 'node:util';
-import { takeStopSignals } from '../../../lib/server/process/stop-signals.ts';
+import { takeStopSignals } from '../../../lib/daemon/process/stop-signals.ts';
 import { readableBytes, readableDuration } from '../../../lib/base/readable-units.ts';
 import { Terminal } from '../../../lib/cli/terminal/terminal.ts';
 import type { Clock } from '../../../lib/env/time/clock.ts';

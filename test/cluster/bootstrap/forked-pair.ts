@@ -7,7 +7,7 @@ import type { RequestedOperation } from '../../../lib/protocol/requested-operati
 import { executeSingle } from '../../support/execute.ts';
 import { type Machine, MemoryCluster } from '../../support/memory-cluster.ts';
 import type { MemoryDiskOptions } from '../../support/memory-disk.ts';
-import { promote, untilEqual, untilMembers } from '../failover/three-nodes.ts';
+import { promote, untilEqual, untilMembers } from '../promotion/three-nodes.ts';
 
 export const SHARED_REQUEST = { requestId: '1'.repeat(32), fingerprint: '1'.repeat(16) };
 export const TAIL_REQUEST = { requestId: '2'.repeat(32), fingerprint: '2'.repeat(16) };

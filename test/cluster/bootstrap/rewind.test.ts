@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { ShiplogError } from '../../../lib/base/errors.ts';
-import { PeerCalls, peerAnswer } from '../../../lib/cluster/failover/peer-calls.ts';
+import { PeerCalls, peerAnswer } from '../../../lib/cluster/promotion/peer-calls.ts';
 import { SalvageReader } from '../../../lib/cluster/salvage/salvage-reader.ts';
 import { type TransportHandler, readBody } from '../../../lib/env/network/transport.ts';
 import { readSalvage } from '../../faults/scenarios/journal.ts';
@@ -8,7 +8,7 @@ import { type Machine, clientTransport, handlerOf } from '../../support/memory-c
 import type { DiskCall, DiskFault } from '../../support/memory-disk.ts';
 import { asText } from '../../support/as-text.ts';
 import { BINARY, EVERY_BYTE } from '../../support/binary-values.ts';
-import { FaultyFile, promote, stateOf, untilEqual } from '../failover/three-nodes.ts';
+import { FaultyFile, promote, stateOf, untilEqual } from '../promotion/three-nodes.ts';
 import {
   ForkedPair,
   NEW_STATE,

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { ArbitratedCluster } from '../arbitration/arbitrated-cluster.ts';
+import { ArbitratedCluster } from '../auto-failover/arbitrated-cluster.ts';
 
 describe('an idle pair', () => {
   it('has its timers fire at no more than 12 moments a second', async () => {

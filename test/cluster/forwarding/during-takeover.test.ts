@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { forwardBy } from '../../support/forward.ts';
-import { ArbitratedCluster } from '../arbitration/arbitrated-cluster.ts';
+import { ArbitratedCluster } from '../auto-failover/arbitrated-cluster.ts';
 
 const WRITE = { method: 'POST', target: '/set/k', headers: {}, body: Buffer.from('v') };
 

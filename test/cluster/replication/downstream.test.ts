@@ -4,7 +4,7 @@ import { LIMITS } from '../../../lib/base/limits.ts';
 import type { TransportRequest, TransportResponse } from '../../../lib/env/network/transport.ts';
 import { Downstream } from '../../../lib/cluster/replication/downstream.ts';
 import { neededAfterLsn } from '../../../lib/cluster/replication/log-retainer.ts';
-import { LEASE_MS } from '../../../lib/cluster/step/step-lease.ts';
+import { LEASE_MS } from '../../../lib/cluster/read-leases/step-lease.ts';
 import { MemberList } from '../../../lib/cluster/membership/member-list.ts';
 import { StreamDecoder, type StreamRecord } from '../../../lib/cluster/replication/stream-protocol.ts';
 import { type Logger, SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';

@@ -4,7 +4,7 @@ import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
 import type { NodeOptions } from '../../../lib/node/node-options.ts';
 import type { Machine } from '../../support/memory-cluster.ts';
 import type { DiskCall } from '../../support/memory-disk.ts';
-import { ArbitratedCluster, writing } from '../arbitration/arbitrated-cluster.ts';
+import { ArbitratedCluster, writing } from '../auto-failover/arbitrated-cluster.ts';
 
 const KEY = 'the-unsynced-key';
 const SOUND_DISK = { delay: () => Promise.resolve(), intercept: () => undefined };

@@ -1,10 +1,10 @@
 import { expect } from 'chai';
 import { isShiplogError } from '../../../lib/base/errors.ts';
-import type { WriteDurability, Writes } from '../../../lib/data/write-api.ts';
+import type { WriteDurability, Writes } from '../../../lib/services/write-api.ts';
 import type { AckLevel } from '../../../lib/protocol/ack-level.ts';
 import { executeSingle } from '../../support/execute.ts';
 import { type Machine, MemoryCluster } from '../../support/memory-cluster.ts';
-import { ArbitratedCluster } from '../arbitration/arbitrated-cluster.ts';
+import { ArbitratedCluster } from '../auto-failover/arbitrated-cluster.ts';
 
 type Call = (writes: Writes, durability: WriteDurability) => Promise<unknown>;
 

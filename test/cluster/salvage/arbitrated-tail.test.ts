@@ -1,8 +1,8 @@
 import { expect } from 'chai';
 import type { AckLevel } from '../../../lib/protocol/ack-level.ts';
 import type { Machine } from '../../support/memory-cluster.ts';
-import { ArbitratedCluster, writing } from '../arbitration/arbitrated-cluster.ts';
-import { promote, stateOf } from '../failover/three-nodes.ts';
+import { ArbitratedCluster, writing } from '../auto-failover/arbitrated-cluster.ts';
+import { promote, stateOf } from '../promotion/three-nodes.ts';
 import { verdictOf } from './salvage-verdict.ts';
 
 describe('with an arbiter, a tail', () => {

@@ -6,7 +6,7 @@ import { executeSingle } from '../../support/execute.ts';
 import { type Machine, MemoryCluster } from '../../support/memory-cluster.ts';
 import { withoutRoutes } from '../../support/without-routes.ts';
 import { generationsOf } from '../bootstrap/forked-pair.ts';
-import { promote, stateOf, untilEqual, untilMembers } from '../failover/three-nodes.ts';
+import { promote, stateOf, untilEqual, untilMembers } from '../promotion/three-nodes.ts';
 import { quietFilesOf, verdictOf } from './salvage-verdict.ts';
 
 const LIVE = { readyLagMs: 5_000, forwardTimeoutMs: 5_000, queueBytesMax: 1 << 26 };

@@ -2,8 +2,8 @@
 import { expect } from 'chai';
 import { LIMITS, MIB } from '../../../lib/base/limits.ts';
 import type { TransportRequest } from '../../../lib/env/network/transport.ts';
-import { PeerCalls, peerAnswer } from '../../../lib/cluster/failover/peer-calls.ts';
-import { promote, stateOf, threeNodes, untilEqual } from '../../cluster/failover/three-nodes.ts';
+import { PeerCalls, peerAnswer } from '../../../lib/cluster/promotion/peer-calls.ts';
+import { promote, stateOf, threeNodes, untilEqual } from '../../cluster/promotion/three-nodes.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import type { Machine, MemoryCluster } from '../../support/memory-cluster.ts';
 import { EVIL_ID, EVIL_URL } from './hostile-upstream.ts';

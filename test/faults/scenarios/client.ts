@@ -4,7 +4,7 @@ import type { DataOperation } from '../../../lib/protocol/operation.ts';
 import { type Position, parsePosition } from '../../../lib/protocol/position.ts';
 import { errorFromProblem } from '../../../lib/protocol/problem.ts';
 import type { Node } from '../../../lib/node/node.ts';
-import type { WriteDurability } from '../../../lib/data/write-api.ts';
+import type { WriteDurability } from '../../../lib/services/write-api.ts';
 import { forwardBy } from '../../support/forward.ts';
 import { executeSingle } from '../../support/execute.ts';
 

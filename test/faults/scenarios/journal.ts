@@ -9,7 +9,7 @@ import {
 } from '../../../lib/cluster/salvage/salvage-file.ts';
 import { SalvageReader } from '../../../lib/cluster/salvage/salvage-reader.ts';
 import type { Node } from '../../../lib/node/node.ts';
-import type { ReadResult } from '../../../lib/data/read-api.ts';
+import type { ReadResult } from '../../../lib/services/read-api.ts';
 import type { Machine } from '../../support/memory-cluster.ts';
 
 /** A write whose answer told where it is. A delete has no value. */

@@ -14,7 +14,7 @@ import type {
 } from '../../../lib/protocol/promotion-document.ts';
 import type { Node } from '../../../lib/node/node.ts';
 import type { NodeStatus } from '../../../lib/protocol/status-document.ts';
-import type { WriteDurability } from '../../../lib/data/write-api.ts';
+import type { WriteDurability } from '../../../lib/services/write-api.ts';
 import type { NodeOptions } from '../../../lib/node/node-options.ts';
 import { nodeHandler } from '../simulation/node-handler.ts';
 import { areAllEqual, digestOf } from '../../support/equal-nodes.ts';

@@ -1,6 +1,6 @@
 /** The commands of a transcript. */
 import { parseAckLevel } from '../../../lib/protocol/ack-level.ts';
-import type { WriteDurability } from '../../../lib/data/write-api.ts';
+import type { WriteDurability } from '../../../lib/services/write-api.ts';
 import type { Moment } from './disk-faults.ts';
 import { FAULT_WORDS, MESSAGE_WORDS } from './link-faults.ts';
 import type { Stage, StartConfig } from './stage.ts';

@@ -7,7 +7,7 @@ import { ShiplogError, unreachable } from '../../../lib/base/errors.ts';
 import { type Position, formatPosition, parsePosition } from '../../../lib/protocol/position.ts';
 import { errorFromProblem } from '../../../lib/protocol/problem.ts';
 import type { Node } from '../../../lib/node/node.ts';
-import { type BatchResult, type BatchWrite, executeBatch } from '../../../lib/data/write-api.ts';
+import { type BatchResult, type BatchWrite, executeBatch } from '../../../lib/services/write-api.ts';
 import { forwardBy } from '../../support/forward.ts';
 import type { WriteAnswer } from './write-answer.ts';
 

@@ -10,7 +10,7 @@ import type {
 } from '../../../lib/env/network/transport.ts';
 import { positionAfterWrite } from '../../../lib/http/answer/data-answer.ts';
 import type { Node } from '../../../lib/node/node.ts';
-import { type WriteCondition, type WriteDurability, executeBatch } from '../../../lib/data/write-api.ts';
+import { type WriteCondition, type WriteDurability, executeBatch } from '../../../lib/services/write-api.ts';
 import { batchIn, resultBody } from './batch-exchange.ts';
 import { incrementHere } from './counting-client.ts';
 import { executeBy } from '../../support/execute-by.ts';

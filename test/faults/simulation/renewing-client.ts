@@ -2,7 +2,7 @@
  * A client that mostly touches a few large values, so that the log has renewals. Its keys outlive the run. The
  * judges compare every table and every restore with the log, in which `withRenewedValues` has resolved them.
  */
-import { executeBatch } from '../../../lib/data/write-api.ts';
+import { executeBatch } from '../../../lib/services/write-api.ts';
 import type { RequestedOperation } from '../../../lib/protocol/requested-operation.ts';
 import { executeSingle } from '../../support/execute.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';

@@ -9,7 +9,7 @@ import { type Position, formatPosition, parsePosition } from '../../../lib/proto
 import { errorFromProblem } from '../../../lib/protocol/problem.ts';
 import type { Value } from '../../../lib/protocol/value.ts';
 import type { Node } from '../../../lib/node/node.ts';
-import type { WriteCondition } from '../../../lib/data/write-api.ts';
+import type { WriteCondition } from '../../../lib/services/write-api.ts';
 import { forwardBy } from '../../support/forward.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
 import { sendBatch } from './batch-exchange.ts';

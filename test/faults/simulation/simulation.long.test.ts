@@ -45,7 +45,7 @@ describe('the simulation', () => {
     const startsNodes = sources.filter(({ text }) => text.includes('Node.start(')).map(({ name }) => name);
     expect(startsNodes).to.deep.equal(['simulated-machine.ts']);
     const served = readFileSync(
-      join(import.meta.dirname, '../../../lib/server/start-served-node.ts'),
+      join(import.meta.dirname, '../../../lib/daemon/start-served-node.ts'),
       'utf8',
     );
     expect(served).to.match(/import \{[^}]*\bNode\b[^}]*\} from '\.\.\/node\/node\.ts'/);

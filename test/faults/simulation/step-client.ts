@@ -4,7 +4,7 @@
  * all that was acknowledged or read without that stamp before. Runs in worlds without other clients.
  */
 import { formatPosition } from '../../../lib/protocol/position.ts';
-import { LEASE_MS } from '../../../lib/cluster/step/step-lease.ts';
+import { LEASE_MS } from '../../../lib/cluster/read-leases/step-lease.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
 import { Connection } from './connection.ts';
 import type { SimulatedMachine } from './simulated-machine.ts';

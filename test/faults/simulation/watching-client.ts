@@ -6,11 +6,11 @@
 import { isShiplogError } from '../../../lib/base/errors.ts';
 import type { Position } from '../../../lib/protocol/position.ts';
 import type { Node } from '../../../lib/node/node.ts';
-import type { WatchEvent } from '../../../lib/data/watch/watcher.ts';
+import type { WatchEvent } from '../../../lib/services/watch/watcher.ts';
 import type { SeededRandom } from '../../support/seeded-random.ts';
 import { Connection } from './connection.ts';
 import type { World } from './world.ts';
-import { executeBatch } from '../../../lib/data/write-api.ts';
+import { executeBatch } from '../../../lib/services/write-api.ts';
 
 const WAIT_TIMEOUT_MS = 1_000;
 /** Writes during which it sometimes does not watch: the log moves on meanwhile. */

@@ -9,9 +9,9 @@ import type {
   WriteDurability,
   WriteRequest,
   WriteResult,
-} from '../../../lib/data/write-api.ts';
+} from '../../../lib/services/write-api.ts';
 import type { HotReads } from '../../../lib/storage/hot-reads.ts';
-import type { ReadResult } from '../../../lib/data/read-api.ts';
+import type { ReadResult } from '../../../lib/services/read-api.ts';
 import type { RequestedOperation } from '../../../lib/protocol/requested-operation.ts';
 import { textOf, valueOfRange } from '../../../lib/protocol/operation-codec.ts';
 import { hashOfKey } from '../../../lib/storage/table/key-hash.ts';

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { stub } from 'sinon';
 import { ShiplogError } from '../../../lib/base/errors.ts';
-import type { WriteService } from '../../../lib/data/write-service.ts';
+import type { WriteService } from '../../../lib/services/write-service.ts';
 import { forwardBulkRequest } from '../../../lib/cluster/forwarding/forwarded-bulk-request.ts';
 import { RealTransport } from '../../../lib/env/network/real-transport.ts';
 import { type Transport, bodyOf } from '../../../lib/env/network/transport.ts';

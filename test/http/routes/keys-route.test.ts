@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { stub } from 'sinon';
 
 import { ShiplogError } from '../../../lib/base/errors.ts';
-import type { WriteService } from '../../../lib/data/write-service.ts';
+import type { WriteService } from '../../../lib/services/write-service.ts';
 import { WITHOUT_DATA } from '../memory-node.ts';
 import { TestServer, problemOf } from '../test-server.ts';
 

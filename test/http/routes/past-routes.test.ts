@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { formatPosition } from '../../../lib/protocol/position.ts';
-import { UndoPair, NO_KEYS, del, engineOf, put } from '../../data/past/undo-pair.ts';
+import { UndoPair, NO_KEYS, del, engineOf, put } from '../../services/past/undo-pair.ts';
 import type { Machine } from '../../support/memory-cluster.ts';
 import { until } from '../../support/until.ts';
 import { TestServer, problemOf } from '../test-server.ts';

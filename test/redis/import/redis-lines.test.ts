@@ -4,7 +4,7 @@ import { expect } from 'chai';
 import { LIMITS } from '../../../lib/base/limits.ts';
 import { RedisLines } from '../../../lib/redis/import/redis-lines.ts';
 import type { RedisEntry } from '../../../lib/redis/import/redis-scan.ts';
-import { ImportLines } from '../../../lib/data/import/import-lines.ts';
+import { ImportLines } from '../../../lib/services/import/import-lines.ts';
 import { sleep } from '../../../lib/env/time/clock.ts';
 import { RequestChunks } from '../../../lib/http/request/request-chunks.ts';
 import { FakeClock } from '../../support/fake-clock.ts';

@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { type SinonSpiedMember, spy } from 'sinon';
-import { executeBatch } from '../../../lib/data/write-api.ts';
+import { executeBatch } from '../../../lib/services/write-api.ts';
 import { typeMarkOf } from '../../../lib/protocol/collection-mark.ts';
 import type { DataOperation } from '../../../lib/protocol/operation.ts';
 import { del, put } from '../../support/log-writer.ts';

@@ -125,7 +125,7 @@ describe('the architecture', () => {
 
   it('opens epochs in one place, which claims them first', () => {
     const callers = FILES.filter((file) => readFileSync(file, 'utf8').includes('.openEpoch('));
-    expect(callers.map((file) => relative(LIB, file))).to.deep.equal(['cluster/failover/succession.ts']);
+    expect(callers.map((file) => relative(LIB, file))).to.deep.equal(['cluster/promotion/succession.ts']);
   });
 
   it('lets the Redis gateway use only the public client, and its poll for cache leases', () => {
@@ -159,7 +159,7 @@ describe('the architecture', () => {
       'server/embedded/embedded-node',
     ];
     const loaded = filesLoadedBy(entries.map((entry) => join(LIB, `${entry}.ts`)));
-    expect(loaded).to.include(join(LIB, 'data/write-service.ts'));
+    expect(loaded).to.include(join(LIB, 'services/write-service.ts'));
     const wrong = loaded.filter((file) => isIn(file, ['evaluator', 'data/redis', 'redis']));
     expect(wrong.map((file) => relative(LIB, file))).to.deep.equal([]);
   });

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { promote, promotionEvents, threeNodes } from '../../cluster/failover/three-nodes.ts';
+import { promote, promotionEvents, threeNodes } from '../../cluster/promotion/three-nodes.ts';
 import { type Machine, MemoryCluster, handlerOf } from '../../support/memory-cluster.ts';
 
 /** A replica may take this long to say that its table is wrong. */

@@ -1,16 +1,16 @@
 import { expect } from 'chai';
-import { type BatchWrite, type WriteDurability, executeBatch } from '../../../lib/data/write-api.ts';
+import { type BatchWrite, type WriteDurability, executeBatch } from '../../../lib/services/write-api.ts';
 import { sleep } from '../../../lib/env/time/clock.ts';
 import type { LiveNodeOptions } from '../../../lib/node/node-options.ts';
 import { pageIdOf } from '../../../lib/protocol/page-walk.ts';
 import { formatPageIndex, pageKeyOf } from '../../../lib/protocol/pages.ts';
 import type { RequestedOperation } from '../../../lib/protocol/requested-operation.ts';
-import { boundsIn } from '../../../lib/server/config/eviction-option.ts';
-import { ArbitratedCluster } from '../../cluster/arbitration/arbitrated-cluster.ts';
-import { promote } from '../../cluster/failover/three-nodes.ts';
+import { boundsIn } from '../../../lib/daemon/config/eviction-option.ts';
+import { ArbitratedCluster } from '../../cluster/auto-failover/arbitrated-cluster.ts';
+import { promote } from '../../cluster/promotion/three-nodes.ts';
 import { executeSingle } from '../../support/execute.ts';
 import type { Machine } from '../../support/memory-cluster.ts';
-import { at, del, put } from '../../data/past/undo-pair.ts';
+import { at, del, put } from '../../services/past/undo-pair.ts';
 
 const LIVE = {
   readyLagMs: 5_000,

@@ -12,7 +12,7 @@ import { ShiplogError, isShiplogError, messageOf } from '../../../base/errors.ts
 import { KIB, LIMITS } from '../../../base/limits.ts';
 import { LineSplitter } from '../../../base/line-splitter.ts';
 import type { ImportEnd } from '../../../client/admin/import-upload.ts';
-import { ImportLines } from '../../../data/import/import-lines.ts';
+import { ImportLines } from '../../../services/import/import-lines.ts';
 import { isPageKey, splitPageKey } from '../../../protocol/pages.ts';
 import { ExternalSort, type SortOptions } from './external-sort.ts';
 

@@ -6,8 +6,8 @@ import type { CacheLeaseTerms } from './cache-lease-granter.ts';
 import type { FullDiskPolicy } from '../../../cluster/full-disk-policy.ts';
 import type { MemberList } from '../../../cluster/membership/member-list.ts';
 import type { Role } from '../../../cluster/role.ts';
-import type { LeaseGranter } from '../../../cluster/step/lease-granter.ts';
-import { LEASE_MS } from '../../../cluster/step/step-lease.ts';
+import type { LeaseGranter } from '../../../cluster/read-leases/lease-granter.ts';
+import { LEASE_MS } from '../../../cluster/read-leases/step-lease.ts';
 
 assert(CACHE_LEASE_MS <= LEASE_MS, "a successor waits out a gateway's lease as it does a replica's");
 

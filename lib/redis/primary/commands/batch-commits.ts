@@ -13,8 +13,8 @@ import type { CommitOutcome, OperationsCommit } from '../../../write/commit-requ
 import type { WriteBarrier } from '../../../write/locks/lock-table.ts';
 import { checkIsRetry } from '../../../write/stored-outcome.ts';
 import type { QueueActivity } from '../../queue-monitor/queue-activity.ts';
-import type { WriteDurability } from '../../../data/write-api.ts';
-import type { WriteTarget } from '../../../data/write-target.ts';
+import type { WriteDurability } from '../../../services/write-api.ts';
+import type { WriteTarget } from '../../../services/write-target.ts';
 import { Declined, type RedisCall } from './redis-call.ts';
 import { ReplyBudget } from './reply-budget.ts';
 import { type BatchPlan, noChange } from './batch-plan.ts';

@@ -13,7 +13,7 @@ import type { DeclineReason } from '../../protocol/redis-document.ts';
 import type { Engine } from '../../../storage/engine.ts';
 import type { WriteBarrier } from '../../../write/locks/lock-table.ts';
 import type { KeyReservations } from '../../../write/reservations/key-reservations.ts';
-import type { RedisWrite } from '../../../data/write-api.ts';
+import type { RedisWrite } from '../../../services/write-api.ts';
 import { REDIS_LIMITS } from './limits.ts';
 import { RegisteredWaiter } from './wait-queue/registered-waiter.ts';
 import type { PrimaryScripts } from './primary-scripts.ts';

@@ -12,7 +12,7 @@ import type { Argv } from '../../evaluator/resp/argv.ts';
 import type { Transaction } from '../../evaluator/run/evaluate.ts';
 import { EVALUATOR_VERSION } from '../../protocol/redis-document.ts';
 import type { KeyReservations } from '../../../write/reservations/key-reservations.ts';
-import type { RedisCallWrite, RedisWrite, RegistrationWrite } from '../../../data/write-api.ts';
+import type { RedisCallWrite, RedisWrite, RegistrationWrite } from '../../../services/write-api.ts';
 import { REDIS_LIMITS } from './limits.ts';
 import { WaitQueuePolls } from './wait-queue/wait-queue-polls.ts';
 import { WaitQueues } from './wait-queue/wait-queues.ts';

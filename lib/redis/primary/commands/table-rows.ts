@@ -11,8 +11,8 @@ import { formatPosition, parsePosition } from '../../../protocol/position.ts';
 import type { StoredRow } from '../../../protocol/row.ts';
 import type { Engine } from '../../../storage/engine.ts';
 import type { CommitCondition } from '../../../write/commit-request.ts';
-import type { RedisWrite } from '../../../data/write-api.ts';
-import { absenceCondition } from '../../../data/write-results.ts';
+import type { RedisWrite } from '../../../services/write-api.ts';
+import { absenceCondition } from '../../../services/write-results.ts';
 import { REDIS_LIMITS } from './limits.ts';
 import { Declined } from './redis-call.ts';
 

@@ -1,9 +1,13 @@
-import type * as Options from '../../../../lib/server/config/schema.ts';
+import type * as Options from '../../../../lib/daemon/config/schema.ts';
 import type { Checkout } from '../checkout.ts';
 
 /** Describes the options of a node. Their flags are among the facts of `shiplog serve`. */
 export async function optionFacts(checkout: Checkout): Promise<string[]> {
-  const schema = await checkout.import<typeof Options>('lib/server/config/schema.ts', 'lib/config/schema.ts');
+  const schema = await checkout.import<typeof Options>(
+    'lib/daemon/config/schema.ts',
+    'lib/server/config/schema.ts',
+    'lib/config/schema.ts',
+  );
   return schema.OPTION_NAMES.flatMap((name) => {
     const subject = `option ${name}`;
     const { fallback } = schema.OPTIONS[name];

@@ -2,7 +2,7 @@
  * A client that competes for a lock the way `lib/client/locks` does: it creates a key with a TTL at
  * `ack=step`, renews it, and deletes it. It notes, in true time, when it was entitled to the lock.
  */
-import type { WriteCondition } from '../../../../lib/data/write-api.ts';
+import type { WriteCondition } from '../../../../lib/services/write-api.ts';
 import { type Position, formatPosition } from '../../../../lib/protocol/position.ts';
 import type { RequestedOperation } from '../../../../lib/protocol/requested-operation.ts';
 import { executeSingle } from '../../../support/execute.ts';

@@ -2,7 +2,7 @@
  * A client that makes a mistake below a new prefix, and undoes it a little later on whichever node is then
  * the primary. It repeats an interrupted undo, and writes one of the keys while the undo runs.
  */
-import { executeBatch } from '../../../../lib/data/write-api.ts';
+import { executeBatch } from '../../../../lib/services/write-api.ts';
 import type { Node } from '../../../../lib/node/node.ts';
 import type { DataOperation } from '../../../../lib/protocol/operation.ts';
 import type { Position } from '../../../../lib/protocol/position.ts';

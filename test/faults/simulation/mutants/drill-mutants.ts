@@ -5,9 +5,9 @@
 import type { Mutant } from './mutant.ts';
 import { drillPlan } from './plans.ts';
 
-const PROOF_PLAN = 'cluster/arbitration/proof/proof-plan.ts';
-const DISK_WATCH = 'cluster/arbitration/disk-watch.ts';
-const TAKEOVER_PLAN = 'cluster/arbitration/takeover-plan.ts';
+const PROOF_PLAN = 'cluster/auto-failover/proof/proof-plan.ts';
+const DISK_WATCH = 'cluster/auto-failover/disk-watch.ts';
+const TAKEOVER_PLAN = 'cluster/auto-failover/takeover-plan.ts';
 
 export const DRILL_MUTANTS: readonly Mutant[] = [
   {
@@ -46,7 +46,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
     story: 'the running nodes let the challenge of a clone pass',
     edits: [
       {
-        file: 'cluster/arbitration/proof/objector.ts',
+        file: 'cluster/auto-failover/proof/objector.ts',
         from: 'if (reason === undefined)',
         to: 'if (true)',
       },
@@ -106,7 +106,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
     name: 'switchover-outwaits-a-dead-primary',
     bug: 'needless-outage',
     story: 'the target of a switchover goes on waiting for a silent primary, and so does not take over',
-    edits: [{ file: 'cluster/failover/epoch-claims.ts', from: '(!takeover.isDue)', to: '(true)' }],
+    edits: [{ file: 'cluster/promotion/epoch-claims.ts', from: '(!takeover.isDue)', to: '(true)' }],
     plan: { ...drillPlan('primary-fails-during-a-switchover'), nodeCount: 2 },
     caughtAt: 1,
   },
@@ -116,7 +116,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
     story: 'a primary whose writes wait for the arbiter does not hand over to a holder that reaches it',
     edits: [
       {
-        file: 'cluster/arbitration/arbitration.ts',
+        file: 'cluster/auto-failover/arbitration.ts',
         from: "lacksArbiter ? 'no-arbiter' : undefined",
         to: 'undefined',
       },
@@ -130,7 +130,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
     story: 'a primary ends its epoch for a successor that the arbiter can not record',
     edits: [
       {
-        file: 'cluster/failover/epoch-claims.ts',
+        file: 'cluster/promotion/epoch-claims.ts',
         from: 'if (register.known === null) return;',
         to: 'return;',
       },
@@ -142,7 +142,9 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
     name: 'own-stalls-blamed-on-the-holder',
     bug: 'needless-outage',
     story: 'a primary that stalls drops its healthy holder',
-    edits: [{ file: 'cluster/step/own-stalls.ts', from: 'if (fromMs >= untilMs) return;', to: 'return;' }],
+    edits: [
+      { file: 'cluster/read-leases/own-stalls.ts', from: 'if (fromMs >= untilMs) return;', to: 'return;' },
+    ],
     plan: drillPlan('primary-stalls-and-dies'),
     caughtAt: 9,
   },
@@ -150,7 +152,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
     name: 'idle-primary-drops-its-holder',
     bug: 'needless-outage',
     story: 'a primary drops a restarting holder though nothing waits for it',
-    edits: [{ file: 'cluster/step/holder-grace.ts', from: '|| isWaitedFor(nodeId)', to: '|| true' }],
+    edits: [{ file: 'cluster/read-leases/holder-grace.ts', from: '|| isWaitedFor(nodeId)', to: '|| true' }],
     plan: drillPlan('replica-restarts-as-the-primary-dies'),
     caughtAt: 1,
   },
@@ -158,7 +160,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
     name: 'stopping-primary-drops-its-holder',
     bug: 'needless-outage',
     story: 'a stopping primary drops its last holder, which has only stalled, and exits',
-    edits: [{ file: 'cluster/arbitration/holder-plan.ts', from: 'facts.isToldToStop &&', to: 'false &&' }],
+    edits: [{ file: 'cluster/auto-failover/holder-plan.ts', from: 'facts.isToldToStop &&', to: 'false &&' }],
     plan: drillPlan('primary-stopped-as-its-replicas-stall'),
     caughtAt: 1,
   },
@@ -168,7 +170,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
     story: 'a stopping primary does not wait for a replica that is catching up',
     edits: [
       {
-        file: 'cluster/arbitration/successor-wait.ts',
+        file: 'cluster/auto-failover/successor-wait.ts',
         from: 'while (needsSuccessor(dependencies))',
         to: 'while (false)',
       },
@@ -181,7 +183,11 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
     bug: 'needless-outage',
     story: 'leases stay short on a slow link, so a distant replica is no holder',
     edits: [
-      { file: 'cluster/step/lease-granter.ts', from: 'this.#leaseMs = this.#chooseLeaseMs();', to: '' },
+      {
+        file: 'cluster/read-leases/lease-granter.ts',
+        from: 'this.#leaseMs = this.#chooseLeaseMs();',
+        to: '',
+      },
     ],
     plan: drillPlan('primary-dies-at-a-distant-site'),
     caughtAt: 3,
@@ -191,7 +197,11 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
     bug: 'stale-node',
     story: 'a replica in step gives out a position that another holder lacks',
     edits: [
-      { file: 'cluster/step/step-reads.ts', from: '? lsn : upstream.replicatedLsn', to: '? lsn : lsn' },
+      {
+        file: 'cluster/read-leases/step-reads.ts',
+        from: '? lsn : upstream.replicatedLsn',
+        to: '? lsn : lsn',
+      },
     ],
     plan: drillPlan('last-write-reaches-one-replica', { readers: 3 }),
     caughtAt: 1,
@@ -216,7 +226,7 @@ export const DRILL_MUTANTS: readonly Mutant[] = [
     story: 'a fault that comes with the role makes the nodes swap back and forth',
     edits: [
       {
-        file: 'cluster/arbitration/resignation-plan.ts',
+        file: 'cluster/auto-failover/resignation-plan.ts',
         from: "cause === 'sickness' && isCoolingDown",
         to: 'false',
       },

@@ -4,7 +4,7 @@ import type { Mutant } from './mutant.ts';
 import { drillPlan } from './plans.ts';
 
 const WAL = 'storage/wal/wal.ts';
-const FAILOVER = 'cluster/failover/failover.ts';
+const FAILOVER = 'cluster/promotion/failover.ts';
 const TOLERATES_EARLY_GROUP =
   'if (this.#dependencies.earlyMark.isInherited && mayHoldEarlyGroup(own, peer)) return false;';
 
@@ -31,7 +31,7 @@ export const EARLY_MUTANTS: readonly Mutant[] = [
     story: 'a restarted primary gives out the positions of a group that only an absent replica has',
     edits: [
       {
-        file: 'cluster/arbitration/proof/primary-restart.ts',
+        file: 'cluster/auto-failover/proof/primary-restart.ts',
         from: 'if (inDoubt.length > 0)',
         to: 'if (false)',
       },
@@ -66,7 +66,7 @@ export const EARLY_MUTANTS: readonly Mutant[] = [
         to: 'if (this.#dependencies.earlyMark.isInherited) return false;',
       },
       {
-        file: 'cluster/arbitration/proof/proof-plan.ts',
+        file: 'cluster/auto-failover/proof/proof-plan.ts',
         from: "['same-epoch', 'behind']",
         to: "['same-epoch', 'behind', 'ahead']",
       },

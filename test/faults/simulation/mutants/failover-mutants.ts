@@ -2,10 +2,10 @@
 import type { Mutant } from './mutant.ts';
 import { WITH_ARBITER, drillPlan } from './plans.ts';
 
-const HOLDER_PLAN = 'cluster/arbitration/holder-plan.ts';
-const RECORD_KEEPER = 'cluster/arbitration/leader-record-keeper.ts';
-const TAKEOVER_PLAN = 'cluster/arbitration/takeover-plan.ts';
-const LEASE_GRANTER = 'cluster/step/lease-granter.ts';
+const HOLDER_PLAN = 'cluster/auto-failover/holder-plan.ts';
+const RECORD_KEEPER = 'cluster/auto-failover/leader-record-keeper.ts';
+const TAKEOVER_PLAN = 'cluster/auto-failover/takeover-plan.ts';
+const LEASE_GRANTER = 'cluster/read-leases/lease-granter.ts';
 
 const DRILLS_ONLY = { ...WITH_ARBITER, troubleMs: 0, faults: [] } as const;
 
@@ -95,7 +95,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
         from: 'new Set([...members.all.map(({ nodeId }) => nodeId), ...known.holders])',
         to: 'new Set(known.holders)',
       },
-      { file: 'cluster/arbitration/proof/proof-plan.ts', from: ' && isWordEnough', to: '' },
+      { file: 'cluster/auto-failover/proof/proof-plan.ts', from: ' && isWordEnough', to: '' },
     ],
     plan: { ...DRILLS_ONLY, arbiter: { drills: ['primary-restarts-as-it-adds-a-holder'] }, nodeCount: 3 },
     caughtAt: 15,
@@ -126,9 +126,9 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
     bug: 'illegitimate-takeover',
     story: 'a replica takes over though the record does not name it',
     edits: [
-      { file: 'cluster/failover/claim-plan.ts', from: 'if (!hasEveryWrite) {', to: 'if (false) {' },
+      { file: 'cluster/promotion/claim-plan.ts', from: 'if (!hasEveryWrite) {', to: 'if (false) {' },
       {
-        file: 'cluster/arbitration/proof/proof.ts',
+        file: 'cluster/auto-failover/proof/proof.ts',
         from: '.includes(facts.nodeId) === false',
         to: '.length < 0',
       },
@@ -142,7 +142,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
     story: 'a replica judges one version of the record, and swaps on a later one',
     edits: [
       {
-        file: 'cluster/failover/epoch-claims.ts',
+        file: 'cluster/promotion/epoch-claims.ts',
         from: 'this.#swapIn(swap.judged,',
         to: "this.#swapIn(await this.#dependencies.register.read().then((fresh) => fresh.kind === 'current' ? fresh : swap.judged),",
       },
@@ -195,7 +195,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
     story: 'a holder takes over right after a restart, though its disk may have been rolled back',
     edits: [
       {
-        file: 'cluster/arbitration/proof/proof.ts',
+        file: 'cluster/auto-failover/proof/proof.ts',
         from: 'if (this.#isProven || record === null)',
         to: "if (facts.state === 'following') this.accept(); if (this.#isProven || record === null)",
       },
@@ -207,7 +207,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
     name: 'successor-does-not-wait',
     bug: 'stale-node',
     story: "a successor answers while the old primary's leases still run",
-    edits: [{ file: 'cluster/failover/epoch-claims.ts', from: 'if (leftMs > 0)', to: 'if (false)' }],
+    edits: [{ file: 'cluster/promotion/epoch-claims.ts', from: 'if (leftMs > 0)', to: 'if (false)' }],
     plan: { ...DRILLS_ONLY, arbiter: { readers: 3, drills: ['primary-returns-during-the-takeover'] } },
     caughtAt: 1,
   },
@@ -282,7 +282,7 @@ export const FAILOVER_MUTANTS: readonly Mutant[] = [
     name: 'undo-overwrites-later-writes',
     bug: 'lost-update',
     story: 'an undo takes back what a client wrote after the mistake',
-    edits: [{ file: 'data/undo/undo-run.ts', from: 'changed.isWrittenLater = true;', to: ';' }],
+    edits: [{ file: 'services/undo/undo-run.ts', from: 'changed.isWrittenLater = true;', to: ';' }],
     plan: drillPlan('primary-killed', { undoes: true }),
     caughtAt: 2,
   },

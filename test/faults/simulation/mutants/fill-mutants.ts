@@ -50,7 +50,7 @@ export const FILL_MUTANTS: readonly Mutant[] = [
     'stale-node',
     'a replica reports a missing key without asking the primary',
     {
-      file: 'data/fill-reads.ts',
+      file: 'services/fill-reads.ts',
       from: 'return covered && this.#catchUpWith(url, covered);',
       to: 'return undefined;',
     },

@@ -299,12 +299,12 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a failover does not look whether somebody is further',
     edits: [
       {
-        file: 'cluster/failover/promotion-plan.ts',
+        file: 'cluster/promotion/promotion-plan.ts',
         from: '  if (better !== undefined) {\n',
         to: '  if (better !== undefined && own.history.current === undefined) {\n',
       },
       {
-        file: 'cluster/failover/promotion-plan.ts',
+        file: 'cluster/promotion/promotion-plan.ts',
         from: '  if (announcedLsn > own.end.lsn) {\n',
         to: '  if (announcedLsn > own.end.lsn && own.history.current === undefined) {\n',
       },
@@ -330,7 +330,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a replica is promoted though another one, which may hold more, can not be asked',
     edits: [
       {
-        file: 'cluster/failover/promotion-plan.ts',
+        file: 'cluster/promotion/promotion-plan.ts',
         from: 'if (silent.length > 0 && !isForgotten) {',
         to: 'if (silent.length < 0 && !isForgotten) {',
       },
@@ -356,7 +356,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a promotion that may give up 0 operations goes past a replica that can not be asked',
     edits: [
       {
-        file: 'cluster/failover/promotion-plan.ts',
+        file: 'cluster/promotion/promotion-plan.ts',
         from: "(acceptLoss !== null && loss !== 'unknown' && loss <= acceptLoss)",
         to: "(acceptLoss !== null && (loss === 'unknown' || loss <= acceptLoss))",
       },
@@ -402,7 +402,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a primary that was told of a later epoch goes on acknowledging',
     edits: [
       {
-        file: 'cluster/failover/failover.ts',
+        file: 'cluster/promotion/failover.ts',
         from: '    const verdict = judgePeer(own, peer);\n    const who',
         to: '    const verdict = judgePeer(own, { ...peer, clusterId: null });\n    const who',
       },
@@ -442,7 +442,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a replica that has promised itself goes on following and confirming',
     edits: [
       {
-        file: 'cluster/failover/failover-requests.ts',
+        file: 'cluster/promotion/failover-requests.ts',
         from: '      await this.#dependencies.following.pause();\n      return peerAnswer(',
         to: '      \n      return peerAnswer(',
       },
@@ -465,7 +465,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'neither a follower nor its upstream compares histories: whose LSN is not above is let in',
     edits: [
       {
-        file: 'cluster/failover/following-plan.ts',
+        file: 'cluster/promotion/following-plan.ts',
         from: '    const forkLsn = sharedWith(own, primary);',
         to: '    const forkLsn = own.end.lsn;',
       },
@@ -516,7 +516,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'two nodes mint the same epoch, id and all',
     edits: [
       {
-        file: 'cluster/failover/promotion.ts',
+        file: 'cluster/promotion/promotion.ts',
         from: 'epoch: { number, id: randomId(this.#dependencies.environment.random) }',
         to: "epoch: { number, id: number.toString(16).padStart(4, '0').padEnd(32, 'e') }",
       },
@@ -540,7 +540,7 @@ export const MUTANTS: readonly Mutant[] = [
       'not what lies after the fork of the histories',
     edits: [
       {
-        file: 'cluster/failover/primary-search.ts',
+        file: 'cluster/promotion/primary-search.ts',
         from: 'await this.#dependencies.replacement.setAside(forkLsn, primary);',
         to: 'await this.#dependencies.replacement.setAside(Math.min(end.lsn, primary.end.lsn), primary);',
       },
@@ -658,7 +658,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'old-confirmation-counts',
     bug: 'assumed-confirmation',
     story: 'a replaced primary says that a key is missing, because a replica once confirmed its log',
-    edits: [{ file: 'data/write-service.ts', from: 'ackPolicy.stillReached(', to: 'ackPolicy.reached(' }],
+    edits: [{ file: 'services/write-service.ts', from: 'ackPolicy.stillReached(', to: 'ackPolicy.reached(' }],
     plan: { hasIdleFailover: true, operations: 20, faults: [], actions: [] },
     caughtAt: 2,
   },
@@ -693,7 +693,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a read with min does not wait for the position that it names',
     edits: [
       {
-        file: 'data/read-service.ts',
+        file: 'services/read-service.ts',
         from: '    await this.#awaited.until(position, aborting).finally(deadline.cancel);',
         to: '    await Promise.resolve().finally(deadline.cancel);',
       },
@@ -964,7 +964,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a page shows what the table has by then, not what reads show',
     edits: [
       {
-        file: 'data/read-service.ts',
+        file: 'services/read-service.ts',
         from: '    await this.untilApplied(engine.table.visible.lsn, LIMITS.requestWaitMsMax);\n',
         to: '',
       },
@@ -986,7 +986,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a replica counts its lease from when it came, not from when it asked',
     edits: [
       {
-        file: 'cluster/step/step-lease.ts',
+        file: 'cluster/read-leases/step-lease.ts',
         from: 'this.#pending = { start, lsn };',
         to: 'this.#pending = { start: startNow(this.#clock), lsn };',
       },
@@ -1000,7 +1000,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'writes wait for a replica that is silent until half of its lease is over',
     edits: [
       {
-        file: 'cluster/step/step-lease.ts',
+        file: 'cluster/read-leases/step-lease.ts',
         from: 'const endMs = this.#clock.monotonicMs() + leaseMs * (1 + DRIFT_MAX);',
         to: 'const endMs = this.#clock.monotonicMs() + leaseMs / 2;',
       },
@@ -1014,7 +1014,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a replica is in step before it shows what was answered before its lease',
     edits: [
       {
-        file: 'cluster/step/step-lease.ts',
+        file: 'cluster/read-leases/step-lease.ts',
         from: '|| visibleLsn < this.#pending.lsn',
         to: '|| visibleLsn < 0',
       },
@@ -1028,7 +1028,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a primary that hears of no replica shows what it has as if nobody had taken its place',
     edits: [
       {
-        file: 'cluster/step/lease-granter.ts',
+        file: 'cluster/read-leases/lease-granter.ts',
         from: 'return this.#options.members.all.length <= 1 || this.#leases.isFollowed;',
         to: 'return true;',
       },
@@ -1050,7 +1050,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a read shows a write that other nodes in step may not show yet',
     edits: [
       {
-        file: 'cluster/step/step-reads.ts',
+        file: 'cluster/read-leases/step-reads.ts',
         from: 'return dependsOnLsn <= minAppliedLsn || ',
         to: 'return dependsOnLsn >= 0 || ',
       },
@@ -1064,11 +1064,15 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a watcher starts behind batches that its first rows do not show',
     edits: [
       {
-        file: 'data/watch/watches.ts',
+        file: 'services/watch/watches.ts',
         from: 'await this.#reads.untilApplied(engine.visibleLsn, LIMITS.requestWaitMsMax);',
         to: ';',
       },
-      { file: 'data/watch/watches.ts', from: '? engine.table.applied.lsn :', to: '? engine.wal.end.lsn :' },
+      {
+        file: 'services/watch/watches.ts',
+        from: '? engine.table.applied.lsn :',
+        to: '? engine.wal.end.lsn :',
+      },
     ],
     plan: { ...WATCHED_KEYS, operations: 200 },
     caughtAt: 1,
@@ -1079,7 +1083,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a watcher is told a position in the middle of a batch',
     edits: [
       {
-        file: 'data/watch/watcher.ts',
+        file: 'services/watch/watcher.ts',
         from: '      piece.events.push(last);',
         to: '      piece.events.push(last); if (this.#firstLsn === undefined) last.position = history().positionOf(lsn);',
       },
@@ -1093,7 +1097,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a watcher goes on where the log begins by now',
     edits: [
       {
-        file: 'data/watch/batch-reader.ts',
+        file: 'services/watch/batch-reader.ts',
         from: 'if (afterLsn >= start.lsn) return;',
         to: 'if (afterLsn >= 0) return;',
       },

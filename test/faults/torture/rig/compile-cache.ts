@@ -8,7 +8,7 @@ import { SHIPLOG } from './spawn-node.ts';
 import { PREFIX } from './workbench.ts';
 
 /** The half of the program that only `serve` loads. */
-const SERVED_NODE = new URL('../../../../lib/server/start-served-node.ts', import.meta.url);
+const SERVED_NODE = new URL('../../../../lib/daemon/start-served-node.ts', import.meta.url);
 /**
  * Loads what the threads of the store load, in one that ends at once. What is imported here is imported
  * there, too.

@@ -3,15 +3,15 @@ import { QueueActivity } from '../../../../lib/redis/queue-monitor/queue-activit
 import { RedisCall } from '../../../../lib/redis/primary/commands/redis-call.ts';
 import { BatchCommits } from '../../../../lib/redis/primary/commands/batch-commits.ts';
 import { noChange } from '../../../../lib/redis/primary/commands/batch-plan.ts';
-import { type RedisWrite, executeBatch } from '../../../../lib/data/write-api.ts';
-import type { WriteTarget } from '../../../../lib/data/write-target.ts';
+import { type RedisWrite, executeBatch } from '../../../../lib/services/write-api.ts';
+import type { WriteTarget } from '../../../../lib/services/write-target.ts';
 import { ScriptCache } from '../../../../lib/redis/evaluator/lua/script-cache.ts';
 import { Grant } from '../../../../lib/http/access/grant.ts';
 import type { Engine } from '../../../../lib/storage/engine.ts';
 import { pause } from '../../../support/cluster.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { MemoryCluster } from '../../../support/memory-cluster.ts';
-import { put } from '../../../data/past/undo-pair.ts';
+import { put } from '../../../services/past/undo-pair.ts';
 import { documentOf, executeRedis, newRequest } from './redis-request.ts';
 
 describe('an evaluation batch of Redis commands', () => {

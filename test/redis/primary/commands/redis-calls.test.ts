@@ -2,16 +2,16 @@
 import { expect } from 'chai';
 import { KIB } from '../../../../lib/base/limits.ts';
 import { ReplyBudget } from '../../../../lib/redis/primary/commands/reply-budget.ts';
-import { type RedisResult, executeBatch } from '../../../../lib/data/write-api.ts';
+import { type RedisResult, executeBatch } from '../../../../lib/services/write-api.ts';
 import { Grant } from '../../../../lib/http/access/grant.ts';
 import type { LiveNodeOptions } from '../../../../lib/node/node-options.ts';
 import { formatPosition } from '../../../../lib/protocol/position.ts';
-import { boundsIn } from '../../../../lib/server/config/eviction-option.ts';
-import { ArbitratedCluster } from '../../../cluster/arbitration/arbitrated-cluster.ts';
+import { boundsIn } from '../../../../lib/daemon/config/eviction-option.ts';
+import { ArbitratedCluster } from '../../../cluster/auto-failover/arbitrated-cluster.ts';
 import { executeSingle } from '../../../support/execute.ts';
 import { FakeClock } from '../../../support/fake-clock.ts';
 import { type Machine, MemoryCluster } from '../../../support/memory-cluster.ts';
-import { put } from '../../../data/past/undo-pair.ts';
+import { put } from '../../../services/past/undo-pair.ts';
 import { type CallTerms, documentOf, executeRedis, newRequest } from './redis-request.ts';
 
 const LIVE = {

@@ -2,7 +2,7 @@
 // The primary's first call would otherwise load this module from the disk, for which a fake clock does not wait.
 // oxlint-disable-next-line import/no-unassigned-import
 import '../../../../lib/redis/primary/commands/redis-calls.ts';
-import type { PollWrite, RedisResult, RedisWrite, Writes } from '../../../../lib/data/write-api.ts';
+import type { PollWrite, RedisResult, RedisWrite, Writes } from '../../../../lib/services/write-api.ts';
 import { Grant } from '../../../../lib/http/access/grant.ts';
 import { EVALUATOR_VERSION, type RedisRequest } from '../../../../lib/redis/protocol/redis-document.ts';
 

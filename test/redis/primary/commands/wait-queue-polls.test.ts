@@ -1,10 +1,10 @@
 /** The primary's side of blocked commands, on a fake clock. lib/redis/gateway/blocking/README.md has the rules. */
 import { expect } from 'chai';
-import type { RegistrationWrite } from '../../../../lib/data/write-api.ts';
+import type { RegistrationWrite } from '../../../../lib/services/write-api.ts';
 import { Grant } from '../../../../lib/http/access/grant.ts';
 import { SESSION_LIFE_MS, type WaitQueueAnswer } from '../../../../lib/redis/protocol/wait-queue-document.ts';
 import { type Machine, MemoryCluster } from '../../../support/memory-cluster.ts';
-import { promote } from '../../../cluster/failover/three-nodes.ts';
+import { promote } from '../../../cluster/promotion/three-nodes.ts';
 import { documentOf, executeRedis, newRequest } from './redis-request.ts';
 
 /** Polls for one blocked command. Its connection never closes, as behind a proxy. */

@@ -5,7 +5,7 @@ import { KIB } from '../../../../lib/base/limits.ts';
 import { type QueueRole, encodeRole } from '../../../../lib/redis/protocol/redis-document.ts';
 import type { ReserveUse } from '../../../../lib/storage/disk-reserve.ts';
 import { type Machine, MemoryCluster } from '../../../support/memory-cluster.ts';
-import { engineOf } from '../../../data/past/undo-pair.ts';
+import { engineOf } from '../../../services/past/undo-pair.ts';
 import { documentOf, executeRedis } from '../commands/redis-request.ts';
 
 describe('a Redis command on a full disk', () => {

@@ -1,0 +1,269 @@
+/**
+ * The primary's side of automatic failover: keeps the holders in the leader record true.
+ *
+ * - Shrink first: when a holder is gone, the primary swaps it out, and only then stops waiting for it.
+ * - Grow last: the primary waits for a replica, lets it catch up, and only then swaps it in.
+ * - Doubt: after a restart or a swap without an answer, the primary stops waiting for no replica until the
+ *   record's version has moved. No earlier swap can take effect after that.
+ */
+import type { Logger } from '../../env/observe/logger.ts';
+import type { EpochRef } from '../../protocol/epoch-history.ts';
+import type { DataDirectory } from '../../storage/directory/data-directory.ts';
+import type { CurrentGeneration } from '../current-generation.ts';
+import type { RoleChange } from '../promotion/change-lock.ts';
+import type { Fencing } from '../promotion/fencing.ts';
+import type { NodeFacts } from '../promotion/node-facts.ts';
+import type { FailoverFile } from '../record/failover-file.ts';
+import { type LeaderRecord, isNewer } from '../record/leader-record.ts';
+import { type VersionedReading, describeReading, hasVersion } from '../record/reading.ts';
+import type { LeaderRecordRegister } from '../record/leader-record-register.ts';
+import { commitsWrites } from '../role-machine.ts';
+import type { AssertRule } from '../takeover-rules.ts';
+import { assertHolderSwap } from './assert-swap.ts';
+import { type HolderFacts, planHolders, replicasToAwait } from './holder-plan.ts';
+import type { Proof } from './proof/proof.ts';
+import { type ReplicaSurveyDependencies, nameOf, surveyReplicas } from './replica-survey.ts';
+
+export interface LeaderRecordKeeperDependencies extends ReplicaSurveyDependencies {
+  readonly assertRule: AssertRule;
+  readonly logger: Logger;
+  readonly directory: Pick<DataDirectory, 'identity'>;
+  readonly facts: NodeFacts;
+  readonly generation: Pick<CurrentGeneration, 'engine' | 'downstream'>;
+  readonly file: FailoverFile;
+  readonly register: LeaderRecordRegister;
+  readonly proof: Pick<Proof, 'accept' | 'isProven'>;
+  readonly fencing: Pick<Fencing, 'fence'>;
+  readonly failover: { readonly changeUnderWay: RoleChange | undefined; wake(): void };
+  readonly dropMember: (nodeId: string) => Promise<void>;
+  readonly isToldToStop: () => boolean;
+}
+
+type Knowledge =
+  /** This node's own `record` is in force, and no other swap of this node can take effect. */
+  | { readonly kind: 'certain'; readonly record: LeaderRecord }
+  /** A swap on `version` may take effect. After a restart, the version is undefined until the first swap. */
+  | { readonly kind: 'doubt'; readonly version?: string | null };
+
+export class LeaderRecordKeeper {
+  readonly #dependencies: LeaderRecordKeeperDependencies;
+  #knowledge: Knowledge = { kind: 'doubt' };
+  #waitReason: string | undefined;
+
+  constructor(dependencies: LeaderRecordKeeperDependencies) {
+    this.#dependencies = dependencies;
+  }
+
+  /** Says why the primary may not make a swap that the leader record needs. */
+  get waitReason(): string | undefined {
+    return this.#waitReason;
+  }
+
+  /**
+   * Returns true if the arbiter is in order, its leader record names the replica, and no swap is under way.
+   */
+  isCertainHolder(nodeId: string): boolean {
+    const knowledge = this.#knowledge;
+    const isCurrent = this.#dependencies.register.reading.kind === 'current';
+    return isCurrent && knowledge.kind === 'certain' && knowledge.record.holders.includes(nodeId);
+  }
+
+  /**
+   * Call this at the start, before the node takes writes. The previous process may have swapped any member
+   * into the leader record without saving that, so a bound primary waits for all of them.
+   * @returns true if a record binds this node.
+   */
+  resumeTerm(): boolean {
+    const { directory, facts, members, file, register, awaited } = this.#dependencies;
+    const { known } = register;
+    if (directory.identity.role !== 'primary' || known === null) return false;
+    // A disk that was rolled back may lack its binding. Only a forced epoch is ahead of the leader record.
+    if (file.binding === null && known.epoch.number < (this.#epoch?.number ?? 0)) return false;
+    const ids = new Set([...members.all.map(({ nodeId }) => nodeId), ...known.holders]);
+    ids.delete(facts.nodeId);
+    awaited.reset([...ids], this.#endLsn);
+    return true;
+  }
+
+  /**
+   * Prepares an epoch that this node is about to open. Resolves once a restart would continue in the same
+   * way.
+   * @param record the leader record that names the epoch, or null if the epoch begins without the arbiter.
+   *   The primary then waits for no holder until it has written a record.
+   */
+  async beginTerm(record: LeaderRecord | null): Promise<void> {
+    const { file, awaited, proof } = this.#dependencies;
+    proof.accept();
+    this.#knowledge = record === null ? { kind: 'doubt' } : { kind: 'certain', record };
+    this.#waitReason = undefined;
+    awaited.reset(record === null ? null : replicasOf(record), this.#endLsn);
+    file.setBinding(record === null ? null : { copiedMs: this.#copiedMs });
+    await file.save();
+  }
+
+  /** Brings the leader record up to date, with at most one swap. Returns true if it has stored a record. */
+  async keep(): Promise<boolean> {
+    const { register, file, proof, assertRule } = this.#dependencies;
+    assertRule('proof', proof.isProven || !this.#isInCharge);
+    if (register.reading.kind === 'down' && this.#isUrgent) await register.read();
+    if (!this.#isInCharge) return false;
+    const epoch = this.#epoch!;
+    if (this.stepDownIfReplaced()) return false;
+    this.#resolveDoubt(epoch);
+    this.#updateAwaited();
+    const { reading, known } = register;
+    this.#waitReason = undefined;
+    if (!hasVersion(reading)) return false;
+    const facts: HolderFacts = {
+      epoch,
+      reading,
+      known,
+      pause: file.pause,
+      replicas: surveyReplicas(this.#dependencies),
+      isInDoubt: this.#knowledge.kind === 'doubt',
+      isCopy: file.isCopiedSinceBinding(this.#dependencies.directory.identity),
+      formerArbiter: file.formerArbiter,
+      isToldToStop: this.#dependencies.isToldToStop(),
+    };
+    const plan = planHolders(facts);
+    if (plan.kind === 'swap') assertHolderSwap(assertRule, facts, plan.replicas);
+    if (plan.kind === 'wait') this.#waitReason = plan.reason;
+    if (plan.kind === 'swap' && this.#dropsHolderAhead(plan.replicas)) return false;
+    return plan.kind === 'swap' && (await this.#swap(reading, epoch, plan.replicas));
+  }
+
+  /**
+   * Removes the members that have come back under a new id, once the leader record no longer names the old
+   * one. If the old disk returns, it is no holder, so it can't take over.
+   */
+  async dropReplacedMembers(): Promise<void> {
+    const { logger, dropMember } = this.#dependencies;
+    if (!this.#isInCharge || this.#knowledge.kind !== 'certain') return;
+    const replaced = surveyReplicas(this.#dependencies).find(
+      ({ isReplaced, isAwaited }) => isReplaced && !isAwaited,
+    );
+    if (replaced === undefined) return;
+    logger.info('a member has come back with a new node id: its former id is removed from the members', {
+      member: replaced.name,
+      formerNodeId: replaced.nodeId,
+    });
+    await dropMember(replaced.nodeId);
+  }
+
+  /** A primary leaves the leader record alone while it promotes itself, and while its disk hangs. */
+  get #isInCharge(): boolean {
+    const { facts, failover, awaited } = this.#dependencies;
+    return commitsWrites(facts.state) && failover.changeUnderWay?.kind !== 'promotion' && !awaited.isMuted;
+  }
+
+  /**
+   * True if writes may be waiting for a swap, so that the primary must notice at once when the arbiter is
+   * back.
+   */
+  get #isUrgent(): boolean {
+    return surveyReplicas(this.#dependencies).some(({ isAwaited, hasLease }) => isAwaited && !hasLease);
+  }
+
+  /**
+   * Fences this node if a leader record shows that another node has taken over. An arbiter's failure never
+   * does.
+   */
+  stepDownIfReplaced(): boolean {
+    const epoch = this.#epoch!;
+    const { register, members, fencing, failover } = this.#dependencies;
+    const { known, reading } = register;
+    if (reading.kind === 'foreign' && reading.isReplacement) {
+      fencing.fence('conflict', describeReading(reading));
+      return true;
+    }
+    if (known === null) return false;
+    const isSuperseded = known.epoch.id !== epoch.id && known.epoch.number >= epoch.number;
+    const isCloned = this.#knowledge.kind === 'certain' && isNewer(known, this.#knowledge.record);
+    if (!isSuperseded && !isCloned) return false;
+    fencing.fence(
+      'superseded',
+      isSuperseded
+        ? `the arbiter names ${nameOf(known.primary, members)} as the primary of epoch ${known.epoch.number}`
+        : "another process with this node's id has written the arbiter's record",
+    );
+    failover.wake();
+    return true;
+  }
+
+  /** A replica that was sent a group early stays a holder until this node has synced that group too. */
+  #dropsHolderAhead(keptIds: readonly string[]): boolean {
+    const followers = this.#dependencies.generation.downstream?.followers.all ?? [];
+    return followers.some(({ nodeId, sentLsn }) => sentLsn > this.#endLsn && !keptIds.includes(nodeId));
+  }
+
+  #resolveDoubt(epoch: EpochRef): void {
+    const { reading } = this.#dependencies.register;
+    const knowledge = this.#knowledge;
+    if (knowledge.kind !== 'doubt' || knowledge.version === undefined || reading.kind !== 'current') return;
+    const hasMoved = reading.version !== knowledge.version;
+    if (hasMoved && reading.record.epoch.id === epoch.id) this.#adopt(reading.record);
+  }
+
+  #updateAwaited(): void {
+    const { register, file } = this.#dependencies;
+    if (this.#knowledge.kind !== 'certain') return;
+    // The binding must be on disk before the leader record names a replica, or a restart would not wait for
+    // it.
+    const mayGrow = register.reading.kind === 'current' && file.isBindingSaved;
+    this.#waitFor(replicasToAwait(this.#knowledge.record, surveyReplicas(this.#dependencies), mayGrow));
+  }
+
+  /** Within a term, only this method changes for whom writes wait. */
+  #waitFor(ids: readonly string[]): void {
+    const { facts, awaited, assertRule } = this.#dependencies;
+    const knowledge = this.#knowledge;
+    const releasedIds = awaited.ids?.filter((id) => id !== facts.nodeId && !ids.includes(id)) ?? [];
+    const namedIds = knowledge.kind === 'certain' ? replicasOf(knowledge.record) : [];
+    for (const id of releasedIds) {
+      assertRule('doubt', knowledge.kind === 'certain');
+      assertRule('shrink-first', !namedIds.includes(id));
+    }
+    awaited.set(ids, this.#endLsn);
+  }
+
+  async #swap(judged: VersionedReading, epoch: EpochRef, replicas: readonly string[]): Promise<boolean> {
+    const doubt = { kind: 'doubt', version: judged.version } as const;
+    this.#knowledge = doubt;
+    const record = await this.#dependencies.register.swap(judged, epoch, replicas);
+    // A new term may have begun during the swap. Its knowledge must stay.
+    if (record === undefined || this.#knowledge !== doubt) return false;
+    this.#adopt(record);
+    return true;
+  }
+
+  /**
+   * Takes a leader record of this node as certain. This releases the writes that waited for a removed holder.
+   */
+  #adopt(record: LeaderRecord): void {
+    const { logger, members, file } = this.#dependencies;
+    this.#knowledge = { kind: 'certain', record };
+    file.setBinding({ copiedMs: this.#copiedMs });
+    this.#waitFor(replicasOf(record));
+    logger.info("the arbiter's record has changed", {
+      sequence: record.sequence,
+      holders: record.holders.map((nodeId) => nameOf(nodeId, members)).join(', '),
+      isPaused: record.pause.isPaused,
+    });
+  }
+
+  get #epoch(): EpochRef | undefined {
+    return this.#dependencies.generation.engine?.history.current;
+  }
+
+  get #endLsn(): number {
+    return this.#dependencies.generation.engine?.wal.end.lsn ?? Number.POSITIVE_INFINITY;
+  }
+
+  get #copiedMs(): number | null {
+    return this.#dependencies.directory.identity.copiedMs ?? null;
+  }
+}
+
+function replicasOf({ holders, primary }: LeaderRecord): readonly string[] {
+  return holders.filter((nodeId) => nodeId !== primary);
+}

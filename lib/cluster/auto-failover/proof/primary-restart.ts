@@ -1,0 +1,129 @@
+/** Lets a restarted primary go on once it is proven, and fences it if it is refuted. */
+import { LIMITS } from '../../../base/limits.ts';
+import type { Environment } from '../../../env/environment.ts';
+import { LogOnce } from '../../../env/observe/log-once.ts';
+import type { Logger } from '../../../env/observe/logger.ts';
+import { type Clock, sleep } from '../../../env/time/clock.ts';
+import { mayHoldEarlyGroup } from '../../promotion/early-group-holder.ts';
+import type { Fencing } from '../../promotion/fencing.ts';
+import type { PeerState } from '../../promotion/peer-state.ts';
+import { type PrimaryStartDependencies, lookForRivals } from '../../promotion/primary-start.ts';
+import type { MemberList } from '../../membership/member-list.ts';
+import type { EarlyMark } from '../../replication/early-mark.ts';
+import type { Role } from '../../role.ts';
+import { namesOf } from '../holder-plan.ts';
+import type { MemberReports } from '../member-reports.ts';
+import type { LeaderRecordKeeper } from '../leader-record-keeper.ts';
+import { EarlyGroupRecovery, type EarlyGroupRecoveryDependencies } from './early-group-recovery.ts';
+import { type EpochRenewalDependencies, renewEpoch, membersInDoubt } from './epoch-renewal.ts';
+import type { Proof } from './proof.ts';
+
+/**
+ * A primary whose first decision depends on the holders waits this long for the leader record, which names
+ * them.
+ */
+const FIRST_READ_MS = 1_500;
+const ASK_AGAIN_MS = 250;
+
+export interface PrimaryRestartDependencies
+  extends PrimaryStartDependencies, EpochRenewalDependencies, EarlyGroupRecoveryDependencies {
+  readonly environment: Environment;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly role: Pick<Role, 'apply'>;
+  readonly members: Pick<MemberList, 'all'>;
+  readonly fencing: Pick<Fencing, 'fence'>;
+  readonly earlyMark: Pick<EarlyMark, 'isInherited' | 'resolve'>;
+  readonly reports: Pick<MemberReports, 'note'>;
+  readonly keeper: Pick<LeaderRecordKeeper, 'resumeTerm' | 'stepDownIfReplaced'>;
+  readonly proof: Proof;
+  readonly hasArchive: boolean;
+}
+
+export class PrimaryRestart {
+  readonly #dependencies: PrimaryRestartDependencies;
+  readonly #waiting: LogOnce;
+  readonly #earlyGroup: EarlyGroupRecovery;
+
+  constructor(dependencies: PrimaryRestartDependencies) {
+    this.#dependencies = dependencies;
+    this.#waiting = new LogOnce(
+      dependencies.logger,
+      'this node takes no writes yet: it may not be the primary',
+    );
+    this.#earlyGroup = new EarlyGroupRecovery(dependencies);
+  }
+
+  /** Ends the state `starting`, in which the node has found no rival among these peers. */
+  async begin(peers: readonly PeerState[]): Promise<void> {
+    const { clock, facts, role, members, register, reports, keeper, proof } = this.#dependencies;
+    for (const peer of peers) reports.note(peer);
+    const isAnyAway = members.all.some(
+      ({ nodeId }) => nodeId !== facts.nodeId && peers.every((peer) => peer.nodeId !== nodeId),
+    );
+    if (isAnyAway || this.#dependencies.hasArchive || this.#earlyGroupHolder(peers) !== undefined) {
+      await Promise.race([register.read(), sleep(clock, FIRST_READ_MS)]);
+    }
+    if (facts.state !== 'starting') return;
+    const isBound = keeper.resumeTerm();
+    if (!isBound) proof.accept();
+    this.#decide(peers);
+    if (facts.state === 'starting') role.apply('recovered-unproven');
+  }
+
+  /** Asks the peers again, and returns the time until the next call is due. */
+  async prove(): Promise<number> {
+    const { facts, failover, reports, earlyMark } = this.#dependencies;
+    const isServing = facts.state !== 'proving';
+    const peers = isServing
+      ? await failover.peers.askOthers()
+      : await lookForRivals(this.#dependencies, this.#waiting);
+    const isUndecided = facts.state === 'proving' || facts.state === 'primary';
+    if (peers !== undefined && isUndecided && failover.changeUnderWay?.kind !== 'promotion') {
+      for (const peer of peers) reports.note(peer);
+      this.#decide(peers);
+      if (facts.state === 'proving' && earlyMark.isInherited) await this.#resolveEarlyGroup(peers);
+    }
+    return isServing ? LIMITS.heartbeatIntervalMs : ASK_AGAIN_MS;
+  }
+
+  /** Makes sure that no position of a group which the previous process has streamed is given out again. */
+  async #resolveEarlyGroup(peers: readonly PeerState[]): Promise<void> {
+    const holder = this.#earlyGroupHolder(peers);
+    if (holder !== undefined) await this.#earlyGroup.attempt(holder);
+    else if (this.#dependencies.proof.isProven) await renewEpoch(this.#dependencies, peers);
+  }
+
+  #earlyGroupHolder(peers: readonly PeerState[]): PeerState | undefined {
+    const own = this.#dependencies.facts.peerState();
+    return peers.find((peer) => mayHoldEarlyGroup(own, peer));
+  }
+
+  #decide(peers: readonly PeerState[]): void {
+    const { facts, fencing, failover, keeper, proof } = this.#dependencies;
+    if (keeper.stepDownIfReplaced()) return;
+    const plan = proof.attempt(peers);
+    if (plan.kind === 'refuted') {
+      fencing.fence('lost-data', `this node's disk is a clone, or was rolled back: ${plan.reason}`);
+      return failover.wake();
+    }
+    if (facts.state === 'primary') return;
+    if (plan.kind === 'proven' || (plan.kind === 'challenge' && plan.mayServe)) {
+      this.#resumeEpoch(peers);
+    } else {
+      this.#waiting.note(plan.reason);
+    }
+  }
+
+  #resumeEpoch(peers: readonly PeerState[]): void {
+    const { facts, role, earlyMark } = this.#dependencies;
+    const inDoubt = earlyMark.isInherited ? membersInDoubt(facts, peers) : [];
+    if (inDoubt.length > 0) {
+      return this.#waiting.note(
+        `it did not stop cleanly, and needs a new epoch or a stream to ${namesOf(inDoubt)}`,
+      );
+    }
+    earlyMark.resolve();
+    role.apply('recovered-as-primary');
+  }
+}

@@ -1,0 +1,190 @@
+/**
+ * A primary resigns by asking a holder to begin a switchover. It does so before it stops, so that writes need
+ * not wait for a timeout, and when it can't do its work.
+ */
+import { isShiplogError } from '../../base/coded-error.ts';
+import { ShiplogError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import type { TransportRequest, TransportResponse } from '../../env/network/transport.ts';
+import { sleep } from '../../env/time/clock.ts';
+import { TICK_MS } from '../../env/time/ticks.ts';
+import { LogOnce } from '../../env/observe/log-once.ts';
+import type { PromoteEvent } from '../../protocol/promotion-document.ts';
+import type { ClusterOptions } from '../cluster-options.ts';
+import type { NodeFacts } from '../promotion/node-facts.ts';
+import { PeerCalls, peerAnswer, readPeerCall } from '../promotion/peer-calls.ts';
+import { Promotion, type PromotionDependencies } from '../promotion/promotion.ts';
+import type { Member } from '../membership/member-list.ts';
+import type { FailoverFile } from '../record/failover-file.ts';
+import { isSuccessor } from '../record/failover-report.ts';
+import { HEALTH_FAULTS, type HealthFault, isClearlyFit } from '../record/fitness.ts';
+import type { StepReadsApi } from '../read-leases/step-reads-api.ts';
+import type { AssertRule } from '../takeover-rules.ts';
+import { type ResignationFacts, planResignation } from './resignation-plan.ts';
+import { type ReplicaSurveyDependencies, surveyReplicas } from './replica-survey.ts';
+
+/** The primary asks a holder on this route to promote itself by a switchover. */
+export const SUCCEED_ROUTE = '/peer/succeed';
+
+/** A successor refuses if a busy primary has not answered it in time, so a stopping primary asks again. */
+const STOP_ATTEMPTS_MAX = 3;
+/**
+ * After the switchover, the node waits at most this long to be in step with its successor. It can then give
+ * up its lease as it stops, so that the successor's writes need not wait for that lease to expire.
+ */
+const IN_STEP_TIMEOUT_MS = 1_000;
+/** An unhealthy primary may need several slow writes to end its epoch. */
+const UNHEALTHY_SWITCHOVER_TIMEOUT_MS = 20_000;
+const RETRY_MS = 5_000;
+/** After a resignation because of a fault, neither of the two nodes begins another one for this long. */
+const COOLDOWN_MS = 180_000;
+/** A primary that can't end its epoch is silent for `failoverAfterMs` and this much more. */
+const TAKEOVER_MS = 6_000;
+
+export interface ResignationDependencies extends ReplicaSurveyDependencies, PromotionDependencies {
+  readonly assertRule: AssertRule;
+  readonly node: Pick<ClusterOptions, 'name' | 'failoverAfterMs'>;
+  readonly facts: NodeFacts;
+  readonly step: Pick<StepReadsApi, 'untilSure'>;
+  readonly file: Pick<FailoverFile, 'pause'>;
+}
+
+export class Resignation {
+  readonly #dependencies: ResignationDependencies;
+  readonly #failure: LogOnce;
+  #cooldownEndMs = Number.NEGATIVE_INFINITY;
+  #silence: { readonly epochId: string | null; readonly endMs: number } | undefined;
+
+  constructor(dependencies: ResignationDependencies) {
+    this.#dependencies = dependencies;
+    this.#failure = new LogOnce(dependencies.logger, 'the handover did not succeed');
+  }
+
+  /** True while this primary sends no sign of life, so that its successor takes over. */
+  get isSilent(): boolean {
+    const silence = this.#silence;
+    return (
+      silence !== undefined &&
+      this.#nowMs() < silence.endMs &&
+      silence.epochId === this.#dependencies.facts.term.lastEpochId
+    );
+  }
+
+  /** The node that an upgrade promotes. A pause does not count, because the operator has asked for the upgrade. */
+  get successorId(): string | undefined {
+    return this.#choose('stop', { isPaused: false })?.nodeId;
+  }
+
+  /** Gives the successor at most `timeoutMs` to take over. Never rejects. */
+  async beforeStop(timeoutMs: number): Promise<void> {
+    const { logger, step } = this.#dependencies;
+    const successor = this.#choose('stop');
+    if (successor === undefined) return;
+    logger.info('handing over before the stop', { successor: successor.name });
+    try {
+      await this.#askWithRetries(successor, timeoutMs);
+    } catch (error) {
+      return this.#failure.note(error, { successor: successor.name });
+    }
+    // A timeout only ends the wait. The node stops in any case.
+    await step.untilSure(IN_STEP_TIMEOUT_MS).catch(() => {});
+  }
+
+  /** Resigns if a holder is clearly fitter. Returns the time until the next call is due. */
+  async becauseOf(fault: HealthFault): Promise<number> {
+    const { node, logger, facts } = this.#dependencies;
+    const successor = this.#choose('sickness');
+    if (successor === undefined) return TICK_MS;
+    logger.warn('handing over to a fitter node', { successor: successor.name, reason: HEALTH_FAULTS[fault] });
+    try {
+      await this.#ask(successor, 'sickness', UNHEALTHY_SWITCHOVER_TIMEOUT_MS);
+      this.#failure.end();
+    } catch (error) {
+      this.#failure.note(error, { successor: successor.name });
+      if (fault !== 'disk-full' || !isShiplogError(error, 'disk-full')) return RETRY_MS;
+      logger.warn("this node can't end its epoch: it falls silent, so that a holder takes over");
+      const silentMs = (node.failoverAfterMs ?? LIMITS.failoverAfterMs) + TAKEOVER_MS;
+      this.#silence = { epochId: facts.term.lastEpochId, endMs: this.#nowMs() + silentMs };
+    }
+    this.#beginCooldown();
+    return TICK_MS;
+  }
+
+  /**
+   * Serves the primary's request: promotes this node by a switchover.
+   * @throws ShiplogError `disk-full` if the switchover has failed for want of space, else `promotion-refused`.
+   */
+  async serve(request: TransportRequest): Promise<TransportResponse> {
+    const { node, facts } = this.#dependencies;
+    const { clusterId, nodeId, cause } = await readPeerCall(request);
+    const report = facts.peerState().failover;
+    const isAble = isSuccessor(report) && (cause !== 'sickness' || isClearlyFit(report?.fitness));
+    if (clusterId !== facts.clusterId || nodeId !== facts.nodeId || !isAble) {
+      throw new ShiplogError(
+        'promotion-refused',
+        `${node.name} is not the node asked for, or can't take over`,
+      );
+    }
+    if (cause === 'sickness') this.#beginCooldown();
+    const events: PromoteEvent[] = [];
+    await new Promotion(
+      this.#dependencies,
+      { force: false, acceptLoss: null, isDryRun: false, expectKind: 'switchover' },
+      (event) => events.push(event),
+    ).run();
+    const outcome = events.at(-1)!;
+    if (outcome.type !== 'refused') return peerAnswer({});
+    throw new ShiplogError(outcome.code === 'disk-full' ? 'disk-full' : 'promotion-refused', outcome.message);
+  }
+
+  #choose(
+    cause: ResignationFacts['cause'],
+    { isPaused }: Pick<ResignationFacts, 'isPaused'> = this.#dependencies.file.pause,
+  ): Member | undefined {
+    const { facts, members, assertRule } = this.#dependencies;
+    if (facts.state !== 'primary') return undefined;
+    const chosen = planResignation({
+      cause,
+      isPaused,
+      isCoolingDown: this.#nowMs() < this.#cooldownEndMs,
+      replicas: surveyReplicas(this.#dependencies).map((replica) => ({
+        ...replica,
+        confirmedLsn: facts.confirmedLsn(replica.nodeId) ?? 0,
+      })),
+    });
+    if (chosen !== undefined && cause === 'sickness') {
+      assertRule('unhealthy-primary', isClearlyFit(chosen.report?.fitness));
+    }
+    return members.all.find(({ nodeId }) => nodeId === chosen?.nodeId);
+  }
+
+  async #askWithRetries(successor: Member, timeoutMs: number): Promise<void> {
+    const { environment, facts } = this.#dependencies;
+    const endMs = this.#nowMs() + timeoutMs;
+    for (let attempt = 1; ; attempt += 1) {
+      try {
+        return await this.#ask(successor, 'stop', endMs - this.#nowMs());
+      } catch (error) {
+        const mayRetry = attempt < STOP_ATTEMPTS_MAX && this.#nowMs() + TICK_MS < endMs;
+        if (!mayRetry || !isShiplogError(error, 'promotion-refused')) throw error;
+        await sleep(environment.clock, TICK_MS);
+        // If another node has taken over meanwhile, a further request would take the role from that node.
+        if (facts.state !== 'primary') throw error;
+      }
+    }
+  }
+
+  async #ask({ nodeId, url }: Member, cause: ResignationFacts['cause'], timeoutMs: number): Promise<void> {
+    const { environment, facts } = this.#dependencies;
+    const content = { clusterId: facts.clusterId, nodeId, cause };
+    await new PeerCalls(environment).ask(url, SUCCEED_ROUTE, content, timeoutMs);
+  }
+
+  #beginCooldown(): void {
+    this.#cooldownEndMs = this.#nowMs() + COOLDOWN_MS;
+  }
+
+  #nowMs(): number {
+    return this.#dependencies.environment.clock.monotonicMs();
+  }
+}

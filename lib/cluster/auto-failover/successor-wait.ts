@@ -1,0 +1,85 @@
+/**
+ * Keeps a primary that is told to stop at work until a replica can take over. A replica that has just started
+ * is not a holder yet, so if the primary left at once, writes would fail until it is back.
+ */
+import { type Clock, sleep } from '../../env/time/clock.ts';
+import type { Logger } from '../../env/observe/logger.ts';
+import { TICK_MS } from '../../env/time/ticks.ts';
+import type { Failover } from '../promotion/failover.ts';
+import type { FailoverFile } from '../record/failover-file.ts';
+import type { NodeFacts } from '../promotion/node-facts.ts';
+import type { LeaderRecordRegister } from '../record/leader-record-register.ts';
+import { type ReplicaFacts, namesOf } from './holder-plan.ts';
+import { type ReplicaSurveyDependencies, surveyReplicas } from './replica-survey.ts';
+import { mayBecomeSuccessor } from './resignation-plan.ts';
+import type { WriteStall } from './write-stall.ts';
+
+export interface SuccessorWaitDependencies extends ReplicaSurveyDependencies {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly arbiterUrl: string;
+  readonly facts: NodeFacts;
+  readonly failover: Pick<Failover, 'peers'>;
+  readonly file: Pick<FailoverFile, 'pause'>;
+  readonly register: Pick<LeaderRecordRegister, 'reading' | 'swapFailure'>;
+  readonly stall: Pick<WriteStall, 'reason'>;
+  /** Returns the id of the node that the primary would hand over to now. */
+  readonly successorId: () => string | undefined;
+}
+
+/**
+ * Resolves when a holder can take over, when no replica is on its way to that, or after `waitMsMax`. A
+ * replica that is down delays the stop only by the timeout of one request for its state.
+ */
+export async function untilSuccessor(
+  dependencies: SuccessorWaitDependencies,
+  waitMsMax: number,
+): Promise<void> {
+  const { clock, logger } = dependencies;
+  const endMs = clock.monotonicMs() + waitMsMax;
+  let isLogged = false;
+  while (needsSuccessor(dependencies)) {
+    const replicas = await findCandidates(dependencies);
+    if (replicas === undefined) return;
+    if (clock.monotonicMs() >= endMs) {
+      logger.warn('no replica has caught up in time, so writes may fail until this node is back', {
+        replicas,
+      });
+      return;
+    }
+    if (!isLogged) logger.info('waiting for a replica to catch up before the stop', { replicas, waitMsMax });
+    isLogged = true;
+    await sleep(clock, TICK_MS);
+  }
+}
+
+/** During a pause, or while the arbiter fails, no handover is possible, so waiting would not help. */
+function needsSuccessor({ facts, file, register, successorId }: SuccessorWaitDependencies): boolean {
+  const { reading, swapFailure } = register;
+  if (facts.state !== 'primary' || file.pause.isPaused) return false;
+  if (reading.kind !== 'current' || swapFailure !== undefined) return false;
+  const id = successorId();
+  return id === undefined || !reading.record.holders.includes(id);
+}
+
+/**
+ * Returns the names of the members that may become the successor, or undefined if there is none. The primary
+ * asks them, because a node that has just started may not have connected yet.
+ */
+async function findCandidates(dependencies: SuccessorWaitDependencies): Promise<string | undefined> {
+  const { facts, members, failover, arbiterUrl, stall } = dependencies;
+  // A holder that keeps all writes from succeeding is not worth more waiting. It can take over after the stop.
+  const blocksWrites = ({ isAwaited, isGone }: ReplicaFacts): boolean =>
+    isAwaited && isGone && stall.reason !== undefined;
+  const replicas = surveyReplicas(dependencies).filter(
+    (replica) => !replica.neverTakesOver && !blocksWrites(replica),
+  );
+  const asked = members.all.filter(({ nodeId }) => replicas.some((replica) => replica.nodeId === nodeId));
+  const states = await failover.peers.askStates(asked.map(({ url }) => url));
+  const candidates = replicas.filter(({ nodeId }) => {
+    const peer = states.get(nodeId);
+    // A replica that works through a backlog may answer late, but its stream shows that it is running.
+    return peer === undefined ? facts.isStreamingTo(nodeId) : mayBecomeSuccessor(peer, arbiterUrl);
+  });
+  return candidates.length === 0 ? undefined : namesOf(candidates);
+}

@@ -1,0 +1,232 @@
+/**
+ * Ends an epoch for a handover, and opens an epoch to make this node the primary. Recovery uses the same
+ * steps to finish a promotion that a crash has interrupted.
+ */
+import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
+import { sleep } from '../../env/time/clock.ts';
+import type { EpochRef, LogPoint } from '../../protocol/epoch-history.ts';
+import type { EpochBeginKind, Operation } from '../../protocol/operation.ts';
+import { OWN_WRITE_LEVEL } from '../../protocol/write-level.ts';
+import type { DataDirectory } from '../../storage/directory/data-directory.ts';
+import type { ClusterTime } from '../../storage/table/cluster-time.ts';
+import { frameOf } from '../../storage/wal/wal.ts';
+import type { Acknowledgements } from '../../write/acknowledgements.ts';
+import type { ClusterOptions } from '../cluster-options.ts';
+import type { CurrentGeneration } from '../current-generation.ts';
+import type { FullDiskPolicy } from '../full-disk-policy.ts';
+import type { MemberList } from '../membership/member-list.ts';
+import type { UpstreamAddress } from '../replication/upstream-address.ts';
+import type { UpstreamLink } from '../replication/upstream-link.ts';
+import { type RoleState, isEnding } from '../role-machine.ts';
+import type { Role } from '../role.ts';
+import { LEASE_MS } from '../read-leases/step-lease.ts';
+import type { Fencing } from './fencing.ts';
+import type { VoteBook } from './vote-book.ts';
+
+export interface EpochChangesOptions {
+  readonly node: ClusterOptions;
+  readonly directory: DataDirectory;
+  readonly members: MemberList;
+  readonly book: VoteBook;
+  readonly time: Pick<ClusterTime, 'nowMs'>;
+  readonly role: Role;
+  readonly generation: Pick<
+    CurrentGeneration,
+    'engine' | 'downstream' | 'untilIdle' | 'admitFollowers' | 'releaseWaiters'
+  >;
+  readonly acknowledgements: Acknowledgements;
+  readonly upstream: Pick<UpstreamLink, 'stop'>;
+  readonly upstreamAddress: Pick<UpstreamAddress, 'url' | 'clear'>;
+  readonly fencing: Pick<Fencing, 'setRejoinAllowed'>;
+  readonly fullDisk: FullDiskPolicy;
+  readonly keepsStep: () => boolean;
+}
+
+export class EpochChanges {
+  readonly #options: EpochChangesOptions;
+
+  constructor(options: EpochChangesOptions) {
+    this.#options = options;
+  }
+
+  get #state(): RoleState {
+    return this.#options.role.state;
+  }
+
+  /**
+   * Finishes the accepted writes, then appends an epoch-end record that names the next primary.
+   * @returns the end of the log.
+   * @throws ShiplogError if the epoch was not ended.
+   */
+  async endEpoch(targetNodeId: string, nextEpoch: EpochRef): Promise<LogPoint> {
+    const { role, generation, time } = this.#options;
+    const { committer, history, wal } = generation.engine!;
+    role.apply('handover-begun');
+    try {
+      await this.#outwaitLongLeases();
+      // Wait for the write queue to drain. It cannot refill, because in the state `handing-over` new
+      // writes are held back, and expiry, eviction and the sweep of pages stop.
+      await generation.untilIdle();
+      await this.#untilVisibleInStep(wal.end.lsn);
+      if (this.#state !== 'handing-over') {
+        throw new ShiplogError('promotion-refused', `this node is ${this.#state}`);
+      }
+      const epoch = history.current!;
+      await committer.commit([
+        frameOf([{ kind: 'epoch-end', targetNodeId, nextEpoch }], { epoch, wallMs: time.nowMs() }),
+      ]);
+    } catch (error) {
+      if (this.#state === 'handing-over' && !isShiplogError(error, 'log-poisoned')) {
+        role.apply('handover-failed');
+      }
+      throw error;
+    }
+    if (this.#state === 'handing-over') role.apply('epoch-ended');
+    return wal.end;
+  }
+
+  /**
+   * Waits until no third node's lease has more than the usual length left, which is all that the successor
+   * waits for. In the state `handing-over`, no replica gets a new long lease that it can use.
+   */
+  async #outwaitLongLeases(): Promise<void> {
+    const { node, members, generation } = this.#options;
+    const excessMs = (generation.downstream?.leases.leftMsMax ?? LEASE_MS) - LEASE_MS;
+    if (excessMs > 0 && members.all.length > 2) await sleep(node.environment.clock, excessMs);
+  }
+
+  /**
+   * Waits until the replicas that serve up-to-date reads have applied the log through `lsn`. A write at
+   * `ack=step` is acknowledged only after these replicas have applied it. Returns at once if that ack level
+   * is not configured.
+   *
+   * Call this method before handing the primary role to another node. After the handover, the replicas report
+   * their progress to the new primary, so this node could never acknowledge the waiting writes.
+   */
+  async #untilVisibleInStep(lsn: number): Promise<void> {
+    const { acknowledgements, generation, keepsStep } = this.#options;
+    if (!keepsStep()) return;
+    // Ignore a timeout, because a slow replica must not block the handover to the new primary. The clients
+    // whose writes still wait for that replica get their response after the handover. With an arbiter, those
+    // writes must fail now: the late replica is a holder, and could take over without them.
+    await acknowledgements
+      .reached(lsn, 'step', 2 * LEASE_MS, () => new ShiplogError('ack-timeout', 'a replica in step is late'))
+      .catch(() => {
+        if (generation.downstream?.leases.recordedIds == null) return;
+        generation.releaseWaiters('ack-timeout', 'the primary is changing, and a holder lacks the write');
+      });
+  }
+
+  /**
+   * Waits until the old primary's handover has arrived in this node's log. The handover is an epoch-end
+   * record that names `epochId` as the next epoch. Rejects if the signal aborts first.
+   */
+  async untilEnded(epochId: string, signal: AbortSignal): Promise<void> {
+    const { wal } = this.#options.generation.engine!;
+    while (wal.ended?.nextEpoch.id !== epochId) await wal.durable.reached(wal.end.lsn + 1, signal);
+  }
+
+  /**
+   * Opens an epoch at the end of the log and makes this node its primary. Only `succeed` calls this.
+   * @param onWaiting is called with a message for the operator if a full disk delays the change.
+   */
+  async openEpoch(
+    begin: EpochBeginKind,
+    epoch: EpochRef,
+    acceptedLoss: number | null,
+    onWaiting?: (reason: string) => void,
+  ): Promise<LogPoint> {
+    const { role, generation, upstream, fullDisk } = this.#options;
+    await upstream.stop();
+    if (this.#state === 'primary') {
+      role.apply('handover-begun');
+      await generation.untilIdle();
+    }
+    this.#throwIfEnding();
+    const end = await this.#beginEpoch(begin, epoch, acceptedLoss);
+    try {
+      await fullDisk.saveWithRetry(
+        `take up epoch ${epoch.number}`,
+        () => this.becomePrimary(epoch),
+        onWaiting,
+      );
+      this.#throwIfEnding();
+    } catch (error) {
+      // The new epoch is in the log, but this node could not finish becoming its primary. Shut the node down
+      // as failed. The next start completes the promotion.
+      role.fail(error);
+      throw new ShiplogError(
+        'outcome-unknown',
+        `epoch ${epoch.number} is in this node's log, but the node could not become its primary: ` +
+          `${messageOf(error)}; it does so when it starts again`,
+        { cause: error },
+      );
+    }
+    generation.admitFollowers();
+    role.apply('epoch-opened');
+    return end;
+  }
+
+  #throwIfEnding(): void {
+    if (isEnding(this.#state)) throw new ShiplogError('stopping', 'this node is stopping');
+  }
+
+  async #beginEpoch(begin: EpochBeginKind, epoch: EpochRef, acceptedLoss: number | null): Promise<LogPoint> {
+    try {
+      return await this.commitEpochBegin(begin, epoch, acceptedLoss);
+    } catch (error) {
+      if (isShiplogError(error, 'log-poisoned')) {
+        throw new ShiplogError(
+          'outcome-unknown',
+          `epoch ${epoch.number} may have begun: ${error.message}; when this node starts again, ` +
+            'it completes or cancels the promotion',
+          { cause: error },
+        );
+      }
+      // The new epoch has not begun, so a node that was already the primary continues in its old epoch.
+      if (this.#state === 'handing-over') this.#options.role.apply('handover-failed');
+      throw error;
+    }
+  }
+
+  /** Appends an epoch-begin record. Resolves with the end of the log once the record is durable. */
+  async commitEpochBegin(
+    begin: EpochBeginKind,
+    epoch: EpochRef,
+    acceptedLoss: number | null,
+  ): Promise<LogPoint> {
+    const { generation, time } = this.#options;
+    const { wal, committer } = generation.engine!;
+    const parent = wal.history.current;
+    const opening: Operation = {
+      kind: 'epoch-begin',
+      begin,
+      epoch,
+      parent: parent === undefined ? null : { number: parent.number, id: parent.id },
+      parentEnd: wal.end,
+      acceptedLoss,
+    };
+    await committer.commit([frameOf([opening], { epoch, wallMs: time.nowMs() })]);
+    return wal.end;
+  }
+
+  /**
+   * Saves to disk that this node is the primary. The epoch-begin record of `epoch` must already be durable in
+   * the log.
+   *
+   * A crash after that record is written but before this call is safe. The next start sees the unfinished
+   * promotion, and calls this method.
+   */
+  async becomePrimary(epoch: EpochRef): Promise<void> {
+    const { node, directory, members, book, generation, upstreamAddress, fencing } = this.#options;
+    const { nodeId } = directory.identity;
+    if (upstreamAddress.url !== null) await members.keepUrl(upstreamAddress.url);
+    await directory.changeIdentity({ kind: 'promoted', epochId: epoch.id });
+    await book.withdrawAll();
+    upstreamAddress.clear();
+    fencing.setRejoinAllowed(false);
+    generation.engine?.tableHealth.beginTerm();
+    await members.add({ nodeId, name: node.name, url: node.advertiseUrl, writeLevel: OWN_WRITE_LEVEL });
+    await generation.downstream?.beginTerm();
+  }
+}
