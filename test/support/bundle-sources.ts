@@ -38,7 +38,7 @@ export function bundleSources(checkout: string, target: string): void {
   for (const entry of entries) {
     cpSync(join(import.meta.dirname, 'cached-script.ts'), join(outdir, basename(entry)));
   }
-  for (const shims of globSync('lib/*/lua/shims', { cwd: checkout })) {
+  for (const shims of globSync('lib/**/lua/shims', { cwd: checkout })) {
     symlinkSync(join(checkout, shims), join(outdir, 'shims'));
   }
 }

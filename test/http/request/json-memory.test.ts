@@ -10,10 +10,10 @@ const MILLIONS_OF_FIELDS =
   `index) => '"' + part + '-' + index + '":0').join()).join() + '}')`;
 const DOCUMENTS = {
   'a line of an import with millions of fields': `
-    const { ImportLines } = await import('./lib/data/import/import-lines.ts');
+    const { ImportLines } = await import('./lib/services/import/import-lines.ts');
     new ImportLines(0).take(${MILLIONS_OF_FIELDS});`,
   'the same among those that are skipped': `
-    const { ImportLines } = await import('./lib/data/import/import-lines.ts');
+    const { ImportLines } = await import('./lib/services/import/import-lines.ts');
     new ImportLines(1).take(${MILLIONS_OF_FIELDS});
     throw { code: 'bad-json' };`,
   'a value of megabytes of brackets': `
