@@ -43,8 +43,8 @@ import type { AdminApi, NodeApi, PeerApi } from './node-api.ts';
 import type { LiveNodeOptions, NodeOptions } from './node-options.ts';
 import { NodeReport } from './node-report.ts';
 import { PeerService } from './peer-service.ts';
-import { Recovery } from './recovery.ts';
-import { RestoredPrimary } from './restored-primary.ts';
+import { Recovery } from './startup/recovery.ts';
+import { RestoredPrimary } from './startup/restored-primary.ts';
 import { clockCheck } from './checks/clock-check.ts';
 
 /**

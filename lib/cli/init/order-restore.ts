@@ -8,7 +8,7 @@ import { ambiguityOf, spanOf } from '../../archive/restore-plan.ts';
 import { resolveMoment } from '../../archive/restore/resolve-moment.ts';
 import { type RestoreOrder, archivedLsnsOf } from '../../archive/restore/restore-order.ts';
 import { ShiplogError } from '../../base/errors.ts';
-import { refuseIfObjecting } from '../../cluster/auto-failover/signs-of-life.ts';
+import { refuseIfObjecting } from '../../node/startup/signs-of-life.ts';
 import { CALL_TIMEOUT_MS, callArbiter } from '../../cluster/record/call-arbiter.ts';
 import { type LeaderRecord, parseLeaderRecord } from '../../cluster/record/leader-record.ts';
 import { randomId } from '../../env/random.ts';

@@ -563,7 +563,7 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a node whose disk is empty does not join the cluster of its peers, but founds a second one',
     edits: [
       {
-        file: 'node/recovery.ts',
+        file: 'node/startup/recovery.ts',
         from: "      case 'ask-peers':\n",
         to: "      case 'ask-peers':\n        if (identity.nodeId !== '') return this.#found();\n",
       },

@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { ShiplogError } from '../../../lib/base/errors.ts';
 import { problemText } from '../../../lib/protocol/problem.ts';
 import { type Transport, TransportError } from '../../../lib/env/network/transport.ts';
-import { findUpstream } from '../../../lib/cluster/bootstrap/peer-search.ts';
+import { findUpstream } from '../../../lib/node/startup/peer-search.ts';
 import { type Logger, SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 

@@ -1,18 +1,18 @@
 import { expect } from 'chai';
-import { ArchiveReader } from '../../lib/archive/archive-reader.ts';
-import { findCatalog, loadCatalogs } from '../../lib/archive/load-catalog.ts';
-import type { ObjectStore } from '../../lib/archive/object-store.ts';
-import { planRestore } from '../../lib/archive/restore-plan.ts';
-import type { restoreTable } from '../../lib/archive/restore/restore-archive.ts';
-import { type RestoreOrder, archivedLsnsOf } from '../../lib/archive/restore/restore-order.ts';
-import { remarksOnArchive } from '../../lib/cli/status/archive-remarks.ts';
-import { SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
-import { randomId } from '../../lib/env/random.ts';
-import { NEVER_ABORTED as signal } from '../archive/restore-in-memory.ts';
-import { ArbitratedCluster, reasonsOf } from '../cluster/auto-failover/arbitrated-cluster.ts';
-import { rejectionOf } from '../env/rejection.ts';
-import type { Machine } from '../support/memory-cluster.ts';
-import { MemoryStore } from '../support/memory-store.ts';
+import { ArchiveReader } from '../../../lib/archive/archive-reader.ts';
+import { findCatalog, loadCatalogs } from '../../../lib/archive/load-catalog.ts';
+import type { ObjectStore } from '../../../lib/archive/object-store.ts';
+import { planRestore } from '../../../lib/archive/restore-plan.ts';
+import type { restoreTable } from '../../../lib/archive/restore/restore-archive.ts';
+import { type RestoreOrder, archivedLsnsOf } from '../../../lib/archive/restore/restore-order.ts';
+import { remarksOnArchive } from '../../../lib/cli/status/archive-remarks.ts';
+import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
+import { randomId } from '../../../lib/env/random.ts';
+import { NEVER_ABORTED as signal } from '../../archive/restore-in-memory.ts';
+import { ArbitratedCluster, reasonsOf } from '../../cluster/auto-failover/arbitrated-cluster.ts';
+import { rejectionOf } from '../../env/rejection.ts';
+import type { Machine } from '../../support/memory-cluster.ts';
+import { MemoryStore } from '../../support/memory-store.ts';
 
 describe('a node without data beside an archived cluster', () => {
   let cluster: ArbitratedCluster;

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
-import type { Machine } from '../support/memory-cluster.ts';
-import { MemoryCluster } from '../support/memory-cluster.ts';
-import { rejectionOf } from '../env/rejection.ts';
+import type { Machine } from '../../support/memory-cluster.ts';
+import { MemoryCluster } from '../../support/memory-cluster.ts';
+import { rejectionOf } from '../../env/rejection.ts';
 
 const PEERS = ['http://db1', 'http://a', 'http://b', 'http://c'];
 

@@ -5,10 +5,10 @@
 import type { Arbiter, StoredText } from '../../arbiter/arbiter.ts';
 import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
 import { sleep } from '../../env/time/clock.ts';
-import { findUpstream } from '../bootstrap/peer-search.ts';
-import type { ClusterOptions } from '../cluster-options.ts';
-import { CALL_TIMEOUT_MS, callArbiter } from '../record/call-arbiter.ts';
-import { type LeaderRecord, parseLeaderRecord } from '../record/leader-record.ts';
+import { findUpstream } from './peer-search.ts';
+import type { ClusterOptions } from '../../cluster/cluster-options.ts';
+import { CALL_TIMEOUT_MS, callArbiter } from '../../cluster/record/call-arbiter.ts';
+import { type LeaderRecord, parseLeaderRecord } from '../../cluster/record/leader-record.ts';
 
 /** The arbiter may be starting together with the nodes, so a node waits this long for it. */
 const WAIT_MS = 15_000;

@@ -5,12 +5,12 @@ import type { Environment } from '../../env/environment.ts';
 import { SILENT_LOGGER } from '../../env/observe/logger.ts';
 import { randomId } from '../../env/random.ts';
 import { sleep } from '../../env/time/clock.ts';
-import { askPeers } from '../bootstrap/peer-search.ts';
-import type { ClusterOptions } from '../cluster-options.ts';
-import { ArbiterCalls } from '../record/arbiter-calls.ts';
-import type { LeaderRecord } from '../record/leader-record.ts';
-import { type Challenge, ProbeEntry, type ProbeMessage } from '../record/probe-entry.ts';
-import { READ_INTERVAL_MS, objectionWindowMs } from './proof/challenger.ts';
+import { askPeers } from './peer-search.ts';
+import type { ClusterOptions } from '../../cluster/cluster-options.ts';
+import { ArbiterCalls } from '../../cluster/record/arbiter-calls.ts';
+import type { LeaderRecord } from '../../cluster/record/leader-record.ts';
+import { type Challenge, ProbeEntry, type ProbeMessage } from '../../cluster/record/probe-entry.ts';
+import { READ_INTERVAL_MS, objectionWindowMs } from '../../cluster/auto-failover/proof/challenger.ts';
 
 const CHALLENGES_MAX = 3;
 

@@ -21,19 +21,19 @@
  * data. It does not wait, because it would become the primary as soon as that cluster restarts. This check ends
  * when a replica joins: an old machine that returns must not stop a cluster whose restore is complete.
  */
-import { ShiplogError, isShiplogError } from '../base/errors.ts';
-import { LIMITS } from '../base/limits.ts';
-import type { CurrentGeneration } from '../cluster/current-generation.ts';
-import type { Failover } from '../cluster/promotion/failover.ts';
-import type { PeerState } from '../cluster/promotion/peer-state.ts';
-import type { MemberList } from '../cluster/membership/member-list.ts';
-import type { NodeIdChange } from '../cluster/node-id-change.ts';
-import type { UpstreamAddress } from '../cluster/replication/upstream-address.ts';
-import { isEnding } from '../cluster/role-machine.ts';
-import type { Role } from '../cluster/role.ts';
-import { sleep } from '../env/time/clock.ts';
-import type { DataDirectory } from '../storage/directory/data-directory.ts';
-import type { NodeOptions } from './node-options.ts';
+import { ShiplogError, isShiplogError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
+import type { CurrentGeneration } from '../../cluster/current-generation.ts';
+import type { Failover } from '../../cluster/promotion/failover.ts';
+import type { PeerState } from '../../cluster/promotion/peer-state.ts';
+import type { MemberList } from '../../cluster/membership/member-list.ts';
+import type { NodeIdChange } from '../../cluster/node-id-change.ts';
+import type { UpstreamAddress } from '../../cluster/replication/upstream-address.ts';
+import { isEnding } from '../../cluster/role-machine.ts';
+import type { Role } from '../../cluster/role.ts';
+import { sleep } from '../../env/time/clock.ts';
+import type { DataDirectory } from '../../storage/directory/data-directory.ts';
+import type { NodeOptions } from '../node-options.ts';
 import { type RivalCluster, RivalClusterSearch, runsOtherCluster } from './rival-cluster.ts';
 
 /** Two nodes with the same backup get this many polls, in which one may become the other's replica by `follow`. */

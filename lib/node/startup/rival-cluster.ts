@@ -4,14 +4,14 @@
  * A restore creates a new cluster, and nodes of different clusters never fence each other. So a backup that is
  * restored on one machine of a running cluster would become a second primary at an address that clients use.
  */
-import { messageOf } from '../base/errors.ts';
-import { challengeCluster } from '../cluster/auto-failover/signs-of-life.ts';
-import { isPrimary } from '../cluster/promotion/find-clone.ts';
-import type { PeerQuestions } from '../cluster/promotion/peer-questions.ts';
-import type { PeerState } from '../cluster/promotion/peer-state.ts';
-import { CALL_TIMEOUT_MS, callArbiter } from '../cluster/record/call-arbiter.ts';
-import { type LeaderRecord, parseLeaderRecord } from '../cluster/record/leader-record.ts';
-import type { NodeOptions } from './node-options.ts';
+import { messageOf } from '../../base/errors.ts';
+import { challengeCluster } from './signs-of-life.ts';
+import { isPrimary } from '../../cluster/promotion/find-clone.ts';
+import type { PeerQuestions } from '../../cluster/promotion/peer-questions.ts';
+import type { PeerState } from '../../cluster/promotion/peer-state.ts';
+import { CALL_TIMEOUT_MS, callArbiter } from '../../cluster/record/call-arbiter.ts';
+import { type LeaderRecord, parseLeaderRecord } from '../../cluster/record/leader-record.ts';
+import type { NodeOptions } from '../node-options.ts';
 
 export interface RivalCluster {
   readonly clusterId: string;

@@ -2,9 +2,9 @@ import { spawnSync } from 'node:child_process';
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import { readCurrent } from '../../lib/storage/directory/data-directory.ts';
-import { sqliteStores } from '../../lib/storage/store-provider.ts';
-import { DISK, NodeUnderTest, makeRoom } from '../storage/verify/data-directory-under-test.ts';
+import { readCurrent } from '../../../lib/storage/directory/data-directory.ts';
+import { sqliteStores } from '../../../lib/storage/store-provider.ts';
+import { DISK, NodeUnderTest, makeRoom } from '../../storage/verify/data-directory-under-test.ts';
 
 describe('a table that was copied file by file', () => {
   let room: Awaited<ReturnType<typeof makeRoom>>;

@@ -8,7 +8,7 @@ import { ShiplogError } from '../../base/errors.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
 import { SILENT_LOGGER } from '../../env/observe/logger.ts';
 import { sleep } from '../../env/time/clock.ts';
-import type { ClusterOptions } from '../cluster-options.ts';
+import type { ClusterOptions } from '../../cluster/cluster-options.ts';
 import { type PeerAnswer, askPeers, askUpstreams } from './peer-search.ts';
 
 const RETRY_MS = 500;

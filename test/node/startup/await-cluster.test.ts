@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import type { Machine } from '../../support/memory-cluster.ts';
-import { ArbitratedCluster } from '../auto-failover/arbitrated-cluster.ts';
+import { ArbitratedCluster } from '../../cluster/auto-failover/arbitrated-cluster.ts';
 
 const SHARED = { firstPrimary: 'http://a', peers: ['http://a', 'http://b', 'http://c'] };
 

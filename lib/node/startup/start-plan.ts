@@ -1,6 +1,6 @@
 /** Decides how a node starts, from its data directory and its configuration. This module is pure. */
-import { ShiplogError } from '../base/errors.ts';
-import type { NodeRole } from '../protocol/status-document.ts';
+import { ShiplogError } from '../../base/errors.ts';
+import type { NodeRole } from '../../protocol/status-document.ts';
 
 export interface StartFacts {
   readonly hasData: boolean;

@@ -1,8 +1,8 @@
 import { expect } from 'chai';
-import { rejectionOf } from '../env/rejection.ts';
-import type { NodeOptions } from '../../lib/node/node-options.ts';
-import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
-import { stateOf, untilMembers } from '../cluster/promotion/three-nodes.ts';
+import { rejectionOf } from '../../env/rejection.ts';
+import type { NodeOptions } from '../../../lib/node/node-options.ts';
+import { type Machine, MemoryCluster } from '../../support/memory-cluster.ts';
+import { stateOf, untilMembers } from '../../cluster/promotion/three-nodes.ts';
 
 const COPY = { fileMark: 'copy' };
 

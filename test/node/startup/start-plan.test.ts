@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { type StartFacts, type StartPlan, planStart } from '../../lib/node/start-plan.ts';
+import { type StartFacts, type StartPlan, planStart } from '../../../lib/node/startup/start-plan.ts';
 
 const nothing: StartFacts = {
   hasData: false,

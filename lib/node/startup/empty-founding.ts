@@ -1,7 +1,7 @@
 /** Warns an operator who has founded an empty cluster, but may have meant to restore one. */
-import { countKeys, describeKeys } from '../archive/count-keys.ts';
-import { loadCatalogs } from '../archive/load-catalog.ts';
-import type { ObjectStore } from '../archive/object-store.ts';
+import { countKeys, describeKeys } from '../../archive/count-keys.ts';
+import { loadCatalogs } from '../../archive/load-catalog.ts';
+import type { ObjectStore } from '../../archive/object-store.ts';
 
 const NAMED_CLUSTERS_MAX = 3;
 

@@ -9,25 +9,25 @@
  *
  * After a crash before step 5, the node has no data and begins again.
  */
-import type { Catalog } from '../archive/catalog.ts';
-import { findCatalog, loadCatalogs } from '../archive/load-catalog.ts';
-import { spanOf } from '../archive/restore-plan.ts';
-import { type RestoreOrder, findLaterWriter } from '../archive/restore/restore-order.ts';
-import { ShiplogError, assert } from '../base/errors.ts';
-import { findCluster, readLeaderRecord } from '../cluster/auto-failover/find-cluster.ts';
-import { refuseIfAnswering, refuseIfObjecting } from '../cluster/auto-failover/signs-of-life.ts';
-import { CALL_TIMEOUT_MS, callArbiter } from '../cluster/record/call-arbiter.ts';
+import type { Catalog } from '../../archive/catalog.ts';
+import { findCatalog, loadCatalogs } from '../../archive/load-catalog.ts';
+import { spanOf } from '../../archive/restore-plan.ts';
+import { type RestoreOrder, findLaterWriter } from '../../archive/restore/restore-order.ts';
+import { ShiplogError, assert } from '../../base/errors.ts';
+import { findCluster, readLeaderRecord } from './find-cluster.ts';
+import { refuseIfAnswering, refuseIfObjecting } from './signs-of-life.ts';
+import { CALL_TIMEOUT_MS, callArbiter } from '../../cluster/record/call-arbiter.ts';
 import {
   type LeaderRecord,
   REPLACED_CLUSTERS_MAX,
   encodeLeaderRecord,
-} from '../cluster/record/leader-record.ts';
-import { NEVER_PAUSED } from '../cluster/record/pause.ts';
-import { randomId } from '../env/random.ts';
-import { parsePosition } from '../protocol/position.ts';
-import type { Current, DataDirectory, Generation } from '../storage/directory/data-directory.ts';
-import { type RestoredState, restoredCurrent } from '../storage/directory/restore.ts';
-import type { NodeOptions } from './node-options.ts';
+} from '../../cluster/record/leader-record.ts';
+import { NEVER_PAUSED } from '../../cluster/record/pause.ts';
+import { randomId } from '../../env/random.ts';
+import { parsePosition } from '../../protocol/position.ts';
+import type { Current, DataDirectory, Generation } from '../../storage/directory/data-directory.ts';
+import { type RestoredState, restoredCurrent } from '../../storage/directory/restore.ts';
+import type { NodeOptions } from '../node-options.ts';
 
 export const RESTORE_ADVICE =
   'If all machines have lost their data, bring it back from the archive: ' +
