@@ -1,37 +1,26 @@
 /**
- * Decides which nodes must confirm a write before the client gets its response. The write path knows only
- * this interface. `Acknowledgements` implements it by counting the replicas that have confirmed the write.
+ * Decides a write's ack level: which nodes must confirm it before the client gets a response. The write path
+ * knows only this interface, which `Acknowledgements` implements.
  */
 import type { ShiplogError } from '../base/errors.ts';
 import type { AckLevel } from '../protocol/ack-level.ts';
 
 export interface AckPolicy {
-  /**
-   * Returns the ack level that a write would get now, that is, which nodes must have it before the client is
-   * answered. Unlike `admit`, this does not throw if the cluster has too few replicas for that level.
-   */
+  /** Like `admit`, but does not throw if there are too few replicas. */
   levelOf(requested: AckLevel | undefined, settings: AckSettings): AckLevel;
   /**
-   * Returns the ack level for a write, that is, which nodes must have it before the client is answered. Call
-   * this before the write is stored.
-   * @throws ShiplogError if the cluster has too few replicas for that level at the moment.
+   * Returns a write's ack level. Call this before the write is stored.
+   * @throws ShiplogError if there are too few replicas for that level.
    */
   admit(requested: AckLevel | undefined, settings: AckSettings): AckLevel;
-  /**
-   * Returns true if as many replicas as `level` requires have already confirmed the log up to `lsn`. Call
-   * this only once `lsn` is on this node's own disk.
-   */
+  /** Call this only once `lsn` is on this node's own disk. */
   hasReached(lsn: number, level: AckLevel): boolean;
-  /**
-   * Registers a write that is already synced on this node. Notifies `waiter` when as many replicas as `level`
-   * requires have confirmed the write.
-   */
+  /** Notifies `waiter` when its write, which is already synced on this node, reaches `level`. */
   add(level: ReplicaLevel, waiter: AcknowledgementWaiter): void;
   /**
-   * Waits until as many replicas as `level` requires have confirmed the write at `lsn`.
-   * @returns the number of replicas that have the write.
+   * Waits until the write at `lsn` reaches `level`, and returns how many replicas have it.
    * @throws the result of `timeoutError` after `timeoutMs`.
-   * @throws ShiplogError if this node gives up waiting, for example because it is no longer the primary.
+   * @throws ShiplogError if this node gives up, for example because it is no longer the primary.
    */
   reached(
     lsn: number,
@@ -40,9 +29,8 @@ export interface AckPolicy {
     timeoutError: () => ShiplogError,
   ): Promise<number>;
   /**
-   * Waits until the primary may answer a request that has read data but written nothing. As many replicas as
-   * `level` requires must confirm that they have the log up to `lsn`, and that this node is still their
-   * primary. Otherwise a primary that has been replaced without noticing could return stale data.
+   * Like `reached`, for a request that wrote nothing. The replicas must also confirm that this node is still
+   * their primary, or a replaced primary could return stale data.
    */
   stillReached(
     lsn: number,
@@ -63,16 +51,15 @@ export interface AckSettings {
 export type ReplicaLevel = Exclude<AckLevel, 'memory' | 'local'>;
 
 /**
- * A write that waits for confirmations from replicas. It uses callbacks instead of a promise, because there
- * may be tens of thousands of such writes a second. Exactly one of the methods is called.
+ * A write that waits for replicas. Exactly one method is called. These are callbacks instead of a promise,
+ * because there may be tens of thousands of writes a second.
  */
 export interface AcknowledgementWaiter {
   readonly lsn: number;
   readonly deadlineMs: number;
-  /** Called when enough replicas have confirmed the write. `replicas` is the number that have it. */
   onReached(replicas: number): void;
-  /** Called if the deadline passes before enough replicas have confirmed the write. */
+  /** The deadline has passed. */
   onLate(): void;
-  /** Called if this node gives up waiting for replicas, for example because it is no longer the primary. */
+  /** This node has given up, for example because it is no longer the primary. */
   onFailed(error: ShiplogError): void;
 }

@@ -13,39 +13,26 @@ import { isSameValue } from '../protocol/value.ts';
 import type { VisibleTable } from '../storage/table/visible-table.ts';
 import type { Wal } from '../storage/wal/wal.ts';
 
-/**
- * If a value is smaller than this, the log record for a change of its TTL repeats the value. Omitting it
- * would save little space, and each node would have to read the value from its table to apply the record.
- */
+/** Omitting a smaller value saves too little to justify a table read on every node. */
 const RENEWED_BYTES_MIN = 256;
 
 export interface RenewerOptions {
   readonly wal: Pick<Wal, 'segments' | 'history'>;
   readonly table: Pick<VisibleTable, 'get'>;
-  /**
-   * Returns true if a TTL change may be logged as a renewal, a record that omits the value. Once this has
-   * returned true, the primary rejects replicas whose software is too old to read renewals.
-   */
+  /** Returns true if renewals may be logged. From then on, replicas too old to read them are refused. */
   readonly admitRenewal: () => boolean;
 }
 
 export class Renewer {
   readonly #options: RenewerOptions;
-  /**
-   * When only a key's TTL changes, as with EXPIRE, the log can sometimes omit the value. This map holds the
-   * keys in the current group commit that qualify, each with its row from before the change.
-   */
+  /** The touched keys of this group commit that qualify for a renewal, with their earlier rows. */
   readonly #rows = new Map<string, StoredRow>();
 
   constructor(options: RenewerOptions) {
     this.#options = options;
   }
 
-  /**
-   * Call this before logging a write that changes only the key's TTL, such as EXPIRE. The log can sometimes
-   * omit the unchanged value. If this key qualifies, the method remembers its row, so that `compact` can
-   * remove the value from the log record.
-   */
+  /** Call this before logging a touch, so that `compact` can replace it. */
   noteTouch(key: string): void {
     const row = this.#options.table.get(key);
     if (row === undefined || Buffer.byteLength(row.value) < RENEWED_BYTES_MIN) return;
@@ -53,11 +40,8 @@ export class Renewer {
   }
 
   /**
-   * Keeps commands such as EXPIRE from logging a large value again. They arrive here as a put of the
-   * unchanged value with a new TTL. Where possible, this method replaces that put with a short record without
-   * the value.
-   *
-   * Pass all writes, in log order. Otherwise this method could miss that a key's value has changed.
+   * Replaces the noted touches with renewals. Pass all writes in log order, or a change of a value could go
+   * unnoticed.
    */
   compact(payloads: readonly Buffer[]): readonly Buffer[] {
     if (this.#rows.size === 0) return payloads;
@@ -70,12 +54,11 @@ export class Renewer {
   }
 
   /**
-   * The log record of a TTL change, such as EXPIRE, may omit the value only if the key was last written at or
-   * after this LSN. That last write must be:
-   * - In the current log segment. Nodes keep copies of omitted values for readers of the log. This rule keeps
-   *   those copies from taking more space than the log itself.
-   * - In the current epoch (the primary's term). A node that was rolled back after a failover may lack values
-   *   from earlier epochs, and could then not replay the record.
+   * A key can be renewed only if its last write is:
+   * - In the current segment. Nodes keep copies of omitted values for readers of the log, and these must not
+   *   outgrow the log itself.
+   * - In the current epoch. A node that was rolled back after a failover may lack earlier values, and could
+   *   not replay the renewal.
    */
   get #renewableFromLsn(): number {
     const { segments, history } = this.#options.wal;

@@ -1,7 +1,6 @@
 /**
- * A client that retries a write must get the result of its first attempt. These pure functions encode that
- * result as an idempotency record for the log, and decode the record when a retry arrives.
- * `protocol/idempotency-record` describes the record's format.
+ * Converts between a write's outcome and its idempotency record (`protocol/idempotency-record`), so that a
+ * retry gets the result of the first attempt.
  */
 import { ShiplogError, expectedError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
@@ -20,8 +19,8 @@ type StorableOutcome = Exclude<FinalOutcome, { readonly outcome: 'not-counted' }
 const NO_RECORDS: readonly IdempotencyOperation[] = [];
 
 /**
- * Returns the idempotency records to log after a request's writes. A request whose increment failed (for
- * example, on a value that is not a number) gets no record, so a retry executes it again.
+ * Returns the records to log after a request's writes. A failed increment gets none, so a retry executes it
+ * again.
  * @throws ShiplogError `batch-too-large` if the results of the increments don't fit the record.
  */
 export function idempotencyRecordsOf(
@@ -62,8 +61,7 @@ function singleFormOf(outcome: StorableOutcome): RequestOutcome {
 }
 
 /**
- * Rebuilds the outcome of a request's first attempt, so that a retry gets the same response.
- * @param first the idempotency record that the first attempt stored, for a batch or a single-key write.
+ * Rebuilds the outcome of a request's first attempt.
  * @throws ShiplogError `idempotency-key-reused` if the record belongs to a different request.
  */
 export function replayedOutcome(request: IdempotentRequest, first: IdempotencyRecord): FinalOutcome {
@@ -75,9 +73,8 @@ export function replayedOutcome(request: IdempotentRequest, first: IdempotencyRe
   }
   const written = stored.written ?? (stored.absent === true ? '0' : '1');
   const counts = stored.count === undefined ? stored.counts : { 0: stored.count };
-  // Reconstruct the LSNs of the request's writes, which directly precede the idempotency record in the log.
-  // `written` has one digit per operation: 1 if it wrote, and 0 if not. For example, with '101' and a record
-  // at LSN 50, the two writes have the LSNs 48 and 49.
+  // The writes directly precede their record in the log. `written` has a 1 for each operation that wrote:
+  // with '101' and a record at LSN 50, the writes have the LSNs 48 and 49.
   let lsn = first.lsn - written.replaceAll('0', '').length - 1;
   return {
     outcome: 'written',

@@ -5,9 +5,8 @@ import type { GroupCommit } from '../group-commit.ts';
 type Queue = Pick<GroupCommit, 'execute' | 'queueOperations'>;
 
 /**
- * Wraps the write queue for background tasks such as key expiry, so that their deletes are rejected once the
- * primary begins to hand over its role. The handover waits for the queue to drain and then appends to the log
- * directly, so nothing new may enter the queue.
+ * Rejects the writes of background tasks once a switchover begins. A switchover drains the write queue and
+ * then appends to the log directly, so nothing new may enter the queue.
  */
 export function backgroundQueue(queue: Queue, isWritable: () => boolean): Queue {
   return {

@@ -8,32 +8,23 @@ import { setPauseTimer } from '../../env/time/ticks.ts';
 
 export interface PlannedPass {
   readonly pauseMs: number;
-  /**
-   * If true, the task may run slightly before `pauseMs` has passed, so that its timer fires together with
-   * other periodic timers. The process then wakes up less often (see env/time/ticks.ts).
-   */
+  /** Lets the pass start slightly early, to share a wake-up with other timers (see env/time/ticks.ts). */
   readonly meetsTicks: boolean;
-  /** Runs one pass of the background task. The function must handle its own errors. */
+  /** Must handle its own errors. */
   readonly run: () => Promise<void> | void;
 }
 
 export abstract class BackgroundTask {
   readonly #clock: Clock;
   readonly #stopping = new AbortController();
-  /**
-   * The timer that starts the task's next run. It stays set during that run, so that `wake` does not start a
-   * second one.
-   */
+  /** Stays set during the pass, so that `wake` does not start a second one. */
   #timer: Timer | undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /**
-   * Starts the task's loop if it is idle. Call this whenever writes reach SQLite, because they may create
-   * work.
-   */
+  /** Call this whenever writes reach SQLite, because they may create work. */
   wake(): void {
     if (this.#timer === undefined) this.replan();
   }
@@ -43,17 +34,12 @@ export abstract class BackgroundTask {
     this.#timer?.cancel();
   }
 
-  /**
-   * Returns what the task should run next, and after what delay. Returns undefined if there is no work. The
-   * task then stays idle until `wake` is called.
-   */
   protected abstract plan(): PlannedPass | undefined;
 
   protected get stopping(): AbortSignal {
     return this.#stopping.signal;
   }
 
-  /** Cancels the task's scheduled run, if any, and asks `plan` whether and when the task should run next. */
   protected replan(): void {
     if (this.stopping.aborted) return;
     this.#timer?.cancel();

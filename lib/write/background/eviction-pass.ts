@@ -39,7 +39,7 @@ export interface EvictionDependencies {
 
 export interface PassOptions {
   readonly bound: EvictionBound;
-  /** The space that the keys under `bound.prefix` use, as measured before this eviction starts. */
+  /** The prefix's size before this pass. */
   readonly usedBytes: number;
   readonly signal: AbortSignal;
   readonly onEvicted: (keyCount: number) => void;
@@ -53,16 +53,12 @@ export interface PassOutcome extends SparedKeys {
   readonly hadVictims: boolean;
 }
 
-/**
- * Eviction frees more than necessary, so that it need not scan the keys again soon. It aims this fraction
- * below the size limit: with a limit of 100 MB, it evicts down to 95 MB.
- */
+/** A pass aims this far below the bound, so that the next scan is not due soon. */
 export const HEADROOM_SHARE = 0.05;
 
 /**
- * If keys that are exempt from eviction take more than this share of the size limit, enforcing the limit
- * would evict nearly all other keys. So the total may then exceed the limit: the evictable keys may use
- * `CROWDED_ROOM_SHARE` of the limit, on top of what the exempt keys use.
+ * A prefix is *crowded* if spared keys take more than this share of its bound. Enforcing the bound would
+ * evict nearly all other keys, so those may then use `CROWDED_ROOM_SHARE` of it on top of the spared keys.
  */
 const CROWDED_SHARE = 0.9;
 const CROWDED_ROOM_SHARE = 0.5;
@@ -86,10 +82,7 @@ export class EvictionPass {
     this.#options = options;
   }
 
-  /**
-   * Evicts keys to bring a key prefix below its size limit. Resolves only after SQLite has applied the
-   * deletes. Until then the prefix still appears too large, so another run would evict more keys than needed.
-   */
+  /** Resolves only once SQLite has applied the deletes, or the next pass would start from the old size. */
   async run(): Promise<PassOutcome> {
     const { table } = this.#dependencies;
     const { bound, signal } = this.#options;
@@ -116,10 +109,7 @@ export class EvictionPass {
     return total;
   }
 
-  /**
-   * Deletes the evictable keys that were last written at or before the given LSN. The scan continues while
-   * deletes wait for the disk, because otherwise clients could write faster than keys are evicted.
-   */
+  /** The scan continues while deletes wait for the disk. Otherwise clients could outpace eviction. */
   async #sweep(victimsThroughLsn: number): Promise<void> {
     const { groupCommit } = this.#dependencies;
     let deleting: Promise<unknown> = Promise.resolve();
@@ -154,11 +144,7 @@ export class EvictionPass {
     }
   }
 
-  /**
-   * Evicts the keys in one atomic write. They were chosen at the log position `foundAtLsn`, and a key that
-   * has been written since then is kept. If that key is a large collection, the pages that store its members
-   * are kept too.
-   */
+  /** Evicts the keys atomically. A key written since `foundAtLsn` is kept, and so are its pages. */
   async #delete(keys: readonly string[], foundAtLsn: number): Promise<void> {
     const { table, groupCommit, clock } = this.#dependencies;
     const { signal, onEvicted } = this.#options;
@@ -170,19 +156,11 @@ export class EvictionPass {
   }
 }
 
-/**
- * Returns true if keys that are exempt from eviction, such as locks, use most of a key prefix's size limit.
- * Enforcing the limit would then evict nearly all other keys, so the prefix may exceed it.
- */
 export function isCrowded({ boundBytes }: EvictionBound, { sparedBytes }: SparedKeys): boolean {
   return sparedBytes > CROWDED_SHARE * boundBytes;
 }
 
-/**
- * Eviction deletes the least recently written keys first. Returns the lowest LSN such that the keys last
- * written at or before it take at least `wantedBytes`, according to the samples. Returns undefined if all
- * samples together amount to less.
- */
+/** Returns the lowest cut-off LSN that frees `wantedBytes`, or undefined if the samples amount to less. */
 function lsnCovering(samples: readonly AgeSample[], wantedBytes: number): number | undefined {
   let coveredBytes = 0;
   for (const [lsn, bytes] of samples.toSorted(([one], [other]) => one - other)) {
@@ -192,7 +170,7 @@ function lsnCovering(samples: readonly AgeSample[], wantedBytes: number): number
   return undefined;
 }
 
-/** Divides the keys to evict into batches. A large collection's root and its pages stay in one batch. */
+/** A large collection's root and its pages stay in one batch. */
 function batchesOf(victims: readonly Victim[]): readonly (readonly string[])[] {
   const batches: string[][] = [];
   for (const { key, pageKeys } of victims) {

@@ -28,53 +28,36 @@ import type { MeteredPrefixes } from './metered-prefixes.ts';
 export interface EvictorOptions extends EvictionDependencies {
   readonly meters: Pick<MeteredPrefixes, 'choose' | 'sizeOf'>;
   readonly logger: Logger;
-  /** Returns whether this node accepts writes now. */
   readonly isWritable: () => boolean;
 }
 
 interface BoundState {
   readonly bound: EvictionBound;
-  /** Aborts a running eviction when its size limit is changed or removed. */
+  /** Aborts a running pass when its bound is changed or removed. */
   readonly ending: AbortController;
   readonly warning: LogOnce;
   evictedKeys: number;
-  /** The total size of the keys that the last eviction was not allowed to delete, such as locks. */
+  /** As measured by the last pass. */
   spared: SparedKeys;
   isRunning: boolean;
   lastChange?: { readonly bytes: number; readonly atMs: number };
-  /**
-   * Set if eviction has failed or could not free enough space, since an immediate retry would be futile. The
-   * evictor tries again at the time `untilMs`, or sooner if the key prefix grows beyond `untilBytes`.
-   */
+  /** The back-off after a pass that failed or freed too little. It ends at either limit. */
   pause?: { readonly untilMs: number; readonly untilBytes: number } | undefined;
 }
 
 const INTERVAL_MS = 100;
-/**
- * The evictor reads a key prefix's size from SQLite, which does not have the latest writes yet. So the prefix
- * can exceed its size limit unnoticed. If the excess could be more than this fraction of the limit, the
- * evictor makes SQLite apply writes sooner.
- */
+/** The share by which unapplied writes may take a prefix over its bound (see `#watchBacklog`). */
 const LAG_SHARE = 0.1;
-/**
- * If the total size of the keys under a prefix has not changed for this long, the evictor assumes that nobody
- * is writing to them. Until then, it allows for recent writes that the measured size does not include yet.
- */
+/** A prefix whose size has not changed for this long is assumed to have no unapplied writes. */
 const ACTIVE_MS = 5_000;
 const PAUSE_MS_MIN = 5_000;
-/**
- * After an unsuccessful eviction run, the evictor backs off for this multiple of the run's duration, so that
- * futile scans of a large prefix cost little.
- */
+/** The back-off as a multiple of the pass's duration, so that futile scans of a large prefix cost little. */
 const PAUSE_FACTOR = 20;
 
 export class Evictor extends BackgroundTask {
   readonly #options: EvictorOptions;
   #states: readonly BoundState[] = [];
-  /**
-   * True if no prefix has changed its size recently. The evictor then checks less often, until the next
-   * write.
-   */
+  /** True if no prefix has changed its size recently. Checks are then rarer, until the next write. */
   #isIdle = false;
 
   constructor(options: EvictorOptions) {
@@ -82,17 +65,14 @@ export class Evictor extends BackgroundTask {
     this.#options = options;
   }
 
-  /**
-   * A hash of the configured size limits, regardless of their order, or undefined if there are none.
-   * Heartbeats carry it, so that nodes can compare their configurations.
-   */
+  /** Heartbeats carry this hash, so that nodes can compare their bounds. */
   get boundsHash(): number | undefined {
     if (this.#states.length === 0) return undefined;
     const texts = this.#states.map(({ bound }) => textOf(bound));
     return mixText(0, texts.toSorted().join()) >>> 0;
   }
 
-  /** Replaces the configured size limits, and aborts evictions whose limit has changed. */
+  /** Replaces the bounds, and aborts the passes whose bound has changed. */
   apply(bounds: readonly EvictionBound[]): void {
     if (this.stopping.aborted) return;
     const before = this.#states;
@@ -107,10 +87,7 @@ export class Evictor extends BackgroundTask {
     this.replan();
   }
 
-  /**
-   * Starts to evict keys under the prefixes that exceed their size limits. Call this whenever SQLite has
-   * applied writes, because that is when the measured sizes of the prefixes change.
-   */
+  /** Call this whenever SQLite has applied writes, because the measured sizes change then. */
   override wake(): void {
     if (this.#isIdle) this.replan();
     this.#beginDuePasses();
@@ -153,10 +130,7 @@ export class Evictor extends BackgroundTask {
     return { bound, ending: new AbortController(), warning, evictedKeys, spared, isRunning: false };
   }
 
-  /**
-   * Schedules a periodic check, because eviction can become due without a write: when this node becomes the
-   * primary, a size limit changes, or a back-off ends.
-   */
+  /** Eviction can become due without a write: after a promotion, a change of a bound, or a back-off. */
   protected plan(): PlannedPass | undefined {
     this.#watchBacklog();
     if (this.#states.length === 0) return undefined;
@@ -168,9 +142,8 @@ export class Evictor extends BackgroundTask {
   }
 
   /**
-   * Makes SQLite catch up with the log sooner if eviction could otherwise start too late. The measured size
-   * of a key prefix includes only the writes that SQLite has applied. So a large backlog of unapplied writes
-   * could take the prefix far over its size limit before the evictor notices.
+   * Measured sizes include only what SQLite has applied. Makes SQLite catch up sooner if its backlog could
+   * take a prefix far over its bound unnoticed.
    */
   #watchBacklog(): void {
     const { meters, table, clock, isWritable } = this.#options;
@@ -217,8 +190,7 @@ export class Evictor extends BackgroundTask {
       hasSucceeded = hadVictims && !isCrowded(bound, spared);
       warning.end();
     } catch (error) {
-      // A failure is expected if the size limit has changed, or if this node is stopping or no longer the
-      // primary.
+      // A failure is expected if the bound has changed, or this node is stopping or no longer the primary.
       if (!ending.signal.aborted && isWritable()) warning.note(error, { prefix: bound.prefix });
     }
     const nowMs = clock.monotonicMs();
@@ -233,11 +205,7 @@ export class Evictor extends BackgroundTask {
   }
 }
 
-/**
- * Builds the health check's message for a key prefix whose size limit is used up by keys that may not be
- * evicted. The message says why most of these keys are kept (for example, they have no TTL), and what the
- * operator can do about it.
- */
+/** Tells the operator why most keys of a crowded prefix are spared, and what to do about it. */
 function crowdingOf(bound: EvictionBound, { sparedBytes, shortLivedBytes }: SparedKeys): CheckFailure {
   const { prefix, boundBytes, evictsAll, sparedTtlMs = SPARED_TTL_MS } = bound;
   const cause = `${readableBytes(sparedBytes)} under ${prefix} may not be evicted, and its bound is ${readableBytes(boundBytes)}`;
@@ -257,11 +225,7 @@ function crowdingOf(bound: EvictionBound, { sparedBytes, shortLivedBytes }: Spar
   };
 }
 
-/**
- * Serializes the eviction settings of a prefix. Nodes compare hashes of this text to detect differing
- * configurations. Unset options are omitted, so that the hash matches on nodes of release 0.31, which don't
- * know the options `spare` and `async`.
- */
+/** Omits unset options, so that `boundsHash` matches on release 0.31, which lacks `spare` and `async`. */
 function textOf({ prefix, boundBytes, evictsAll, sparedTtlMs, isAsync }: EvictionBound): string {
   const terms = [prefix, boundBytes, evictsAll, sparedTtlMs, isAsync];
   return JSON.stringify(terms.filter((term) => term !== undefined));

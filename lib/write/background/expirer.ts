@@ -26,21 +26,17 @@ export interface ExpirerOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly expired: Counter;
-  /** Returns whether this node accepts writes now. */
   readonly isWritable: () => boolean;
   /**
-   * Lets the node regularly save the offset between its own clock and the cluster's clock, by which keys
-   * expire. Called about once a second, on replicas too. The calls begin when the first key gets a TTL.
+   * Lets the node save its offset from the cluster's clock. Called about once a second, on replicas too, once
+   * any key has had a TTL.
    */
   readonly onSecond: () => void;
 }
 
 const INTERVAL_MS = 1_000;
 const KEYS_PER_BATCH = 512;
-/**
- * Expired keys are deleted in batches of `KEYS_PER_BATCH`. One SQLite query finds the keys for at most this
- * many batches, so that it blocks the event loop for only a few milliseconds.
- */
+/** Limits one SQLite query, so that it blocks the event loop for only a few milliseconds. */
 const BATCHES_PER_ROUND_MAX = 16;
 /** Once keys are deleted this late, more batches share each search and each sync of the log. */
 const LATE_MS = 2 * INTERVAL_MS;
@@ -57,10 +53,7 @@ export class Expirer extends BackgroundTask {
     this.wake();
   }
 
-  /**
-   * Schedules the next search for expired keys, unless no key has ever had a TTL. The first write with a TTL
-   * raises the table's format version (`writeLevel`), so a lower version proves that there was none.
-   */
+  /** The first write with a TTL raises `writeLevel`, so at a lower level nothing can expire. */
   protected plan(): PlannedPass | undefined {
     if (this.#options.table.writeLevel < WRITE_KINDS.expiry.level) return undefined;
     return { pauseMs: INTERVAL_MS, meetsTicks: true, run: () => this.#run() };
@@ -72,8 +65,7 @@ export class Expirer extends BackgroundTask {
       await this.#deleteExpired();
       this.#warning.end();
     } catch (error) {
-      // Only warn, because a later pass finds the same keys again. Do not warn if this node is stopping or
-      // is no longer the primary: the failure is expected then.
+      // A later pass finds the same keys again. A failure is expected after a stop or a change of role.
       if (!this.stopping.aborted && this.#options.isWritable()) this.#warning.note(error);
     }
   }
@@ -94,8 +86,7 @@ export class Expirer extends BackgroundTask {
       // Leave the write queue to clients for as long as the deletes took. The next search is part of that time.
       const deleteMs = clock.monotonicMs() - begunMs - searchMs;
       await sleep(clock, Math.max(0, deleteMs - searchMs), this.stopping);
-      // Let the next iteration delete about two keys for each write that clients made during this one. Every
-      // written key may expire later, so deleting has to be faster than writing.
+      // Delete about two keys for each write by a client, since every written key may expire later.
       const clientWrites = table.visible.lsn - begunLsn - deletedCount;
       const isLate = table.nowMs() - last!.expiresAtMs > LATE_MS;
       const ownCount = isLate ? LATE_BATCHES_PER_ROUND : 1;
@@ -106,15 +97,11 @@ export class Expirer extends BackgroundTask {
     }
   }
 
-  /**
-   * Deletes the expired keys in `due`, and returns how many it deleted. `foundAtLsn` is the log position at
-   * which they were found to be expired. A key that has been written or deleted since then is skipped.
-   */
+  /** Returns how many keys it deleted. */
   async #delete(due: readonly DueKey[], foundAtLsn: number): Promise<number> {
     const { table, groupCommit, expired } = this.#options;
     const shouldDelete = (key: string): boolean => !table.hasChanged(key, foundAtLsn);
-    // The expired keys were read from SQLite, which can lag behind the log. Skip any key that a newer write
-    // has changed, because it may no longer be expired.
+    // SQLite lags behind the log, so a key that has changed since `foundAtLsn` may no longer be expired.
     const keys = due.map(({ key }) => key).filter(shouldDelete);
     const batches = [];
     for (let start = 0; start < keys.length; start += KEYS_PER_BATCH) {

@@ -27,11 +27,7 @@ export class MeteredPrefixes extends BackgroundTask {
     this.#options = options;
   }
 
-  /**
-   * Sets the key prefixes whose data size the node tracks, either for storage quotas or for eviction
-   * (`bounds`). This replaces the previous list for that purpose. The keys under a newly added prefix are
-   * scanned once, to find their initial size.
-   */
+  /** Replaces the prefixes for one purpose. A new prefix is scanned once, to find its initial size. */
   choose(purpose: 'quotas' | 'bounds', prefixes: readonly string[]): void {
     if (this.stopping.aborted || (prefixes.length === 0 && this.#chosen[purpose].length === 0)) return;
     this.#chosen = { ...this.#chosen, [purpose]: prefixes };
@@ -43,10 +39,7 @@ export class MeteredPrefixes extends BackgroundTask {
     return this.#options.store.prefixSizes.get(prefix) ?? UNCOUNTED;
   }
 
-  /**
-   * Quotas and eviction need to know how much data is stored under each key prefix. If the last attempt to
-   * measure that has failed, this method schedules a retry.
-   */
+  /** Retries a failed count. */
   protected plan(): PlannedPass | undefined {
     if (!this.#hasCountFailed) return undefined;
     return { pauseMs: RECOUNT_DELAY_MS, meetsTicks: false, run: () => this.#count() };

@@ -36,18 +36,14 @@ export interface PageSweeperOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly swept: Counter;
-  /** Returns whether this node accepts writes now. */
   readonly isWritable: () => boolean;
 }
 
 interface Pass {
   readonly roots: PagedRoots;
-  /**
-   * Only pages written up to this LSN may be deleted. A newer page may just seem unused: a writer may store
-   * pages first, and only then update the collection to reference them.
-   */
+  /** Pages written after this LSN are kept. */
   readonly throughLsn: number;
-  /** The unreferenced pages to delete in the next batch, each with the LSN at which it was written. */
+  /** The next batch to delete, with the LSN at which each page was written. */
   readonly orphans: Map<string, number>;
   lastPauseMs: number;
 }
@@ -57,34 +53,19 @@ interface Tree extends WalkedTree {
   readonly lsn: number;
 }
 
-/**
- * The time between two searches for unused pages of large hashes, lists and other collections. An unused page
- * is deleted within two intervals.
- *
- * A writer may upload a page first, and link it into its collection in a later request. It has at least this
- * long to do so before the page is deleted as unused.
- */
+/** A writer has at least this long to link an uploaded page. An orphan is deleted within two intervals. */
 const INTERVAL_MS = 8_000;
 const KEYS_PER_LISTING = 1_024;
-/**
- * One commit deletes at most this many unused pages. The number is small, because the commit must read each
- * page to check that no client has written it again in the meantime.
- */
+/** Small, because the commit reads each page to check that it has not been written again. */
 const PAGES_PER_BATCH = 128;
 const WORK_MS_MAX = 10;
 
 export class PageSweeper extends BackgroundTask {
   readonly #options: PageSweeperOptions;
   readonly #warning: LogOnce;
-  /**
-   * On the primary, the sweeper listens to commits, to learn which collections it must search for unused
-   * pages. `roots` records those collections, and `stop` removes the listener. Undefined on a replica.
-   */
+  /** The commit listener that tracks which collections to search. Undefined on a replica. */
   #following: { readonly roots: PagedRoots; readonly stop: () => void } | undefined;
-  /**
-   * While the sweeper scans all keys to find the large collections, this is the key range that remains. If an
-   * error interrupts the scan, it later resumes from here.
-   */
+  /** The remaining range of the scan for collections, which resumes here after an error. */
   #unscanned: KeyBounds | undefined;
 
   constructor(options: PageSweeperOptions) {
@@ -94,7 +75,6 @@ export class PageSweeper extends BackgroundTask {
     this.wake();
   }
 
-  /** Schedules the next garbage collection, unless the store has never held a page of a large collection. */
   protected plan(): PlannedPass | undefined {
     const { store, table } = this.#options;
     if (!store.hasHadPages) return undefined;
@@ -114,8 +94,7 @@ export class PageSweeper extends BackgroundTask {
       await this.#sweep({ roots, throughLsn, orphans: new Map(), lastPauseMs: clock.monotonicMs() });
       this.#warning.end();
     } catch (error) {
-      // Only log the error, because the next sweep repeats the failed work. A collection stays on the
-      // sweeper's list until a sweep finds no unreferenced pages in it.
+      // The next pass repeats the work: a collection stays a suspect until it is found to have no orphans.
       if (this.#mayGoOn) this.#warning.note(error);
     }
   }
@@ -143,8 +122,7 @@ export class PageSweeper extends BackgroundTask {
       this.#unscanned = boundsOf({});
     }
     while (this.#unscanned !== undefined && this.#mayGoOn) {
-      // A page's key begins with its collection's key and `PAGE_MARK`. With that mark as the delimiter, the
-      // listing returns one entry per collection instead of one per page.
+      // With `PAGE_MARK` as the delimiter, the listing has one entry per collection instead of per page.
       const { lsn, entries, isLast } = await this.#listPages(this.#unscanned, PAGE_MARK);
       const roots = entries.map(({ key }) => key.slice(0, -PAGE_MARK.length));
       for (const root of roots) pass.roots.suspect(root, lsn);
@@ -154,11 +132,7 @@ export class PageSweeper extends BackgroundTask {
     await this.#deleteOrphans(pass);
   }
 
-  /**
-   * Finds the stored pages that a collection does not use, and queues them for deletion. Recently written
-   * pages are left for a later garbage collection, because they may belong to a write that has yet to commit.
-   * The collection is inspected again each time, until no unused page is found.
-   */
+  /** Queues a collection's orphans for deletion, or takes it off the suspects if it has none. */
   async #inspect(pass: Pass, root: string): Promise<void> {
     const { table } = this.#options;
     const prefix = root + PAGE_MARK;
@@ -172,14 +146,12 @@ export class PageSweeper extends BackgroundTask {
       for (const { key, lsn, expiresAtMs } of listing.entries) {
         const { rootKey } = splitPageKey(key);
         if (expiresAtMs !== null) continue;
-        // The pages were listed by key prefix, so this one may belong to another collection whose key begins
-        // with the same prefix. If so, mark that collection to be searched for unused pages later.
+        // The page may belong to another collection whose key begins with the same prefix.
         if (rootKey !== root && rootKey !== tree?.rootKey) pass.roots.suspect(rootKey, listing.lsn);
         if (rootKey !== tree?.rootKey) tree = this.#treeOf(rootKey);
         if (!tree.isComplete || tree.keys.has(key)) continue;
-        // The page seems unused. But if it was written after this sweep read the collection (`tree`) or
-        // listed its pages (`listing`), it may be in use by now, so keep it. This leaks nothing: a write that
-        // may leave unused pages schedules another sweep.
+        // A page written since `tree` or `listing` was read may be in use by now. Keeping it leaks nothing: a
+        // write that may leave orphans causes another search.
         if (lsn! > tree.lsn || table.hasChanged(key, listing.lsn)) continue;
         hasOrphan = true;
         if (lsn! <= pass.throughLsn) pass.orphans.set(key, lsn!);
@@ -187,9 +159,7 @@ export class PageSweeper extends BackgroundTask {
       }
       await this.#pause(pass);
       if (listing.isLast) {
-        // If the collection is large, delete its unused pages now, instead of batching them with those of
-        // other collections. Each delete is checked against the list of pages in use. `tree` has that list
-        // now, and building it again later would be slow.
+        // Deletes are checked against the tree. A large one is slow to read again, so use it now.
         if (tree !== undefined && tree.keys.size > PAGES_PER_BATCH) await this.#deleteOrphans(pass, tree);
         const hasPages = first.entries.length > 0 || hasIndex(table.storedRow(root)?.value);
         if (!hasOrphan) pass.roots.clear(root, first.lsn, hasPages);
@@ -213,17 +183,14 @@ export class PageSweeper extends BackgroundTask {
     });
   }
 
-  /**
-   * Returns the pages that the collection at the key `root` references. The pages of an expired collection
-   * still count as referenced until that key is actually deleted.
-   */
+  /** An expired collection still references its pages until its root is deleted. */
   #treeOf(root: string): Tree {
     const valueOf = (key: string): Value | undefined => this.#options.table.storedRow(key)?.value;
     const { rootKey, keys, indexIds, isComplete } = pagesOf(root, valueOf(root), valueOf);
     return { rootKey, lsn: this.#options.table.visible.lsn, keys, indexIds, isComplete };
   }
 
-  /** Deletes the unreferenced pages found so far, except those that have been written again since. */
+  /** Skips the orphans that have been written again since they were found. */
   async #deleteOrphans(pass: Pass, walkedTree?: WalkedTree): Promise<void> {
     const { table, groupCommit, swept } = this.#options;
     const orphans = new Map(pass.orphans);

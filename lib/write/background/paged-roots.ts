@@ -1,29 +1,23 @@
 /**
- * A large collection is stored as a root that refers to many pages. `PageSweeper` deletes the pages that are
- * no longer referenced (orphans). This module tells it which collections to check, so it can skip the others.
+ * Tells `PageSweeper` which large collections may have unreferenced pages (orphans): the *suspects*.
  *
  * A collection can get orphans only when one of its pages is written, or its root is written or deleted. Even
- * then it usually needs no check, because most writes themselves delete the pages that they replace.
+ * then it is rarely a suspect, because most writes delete the pages that they replace.
  */
 import type { Batch } from '../../protocol/operation.ts';
 import { OperationCursor } from '../../protocol/operation-codec.ts';
 import { splitPageKey } from '../../protocol/pages.ts';
 
-/**
- * At most this many large collections are tracked in memory. If the store has more, each garbage collection
- * pass must scan the store to find the collections that have unreferenced pages.
- */
+/** With more collections than this, each pass must scan the store. */
 const ROOTS_MAX = 250_000;
 
 export class PagedRoots {
   readonly #known = new Set<string>();
-  /** The collections that may have unreferenced pages, each with the LSN of its last change. */
+  /** The LSN of each suspect's last change. */
   readonly #suspects = new Map<string, number>();
   /**
-   * The LSN of the last write that this object could not track. It misses the writes from before it was
-   * created, and those to further collections once it tracks `ROOTS_MAX`. Such writes may have left unused
-   * pages, which garbage collection can find only by scanning the store. Undefined once a scan that covers
-   * these writes has started.
+   * The last write that was not tracked, because it preceded this object or exceeded `ROOTS_MAX`. Undefined
+   * once a scan that covers it has started.
    */
   #missedLsn: number | undefined;
 
@@ -36,10 +30,9 @@ export class PagedRoots {
   }
 
   /**
-   * Garbage collection normally looks for unused pages only in the collections listed in `suspects`. Returns
-   * true if that list may be incomplete. The caller must then scan the whole store, because this call already
-   * counts the scan as done.
-   * @param lsn the LSN of the last write that the scan will see.
+   * Returns true if `suspects` may be incomplete. The caller must then scan the whole store, because this
+   * call counts the scan as done.
+   * @param lsn the last write that the scan will see.
    */
   takeScan(lsn: number): boolean {
     if (this.#missedLsn === undefined) return false;
@@ -60,10 +53,7 @@ export class PagedRoots {
     }
   }
 
-  /**
-   * Tells garbage collection to check the collection with the key `root`. The write at `lsn` may have left
-   * behind stored pages that the collection does not use.
-   */
+  /** Notes that the write at `lsn` may have left orphans. */
   suspect(root: string, lsn: number): void {
     if (this.#known.size >= ROOTS_MAX && !this.#known.has(root)) {
       this.#missedLsn = Math.max(lsn, this.#missedLsn ?? 0);
@@ -73,11 +63,7 @@ export class PagedRoots {
     this.#suspects.set(root, Math.max(lsn, this.#suspects.get(root) ?? 0));
   }
 
-  /**
-   * Takes the collection at the key `root` off the list that garbage collection must search for unused pages.
-   * Call this when a search at the log position `lsn` has found none. The collection stays on the list if a
-   * later write has put it there again (see `suspect`).
-   */
+  /** Notes that a search at `lsn` found no orphans. After a later write, the collection stays a suspect. */
   clear(root: string, lsn: number, hasPages: boolean): void {
     if ((this.#suspects.get(root) ?? 0) > lsn) return;
     this.#suspects.delete(root);

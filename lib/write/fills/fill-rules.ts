@@ -16,7 +16,6 @@ export interface FillRulesOptions {
   readonly table: VisibleTable;
   readonly ackPolicy: Pick<AckPolicy, 'levelOf' | 'hasReached'>;
   readonly settings: () => AckSettings;
-  /** Returns whether this node accepts writes now. */
   readonly isWritable: () => boolean;
 }
 
@@ -32,10 +31,7 @@ export class FillRules {
     return this.#bounds.length > 0;
   }
 
-  /**
-   * Sets the key prefixes under which a write may be acknowledged before it is on disk. Pass all entries of
-   * the option `evict`. Only those with the flag `,async` allow such writes.
-   */
+  /** Takes all entries of the option `evict`. Only those with `,async` allow fills. */
   apply(bounds: readonly EvictionBound[]): void {
     this.#bounds = bounds.filter(({ isAsync }) => isAsync === true);
   }
@@ -45,10 +41,8 @@ export class FillRules {
   }
 
   /**
-   * Under key prefixes that are used as a cache, the primary may acknowledge a write before reads can see it.
-   * Returns the keys for which `read` could miss such a write, or undefined if there are none:
-   * - For a list of keys, these are the keys under a cache prefix.
-   * - For a prefix scan that overlaps a cache prefix, the result is `read` itself.
+   * Returns the part of a read that could miss a fill, if any: its keys under an `async` prefix, or the whole
+   * listing if it overlaps such a prefix.
    */
   covered(read: ReadKeys): ReadKeys | undefined {
     if ('keys' in read) {
@@ -60,11 +54,8 @@ export class FillRules {
   }
 
   /**
-   * A write that only creates new cache entries (evictable keys) may be acknowledged before it is on disk.
-   * Whether a write qualifies is decided in two steps:
-   * - This method checks the operations. It returns undefined if one does not qualify, such as a delete.
-   * - The write queue later calls `isAllowed()` on the result, which checks, among other things, that the
-   *   keys don't exist. Checking that now would be too early, because another client could still create them.
+   * Returns undefined if the operations can't be a fill. Otherwise the write queue decides later, by calling
+   * `isAllowed`, because until then another client could create the keys.
    */
   fillOf(operations: readonly ConditionalOperation[], request: AliasedRequest | undefined): Fill | undefined {
     const isPlain = ({ operation, condition }: ConditionalOperation): boolean =>
@@ -77,10 +68,8 @@ export class FillRules {
   }
 
   /**
-   * Returns true if the operation stores an evictable cache entry. Only such a write may be acknowledged
-   * before it is committed. These values never qualify:
-   * - Lists and streams, because they may hold jobs.
-   * - The rows of a large collection, because `PageKeeper` could still reject them at the commit.
+   * Excludes lists and streams, which may hold jobs, and the rows of large collections, which `PageKeeper`
+   * could still reject at the commit.
    */
   #putsEvictable(operation: RequestedOperation): boolean {
     if (operation.kind !== 'put' && operation.kind !== 'timed-put') return false;
@@ -95,21 +84,15 @@ export class FillRules {
     return isEvictable(bound, key, expiresAtMs && expiresAtMs - this.#options.table.nowMs());
   }
 
-  /**
-   * Returns true if the primary may acknowledge a write that is only in its memory. It may not if the option
-   * `ackMinimum` requires a disk sync or replication, or if another node may have become the primary.
-   */
+  /** False if `ackMinimum` requires a sync or replication, or if another node may have taken over. */
   #mayAnswerAlone(): boolean {
     const { ackPolicy, settings, isWritable } = this.#options;
     return isWritable() && ackPolicy.levelOf('memory', settings()) === 'memory';
   }
 
   /**
-   * Returns true if the key does not exist, and no failover is expected to bring it back. So after a DEL, it
-   * returns false until the delete has reached the nodes that the default ack level requires.
-   *
-   * Only a SET of such a key may be acknowledged before it is on disk. If that SET is lost, clients get a
-   * cache miss, and not an outdated value.
+   * A deleted key counts as absent only once the delete has reached the default ack level. Otherwise a
+   * failover could lose both the delete and the fill, and bring the old value back.
    */
   #isAbsent(key: string): boolean {
     const { table, ackPolicy, settings } = this.#options;

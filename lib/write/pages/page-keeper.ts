@@ -8,27 +8,20 @@ import { hasIndex, isIntact } from '../../protocol/page-walk.ts';
 import { PAGE_ID_LENGTH, isPageKey, splitPageKey } from '../../protocol/pages.ts';
 import type { PagedChange } from './paged-change.ts';
 
-/** Pins large collections: while a collection's key is in this set, none of its pages is deleted. */
+/** No page is deleted from a collection whose key is in `roots`. */
 export interface PageHold extends Disposable {
   readonly roots: Set<string>;
 }
 
-/**
- * A page id that is exempt from validation. Normally, a page of a large collection must have intact content
- * and no TTL. But gateways of release 0.31 use this id for a temporary key that is not a real page, and the
- * primary must accept that write.
- */
+/** Gateways of release 0.31 use this page id for a temporary key, so its content and TTL are not checked. */
 const MARKER_ID = '0'.repeat(PAGE_ID_LENGTH);
 
 export class PageKeeper {
   readonly #holds = new Set<PageHold>();
 
   /**
-   * Protects the pages of large collections from deletion. A writer needs this if it stores pages first, and
-   * the collection's key that references them later. In between, the pages look unused.
-   *
-   * To protect a collection, add its key to `roots` in the returned handle. Dispose of the handle once that
-   * key has been written.
+   * Protects pages that are stored before their root, and so look unused. Add the root's key to the hold, and
+   * dispose of the hold once the root is written.
    */
   hold(): PageHold {
     const hold = { roots: new Set<string>(), [Symbol.dispose]: () => void this.#holds.delete(hold) };
@@ -37,11 +30,9 @@ export class PageKeeper {
   }
 
   /**
-   * Checks a request for writes that would damage a large collection, such as deleting a page that is still
-   * in use. Returns the keys of those writes, which the caller must leave out of the commit. Deletes of pages
-   * that `hold` protects are returned too, and never cause an error.
+   * Returns the keys to leave out of the commit: damaging writes, and deletes of held pages.
    * @param maySkip true if the request may be applied in part.
-   * @throws ShiplogError `damages-collection` if a write would cause damage and `maySkip` is false.
+   * @throws ShiplogError `damages-collection` for a damaging write, unless `maySkip` is set.
    */
   review(change: PagedChange, maySkip: boolean): ReadonlySet<string> {
     const skipped = new Set<string>();
@@ -56,11 +47,7 @@ export class PageKeeper {
     return skipped;
   }
 
-  /**
-   * Returns true if the operation deletes a page of a collection that a writer has protected with `hold`. The
-   * delete must then be skipped, because that writer may need the page. Skipping leaks no space:
-   * `PageSweeper` deletes unused pages later.
-   */
+  /** Skipping the delete of a held page leaks no space: `PageSweeper` deletes it later if it is unused. */
   #isHeld({ kind, key }: DataOperation, change: PagedChange): boolean {
     if (this.#holds.size === 0 || kind !== 'delete' || !isPageKey(key)) return false;
     const { rootKey } = splitPageKey(key);
@@ -83,11 +70,7 @@ function harmOf(operation: DataOperation, change: PagedChange): string | undefin
   return `this key is a page of the large collection ${root}: change that with a Redis client, or delete it as a whole`;
 }
 
-/**
- * Returns true if every page of the collection will exist after the write to its root key. Only the pages
- * that the write adds to the tree are checked. The others must exist, because `PageKeeper` refuses to delete
- * a page that is in use.
- */
+/** Checks only the added pages. The others exist, because a page in use can't be deleted. */
 function hasItsPages(rootKey: string, change: PagedChange): boolean {
   const { keys, isComplete } = change.treeOf(rootKey).added;
   return isComplete && keys.values().every((key) => change.existsAfter(key));
@@ -103,10 +86,7 @@ function isNeeded(pageKey: string, change: PagedChange): boolean {
   return change.mayName(pageKey);
 }
 
-/**
- * Returns true if the stored page has a TTL. The primary normally refuses to delete a page that a collection
- * still needs. It makes an exception for a page with a TTL, which will disappear anyway.
- */
+/** A page with a TTL will disappear anyway, so it may be deleted even while it is in use. */
 function expires(pageKey: string, change: PagedChange): boolean {
   return (change.rowBefore(pageKey)?.expiresAtMs ?? null) !== null;
 }

@@ -1,7 +1,7 @@
 /**
- * Works out what a write request would change, so that the primary can validate the request before committing
- * it. This includes which pages it adds to or removes from a large collection, which is stored as a tree of
- * pages. Comparing the old and new trees is costly, so it is done only on demand, and the result is cached.
+ * Works out what a request would change, so that the primary can validate it before the commit. This includes
+ * the pages that large collections gain and lose. Comparing their trees is costly, so it is done on demand
+ * and cached.
  */
 import type { DataOperation } from '../../protocol/operation.ts';
 import {
@@ -16,13 +16,9 @@ import { isPageKey, splitPageKey } from '../../protocol/pages.ts';
 import type { Value } from '../../protocol/value.ts';
 
 export interface Growth {
-  /** How many more bytes the keys and values take after the request than before, or 0 if they take no more. */
+  /** The net growth of keys and values, or 0 if they shrink. */
   readonly addedBytes: number;
-  /**
-   * The size of the pages that this request uploads in advance. A large write to a collection may first
-   * upload its pages, and then attach them to the collection in a final request. Only that final request
-   * counts them in `addedBytes`.
-   */
+  /** The size of pages uploaded ahead of their root. They count as `addedBytes` when it is written. */
   readonly aheadBytes: number;
 }
 
@@ -31,10 +27,7 @@ interface Row {
   readonly expiresAtMs?: number | null | undefined;
 }
 
-/**
- * Gives access to the rows in their state before the write request. An expired row counts as existing until
- * it has been deleted.
- */
+/** The rows before the request. An expired row exists until it is deleted. */
 interface EarlierRows {
   readonly rowBefore: (key: string) => Row | undefined;
   readonly existsBefore: (key: string) => boolean;
@@ -51,10 +44,8 @@ export class PagedChange {
   #growth: Growth | undefined;
 
   /**
-   * @param walkedTree the pages of one large collection, if the caller has already listed them. They then
-   *   need not be read again.
-   * @param freedBytes the bytes freed by deletes that are not in `operations`. A very large transaction
-   *   uploads such deletes in earlier requests.
+   * @param walkedTree one collection's pages, if the caller has already listed them.
+   * @param freedBytes the bytes freed by staged deletes, which are not in `operations`.
    */
   constructor(
     operations: readonly DataOperation[],
@@ -74,7 +65,7 @@ export class PagedChange {
     return this.#lastWrites.values();
   }
 
-  /** The keys that the request writes, except for the internal page keys of large collections. */
+  /** The written keys, without those of pages. */
   get writtenKeys(): Iterable<string> {
     return this.#lastWrites.keys().filter((key) => !isPageKey(key));
   }
@@ -85,19 +76,13 @@ export class PagedChange {
     return last.kind === 'put' ? last : undefined;
   }
 
-  /**
-   * Returns whether the key exists after the request. It loads no value, because one request may need this
-   * check for thousands of pages.
-   */
+  /** Loads no value, because one request may check thousands of pages. */
   existsAfter(key: string): boolean {
     const last = this.#lastWrites.get(key);
     return last === undefined ? this.#existsBefore(key) : last.kind === 'put';
   }
 
-  /**
-   * A large collection is stored as a tree of pages. Returns the pages that the request adds to, and removes
-   * from, the collection at `rootKey`.
-   */
+  /** Returns the pages that the collection gains and loses. */
   treeOf(rootKey: string): ReturnType<typeof compareRoots> {
     let tree = this.#trees.get(rootKey);
     if (tree === undefined) {
@@ -110,9 +95,8 @@ export class PagedChange {
   }
 
   /**
-   * Returns true if a large collection may still reference this page after the request, and false if it
-   * certainly does not. The first call for a collection can be slow, because it may read all the collection's
-   * index pages.
+   * Returns false if the page is certainly unreferenced after the request. The first call for a collection
+   * may read all its index pages.
    */
   mayName(pageKey: string): boolean {
     const { rootKey } = splitPageKey(pageKey);
@@ -127,9 +111,8 @@ export class PagedChange {
   }
 
   /**
-   * Returns the keys of the large collections that this request writes without leaving unreferenced pages for
-   * the garbage collector. That is, the request deletes every page that it unlinks from the collection, and
-   * links in every page that it writes.
+   * Returns the written roots that need no garbage collection: the request deletes every page that it
+   * unlinks, and links every page that it writes.
    */
   tidyRoots(): ReadonlySet<string> {
     const roots = new Set<string>();
@@ -147,11 +130,8 @@ export class PagedChange {
   }
 
   /**
-   * Returns how many bytes of data the request adds, for checks against storage limits.
-   *
-   * A page of a large collection counts as data only while the collection references it. So a request that
-   * removes the reference frees the page's bytes at once, even if the page is deleted much later. Pages that
-   * are uploaded for a later request to reference are reported separately, as `aheadBytes`.
+   * Measures the request for storage limits. A page counts only while it is referenced, so unlinking it frees
+   * its bytes at once, even if it is deleted much later.
    */
   growth(): Growth {
     return (this.#growth ??= this.#weigh());
@@ -174,8 +154,7 @@ export class PagedChange {
       if (kind === 'delete' || this.treeOf(rootKey).added.keys.has(key)) continue;
       aheadBytes += ownBytes;
     }
-    // Subtract the sizes of the pages that the request removes, to get its net growth. Negative growth is
-    // reported as 0, so once `bytes` reaches 0, the remaining pages need not be read.
+    // Negative growth is reported as 0, so the remaining pages need not be read once `bytes` reaches 0.
     for (const key of freedKeys.values().flatMap((keys) => keys)) {
       if (bytes <= 0) break;
       bytes -= bytesOf(key, this.rowBefore(key));

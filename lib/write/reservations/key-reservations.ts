@@ -8,33 +8,27 @@ import type { Environment } from '../../env/environment.ts';
 import { randomId } from '../../env/random.ts';
 import type { Timer } from '../../env/time/clock.ts';
 
-/** A client's reservation of a set of keys, either granted or still waiting in the keys' queues. */
+/** A reservation that is granted or still waiting. */
 export interface KeyReservation {
   readonly keys: Set<string>;
-  /** Grants the reservation to the waiting client. It is set only while the client waits. */
+  /** Grants the reservation. Set only while the client waits. */
   begin?: (() => void) | undefined;
   /** Times out the wait for the reservation or, once it is granted, the reservation itself. */
   timer?: Timer;
-  /** When the client first extended the reservation, if it has done so. */
+  /** The time of the first renewal. */
   renewedMs?: number;
 }
 
-/**
- * The longest wait for a key reservation. It stays below the 2 s after which a client considers a node
- * unresponsive.
- */
+/** Stays below the 2 s after which a client considers a node unresponsive. */
 const WAIT_MS_MAX = 1_500;
-/** A client can keep extending a key reservation for at most this long. */
+/** How long a client can keep renewing a reservation. */
 const RENEWED_MS_MAX = 30_000;
 const RESERVATIONS_MAX = 4_096;
 
 export class KeyReservations {
   readonly #environment: Pick<Environment, 'clock' | 'random'>;
   readonly #queues = new Map<string, KeyReservation[]>();
-  /**
-   * After a conflict, a client's keys stay reserved so that its retry can succeed. This map holds such
-   * reservations, by id, until the client's next request arrives or the reservation ends.
-   */
+  /** The reservations that await their client's next request, by id. */
   readonly #kept = new Map<string, KeyReservation>();
   #count = 0;
 
@@ -52,8 +46,7 @@ export class KeyReservations {
     this.#kept.delete(id);
     reservation.timer!.cancel();
     const further = keys.filter((key) => !reservation.keys.has(key));
-    // The client wants to add keys to its reservation. If another client holds or awaits one of them, the two
-    // could end up waiting for each other. To avoid that deadlock, release the whole reservation.
+    // Waiting for further keys while holding some could deadlock, so release the whole reservation.
     if (further.some((key) => this.#queues.has(key))) {
       this.end(reservation);
       return undefined;
@@ -68,10 +61,10 @@ export class KeyReservations {
   }
 
   /**
-   * Waits until all these keys can be reserved together. Resolves with undefined after a timeout, or if too
-   * many clients wait. The caller then proceeds without a reservation.
-   * @throws ShiplogError `overloaded` if the wait times out while a long transaction (one that has called
-   *   `renew`) holds a key. Writing that key anyway would make the long transaction fail with a conflict.
+   * Waits until all the keys can be reserved together. Resolves with undefined after a timeout, or if there
+   * are too many reservations. The caller then proceeds without one.
+   * @throws ShiplogError `overloaded` if the wait times out behind a renewed reservation, whose long
+   * transaction would fail if the write went ahead.
    */
   async take(keys: readonly string[]): Promise<KeyReservation | undefined> {
     if (this.#count >= RESERVATIONS_MAX) return undefined;
@@ -90,10 +83,7 @@ export class KeyReservations {
     });
   }
 
-  /**
-   * Keeps the keys reserved after the client's current request has ended, for `lengthMs`. Returns an id. The
-   * client's next request sends this id to continue using the reservation (see `resume`).
-   */
+  /** Keeps the reservation for the client's next request. Returns the id for `resume`. */
   keep(reservation: KeyReservation, lengthMs: number): string {
     const id = randomId(this.#environment.random);
     this.#kept.set(id, reservation);
@@ -101,10 +91,7 @@ export class KeyReservations {
     return id;
   }
 
-  /**
-   * Extends a reservation of keys until `lengthMs` from now. Does nothing if it has already expired, or if
-   * its first extension was more than `RENEWED_MS_MAX` ago.
-   */
+  /** Extends a reservation to `lengthMs` from now, unless it has expired or is past `RENEWED_MS_MAX`. */
   renew(id: string, lengthMs: number): void {
     const reservation = this.#kept.get(id);
     const nowMs = this.#environment.clock.monotonicMs();
@@ -113,10 +100,7 @@ export class KeyReservations {
     this.#endAfter(id, reservation, lengthMs);
   }
 
-  /**
-   * Releases a reservation, and grants its keys to the next waiting clients. Call it exactly once when the
-   * request has finished, unless you call `keep` to hold the keys for the client's next request.
-   */
+  /** Passes the keys to the next waiting clients. A request must call either this or `keep`, exactly once. */
   end(reservation: KeyReservation): void {
     this.#count -= 1;
     for (const key of reservation.keys) {

@@ -1,17 +1,10 @@
 /** Divides the primary's memory budget for tracking cached keys among the gateways. */
 import type { Account } from './account.ts';
 
-/**
- * The primary has a memory budget for tracking which keys the gateways cache. It may use up to this multiple
- * of the budget, so that a new gateway can start caching before the others have shrunk their caches.
- */
+/** The budget may be exceeded by this factor, so that a new gateway can cache before the others shrink. */
 const OVERDRAFT = 1.25;
 
-/**
- * The primary remembers which keys each gateway caches. If that takes more memory than `roomBytes`, this
- * function chooses the gateways to forget. It chooses only gateways that have stopped contacting the primary,
- * beginning with the least recently seen.
- */
+/** Chooses silent gateways to forget, least recently seen first, until the rest fit into the budget. */
 export function idsToClose(accounts: ReadonlyMap<string, Account>, roomBytes: number): readonly string[] {
   let excessBytes = bytesOf([...accounts.values()]) - roomBytes;
   const silent = [...accounts].filter(([, account]) => account.isSilent);
@@ -37,8 +30,8 @@ export function shareOf(account: Account, accounts: readonly Account[], roomByte
     leftBytes -= bytes;
     sharerCount -= 1;
   }
-  // Other gateways may be using more than their fair share: those of release 0.31 don't evict keys when their
-  // share shrinks. To keep the total bounded, let this gateway grow only by the memory that is still free.
+  // Gateways of release 0.31 don't evict keys when their share shrinks. To bound the total, let this gateway
+  // grow only by the memory that is still free.
   const freeBytes = OVERDRAFT * roomBytes - bytesOf(accounts);
   return Math.floor(Math.min(leftBytes / sharerCount, account.bytes + freeBytes));
 }
