@@ -1,7 +1,7 @@
 /** A load by Shiplog's own generator, in a process of its own. */
 import { join } from 'node:path';
-import type { LoadFigures } from '../../lib/cli/bench/load-figures.ts';
-import type { LoadPlan } from '../../lib/cli/bench/load-generator.ts';
+import type { LoadFigures } from '../../lib/tools/load-generator/load-figures.ts';
+import type { LoadPlan } from '../../lib/tools/load-generator/load-generator.ts';
 import { BenchProcess, GENERATOR_CORE } from './bench-process.ts';
 
 export interface GeneratedLoad {

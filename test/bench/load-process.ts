@@ -1,8 +1,8 @@
 /** Shiplog's own load generator as a process of the bench: load-process.ts JSON, see GeneratedLoad. */
 import { readFileSync } from 'node:fs';
-import { HttpProtocol } from '../../lib/cli/bench/http-protocol.ts';
-import { LoadGenerator } from '../../lib/cli/bench/load-generator.ts';
-import { eachKeyOnce, mixedWorkload } from '../../lib/cli/bench/workload.ts';
+import { HttpProtocol } from '../../lib/tools/load-generator/http-protocol.ts';
+import { LoadGenerator } from '../../lib/tools/load-generator/load-generator.ts';
+import { eachKeyOnce, mixedWorkload } from '../../lib/tools/load-generator/workload.ts';
 import { realRawConnect } from '../../lib/env/network/real-raw-connection.ts';
 import { NO_TLS } from '../../lib/env/network/tls-credentials.ts';
 import { RealRandom } from '../../lib/env/real-random.ts';

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { setKey } from '../../lib/cli/bench/protocol.ts';
+import { setKey } from '../../lib/tools/load-generator/protocol.ts';
 import { RespAnswerParser, RespProtocol } from './resp-protocol.ts';
 
 describe('the bench beside Valkey or Redis', () => {

@@ -7,7 +7,7 @@ import {
   type RequestTemplate,
   keyAt,
   templateOf,
-} from '../../lib/cli/bench/protocol.ts';
+} from '../../lib/tools/load-generator/protocol.ts';
 
 export class RespProtocol implements Protocol {
   readonly #value: Buffer;

@@ -1,7 +1,7 @@
 /** Describes the result of `shiplog bench` as a JSON document, as table rows and as remarks. */
-import type { LagFigures } from './lag-probe.ts';
-import type { LatencyFigures } from './latency-histogram.ts';
-import type { LoadFigures, OperationFigures } from './load-figures.ts';
+import type { LagFigures } from '../../tools/load-generator/lag-probe.ts';
+import type { LatencyFigures } from '../../tools/load-generator/latency-histogram.ts';
+import type { LoadFigures, OperationFigures } from '../../tools/load-generator/load-figures.ts';
 
 export interface BenchDocument {
   readonly url: string;

@@ -1,7 +1,7 @@
 /** Shows a progress bar during a benchmark run, but only if the output stream is a terminal. */
 import type { Writable } from 'node:stream';
 import type { SingleBar } from 'cli-progress';
-import type { LoadProgress } from './load-generator.ts';
+import type { LoadProgress } from '../../tools/load-generator/load-generator.ts';
 import { wholeNumber } from './bench-report.ts';
 import { newBar } from '../terminal/drawing.ts';
 

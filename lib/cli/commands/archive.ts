@@ -24,7 +24,7 @@ import {
 import { JSON_OPTION } from '../arguments/common-options.ts';
 import type { CommandContext } from '../command-context.ts';
 import { directoryParser } from '../arguments/directory-argument.ts';
-import { ABANDONED_AFTER_MS, hasEnded, removeLeftovers } from '../files/leftovers.ts';
+import { ABANDONED_AFTER_MS, hasEnded, removeLeftovers } from '../../tools/leftovers.ts';
 import type { Terminal } from '../terminal/terminal.ts';
 
 interface ListFlags {

@@ -18,7 +18,7 @@ import {
 } from '../arguments/redis-options.ts';
 import { FAIL_IF_BEHIND_OPTION, checkLag } from '../connection/lag-check.ts';
 import { connectionOf } from '../connection/node-client.ts';
-import type { RedisExportOptions } from '../../redis/export/redis-export.ts';
+import type { RedisExportOptions } from '../redis/redis-export.ts';
 import { checkOutput } from '../files/output-file.ts';
 import { beginPartFile } from '../files/part-file.ts';
 import { isRedisUrl } from '../../redis/import/redis-address.ts';
@@ -77,7 +77,7 @@ Examples:
     .action(async (file: string, options: RedisExportOptions, command: Command) => {
       if (isRedisUrl(file)) {
         // The Redis client takes a while to load, so only this kind of export loads it.
-        const { exportRedis } = await import('../../redis/export/redis-export.ts');
+        const { exportRedis } = await import('../redis/redis-export.ts');
         return exportRedis(context, file, options);
       }
       refuseFlags(command, ['strip-prefix', ...REDIS_TLS_FLAGS], 'an export to a Redis URL');

@@ -22,15 +22,15 @@ import {
   ChoiceNeededError,
   type ImportChoices,
   QUOTE_CHOICES,
-} from '../import/import-choices.ts';
-import { NAMED_FORMATS, type NamedFormat } from '../import/import-records.ts';
-import { ImportSource, type ImportUnit } from '../import/import-source.ts';
-import { createUpload, exitOf } from '../import/node-upload.ts';
+} from '../../tools/import/import-choices.ts';
+import { NAMED_FORMATS, type NamedFormat } from '../../tools/import/import-records.ts';
+import { ImportSource, type ImportUnit } from '../../tools/import/import-source.ts';
+import { createUpload, exitOf } from '../connection/node-upload.ts';
 import { isRedisUrl } from '../../redis/import/redis-address.ts';
-import type { RedisImportOptions } from '../../redis/import/redis-import.ts';
-import { noticeSlowdown } from '../import/sort/notice-slowdown.ts';
-import { scratchDirectoryOf } from '../import/sort/scratch-file.ts';
-import { SortedLines } from '../import/sort/sorted-lines.ts';
+import type { RedisImportOptions } from '../redis/redis-import.ts';
+import { noticeSlowdown } from '../../tools/import/sort/notice-slowdown.ts';
+import { scratchDirectoryOf } from '../../tools/import/sort/scratch-file.ts';
+import { SortedLines } from '../../tools/import/sort/sorted-lines.ts';
 import { type ClientFiles, commandLine, flagsOf } from '../terminal/command-line.ts';
 
 interface ImportOptions extends ClientFiles, ImportChoices, RedisImportOptions {
@@ -166,7 +166,7 @@ Exit code 6: the import was interrupted, and lines after the reported one may al
       }
       refuseFlags(command, FILE_FLAGS, 'the import of a file');
       // The Redis client takes a while to load, so only this kind of import loads it.
-      const { importRedis } = await import('../../redis/import/redis-import.ts');
+      const { importRedis } = await import('../redis/redis-import.ts');
       return importRedis(context, source, options);
     });
 }

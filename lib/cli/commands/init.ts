@@ -20,7 +20,7 @@ import {
   machineSubcommands,
   tokenSubcommands,
 } from '../init/init-subcommands.ts';
-import { NodeRestart } from '../init/node-restart.ts';
+import { NodeRestart } from '../../tools/installer/node-restart.ts';
 
 /** @param systemdDirectory the program's `config/systemd`. */
 export function addInitCommand(program: Command, context: CommandContext, systemdDirectory: string): void {

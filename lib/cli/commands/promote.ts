@@ -23,7 +23,7 @@ import { printable } from '../../env/observe/printable.ts';
 import type { CommandContext } from '../command-context.ts';
 import { parseNode, urlsIn, withAccessOptions } from '../arguments/common-options.ts';
 import { clientOf, defaultUrl } from '../connection/node-client.ts';
-import { reasonToWithholdToken } from '../connection/withheld-token.ts';
+import { reasonToWithholdToken } from '../../tools/withheld-token.ts';
 import { type ClientFiles, commandLine, flagsOf } from '../terminal/command-line.ts';
 import { canAsk, isConfirmed } from '../terminal/question.ts';
 import { findPrimaryWithProgress } from '../status/slow-nodes.ts';

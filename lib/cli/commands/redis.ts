@@ -16,7 +16,7 @@ import { COLLECTION_SIZE, parseSize } from '../arguments/size-argument.ts';
 import type { CommandContext } from '../command-context.ts';
 import { GATEWAY_DEFAULTS } from '../../redis/server/gateway-server.ts';
 import { inheritedSockets } from '../../redis/server/listen-address.ts';
-import { type GatewayFlags, runGateway } from '../../redis/server/run-gateway.ts';
+import { type GatewayFlags, runGateway } from '../redis/run-gateway.ts';
 
 /** The first flag of each pair means nothing without the second. */
 const NEEDED_FLAGS = [

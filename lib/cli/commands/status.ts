@@ -6,7 +6,7 @@ import { sleep } from '../../env/time/clock.ts';
 import type { CommandContext } from '../command-context.ts';
 import { URLS_ARGUMENT, urlsIn, withNodeOptions } from '../arguments/common-options.ts';
 import { defaultUrl, nodeTransport } from '../connection/node-client.ts';
-import { reasonToWithholdToken } from '../connection/withheld-token.ts';
+import { reasonToWithholdToken } from '../../tools/withheld-token.ts';
 import { CHECKS_HEADING, checkRow } from '../status/check-remarks.ts';
 import { ClusterChecks } from '../status/cluster-checks.ts';
 import {

@@ -14,7 +14,7 @@ import {
   listedUrlOf,
 } from './node-address.ts';
 import { nodeTransport } from './node-client.ts';
-import { reasonToWithholdToken } from './withheld-token.ts';
+import { reasonToWithholdToken } from '../../tools/withheld-token.ts';
 
 /** A node that is down delays the search for a name by this time at most. */
 const LOOKUP_TIMEOUT_MS = 3_000;

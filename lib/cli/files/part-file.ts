@@ -1,7 +1,7 @@
 import { constants } from 'node:os';
 import { basename, dirname } from 'node:path';
 import type { CommandContext } from '../command-context.ts';
-import { ABANDONED_AFTER_MS, hasEnded, removeLeftovers } from './leftovers.ts';
+import { ABANDONED_AFTER_MS, hasEnded, removeLeftovers } from '../../tools/leftovers.ts';
 
 /** The word `shiplog` tells these files from the partial files of other programs in the same directory. */
 const PART_OF_ANY_FILE = /\.shiplog-(\d+)\.part$/;

@@ -16,13 +16,13 @@ import {
   parseTerms,
 } from '../../daemon/config/token-terms.ts';
 import type { CommandContext } from '../command-context.ts';
-import { type ClusterDescription, readDescription } from './cluster-description.ts';
-import { FolderEditor, type FolderPlace } from './folder-editor.ts';
-import { WITNESS_NAME } from './machine.ts';
+import { type ClusterDescription, readDescription } from '../../tools/installer/cluster-description.ts';
+import { FolderEditor, type FolderPlace } from '../../tools/installer/folder-editor.ts';
+import { WITNESS_NAME } from '../../tools/installer/machine.ts';
 import { initCommand, suggestInstalling } from './next-commands.ts';
-import { RetirementCheck, type WhenInUse } from './retirement-check.ts';
-import { SHARED_FILES } from './shared-files.ts';
-import { TokenSet } from './token-set.ts';
+import { RetirementCheck, type WhenInUse } from '../../tools/installer/retirement-check.ts';
+import { SHARED_FILES } from '../../tools/installer/shared-files.ts';
+import { TokenSet } from '../../tools/installer/token-set.ts';
 
 export type TokenRights = Omit<TokenTerms, 'name'> & { readonly scope?: Scope };
 

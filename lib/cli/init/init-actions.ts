@@ -3,10 +3,14 @@ import { isIPv6 } from 'node:net';
 import { join } from 'node:path';
 import { ShiplogError } from '../../base/errors.ts';
 import type { CommandContext } from '../command-context.ts';
-import { allowedNetworksOf, allowsSameNetworks } from './allowed-networks.ts';
-import { type ClusterDescription, machinesOf, readDescription } from './cluster-description.ts';
-import { ClusterFolder, type FolderOptions } from './cluster-folder.ts';
-import { FolderEditor } from './folder-editor.ts';
+import { allowedNetworksOf, allowsSameNetworks } from '../../tools/installer/allowed-networks.ts';
+import {
+  type ClusterDescription,
+  machinesOf,
+  readDescription,
+} from '../../tools/installer/cluster-description.ts';
+import { ClusterFolder, type FolderOptions } from '../../tools/installer/cluster-folder.ts';
+import { FolderEditor } from '../../tools/installer/folder-editor.ts';
 import {
   type Machine,
   WITNESS_NAME,
@@ -14,12 +18,12 @@ import {
   parseHost,
   parseMachine,
   urlOfMachine,
-} from './machine.ts';
+} from '../../tools/installer/machine.ts';
 import { adminCommand, suggestInstallingAll, suggestInstalling } from './next-commands.ts';
 import { type RestoreFlags, bucketFlagsOf, orderRestore, ownUrlsOf } from './order-restore.ts';
-import { readPackage } from './package-file.ts';
-import { type FileFlags, SHARED_FILES, collectSharedFiles } from './shared-files.ts';
-import { type StoreFlags, isBucketUrl, storeUrlsFrom } from './store-urls.ts';
+import { readPackage } from '../../tools/installer/package-file.ts';
+import { type FileFlags, SHARED_FILES, collectSharedFiles } from '../../tools/installer/shared-files.ts';
+import { type StoreFlags, isBucketUrl, storeUrlsFrom } from '../../tools/installer/store-urls.ts';
 
 export interface NewClusterFlags extends StoreFlags, FileFlags {
   readonly witness?: string;

@@ -8,10 +8,10 @@ import { CLUSTER_OPTION } from '../archive/archive-access.ts';
 import { integerIn, parseText } from '../arguments/common-options.ts';
 import { evictOption } from '../arguments/evict-option.ts';
 import type { MomentArgument } from '../arguments/moment-argument.ts';
-import { isNetwork } from './allowed-networks.ts';
-import { CA_DAYS } from './certificate-authority.ts';
+import { isNetwork } from '../../tools/installer/allowed-networks.ts';
+import { CA_DAYS } from '../../tools/installer/certificate-authority.ts';
 import type { NewClusterFlags } from './init-actions.ts';
-import { isAddress, parseHost } from './machine.ts';
+import { isAddress, parseHost } from '../../tools/installer/machine.ts';
 import type { RestoreFlags } from './order-restore.ts';
 
 export interface InitFlags extends NewClusterFlags, RestoreFlags {

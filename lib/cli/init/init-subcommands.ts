@@ -2,7 +2,7 @@
 import { Option } from 'commander';
 import { MOMENT_HELP, momentParser } from '../arguments/moment-argument.ts';
 import type { CommandContext } from '../command-context.ts';
-import type { FolderOptions } from './cluster-folder.ts';
+import type { FolderOptions } from '../../tools/installer/cluster-folder.ts';
 import { ClusterTokens, type TokenRights } from './cluster-tokens.ts';
 import { addMachines, renewCertificates, replacePackage, restoreCluster } from './init-actions.ts';
 import {

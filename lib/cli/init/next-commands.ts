@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { IS_CHECKOUT } from '../../base/installation.ts';
 import type { CommandContext } from '../command-context.ts';
 import { commandLine, flagsOf } from '../terminal/command-line.ts';
-import { type ClusterDescription, machinesOf } from './cluster-description.ts';
-import { type Machine, bracketed, urlOfMachine } from './machine.ts';
+import { type ClusterDescription, machinesOf } from '../../tools/installer/cluster-description.ts';
+import { type Machine, bracketed, urlOfMachine } from '../../tools/installer/machine.ts';
 
 const PROGRAM = IS_CHECKOUT ? 'bin/shiplog' : 'shiplog';
 

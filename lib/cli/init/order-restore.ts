@@ -21,8 +21,8 @@ import { rivalryOf, summarize } from '../archive/catalog-summary.ts';
 import { type MomentArgument, momentAt, showMoment } from '../arguments/moment-argument.ts';
 import type { CommandContext } from '../command-context.ts';
 import { localTime } from '../terminal/local-time.ts';
-import { SHARED_FILES, type FileFlags } from './shared-files.ts';
-import { type StoreUrls, isBucketUrl, withoutRole } from './store-urls.ts';
+import { SHARED_FILES, type FileFlags } from '../../tools/installer/shared-files.ts';
+import { type StoreUrls, isBucketUrl, withoutRole } from '../../tools/installer/store-urls.ts';
 
 export interface RestoreFlags {
   /** Without a moment, this is true. */

@@ -1,12 +1,16 @@
 /** `shiplog init remove` takes nodes out of a cluster's folder, and says how the running cluster lets them go. */
 import { ShiplogError } from '../../base/errors.ts';
 import type { CommandContext } from '../command-context.ts';
-import { type ClusterDescription, machinesOf, readDescription } from './cluster-description.ts';
-import { FolderEditor, type FolderPlace } from './folder-editor.ts';
-import { allowsSameNetworks } from './allowed-networks.ts';
-import { type Machine, machineNamed, urlOfMachine } from './machine.ts';
+import {
+  type ClusterDescription,
+  machinesOf,
+  readDescription,
+} from '../../tools/installer/cluster-description.ts';
+import { FolderEditor, type FolderPlace } from '../../tools/installer/folder-editor.ts';
+import { allowsSameNetworks } from '../../tools/installer/allowed-networks.ts';
+import { type Machine, machineNamed, urlOfMachine } from '../../tools/installer/machine.ts';
 import { adminCommand, suggestInstalling } from './next-commands.ts';
-import { rewritePeers } from './rewrite-peers.ts';
+import { rewritePeers } from '../../tools/installer/rewrite-peers.ts';
 
 export async function removeMachines(
   context: CommandContext,

@@ -18,9 +18,9 @@ import {
   isDone,
   planApply,
   untouched,
-} from '../../salvage/salvage-apply.ts';
-import type { SalvageComparison } from '../../salvage/salvage-comparison.ts';
-import { type LocatedSalvage, chooseSalvage } from '../../salvage/salvage-location.ts';
+} from '../../tools/salvage/salvage-apply.ts';
+import type { SalvageComparison } from '../../tools/salvage/salvage-comparison.ts';
+import { type LocatedSalvage, chooseSalvage } from '../../tools/salvage/salvage-location.ts';
 import { markDone } from './done-command.ts';
 import {
   type ComparisonFlags,

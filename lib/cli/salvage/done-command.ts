@@ -7,7 +7,7 @@ import type { CommandContext } from '../command-context.ts';
 import { JSON_OPTION } from '../arguments/common-options.ts';
 import { type SalvageLocationOptions, addLocationOptions, salvageFilesOf } from './location-options.ts';
 import { withDirectoryOwner } from '../files/directory-owner.ts';
-import { type LocatedSalvage, chooseSalvage } from '../../salvage/salvage-location.ts';
+import { type LocatedSalvage, chooseSalvage } from '../../tools/salvage/salvage-location.ts';
 
 export function addDone(salvage: Command, context: CommandContext): void {
   const done = salvage

@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import type { CommandContext } from '../command-context.ts';
 import { JSON_OPTION } from '../arguments/common-options.ts';
 import { type SalvageLocationOptions, addLocationOptions, salvageFilesOf } from './location-options.ts';
-import type { LocatedSalvage } from '../../salvage/salvage-location.ts';
+import type { LocatedSalvage } from '../../tools/salvage/salvage-location.ts';
 import { readableBytes } from '../../base/readable-units.ts';
 
 export function addList(salvage: Command, context: CommandContext): void {

@@ -5,9 +5,9 @@ import { type SalvageLocationOptions, collect } from './location-options.ts';
 import { clientOf, defaultUrl, firstToAsk } from '../connection/node-client.ts';
 import { findPrimaryWithProgress } from '../status/slow-nodes.ts';
 import type { ClientFiles } from '../terminal/command-line.ts';
-import { SalvageComparison } from '../../salvage/salvage-comparison.ts';
-import { OPERATION_CLASSES, type OperationClass } from '../../salvage/salvage-classification.ts';
-import type { LocatedSalvage } from '../../salvage/salvage-location.ts';
+import { SalvageComparison } from '../../tools/salvage/salvage-comparison.ts';
+import { OPERATION_CLASSES, type OperationClass } from '../../tools/salvage/salvage-classification.ts';
+import type { LocatedSalvage } from '../../tools/salvage/salvage-location.ts';
 
 export interface ComparisonFlags extends SalvageLocationOptions, ClientFiles {
   readonly url?: string;

@@ -8,8 +8,12 @@ import { URL_OPTION, withAccessOptions } from '../arguments/common-options.ts';
 import { addLocationOptions, salvageFilesOf } from './location-options.ts';
 import { commandLine, flagsOf } from '../terminal/command-line.ts';
 import { describeValue } from '../terminal/describe-value.ts';
-import { type ClassifiedWrite, OPERATION_CLASSES, noCounts } from '../../salvage/salvage-classification.ts';
-import { type LocatedSalvage, chooseSalvage } from '../../salvage/salvage-location.ts';
+import {
+  type ClassifiedWrite,
+  OPERATION_CLASSES,
+  noCounts,
+} from '../../tools/salvage/salvage-classification.ts';
+import { type LocatedSalvage, chooseSalvage } from '../../tools/salvage/salvage-location.ts';
 import { documentOf } from './list-command.ts';
 import {
   type ComparisonFlags,

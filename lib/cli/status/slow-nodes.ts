@@ -7,7 +7,7 @@ import { printable } from '../../env/observe/printable.ts';
 import { urlsIn } from '../arguments/common-options.ts';
 import type { CommandContext } from '../command-context.ts';
 import { defaultUrl, firstToAsk, nodeTransport } from '../connection/node-client.ts';
-import { reasonToWithholdToken } from '../connection/withheld-token.ts';
+import { reasonToWithholdToken } from '../../tools/withheld-token.ts';
 import { type NodeAnswer, failedAnswer } from './status-survey.ts';
 
 /**

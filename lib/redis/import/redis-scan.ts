@@ -28,9 +28,9 @@ import { COMMAND_LIMITS } from '../evaluator/limits.ts';
 import type { Bytes } from '../evaluator/resp/reply.ts';
 import { KeyLayout, isDatabasePrefix, latin1Of } from '../evaluator/stored/key-layout.ts';
 import { type WholeGroup, layOutGroups } from '../collections/stream-groups.ts';
-import type { ImportNotices } from '../../cli/import/import-choices.ts';
-import { ExternalSort, type SortOptions } from '../../cli/import/sort/external-sort.ts';
-import { ScratchError } from '../../cli/import/sort/scratch-file.ts';
+import type { ImportNotices } from '../../tools/import/import-choices.ts';
+import { ExternalSort, type SortOptions } from '../../tools/import/sort/external-sort.ts';
+import { ScratchError } from '../../tools/import/sort/scratch-file.ts';
 import {
   type CollectionLimit,
   type CollectionRules,

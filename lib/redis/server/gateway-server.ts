@@ -10,7 +10,7 @@ import { printable } from '../../env/observe/printable.ts';
 import { Gateway, type GatewayOptions, type GatewaySettings } from '../gateway/gateway.ts';
 import { isMisconfiguration } from '../gateway/store/misconfiguration.ts';
 import type { CommandContext } from '../../cli/command-context.ts';
-import type { LoadedSettings } from './gateway-files.ts';
+import type { LoadedSettings } from '../../cli/redis/gateway-files.ts';
 import { gatewayMetrics } from './gateway-metrics.ts';
 import {
   type ListenAddress,

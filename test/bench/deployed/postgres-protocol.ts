@@ -7,7 +7,7 @@ import {
   type RequestTemplate,
   keyAt,
   templateOf,
-} from '../../../lib/cli/bench/protocol.ts';
+} from '../../../lib/tools/load-generator/protocol.ts';
 import type { RawConnect } from '../../../lib/env/network/raw-connection.ts';
 
 const HEADER_BYTES = 5;

@@ -1,6 +1,6 @@
 /** `shiplog restore` of a large table from a directory. The restored table is compared with the original. */
 import { randomBytes } from 'node:crypto';
-import { keyAt } from '../../../lib/cli/bench/protocol.ts';
+import { keyAt } from '../../../lib/tools/load-generator/protocol.ts';
 import type { DigestDocument } from '../../../lib/client/admin/shiplog-client.ts';
 import { table, whole } from '../markdown.ts';
 import { archiveFlags, timeCommand, untilArchived } from './archiving.ts';

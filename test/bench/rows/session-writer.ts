@@ -4,8 +4,8 @@
  * these need a hashed key and an idempotency key each.
  */
 import { randomUUID } from 'node:crypto';
-import { httpAnswerParser } from '../../../lib/cli/bench/http-protocol.ts';
-import { LatencyHistogram } from '../../../lib/cli/bench/latency-histogram.ts';
+import { httpAnswerParser } from '../../../lib/tools/load-generator/http-protocol.ts';
+import { LatencyHistogram } from '../../../lib/tools/load-generator/latency-histogram.ts';
 import { realRawConnect } from '../../../lib/env/network/real-raw-connection.ts';
 import { RealClock } from '../../../lib/env/time/real-clock.ts';
 import { RespAnswerParser } from '../resp-protocol.ts';

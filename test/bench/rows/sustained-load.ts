@@ -1,6 +1,6 @@
 /** Runs a sustained load of session writes, and lays out its figures. */
 import { join } from 'node:path';
-import type { LatencyFigures } from '../../../lib/cli/bench/latency-histogram.ts';
+import type { LatencyFigures } from '../../../lib/tools/load-generator/latency-histogram.ts';
 import { GENERATOR_CORE } from '../bench-process.ts';
 import { ms, whole } from '../markdown.ts';
 import type { StoreName } from '../peer.ts';

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { PassThrough } from 'node:stream';
-import { LatencyHistogram } from '../../../lib/cli/bench/latency-histogram.ts';
-import { LoadRecorder } from '../../../lib/cli/bench/load-figures.ts';
+import { LatencyHistogram } from '../../../lib/tools/load-generator/latency-histogram.ts';
+import { LoadRecorder } from '../../../lib/tools/load-generator/load-figures.ts';
 import {
   type BenchDocument,
   lagRow,

@@ -19,7 +19,7 @@ import { rejectionOf } from '../../env/rejection.ts';
 import { type NodeProcess, TestCluster } from '../../support/cluster.ts';
 import { shiplog } from '../shiplog-process.ts';
 import { createTestContext } from '../test-context.ts';
-import { writeSample } from '../../salvage/salvage-sample.ts';
+import { writeSample } from '../../tools/salvage/salvage-sample.ts';
 
 const PNG = Buffer.from('89504e470d0a1a0a001b', 'hex');
 const BASE64 = PNG.toString('base64');

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect } from 'chai';
 import { Command } from 'commander';
 import { addConfigCommand } from '../../../lib/cli/commands/config.ts';
-import { PRIVATE_NETWORKS } from '../../../lib/cli/init/allowed-networks.ts';
+import { PRIVATE_NETWORKS } from '../../../lib/tools/installer/allowed-networks.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { requires } from '../../support/requires.ts';
 import { TestCa } from '../../support/test-ca.ts';

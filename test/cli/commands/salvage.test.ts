@@ -9,7 +9,7 @@ import { makeTemporaryDirectory } from '../../env/temporary-directory.ts';
 import { changeOf, collectionOf } from '../../support/paged-collection.ts';
 import { requires } from '../../support/requires.ts';
 import { startLoneNode } from '../../support/start-lone-node.ts';
-import { LiveTable, type SampleOperation, writeSample } from '../../salvage/salvage-sample.ts';
+import { LiveTable, type SampleOperation, writeSample } from '../../tools/salvage/salvage-sample.ts';
 import { shiplog } from '../shiplog-process.ts';
 import { type TestContext, createTestContext } from '../test-context.ts';
 
