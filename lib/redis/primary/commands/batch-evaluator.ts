@@ -30,10 +30,7 @@ interface Work {
   readonly transactions: readonly Transaction[];
   readonly commandCount: number;
   readonly table: TableRows;
-  /**
-   * The rows and collection pages that have been loaded for the commands. This is not a copy: when `table`
-   * loads more data, that data appears here too.
-   */
+  /** A live view of what `table` has loaded. */
   readonly rows: ScriptRequest['rows'];
 }
 
@@ -55,17 +52,14 @@ export const HEAVY_COMMANDS: ReadonlySet<string> = new Set([
 const { replyBytesMax, heldBytesMax, keysMax } = REDIS_LIMITS;
 const BOUNDS = { replyBytesMax, heldBytesMax, keysMax };
 /**
- * When a script needs a key that is not loaded, its thread pauses while the key is fetched. This array limits
- * the number of pauses in each attempt to run a batch of commands: 8 in the first, 8 in the second, and then
- * no limit. If an attempt needs more, the remaining keys are loaded together before the next attempt.
- *
- * The first limits are low, because each pause costs about as much as running a short script.
+ * How often a worker thread may pause to fetch a key, in each run of a batch. The keys beyond that are loaded
+ * together before the next run. The first limits are low, because a pause costs about as much as a short
+ * script.
  */
 const WAITS_BY_RUN = [8, 8, Infinity, Infinity, Infinity];
 /**
- * A script pauses whenever it has to fetch a key that has not been loaded. A batch may pause this many times
- * per script, in addition to the base allowance in `WAITS_BY_RUN`. The value is chosen for BullMQ, whose
- * script for finishing a job needs six fetches.
+ * Extra pauses per script, because a batch with many scripts costs more to rerun. BullMQ's script for
+ * finishing a job needs six.
  */
 const WAITS_PER_SCRIPT = 7;
 
@@ -78,7 +72,6 @@ export class BatchEvaluator {
   readonly #derivedKeys = new DerivedKeys();
   readonly #scoreCache = new ScoreCache(REDIS_LIMITS.mainThreadScoreCache);
 
-  /** The worker threads start lazily, on first use. */
   constructor(clock: Clock, allowsGroups: () => boolean) {
     this.#clock = clock;
     this.#allowsGroups = allowsGroups;
@@ -88,10 +81,8 @@ export class BatchEvaluator {
   }
 
   /**
-   * Runs the Redis commands of these gateway requests on the stored data, without committing their writes.
-   * @param isOnProbation true if one of the Lua scripts is not yet known to stay within the primary's
-   *   resource limits. Such scripts may occupy only one thread at a time, so that they can't block all other
-   *   scripts.
+   * Evaluates the calls without committing their writes.
+   * @param isOnProbation see `ScriptThreads`.
    * @throws the errors of `TableRows` and of `ScriptThread.evaluate`.
    */
   async evaluate(
@@ -101,8 +92,7 @@ export class BatchEvaluator {
   ): Promise<EvaluatedBatch> {
     const prefetching = engine.prefetchFromDisk(calls.flatMap(({ storedKeys }) => storedKeys));
     if (prefetching !== undefined) await prefetching;
-    // Read the rows only once a thread is free. Reading earlier would give concurrent writes more time to
-    // change the rows, which forces a retry.
+    // Read the rows only once a thread is free, so that other writes have less time to conflict.
     const inThread = (thread: ScriptThread): Promise<EvaluatedBatch> =>
       evaluateIn(thread, this.#workOf(calls, engine), this.#derivedKeys);
     if (calls.some(({ scriptCount }) => scriptCount > 0)) {
@@ -175,10 +165,7 @@ export class BatchEvaluator {
   }
 }
 
-/**
- * The evaluator expects a Map of rows that were loaded in advance. This substitute reads each row only when
- * `get` asks for it. `has` always returns true, so that the evaluator never asks for a row to be loaded.
- */
+/** Stands in for the evaluator's map of prefetched rows, and reads each row on demand. */
 class ReadingMap extends Map<Bytes, StoredItem | undefined> {
   override readonly get: (key: Bytes) => StoredItem | undefined;
 
@@ -207,8 +194,7 @@ async function evaluateIn(
   { calls, transactions, table, rows }: Work,
   derivedKeys: DerivedKeys,
 ): Promise<EvaluatedBatch> {
-  // Load the keys that the commands name in advance. Otherwise the worker thread would have to pause and ask
-  // the main thread for each of them.
+  // Loading the named keys now saves the worker thread a pause for each.
   for (const { keys } of calls) keys.forEach((key) => table.read(key));
   const declared = new Set(table.items.keys());
   const evals = transactions.flatMap(({ commands }) => commands.filter(isEval));
@@ -224,9 +210,6 @@ async function evaluateIn(
     table.readPages(miss.key, miss.pageIds);
     return { pages: new Map(miss.pageIds.map((id) => [id, table.pages.get(id)!])) };
   };
-  // When a script needs a key that is not loaded, its thread pauses while the key is fetched. A batch that
-  // needs more than `waitsMax` such pauses must run again from the start. That costs more if the batch has
-  // many scripts, so allow extra pauses for each script.
   const scriptCount = calls.reduce((count, call) => count + call.scriptCount, 0);
   for (const waitCount of WAITS_BY_RUN) {
     const waitsMax = waitCount + WAITS_PER_SCRIPT * scriptCount;

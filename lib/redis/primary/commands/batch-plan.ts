@@ -1,7 +1,4 @@
-/**
- * The primary first runs a batch of Redis transactions in memory. This module turns the result into the
- * storage operations to commit, and the response to each gateway request. It has no side effects.
- */
+/** Turns an evaluated batch into the operations to commit and the response to each call. It is pure. */
 import { type Reply, type RespVersion, encodeReply, isErrorReply } from '../../evaluator/resp/reply.ts';
 import { type Effect, effectOn, watchedAbsencesOf } from '../../evaluator/run/effects.ts';
 import { ChannelLayout } from '../../evaluator/stored/channel-layout.ts';
@@ -21,28 +18,18 @@ import { Declined, type RedisCall } from './redis-call.ts';
 import type { EvaluatedBatch } from './batch-evaluator.ts';
 
 export interface BatchPlan {
-  /**
-   * The first request in the batch. Its access token and its required number of replica acknowledgements
-   * apply to the whole batch, because requests are batched only if they agree on both.
-   */
+  /** The batch's first request. All others have the same access token and durability. */
   readonly write: RedisWrite;
-  /**
-   * The calls that get a response. Blocking commands, such as BRPOP, that have found no element are not
-   * included.
-   */
+  /** The calls that get a response: all except the waiters that stay blocked. */
   readonly calls: readonly RedisCall[];
-  /**
-   * The operations to commit (at least one). Each row that the commands have read has a condition, which
-   * detects concurrent changes.
-   */
+  /** Never empty. Each row that was read has a condition, which detects concurrent changes. */
   readonly operations: readonly ConditionalOperation[];
   readonly answers: readonly PlannedAnswer[];
   /** The stored keys that the batch changes, excluding the keys of collection pages. */
   readonly writtenKeys: readonly string[];
   /**
-   * The keys of the pub/sub channels to which the batch publishes. PUBLISH sets the channel's key and deletes
-   * it at once, just to get the message into the log. These keys are not in `writtenKeys`, because publishing
-   * can't conflict with other transactions, and so needs no exclusive access to the key.
+   * The keys of the channels that the batch publishes to. PUBLISH sets and deletes such a key just to log the
+   * message. That can't conflict, so these keys are not in `writtenKeys`.
    */
   readonly messageKeys: readonly string[];
   readonly flows: readonly KeyFlow[];
@@ -56,18 +43,13 @@ export interface PlannedAnswer {
   readonly hasWritten: boolean;
   /**
    * True if a reply contains stored data, as GET's does, rather than a status, a count or a popped element.
-   *
-   * If the request also writes, the primary declines it, and the gateway runs it instead. The reason is that
-   * the primary logs the replies of every request that writes, in order to answer retries. It would thus fill
-   * the log with data that was only read.
+   * See "Data that was only read stays out of the log" in README.md.
    */
   readonly returnsData: boolean;
 }
 
 /**
- * Turns the results of evaluated Redis commands into the operations to commit and the responses to send.
- * @throws Declined if the gateway must run the commands itself, for example because the replies are too
- *   large.
+ * @throws Declined if the batch is too large, or a script wrote an undeclared key.
  * @throws CollectionTooLarge if a collection would exceed its size limit.
  */
 export function planBatch(calls: readonly RedisCall[], batch: EvaluatedBatch): BatchPlan {
@@ -106,10 +88,8 @@ export function noChange({ prefix }: KeyLayout): readonly ConditionalOperation[]
 }
 
 /**
- * Checks that each script wrote only the keys in its KEYS, if the gateway has asked for this check
- * (`declaresWrites`). The gateway uses KEYS to decide which of its requests must wait for each other. So a
- * write to any other key could overtake an earlier write to that key.
- * @throws Declined if a script wrote a key outside its KEYS.
+ * Declines a script that wrote outside its KEYS despite `declaresWrites`. The gateway has ordered the request
+ * by its KEYS, so that write could overtake an earlier one.
  */
 function checkDeclarations(calls: readonly RedisCall[], { evaluation }: EvaluatedBatch): void {
   const promises = calls.flatMap(({ write }) =>
@@ -120,10 +100,7 @@ function checkDeclarations(calls: readonly RedisCall[], { evaluation }: Evaluate
   }
 }
 
-/**
- * Splits a batch's results into one response for each gateway request. All warnings go into the first
- * response, so that each warning is reported only once.
- */
+/** Splits the results by call. All warnings go into the first response, so that each is reported once. */
 function answersOf(
   calls: readonly RedisCall[],
   { evaluation, rows }: EvaluatedBatch,
@@ -172,10 +149,7 @@ function replyOf(reply: Reply, version: RespVersion): RedisReply {
   return { encoded: encodeReply(reply, version) };
 }
 
-/**
- * Collects the pushes and pops of each key for the job queue statistics. Keys with a TTL don't count as
- * queues.
- */
+/** Collects each key's pushes and pops for the queue monitor. A key with a TTL is not a queue. */
 function flowsOf(calls: readonly RedisCall[], { evaluation, rows }: EvaluatedBatch): KeyFlow[] {
   const origins = calls.flatMap((call) => call.transactions.map((_, place) => ({ call, place })));
   const keyFlows: KeyFlow[] = [];
@@ -220,12 +194,7 @@ function stateOf(
   return { foundLength: found !== undefined && markedTypeOf(found) === type ? countMembers(found) : 0 };
 }
 
-/**
- * Converts the effects of Redis commands into storage operations, in this order:
- * 1. Store the new pages of large collections.
- * 2. Write or delete each changed Redis key, and check each key that was only read.
- * 3. Delete the pages that the new pages replace.
- */
+/** Returns the puts of new pages, a write or check for each Redis key, and the deletes of replaced pages. */
 function operationsOf(
   calls: readonly RedisCall[],
   { evaluation, rows, table }: EvaluatedBatch,

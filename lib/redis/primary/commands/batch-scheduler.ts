@@ -9,19 +9,13 @@ import { REDIS_LIMITS } from './limits.ts';
 export interface BatchMember {
   readonly queueKeys: readonly string[];
   readonly scriptCount: number;
-  /**
-   * True if this request already has its response, for example because it was cancelled while it was queued.
-   * The scheduler does not run such a request.
-   */
+  /** The scheduler drops a call that was answered, for example cancelled, while it was queued. */
   readonly isAnswered?: boolean;
   mayShareWith(other: this): boolean;
 }
 
 export interface BatchHost<Call> {
-  /**
-   * Returns the keys that this request from a gateway needs. Requests run in batches, and the scheduler never
-   * runs two batches at the same time if they need the same key.
-   */
+  /** Returns the keys that the call's batch needs exclusively. */
   keysOf(call: Call): readonly string[];
   /** Runs a batch, and resolves when its writes are visible to reads. Never rejects. */
   run(calls: readonly Call[], keys: ReadonlySet<string>): Promise<void>;
@@ -30,7 +24,6 @@ export interface BatchHost<Call> {
 export class BatchScheduler<Call extends BatchMember> {
   readonly #clock: Pick<Clock, 'defer'>;
   readonly #host: BatchHost<Call>;
-  /** The keys in use by running batches. */
   readonly #busyKeys = new Set<string>();
   #urgent: Call[] = [];
   #waiting: Call[] = [];
@@ -46,10 +39,7 @@ export class BatchScheduler<Call extends BatchMember> {
     this.#schedule();
   }
 
-  /**
-   * Queues a request ahead of all those queued with `add`. It is used for blocked commands, so that a waiting
-   * BLPOP is served before a newly arrived LPOP.
-   */
+  /** Queues a call ahead of those from `add`, so that a waiting BLPOP is served before a new LPOP. */
   addFirst(call: Call): void {
     this.#urgent.push(call);
     this.#schedule();
@@ -82,9 +72,8 @@ export class BatchScheduler<Call extends BatchMember> {
 }
 
 /**
- * Decides which of the gateways' requests (`calls`) can start now, and groups those that share keys into
- * batches. A request keeps waiting if a running batch uses one of its keys (`busyKeys`), or if it would
- * overtake an earlier request on the same key. This function is pure.
+ * Groups the calls that can start now into batches, by shared keys. A call keeps waiting if one of its keys
+ * is busy, or if it would overtake an earlier call on a key.
  */
 export function planBatches<Call extends BatchMember>(
   calls: readonly Call[],
@@ -93,10 +82,7 @@ export function planBatches<Call extends BatchMember>(
 ): { readonly batches: Call[][]; readonly waiting: Call[] } {
   const batches: Call[][] = [];
   const waiting: Call[] = [];
-  /**
-   * For each key, where the latest call on that key was put: into one of the `batches`, or into `waiting`.
-   * The next call on the key must follow it there, or wait. In another batch, it could overtake that call.
-   */
+  /** Where the latest call on each key went. The next one must follow it there, or wait. */
   const lists = new Map<string, Call[]>();
   const listFor = (call: Call): Call[] => {
     if (keysOf(call).some((key) => busyKeys.has(key))) return waiting;

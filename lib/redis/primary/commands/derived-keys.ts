@@ -13,17 +13,12 @@ import type { Argv } from '../../evaluator/resp/argv.ts';
 import { namedKeysOf } from '../../evaluator/run/evaluate.ts';
 
 interface Derivation {
-  /**
-   * Which of the script's KEYS the suffix is appended to, counted from 0. For `KEYS[1] .. ':lock'`, it is 0.
-   */
+  /** The index in KEYS, counted from 0. */
   readonly keyIndex: number;
   readonly suffix: Bytes;
 }
 
-/**
- * If a script appends more than this many suffixes (such as `:lock`) to its KEYS, none is remembered. The
- * script probably computes them from data, so they would not predict the keys of its next run.
- */
+/** A script with more suffixes probably computes them from data, so none is remembered. */
 const DERIVATIONS_MAX = 8;
 const ENTRY_BYTES = 256;
 
@@ -33,11 +28,8 @@ export class DerivedKeys {
   );
 
   /**
-   * Returns the keys outside KEYS that these EVAL commands will probably read. For example, a script that
-   * read `KEYS[1] .. ':lock'` in its last run will probably do so again.
-   *
-   * Each prediction is used once, and only a successful run renews it (see `learn`). Otherwise a predicted
-   * key whose value is too large to load would make every later run of the script fail.
+   * Each prediction is used once, and only a successful run renews it. Otherwise a predicted key that is too
+   * large to load would fail every later run of the script.
    */
   predict(evals: readonly Argv[]): Bytes[] {
     const predicted = evals.flatMap((argv) => {
@@ -49,10 +41,7 @@ export class DerivedKeys {
     return predicted;
   }
 
-  /**
-   * Remembers the suffixes that these scripts have appended to their KEYS, to predict their next reads.
-   * @param undeclared the keys that the scripts have read, but that were not in their KEYS.
-   */
+  /** @param undeclared the keys outside KEYS that the scripts have read. */
   learn(evals: readonly Argv[], undeclared: readonly Bytes[]): void {
     if (undeclared.length === 0) return;
     const byStem = Map.groupBy(undeclared, (key) => key.slice(0, key.lastIndexOf(':')));

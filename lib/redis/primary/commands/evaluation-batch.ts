@@ -1,7 +1,6 @@
 /**
- * Runs one evaluation batch: gateway requests on overlapping keys, which the primary evaluates and commits
- * together. Evaluation happens outside the write queue. At commit, the queue checks that the rows that were
- * read are unchanged, and after a conflict the batch is retried. README.md explains the design.
+ * Runs one batch of calls. Evaluation happens outside the write queue. At commit, the queue checks that the
+ * rows that were read are unchanged, and after a conflict the batch is retried.
  */
 import { isShiplogError, messageOf, refusalOf } from '../../../base/errors.ts';
 import type { Logger } from '../../../env/observe/logger.ts';
@@ -35,17 +34,10 @@ export interface EvaluationBatchDependencies {
 
 export class EvaluationBatch {
   readonly #dependencies: EvaluationBatchDependencies;
-  /** The gateway requests in this batch that have not been answered yet. */
   #calls: readonly RedisCall[];
-  /**
-   * The keys on which the batch takes an advisory lock (a reservation) before each evaluation. A gateway that
-   * asks to reserve one of these keys has to wait, so its write does not conflict with the batch.
-   */
+  /** The keys to reserve before each attempt. */
   readonly #reservedKeys: Set<string>;
-  /**
-   * The keys that nobody else may write while this batch is retried, so that a conflict can't repeat. Each
-   * conflict adds the keys that another writer has changed, and the keys that the batch tried to write.
-   */
+  /** The keys that nobody else may write during a retry, so that a conflict can't repeat. */
   readonly #barrierKeys = new Set<string>();
 
   constructor(calls: readonly RedisCall[], dependencies: EvaluationBatchDependencies) {
@@ -54,10 +46,7 @@ export class EvaluationBatch {
     this.#reservedKeys = new Set(calls.flatMap(({ storedKeys }) => storedKeys));
   }
 
-  /**
-   * Evaluates and commits the batch, and gives each request in it a reply or an error. A blocking command
-   * such as BRPOP keeps waiting if it finds no element. The returned promise never rejects.
-   */
+  /** Evaluates and commits the batch, and answers every call that does not stay blocked. Never rejects. */
   async run(): Promise<void> {
     try {
       for (let attemptCount = 0; attemptCount < REDIS_LIMITS.attemptsMax; attemptCount += 1) {
@@ -89,9 +78,8 @@ export class EvaluationBatch {
   /** Evaluates and commits the batch once. Returns false if it has to be retried. */
   async #attempt(): Promise<boolean> {
     const { clock, reservations, commits } = this.#dependencies;
-    // Take the advisory lock on the keys (`reservation`) before blocking other writes to them (`barrier`).
-    // The opposite order could deadlock: this batch would wait for the lock's holder to commit, while its
-    // barrier blocks that commit.
+    // Reserve before adding the barrier. The opposite order could deadlock: the batch would wait for the
+    // reservation's holder to commit, while its barrier blocks that commit.
     const reservation = await reservations.take([...this.#reservedKeys]);
     let barrier: WriteBarrier | undefined;
     try {
@@ -100,18 +88,14 @@ export class EvaluationBatch {
       if (barrier !== undefined) await barrier.ready;
       const startMs = clock.monotonicMs();
       const plan = await this.#plan(target.engine);
-      // There is nothing to commit if no command has a reply and none has written. A command can write
-      // without replying: an XREADGROUP that stays blocked may still have created its consumer.
+      // A command can write without replying: a blocked XREADGROUP may have created its consumer.
       if (plan.calls.length + plan.writtenKeys.length === 0) return true;
-      // The batch may pop elements for blocked commands such as BRPOP. If the gateway that sent such a
-      // command has died, its element would be lost. So commit only if all those gateways are still polling
-      // this node. Otherwise evaluate the batch again, without the dead gateways' blocked commands.
+      // An element popped for a dead gateway would be lost, so retry without such a gateway's waiters.
       const checks = plan.calls
         .filter((call) => call instanceof RegisteredWaiter)
         .map((waiter) => waiter.mayBeServedAt(startMs));
       if (checks.length > 0 && (await Promise.all(checks)).includes(false)) return false;
-      // A gateway may have disconnected during the evaluation, which cancels its blocked commands. Retry the
-      // batch without the cancelled commands, so that no element is popped for them.
+      // The same goes for a gateway that has disconnected during the evaluation.
       if (plan.calls.some(({ isAnswered }) => isAnswered)) return false;
       const undeclared = plan.writtenKeys.filter((key) => !this.#reservedKeys.has(key));
       for (const key of undeclared) this.#reservedKeys.add(key);
@@ -146,11 +130,7 @@ export class EvaluationBatch {
     }
   }
 
-  /**
-   * Handles a failed batch. The batch combines several requests, and one bad request must not fail the
-   * others. So if a single request may be the cause, each half of the batch is retried separately, until that
-   * request is isolated.
-   */
+  /** Handles a failed batch. If a single call may be the cause, bisects the batch to spare the others. */
   async #recover(error: unknown): Promise<void> {
     const waiters = this.#waiters;
     const calls = this.#calls.filter((call) => !(call instanceof RegisteredWaiter));
@@ -172,12 +152,8 @@ export class EvaluationBatch {
   }
 
   /**
-   * The primary runs several blocked commands (such as BRPOP) in one batch. Call this when such a batch has
-   * failed, for example because the next element is too large for the primary to return.
-   *
-   * Finds the oldest failing command by bisection: it retries the older half first, then the newer half. That
-   * command is handed back to its gateway, which then runs it. Newer commands stay blocked and are not
-   * retried, because they would fail on the same element.
+   * Bisects a failed batch of waiters, and declines the oldest failing one. Newer waiters stay blocked,
+   * because they would fail on the same element, for example one that is too large to return.
    */
   async #recoverWaiters(waiters: readonly RegisteredWaiter[], error: unknown): Promise<void> {
     if (waiters.length <= 1) return this.#decline(waiters, error);

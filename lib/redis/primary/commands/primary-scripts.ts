@@ -17,10 +17,7 @@ interface Conduct {
 }
 
 const PROVEN: Conduct = { banMs: 0, banEndsMs: -Infinity };
-/**
- * A script that exceeds a resource limit is banned from the primary for a while. The first ban is short,
- * because the cause may have been a stalled machine or another script in the batch.
- */
+/** The first ban is short, because the cause may be a stalled machine or another script in the batch. */
 const BAN_MS_MIN = 2_000;
 const BAN_MS_MAX = 600_000;
 const BAN_GROWTH = 8;
@@ -29,10 +26,7 @@ const CONDUCTS_MAX = 4_096;
 export class PrimaryScripts {
   readonly #clock: Clock;
   readonly #cache = new ScriptCache();
-  /**
-   * Records whether each recent script has completed within the resource limits, or until when it is banned
-   * for exceeding one. The key is the access token's namespace, followed by the script's SHA-1.
-   */
+  /** Keyed by the access token's namespace, followed by the script's SHA-1. */
   readonly #conducts = new LruCache<string, Conduct>(() => CONDUCTS_MAX);
 
   constructor(clock: Clock) {
@@ -54,7 +48,7 @@ export class PrimaryScripts {
     return argv.with(1, source);
   }
 
-  /** @throws Declined if one of the scripts is banned because it recently exceeded a limit. */
+  /** @throws Declined if one of the scripts is banned. */
   checkBans(writes: readonly RedisWrite[]): void {
     const nowMs = this.#clock.monotonicMs();
     const isBanned = (name: string): boolean => nowMs < (this.#conducts.peek(name) ?? PROVEN).banEndsMs;
@@ -69,10 +63,7 @@ export class PrimaryScripts {
     for (const name of namesOf(writes)) this.#note(name, PROVEN);
   }
 
-  /**
-   * Call this when a Lua script has exceeded a resource limit of the primary. For a while, the primary then
-   * refuses every script in `writes`, and the gateways run those scripts themselves. Returns their SHA-1s.
-   */
+  /** Bans every script in `writes`, and returns their SHA-1s. */
   ban(writes: readonly RedisWrite[]): readonly string[] {
     const names = namesOf(writes);
     for (const name of names) {

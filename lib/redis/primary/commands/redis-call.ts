@@ -21,13 +21,12 @@ export class Declined extends Error {
 
 /** The response to a gateway's request. Replicas may not have confirmed its writes yet. */
 export interface RedisOutcome {
-  /** The response body, as JSON. */
   readonly text: string;
   readonly isRecorded: boolean;
   /**
-   * Before it responds, the primary may have to wait until replicas have everything that the request has read
-   * or written. This is the log position (LSN) that they must reach. Two values mean that there is no wait:
-   * - undefined: the response does not depend on any logged write.
+   * The LSN that covers everything the request has read or written. The response may have to wait until
+   * replicas reach it. Two values mean that there is no wait:
+   * - undefined: the response depends on no logged write.
    * - `fill`: the request only stores evictable cache entries, and is acknowledged before it is logged.
    */
   readonly lsn: number | 'fill' | undefined;
@@ -46,10 +45,7 @@ export class RedisCall implements BatchMember {
   readonly queueKeys: readonly string[];
   readonly scriptCount: number = 0;
   readonly bytes: number = 0;
-  /**
-   * True if an earlier attempt of this request may already have run. The primary must then check for that
-   * attempt's stored replies first, so that it does not run the commands twice.
-   */
+  /** True if an earlier attempt may have committed, so its idempotency record must be looked up first. */
   mayHaveRecord = true;
   isAnswered = false;
   isDeclined = false;
@@ -76,8 +72,7 @@ export class RedisCall implements BatchMember {
     this.transactions = transactions;
     this.keys = [...keys];
     this.storedKeys = this.keys.map((key) => layout.storedKey(key));
-    // Requests that share an entry of `queueKeys` run in order. Two scripts without KEYS might write the same
-    // key, so they should run in order too. So use the database's prefix as their shared entry.
+    // Two scripts without KEYS might write the same key, so they queue under the database's prefix.
     this.queueKeys = keys.size > 0 ? this.storedKeys : [layout.prefix];
   }
 
@@ -102,11 +97,7 @@ export class RedisCall implements BatchMember {
     this.onAnswered?.();
   }
 
-  /**
-   * Returns true if the primary may run this gateway request and the other one in one batch. They must have
-   * the same access token and the same settings, such as the key prefix. Neither may be a retry of the other,
-   * or the same commands would run twice.
-   */
+  /** Calls can share a batch if they have the same token and settings, and neither retries the other. */
   mayShareWith({ write: other }: RedisCall): boolean {
     const { grant, document, durability, request } = this.write;
     return (

@@ -4,19 +4,15 @@ import type { Clock } from '../../../env/time/clock.ts';
 const BYTES_PER_RECORD = KIB;
 const RESERVE_BYTES = 128 * MIB;
 /**
- * The primary keeps a write's reply on disk for a day, to answer retries. While disk space is low, it keeps
- * only replies up to this size. Otherwise an LPOP would free no space, because its stored reply would contain
- * the popped element.
+ * The largest reply that is recorded while disk space is low. Otherwise an LPOP would free no space, because
+ * its record would hold the popped element.
  */
 const LOW_SPACE_RECORD_BYTES_MAX = 128;
 
 /**
- * The primary stores replies on disk, so that a retried request gets the same reply. This class limits the
- * space that they take, with a token bucket of `RESERVE_BYTES`. The bucket refills completely in the time
- * that a stored reply takes to expire.
- *
- * A reply is charged only for its bytes beyond `BYTES_PER_RECORD`. Smaller replies need no size budget,
- * because the store also limits the number of replies that it keeps.
+ * Limits the disk space of the replies in idempotency records, with a token bucket that refills in a record's
+ * lifetime. Each reply brings an allowance of `BYTES_PER_RECORD`, which is safe because the store limits the
+ * number of records.
  */
 export class ReplyBudget {
   readonly #clock: Clock;
@@ -28,10 +24,7 @@ export class ReplyBudget {
     this.#updatedMs = clock.monotonicMs();
   }
 
-  /**
-   * Asks for the disk space to store these replies, which are kept to answer retries. If there is enough,
-   * deducts it from the budget and returns true. Otherwise deducts nothing and returns false.
-   */
+  /** Charges these replies to the budget. Returns false, and charges nothing, if they don't fit. */
   take(texts: readonly string[], diskFreeBytes: number): boolean {
     const isLowOnSpace = diskFreeBytes < LIMITS.diskFreeBytesMin;
     if (isLowOnSpace && texts.some((text) => text.length > LOW_SPACE_RECORD_BYTES_MAX)) return false;

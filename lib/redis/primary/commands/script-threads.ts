@@ -20,10 +20,7 @@ export class ScriptThreads {
   /** The idle threads, as a stack: the most recently used thread has the warmest caches. */
   readonly #free: ScriptThread[] = [];
   #waiters: Waiter[] = [];
-  /**
-   * The thread that is running a script on probation (a script that has yet to complete within the resource
-   * limits), or is restarting because that script was killed.
-   */
+  /** The thread that is running a script on probation, or is restarting because that script was killed. */
   #probationThread: ScriptThread | undefined;
   #isProbationThreadRecovering = false;
   #state: 'unused' | 'running' | 'stopped' = 'unused';
@@ -33,12 +30,8 @@ export class ScriptThreads {
   }
 
   /**
-   * Waits until one of the two Lua threads is available, and gives `work` exclusive use of it. The first call
-   * starts the threads.
-   * @param isOnProbation true if the script has yet to finish once within this primary's time and memory
-   *   limits. Such scripts may have to be killed, so together they get only one of the threads.
-   * @throws Declined if `isOnProbation` is true while that thread is restarting after a kill. The gateway
-   *   then runs the script itself.
+   * Gives `work` exclusive use of a thread, once one is free. The first call starts the threads.
+   * @throws Declined for a script on probation while the probation thread is restarting.
    */
   async use<Result>(
     isOnProbation: boolean,
@@ -89,9 +82,7 @@ export class ScriptThreads {
   }
 
   #assign(): void {
-    // A script is "on probation" until it has completed a run within the resource limits. All such scripts
-    // share one thread, which must restart if one of them is killed. During the restart, tell the gateways to
-    // run these scripts themselves. A script that waited here would also hold up its gateway's later writes.
+    // A script that waited for the restart would hold up its gateway's later writes, so decline it.
     if (this.#isProbationThreadRecovering) {
       for (const { isOnProbation, decline } of this.#waiters) {
         if (isOnProbation) decline(new Declined('script-limit'));

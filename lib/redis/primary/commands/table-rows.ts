@@ -1,7 +1,4 @@
-/**
- * Reads rows for the Redis commands that run on the primary, and remembers them. The commands' writes are
- * committed only if no other write has changed those rows in the meantime.
- */
+/** Reads rows for an evaluation, and remembers their versions for the conflict check at commit. */
 import type { Bytes } from '../../evaluator/resp/reply.ts';
 import type { Transaction } from '../../evaluator/run/evaluate.ts';
 import { type KeyLayout, bytesOfValue } from '../../evaluator/stored/key-layout.ts';
@@ -63,9 +60,9 @@ export class TableRows {
   }
 
   /**
-   * Reads the rows of those keys that have not been read yet, so that the next run of the commands has them.
-   * @param areCertain false if the keys are only a guess at what the commands will need. A key that the
-   *   request's access token does not cover is then skipped instead of causing an error.
+   * Reads those of the keys that have not been read yet.
+   * @param areCertain false if the keys are a guess. Keys that the access token does not cover are then
+   * skipped instead of causing an error.
    */
   async readMissed(keys: readonly Bytes[], areCertain: boolean): Promise<void> {
     const isWanted = (key: Bytes): boolean => areCertain || this.#grant.covers(this.#layout.storedKey(key));
@@ -75,10 +72,8 @@ export class TableRows {
   }
 
   /**
-   * Reads the given pages of a large collection into `this.pages`.
-   * @throws RowChanged if a concurrent write to the collection has removed one of the pages.
-   * @throws Declined if the commands have read too many bytes.
-   * @throws ShiplogError `prefix-required` if the request's access token does not cover the key.
+   * Reads pages of a collection into `pages`.
+   * @throws RowChanged if a concurrent write has removed one of them; the errors of `read`.
    */
   readPages(key: Bytes, ids: readonly string[]): void {
     for (const id of ids.filter((each) => !this.pages.has(each))) {
@@ -90,9 +85,8 @@ export class TableRows {
   }
 
   /**
-   * Loads a key's row into memory, so that a later synchronous read does not block on the disk. With
-   * `pageIds`, it loads those pages of the key's collection instead. Returns undefined if the caller can go
-   * ahead and read at once.
+   * Loads a key's row, or the given pages, so that a later read does not block on the disk. Returns undefined
+   * if there is nothing to wait for.
    */
   prefetch(key: Bytes, pageIds?: readonly string[]): Promise<void> | undefined {
     const layout = this.#layout;

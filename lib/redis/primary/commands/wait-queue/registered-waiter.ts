@@ -6,32 +6,25 @@ import type { DeclineReason } from '../../../protocol/redis-document.ts';
 import type { RegistrationWrite } from '../../../../services/write-api.ts';
 import { RedisCall } from '../redis-call.ts';
 
-/** What a blocked command (such as BRPOP) on the primary needs from the `WaitQueueSession` of its gateway. */
+/** What a waiter needs from its gateway's `WaitQueueSession`. */
 export interface WaiterSession {
   readonly isUnresponsive: boolean;
   sinceMsOf(waitedMs: number): number;
   wasAliveAt(monotonicMs: number): Promise<boolean>;
 }
 
-/**
- * Why a blocked command ends without a reply: the primary refuses to run the command, or its gateway has
- * cancelled it.
- */
+/** Why a waiter ends without a reply: the primary declines it, or its gateway has withdrawn it. */
 type CancelReason = DeclineReason | 'withdrawn';
 
 type State = 'idle' | 'scheduled' | 'running' | 'rescheduled';
 type StateEvent = 'wake' | 'start' | 'finish';
 
 const TRANSITIONS: Readonly<Record<State, Partial<Record<StateEvent, State>>>> = {
-  // The blocked command waits for one of its keys to change. It can also go straight to `running`: when an
-  // LPUSH to its key arrives, a blocked BRPOP is evaluated in the same batch as the LPUSH.
+  // An idle waiter starts without being scheduled when it joins the batch of a push to its key.
   idle: { wake: 'scheduled', start: 'running' },
-  // The blocked command is queued in the scheduler, and will be evaluated in an upcoming batch.
   scheduled: { start: 'running' },
-  // The blocked command is being evaluated as part of a batch.
   running: { wake: 'rescheduled', finish: 'idle' },
-  // The blocked command is being evaluated, and one of its keys may have changed since the evaluation began.
-  // So the command is already queued to be evaluated again.
+  // Running, and already scheduled again because a key may have changed meanwhile.
   rescheduled: { finish: 'scheduled' },
 };
 
@@ -48,19 +41,14 @@ export class RegisteredWaiter extends RedisCall {
   readonly #session: WaiterSession;
   #state: State = 'idle';
   /**
-   * True while the primary skips this blocked command, such as BRPOP, because its gateway is unresponsive and
-   * a popped element could be lost. The flag is cleared when the gateway asks for results again. It is
-   * separate from `#state`, because a suspended command can still change state.
+   * True while the waiter is skipped because its gateway is unresponsive. It keeps its place in the wait
+   * queues, and can still change state. The gateway's next poll resumes it.
    */
   #isSuspended = false;
   #cancelReason: CancelReason | undefined;
   /** True once the command has found no element and blocked. */
   #hasWaited = false;
-  /**
-   * True if the primary has begun to check this blocked command's keys for an element, and has not yet found
-   * them empty. If the check fails midway, the flag stays set, so the primary tries again. Otherwise a BRPOP
-   * could stay blocked although its list has an element.
-   */
+  /** True from the start of a scheduled attempt until it has found the keys empty. */
   #isCheckPending = false;
   #waiterCount = 1;
 
@@ -82,29 +70,19 @@ export class RegisteredWaiter extends RedisCall {
     return this.#state === 'scheduled' || this.#state === 'rescheduled';
   }
 
-  /**
-   * True while the blocked command is skipped because its gateway has stopped polling. The command keeps its
-   * position in the wait queues of its keys.
-   */
   get isSuspended(): boolean {
     return this.#isSuspended;
   }
 
   /**
-   * True if the primary must run this blocked command (such as BRPOP) again now, instead of waiting for a
-   * push. There are two cases:
-   * - The last attempt failed before it had checked the keys, so an element may be waiting there.
-   * - An earlier attempt may have popped an element without the client getting it. The retry finds that
-   *   attempt's stored reply.
+   * True if the waiter must run again without waiting for a push: its last attempt failed before it had
+   * checked the keys, or may have committed a pop whose reply is still undelivered.
    */
   get needsRetry(): boolean {
     return !this.isAnswered && (this.#isCheckPending || this.mayHaveRecord);
   }
 
-  /**
-   * The number of blocked clients that this waiter represents, as last reported by their gateway. A gateway
-   * may register one waiter for several clients that have sent the same command.
-   */
+  /** A gateway may register one waiter for several clients that sent the same command. This counts them. */
   get waiterCount(): number {
     return this.#waiterCount;
   }
@@ -113,25 +91,17 @@ export class RegisteredWaiter extends RedisCall {
     this.#waiterCount = count;
   }
 
-  /**
-   * Marks the blocked command as due to run, for example after a push to its list. If this returns true, the
-   * caller must add the command to the scheduler's queue. Returns false if the command is already queued or
-   * answered, or if its gateway is unresponsive.
-   */
+  /** Marks the waiter as due. If this returns true, the caller must add it to the scheduler. */
   wake(): boolean {
     if (this.isScheduled || this.#isSuspended || this.isAnswered) return false;
     this.#transition('wake');
     return true;
   }
 
-  /**
-   * Prepares this blocked command to be tried together with a batch of other commands. For example, a BRPOP
-   * joins the batch of the LPUSH that unblocks it.
-   * @param keys those of the command's keys from which it may pop in this batch.
-   */
+  /** @param keys the keys from which the waiter may pop in this batch. */
   enterBatch(keys: Argv): void {
-    // A new blocking command is tried once even if its gateway has already cancelled it. Otherwise a command
-    // with a short timeout could return nil although its list has elements.
+    // A new waiter is tried once even if it was withdrawn. Otherwise a command with a short timeout could
+    // return nil although its list has elements.
     const reason = this.#cancelReason;
     const dequeuesNothing = reason !== undefined && (reason !== 'withdrawn' || this.mayHaveRecord);
     const dueAttempt = this.#hasWaited ? 'again' : 'first';
@@ -148,10 +118,7 @@ export class RegisteredWaiter extends RedisCall {
     this.#endIfCancelled();
   }
 
-  /**
-   * Requests that the blocked command end without a result. An evaluation that is already running or
-   * scheduled finishes first. If it pops an element, the command returns that element despite the request.
-   */
+  /** Ends the waiter without a result, unless an attempt that is already running or scheduled serves it. */
   cancel(reason: CancelReason): void {
     this.#cancelReason ??= reason;
     this.#endIfCancelled();
@@ -161,38 +128,26 @@ export class RegisteredWaiter extends RedisCall {
     this.#isSuspended = false;
   }
 
-  /**
-   * Suspends the blocked command if it would pop an element for an unresponsive gateway, where the element
-   * could be lost. Returns true if the command is suspended.
-   */
+  /** Suspends the waiter if it would pop for an unresponsive gateway. Returns true if it is suspended. */
   suspendIfUnresponsive(): boolean {
     return (this.#isSuspended ||= this.#dequeues && this.#session.isUnresponsive);
   }
 
   /**
-   * Resolves with true if the primary can serve this blocked command without losing an element. If it ran a
-   * BRPOP for a dead gateway, no client would get the element. So this method checks that the gateway was
-   * alive at about `monotonicMs`. A command that only reads, such as XREAD, needs no check.
+   * An element popped for a dead gateway would be lost, so a pop needs the gateway to have been alive at
+   * about `monotonicMs`. A read, such as XREAD, needs no check.
    */
   async mayBeServedAt(monotonicMs: number): Promise<boolean> {
     return !this.#dequeues || this.#session.wasAliveAt(monotonicMs);
   }
 
-  /**
-   * Call this when the primary has tried a blocking command, such as BRPOP, and the command must keep
-   * waiting. If an earlier attempt had popped an element, this attempt would have found its stored reply. So
-   * there is no such reply, and the next attempt can skip the lookup.
-   */
+  /** Notes an attempt that found neither an element nor an idempotency record. */
   noteWaiting(): void {
     this.#hasWaited = true;
     this.#isCheckPending = this.mayHaveRecord = false;
   }
 
-  /**
-   * Call this when an error leaves it unknown whether the command's pop was committed. Running the command
-   * again could pop a second element. So the next attempt first checks whether the primary has stored a reply
-   * for the command (its idempotency record).
-   */
+  /** Notes that a pop may have committed. The next attempt looks for its record, so as not to pop twice. */
   noteInDoubt(): void {
     this.mayHaveRecord = true;
   }

@@ -1,6 +1,6 @@
 /**
- * Handles the long polls with which gateways register blocked commands (such as BRPOP) on the primary. It
- * adds the commands to the wait queues of their keys, and responds with those that have finished.
+ * Handles the long polls with which gateways register and withdraw waiters (blocked commands). A response has
+ * the outcomes of the waiters that have finished.
  */
 import { ShiplogError, isShiplogError } from '../../../../base/errors.ts';
 import { KIB } from '../../../../base/limits.ts';
@@ -21,21 +21,18 @@ export interface PollDependencies {
   readonly waitQueues: WaitQueues;
   readonly commits: Pick<BatchCommits, 'target' | 'decline'>;
   readonly isOpenFor: (write: RedisWrite) => boolean;
-  /** Creates the waiter for a blocked command. @throws Declined if the primary will not run the command. */
+  /** @throws Declined if the primary will not run the command. */
   readonly waiterOf: (write: RegistrationWrite, session: WaitQueueSession) => RegisteredWaiter;
 }
 
-/**
- * The approximate memory overhead of one blocked command (such as BLPOP) on the primary, or of one gateway's
- * session for such commands. It counts towards the memory limit of the gateway's access token.
- */
+/** The approximate memory overhead of a waiter or a session. */
 const ENTRY_BYTES = 2 * KIB;
 const FAILED: RedisOutcome = { text: '{"declined":"failed"}', isRecorded: false, lsn: undefined };
 
 export class WaitQueuePolls {
   readonly #dependencies: PollDependencies;
   readonly #sessions = new Map<string, WaitQueueSession>();
-  /** The memory used by gateways' polling sessions and blocked commands, for each access token. */
+  /** The memory of each access token's sessions and waiters. */
   readonly #usedBytes = new WeakMap<KeyGrant, number>();
   #followed: { readonly engine: Engine; readonly stop: () => void } | undefined;
 
@@ -43,11 +40,7 @@ export class WaitQueuePolls {
     this.#dependencies = dependencies;
   }
 
-  /**
-   * Handles a long-polling request in which a gateway adds or cancels blocked commands, such as BRPOP. The
-   * response has the results of the commands that have finished.
-   * @throws ShiplogError `not-primary` or `overloaded`.
-   */
+  /** @throws ShiplogError `not-primary` or `overloaded`. */
   async answer(write: RedisWrite, poll: PollWrite): Promise<RedisOutcome> {
     const filling = this.#untilFillsShown(poll);
     if (filling !== undefined) await filling;
@@ -57,9 +50,8 @@ export class WaitQueuePolls {
     if (session === undefined || !(await session.takeTurn(poll.number))) {
       return answerOf(this.#open(write.grant, engine), [], engine);
     }
-    // A blocked command, such as BRPOP, runs with the permissions of the access token that it was sent with.
-    // If the gateway now uses another token, cancel the command. The gateway then sends it again with the new
-    // token.
+    // A waiter has the permissions of the token that registered it. If the gateway's token has changed,
+    // cancel the waiter, so that the gateway registers it again.
     const isOpen = this.#dependencies.isOpenFor(write);
     for (const waiter of session.waiters.values()) {
       if (!isOpen) waiter.cancel('closed');
@@ -84,12 +76,9 @@ export class WaitQueuePolls {
   }
 
   /**
-   * Waits until reads can see the writes that the primary has already acknowledged. Returns undefined if
-   * there is nothing to wait for.
-   *
-   * For speed, the primary may acknowledge the write of a new cache entry (a fill) before it is readable.
-   * Without this wait, a BZPOPMIN that follows such a write could find the key empty, and block. No conflict
-   * check would catch that, because a command that blocks commits nothing.
+   * Waits until acknowledged cache fills are readable, or returns undefined if they are. Otherwise a BZPOPMIN
+   * that follows a fill could find the key empty. No conflict check would catch that, because a command that
+   * blocks commits nothing.
    */
   #untilFillsShown({ places }: PollWrite): Promise<void> | undefined {
     const { groupCommit } = this.#dependencies.commits.target();
@@ -98,7 +87,7 @@ export class WaitQueuePolls {
     return new Promise((resolve) => groupCommit.whenFlushed(resolve));
   }
 
-  /** Creates a session, which holds one gateway's blocked commands between its long polls. Returns its id. */
+  /** Creates a session, and returns its id. */
   #open(grant: KeyGrant, engine: Engine): string {
     if (!this.#hasRoom(grant)) {
       throw new ShiplogError('overloaded', 'this token has too many blocked commands');
@@ -116,8 +105,8 @@ export class WaitQueuePolls {
     this.#followed ??= {
       engine,
       stop: engine.committer.onCommitted((batches) => {
-        // If this node is no longer the primary, drop all blocked commands. The new primary will serve them,
-        // so this node would serve them a second time if it kept them and were promoted again.
+        // A deposed primary drops its waiters. Its successor serves them, so this node would serve them a
+        // second time if it were promoted again.
         if (this.#isPrimary()) this.#dependencies.waitQueues.noteCommit(batches);
         else this.endAll();
       }),
@@ -151,9 +140,8 @@ export class WaitQueuePolls {
     }
     call.outcome.then(
       (outcome) => session.noteOutcome(id, outcome),
-      // If this node has stopped being the primary, it can't tell whether the blocked command has popped an
-      // element. End the gateway's session, so that the gateway asks the new primary. After any other error,
-      // answer `FAILED`, so that the gateway runs the command itself.
+      // A deposed primary can't tell whether the pop has committed, so the gateway must ask the new one.
+      // After any other error, the gateway runs the command itself.
       (error: unknown) =>
         isShiplogError(error, 'not-primary') ? session.end() : session.noteOutcome(id, FAILED),
     );
@@ -177,11 +165,8 @@ export class WaitQueuePolls {
 }
 
 /**
- * Builds the response that gives a gateway the results of its blocked commands.
- *
- * The results may be stale if another node has become the primary. Setting `lsn` delays the response until
- * this node is sure that it is still the primary. A read such as XREAD has no LSN of its own, so it uses the
- * LSN of the latest visible write.
+ * Builds a poll's response. Its `lsn` delays it until this node is sure that it is still the primary. An
+ * outcome without an LSN uses that of the latest visible write.
  */
 function answerOf(session: string, outcomes: readonly NamedOutcome[], engine: Engine): RedisOutcome {
   const lsns = outcomes.map(([, { lsn }]) => (typeof lsn === 'number' ? lsn : engine.visibleLsn));

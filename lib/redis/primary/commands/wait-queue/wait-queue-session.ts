@@ -12,46 +12,25 @@ import type { RegisteredWaiter, WaiterSession } from './registered-waiter.ts';
 
 export type NamedOutcome = readonly [id: string, outcome: RedisOutcome];
 
-/**
- * A gateway fetches the results of its blocked commands, such as BLPOP, by long polling. Once a response
- * exceeds this size, the primary leaves the remaining results for the gateway's next request.
- */
+/** Once a response exceeds this size, the remaining outcomes wait for the next poll. */
 const ANSWER_BYTES = 256 * KIB;
-/**
- * The primary estimates when each command began to block, in order to serve the oldest first. Estimates that
- * differ by less than this may be network jitter, so such commands keep the order in which they reached the
- * primary.
- */
+/** Waiters whose ages differ by less than this, which may be network jitter, keep their order of arrival. */
 const JITTER_MS = 50;
-/**
- * An element that is popped for a dead gateway would be lost, so the primary first checks that the gateway is
- * alive. If the gateway has asked for results within this time, it counts as alive without another round
- * trip.
- */
+/** A poll proves for this long that its gateway is alive. */
 const ALIVE_MS = 100;
-/**
- * A gateway long-polls the primary for the results of blocked commands, such as BRPOP. If its next request
- * does not arrive within this time after a response, the gateway may have crashed. The primary then pops no
- * elements for it until it hears from it again.
- */
+/** The next poll is overdue this long after a response. */
 const NEXT_POLL_TIMEOUT_MS = 500;
 
 export class WaitQueueSession implements WaiterSession {
-  /** The gateway's blocked commands that have not finished, by id. */
+  /** The unfinished waiters, by id. */
   readonly waiters = new Map<string, RegisteredWaiter>();
   isEnded = false;
-  /**
-   * A gateway fetches the results of its blocked commands, such as BRPOP, by long polling. True if it has not
-   * sent its next request within `NEXT_POLL_TIMEOUT_MS`, and so may have died.
-   */
+  /** True if the gateway's next poll is overdue. */
   isUnresponsive = false;
   readonly #clock: Clock;
   readonly #onEnd: () => void;
   readonly #outcomes: NamedOutcome[] = [];
-  /**
-   * Wakes the code that waits for the gateway's next long-poll request. Fires when that request arrives or is
-   * overdue, and when the session ends.
-   */
+  /** Fires when the next poll arrives or is overdue, and when the session ends. */
   readonly #changed = new Broadcast();
   #lastNumber = 0;
   #lastPollMs = -Infinity;
@@ -66,11 +45,7 @@ export class WaitQueueSession implements WaiterSession {
     this.#lifeTimer = clock.setTimer(SESSION_LIFE_MS, () => this.end());
   }
 
-  /**
-   * A gateway numbers its requests for the results of blocked commands, because they may reach the primary
-   * out of order. Waits until all requests before `number` have arrived. Returns false if the gateway's
-   * session has ended.
-   */
+  /** Waits for all earlier polls, which may arrive out of order. Returns false if the session has ended. */
   async takeTurn(number: number): Promise<boolean> {
     while (!this.isEnded && number > this.#lastNumber + 1) await this.#changed.next();
     if (number <= this.#lastNumber) this.end();
@@ -87,11 +62,8 @@ export class WaitQueueSession implements WaiterSession {
 
   /**
    * Resolves with true if the gateway was alive at about `monotonicMs`. An open connection does not prove
-   * that, because the gateway may be frozen, or dead behind a proxy.
-   *
-   * A live gateway keeps asking for the results of its blocked commands (long polling). A request that
-   * arrived at `monotonicMs - ALIVE_MS` or later counts as proof. If the latest request is older, this method
-   * answers it now, and waits to see whether the gateway sends another.
+   * that: the gateway may be frozen, or dead behind a proxy. So if the latest poll is too old, this answers
+   * it and waits for the next.
    */
   async wasAliveAt(monotonicMs: number): Promise<boolean> {
     while (this.#lastPollMs < monotonicMs - ALIVE_MS) {
@@ -102,13 +74,7 @@ export class WaitQueueSession implements WaiterSession {
     return true;
   }
 
-  /**
-   * Estimates when a command such as BRPOP began to block, on this node's clock. `waitedMs` is how long it
-   * has already waited in its gateway.
-   *
-   * Network jitter can make a command seem slightly older than one that the gateway sent before it. If the
-   * difference is below `JITTER_MS`, both get the same time, so that they are served in order of arrival.
-   */
+  /** Estimates on this node's clock when a command began to block, from its wait in the gateway. */
   sinceMsOf(waitedMs: number): number {
     const sinceMs = this.#clock.monotonicMs() - waitedMs;
     this.#youngestSinceMs = Math.max(this.#youngestSinceMs, sinceMs);
@@ -127,9 +93,8 @@ export class WaitQueueSession implements WaiterSession {
   }
 
   /**
-   * Answers a gateway's long poll with the results of its blocked commands, such as BRPOP. If all are still
-   * blocked, waits until one finishes, the gateway polls again, or `POLL_HOLD_MS` passes. If the poll's
-   * connection closes meanwhile, the primary drops all of that gateway's blocked commands.
+   * Holds a poll until a waiter finishes, the gateway polls again, or `POLL_HOLD_MS` passes. If the poll's
+   * connection closes meanwhile, the session ends.
    */
   async nextOutcomes({ caller, number }: PollWrite): Promise<NamedOutcome[]> {
     this.#answerHeldPoll?.();
@@ -150,9 +115,8 @@ export class WaitQueueSession implements WaiterSession {
   }
 
   /**
-   * Ends a gateway's session on the primary, and drops the session's blocked commands, such as BRPOP. The
-   * gateway sends them again in a new session. If a command has already popped an element, the element is not
-   * lost: the primary has stored the reply, and returns it for the resent command.
+   * Drops the session's waiters, which the gateway then registers in a new session. An element that was
+   * already popped is not lost, because the reply is in the idempotency record.
    */
   end(): void {
     if (this.isEnded) return;

@@ -1,6 +1,6 @@
 /**
- * Keeps a queue of blocked commands, such as BLPOP, for each key on the primary. When a key is written, this
- * module decides which of them to try again. lib/redis/gateway/blocking/README.md explains the design.
+ * Keeps a queue of waiters (blocked commands) for each key, and decides which to try again when a key is
+ * written. lib/redis/gateway/blocking/README.md explains the design.
  */
 import type { Gauge } from '../../../../env/observe/metrics.ts';
 import type { Clock } from '../../../../env/time/clock.ts';
@@ -14,7 +14,7 @@ import type { RedisCall } from '../redis-call.ts';
 import type { BatchScheduler } from '../batch-scheduler.ts';
 import { RegisteredWaiter } from './registered-waiter.ts';
 
-/** If the evaluation of a blocked command fails, the primary evaluates the command again after this delay. */
+/** The delay before a waiter whose evaluation failed is tried again. */
 const RETRY_MS = 250;
 
 export class WaitQueues {
@@ -38,11 +38,8 @@ export class WaitQueues {
   }
 
   /**
-   * Adds a blocking command to the wait queue of each of its keys: `BLPOP a b 0` waits under both `a` and
-   * `b`. It stays there until it is answered.
-   *
-   * Also schedules the command to run now if it might not have to wait. That is so if one of its keys exists,
-   * if an earlier attempt may already have popped an element, or if it is an XREADGROUP.
+   * Queues a waiter under each of its keys until it is answered. Schedules it at once if one of its keys may
+   * exist, if an earlier attempt may have committed, or if it is an XREADGROUP.
    */
   enter(waiter: RegisteredWaiter, engine: Engine): void {
     this.#registrationCount.add(1);
@@ -58,20 +55,14 @@ export class WaitQueues {
     if (waiter.wake()) this.#scheduler.add(waiter);
   }
 
-  /**
-   * Reactivates a blocked command that was skipped while its gateway was unresponsive, and retries the
-   * command in case elements have arrived meanwhile.
-   */
+  /** Resumes a suspended waiter, and retries it in case elements have arrived meanwhile. */
   resume(waiter: RegisteredWaiter): void {
     if (!waiter.isSuspended) return;
     waiter.resume();
     this.#makeDue(waiter);
   }
 
-  /**
-   * Call this after each commit. If it has changed a key on which a command such as BRPOP is blocked, that
-   * command is tried again. This also covers writes from the HTTP API, which bypass the Redis gateway.
-   */
+  /** Wakes the waiters on the keys that a commit has changed, whether through Redis or the HTTP API. */
   noteCommit(batches: readonly Batch[]): void {
     if (this.#waitQueues.size === 0) return;
     for (const { payload } of batches) {
@@ -86,10 +77,7 @@ export class WaitQueues {
     }
   }
 
-  /**
-   * Returns the keys to lock while this request is evaluated: its own keys, and all keys of the blocked
-   * commands that it may unblock, such as the destination of a waiting BLMOVE.
-   */
+  /** Returns a call's keys and those of the waiters that it may unblock, such as a BLMOVE's destination. */
   keysOf({ queueKeys }: RedisCall): readonly string[] {
     if (!queueKeys.some((key) => this.#waitQueues.has(key))) return queueKeys;
     const keys = new Set(queueKeys);
@@ -104,9 +92,8 @@ export class WaitQueues {
   }
 
   /**
-   * Evaluates the requests in `members` together with the oldest commands that are blocked on their keys. An
-   * LPUSH can thus serve a waiting BRPOP in the same commit.
-   * @param run receives the ordinary requests first, and then the blocked commands, oldest first.
+   * Runs `members` together with the waiters on their keys, so that a push and its pop share a commit.
+   * @param run receives the ordinary calls first, and then the waiters, oldest first.
    */
   async runBatch(
     members: readonly RedisCall[],
@@ -122,12 +109,8 @@ export class WaitQueues {
   }
 
   /**
-   * Selects the blocked commands to run together with a batch. For example, if the batch pushes to a list, a
-   * waiting BRPOP can pop the element in the same commit.
-   *
-   * The commands that wait on a key are selected oldest first. Selection stops at the first one that can't
-   * join the batch, so that newer commands don't overtake it.
-   * @returns each selected command, with the keys from which it may pop.
+   * Selects the waiters that join a batch, each with the keys from which it may pop. In each queue, selection
+   * stops at the first waiter that can't join, so that newer ones don't overtake it.
    */
   #waitersFor(
     members: readonly RedisCall[],
