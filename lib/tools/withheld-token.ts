@@ -1,11 +1,9 @@
-import type { CommandContext } from '../cli/command-context.ts';
-
 /**
  * Says why a command must not call a member that a node has listed, or returns undefined if it may. A user who
  * has named only https:// URLs does not expect the access token to travel in clear text.
  */
 export function reasonToWithholdToken(
-  { accessToken }: CommandContext,
+  { accessToken }: { readonly accessToken: () => string | undefined },
   namedUrls: readonly string[],
   memberUrl: string,
 ): string | undefined {

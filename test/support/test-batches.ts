@@ -30,9 +30,9 @@ const WITH_REAL_HEAP = /(\/(torture|bench)\/.*|\/slow-followers)\.(long|nightly)
 /** Files of one batch share the time that a process takes to load and to compile `lib/`. */
 const FILES_PER_BATCH = { regular: 32, long: 8, nightly: 1 } as const;
 /** Most of these files start real nodes. Their batches take three times as long as others, so they come first. */
-const WITH_NODES = /^test\/(client|redis)\//;
+const WITH_NODES = /^test\/(client\/|redis\/(?!(evaluator|gateway|primary|protocol)\/))/;
 /** These tests spend their time in other processes. As small batches, they fill the end of the run. */
-const WITH_PROCESSES = /^test\/(cli|integration)\//;
+const WITH_PROCESSES = /^test\/(cli|tools|integration)\//;
 const FILES_PER_SMALL_BATCH = 8;
 
 export type Suite = keyof typeof FILES_PER_BATCH;

@@ -187,7 +187,7 @@ async function importFile(context: CommandContext, file: string, options: Import
   };
   const bytes = file === '-' ? context.stdin : await openFile(disk, file, onProgress);
   const source = new ImportSource({ bytes, file, format, choices: options, skip });
-  const directory = scratchDirectoryOf(context, options);
+  const directory = scratchDirectoryOf(context.variables, options);
   using sorted = sort ? new SortedLines({ directory, skip, onSorted, onProgress }) : undefined;
   const chunks = sorted?.chunks(source.lines()) ?? noticeSlowdown(source.lines(), clock, onSlowdown);
   const { upload, showRemarks } = createUpload(context, options, chunks);

@@ -132,7 +132,7 @@ function checkCombination(context: CommandContext, command: Command): void {
     throw new ShiplogError('bad-flag', 'got --url and --url-file, expected one of them');
   }
   const addressFlag = ['--host', '--port', '--socket'].find(isGiven);
-  if (addressFlag !== undefined && inheritedSockets(context).length > 0) {
+  if (addressFlag !== undefined && inheritedSockets(context.variables, context.pid).length > 0) {
     throw new ShiplogError(
       'bad-flag',
       `got ${addressFlag} and a socket from systemd: set ListenStream= in the socket unit instead`,

@@ -10,16 +10,9 @@ import { FileReloader, type Reading } from '../../daemon/config/file-reloader.ts
 import { type TlsFiles, namesOf, parseTls } from '../../daemon/config/tls-files.ts';
 import { TlsReloader } from '../../daemon/config/tls-reloader.ts';
 import { parseClientToken } from '../../daemon/config/token-file.ts';
+import type { LoadedSettings } from '../../redis/server/gateway-server.ts';
 import { parseUrlList, urlsIn } from '../arguments/common-options.ts';
 import { readCredentialFile } from '../connection/credential-file.ts';
-
-/** The settings that can change while a gateway runs. */
-export interface LoadedSettings {
-  readonly urls: readonly string[];
-  readonly token?: string;
-  readonly password?: string;
-  readonly tls?: TlsCredentials;
-}
 
 export interface GatewayFileNames {
   readonly urlFile: string | undefined;

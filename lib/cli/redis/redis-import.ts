@@ -63,7 +63,7 @@ export async function importRedis(
     collections: await collectionRulesOf(context, options),
     notices,
     clock,
-    sort: { directory: scratchDirectoryOf(context, options) },
+    sort: { directory: scratchDirectoryOf(context.variables, options) },
     onListed: (count) => (listedCount += count),
   });
   const lines = new RedisLines(clock);

@@ -89,7 +89,7 @@ export async function runGateway(context: CommandContext, flags: GatewayFlags): 
 
 function addressesOf(context: CommandContext, flags: GatewayFlags): GatewayServerOptions['addresses'] {
   const { host, port, reusePort, socket, socketMode, socketGroup, passwordFile } = flags;
-  const inherited = inheritedSockets(context);
+  const inherited = inheritedSockets(context.variables, context.pid);
   if (inherited.length > 0) return inherited;
   if (socket !== undefined) return [{ path: socket, mode: socketMode, group: socketGroup }];
   if (!flags.isHostGiven || host === 'localhost') return [{ localhostPort: port, reusePort }];

@@ -9,7 +9,6 @@ import { Redis, ReplyError } from 'ioredis';
 import { KIB } from '../../base/limits.ts';
 import { contextOf, isUnknownCa, reasonOf, serverNameOf } from '../../env/network/tls-client.ts';
 import type { TlsCredentials } from '../../env/network/tls-credentials.ts';
-import type { ExitReason } from '../../cli/exit-codes.ts';
 import { type RedisAddress, nameOf } from './redis-address.ts';
 
 /** The import sends only these commands. None of them writes, and none walks through all keys at once. */
@@ -53,6 +52,9 @@ export class RedisRefusal {
     this.message = message.replace(/,? with args beginning with[^]*/, '');
   }
 }
+
+/** Selects the command's exit code. */
+type ExitReason = 'failed' | 'noPermission' | 'retryLater' | 'unreachable';
 
 /** A failure on the side of Redis that ends the import or export. */
 export class RedisError extends Error {

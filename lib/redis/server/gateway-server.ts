@@ -3,14 +3,13 @@ import { type AddressInfo, type Server, type Socket, createServer } from 'node:n
 import { hostname } from 'node:os';
 import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
 import { connectionFailureOf } from '../../client/request/connection-failure.ts';
+import type { Environment } from '../../env/environment.ts';
 import { TlsAcceptor } from '../../env/network/tls-acceptor.ts';
-import type { TlsIdentity } from '../../env/network/tls-credentials.ts';
+import type { TlsCredentials, TlsIdentity } from '../../env/network/tls-credentials.ts';
 import { createMetricsServer } from '../../env/observe/metrics-server.ts';
 import { printable } from '../../env/observe/printable.ts';
 import { Gateway, type GatewayOptions, type GatewaySettings } from '../gateway/gateway.ts';
 import { isMisconfiguration } from '../gateway/store/misconfiguration.ts';
-import type { CommandContext } from '../../cli/command-context.ts';
-import type { LoadedSettings } from '../../cli/redis/gateway-files.ts';
 import { gatewayMetrics } from './gateway-metrics.ts';
 import {
   type ListenAddress,
@@ -28,6 +27,24 @@ export const GATEWAY_DEFAULTS = {
   timeoutMs: 15_000,
   hasNearCache: true,
 } as const;
+
+/** What a gateway needs from the command that runs it. */
+export interface GatewayContext {
+  readonly environment: Environment;
+  readonly version: string;
+  readonly terminal: {
+    note(text: string): void;
+    warn(text: string): void;
+  };
+}
+
+/** The settings that can change while a gateway runs. */
+export interface LoadedSettings {
+  readonly urls: readonly string[];
+  readonly token?: string;
+  readonly password?: string;
+  readonly tls?: TlsCredentials;
+}
 
 export interface GatewayServerOptions extends Pick<
   GatewayOptions,
@@ -49,7 +66,7 @@ export interface GatewayServerOptions extends Pick<
 const SOCKET_OPTIONS = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: 60_000 };
 
 export class GatewayServer {
-  readonly #context: CommandContext;
+  readonly #context: GatewayContext;
   readonly #gateway: Gateway;
   readonly #tls: TlsAcceptor | undefined;
   readonly #servers: Server[] = [];
@@ -60,7 +77,7 @@ export class GatewayServer {
    * A cluster that is away does not stop the start, because machines boot in any order.
    * @throws ShiplogError `port-in-use`, `bad-config`; an error of the cluster for which `stopsStart` is true.
    */
-  static async start(context: CommandContext, options: GatewayServerOptions): Promise<GatewayServer> {
+  static async start(context: GatewayContext, options: GatewayServerOptions): Promise<GatewayServer> {
     const { addresses, metricsAddress, ...gatewayOptions } = options;
     const server = new GatewayServer(context, gatewayOptions);
     try {
@@ -81,7 +98,7 @@ export class GatewayServer {
   }
 
   private constructor(
-    context: CommandContext,
+    context: GatewayContext,
     { settings, ...options }: Omit<GatewayServerOptions, 'addresses'>,
   ) {
     const { environment, terminal, version } = context;

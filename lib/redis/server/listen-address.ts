@@ -5,7 +5,7 @@ import { chmod, lstat, rm } from 'node:fs/promises';
 import { type Server, connect } from 'node:net';
 import { promisify } from 'node:util';
 import { ShiplogError, messageOf } from '../../base/errors.ts';
-import type { CommandContext } from '../../cli/command-context.ts';
+import type { Variables } from '../../env/variables.ts';
 
 export interface TcpAddress {
   readonly host: string;
@@ -38,7 +38,7 @@ const GROUP_MODE = 0o660;
 const BACKLOG = 2 ** 31 - 1;
 
 /** Returns the sockets of systemd's socket activation, as sd_listen_fds(3) describes them. */
-export function inheritedSockets({ variables, pid }: CommandContext): readonly ListenAddress[] {
+export function inheritedSockets(variables: Variables, pid: number): readonly ListenAddress[] {
   const length = variables['LISTEN_PID'] === String(pid) ? Number(variables['LISTEN_FDS']) : 0;
   return Array.from({ length }, (_, index) => ({ fd: FIRST_INHERITED_DESCRIPTOR + index }));
 }

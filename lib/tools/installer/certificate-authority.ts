@@ -7,7 +7,7 @@ import { ShiplogError } from '../../base/errors.ts';
 import { isMissing } from '../../env/system-error.ts';
 import type { Scope } from '../../protocol/access-token.ts';
 import { readTls } from '../../daemon/config/tls-files.ts';
-import type { CommandContext } from '../../cli/command-context.ts';
+import type { InstallerContext } from './installer-context.ts';
 import { isAddress } from './machine.ts';
 import { createFiles, withScratchFolder } from './private-files.ts';
 
@@ -48,16 +48,16 @@ subjectKeyIdentifier = hash
 export class CertificateAuthority {
   /** The CA's own certificate, in PEM. */
   readonly certificate: string;
-  readonly #context: CommandContext;
+  readonly #context: InstallerContext;
   readonly #directory: string;
 
-  private constructor(context: CommandContext, directory: string, certificate: string) {
+  private constructor(context: InstallerContext, directory: string, certificate: string) {
     this.#context = context;
     this.#directory = directory;
     this.certificate = certificate;
   }
 
-  static async create(context: CommandContext, directory: string): Promise<CertificateAuthority> {
+  static async create(context: InstallerContext, directory: string): Promise<CertificateAuthority> {
     const { clock, random } = context.environment;
     await createFiles(directory, { 'ca.key': newPrivateKey() });
     const certificate = await sign(context, directory, {
@@ -76,7 +76,7 @@ export class CertificateAuthority {
   }
 
   /** @throws ShiplogError `bad-config` if key or certificate is missing, or they don't match. */
-  static async open(context: CommandContext, directory: string): Promise<CertificateAuthority> {
+  static async open(context: InstallerContext, directory: string): Promise<CertificateAuthority> {
     const { identity } = await readTls(context.environment.disk, {
       certFile: join(directory, 'ca.pem'),
       keyFile: join(directory, 'ca.key'),
@@ -131,7 +131,7 @@ interface Signing {
   readonly extensions: readonly string[];
 }
 
-function sign(context: CommandContext, caDirectory: string, signing: Signing): Promise<string> {
+function sign(context: InstallerContext, caDirectory: string, signing: Signing): Promise<string> {
   const startMs = context.environment.clock.wallMs() - BACKDATE_MS;
   return withScratchFolder(join(caDirectory, 'openssl'), async (scratch) => {
     await createFiles(scratch, { config: `${OPENSSL_CONFIG}${signing.extensions.join('\n')}\n`, index: '' });
@@ -149,7 +149,7 @@ function sign(context: CommandContext, caDirectory: string, signing: Signing): P
 
 /** Runs openssl in `directory`, and returns its standard output. */
 async function openssl(
-  { variables }: CommandContext,
+  { variables }: InstallerContext,
   directory: string,
   argumentGroups: readonly (readonly string[])[],
 ): Promise<string> {

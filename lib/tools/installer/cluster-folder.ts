@@ -18,7 +18,7 @@ import { ShiplogError } from '../../base/errors.ts';
 import { type AccessToken, SCOPES, type Scope } from '../../protocol/access-token.ts';
 import { parseOptions } from '../../daemon/config/parse-options.ts';
 import { formatToken, newToken, readTokens } from '../../daemon/config/token-file.ts';
-import type { CommandContext } from '../../cli/command-context.ts';
+import type { InstallerContext } from './installer-context.ts';
 import { CertificateAuthority, newPrivateKey } from './certificate-authority.ts';
 import { type ClusterDescription, DESCRIPTION_FILE, machinesOf } from './cluster-description.ts';
 import { DROP_IN_FILE, FolderEditor, type FolderPlace } from './folder-editor.ts';
@@ -47,12 +47,12 @@ export interface Renewal {
 const FOUNDING_OPTIONS = ['peers', 'firstPrimary', 'follow', 'newCluster', 'restore'];
 
 export class ClusterFolder {
-  readonly #context: CommandContext;
+  readonly #context: InstallerContext;
   readonly #options: FolderOptions;
   readonly #authority: CertificateAuthority;
   readonly #editor: FolderEditor;
 
-  private constructor(context: CommandContext, options: FolderOptions, authority: CertificateAuthority) {
+  private constructor(context: InstallerContext, options: FolderOptions, authority: CertificateAuthority) {
     this.#context = context;
     this.#options = options;
     this.#authority = authority;
@@ -64,7 +64,7 @@ export class ClusterFolder {
    * @throws ShiplogError `bad-flag` if the folder exists.
    */
   static async create(
-    context: CommandContext,
+    context: InstallerContext,
     options: FolderOptions,
     cluster: ClusterDescription,
     userFiles: Files,
@@ -83,7 +83,7 @@ export class ClusterFolder {
     });
   }
 
-  static async open(context: CommandContext, options: FolderOptions): Promise<ClusterFolder> {
+  static async open(context: InstallerContext, options: FolderOptions): Promise<ClusterFolder> {
     return new ClusterFolder(context, options, await CertificateAuthority.open(context, options.directory));
   }
 

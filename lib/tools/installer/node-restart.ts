@@ -2,6 +2,7 @@
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { type FoundPrimary, findPrimary } from '../../client/admin/find-primary.ts';
 import type { ShiplogClient } from '../../client/admin/shiplog-client.ts';
+import type { TlsCredentials } from '../../env/network/tls-credentials.ts';
 import { printable } from '../../env/observe/printable.ts';
 import { sleep } from '../../env/time/clock.ts';
 import type { AccessToken } from '../../protocol/access-token.ts';
@@ -9,8 +10,7 @@ import { loadConfig } from '../../daemon/config/load.ts';
 import { urlOf } from '../../daemon/config/schema.ts';
 import { readTls } from '../../daemon/config/tls-files.ts';
 import { readTokens } from '../../daemon/config/token-file.ts';
-import { configInput } from '../../cli/arguments/config-flags.ts';
-import type { CommandContext } from '../../cli/command-context.ts';
+import type { InstallerContext } from './installer-context.ts';
 import { reasonToWithholdToken } from '../withheld-token.ts';
 import { RestartLock } from './restart-lock.ts';
 import { obstacleToRestart, planHandover, successorsOf } from './restart-readiness.ts';
@@ -23,26 +23,33 @@ const QUEUE_MS_MAX = 3_600_000;
 const HANDOVER_ATTEMPTS = 3;
 const SWITCHOVER = { force: false, acceptLoss: null, isDryRun: false, expectKind: 'switchover' } as const;
 
+interface RestartContext extends InstallerContext {
+  /** Returns the operator's credentials. */
+  readonly tls: () => TlsCredentials;
+  /** Sets the credentials for new connections of `environment.transport`. */
+  readonly useTls: (credentials: TlsCredentials) => void;
+}
+
 interface Obstacle {
   readonly reason: string;
   readonly isQueued?: boolean;
 }
 
 export class NodeRestart {
-  readonly #context: CommandContext;
+  readonly #context: InstallerContext;
   readonly #url: string;
   readonly #tokens: readonly AccessToken[];
 
-  private constructor(context: CommandContext, url: string, tokens: readonly AccessToken[]) {
-    this.#context = { ...context, accessToken: () => tokens[0]?.secret };
+  private constructor(context: InstallerContext, url: string, tokens: readonly AccessToken[]) {
+    this.#context = context;
     this.#url = url;
     this.#tokens = tokens;
   }
 
   /** Takes the address, the admin tokens and the certificates from the node's configuration file. */
-  static async open(context: CommandContext, file: string): Promise<NodeRestart> {
+  static async open(context: RestartContext, file: string): Promise<NodeRestart> {
     const { disk } = context.environment;
-    const { values } = await loadConfig(disk, configInput({ config: file }, {}));
+    const { values } = await loadConfig(disk, { file: file || undefined, environment: {}, flags: {} });
     const tokens = values.tokenFile === undefined ? [] : await readTokens(disk, values.tokenFile);
     const tls = await readTls(disk, values);
     // If the nodes ask for client certificates, only the operator's own allows a switchover.
@@ -155,8 +162,11 @@ export class NodeRestart {
   }
 
   #survey(): Promise<FoundPrimary> {
+    const accessToken = (): string | undefined => this.#tokens[0]?.secret;
     return findPrimary(this.#clientAt(this.#url), (url) =>
-      reasonToWithholdToken(this.#context, [this.#url], url) === undefined ? this.#clientAt(url) : undefined,
+      reasonToWithholdToken({ accessToken }, [this.#url], url) === undefined
+        ? this.#clientAt(url)
+        : undefined,
     );
   }
 

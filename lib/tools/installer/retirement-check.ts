@@ -1,7 +1,7 @@
 /** Asks the machines whether old tokens can end: each must accept the new ones, and see no use of the old ones. */
 import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
 import { type AccessToken, covers, labelOf } from '../../protocol/access-token.ts';
-import type { CommandContext } from '../../cli/command-context.ts';
+import type { InstallerContext } from './installer-context.ts';
 import type { ClusterDescription } from './cluster-description.ts';
 import { type Machine, urlOfMachine } from './machine.ts';
 import { type UseFinding, judgeOldTokens, unknownUse } from './old-token-use.ts';
@@ -11,11 +11,11 @@ import type { TokenSet } from './token-set.ts';
 export type WhenInUse = 'refuse' | 'warn';
 
 export class RetirementCheck {
-  readonly #context: CommandContext;
+  readonly #context: InstallerContext;
   readonly #nodeNames: readonly string[];
   readonly #oldSecrets: readonly string[];
 
-  constructor(context: CommandContext, { nodes }: ClusterDescription, oldSecrets: readonly string[]) {
+  constructor(context: InstallerContext, { nodes }: ClusterDescription, oldSecrets: readonly string[]) {
     this.#context = context;
     this.#nodeNames = nodes.map(({ name }) => name);
     this.#oldSecrets = oldSecrets;

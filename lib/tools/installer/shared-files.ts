@@ -6,7 +6,7 @@ import { variable } from '../../env/variables.ts';
 import { formatSetting } from '../../s3/aws-profile.ts';
 import { findS3Credentials } from '../../s3/s3-credentials.ts';
 import { certificatesIn, readTls } from '../../daemon/config/tls-files.ts';
-import type { CommandContext } from '../../cli/command-context.ts';
+import type { InstallerContext } from './installer-context.ts';
 import { readPackage } from './package-file.ts';
 import type { Files } from './private-files.ts';
 import { type StoreUrls, isBucketUrl, needsBucketKey } from './store-urls.ts';
@@ -39,7 +39,7 @@ export const SHARED_FILES = {
  * @throws ShiplogError `bad-config` if a file is missing or malformed.
  */
 export async function collectSharedFiles(
-  context: CommandContext,
+  context: InstallerContext,
   flags: FileFlags & { readonly restore?: unknown },
   stores: StoreUrls,
 ): Promise<Files> {
@@ -53,7 +53,7 @@ export async function collectSharedFiles(
 }
 
 async function bucketFiles(
-  context: CommandContext,
+  context: InstallerContext,
   flags: FileFlags,
   stores: StoreUrls,
   isRestore: boolean,
@@ -85,7 +85,7 @@ async function bucketFiles(
 
 /** Returns an AWS credentials file with the one chosen key, so that the user's other profiles stay here. */
 async function bucketCredentials(
-  { environment, variables, terminal }: CommandContext,
+  { environment, variables, terminal }: InstallerContext,
   file: string | undefined,
 ): Promise<string> {
   // The key in ~/.aws/credentials is often a person's own, so it is copied only if the user names it.
@@ -117,7 +117,7 @@ async function bucketCredentials(
   return `${lines.join('\n')}\n`;
 }
 
-async function arbiterFiles(context: CommandContext, flags: FileFlags, stores: StoreUrls): Promise<Files> {
+async function arbiterFiles(context: InstallerContext, flags: FileFlags, stores: StoreUrls): Promise<Files> {
   const {
     arbiterCredentialsFile,
     arbiterCaFile: caFile,

@@ -6,7 +6,6 @@ import type { AddressInfo, Server } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect } from 'chai';
-import type { CommandContext } from '../../../lib/cli/command-context.ts';
 import { GATEWAY_DEFAULTS, GatewayServer, stopsStart } from '../../../lib/redis/server/gateway-server.ts';
 import { connect } from '../../../lib/client/index.ts';
 import { createRealEnvironment } from '../../../lib/env/real-environment.ts';
@@ -28,7 +27,7 @@ describe('the start of a gateway', () => {
     const terminal = { warn: () => {}, note: () => {} };
     const context = { environment: createRealEnvironment(), terminal, version: '0.0.0' };
     const options = { ...GATEWAY_DEFAULTS, settings: { urls: [url] }, addresses: [] };
-    return GatewayServer.start(context as unknown as CommandContext, options).then(
+    return GatewayServer.start(context, options).then(
       (server) => server.close().then(() => 'started'),
       String,
     );

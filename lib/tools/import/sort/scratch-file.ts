@@ -6,7 +6,7 @@ import { closeSync, mkdtempSync, openSync, readSync, rmSync, writeSync } from 'n
 import { join } from 'node:path';
 import { assert } from '../../../base/errors.ts';
 import { describeSystemError } from '../../../env/system-error.ts';
-import type { CommandContext } from '../../../cli/command-context.ts';
+import type { Variables } from '../../../env/variables.ts';
 
 /** /var/tmp comes first, because many systems keep /tmp in memory. */
 const DEFAULT_DIRECTORIES = ['/var/tmp', '/tmp'];
@@ -16,10 +16,7 @@ export interface ScratchFlags {
 }
 
 /** Returns the directory that the user has chosen for scratch files, if any. */
-export function scratchDirectoryOf(
-  { variables }: CommandContext,
-  { scratchDir }: ScratchFlags,
-): string | undefined {
+export function scratchDirectoryOf(variables: Variables, { scratchDir }: ScratchFlags): string | undefined {
   return scratchDir ?? (variables['TMPDIR'] || undefined);
 }
 
