@@ -22,7 +22,7 @@ import {
   commandLine,
   commandLineWithKey,
   flagsOf,
-} from '../terminal/command-line.ts';
+} from '../../tools/command-line.ts';
 
 interface EditOptions extends ClientFiles {
   readonly url?: string;

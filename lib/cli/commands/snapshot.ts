@@ -24,7 +24,7 @@ import { FAIL_IF_BEHIND_OPTION, type LagFlags, reportLag } from '../connection/l
 import { resolveList } from '../connection/named-nodes.ts';
 import { clientOf, defaultUrl, firstToAsk, nodeTransport } from '../connection/node-client.ts';
 import { withDirectoryOwner } from '../files/directory-owner.ts';
-import { commandLine } from '../terminal/command-line.ts';
+import { commandLine } from '../../tools/command-line.ts';
 import { checkOutput } from '../files/output-file.ts';
 import { beginPartFile } from '../files/part-file.ts';
 import { readableBytes } from '../../base/readable-units.ts';

@@ -5,7 +5,7 @@ import type { ExportFooter } from '../../protocol/export-document.ts';
 import { type ImportChoices, ImportNotices } from './import-choices.ts';
 import { type ImportFormat, recognizeFormat } from './import-format.ts';
 import { type NamedFormat, importRecordLines } from './import-records.ts';
-import { commandLine } from '../../cli/terminal/command-line.ts';
+import { commandLine } from '../command-line.ts';
 
 export interface ImportSourceOptions {
   readonly bytes: AsyncIterable<Uint8Array>;
