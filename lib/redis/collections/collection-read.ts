@@ -1,6 +1,6 @@
 /**
- * Serves one request of a paginated read of a Redis collection, such as a hash or a list. Any node can do so
- * from its own table. The rows are read synchronously, so they form a consistent snapshot.
+ * Serves one request of a paginated read of a Redis collection, from any node's table. The rows are read
+ * synchronously, so they form a consistent snapshot.
  */
 import { ShiplogError } from '../../base/errors.ts';
 import { KIB, MIB } from '../../base/limits.ts';
@@ -35,24 +35,17 @@ class Prefetching extends Error {
 }
 
 /**
- * To avoid blocking the main thread, a read of a large collection loads missing pages from disk in the
- * background, and then starts over. After this many restarts, it loads pages synchronously instead. Each
- * level of the collection's tree may need one restart, and this many suffice to reach the first members.
+ * After this many restarts, a read loads its pages synchronously. Each level of the tree may need one, and
+ * this many suffice to reach the first members.
  */
 const PREFETCHES_MAX = 6;
-/**
- * If one request reads more than this from a collection's pages, the collection is reported as damaged. An
- * intact collection never needs that much, even with the largest members. A damaged one may, if its index
- * references the same page many times.
- */
+/** No request reads this much from an intact collection. A damaged index may list one page many times. */
 const READ_BYTES_MAX = 256 * MIB;
 const PAGE_OVERHEAD_BYTES = 4 * KIB;
 
 /**
- * Reads the requested members of the Redis collection at `key`. Returns undefined if the key is missing or
- * does not hold a collection.
- * @throws ShiplogError `damages-collection` if the collection is damaged; `bad-request`; the errors of
- *   `Reads.read`.
+ * Returns undefined if the key is missing or holds no collection.
+ * @throws ShiplogError `damages-collection` or `bad-request`; the errors of `Reads.read`.
  */
 export async function readCollection(
   rows: CollectionRows,
@@ -101,9 +94,8 @@ function readOnce(
   if (type === 'string') return undefined;
   const source = (ids: readonly string[]): Bytes[] => readPages(ids.map((id) => pageKeyOf(key, id)));
   const page = readMemberPage({ key: bytesOfText(key), type, value, source }, request);
-  // The `get` command of CLI release 0.33.0 would print this stream without its consumer groups, so a copy
-  // made from the output would lose them. An error makes that CLI print the raw stored value instead.
-  // Recognize that CLI by its request: it asks for exactly `PAGE_MEMBERS_MAX` members, and not for groups.
+  // This is the request of `get` in CLI release 0.33.0, which would print the stream without its groups, so a
+  // copy would lose them. An error makes it print the raw stored value instead.
   if (page.groupsCursor !== undefined && request.limit === PAGE_MEMBERS_MAX && request.groups !== true) {
     const message = `${JSON.stringify(key)} has consumer groups: to read it whole, use release 0.34.0 or later`;
     throw new ShiplogError('damages-collection', message);
@@ -112,12 +104,9 @@ function readOnce(
 }
 
 /**
- * Splits a stored key into a prefix and a Redis key name. A node does not know which prefix the gateway used,
- * so it splits after the first slash: `app/0/jobs` becomes `app/` and `0/jobs`. A wrong guess is harmless,
- * because the two parts still address the same stored key.
- *
- * Some keys are stored under the SHA-256 of their name. For those, the real prefix can be read from the
- * stored key, and the name is read from the value.
+ * Splits a stored key into a prefix and a Redis key name. A node does not know the gateway's prefix, so it
+ * splits after the first slash: any split addresses the same stored key. A hashed key shows its real prefix,
+ * and has its name in the value.
  */
 function redisKeyOf(key: string, value: Value): RedisKey | undefined {
   const hashedUnder = prefixOfHashedKey(key);

@@ -32,11 +32,7 @@ export interface StoredCollection {
 }
 
 interface Found {
-  /**
-   * The cursor with which a client continues listing the collection from this member. If cursors are hashes
-   * of the members' names, two members can have the same cursor. They are then returned in the same response,
-   * because no cursor could point between them.
-   */
+  /** Continues the listing at this member. Members with equal cursors must share a response. */
   readonly cursor: number | string;
   readonly parts: readonly (Bytes | number)[];
   readonly index?: number;
@@ -44,27 +40,14 @@ interface Found {
 
 class TooLargeToSort extends Error {}
 
-/**
- * A request that lists or searches a collection's members blocks the main thread. So after examining this
- * many bytes, it returns a cursor from which to continue, even if it has found no match yet.
- */
+/** A scan blocks the main thread, so it returns a cursor after this many bytes, even without a match. */
 const SCANNED_BYTES_MAX = MIB;
-/**
- * A scanned member counts towards `SCANNED_BYTES_MAX` with its length plus this many bytes, because even an
- * empty member takes time to scan.
- */
+/** Added to each member's length, because even an empty member takes time to scan. */
 const MEMBER_OVERHEAD_BYTES = 64;
-/**
- * A sorted set is not stored in score order, so listing it by score may read a page for each member. If a
- * request needs more than this many pages, it gets the members in their stored order instead.
- */
+/** Score order may cost a page per member. A request that needs more pages gets the stored order. */
 const SORTED_PAGES_MAX = 320;
 const SORTED_MEMBERS_MAX = 100_000;
-/**
- * To return the results of a text search in score order, the node must sort the whole sorted set on every
- * request. It does so only for sets of up to this many members. For larger sets, it returns the matches in
- * storage order.
- */
+/** A search in score order sorts the whole set on every request. Larger sets use the stored order. */
 const SEARCHED_SORTED_MEMBERS_MAX = 20_000;
 const SLICE_LINES_MAX = 1_024;
 const SHOWN_GROUPS_MAX = 100;
@@ -103,10 +86,7 @@ function pageOfSequence(sequence: Sequence, request: CollectionRequest): MemberP
   return { ...page, groupsCursor: `${GROUP_LINES_CURSOR}0`, ...(groups && { groups }) };
 }
 
-/**
- * Returns one page of results from the state of a stream's consumer groups, which is stored as lines of JSON.
- * The cursor holds the number of lines to skip.
- */
+/** Pages through the stored lines of a stream's consumer groups. The cursor counts the lines to skip. */
 function pageOfGroupLines(
   stream: Sequence,
   { cursor, limit }: CollectionRequest,
@@ -132,10 +112,7 @@ function summaryOf(group: ConsumerGroup): GroupSummary {
   return { name: memberTextOf(name), consumerCount, consumers, pendingCount, lag: group.lag };
 }
 
-/**
- * Yields the members of a list or stream from the cursor on. A stream's cursor is an entry id. A list's
- * cursor is the number of elements to skip in the requested order.
- */
+/** A stream's cursor is an entry id. A list's is the number of elements to skip in the requested order. */
 function* membersOfSequence(
   sequence: Sequence,
   { order, cursor }: CollectionRequest,
@@ -143,8 +120,7 @@ function* membersOfSequence(
   const { type, size } = sequence;
   const isFalling = order === 'falling';
   let passed = type === 'list' ? numberIn(cursor) : entriesBefore(sequence, cursor, isFalling);
-  // Read 1 element, then 2, then 4, and so on. A few large elements may fill the response, so reading many
-  // at the start could be wasted work.
+  // Start small, because a few large elements may fill the response.
   for (let count = 1; passed < size; count = Math.min(2 * count, SLICE_LINES_MAX)) {
     const lines = isFalling
       ? sequence.slice(Math.max(0, size - passed - count), size - passed).reverse()
@@ -197,9 +173,8 @@ function pageByScore({ key, value, source }: StoredCollection, request: Collecti
 }
 
 /**
- * Yields members in storage order, starting at the cursor `from`. A collection that spans several pages is
- * ordered by a hash (checksum) of the members' names. Its cursor is such a hash, which unlike an offset stays
- * valid while other members are added or removed.
+ * Yields members in stored order. A paged collection's cursor is a member's checksum, which unlike an offset
+ * stays valid while other members come and go.
  */
 function* membersAsStored(tree: MemberTree, from: number, branch = tree.root): Generator<Found, void> {
   tree.open([branch]);

@@ -13,7 +13,7 @@ import type { Sequence } from '../evaluator/stored/sequence.ts';
 
 export interface WholeGroup extends Readonly<Pick<GroupHeader, 'name' | 'lastId' | 'entriesRead'>> {
   readonly consumers: readonly Pick<Consumer, 'name' | 'seenMs' | 'activeMs'>[];
-  /** These stand in the order of their ids, and each belongs to one of the consumers. */
+  /** Sorted by id. Each belongs to one of the consumers. */
   readonly pending: readonly PendingEntry[];
 }
 

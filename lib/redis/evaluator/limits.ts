@@ -5,40 +5,25 @@ import { LEAF_BYTES_MAX } from '../protocol/redis-document.ts';
  * The limits for Redis commands, on both the gateway and the primary. docs/redis-commands.md documents them.
  */
 export const COMMAND_LIMITS = {
-  /** The maximum total size of the replies of commands that are evaluated together. */
+  /** The total size of an evaluation's replies. */
   replyBytesMax: 64 * MIB,
-  /**
-   * XREAD and XREADGROUP read at most this many bytes of stored pages. This is above the limit for replies,
-   * because entries take more space in storage than in a reply.
-   */
+  /** The pages that one XREAD or XREADGROUP reads. Entries take more space there than in a reply. */
   streamReadPageBytesMax: 96 * MIB,
   /** The default COUNT of XREADGROUP. Without it, reading a large backlog of small entries would time out. */
   groupReadCount: 200_000,
-  /**
-   * Limits the memory that the commands in one `evaluate` call may use. It counts the names of the keys that
-   * they access, the values and members that they write, and the messages that they publish.
-   */
+  /** An evaluation's memory for key names, written values and members, and published messages. */
   heldBytesMax: 192 * MIB,
-  /** The maximum number of keys that one call of `evaluate` may read or delete. */
+  /** The keys that an evaluation reads or deletes. */
   keysMax: 750_000,
   /** The default limit for the stored size of a hash, set or sorted set. */
   collectionBytes: 64 * MIB,
-  /**
-   * The default size limit for a collection that can't be split into pages. It is low because each change
-   * writes the whole value to the log.
-   */
+  /** The default limit for a collection that can't be paged. Each change logs its whole value. */
   unpagedCollectionBytes: MIB,
   collectionMembersMax: 1_000_000,
-  /**
-   * The limits for a list or stream that can be split into pages. They are high because pushes and pops touch
-   * only the ends.
-   */
+  /** A paged list or stream may be large, because pushes and pops touch only its ends. */
   sequenceBytesMax: 1_024 * MIB,
   sequenceMembersMax: 10_000_000,
-  /**
-   * A large collection is split into pages. This is the maximum size of a page that holds members (a leaf).
-   * A collection is normally split only once it is more than twice this size.
-   */
+  /** The maximum size of a leaf. A collection is normally paged once it exceeds twice this size. */
   leafBytes: LEAF_BYTES_MAX,
   /**
    * Non-atomic bulk work reads or deletes this many keys per request, so that other clients are served in
@@ -46,16 +31,11 @@ export const COMMAND_LIMITS = {
    */
   partKeys: 1_000,
   /**
-   * A large collection is stored in pages. One request fetches at most this many, which is up to 1 MiB of
-   * members. It is also how many pages a commit normally checks for existence if they were uploaded in
-   * advance (see commit-plan.ts).
+   * The pages that one request fetches: up to 1 MiB of members. A commit normally also checks this many of
+   * the pages that were uploaded in advance (see commit-plan.ts).
    */
   partPages: 64,
-  /**
-   * The memory limits of a thread's cache of sorted sets. In order, they apply to index pages, scores, member
-   * names, and recently written members in their stored format. `scoreBytes` is enough for all scores of a
-   * sorted set of the maximum size.
-   */
+  /** The limits of a thread's `ScoreCache`. `scoreBytes` fits all scores of the largest sorted set. */
   scoreCache: { indexBytes: 4 * MIB, scoreBytes: 14 * MIB, nameBytes: 12 * MIB, lineBytes: 2 * MIB },
   patternBytesMax: KIB,
   scriptBytesMax: MIB,

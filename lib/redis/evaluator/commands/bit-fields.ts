@@ -22,10 +22,7 @@ type Operation = Change | { readonly name: 'GET'; readonly field: Field };
 type Overflow = (typeof OVERFLOWS)[number];
 
 const OVERFLOWS = ['WRAP', 'SAT', 'FAIL'] as const;
-/**
- * The highest bit offset that Redis accepts: the last bit of a 512 MiB string. Shiplog can't store a string
- * that large, but a read at this offset still succeeds, and returns 0.
- */
+/** Redis' highest bit offset. Shiplog can't store a string that long, but a read there returns 0. */
 const OFFSET_BITS_MAX = 2 ** 32 - 1;
 const BAD_OFFSET = 'ERR bit offset is not an integer or out of range';
 
@@ -137,10 +134,7 @@ function wrap(number: bigint, { isSigned, widthBits }: Field): bigint {
   return isSigned ? BigInt.asIntN(widthBits, number) : BigInt.asUintN(widthBits, number);
 }
 
-/**
- * Reads a bit field from the bytes that contain it (see `spanOf`). Bytes past the end of the string count as
- * zeros.
- */
+/** Reads a field from the bytes of its `spanOf`. Bytes past the end of the string count as zeros. */
 function read(bytes: Buffer, field: Field): bigint {
   const { start, end, spareBits } = spanOf(field);
   let number = 0n;

@@ -95,11 +95,7 @@ function parseRange([first = '0', last = '-1', unit = 'BYTE', ...surplus]: Argv)
   return { first: firstIndex, last: Number(parseInteger(last)), unitBits: /^bit$/i.test(unit) ? 1 : 8 };
 }
 
-/**
- * Converts the range of a BITCOUNT or BITPOS to the offsets of its first and last bit. A negative index that
- * points before the start of the string counts as 0. So `BITCOUNT key 0 -100` on a 3-byte string counts the
- * bits of the first byte.
- */
+/** Returns the offsets of a range's first and last bit. An index before the string's start counts as 0. */
 function bitsOf({ first, last, unitBits }: BitRange, value: Bytes): [number, number] {
   const size = (8 * value.length) / unitBits;
   const fitted = (index: number): number => Math.max(0, index < 0 ? size + index : index);

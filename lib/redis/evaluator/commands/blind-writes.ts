@@ -1,8 +1,7 @@
 /**
- * Blind writes: common commands such as SET, DEL and INCR map directly to operations of the key-value store.
- * They need no prior read, so they never conflict with other writes.
- *
- * Each function returns undefined for unusual arguments. The command is then evaluated in the normal way.
+ * Blind writes: commands such as SET, DEL and INCR map directly to operations of the store. They need no
+ * read, so they never conflict. Each function returns undefined for unusual arguments, and the command is
+ * then evaluated normally.
  */
 import { encodeString } from '../stored/stored-value.ts';
 import type { Bytes } from '../resp/reply.ts';

@@ -20,7 +20,6 @@ export type CommandFlag =
   | 'no_multi'
   /** Inside MULTI, the command runs immediately instead of being queued. */
   | 'ends_multi'
-  /** The command is allowed before the client has authenticated. */
   | 'no_auth';
 
 /**
@@ -39,10 +38,7 @@ export interface CommandSpec {
   readonly flags: readonly CommandFlag[];
   /** Says which arguments are keys. By default, the first argument is the only key. */
   readonly keys?: KeyRange | ((args: Argv) => Argv);
-  /**
-   * The key positions that Redis' `COMMAND` reports when `keys` is a function. The range covers only keys
-   * that are always at the same position, such as the destination of ZUNIONSTORE.
-   */
+  /** What `COMMAND` reports if `keys` is a function: only fixed keys, such as ZUNIONSTORE's destination. */
   readonly fixedKeys?: KeyRange;
 }
 
@@ -60,10 +56,7 @@ export interface DataCommand extends CommandSpec {
    * numbers.
    */
   readonly readsOneValue?: true;
-  /**
-   * Translates the command into operations that the gateway can send without reading the key first, as for
-   * `SET a 1`. Returns undefined if the arguments make a read necessary, as in `EXPIRE a 10 GT`.
-   */
+  /** Translates the command into blind writes. Returns undefined if these arguments need a read. */
   readonly blind?: (args: Arguments) => readonly BlindWrite[] | undefined;
   /**
    * Describes what a blocking command waits for. Returns undefined if it does not block with these arguments.
@@ -81,22 +74,17 @@ export interface Blocking {
   readonly type: QueueType;
   readonly keys: Argv;
   /**
-   * The arguments with which to retry the command. For a pop, the timeout argument is replaced by 0, and the
-   * real timeout is in `timeoutMs`. So `BRPOP jobs 5` and `BRPOP jobs 30` have equal arguments, which lets
-   * their clients share one wait queue.
+   * The arguments for retries. A pop's timeout is replaced by 0, so that pops that differ only in their
+   * timeouts can share a wait queue.
    */
   readonly args: Argv;
-  /** How long the command may block. Infinity means that it has no timeout. */
+  /** Infinity means no timeout. */
   readonly timeoutMs: number;
-  /**
-   * Returns a command that puts popped elements back, for use when the client has disconnected. `taken` holds
-   * the strings of the pop's reply.
-   */
+  /** Returns a command that puts back what a disconnected client popped, given its reply's strings. */
   readonly undo?: (taken: Argv) => Argv;
   /**
-   * True for XREADGROUP, which differs from a blocking pop such as BRPOP in two ways:
-   * - If the client disconnects, the entries that were read for it are not put back. They stay pending.
-   * - If the key is deleted, the command fails instead of continuing to wait.
+   * True for XREADGROUP. Unlike a pop, it leaves a disconnected client's entries pending, and fails if its
+   * key is deleted.
    */
   readonly delivers?: true;
   /**
@@ -108,16 +96,12 @@ export interface Blocking {
 
 export interface Pinning {
   readonly reads: readonly Argv[];
-  /**
-   * Returns the command's arguments with placeholders resolved, for use in all retries. For example, XREAD's
-   * `$` becomes the stream's last id. `replies` holds the replies to the commands in `reads`.
-   */
+  /** Returns the resolved arguments for all retries, given the replies to `reads`. */
   readonly pin: (replies: readonly Reply[]) => Argv;
 }
 
 export type DataCommands = Readonly<Record<string, DataCommand>>;
 
-/** The four ways to specify an expiry: in seconds or milliseconds, relative to now or as a Unix time. */
 export type TimeUnit = 'EX' | 'PX' | 'EXAT' | 'PXAT';
 
 /** The longest TTL that the store supports. */

@@ -21,10 +21,7 @@ import {
 import type { Sequence } from '../stored/sequence.ts';
 import { type StreamId, idAt, indexAmong, indexOfId, parseId } from './stream-ids.ts';
 
-/**
- * A consumer group's pending entries list is read in chunks of at most this many entries. If a chunk is not
- * in memory, it must be fetched, and the whole command must run again. Large chunks keep such reruns few.
- */
+/** Pending entries are read in large slices, because each slice that misses a page reruns the command. */
 const SLICE_LINES_MAX = 65_536;
 
 export class ConsumerGroup {
@@ -33,11 +30,8 @@ export class ConsumerGroup {
   /** True once the group differs from its stored form. */
   isChanged = false;
   /**
-   * The id and the resulting index of the last search in the pending entries list. Commands such as XACK
-   * mostly get ids in ascending order, so the next search can usually skip the entries before this index.
-   *
-   * The index stays valid when the list changes: every insert or removal first searches for its id, and so
-   * happens at this index.
+   * The last search among the pending entries. Ids mostly come in ascending order, so the next search can
+   * start here. The index stays valid, because every insert or removal searches first, and so happens at it.
    */
   #lastSearch: { readonly id: StreamId; readonly index: number } | undefined;
 
@@ -127,7 +121,7 @@ export class ConsumerGroup {
    */
   *pendingFrom(id: StreamId): Generator<PendingEntry, void> {
     const end = this.#pendingStart + this.header.pendingCount;
-    // Start with one entry and double the count with each read, because most callers need only a few entries.
+    // Start small, because most callers need only a few entries.
     for (
       let [index, count] = [this.#indexOfPending(id), 1];
       index < end;
@@ -140,10 +134,7 @@ export class ConsumerGroup {
     }
   }
 
-  /**
-   * Yields one consumer's pending entries whose ids are at least `id`. The scan skips ahead to the consumer's
-   * oldest entry, and stops once it has found all of the consumer's entries.
-   */
+  /** Like `pendingFrom`, for one consumer's entries. */
   *pendingOf(name: Bytes, id: StreamId): Generator<PendingEntry, void> {
     const consumer = this.consumer(name);
     if (consumer === undefined || consumer.pendingCount === 0) return;
@@ -170,11 +161,8 @@ export class ConsumerGroup {
   }
 
   /**
-   * Adds entries to the group's pending entries list. They must belong to one consumer, and be sorted by id.
-   *
-   * Normally their ids are above all pending ids. They are then appended together, because each separate
-   * insertion would copy a page. After XGROUP SETID or XCLAIM FORCE their ids may be lower, and they are
-   * inserted one by one.
+   * Adds pending entries of one consumer, sorted by id. They are appended together, because each insertion
+   * copies a page. Only after XGROUP SETID or XCLAIM FORCE may they belong between other entries.
    */
   setAllPending(entries: readonly PendingEntry[]): void {
     const [first] = entries;
@@ -187,7 +175,7 @@ export class ConsumerGroup {
     this.#assign(first, entries.length);
   }
 
-  /** Removes an entry from the pending entries list. Returns false if it was not pending. */
+  /** Returns false if the entry was not pending. */
   deletePending(id: StreamId): boolean {
     const { index, found } = this.#findPending(id);
     if (found === undefined) return false;
@@ -196,11 +184,7 @@ export class ConsumerGroup {
     return true;
   }
 
-  /**
-   * The index at which this group's data begins: first its consumers, then its pending entries. A stream is
-   * stored as one sequence, with the data of all groups in front of the stream's entries. Index 0 is the
-   * first stream entry, so the groups' data has negative indexes.
-   */
+  /** The index of this group's first line. It is negative, because index 0 is the stream's first entry. */
   get #start(): number {
     const { groups } = this.stream.metadata!;
     return -countGroupLines(groups.slice(groups.indexOf(this.header)));
@@ -242,10 +226,7 @@ export class ConsumerGroup {
     return index;
   }
 
-  /**
-   * Updates a consumer's number of pending entries and its lowest pending id, after it has received `count`
-   * stream entries. The first argument must be the one of those entries that has the lowest id.
-   */
+  /** Notes that a consumer has received `count` entries, of which the given one has the lowest id. */
   #assign({ id, consumer }: PendingEntry, count: number): void {
     this.#changeConsumer(consumer, ({ pendingCount, lowestId }) => ({
       pendingCount: pendingCount + count,
@@ -265,11 +246,8 @@ export class ConsumerGroup {
   }
 
   /**
-   * Like `Array.splice`, for the group's consumers or pending entries. `lines` holds the encoded new items.
-   *
-   * These items are stored before the stream's first entry, and are indexed backwards from it: -1, -2, and so
-   * on. Removing items therefore does not change the indexes of the items after them. That is why the new
-   * items are inserted at `index + removedCount`, not at `index`.
+   * Like `Array.splice`, for the group's lines. They are indexed backwards from the stream's first entry, so
+   * a removal does not shift the lines after it. The new lines therefore go to `index + removedCount`.
    */
   #splice(
     part: 'consumerCount' | 'pendingCount',

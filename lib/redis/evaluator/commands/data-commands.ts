@@ -123,10 +123,7 @@ function evaluateScript(view: View, [source, count, ...rest]: Arguments, name: s
   });
 }
 
-/**
- * Handles EVALSHA of an unknown script by replying NOSCRIPT. If the SHA-1 has the right length but `numkeys`
- * is invalid, the client gets the error about `numkeys` instead, as in Valkey.
- */
+/** As in Valkey, an invalid `numkeys` is reported before NOSCRIPT if the SHA-1 has the right length. */
 function refuseUnknownScript(_view: View, [sha, count, ...rest]: Arguments): Reply {
   if (sha.length === SHA1_LENGTH) parseKeyCount(count, rest);
   return NO_SCRIPT;

@@ -5,10 +5,7 @@ import type { MemberMap } from '../stored/member-map.ts';
 import type { View } from '../view/view.ts';
 import { type DataCommand, READ, parseInteger, syntaxError } from './command.ts';
 
-/**
- * The limit for a negative count, as in SRANDMEMBER. Such a count allows duplicates, so the size of the
- * collection does not limit the reply.
- */
+/** Limits a negative count, which allows duplicates, so the collection's size does not bound the reply. */
 const DRAWS_MAX = 100_000;
 
 /** Picks `count` distinct random members. A negative count allows duplicates, as in SRANDMEMBER. */

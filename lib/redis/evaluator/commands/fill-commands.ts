@@ -7,9 +7,8 @@ import { nameOf } from './command.ts';
 import { dataCommandOf } from './data-commands.ts';
 
 /**
- * The commands with which cache libraries store entries. Only these writes may be acknowledged before they
- * are durable. Other writes and scripts may update data that must not be lost, such as a rate limit's
- * counter.
+ * The commands with which cache libraries store entries. Other writes and scripts may update data that must
+ * not be lost, such as a rate limit's counter.
  */
 const STORING_COMMANDS: ReadonlySet<string> = new Set([
   ...['set', 'setex', 'psetex', 'setnx', 'mset', 'msetnx', 'hset', 'hmset', 'hsetnx'],

@@ -156,11 +156,7 @@ function deleteConsumer(view: View, [key, groupName, name]: Arguments): Reply {
   return pendingCount;
 }
 
-/**
- * XINFO STREAM. Clients expect the fields `radix-tree-keys` and `radix-tree-nodes`, which describe how Redis
- * stores a stream. Shiplog has no radix tree, so it reports fixed values: 1 and 2, or 0 and 1 if the stream
- * is empty.
- */
+/** XINFO STREAM. Shiplog has no radix tree, but clients expect its fields, so they get fixed values. */
 function describeStream(view: View, [key, ...options]: Arguments, misuse: () => ReplyError): Reply {
   const stream = streamOf(view, key);
   const { size, metadata } = stream;
@@ -186,10 +182,7 @@ function describeStream(view: View, [key, ...options]: Arguments, misuse: () => 
   });
 }
 
-/**
- * Parses the options of XINFO STREAM: [FULL [COUNT count]]. Returns the maximum number of entries to list, or
- * undefined without FULL.
- */
+/** Parses [FULL [COUNT count]]. Returns the number of entries to list, or undefined without FULL. */
 function parseFullCount(options: Argv, misuse: () => ReplyError): number | undefined {
   const names = options.slice(0, 2).join(' ').toUpperCase();
   if (options.length === 0) return undefined;

@@ -124,13 +124,12 @@ function deliverAgain(
   const replies: Reply[] = [];
   const owned = [...group.pendingOf(consumer!, afterId + 1n).take(count)];
   if (owned.length === 0) return [];
-  // A consumer's pending entries are often consecutive in the stream. So read one range, starting at the
-  // first pending entry. Only the pending entries that don't match this range need a search by id.
+  // A consumer's pending entries are often consecutive, so read one range, and search only for the rest.
   const { stream } = group;
   const { pageMissCount } = view;
   const start = indexOfId(stream, parseId(owned[0]!.id), 'newest');
   const adjacent = entriesOf(stream, start, budget.takeRange(stream, start, owned.length));
-  // Stop early if a page has not been fetched. The command runs again once the page is available.
+  // The command will run again with the missing page.
   if (view.pageMissCount > pageMissCount) return [];
   let hasDelivered = false;
   for (const [index, pending] of owned.entries()) {

@@ -28,12 +28,8 @@ export class HyperLogLogDraft implements Draft {
   #registers: Uint8Array | undefined;
   #count: bigint | undefined;
   /**
-   * A HyperLogLog switches from the sparse to the dense encoding when it grows too large. To avoid encoding
-   * it after every PFADD, this field holds a low estimate of the bytes left until that size. When a change
-   * leaves the estimate negative, the value is encoded and measured.
-   *
-   * It starts at -1 to force a first measurement: a value imported from Redis may have a different length
-   * once it is encoded here.
+   * A lower bound of the bytes left until the value must become dense, which saves encoding it after every
+   * PFADD. It starts at -1 to force a measurement: a value from Redis may be encoded differently here.
    */
   #spareBytes = -1;
 
@@ -82,13 +78,7 @@ export class HyperLogLogDraft implements Draft {
     return this.#value;
   }
 
-  /**
-   * Call this after changing registers. Like Redis, it switches the HyperLogLog from the sparse to the dense
-   * encoding as soon as the sparse one exceeds its size limit.
-   *
-   * Finding the exact size requires encoding the value. So this method assumes the worst-case growth for each
-   * changed register, and encodes the value only when that estimate exceeds the limit.
-   */
+  /** Like Redis, switches to the dense encoding as soon as the sparse one is too large. */
   #noteChange(raisedCount: number, mustBeDense: boolean): void {
     this.#isEncoded = false;
     this.#count = undefined;

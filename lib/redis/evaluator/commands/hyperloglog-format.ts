@@ -60,10 +60,7 @@ export function decodeRegisters(value: Bytes): Uint8Array {
   return isDense(value) ? decodeDense(body) : decodeSparse(body);
 }
 
-/**
- * Returns a copy of the HyperLogLog `before` with its registers replaced. The count that is cached in its
- * header is marked as stale, so that PFCOUNT recomputes it.
- */
+/** Returns `before` with its registers replaced, and its cached count marked as stale. */
 export function withRegisters(before: Bytes, registers: Uint8Array, mustBeDense: boolean): Bytes {
   const sparse = mustBeDense ? undefined : encodeSparse(registers);
   const header = Buffer.from(before.slice(0, HEADER_BYTES), 'latin1');
@@ -118,9 +115,7 @@ function decodeSparse(body: Buffer): Uint8Array {
   return registers;
 }
 
-/**
- * Encodes a HyperLogLog's registers in the sparse format. Returns undefined if they need the dense format.
- */
+/** Returns undefined if the registers need the dense encoding. */
 function encodeSparse(registers: Uint8Array): Buffer | undefined {
   const codes = [];
   for (let index = 0; index < REGISTER_COUNT;) {

@@ -12,7 +12,7 @@ const HASH_SEED = 0xadc83b19n;
 const HASH_FACTOR = 0xc6a4a7935bd1e995n;
 const COUNT_MAX = 2n ** 63n - 1n;
 
-/** Adds an element to a HyperLogLog, and returns whether a register has changed. */
+/** Returns true if a register has changed. */
 export function addElement(registers: Uint8Array, element: Bytes): boolean {
   const hash = murmurHash64A(element);
   const index = Number(BigInt.asUintN(INDEX_BITS, hash));
@@ -50,10 +50,7 @@ export function estimateCount(registers: Uint8Array): bigint {
   return estimate < COUNT_MAX ? BigInt(estimate) : COUNT_MAX;
 }
 
-/**
- * Computes the term of the PFCOUNT estimate that accounts for empty HyperLogLog registers:
- * σ(x) = x + Σ x^(2^k) · 2^(k−1), summed over k ≥ 1. Here x is `share`, the fraction of registers that are 0.
- */
+/** Corrects for empty registers, whose share is x: σ(x) = x + Σ x^(2^k) · 2^(k−1), for k ≥ 1. */
 function sigma(share: number): number {
   if (share === 1) return Infinity;
   let sum = share;
@@ -62,9 +59,8 @@ function sigma(share: number): number {
 }
 
 /**
- * Corrects the HyperLogLog's estimate for registers that have reached their maximum value, and so can't count
- * further: τ(x) = (1 − x − Σ (1 − x^(2^−k))² · 2^−k) / 3, for k from 1.
- * @param share x, the fraction of registers that are below the maximum.
+ * Corrects for saturated registers, whose share is 1 − x:
+ * τ(x) = (1 − x − Σ (1 − x^(2^−k))² · 2^−k) / 3, for k ≥ 1.
  */
 function tau(share: number): number {
   if (share === 0) return 0;

@@ -33,11 +33,7 @@ export function scanReply({ cursor, keys }: Listing): Reply {
   return [cursor, keys];
 }
 
-/**
- * Lists keys for SCAN or KEYS. Earlier commands, for example in the same MULTI, may have made changes that
- * are not committed yet. Keys that they deleted are left out. Keys that they wrote appear only in the scan's
- * last reply (the one with cursor 0).
- */
+/** Keys with uncommitted writes appear only in a scan's last reply, and only if they still exist. */
 function list(view: View, request: ListingRequest): Listing {
   const glob = new Glob(request.pattern);
   const { cursor, keys } = view.list(request);

@@ -18,9 +18,7 @@ import {
 
 export type ListEnd = 'left' | 'right';
 
-/**
- * A search in a list reads this many elements in its first step. Each further step reads four times as many.
- */
+/** A search first reads this many elements, and four times as many in each further step. */
 const FIRST_SEARCH_COUNT = 8;
 
 export const LIST_COMMANDS: DataCommands = {

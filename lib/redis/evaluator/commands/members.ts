@@ -9,10 +9,7 @@ import type { View } from '../view/view.ts';
 import type { MemberMap } from '../stored/member-map.ts';
 import { checksumOf } from '../stored/page-refs.ts';
 
-/**
- * HSCAN, SSCAN and ZSCAN raise a lower COUNT to this value. Each call costs a read from the store, so small
- * replies would make a scan slower.
- */
+/** A scan raises a lower COUNT to this, because each call costs a read from the store. */
 const PAGE_MEMBERS_MIN = 1_000;
 const NAMES_ONLY_OPTIONS = { hash: 'NOVALUES', set: undefined, zset: 'NOSCORES' } as const;
 
@@ -86,8 +83,8 @@ function parseScanOptions(
 }
 
 /**
- * Selects the members for one reply of HSCAN, SSCAN or ZSCAN. Members are scanned in the order of their
- * checksums. The cursor is the next checksum, so it stays valid when members are added or removed.
+ * Selects the members for one reply of a scan, in checksum order. The cursor is the next checksum, so it
+ * stays valid when members are added or removed.
  */
 function pageOf(names: Argv, cursor: number, count: number): { names: Argv; nextCursor: number } {
   const left = names

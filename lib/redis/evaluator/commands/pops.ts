@@ -1,9 +1,6 @@
 /**
- * The commands that pop or move elements from either end of a list or sorted set.
- *
- * The blocking variants never block in this module: they reply nil, as they do inside MULTI and Lua. Their
- * `blocks` function tells the gateway what to wait for, and how to put an element back if the client
- * disconnects before it receives the element.
+ * The commands that pop or move elements from either end of a list or sorted set. The blocking variants reply
+ * nil here, and leave the waiting to the caller (see `Blocking`).
  */
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
 import type { Argv } from '../resp/argv.ts';
@@ -35,10 +32,7 @@ interface Move {
   readonly to: ListEnd;
 }
 
-/**
- * The parts of LMPOP and ZMPOP that depend on the data type. `take` pops the elements. `undo` builds the
- * command that puts them back, in case a blocked client leaves before it receives them.
- */
+/** The parts of LMPOP and ZMPOP that depend on the data type. */
 interface ManyPop {
   readonly type: 'list' | 'zset';
   readonly ends: Argv;
@@ -66,8 +60,7 @@ const FROM_SORTED_SETS: ManyPop = {
   type: 'zset',
   ends: ['min', 'max'],
   take: (view, key, end, count) => popScored(view, key, end === 'max', count).map(scoredReply),
-  // Puts the popped members back. The pop's reply lists `member score`, but ZADD takes `score member`, so
-  // reverse the list.
+  // The reply lists `member score`, but ZADD takes `score member`.
   undo: (key, _end, namesAndScores) => ['zadd', key, 'NX', ...namesAndScores.toReversed()],
 };
 
@@ -252,11 +245,7 @@ function blockingPopScored({ isHighest }: { readonly isHighest: boolean }): Data
   };
 }
 
-/**
- * Defines one of these commands:
- * - LMPOP numkeys key [key ...] LEFT|RIGHT [COUNT count]
- * - ZMPOP numkeys key [key ...] MIN|MAX [COUNT count]
- */
+/** LMPOP and ZMPOP: numkeys key [key ...] LEFT|RIGHT or MIN|MAX [COUNT count] */
 function poppingMany(kind: ManyPop): DataCommand {
   return { arity: -4, flags: WRITE, keys: countedKeys, run: (view, args) => popMany(view, kind, args) };
 }

@@ -29,10 +29,7 @@ export function parseScore(text: Bytes, message = 'ERR value is not a valid floa
   return score;
 }
 
-/**
- * Parses an inclusive range of ranks. Negative ranks count from the end. The query reads the sorted set from
- * whichever end is closer to the range.
- */
+/** Parses an inclusive range of ranks. The query reads the set from the nearer end. */
 export function rankRange(startText: Bytes, stopText: Bytes, isReversed = false): Range {
   const rangeIn = parseIndexRange(startText, stopText);
   return (members) => {

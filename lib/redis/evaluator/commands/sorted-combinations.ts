@@ -84,11 +84,7 @@ function storing(combine: Combine, options: readonly Option[]): DataCommand {
   };
 }
 
-/**
- * Parses the arguments of ZUNION, ZINTER, ZDIFF and their variants. Only the options in `allowed` are
- * accepted:
- * numkeys key [key ...] [WEIGHTS weight ...] [AGGREGATE SUM | MIN | MAX] [WITHSCORES] [LIMIT limit]
- */
+/** numkeys key [key ...] [WEIGHTS weight ...] [AGGREGATE SUM | MIN | MAX] [WITHSCORES] [LIMIT limit] */
 function parseQuery(
   view: View,
   [countText, ...args]: Argv,
@@ -156,18 +152,12 @@ function difference({ sources: [first, ...others] }: Query): Map<Bytes, number> 
   return new Map(kept.map(([name, content]) => [name, Number(content)]));
 }
 
-/**
- * Sorts the input sets by size. Redis adds scores in this order, and the order affects floating-point
- * rounding.
- */
+/** Redis adds scores in this order, which affects floating-point rounding. */
 function bySize(sources: readonly Source[]): Source[] {
   return sources.toSorted((one, other) => one.members.size - other.members.size);
 }
 
-/**
- * Replaces NaN by 0, as Redis does. NaN results from adding inf to -inf, or from multiplying inf by a weight
- * of 0.
- */
+/** As in Redis, inf - inf and 0 * inf are 0. */
 function zeroIfNaN(score: number): number {
   return Number.isNaN(score) ? 0 : score;
 }

@@ -10,11 +10,7 @@ export type StreamId = bigint;
 
 const PART_BITS = 64n;
 const PART_MAX = (1n << PART_BITS) - 1n;
-/**
- * The id that a command searches for is usually near the oldest or the newest entry of a stream. So a search
- * starts at the likelier end, and skips this many entries before each of its first three comparisons. It then
- * switches to interpolation search, and after `GUESSES_MAX` comparisons to binary search.
- */
+/** The entries that a search skips before each of its first probes, starting at the likelier end. */
 const END_STEPS = [0, 7, 55];
 const GUESSES_MAX = 12;
 export const ID_MAX: StreamId = idOf(PART_MAX, PART_MAX);
@@ -59,10 +55,7 @@ export function lastIdOf({ lastId }: Sequence): StreamId {
   return lastId === undefined ? 0n : parseId(lastId);
 }
 
-/**
- * Returns the id of the entry at an index. Returns undefined past the last entry, or if the entry's page has
- * not been fetched.
- */
+/** Returns undefined past the last entry, or if the entry's page has not been fetched. */
 export function idAt(stream: Sequence, index: number): StreamId | undefined {
   const [line] = stream.slice(index, index + 1);
   return line === undefined ? undefined : parseId(stream.decoding(() => idIn(line)));
@@ -78,12 +71,10 @@ export function indexOfId(stream: Sequence, id: StreamId, near: 'oldest' | 'newe
 }
 
 /**
- * Returns the first index from `start` to `end` whose id is at least `id`. The range holds either stream
- * entries or a consumer group's pending entries.
+ * Returns the first index in a range of entries, or of pending entries, whose id is at least `id`.
  *
- * Reading an entry may require fetching a page, so the search reads few entries. It first tries the oldest or
- * the newest ones, as `near` says. It then estimates the index from the ids seen so far (interpolation
- * search), which works well because ids are timestamps.
+ * Each probe may fetch a page. So the search tries the end `near` first, and then interpolates, which works
+ * well because ids are timestamps. After `GUESSES_MAX` probes, it bisects.
  */
 export function indexAmong(
   stream: Sequence,
@@ -92,10 +83,7 @@ export function indexAmong(
   near: 'oldest' | 'newest',
 ): number {
   let [low, high] = [start, end];
-  /**
-   * The distances from `id` to the nearest smaller id (`below`) and the nearest larger id (`above`) that the
-   * search has read. If they are 10 and 30, `id` is probably a quarter of the way from `low` to `high`.
-   */
+  /** The distances from `id` to the nearest smaller and larger ids seen so far. */
   let below: number | undefined;
   let above: number | undefined;
   let wasBelow: boolean | undefined;
@@ -109,16 +97,12 @@ export function indexAmong(
     else if (probeCount < GUESSES_MAX) offset = ((high - low) * below) / (below + above);
     const index = Math.min(low + Math.floor(offset), high - 1);
     const found = idAt(stream, index);
-    // The search can't continue, because this entry is on a page that has not been fetched. Guessing a
-    // direction would request pages that aren't needed. Return a placeholder: the command will run again once
-    // the page is fetched.
+    // The page is missing, so the command will run again. Guessing a direction would fetch needless pages.
     if (found === undefined) return near === 'oldest' ? start : end;
     if (found === id) return index;
     const isBelow = found < id;
-    // This is an interpolation search: it guesses the next index from how far `id` is from the ids at the
-    // range's ends (`below` and `above`). With unevenly spaced ids, every guess may be too low, which makes
-    // the search slow. So after two low guesses in a row, halve `above` to move the next guess up. After two
-    // high guesses, halve `below`.
+    // With unevenly spaced ids, every guess may fall on the same side. After two in a row, halve the other
+    // side's distance, to pull the next guess towards it.
     const weight = isBelow === wasBelow && step === undefined ? 0.5 : 1;
     if (isBelow) [low, below, above] = [index + 1, Number(id - found), above && weight * above];
     else [high, above, below] = [index, Number(found - id), below && weight * below];

@@ -227,9 +227,8 @@ function blockingOfRead(args: Arguments): Blocking | undefined {
   if (timeoutMs === undefined) return undefined;
   const pinnedId = (id: Bytes, lastEntries: Reply): Bytes => {
     const [[lastId] = ['0']] = Array.isArray(lastEntries) ? (lastEntries as [Bytes][]) : [];
-    // A blocked XREAD is retried when entries arrive, and must return all of them. But `$` and `+` refer to
-    // the stream's last entry, which will be a different one by then. So replace `$` with the id that is last
-    // now. If the stream is empty, replace `+` with 0, which reads from the start.
+    // `$` and `+` refer to the last entry, which changes while XREAD is blocked. So that a retry returns all
+    // new entries, `$` becomes the current last id, and `+` on an empty stream becomes 0.
     return id === '$' || (id === '+' && lastId === '0') ? lastId : id;
   };
   const pinning = {

@@ -20,9 +20,9 @@ import { StringDraft } from './string-draft.ts';
 import type { View } from '../view/view.ts';
 
 interface SetOptions {
-  /** The command's condition option, if it has one: NX, XX or IFEQ. */
+  /** NX, XX or IFEQ. */
   condition?: Option;
-  /** The command's TTL option, if it has one: EX, PX, EXAT, PXAT, KEEPTTL or PERSIST. */
+  /** EX, PX, EXAT, PXAT, KEEPTTL or PERSIST. */
   lifetime?: Option;
   get?: Option;
 }

@@ -5,10 +5,7 @@
 import { KIB } from '../../../base/limits.ts';
 import type { Bytes } from '../resp/reply.ts';
 
-/**
- * The cache is cleared when its sources exceed this size, because compiled scripts reduce the Lua memory that
- * is left for the running script.
- */
+/** Above this size the cache is cleared, because it takes Lua memory from the running script. */
 const SOURCE_BYTES_MAX = 512 * KIB;
 /** The estimated memory overhead per script, in addition to its source. */
 const ENTRY_BYTES = 256;

@@ -83,12 +83,9 @@ async function installShims(engine: LuaEngine): Promise<void> {
 }
 
 /**
- * Makes a global Lua table, such as `string`, writable or read-only, so that we can replace its functions.
- * lua-redis-wasm makes these tables read-only, and has no API to undo that. So this function changes the
- * table's flag directly in WebAssembly memory.
- *
- * Replacing the functions in a copy of the table would not work. A script could modify the copy and so affect
- * later scripts, and `('%d'):format(n)` would still use the original table.
+ * Flips the read-only flag of a global Lua table in WebAssembly memory, because lua-redis-wasm has no API for
+ * that. A copy of the table would not do: a script could modify it for later scripts, and `('%d'):format(n)`
+ * would still use the original.
  */
 function setReadonly(engine: LuaEngine, table: string, isReadonly: boolean): void {
   const address = engine.eval(`return tonumber(tostring(${table}):match('0x%x+'))`) as number;

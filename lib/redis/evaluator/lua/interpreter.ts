@@ -14,11 +14,7 @@ import { formatInteger, parseUnsigned } from './wide-integers.ts';
 interface Run extends Script {
   readonly view: View;
   respVersion: RespVersion;
-  /**
-   * A script that reads a key that has not been fetched must run again later. The current run continues only
-   * to discover more keys to fetch. This counts the `redis.call`s since the last such discovery. Above
-   * `IDLE_CALLS_MAX`, the run is aborted.
-   */
+  /** The `redis.call`s since the script last revealed an unfetched key (see `replyOrEnd`). */
   idleCallCount: number;
   /** The exception that aborted the script: an internal error, or an exceeded limit. */
   failure?: { readonly error: unknown };
@@ -65,11 +61,9 @@ export async function loadInterpreter(limits: LuaLimits): Promise<Interpreter> {
     const result = engine.evalWithArgs('return __run_script()', keys.map(bufferOf), argv.map(bufferOf));
     if (run.failure !== undefined && !view.hasMissingData) throw run.failure.error;
     if (Array.isArray(result)) return fromLua(result.values());
-    // The script ran on incomplete data, so ignore that it hit the step limit. It will run again with the
-    // data.
+    // The step limit does not count on incomplete data, because the script will run again.
     if (view.hasMissingData) return null;
-    // A script that raises an error keeps its writes, as in Redis. A script that hits the step limit stops at
-    // an arbitrary point, so throw to discard its writes.
+    // The script has stopped at an arbitrary point, so throw to discard its writes.
     throw new Error(`it has used up its ${limits.stepsMax} steps`);
   };
 }
@@ -88,11 +82,8 @@ function answerCall(run: Run, argv: Argv): ReplyValue {
 }
 
 /**
- * Runs a script's command, and returns its reply, or `END_OF_RUN` to abort the script.
- *
- * If the command needs data that has not been fetched from the store, the script must run again later. If a
- * key is missing, the script first continues for a while, to reveal more keys that can be fetched in the same
- * round trip. If a page of a large collection is missing, the script is aborted at once.
+ * Runs a script's command, and returns its reply or `END_OF_RUN`. A missing page aborts the script at once.
+ * After a missing key it continues for a while, to reveal more keys for the same fetch.
  */
 function replyOrEnd(run: Run, argv: Argv): Reply {
   const { view } = run;
@@ -106,9 +97,8 @@ function replyOrEnd(run: Run, argv: Argv): Reply {
 }
 
 /**
- * Guesses the line number for a script's error message. Lua can't report the line of a tail call such as
- * `return redis.call(…)`, so this function searches the source for one. Returns `?` if a multi-line script
- * has no line with a tail call, or several.
+ * Guesses the line for an error message from the source, because Lua can't report the line of a tail call
+ * such as `return redis.call(…)`. Returns `?` unless there is exactly one candidate.
  */
 function lineOfTailCall(body: Bytes): string {
   const lines = body.split('\n');

@@ -21,10 +21,7 @@ export function isEval(argv: Argv): boolean {
 
 /** An LRU cache of scripts by SHA-1. After an eviction, clients get NOSCRIPT and send the script again. */
 export class ScriptCache {
-  /**
-   * The Lua source of each cached script. The cache key is the script's SHA-1, with an optional prefix that
-   * keeps the scripts of different access tokens apart.
-   */
+  /** Keyed by the owner, followed by the SHA-1. */
   readonly #sources = new LruCache<string, Bytes>(
     () => COMMAND_LIMITS.cachedScriptBytesMax,
     (source, name) => {
@@ -48,15 +45,13 @@ export class ScriptCache {
     }
     const sha = this.shaOf(source);
     if (this.get(sha, owner) !== undefined) return sha;
-    // Copy the string. It is a slice of the connection's input, and caching it would keep all that input in
-    // memory.
+    // The source is a slice of the connection's input, and would keep all of it in memory.
     const copy = Buffer.from(source, 'latin1').toString('latin1');
     this.#sources.set(owner + sha, copy, source.length + ENTRY_BYTES);
     this.#shas.set(copy, sha);
     return sha;
   }
 
-  /** Returns a script's SHA-1, from the cache if possible. */
   shaOf(source: Bytes): string {
     return this.#shas.get(source) ?? hash('sha1', Buffer.from(source, 'latin1'));
   }

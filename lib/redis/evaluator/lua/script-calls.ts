@@ -31,7 +31,7 @@ export function runFromScript(view: View, argv: Argv, isReadOnly: boolean): Repl
     return { error: 'ERR Write commands are not allowed from read-only scripts.' };
   }
   const reply = runCommand(view, argv);
-  // Passing the reply to Lua copies it, so check that the copy fits within the memory limit.
+  // Passing the reply to Lua copies it.
   checkBounds(view, sizeOfReply(reply));
   return reply;
 }

@@ -1,15 +1,9 @@
 import { type Bytes, ReplyError } from '../resp/reply.ts';
 import { onlyCompiled } from './script-cache.ts';
 
-/**
- * The flags that a script may list in its `#!lua flags=...` header. Only `no-writes` has an effect. The
- * others are accepted for compatibility with Redis, and ignored.
- */
+/** Only `no-writes` has an effect. The other flags are accepted for compatibility. */
 const FLAGS = new Set(['no-writes', 'allow-oom', 'allow-stale', 'no-cluster', 'allow-cross-slot-keys']);
-/**
- * SCRIPT LOAD puts `do return end` in front of a script, so that Lua compiles the script but runs none of it.
- * `parseShebang` must skip this prefix to find a `#!lua` header.
- */
+/** SCRIPT LOAD puts this in front of a script, and so in front of its shebang. */
 const LOAD_PREFIX = onlyCompiled('');
 
 export interface Script {

@@ -10,10 +10,7 @@ type Header =
   | readonly [kind: 'verbatim', text: Bytes, format: Bytes]
   | readonly [kind: 'array' | 'set' | 'map', length: number];
 
-/**
- * Converts a command's reply to a Lua value. `version` is the RESP version that the script chose with
- * `redis.setresp`.
- */
+/** @param version the RESP version that the script chose with `redis.setresp`. */
 export function toLua(reply: Reply, version: RespVersion): ReplyValue {
   const convert = (item: Reply): ReplyValue => toLua(item, version);
   if (typeof reply === 'string') return bufferOf(reply);

@@ -1,6 +1,6 @@
 /**
- * Formats and parses 64-bit integers for Lua's `string.format` and `tonumber`. The integers are passed to and
- * from Lua as strings, because a Lua number is a double, which can't hold every 64-bit integer exactly.
+ * Formats and parses 64-bit integers for Lua's `string.format` and `tonumber`. They pass as strings, because
+ * a Lua number is a double.
  */
 import type { Bytes } from '../resp/reply.ts';
 import { beforeNul } from './values.ts';

@@ -3,10 +3,7 @@ import type { Bytes } from './reply.ts';
 /** The name of a command followed by its arguments, or a part of that list, such as the keys. */
 export type Argv = readonly Bytes[];
 
-/**
- * The overhead counted for each argument in addition to its length, so that empty arguments can't exhaust
- * memory.
- */
+/** Added to each argument's length, so that empty arguments can't exhaust memory. */
 export const ARGUMENT_BYTES = 32;
 
 export function sizeOfArgv(argv: Argv): number {

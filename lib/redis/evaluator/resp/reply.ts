@@ -32,10 +32,7 @@ export type Reply =
 
 export type RespVersion = 2 | 3;
 
-/**
- * A long array is encoded this many items at a time. Holding a separate string for every item would take
- * several times the memory of the result.
- */
+/** A long array is encoded in slices, because a string per item would take several times the memory. */
 const SLICE_ITEMS = 1_000;
 
 export const OK: Reply = { status: 'OK' };
@@ -46,7 +43,6 @@ export class ReplyError extends Error {}
 /** The error for a command that exceeds one of Shiplog's own limits, which Redis does not have. */
 export class LimitError extends ReplyError {}
 
-/** Returns human-readable text as a verbatim string reply. */
 export function plainText(text: Bytes): Reply {
   return { verbatim: text, format: 'txt' };
 }
@@ -127,9 +123,7 @@ export function encodeReply(reply: Reply, version: RespVersion): Bytes {
   return isResp3 ? `%${reply.map.length}\r\n${encodeAll(items, version)}` : encodeReply(items, version);
 }
 
-/**
- * Flattens pairs into one array. This loop is much faster than `Array.flat`, and it runs for every HGETALL.
- */
+/** Much faster than `Array.flat`, and it runs for every HGETALL. */
 function flatten(pairs: readonly (readonly [Reply, Reply])[]): Reply[] {
   const items: Reply[] = [];
   for (const [first, second] of pairs) items.push(first, second);

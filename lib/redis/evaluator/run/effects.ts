@@ -15,11 +15,7 @@ export type Effect = { readonly dependency: Dependency | undefined } & (
   | { readonly kind: 'set'; readonly value: Bytes; readonly ttlMs: number | 'keep' | undefined }
 );
 
-/**
- * Returns what the commit must do with a key: what to write, and what must be unchanged since the commands
- * read it. An expiry is returned as a duration, not as a timestamp. So after `SET k v EX 10`, the key lives
- * for the full 10 seconds even if the commit is delayed.
- */
+/** An expiry is returned as a duration, so that a delayed commit does not shorten the key's life. */
 export function effectOn(key: Bytes, { items, nowMs }: Rows, { reads, writes }: Evaluation): Effect {
   const dependency = reads.get(key);
   const item = writes.get(key);

@@ -30,24 +30,15 @@ export interface Transaction {
   readonly watched?: ReadonlyMap<Bytes, Watch> | undefined;
   /** True if a watched key may have been created and deleted again. The rows can't show that, so the caller checks it. */
   readonly hasMissingKeyChanged?: boolean;
-  /**
-   * True if the commands need not be atomic, as in a pipeline. If they exceed a limit, the caller may split
-   * them and retry.
-   */
+  /** True if the commands need not be atomic, as in a pipeline, so the caller may split them. */
   readonly isDivisible?: boolean | undefined;
-  /**
-   * The random seed for scripts and for commands such as SPOP. It stays the same when the transaction is
-   * retried.
-   */
+  /** The random seed for scripts and commands. It stays the same across retries. */
   readonly seed?: number;
   /** The client's RESP version. A worker thread needs it to encode large replies. */
   readonly version?: RespVersion | undefined;
   readonly subscriberCounts?: SubscriberCounts | undefined;
   readonly wait?: Wait | undefined;
-  /**
-   * A command that changes only a key's TTL, such as EXPIRE, normally commits as long as the key still
-   * exists. If this is true, it commits only if nobody has written the key since the command read it.
-   */
+  /** Makes a change of only a TTL depend on the whole row, and not just on the key's existence. */
   readonly guardsTouches?: boolean;
 }
 
@@ -61,23 +52,15 @@ export type TransactionResult = Reply[] | undefined;
 export interface TransactionReport extends Readonly<Counts> {
   /** True if the transaction changed a key or published a message. */
   readonly hasWritten: boolean;
-  /**
-   * True if the transaction has a Lua script, and has effects beyond its declared keys (KEYS): it may have
-   * written another key, or it has published a Pub/Sub message.
-   */
+  /** See `TransactionState`. */
   readonly hasUndeclaredWrites: boolean;
   /**
-   * True if the replies probably contain stored data, as those of GET and GETSET do. A write command's reply
-   * is taken for data if it is too long to be an `OK` or a count. Always false if the transaction removes or
-   * dequeues an element, as LPOP and XREADGROUP do.
+   * True if the replies probably contain stored data, as those of GET and GETSET do. Always false if the
+   * transaction removes or dequeues an element.
    */
   readonly returnsData: boolean;
   readonly dequeue: Dequeue | undefined;
-  /**
-   * The total size of the elements that commands such as LPOP, LREM and ZREM have removed from lists and
-   * sorted sets. It determines how many bytes a worker may requeue when the storage quota is full. Elements
-   * that LTRIM discards don't count.
-   */
+  /** The size of `TransactionState.removed`. It decides how much a worker may requeue at a full quota. */
   readonly removedBytes: number;
   readonly flows: MemberFlows['byKey'];
 }
@@ -95,40 +78,30 @@ export interface Evaluation extends Pick<
 > {
   readonly results: readonly TransactionResult[];
   readonly reports: readonly TransactionReport[];
-  /**
-   * True if the commands needed a row, a value or a SCAN or KEYS result that had not been fetched. The caller
-   * must fetch it and evaluate again. Unfetched pages are reported separately, in `missingPages`.
-   */
+  /** True if a needed row, value or listing had not been fetched. Pages are reported in `missingPages`. */
   readonly isIncomplete: boolean;
-  /** The number of rows and SCAN or KEYS results that the commands needed, but that had not been fetched. */
+  /** The number of such rows and listings. */
   readonly unreadCount: number;
-  /**
-   * If a script uses more keys than one write request may contain, this holds the excess keys, which are sent
-   * in separate requests. `reads`, `writes` and `removals` omit them.
-   */
+  /** A bulk script's unguarded keys (bulk-script.ts). `reads`, `writes` and `removals` omit them. */
   readonly bulk?: BulkKeys;
   readonly hasWholeRead: boolean;
   readonly usesTime: boolean;
 }
 
 export interface EvaluationOptions {
-  /** The Lua interpreter. It is required if a transaction contains a script. */
+  /** Required if a transaction contains a script. */
   readonly interpreter?: Interpreter | undefined;
   readonly bounds?: Bounds | undefined;
   /** Called after each command. It may throw to abort the evaluation. */
   readonly afterCommand?: () => void;
 }
 
-/** The replies of one transaction, and a summary of its effects. */
 interface Outcome {
   readonly replies: TransactionResult;
   readonly report: TransactionReport;
 }
 
-/**
- * Used to guess whether a write command has returned stored data, as GETSET does. A reply of up to this size
- * is taken for a status or a count, such as `OK` or `1` (see `returnsData`).
- */
+/** A write command's reply of up to this size is taken for a status or a count, and not for stored data. */
 const SHORT_REPLY_BYTES = 40;
 const STILL_WAITING: Outcome = {
   replies: undefined,
@@ -169,8 +142,7 @@ export function evaluate(
     }
     return evaluationOf(view, outcomes);
   } catch (error) {
-    // The commands exceeded a limit, but they saw unfetched data as empty, and may behave differently with
-    // the real data. So ignore the error. The caller will fetch the data and evaluate again.
+    // With the missing data, the commands may stay within the limit, so let the caller evaluate again.
     if (error instanceof SplitAndRetry && view.hasMissingData) return evaluationOf(view, []);
     throw error;
   }
@@ -183,9 +155,7 @@ function runAll(
 ): Outcome[] {
   const outcomes = transactions.map(() => STILL_WAITING);
   const waiters = new Waiters(view, transactions, (index) => {
-    // A push in one client's pipeline can wake another client's BRPOP, which then runs here, in the middle of
-    // that pipeline. Running it overwrites `view.transaction`, so restore that field for the pipeline's
-    // remaining commands.
+    // A waiter can be served in the middle of another client's pipeline, whose state must be restored.
     const interrupted = view.transaction;
     const outcome = runTransaction(view, transactions[index]!, noteReply);
     view.transaction = interrupted;
@@ -256,10 +226,7 @@ function warnOfLimit({ transaction: { metLimit }, warnings }: View, commands: re
   if (warning !== undefined) warnings.add(warning);
 }
 
-/**
- * Builds the result of `evaluate`. If data was missing, nothing will be committed, so the written values are
- * dropped to avoid copying them between threads.
- */
+/** If data was missing, the written values are dropped, to save copying them between threads. */
 function evaluationOf(view: View, outcomes: readonly Outcome[]): Evaluation {
   const { reads, writes, removals, needsValues, missingListings, missingPages, warnings } = view;
   const { unread, hasWholeRead, usesTime, hasMissingData } = view;

@@ -14,10 +14,7 @@ class FetchingMap<Value> extends Map<string, Value> {
   readonly #fetched: ReadonlyMap<string, Value>;
   readonly #onMiss: (key: string) => void;
 
-  /**
-   * @param onMiss called when `get` does not find a key in `fetched`. It should try to fetch the value, and
-   *   add it to `fetched` before returning.
-   */
+  /** @param onMiss tries to add the key's value to `fetched`, synchronously. */
   constructor(fetched: ReadonlyMap<string, Value>, onMiss: (key: string) => void) {
     super();
     this.#fetched = fetched;
@@ -43,12 +40,10 @@ export class FetchedRows {
   #mayAsk = true;
 
   /**
-   * @param given the data that the main thread has sent together with the commands.
-   * @param waitsMax how many times the commands may wait for the main thread to fetch further rows, or the
-   *   result of a SCAN or KEYS. After that, they continue without the data, and have to be run again.
-   * @param items the map that receives all rows, given or fetched. It may hold rows from earlier runs.
-   * @param writtenPages a cache of the collection pages that this thread has recently written, which saves
-   *   fetching them.
+   * @param given the data that came with the commands.
+   * @param waitsMax see `ScriptRequest`.
+   * @param items receives all rows, given or fetched. It may hold rows from earlier runs.
+   * @param writtenPages see `keepPages`.
    */
   constructor(
     given: ScriptRequest['rows'],
@@ -85,10 +80,7 @@ export class FetchedRows {
     };
   }
 
-  /**
-   * If the commands could not finish because some rows had not been fetched, fetches those rows, so that the
-   * caller can evaluate the commands again.
-   */
+  /** Fetches the rows that an incomplete evaluation has missed, for the next run. */
   fetchMissed({ reads, isIncomplete }: Evaluation): void {
     if (!isIncomplete) return;
     const withValues: Bytes[] = [];
@@ -103,10 +95,7 @@ export class FetchedRows {
     for (const keys of partsOf(withoutValues, COMMAND_LIMITS.partKeys)) this.#fetchRows(keys, false);
   }
 
-  /**
-   * Reloads keys that another writer has changed since the script read them. A key that was loaded without
-   * its value (EXISTS needs none, for example) is reloaded without it too.
-   */
+  /** Reloads changed keys. A key that was loaded without its value is reloaded without it too. */
   fetchAgain(keys: readonly Bytes[]): void {
     const needsValue = (key: Bytes): boolean => this.#items.get(key)?.lacksValue !== true;
     for (const [needsValues, alike] of Map.groupBy(keys, needsValue)) {
@@ -114,10 +103,7 @@ export class FetchedRows {
     }
   }
 
-  /**
-   * Caches the collection pages that the commands have just written, because the next push or pop usually
-   * reads them again. They never need invalidating: a page's id is the hash of its content.
-   */
+  /** Caches the pages just written, because the next push or pop usually reads them. Pages are immutable. */
   keepPages({ writes }: Evaluation): void {
     for (const [key, item] of writes) {
       item?.pages?.forEach((page, id) =>
@@ -126,10 +112,7 @@ export class FetchedRows {
     }
   }
 
-  /**
-   * Returns a page's cache key. It includes the collection's key, so that a client can't get a cached page of
-   * a key that its access token does not cover.
-   */
+  /** A page is cached under its collection's key, so that the cache can't bypass a token's permissions. */
   #nameOf(key: Bytes, id: string): string {
     return JSON.stringify([this.rows.paging?.prefix, key, id]);
   }

@@ -5,9 +5,8 @@ import type { Clock, Timer } from '../../../env/time/clock.ts';
  */
 const STRETCH_MAX = 5;
 /**
- * The minimum wall-clock limit for a script. It is generous, because a script waits for the main thread to
- * fetch its rows, which is slow just after a failover. Aborting the script then would force a restart of its
- * worker thread, and add to the load.
+ * The minimum wall-clock limit is generous, because fetching rows is slow just after a failover. Aborting a
+ * script then would restart its thread, and add to the load.
  */
 const ELAPSED_MS_MIN = 3_000;
 const RECHECK_MS_MIN = 10;
@@ -29,8 +28,7 @@ export function setScriptDeadline(
   return { cancel };
 
   async function check(): Promise<void> {
-    // `usedCpuMs` waits for an answer from the script's thread, which may never come if the thread gets no
-    // CPU time. So first set the timer that enforces the wall-clock limit.
+    // A starved thread may never answer `usedCpuMs`, so set the wall-clock timer first.
     timer = clock.setTimer(latestMs - clock.monotonicMs(), expire);
     const leftMs = Math.min(limitMs - (await usedCpuMs()), latestMs - clock.monotonicMs());
     if (isOver) return;

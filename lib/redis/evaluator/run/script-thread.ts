@@ -20,12 +20,9 @@ import type { Fetch, Fetched, ScriptRequest, WorkerData, WorkerMessage } from '.
 import { type NamedTransactions, SentScripts } from './sent-scripts.ts';
 
 export interface ThreadSettings {
-  /** The limits for the Lua interpreter. Without them, the thread does not load an interpreter. */
+  /** Without these, the thread loads no interpreter. */
   readonly lua?: LuaLimits;
-  /**
-   * The CPU time limit for each script. By default, the script gets the full time again after each fetch of
-   * data from the main thread. With `countsWaits`, the limit applies to its whole run.
-   */
+  /** The CPU time limit for each script. It starts again after each fetch, unless `countsWaits` is set. */
   readonly msMax: number;
   readonly countsWaits?: boolean;
   /** The limit for the thread's JavaScript heap, which does not include Lua's memory. */
@@ -35,11 +32,7 @@ export interface ThreadSettings {
 
 export interface EvaluationOptions {
   readonly signal?: AbortSignal | undefined;
-  /**
-   * Fetches data that the commands need but the worker thread does not have. The thread blocks meanwhile. It
-   * may ask for keys or key listings at most `waitsMax` times, and for the pages of large collections any
-   * number of times.
-   */
+  /** Fetches missing data while the thread blocks, within `waitsMax` (see `ScriptRequest`). */
   readonly fetch?: Fetch;
   readonly waitsMax?: number;
   /** Overrides the thread's time limit for this call. */
@@ -73,11 +66,9 @@ export class ScriptThread {
   }
 
   /**
-   * Evaluates the transactions in the worker thread, after all earlier calls have finished.
-   * @throws ScriptEnded if a script exceeds its limit on steps, memory or time.
-   * @throws SplitAndRetry if the commands exceed another limit, which fewer commands or keys might not.
-   * @throws any error from the `fetch` callback.
-   * @throws `signal.reason` if `signal` aborts before the evaluation starts.
+   * Evaluates the transactions after all earlier calls have finished.
+   * @throws ScriptEnded, or SplitAndRetry for another limit; the errors of `fetch`; `signal.reason` if
+   * `signal` aborts before the evaluation starts.
    */
   evaluate(
     transactions: readonly Transaction[],
@@ -144,9 +135,8 @@ export class ScriptThread {
         const message = await this.#nextMessage(worker, late.promise);
         if (!('miss' in message)) return this.#evaluationIn(message, worker, failure);
         if (this.#settings.countsWaits !== true) deadline.cancel();
-        // The worker is blocked until it gets a response, so send an empty one if the fetch fails. The script
-        // then finishes, and the caller gets the fetch's error instead of the result. That is cheaper than
-        // restarting the thread.
+        // If the fetch fails, unblock the worker with an empty answer, and throw once it has finished. That
+        // is cheaper than restarting the thread.
         const answer = await fetch!(message.miss).catch((error: unknown): Fetched => {
           failure = { error };
           return {};
@@ -200,8 +190,7 @@ export class ScriptThread {
 
   #startDeadline(worker: Worker, msMax: number, onLate: (error: Error) => void): Timer {
     const startCpuMs = this.#pausedAtCpuMs[0]!;
-    // If the worker has exited, `cpuUsage` rejects. Report infinite CPU time then, so that the script times
-    // out.
+    // `cpuUsage` rejects if the worker has exited. The script then times out.
     const usedCpuMs = (): Promise<number> =>
       worker.cpuUsage().then(
         (usage) => cpuMsOf(usage) - Math.max(startCpuMs, this.#scriptAtCpuMs[0]!),

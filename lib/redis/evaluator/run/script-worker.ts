@@ -30,11 +30,7 @@ const { isAnswered, pausedAtCpuMs, scriptAtCpuMs, lua, scoreCacheSizes } = worke
 const scoreCache = new ScoreCache(scoreCacheSizes);
 const writtenPages = new LruCache<string, Bytes>(() => WRITTEN_PAGE_BYTES_MAX);
 const scripts = new ReceivedScripts();
-/**
- * The values fetched for a Lua script that uses more keys than fit into one write request. If the script has
- * to run again, it reuses them, because fetching so many values is slow. The map holds only the latest such
- * script, under its transaction's id (`BulkRequest.id`).
- */
+/** The rows of the latest bulk script, by `BulkRequest.id`. Fetching them again for a rerun is slow. */
 const bulkItems = new Map<string, Map<Bytes, StoredItem | undefined>>();
 
 void prepare();
@@ -52,8 +48,7 @@ async function prepare(): Promise<void> {
     port.off('message', onRequest);
     void prepare();
   });
-  // After a restart, the first Lua script has to wait for this thread to start. Node's cache of compiled
-  // JavaScript shortens that wait. Write the cache to disk now, because Node won't if the process is killed.
+  // The compile cache speeds up this thread's next start, but Node won't write it if the process is killed.
   flushCompileCache();
   send('ready');
 }
@@ -97,10 +92,7 @@ function evaluateFetching(
   return divideBulk(evaluation, { items, given: rows.items, declared }, bulk.batchKeysMax);
 }
 
-/**
- * Encodes a large reply to RESP in the worker. The main thread can forward one string quickly, but would take
- * long to receive and encode many items.
- */
+/** The main thread forwards one string quickly, but would take long to receive and encode many items. */
 function encodedIfLarge(reply: Reply, version: RespVersion | undefined): Reply {
   if (version === undefined || isErrorReply(reply) || sizeOfReply(reply) <= SMALL_REPLY_BYTES_MAX) {
     return reply;
@@ -108,10 +100,7 @@ function encodedIfLarge(reply: Reply, version: RespVersion | undefined): Reply {
   return { encoded: encodeReply(reply, version) };
 }
 
-/**
- * Requests data from the main thread, and blocks this thread until it arrives, because `redis.call` is
- * synchronous.
- */
+/** Blocks this thread until the main thread has answered, because `redis.call` is synchronous. */
 function waitForAnswer(miss: Miss): Fetched {
   Atomics.store(isAnswered, 0, 0);
   send({ miss });

@@ -9,11 +9,7 @@ import type { Transaction } from './evaluate.ts';
 export interface NamedTransactions {
   /** The transactions, with the source of each EVAL replaced by its index in the worker's list of scripts. */
   readonly transactions: readonly Transaction[];
-  /**
-   * The worker thread keeps a list of the scripts that it has received. It must truncate the list to this
-   * length, and then append `newSources`. Normally this is the list's full length. If the scripts take too
-   * much memory, it is 0, which clears the list.
-   */
+  /** The worker truncates its list to this length, and appends `newSources`. 0 clears an oversized list. */
   readonly keptCount: number;
   readonly newSources: readonly Bytes[];
 }
@@ -35,8 +31,7 @@ export class SentScripts {
     const newSources: Bytes[] = [];
     const named = withScripts(transactions, (source) => {
       if (!this.#indexes.has(source)) {
-        // Copy the string. It may be a slice of a connection's input, and would keep all that input in
-        // memory.
+        // The source may be a slice of a connection's input, and would keep all of it in memory.
         this.#indexes.set(structuredClone(source), String(this.#indexes.size));
         this.#bytes += source.length + ENTRY_BYTES;
         newSources.push(source);

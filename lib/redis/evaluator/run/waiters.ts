@@ -7,21 +7,15 @@ import type { Bytes } from '../resp/reply.ts';
 import type { Argv } from '../resp/argv.ts';
 import type { View } from '../view/view.ts';
 
-/**
- * Describes what a blocked command waits for. The command is retried only when one of its keys may have data.
- */
+/** What a blocked command waits for. */
 export interface Wait {
-  /**
-   * The command is retried when one of `keys` changes and has this type. If undefined, any change triggers a
-   * retry.
-   */
+  /** A changed key triggers a retry if it has this type. If undefined, any change does. */
   readonly type: MarkedType | undefined;
   readonly keys: Argv;
   /**
-   * A blocked command, such as BLPOP, is evaluated in a batch with other commands. It is retried when one of
-   * them changes its keys. This field says whether it is also tried at the start of the batch:
-   * - `first`: yes. The command has just arrived, and fails with WRONGTYPE if a key has the wrong type.
-   * - `again`: only if one of its keys has the right type (a list for BLPOP). Otherwise it keeps waiting.
+   * Whether the command is also tried at the start of the batch:
+   * - `first`: yes. It has just arrived, and fails if a key has the wrong type.
+   * - `again`: only if one of its keys has the right type.
    * - `none`: no.
    */
   readonly attempt: 'first' | 'again' | 'none';
@@ -47,11 +41,7 @@ export class Waiters {
     if (this.#waits.size > 0) view.changedKeys = new Set();
   }
 
-  /**
-   * Tries the blocked commands, such as BRPOP, for which an element may be there already: those that have
-   * just arrived, and those marked for a retry (`again`). Call this before running the batch's other
-   * transactions.
-   */
+  /** Makes the attempts that `Wait.attempt` asks for. Call this before the batch's other transactions. */
   serveDue(): void {
     for (const [index, wait] of this.#waits) {
       const mayFind = wait.attempt === 'again' && wait.keys.some((key) => this.#fits(key, wait));
@@ -60,10 +50,7 @@ export class Waiters {
     this.serveChanged();
   }
 
-  /**
-   * Retries the commands that are blocked on changed keys. If a served BLMOVE pushes to another key, the
-   * commands blocked on that key are retried too.
-   */
+  /** Retries the commands blocked on changed keys, including keys that a served BLMOVE changes. */
   serveChanged(): void {
     const { changedKeys } = this.#view;
     if (changedKeys === undefined) return;

@@ -19,10 +19,7 @@ export interface StoredMessage {
 
 export class ChannelLayout {
   readonly prefix: string;
-  /**
-   * Commands such as PUBSUB CHANNELS and CLIENT LIST need information from all gateways. The gateways publish
-   * their questions and answers under this key. No channel name in a client's PUBLISH maps to this key.
-   */
+  /** The key under which gateways query each other, as for CLIENT LIST. No client's channel maps to it. */
   readonly surveyKey: string;
   readonly #keys: KeyLayout;
 

@@ -9,7 +9,7 @@ type Position = readonly [index: number, offset: number];
 const CHUNK_ITEMS_MAX = 512;
 
 export class ChunkedList<Item> {
-  /** The list's items in order, divided into chunks. No chunk is empty. */
+  /** No chunk is empty. */
   #chunks: Item[][];
   #size: number;
 
@@ -40,10 +40,7 @@ export class ChunkedList<Item> {
     return count;
   }
 
-  /**
-   * Inserts `items` at one position in the list.
-   * @param where the position's index, or a function that is true for exactly the existing items before it.
-   */
+  /** @param where an index, or a predicate for the items before it. */
   insert(where: number | IsBefore<Item>, items: readonly Item[]): void {
     const [index, offset] = this.#find(where);
     const chunk = this.#chunks[index];
@@ -56,11 +53,7 @@ export class ChunkedList<Item> {
     this.#size += items.length;
   }
 
-  /**
-   * Removes `count` consecutive items, all of which must exist.
-   * @param where the index of the first item to remove, or a function that returns true only for the items
-   *   before that one.
-   */
+  /** Removes `count` consecutive items, all of which must exist. */
   remove(where: number | IsBefore<Item>, count: number): void {
     let [index, offset] = this.#find(where);
     for (let leftCount = count; leftCount > 0; offset = 0) {
@@ -72,11 +65,6 @@ export class ChunkedList<Item> {
     this.#size -= count;
   }
 
-  /**
-   * Returns an item's position as [chunk index, offset within the chunk].
-   * @param where the item's index in the whole list, or a function that is true for exactly the items before
-   *   it.
-   */
   #find(where: number | IsBefore<Item>): Position {
     const chunks = this.#chunks;
     if (chunks.length === 0) return [0, 0];

@@ -3,11 +3,11 @@ import { markedTypeOf } from '../../../protocol/collection-mark.ts';
 import type { Bytes } from '../resp/reply.ts';
 import { decodeBytes, encodeBytes, expectForm, textOf } from './stored-value.ts';
 
-/** The metadata of a stream with consumer groups. It is stored in the value of the stream's own key. */
+/** The metadata in the root of a stream with consumer groups. */
 export interface StreamMetadata {
   entriesAdded: number;
   maxDeletedId: Bytes;
-  /** The consumer groups, sorted by name. There is at least one. */
+  /** Sorted by name, and never empty. */
   readonly groups: GroupHeader[];
 }
 
@@ -38,19 +38,13 @@ export interface PendingEntry {
 
 export const STREAM_ID = /^\d{1,20}-\d{1,20}$/;
 
-/**
- * Returns how many lines of JSON these consumer groups take in a stored stream: one for each consumer, and
- * one for each pending entry.
- */
 export function countGroupLines(groups: readonly GroupHeader[]): number {
   return groups.reduce((count, { consumerCount, pendingCount }) => count + consumerCount + pendingCount, 0);
 }
 
 /**
- * Returns the JSON fields to store for a stream with consumer groups.
- *
- * A release that does not support groups must fail to read such a stream, or it would rewrite the stream
- * without them. So the field `lastId`, which that release requires, is deliberately named `topId` here.
+ * Returns the root's JSON fields. `lastId` is deliberately stored as `topId`, so that a release without
+ * groups fails to read the stream instead of rewriting it without them.
  */
 export function metadataFields(
   lastId: Bytes,
@@ -67,8 +61,7 @@ export function metadataFields(
 }
 
 /**
- * Validates and returns the stored metadata of a stream with consumer groups. The argument must be parsed
- * from JSON that was decoded as Latin-1, not UTF-8, so that each character of a group's name is one byte.
+ * The JSON must have been decoded as Latin-1, so that each character of a group's name is one byte.
  * @throws SyntaxError if a field is missing or malformed.
  */
 export function metadataIn({
@@ -114,10 +107,7 @@ export function encodeConsumer({ name, seenMs, activeMs, pendingCount, lowestId 
   return `[${encodeBytes(name)},${seenMs},${activeMs},${pendingCount},"${lowestId}"]`;
 }
 
-/**
- * Decodes the stored record of one consumer in a stream's consumer group.
- * @throws SyntaxError if the record is malformed.
- */
+/** @throws SyntaxError if the line is malformed. */
 export function decodeConsumer(line: Bytes): Consumer {
   const [name, seenMs, activeMs, pendingCount, lowestId] = itemsOf(JSON.parse(textOf(line)), 5);
   expectForm(
@@ -130,10 +120,7 @@ export function encodePending({ id, consumer, deliveredMs, deliveryCount }: Pend
   return `["${id}",${encodeBytes(consumer)},${deliveredMs},${deliveryCount}]`;
 }
 
-/**
- * Parses a stored entry of a consumer group's pending entries list (see XPENDING).
- * @throws SyntaxError if the entry is malformed.
- */
+/** @throws SyntaxError if the line is malformed. */
 export function decodePending(line: Bytes): PendingEntry {
   const [id, consumer, deliveredMs, deliveryCount] = itemsOf(JSON.parse(textOf(line)), 4);
   expectForm(isId(id) && isCount(deliveredMs) && isAmount(deliveryCount));
@@ -144,10 +131,7 @@ export function isCount(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0;
 }
 
-/**
- * Returns true for a non-negative integer, even above `Number.MAX_SAFE_INTEGER`. Clients can set counters
- * such as a group's ENTRIESREAD to 64-bit values.
- */
+/** Unlike `isCount`, allows unsafe integers: clients can set counters such as ENTRIESREAD to 64 bits. */
 function isAmount(value: unknown): value is number {
   return Number.isInteger(value) && (value as number) >= 0;
 }

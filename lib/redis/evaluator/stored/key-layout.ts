@@ -39,11 +39,8 @@ export class KeyLayout {
   }
 
   /**
-   * Returns true if a collection under this key can be split into pages. That requires two things:
-   * - The key is short enough. Each page is stored under this key plus a suffix, which must fit the length
-   *   limit for keys.
-   * - The key is not stored under its hash, as a binary key is. The value of a hashed key begins with the
-   *   original key, so nodes would not recognize it as a collection that has pages.
+   * A collection can be paged if its key leaves room for a page's suffix, and is not hashed. A hashed key's
+   * value begins with the original key, so nodes would not recognize it as a root.
    */
   hasRoomForPages(key: Bytes): boolean {
     return key.length + PAGE_SUFFIX_BYTES <= this.#keyBytesMax && this.isOrdinary(key);
@@ -62,11 +59,7 @@ export class KeyLayout {
     return this.isOrdinary(key) ? bytes : bytes.slice(bytes.indexOf('\n') + 1);
   }
 
-  /**
-   * Some Redis keys, such as very long ones, are stored under their SHA-256. The stored value then begins
-   * with the original key. Returns that key, or undefined if the value does not begin with a key that matches
-   * the hash.
-   */
+  /** Returns the Redis key at the start of a hashed key's value, or undefined if it does not match. */
   keyIn(storedKey: string, stored: Uint8Array): Bytes | undefined {
     try {
       const key: unknown = JSON.parse(latin1Of(stored).split('\n', 1)[0]!);

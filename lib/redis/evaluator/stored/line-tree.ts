@@ -1,7 +1,6 @@
 /**
- * Accesses the elements of a large list or stream by position. All but the elements at its two ends are
- * stored in a tree of pages, where each element is one line of JSON in a leaf page. Each method loads only
- * the pages that it needs.
+ * Accesses the paged middle of a list or stream (see sequence.ts) by position. Each method loads only the
+ * pages that it needs. The `end` of a range is exclusive.
  */
 import type { Bytes } from '../resp/reply.ts';
 import type { Branch, PageTree } from './page-tree.ts';
@@ -31,15 +30,12 @@ export class LineTree {
     return this.tree.root.count;
   }
 
-  /**
-   * Returns the encoded elements from `start` to `end` (exclusive), or none if a page has not been fetched.
-   */
+  /** Returns no lines if a page has not been fetched. */
   slice(start: number, end: number): Bytes[] {
     if (end <= 0 || start >= this.size) return [];
     const leaves = this.#leavesWithin(start, end);
     const branches = leaves.map(({ branch }) => branch);
-    // If the range lies within one page, the command will probably use that page again, so `open` keeps it
-    // decoded in memory. `open` returns false if the page has not been fetched from the store yet.
+    // A command that needs a single leaf will probably use it again, so keep it decoded.
     if (branches.length === 1 && !this.tree.open(branches)) return [];
     const lines: Bytes[] = [];
     this.tree.read(branches).forEach((leaf, index) => {
@@ -50,9 +46,8 @@ export class LineTree {
   }
 
   /**
-   * Finds how many of the elements from `start` to `end` can be read by fetching at most `bytesMax` of pages.
-   * It does not fetch the pages that hold the elements, because their parents in the tree record their sizes.
-   * @returns the end of the range that fits, and the total size of its pages.
+   * Returns the end and the size of the longest prefix of a range whose leaves fit in `bytesMax`. It reads
+   * only index pages.
    */
   fit(
     start: number,
@@ -87,15 +82,12 @@ export class LineTree {
     };
   }
 
-  /**
-   * Removes the elements from `start` to `end` (exclusive). A subtree that is removed entirely is not read.
-   */
+  /** A subtree that is removed entirely is not read. */
   remove(start: number, end: number, branch = this.tree.root): void {
     if (Math.max(start, 0) >= Math.min(end, branch.count)) return;
     const isWhole = start <= 0 && end >= branch.count;
     if (isWhole && branch.members === undefined && branch.children === undefined) {
-      // All elements of this subtree are being removed, so mark it as empty without loading its pages. The
-      // primary's garbage collection later deletes the pages that this leaves unreferenced.
+      // The primary's garbage collection later deletes the pages that this leaves unreferenced.
       if (branch.height === 0) branch.members = [];
       else branch.children = [];
     }
@@ -110,10 +102,7 @@ export class LineTree {
     branch.isChanged = true;
   }
 
-  /**
-   * Inserts encoded elements at an index. Elements that are added at the start or the end, as by LPUSH or
-   * RPUSH, get a new leaf page. That saves fetching the existing first or last page.
-   */
+  /** Lines at the start or the end get a new leaf, which saves fetching the existing one. */
   insert(index: number, lines: Lines, branch = this.tree.root): void {
     if (lines.length === 0 || !this.tree.open([branch])) return;
     const { height, members, children = [] } = branch;
@@ -131,10 +120,7 @@ export class LineTree {
     branch.isChanged = true;
   }
 
-  /**
-   * Returns the leaf pages that hold the elements from `start` to `end` (exclusive). It descends the tree,
-   * and asks for all the pages that it needs on one level at once.
-   */
+  /** Descends to the leaves of a range, with one page request per level. */
   #leavesWithin(start: number, end: number): readonly LocatedBranch[] {
     let level: readonly LocatedBranch[] = [{ branch: this.tree.root, start: 0 }];
     for (let height = this.tree.root.height; height > 0; height -= 1) {
@@ -145,7 +131,6 @@ export class LineTree {
   }
 }
 
-/** Returns the children that overlap the index range from `start` to `end` (exclusive). */
 function childrenWithin(parent: LocatedBranch, start: number, end: number): LocatedBranch[] {
   const within: LocatedBranch[] = [];
   let childStart = parent.start;

@@ -1,10 +1,8 @@
 /**
- * A large hash, set or sorted set is stored as a tree of pages, with the members in the leaves. This module
- * encodes each member as one line of JSON.
+ * Encodes each member of a hash, set or sorted set as one line of JSON.
  *
- * A job queue changes the same few pages again and again, one member at a time. So each worker thread caches
- * the encoded members of the pages that it writes. The next write to such a page need not parse it, and
- * encodes only the changed members.
+ * A job queue keeps changing the same few leaves, so a worker thread caches the lines that it writes. The
+ * next write to such a leaf need not parse it, and encodes only the changed members.
  */
 import type { Bytes } from '../resp/reply.ts';
 import { type Summary, checksumOf } from './page-refs.ts';
@@ -16,10 +14,7 @@ export interface MemberLine extends Summary {
   readonly content: Contents[keyof Contents];
 }
 
-/**
- * A Map of the members in one page of a hash, set or sorted set. It also keeps each member's JSON in `lines`.
- * When the page is written again, only new and changed members need to be encoded.
- */
+/** A leaf's members, rebuilt from its cached lines. */
 export class ReopenedMembers extends Map<Bytes, MemberLine['content']> {
   readonly lines: readonly MemberLine[];
 
@@ -30,15 +25,11 @@ export class ReopenedMembers extends Map<Bytes, MemberLine['content']> {
   }
 }
 
-/**
- * Encodes each member as a line of JSON, and sorts the lines by the members' checksums, as a leaf page stores
- * them.
- */
+/** Returns the members' lines in checksum order, as a leaf stores them. */
 export function linesOf(members: Members): MemberLine[] {
   const earlier = members instanceof ReopenedMembers ? members.lines : [];
   const lines: MemberLine[] = [];
-  // Avoid encoding unchanged members again: find each member in `earlier`, and reuse its JSON. Both list the
-  // members in the same order, with new members at the end of `members`. So one scan of `earlier` is enough.
+  // `members` has the order of `earlier`, with new members last, so one scan finds the reusable lines.
   let index = 0;
   members.forEach((content, name) => {
     while (index < earlier.length && earlier[index]!.name !== name) index += 1;

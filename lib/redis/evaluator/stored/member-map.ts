@@ -67,17 +67,11 @@ export function memberTreeOf(
 
 export class MemberMap<Type extends CollectionType = CollectionType> {
   readonly tree: MemberTree;
-  /**
-   * The estimated growth in memory since the collection was read. It is negative if the collection has
-   * shrunk.
-   */
+  /** The estimated growth in memory since the collection was read. It may be negative. */
   addedBytes = 0;
   readonly #storedKey: string;
   #order: ScoreOrder | undefined;
-  /**
-   * Commands such as SRANDMEMBER pick members by a random index, which needs an array. This map caches an
-   * array of member names for each page that they have picked from.
-   */
+  /** The names of each leaf from which a random member has been drawn. */
   #drawnLeaves: Map<Branch, NameArray> | undefined;
 
   constructor(tree: MemberTree, storedKey = '') {
@@ -137,19 +131,14 @@ export class MemberMap<Type extends CollectionType = CollectionType> {
   }
 
   /**
-   * Reads enough members for one reply of HSCAN, SSCAN or ZSCAN. These commands order the members by a
-   * checksum of the name, and `checksum` is their cursor.
-   *
-   * The result has at least `count` + 1 members from the cursor onwards, unless fewer remain. Whole pages are
-   * read, so the caller must filter out any members before the cursor.
+   * Returns more than `count` members from a scan's cursor `checksum` on, unless fewer remain. Whole leaves
+   * are read, so the caller must drop the members before the cursor.
    */
   entriesFrom(checksum: number, count: number): Member<Type>[] {
     return this.#entriesOf((level) => {
       const start = indexFor(level, checksum);
       let end = start + 1;
-      // Select enough subtrees to get more than `count` members that the scan has yet to return. Don't count
-      // the members of the first subtree (`start`): the cursor lies in it, so the scan may already have
-      // returned them all.
+      // The first subtree does not count, because all its members may lie before the cursor.
       for (let taken = 0; taken <= count && end < level.length; end += 1) taken += level[end]!.count;
       return level.slice(start, end);
     });

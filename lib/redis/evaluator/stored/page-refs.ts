@@ -14,10 +14,7 @@ import { decodeScore, expectForm, scoreInJson, typeOf } from './stored-value.ts'
 
 /** The statistics that an index entry stores about the members in its subtree. */
 export interface Summary {
-  /**
-   * Hashes, sets and sorted sets order their pages by a checksum of each member's name. This is the lowest
-   * such checksum in the subtree. Lists and streams don't use checksums, and have 0 here.
-   */
+  /** The lowest `checksumOf` a member in the subtree, or 0 in a list or stream. */
   readonly firstChecksum: number;
   readonly count: number;
   /** The total size of the subtree's leaf pages. */
@@ -51,15 +48,11 @@ export function isRoot(stored: Bytes): boolean {
   return type !== 'string' && stored.startsWith('\n{', typeMarkOf(type).length);
 }
 
-/**
- * Returns a collection's size in bytes. For a large collection, which is split into pages, it also returns
- * the number of members.
- */
+/** Returns a collection's size and, if it is paged, its number of members. */
 export function measure(stored: Bytes): { readonly bytes: number; readonly count?: number } {
   if (!isRoot(stored)) return { bytes: stored.length };
   const pages = summarize(decodeIndex(stored).refs);
-  // A list or stream keeps its first and last elements in the root value, so count those in addition to the
-  // pages.
+  // A list or stream also has elements in its root.
   return isSequenceType(typeOf(stored))
     ? { bytes: pages.bytes + stored.length, count: countMembers(stored) }
     : pages;
@@ -96,11 +89,7 @@ export function encodeIndex(type: MarkedType, { height, refs }: Index): Bytes {
   return formatPageIndex({ height, entries });
 }
 
-/**
- * A large collection is stored as a tree of pages. Decodes the list of child pages from the tree's root or
- * from one of its inner pages.
- * @throws SyntaxError if the list is malformed.
- */
+/** Decodes the index of a root or an index page. @throws SyntaxError if it is malformed. */
 export function decodeIndex(stored: Bytes): Index {
   const index = pageIndexIn(stored);
   expectForm(index !== undefined && index.entries.length > 0);

@@ -26,16 +26,10 @@ export interface PageSize {
 }
 
 const FILL_MIN = 0.25;
-/**
- * The target number of pages for a queue (a list, sorted set or stream without a TTL). The page size is the
- * queue's size divided by this number, but stays between a minimum and a maximum.
- */
+/** The target number of pages for a queue. */
 const QUEUE_PAGES = 128;
 
-/**
- * Matches the default names of the sorted sets in which job libraries track jobs, such as Sidekiq's `retry`.
- * These sets change often, so they are split into pages early, to make each write smaller.
- */
+/** The default names of the sorted sets in which job libraries track jobs. */
 const JOB_SET_NAMES = Object.values({
   bullMq: /^\{?bull\}?:.+:(?:completed|failed|delayed|prioritized|priority|waiting-children)$/,
   celery: /^unacked_index$/,
@@ -44,11 +38,7 @@ const JOB_SET_NAMES = Object.values({
   sidekiq: /^(?:schedule|retry|dead)$/,
 });
 
-/**
- * Returns true if the key is named like a job library's sorted set. Such a set changes often, unlike a
- * ranking, which is mostly read. So it is split into pages even while small, which lets a change rewrite one
- * small page instead of the whole set.
- */
+/** A job library's sorted set changes often, unlike a ranking, so it is paged early to keep writes small. */
 export function isJobSet({ key }: ChangedQueue): boolean {
   return JOB_SET_NAMES.some((pattern) => pattern.test(key));
 }
@@ -58,11 +48,7 @@ export function pagedBytesOf(root: Branch): number {
   return root.children?.reduce((sum, { ref }) => sum + (ref?.bytes ?? 0), 0) ?? 0;
 }
 
-/**
- * Guesses whether a collection is a job queue, because short queues are stored in smaller pages. Any list,
- * stream or sorted set without a TTL counts as a queue. Returns the `queue` argument for `pageSizeOf`, or
- * undefined for other collections.
- */
+/** Returns undefined unless the collection counts as a queue. */
 export function asQueue(
   key: Bytes,
   { type, addedBytes }: Omit<ChangedQueue, 'key'>,
@@ -82,8 +68,7 @@ export function pageSizeOf(
   const evenBytes = Math.ceil((pagedBytesOf(root) + queue.addedBytes) / QUEUE_PAGES);
   const bytes = Math.min(bytesMax, Math.max(bytesMin, evenBytes));
   if (queue.addedBytes > 0) return { bytes, fillMin: FILL_MIN };
-  // A write that adds nothing, such as a pop, must succeed even if the disk or the quota is full. Splitting a
-  // page takes extra space, and could get the write rejected. So use the maximum page size, which avoids
-  // splits.
+  // A write that adds nothing must succeed on a full disk or quota. The maximum size avoids page splits,
+  // which take space.
   return { bytes: bytesMax, fillMin: (FILL_MIN * bytes) / bytesMax };
 }

@@ -24,21 +24,15 @@ export interface TreeOptions<Leaf, Type extends MarkedType> {
   readonly source: PageSource;
   readonly decodeLeaf: (stored: Bytes, id: string) => Leaf;
   readonly decodeIndex: (stored: Bytes) => Index;
-  /**
-   * Caches the tree's decoded inner nodes (index pages), so that they need not be loaded and parsed again.
-   * Only sorted sets use this cache.
-   */
+  /** Only sorted sets have a cache. */
   readonly cache?: ScoreCache | undefined;
 }
 
 /** A node of a collection's tree: a page, or the root, which is stored under the collection's own key. */
 export interface Branch<Leaf = unknown> {
-  /** The number of tree levels below this node, which is 0 for a leaf. */
+  /** 0 for a leaf. */
   readonly height: number;
-  /**
-   * What the parent node stores about this page, such as its id and member count. Undefined for the root, and
-   * for a page that has not been stored yet.
-   */
+  /** The parent's entry for this page. Undefined for the root, and for a page that is not stored yet. */
   readonly ref: PageRef | undefined;
   /** The number of members in this subtree, including uncommitted changes. */
   count: number;
@@ -73,10 +67,7 @@ export class PageTree<Leaf, Type extends MarkedType = MarkedType> {
     return this.#options.cache;
   }
 
-  /**
-   * Decodes the pages of these tree nodes, and stores the resulting members or children in the nodes. Returns
-   * false if one of the pages must first be fetched from the store.
-   */
+  /** Loads the members or children of these nodes. Returns false if a page has not been fetched. */
   open(branches: readonly Branch<Leaf>[]): boolean {
     for (const branch of branches) {
       const index = branch.height > 0 && isClosed(branch) ? this.cache?.indexOf(branch.ref!.id) : undefined;
@@ -88,10 +79,7 @@ export class PageTree<Leaf, Type extends MarkedType = MarkedType> {
     return values !== undefined;
   }
 
-  /**
-   * Yields the members of each leaf without keeping them, so that a full scan holds only one decoded leaf at
-   * a time.
-   */
+  /** Yields each leaf's members without keeping them, so that a scan holds one decoded leaf at a time. */
   *read(leaves: readonly Branch<Leaf>[]): Generator<Leaf, void> {
     const values = this.#valuesOf(leaves.filter(isClosed))?.values();
     if (values === undefined) return;
@@ -111,10 +99,7 @@ export class PageTree<Leaf, Type extends MarkedType = MarkedType> {
     return level;
   }
 
-  /**
-   * Finds the leaf page in which a member belongs, given the checksum of its name (the tree's sort key).
-   * Returns the path from the root to that leaf, or undefined if a page on the path must be fetched first.
-   */
+  /** Returns the path from the root to a checksum's leaf, or undefined if a page has not been fetched. */
   pathTo(checksum: number): readonly Branch<Leaf>[] | undefined {
     const path = [this.root];
     for (let branch = this.root; branch.height > 0; path.push(branch)) {
@@ -160,10 +145,7 @@ export function decodingOf<Result>(key: Bytes, type: MarkedType, decode: () => R
   }
 }
 
-/**
- * A large hash, set or sorted set is stored as a tree, ordered by the checksums of its members' names.
- * Returns the index of the subtree in `siblings` to which a member with this checksum belongs.
- */
+/** Returns the index of the sibling to which a member with this checksum belongs. */
 export function indexFor(siblings: readonly Branch[], checksum: number): number {
   return Math.max(0, countBefore(siblings, ({ ref }) => ref!.firstChecksum <= checksum) - 1);
 }

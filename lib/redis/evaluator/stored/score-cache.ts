@@ -14,11 +14,7 @@ import { type Scored, SortedRun } from './sorted-run.ts';
 export interface LeafScores {
   /** The scores of the leaf's members, in ascending order. */
   readonly scores: Float64Array;
-  /**
-   * The page's first and last member, ordered by score and then by name. A query that needs only a few
-   * members, such as `ZRANGE key 0 9`, compares these to skip pages. Scores alone would not be enough,
-   * because many pages may start with the same score.
-   */
+  /** The leaf's first and last member. They let a query skip leaves even if many start at one score. */
   readonly lowest: Scored;
   readonly highest: Scored;
 }
@@ -28,18 +24,16 @@ export interface SortedLeaf extends LeafScores {
 }
 
 /**
- * The size limits of a `ScoreCache`. Keep them small in the main thread. An expensive command is detected by
- * its many cache misses, and then moves to a worker thread. With a large cache, it would have few misses,
- * stay in the main thread, and stall other clients.
+ * Keep these small in the main thread. An expensive command is detected by its many cache misses, so with a
+ * large cache it would stay there, and stall other clients.
  */
 export interface ScoreCacheSizes {
   readonly indexBytes: number;
   readonly scoreBytes: number;
   readonly nameBytes: number;
   /**
-   * The memory limit for caching the members of recently written sorted-set pages, in their stored format.
-   * Leave it unset in the main thread, which turns this cache off. There, a member's name may be a substring
-   * of a large chunk read from a socket, and V8 would keep the whole chunk for as long as the name is cached.
+   * For the lines of recently written leaves. Leave it unset (off) in the main thread, where a member's name
+   * may be a slice of a connection's input, and would keep all of it in memory.
    */
   readonly lineBytes?: number;
 }
@@ -58,8 +52,7 @@ export class ScoreCache {
     this.#indexes = new LruCache(() => indexBytes);
     this.#lines = new LruCache(() => lineBytes);
     this.#runs = new LruCache(() => nameBytes);
-    // `#scores` and `#runs` share one array of scores for each cached page of a sorted set. To free that
-    // array, a page that is evicted from `#scores` must be evicted from `#runs` too.
+    // A leaf's run shares its array of scores, so freeing that array takes evicting both.
     this.#scores = new LruCache(
       () => scoreBytes,
       (_, id) => this.#runs.delete(id),
@@ -88,9 +81,8 @@ export class ScoreCache {
   }
 
   /**
-   * Returns the members of one leaf page of a sorted set, ordered by score, if that page is cached.
-   * @param owner the sorted set's key, as stored. A page that was cached for another key is not returned,
-   *   because the client may have no permission to read that key.
+   * @param owner the sorted set's stored key. A leaf that was cached for another key is not returned, because
+   * the client may have no permission to read it.
    */
   runOf(id: string, owner: string): SortedRun | undefined {
     const entry = this.#runs.get(id);
@@ -100,7 +92,7 @@ export class ScoreCache {
   addLeaf(id: string, owner: string, { scores, lowest, highest, run }: SortedLeaf): void {
     const scoreBytes = scores.byteLength + lowest[0].length + highest[0].length + OVERHEAD_BYTES;
     this.#scores.set(id, { scores, lowest, highest }, scoreBytes);
-    // Copy the key. It may be a slice of a connection's input, and would keep all that input in memory.
+    // Copy the key, which may be a slice of a connection's input.
     this.#runs.set(
       id,
       { owner: Buffer.from(owner).toString(), run },

@@ -1,11 +1,12 @@
 /**
- * Finds the members of a sorted set by rank or score, for commands such as ZRANGE.
+ * Finds the members of a sorted set by rank or score.
  *
- * A large sorted set is stored as a tree of pages, ordered by a hash of each member's name. Members with
- * adjacent scores may therefore be in different leaf pages. A query merges two sources:
- * - A sorted list in memory. It includes the members of all leaves that the running commands have changed.
- * - The leaves whose members are not in that list (called *unread* in the code). Index pages store the lowest
- *   and highest score of each subtree, so the query can skip the subtrees outside its range.
+ * The set's tree is ordered by checksum, so adjacent scores may be in different leaves. A query merges:
+ * - `#sorted`, a list in memory. It includes the members of all changed leaves.
+ * - `#unread`, the subtrees whose members are not in that list. The index has the score range of each, so a
+ *   query can skip those outside its own.
+ *
+ * The private methods return undefined or false if a page has not been fetched.
  */
 import type { Bytes } from '../resp/reply.ts';
 import { ChunkedList } from './chunked-list.ts';
@@ -40,10 +41,7 @@ export interface Selection extends Limit {
   readonly span: Span;
 }
 
-/**
- * A leaf page of a large sorted set, with its members' scores. The commands that are being evaluated have not
- * modified this page.
- */
+/** An unchanged leaf, with its scores. */
 interface KnownLeaf {
   readonly branch: Branch;
   readonly known: LeafScores;
@@ -52,9 +50,8 @@ interface KnownLeaf {
 export const ALL_SCORES: Span = { minScore: -Infinity, maxScore: Infinity };
 
 /**
- * A sorted set's members are spread over many pages. For a few range queries, it is cheapest to search each
- * page separately. After this many queries, as in a script that loops over ZPOPMIN, the needed pages are
- * merged into one sorted list in memory, which is faster to search repeatedly.
+ * After this many queries, as in a script that loops over ZPOPMIN, the needed leaves move into `#sorted`,
+ * which is faster to search repeatedly.
  */
 const MERGED_QUERIES_MAX = 64;
 
@@ -63,21 +60,11 @@ export class ScoreOrder {
   readonly #leaves: SortedLeaves;
   #sorted = new ChunkedList<Scored>();
   #unread: readonly Branch[];
-  /**
-   * The pages of the sorted set's tree that queries need not visit again. A leaf page is added once its
-   * members are in the in-memory list `#sorted`. An index page is added once its children have replaced it in
-   * `#unread`, the list of pages still to visit.
-   */
+  /** The leaves that have moved into `#sorted`, and the index pages whose children have replaced them. */
   readonly #read = new Set<Branch>();
   #hasUnreadChanges = true;
   #queryCount = 0;
-  /**
-   * How many members to fetch before the commands run again, or 0 if no page has been missing so far.
-   *
-   * Once a query needs a page that has not been fetched, the results of this run will be discarded. So later
-   * queries return nothing, and only add the number of members that they want to this count. The pages for
-   * 100 ZPOPMINs can then be fetched together, instead of costing one rerun each.
-   */
+  /** The members that queries have wanted since the first missing page, or 0 (see `#readAhead`). */
   #missedCount = 0;
 
   constructor(tree: PageTree<Members>, leaves: SortedLeaves) {
@@ -86,10 +73,7 @@ export class ScoreOrder {
     this.#unread = [tree.root];
   }
 
-  /**
-   * Updates the order after a member's score has changed. `before` is undefined for an insert, and `after`
-   * for a removal.
-   */
+  /** `before` is undefined for an insert, and `after` for a removal. */
   noteChange(leaf: Branch, name: Bytes, before: number | undefined, after: number | undefined): void {
     if (!this.#read.has(leaf)) {
       this.#hasUnreadChanges = true;
@@ -100,11 +84,8 @@ export class ScoreOrder {
   }
 
   /**
-   * Call this when a member's page is needed but has not been fetched. All commands must then run again. So
-   * from now on `select` returns no members, and only requests the pages for the next run.
-   *
-   * `select` can't always detect this itself. For example, it may find ZPOPMIN's member in a cache, so that
-   * the page is first missed when ZPOPMIN removes the member.
+   * Reports a miss that `select` can't see, as when ZPOPMIN finds its member in the cache, and needs the page
+   * only to remove it.
    */
   noteMissingPage(): void {
     this.#missedCount ||= 1;
@@ -153,10 +134,7 @@ export class ScoreOrder {
     return throughCount - notBeforeCount;
   }
 
-  /**
-   * Returns the members in a range of names, as for ZRANGEBYLEX, in several slices that are each sorted. It
-   * must search all the set's pages, because the tree does not record which range of names a page holds.
-   */
+  /** Returns a range of names as sorted slices. The index has no names, so this searches every leaf. */
   slicesOf(names: NameSpan): Slice[] {
     const runs = this.#leaves.runsOf(this.#descendToLeaves(() => this.#unread) ?? []) ?? [];
     const listed = this.#sorted
@@ -168,14 +146,9 @@ export class ScoreOrder {
   }
 
   /**
-   * Requests the pages of a sorted set that later commands will probably need. It is called after a command
-   * has needed a page that is not loaded. All commands will then run again, so no client sees the empty
-   * result that this method returns.
-   *
-   * Suppose that a script calls ZPOPMIN 1,000 times, and the first page is not loaded. Every pop would
-   * request that same page, so each rerun would get only one page further. Instead, this method adds up how
-   * many members the pops ask for. When the total reaches 2, 4, 8 and so on, it requests enough pages for
-   * that total.
+   * Stands in for queries after a missing page, when the results will be discarded anyway. In a loop of
+   * ZPOPMINs, every pop would request the same page, and each rerun would get only one page further. So this
+   * adds up the wanted members, and requests their pages whenever the total reaches a power of two.
    */
   #readAhead(selection: Selection): [] {
     const before = this.#missedCount;
@@ -187,11 +160,7 @@ export class ScoreOrder {
     return [];
   }
 
-  /**
-   * Returns the leaf pages that a range query may need. With `LIMIT 10 5`, those are the pages that may hold
-   * the first 15 members of the range. Pages whose members are already in the in-memory list `#sorted` are
-   * left out. Returns undefined if the search needs a page that has not been fetched.
-   */
+  /** Returns the unread leaves that may hold one of the range's first `offset + count` members. */
   #leavesFor({ span, offset, count, isReversed }: Selection): readonly KnownLeaf[] | undefined {
     const reach = offset + count;
     const upTo = (score: number | undefined): Span => {
@@ -203,9 +172,7 @@ export class ScoreOrder {
       const [last] = this.#sliceOf({ span, offset: reach - 1, count: 1, isReversed });
       const near = upTo(last?.[1]);
       const branches = this.#unreadAround(near);
-      // The query needs only the first `reach` members. Suppose that `reach` is 2, and three subtrees start
-      // at the scores 1, 5 and 9. Then at least two members score 5 or less, so the third subtree can be
-      // skipped.
+      // Each subtree that starts in the range supplies a member, so only the `reach` earliest can matter.
       const firstScores = branches
         .map(({ ref }) => (isReversed ? ref!.maxScore : ref!.minScore))
         .filter((score) => has(near, score));
@@ -214,12 +181,7 @@ export class ScoreOrder {
     });
   }
 
-  /**
-   * Returns the pages of a sorted set that a range query must search, with their scores. The caller must also
-   * search the in-memory list `#sorted`, because pages that have been copied into it are not returned.
-   * Returns undefined if a needed page has not been fetched.
-   * @param choose selects the subtrees to enter at each level of the sorted set's tree.
-   */
+  /** Like `#descendToLeaves`, with the leaves' scores. It may move the leaves into `#sorted` instead. */
   #descend(choose: () => readonly Branch[]): readonly KnownLeaf[] | undefined {
     const leaves = this.#descendToLeaves(choose);
     if (leaves === undefined) return undefined;
@@ -236,10 +198,7 @@ export class ScoreOrder {
     return [];
   }
 
-  /**
-   * Walks down the sorted set's tree of pages, and returns the leaves that a query needs. At each level,
-   * `choose` selects the subtrees to enter. Returns undefined if a page has not been fetched.
-   */
+  /** Returns the unread leaves that a query needs. `choose` selects the subtrees to enter at each level. */
   #descendToLeaves(choose: () => readonly Branch[]): readonly Branch[] | undefined {
     this.#readChanges();
     let branches = choose();
@@ -250,12 +209,8 @@ export class ScoreOrder {
   }
 
   /**
-   * Answers a query such as ZRANGE. Some of the set's members are already sorted in memory, and others are in
-   * the stored pages `leaves`. This method merges the two.
-   *
-   * Decoding member names is slow. So it first uses the scores alone to find the pages that can contribute to
-   * the result, and decodes only those.
-   * @returns undefined if a required page has not been fetched.
+   * Answers a query from `#sorted` and `leaves`. Decoding names is slow, so the scores first decide which
+   * leaves can contribute.
    */
   #merge(selection: Selection, leaves: readonly KnownLeaf[]): Scored[] | undefined {
     const { span, offset, count, isReversed } = selection;
@@ -280,13 +235,7 @@ export class ScoreOrder {
     return merge([sliceOver(listed.filter((member) => has(narrowed.span, member[1]))), ...slices], narrowed);
   }
 
-  /**
-   * Lets a query such as ZRANGE see uncommitted changes, such as a ZADD earlier in the same MULTI.
-   *
-   * A query normally chooses which pages to read by the score range that is stored for each page. That range
-   * is outdated for a changed page, and missing for the root. So this method copies their members into
-   * `#sorted`, a list that every query searches.
-   */
+  /** Moves changed leaves, and an unpaged root, into `#sorted`: no index has their current score range. */
   #readChanges(): void {
     while (this.#hasUnreadChanges) {
       const changed = this.#unread.filter(({ ref, isChanged }) => isChanged || ref === undefined);
@@ -299,10 +248,7 @@ export class ScoreOrder {
     }
   }
 
-  /**
-   * Goes one level down the sorted set's tree. In the list of subtrees still to visit (`#unread`), it
-   * replaces these inner pages by their children. Returns false if one of the pages has not been fetched.
-   */
+  /** Replaces these index pages in `#unread` by their children. */
   #readIndexes(indexes: readonly Branch[]): boolean {
     if (!this.#tree.open(indexes)) return false;
     for (const index of indexes) this.#read.add(index);
@@ -325,11 +271,7 @@ export class ScoreOrder {
     return this.#unread.filter(({ ref }) => overlaps(span, ref!));
   }
 
-  /**
-   * Runs a range query, such as ZRANGEBYSCORE, on the in-memory list `#sorted` alone. That list may hold only
-   * some of the sorted set's members. For a complete result, the caller must also search the set's other
-   * pages.
-   */
+  /** Runs a query on `#sorted` alone. */
   #sliceOf({ span, offset, count, isReversed }: Selection): Scored[] {
     const [start, end] = this.#indexRangeOf(span);
     if (!isReversed) return this.#sorted.slice(start + offset, Math.min(end, start + offset + count));
@@ -408,11 +350,7 @@ function scoresWithin(scores: Float64Array, { minScore, maxScore }: Span): Score
   return { scores, start, end: indexAbove(scores, maxScore, start) };
 }
 
-/**
- * Filters out pages of a sorted set that a query need not read because of its LIMIT. For example, take
- * `ZRANGEBYSCORE key 0 +inf LIMIT 0 2`, and three pages whose lowest scores are 1, 5 and 9. The first two
- * pages already supply two members that score below 9, so the third page is not needed.
- */
+/** Drops the leaves that start too late to contribute within the query's LIMIT (see `earliest`). */
 function withoutLateLeaves(leaves: readonly KnownLeaf[], selection: Selection): KnownLeaf[] {
   const firstOf = ({ known }: KnownLeaf): Scored => (selection.isReversed ? known.highest : known.lowest);
   const beginsWithin = (leaf: KnownLeaf): boolean => has(selection.span, firstOf(leaf)[1]);

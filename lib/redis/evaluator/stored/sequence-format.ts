@@ -15,23 +15,16 @@ import {
 import { type Index, decodeIndex, encodeIndex, isRoot } from './page-refs.ts';
 import { decodeBytes, encodeBytes, expectForm, textOf } from './stored-value.ts';
 
-/**
- * The value that is stored under the key of a list or stream. In a large collection, `front` and `back` hold
- * the first and last elements, and `index` points to the pages with the elements in between. A collection
- * without pages has all its elements in `back`.
- */
+/** The root of a list or stream (see sequence.ts). Without pages, all elements are in `back`. */
 export interface SequenceRoot {
   readonly index: Index | undefined;
   readonly front: readonly Bytes[];
   readonly back: readonly Bytes[];
-  /**
-   * The serial number to write into the next new page of elements. A page's id is a hash of its content.
-   * Without the number, two pages with equal elements would share an id, and deleting one would delete both.
-   */
+  /** The next leaf's serial number. It keeps leaves with equal elements from sharing a page id. */
   readonly serial: number;
   /** The highest id that a stream has ever had. */
   readonly lastId: Bytes | undefined;
-  /** The stream's metadata. Only a stream with consumer groups has it. */
+  /** Only a stream with consumer groups has metadata. */
   readonly metadata?: StreamMetadata | undefined;
 }
 
@@ -54,10 +47,7 @@ export function encodeSequenceRoot(type: SequenceType, root: SequenceRoot): Byte
   return `${typeMarkOf(type)}\n${encodeIndex(type, index)}${ENDS_FIELD}${ends}`;
 }
 
-/**
- * Decodes the value that is stored under the key of a list or stream.
- * @throws SyntaxError if the value is malformed.
- */
+/** @throws SyntaxError if the value is malformed. */
 export function decodeSequenceRoot(type: SequenceType, stored: Bytes): SequenceRoot {
   const index = isRoot(stored) ? decodeIndex(stored) : undefined;
   const start =
@@ -85,34 +75,25 @@ export function encodeSequenceLeaf(type: SequenceType, lines: readonly Bytes[], 
   return typeMarkOf(type) + encodeLines(lines, { serial });
 }
 
-/**
- * Splits a stored leaf page of a list or stream into its elements, each still encoded as JSON.
- * @throws SyntaxError if the page is malformed, or is not of this type.
- */
+/** @throws SyntaxError if the page is malformed, or is not of this type. */
 export function decodeSequenceLeaf(type: SequenceType, stored: Bytes): Bytes[] {
   expectForm(stored.startsWith(typeMarkOf(type)));
   return decodeLines(stored, typeMarkOf(type).length).lines;
 }
 
-/**
- * Encodes a list element as one line of JSON. Equal elements have equal encodings, so a search need not
- * decode them.
- */
+/** Equal elements have equal lines, so a search need not decode them. */
 export function encodeElement(element: Bytes): Bytes {
   return encodeBytes(element);
 }
 
-/**
- * Decodes a list element from its stored JSON.
- * @throws SyntaxError if the stored data is corrupt.
- */
+/** @throws SyntaxError if the line is malformed. */
 export function decodeElement(line: Bytes): Bytes {
   return decodeBytes(JSON.parse(textOf(line)));
 }
 
 export interface StreamEntry {
   readonly id: Bytes;
-  /** The stream entry's field names and values, alternating. */
+  /** Names and values, alternating. */
   readonly fields: readonly Bytes[];
 }
 
@@ -120,10 +101,7 @@ export function encodeEntry({ id, fields }: StreamEntry): Bytes {
   return `[${[id, ...fields].map(encodeBytes).join()}]`;
 }
 
-/**
- * Parses a stored stream entry, such as `["1-0","field","value"]`.
- * @throws SyntaxError if the entry is malformed.
- */
+/** @throws SyntaxError if the line is malformed. */
 export function decodeEntry(line: Bytes): StreamEntry {
   const items: unknown = JSON.parse(textOf(line));
   expectForm(Array.isArray(items) && items.length >= 3 && items.length % 2 === 1);
@@ -146,11 +124,7 @@ export function sizeOfLines(lines: readonly Bytes[]): number {
   return lines.reduce((bytes, line) => bytes + line.length + SEPARATOR.length, 0);
 }
 
-/**
- * Encodes the elements of a list or stream as a JSON array, followed by `fields` and a closing brace. For
- * example: `[\n"a",\n"b"\n],"serial":7}`. To get a complete JSON object, the caller prepends the opening
- * brace and the array's property name.
- */
+/** Returns the end of a JSON object, from the array of lines on: `[\n"a",\n"b"\n],"serial":7}`. */
 function encodeLines(lines: readonly Bytes[], fields: Readonly<Record<string, unknown>>): Bytes {
   const array = lines.length === 0 ? '[\n]' : `[\n${lines.join(SEPARATOR)}\n]`;
   const closing = JSON.stringify(fields).slice(1);

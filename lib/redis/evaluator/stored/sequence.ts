@@ -30,11 +30,7 @@ import {
 } from './sequence-format.ts';
 import { type Line, TreeWriter, type WrittenCollection, entriesMaxFor } from './tree-writer.ts';
 
-/**
- * The value under a list's or stream's own key (the root) has three parts: the first elements, the last
- * elements, and an index of the pages that hold the rest. Each part may take this fraction of a normal page's
- * size. The fraction is small because every write logs the whole root.
- */
+/** The share of a page's size for each end and for the root's index. Every write logs the whole root. */
 const ROOT_SHARE = 1 / 4;
 const ROOT_ENTRIES_MIN = 2;
 const QUEUE_PAGE_BYTES_MIN = 5 * KIB;
@@ -49,11 +45,7 @@ export class Sequence {
    */
   lastId: Bytes | undefined;
   metadata: StreamMetadata | undefined;
-  /**
-   * Estimates how much more memory the list or stream uses than when it was read. Every added element
-   * increases the estimate. A removal decreases it only for the first and last elements, which are stored in
-   * the key's own value. Removals from the middle, which is stored in separate pages, are ignored.
-   */
+  /** The estimated growth in memory since the sequence was read. Removals from the middle are ignored. */
   addedBytes = 0;
   readonly #key: Bytes;
   readonly #middle: LineTree;
@@ -94,10 +86,7 @@ export class Sequence {
     return decodingOf(this.#key, this.type, decode);
   }
 
-  /**
-   * Returns the encoded elements in an index range, whose end is exclusive. If a page has not been fetched,
-   * elements are omitted, and the evaluation has to be repeated.
-   */
+  /** Returns the lines of a range, whose end is exclusive. Some are omitted if a page is missing. */
   slice(startIndex: number, endIndex: number): Bytes[] {
     const [start, end] = [this.groupLineCount + startIndex, this.groupLineCount + endIndex];
     const middleStart = this.#front.size;
@@ -153,8 +142,7 @@ export class Sequence {
     let from = Math.max(0, start - middleStart);
     let before = Math.min(middle.size, end - middleStart);
     if (from >= before) return;
-    // A command such as LPOP or LTRIM may remove only part of a page at one end of the list. Store the rest
-    // of that page directly under the list's own key, so that the next pops need not read a page.
+    // Refill the end with the rest of a partly removed leaf, so that the next pops need no page.
     if (reachesFront) {
       const leafEnd = middle.leafAround(before - 1).end;
       this.#front = new ChunkedList(this.#front.slice().concat(middle.slice(before, leafEnd)));
@@ -168,16 +156,12 @@ export class Sequence {
   }
 
   /**
-   * Encodes the list or stream for storage. This object must not be used afterwards.
-   * @param pageBytesMax the page size limit for collections of all types. A list or stream keeps its elements
-   *   in smaller pages, of up to `pageBytesMax * ROOT_SHARE` bytes.
-   * @param mayBeginPaging if false, a list or stream that has no pages yet stays a single value, even if it
-   *   has grown large.
+   * Encodes the sequence for storage. This object must not be used afterwards.
+   * @param pageBytesMax the page size limit for all types. A sequence's leaves get `ROOT_SHARE` of it.
+   * @param mayBeginPaging if false, a sequence without pages stays one value, however large it is.
    */
   write(pageBytesMax: number, mayBeginPaging: boolean, queue?: ChangedQueue): WrittenCollection {
-    // Keep a stream in a single value for as long as possible, because `XTRIM ~` then removes entries in
-    // blocks of 100, as Redis does. Once the stream is split into pages, it removes whole pages instead. The
-    // page size determines when the split happens, so a stream without pages gets the largest size.
+    // Page a stream as late as possible: until then, `XTRIM ~` removes blocks of 100 entries, as Redis does.
     const bytesMin = this.type === 'stream' && this.#middle.size === 0 ? pageBytesMax : QUEUE_PAGE_BYTES_MIN;
     const { bytes: pageBytes, fillMin } = pageSizeOf(this.#middle.tree.root, queue, [bytesMin, pageBytesMax]);
     const endBytes = Math.ceil(pageBytes * ROOT_SHARE);
@@ -185,8 +169,7 @@ export class Sequence {
     const isSmall = (): boolean => sizeOfLines(front) + sizeOfLines(back) <= 2 * endBytes;
     if (this.#middle.size > 0 || (mayBeginPaging && !isSmall())) this.#spill(front, back, endBytes);
     const writer = new TreeWriter(this.#middle.tree, {
-      // New elements of a list or stream collect in the key's own value, and move to a page once they exceed
-      // `endBytes`. A page of exactly `endBytes` could be too small for them, so allow up to twice that.
+      // An end spills once it exceeds `endBytes`, so its leaf must be larger than that.
       leafBytes: Math.min(2 * endBytes, Math.ceil(pageBytesMax * ROOT_SHARE)),
       entriesMax: entriesMaxFor(pageBytes),
       rootEntriesMax: Math.max(ROOT_ENTRIES_MIN, entriesMaxFor(pageBytesMax) * ROOT_SHARE),
@@ -207,12 +190,8 @@ export class Sequence {
   }
 
   /**
-   * Returns the first elements (`front`) and the last elements (`back`) of a list or stream. These are stored
-   * under its own key, and the elements between them in pages.
-   *
-   * A stream that has no pages yet may hold the state of its consumer groups in `back`. This method returns
-   * that state in `front` instead. In `back`, XADD would soon push it into a page, which every XREADGROUP
-   * would then have to rewrite.
+   * Returns both ends, with an unpaged stream's group lines moved to the front. From the back, XADD would
+   * soon spill them into a page, which every XREADGROUP would have to rewrite.
    */
   #ends(): [front: Bytes[], back: Bytes[]] {
     const [front, back] = [this.#front.slice(), this.#back.slice()];
@@ -228,19 +207,13 @@ export class Sequence {
   }
 
   /**
-   * A list or stream stores its first elements (`front`) and its last elements (`back`) directly under its
-   * key. The elements in between are in separate rows (pages). If `front` or `back` exceeds the page size
-   * (`leafBytes`), this method moves elements from that array into pages.
-   *
-   * Usually the array was within the page size until the latest push. So the very first or last element is
-   * not moved, and the others fit into one page. That element is moved only if it takes half a page or more.
+   * Moves each end that exceeds `leafBytes` into the middle. The outermost element stays, unless it takes
+   * half a leaf. The others then usually fit one leaf, as they did before the latest push.
    */
   #spill(front: Bytes[], back: Bytes[], leafBytes: number): void {
     const keptCount = (outermost: Bytes): number => (outermost.length < leafBytes / 2 ? 1 : 0);
     if (sizeOfLines(front) > leafBytes) {
-      // A stream stores the state of its consumer groups at the start of `front`. XREADGROUP changes that
-      // state with each delivery, so moving it to a page would cost a page write each time. Leave as much of
-      // it in `front` as fits in half a page.
+      // Group lines change with each delivery, so keep up to half a leaf of them in the root.
       let bytes = 0;
       const fittingCount = front.findIndex((line) => (bytes += line.length) > leafBytes / 2);
       const groupCount = Math.min(this.groupLineCount, fittingCount);

@@ -1,8 +1,4 @@
-/**
- * A large sorted set stores its members in leaf pages, but not in the score order that ZRANGE needs. This
- * module decodes a page, sorts its members, and caches the result. It handles only pages that the running
- * commands have not modified.
- */
+/** Decodes the unchanged leaves of a sorted set, sorts their members by score, and caches the result. */
 import type { Branch, PageTree } from './page-tree.ts';
 import { type LeafScores, type ScoreCache, type SortedLeaf, sortedLeafOf } from './score-cache.ts';
 import { type SortedRun, compareScored } from './sorted-run.ts';
@@ -10,10 +6,7 @@ import type { Members } from './stored-value.ts';
 
 type Leaf = Branch<Members>;
 
-/**
- * A sorted set's leaf pages are read in batches of this size, and each batch is cached at once. So even if a
- * command is aborted for reading too much data, later commands need not read the finished batches again.
- */
+/** Leaves are read and cached in batches, so that even an aborted command makes progress for the next. */
 const BATCH_LEAVES = 128;
 
 export class SortedLeaves {
@@ -34,10 +27,7 @@ export class SortedLeaves {
     return this.#lookUp(leaves, (leaf) => this.#decoded.get(leaf) ?? this.#cache?.scoresOf(leaf.ref!.id));
   }
 
-  /**
-   * Returns one sorted run per leaf page: the page's members, ordered by score. Returns undefined if one of
-   * the pages has not been fetched from the store yet.
-   */
+  /** Returns the sorted run of each leaf, or undefined if a page has not been fetched. */
   runsOf(leaves: readonly Leaf[]): SortedRun[] | undefined {
     return this.#lookUp(
       leaves,
@@ -45,11 +35,7 @@ export class SortedLeaves {
     );
   }
 
-  /**
-   * Returns the result of `find` for each leaf page, or undefined if a page has not been fetched. All cache
-   * hits are collected before any other page is decoded. Decoding adds a page to the cache, which could evict
-   * a page that this call still needs.
-   */
+  /** Collects all cache hits first, because decoding the other leaves could evict them. */
   #lookUp<Found>(leaves: readonly Leaf[], find: (leaf: Leaf) => Found | undefined): Found[] | undefined {
     const hits = leaves.map(find);
     const missed = leaves.filter((_, index) => hits[index] === undefined);
@@ -57,8 +43,7 @@ export class SortedLeaves {
   }
 
   #decode(leaves: readonly Leaf[]): boolean {
-    // A command that needs just one page often changes it next, as ZPOPMIN does. So keep the decoded page in
-    // the tree, to avoid decoding it again for the change.
+    // A command that needs one leaf often changes it next, as ZPOPMIN does, so keep it decoded in the tree.
     if (leaves.length === 1 && !this.#tree.open(leaves)) return false;
     for (let start = 0; start < leaves.length; start += BATCH_LEAVES) {
       const batch = leaves.slice(start, start + BATCH_LEAVES);

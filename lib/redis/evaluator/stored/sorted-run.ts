@@ -1,8 +1,5 @@
 /**
- * Answers range queries, such as ZRANGE, on a sorted set that is stored in many leaf pages.
- *
- * A checksum of a member's name decides which page stores it, so 100 members with adjacent scores may be in
- * 100 different pages. This module therefore keeps each page's members ordered by score, as a *sorted run*. A
+ * A *sorted run* holds the members of one leaf of a sorted set, ordered by score and then by name. A range
  * query does a binary search in each run, and merges the results.
  */
 import type { Bytes } from '../resp/reply.ts';
@@ -10,7 +7,7 @@ import { countBefore, search } from './chunked-list.ts';
 
 export type Scored = readonly [name: Bytes, score: number];
 
-/** A range within `run`, a sorted list of a sorted set's members: from index `start` to `end` (exclusive). */
+/** The part of a run from `start` to `end` (exclusive). */
 export interface Slice {
   readonly run: Pick<SortedRun, 'at'>;
   readonly start: number;
@@ -40,17 +37,10 @@ export interface NameSpan {
   readonly isBeforeEnd: (name: Bytes) => boolean;
 }
 
-/**
- * A query for the 10 lowest members of a sorted set needs only the 10 pages that start lowest. `earliest`
- * finds those pages by insertion sort, which is slow for many pages. So a query for more than this many
- * members skips that step, and merges all pages.
- */
+/** `earliest` uses insertion sort, so it keeps all runs for a query that needs more members than this. */
 const EARLIEST_MAX = 1_024;
 
-/**
- * The members on one page of a sorted set, ordered by score and then by name. Their names are concatenated
- * into one string, because an object per member would take three times the memory.
- */
+/** The names are concatenated, because an object per member would take three times the memory. */
 export class SortedRun {
   readonly scores: Float64Array;
   readonly #names: Bytes;
@@ -82,10 +72,7 @@ export class SortedRun {
     return search(0, this.scores.length, (index) => compareScored(this.at(index), member) < 0);
   }
 
-  /**
-   * Yields the members whose names lie in a range, as for ZRANGEBYLEX. Members are sorted by score first and
-   * by name second, so each group with the same score needs its own binary search.
-   */
+  /** Yields the members in a range of names. Each group of equal scores needs its own binary search. */
   *slicesOf({ isBeforeStart, isBeforeEnd }: NameSpan): Generator<Slice, void> {
     const { scores } = this;
     for (let tieStart = 0; tieStart < scores.length;) {
@@ -123,11 +110,7 @@ export function merge(slices: readonly Slice[], limit: Limit): Scored[] {
   return (isReversed ? members.reverse() : members).slice(offset, offset + count);
 }
 
-/**
- * Speeds up a merge of sorted lists (`runs`) when only the start of the result is needed. For example, the 3
- * lowest members must be in the 3 lists whose first members are lowest. Returns the lists to merge for the
- * first `limit.offset + limit.count` members, or all lists if that sum exceeds `EARLIEST_MAX`.
- */
+/** Returns the runs that a merge needs: the first n members are in the n runs that start earliest. */
 export function earliest<Run>(
   runs: readonly Run[],
   firstOf: (run: Run) => Scored,
@@ -148,9 +131,8 @@ export function earliest<Run>(
 }
 
 /**
- * Takes several sorted lists of scores, and returns the score at `wantedRank` among all of them. For example,
- * rank 2 of [1, 5] and [2, 9] is 5. It uses quickselect instead of merging the lists. Each step's pivot is
- * the median of the longest list.
+ * Returns the score at `wantedRank` among all slices, by quickselect. Each step's pivot is the median of the
+ * longest slice.
  */
 export function scoreAtRank(all: readonly ScoreSlice[], wantedRank: number): number {
   let slices = all;

@@ -34,10 +34,7 @@ export function wrongType(): ReplyError {
   return new ReplyError('WRONGTYPE Operation against a key holding the wrong kind of value');
 }
 
-/**
- * Formats a key for an error message or a warning. Truncates a long key, puts it in quotes, and writes
- * unprintable bytes in hex, such as `\xff`.
- */
+/** Quotes a key for a message: truncated, and with unprintable bytes in hex. */
 export function quotedKey(key: Bytes): string {
   const escape = (byte: string): string => `\\x${Buffer.from(byte, 'latin1').toString('hex')}`;
   return `'${key.slice(0, SHOWN_KEY_BYTES_MAX).replaceAll(/[^ -~]/g, escape)}'`;

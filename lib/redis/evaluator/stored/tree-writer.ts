@@ -40,27 +40,18 @@ export interface TreeFormat<Leaf> {
   readonly onLeaf?: (ref: PageRef, lines: readonly Line[]) => void;
 }
 
-/**
- * Describes how to divide the items at one level of a collection's tree into pages. At the leaf level, an
- * item is a member of the collection. At higher levels, it is a reference to a child page.
- */
+/** How one level of the tree is divided into pages. Its items are members, or references to child pages. */
 interface Level<Item extends Summary, Leaf = never> {
   /** Returns the members or child references of a loaded page, in their stored order. */
   readonly itemsOf: (branch: Branch<Leaf>) => readonly Item[];
   readonly weightOf: (item: Item) => number;
   readonly weightMax: number;
-  /**
-   * True for hashes, sets and sorted sets, where the checksum of a member's name determines its page. A
-   * lookup reads only that one page, so items with equal checksums must not be split across pages.
-   */
+  /** True if lookups go by checksum. They read one page, so equal checksums must stay together. */
   readonly hasChecksums: boolean;
   readonly write: (items: readonly Item[]) => PageRef;
 }
 
-/**
- * Determines how many entries an index page may have: one for every 256 bytes of the leaf page size. An entry
- * takes about 60 bytes, so a full index page is about a quarter as large as a leaf page.
- */
+/** An index page may have one entry, of about 60 bytes, for this many bytes of the leaf size. */
 const LEAF_BYTES_PER_ENTRY = 256;
 const ENTRIES_MAX_MIN = 4;
 const NO_PAGES: ReadonlyMap<string, Bytes> = new Map();
@@ -78,7 +69,7 @@ export class TreeWriter<Leaf> {
   readonly #format: TreeFormat<Leaf>;
   readonly #leaves: Level<Line, Leaf>;
   readonly #pages = new Map<string, Bytes>();
-  /** Maps the id of each newly written index page to the references to its child pages. */
+  /** The entries of each new index page, by its id. */
   readonly #newIndexes = new Map<string, readonly PageRef[]>();
   readonly #replacedIds = new Set<string>();
 
@@ -98,17 +89,13 @@ export class TreeWriter<Leaf> {
     };
   }
 
-  /**
-   * Encodes the changed pages of the collection's tree. Returns the tree's height and the references to its
-   * top-level pages, which the caller stores under the collection's own key.
-   */
+  /** Encodes the changed pages, and returns the root's index. */
   writeIndex(): Index {
     const { root } = this.#tree;
     const { rootEntriesMax } = this.#format;
     let height = Math.max(1, root.height);
     let refs = root.height === 0 ? pack(this.#leaves.itemsOf(root), this.#leaves) : this.#rewrite(root);
-    // Remove needless levels of the tree: while the root has only one child, move that child's entries into
-    // the root, if they are sure to fit.
+    // While the root has a single child whose entries are sure to fit, remove that level.
     for (; refs.length === 1 && height > 1 && this.#fitsRoot(refs[0]!); height -= 1) {
       refs = this.#dissolveIndex(refs[0]!, height - 1);
     }
@@ -116,10 +103,7 @@ export class TreeWriter<Leaf> {
     return { height, refs };
   }
 
-  /**
-   * Returns the encoded members of a leaf page, so that the caller can store them directly under the
-   * collection's key. The page itself is dropped: a new page is not written, and a stored page is deleted.
-   */
+  /** Drops a leaf page, and returns its content for use as the key's value. */
   dissolveLeaf(ref: PageRef): Bytes {
     const value = this.#pages.get(ref.id);
     if (this.#pages.delete(ref.id)) return value!;
@@ -137,20 +121,14 @@ export class TreeWriter<Leaf> {
     return { value, pages: this.#pages, replacedIds: [...this.#replacedIds] };
   }
 
-  /**
-   * Encodes the changes below an inner node of the tree into new pages. Returns references to all the child
-   * pages that the node has afterwards. The node must already be loaded.
-   */
+  /** Writes the changes below a loaded index node, and returns its new entries. */
   #rewrite({ height, children }: Branch<Leaf>): readonly PageRef[] {
     return height === 1
       ? this.#rewriteSiblings(children!, this.#leaves)
       : this.#rewriteSiblings(children!, this.#indexLevel(height - 1));
   }
 
-  /**
-   * Rewrites the changed pages among `siblings`. The items of adjacent changed pages are combined, and then
-   * divided into new pages. If they would leave a page too empty, an unchanged neighbour's items are added.
-   */
+  /** Repacks each run of adjacent changed pages. An underfull run takes in an unchanged neighbour. */
   #rewriteSiblings<Item extends Summary>(
     siblings: readonly Branch<Leaf>[],
     level: Level<Item, Leaf>,
@@ -205,10 +183,7 @@ export class TreeWriter<Leaf> {
     return (this.#newIndexes.get(id)?.length ?? entriesMax) <= rootEntriesMax;
   }
 
-  /**
-   * Marks an index page (an inner node of the tree) as no longer needed. Returns the references to its
-   * children, so that the caller can give them a new parent.
-   */
+  /** Drops an index page, and returns its entries. */
   #dissolveIndex(ref: PageRef, height: number): readonly PageRef[] {
     if (this.#pages.delete(ref.id)) return this.#newIndexes.get(ref.id)!;
     return this.#dissolveStored(ref, height).children?.map((child) => child.ref!) ?? [];

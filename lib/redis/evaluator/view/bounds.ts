@@ -11,16 +11,11 @@ export interface Bounds {
   readonly replyBytesMax: number;
   /** The limit for the estimated memory that the commands use (`View.heldBytes`). */
   readonly heldBytesMax: number;
-  /**
-   * The maximum number of keys that the commands may read, and separately the maximum that they may write.
-   */
+  /** Limits the keys read and, separately, the keys written. */
   readonly keysMax: number;
 }
 
-/**
- * The parts of a `View` that are needed to check whether commands exceed their limits, for example on memory
- * or on the number of keys.
- */
+/** The parts of a `View` that the checks need. */
 interface Bounded {
   readonly bounds: Bounds;
   readonly heldBytes: number;
@@ -37,10 +32,8 @@ export const WIDEST_BOUNDS: Bounds = {
 };
 
 /**
- * Checks that the commands so far have not used too much memory or too many keys.
- * @param comingBytes memory that the caller is about to allocate, for example to pass a reply to Lua. It
- * counts as already used.
- * @throws SplitAndRetry if a limit is exceeded.
+ * @param comingBytes memory that the caller is about to allocate.
+ * @throws SplitAndRetry if the commands have used too much memory or too many keys.
  */
 export function checkBounds(
   { bounds, heldBytes, valueCount, reads, writes }: Bounded,
@@ -68,9 +61,8 @@ export function checkReplyBytes({ bounds }: Bounded, replyBytes: number): void {
 }
 
 /**
- * Checks that the written values and the published messages together fit in one write request. Failing here
- * saves the memory for building a request that the primary would reject.
- * @throws SplitAndRetry if they don't fit.
+ * Saves building a write request that the primary would reject.
+ * @throws SplitAndRetry if the values and messages don't fit in one.
  */
 export function checkFitsBatch({ writes, messages }: Bounded): void {
   let bytes = 0;

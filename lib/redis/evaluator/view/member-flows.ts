@@ -8,10 +8,7 @@ import type { Bytes } from '../resp/reply.ts';
 
 export class MemberFlows {
   readonly byKey = new Map<Bytes, MemberFlow>();
-  /**
-   * True while a command such as LPOP or LMOVE runs. The metrics count the members that it removes as
-   * `popped`, to tell them from members that are removed in other ways, such as by LTRIM.
-   */
+  /** True while a pop or move runs, as opposed to another removal, such as LTRIM. */
   isPopping = false;
 
   /** @param gain the number of members added, or a negative number for members removed. */

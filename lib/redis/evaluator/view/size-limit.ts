@@ -22,9 +22,8 @@ interface Usage {
 }
 
 /**
- * Checks that the fetched collections are small enough to decode together. A decoded collection takes several
- * times its stored size in memory.
- * @throws SplitAndRetry if their total size is too large. A retry with fewer commands may succeed.
+ * A decoded collection takes several times its stored size in memory.
+ * @throws SplitAndRetry if the fetched collections are too large to decode together.
  */
 export function checkDecodable({ items }: Rows): void {
   let bytes = 0;
@@ -44,12 +43,9 @@ export function hasNotGrown(before: Bytes | undefined, after: Bytes): boolean {
 }
 
 /**
- * Checks the written collections against their size limits. A collection that already exceeds a limit may
- * still be written, if the write does not make it larger.
- * @param givenBytesMax the value of `--collection-size`, if set. The default depends on whether the
- *   collection can be split into pages, or must be stored as one value.
- * @returns a warning for each collection that has passed half of its limit on bytes or on members.
- * @throws CollectionTooLarge.
+ * @param givenBytesMax the value of `--collection-size`, if set.
+ * @returns a warning for each written collection that has passed half of a limit.
+ * @throws CollectionTooLarge if a collection has grown, and exceeds a limit.
  */
 export function checkSizes(rows: Rows, writes: View['writes'], givenBytesMax: number | undefined): string[] {
   const warnings = [];

@@ -24,10 +24,7 @@ interface TransactionInputs {
   readonly seed?: number | undefined;
 }
 
-/**
- * The inputs of one transaction, and a record of what its commands have done. Transactions that are evaluated
- * together share a `View` of the keys, but each has its own `TransactionState`.
- */
+/** One transaction's inputs, and what its commands have done. A `View` spans several transactions. */
 export class TransactionState {
   readonly subscriberCounts: SubscriberCounts | undefined;
   readonly counts: Counts = { hits: 0, misses: 0 };
@@ -36,35 +33,17 @@ export class TransactionState {
   seed: number;
   /** True if the transaction has changed a key or published a message. */
   hasWritten = false;
-  /**
-   * True if the transaction has done either of these:
-   * - It has tried to write a key that no command declares, for example in EVAL's KEYS.
-   * - It has published a pub/sub message.
-   *
-   * Always false for a transaction without a Lua script.
-   */
+  /** True if the transaction has a script, and has published or tried to write an undeclared key. */
   hasUndeclaredWrites = false;
   /** The error message of the last command that exceeded one of Shiplog's own limits. */
   metLimit: Bytes | undefined;
-  /**
-   * True if the transaction has removed elements from a collection (as LPOP does), or has delivered stream
-   * entries to a consumer (as XREADGROUP does). The primary normally leaves it to the gateway to run a
-   * transaction that both writes and returns stored data. This flag exempts the transaction from that rule.
-   */
+  /** True if the transaction has removed members or delivered stream entries (see `returnsData`). */
   hasTaken = false;
-  /** True if the transaction has run a command such as LPOP or LMOVE, even if it found no element. */
+  /** True if the transaction has run a pop or move, even if it found no element. */
   hasPopped = false;
-  /**
-   * The elements that commands such as LPOP, LREM and ZREM have removed from lists and sorted sets. LTRIM
-   * does not count.
-   * - `bytes`: their total size.
-   * - `last`: the element that was removed last. A script that returns it counts as having popped a job.
-   */
+  /** The total size and the last of the elements removed from lists and sorted sets, except by LTRIM. */
   removed: { readonly bytes: number; readonly last: Bytes } | undefined;
-  /**
-   * The keys that the commands name in their arguments, such as EVAL's KEYS. Only a script can write other
-   * keys, so this is undefined for a transaction without a script.
-   */
+  /** The keys that the commands name. Undefined without a script, because only a script can write others. */
   readonly #declaredKeys: ReadonlySet<Bytes> | undefined;
 
   constructor({ subscriberCounts, declaredKeys, seed = 0 }: TransactionInputs = {}) {
@@ -73,7 +52,6 @@ export class TransactionState {
     this.seed = seed;
   }
 
-  /** Records that a command tries to write or delete a key, to detect scripts that write undeclared keys. */
   noteWriteAttempt(key: Bytes): void {
     this.hasUndeclaredWrites ||= this.#declaredKeys?.has(key) === false;
   }
@@ -83,7 +61,6 @@ export class TransactionState {
     this.hasUndeclaredWrites = this.#declaredKeys !== undefined;
   }
 
-  /** Records that the transaction has removed an element from a list or a sorted set. */
   noteRemoved(element: Bytes): void {
     this.removed = { bytes: (this.removed?.bytes ?? 0) + element.length, last: element };
   }

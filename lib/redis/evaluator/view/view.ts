@@ -81,10 +81,7 @@ export interface Paging {
    * supports pages. A collection that already has pages keeps them.
    */
   readonly isAllowed: boolean;
-  /**
-   * Whether a stream may get its first consumer group. This is false until all nodes run a release that
-   * supports consumer groups. A stream that already has a group may get more in either case.
-   */
+  /** Whether a stream may get its first consumer group. False until all nodes support groups. */
   readonly allowsGroups?: boolean;
   readonly leafBytes: number;
   /** The database's key prefix, which counts towards the length limit of stored keys. */
@@ -101,53 +98,28 @@ export interface Rows extends Caches {
   readonly nowMs: number;
   /** True if `items` were fetched without their values, which then appear empty. */
   readonly lacksValues?: boolean;
-  /**
-   * A script may access keys that have not been fetched. It keeps running, so that many such keys can be
-   * discovered and fetched together. After this many, it is stopped, and runs again once they are fetched.
-   * The default is the maximum number of keys in one read request.
-   */
+  /** A script is stopped for a fetch after missing this many keys. The default fills one read request. */
   readonly unreadMax?: number;
-  /**
-   * The time for Redis' TIME command, in microseconds. It starts at this value, and advances by 1 after each
-   * command. The default is `1000 * nowMs`.
-   */
+  /** The initial `View.nowUs`. The default is `1000 * nowMs`. */
   readonly nowUs?: number;
   /**
    * The fetched results of SCAN and KEYS, by the JSON of their `ListingRequest`. A transaction commits even
    * if such a result has changed in the meantime.
    */
   readonly listings?: ReadonlyMap<string, ListingResult>;
-  /**
-   * The fetched pages of large collections, by id. Pages are immutable, so the commit need not check them for
-   * conflicts.
-   */
+  /** The fetched pages, by id. They are immutable, so the commit need not check them for conflicts. */
   readonly pages?: { get(id: string): Bytes | undefined };
-  /**
-   * Synchronously fetches these pages of a large collection into `pages`. If the fetch fails, the pages stay
-   * missing. It is undefined in a gateway's main thread, which must not block on the network.
-   */
+  /** Tries to fetch pages into `pages`, synchronously. A gateway's main thread can't block, and lacks it. */
   readonly awaitPages?: (key: Bytes, ids: readonly string[]) => void;
-  /**
-   * DEL replies with the number of keys that existed, so it needs their rows. This optional optimization
-   * blocks the thread to fetch those rows into `items`. If it leaves a row unfetched, the script that called
-   * DEL has to run again once the row is loaded.
-   */
+  /** May fetch the rows of a DEL into `items`, synchronously, which saves a rerun. */
   readonly awaitDeletedRows?: (keys: Argv) => void;
-  /**
-   * True in the thread that serves client connections. A command that needs many pages would stall other
-   * clients, so it must be retried in a worker thread.
-   */
+  /** True in the thread that serves client connections (see `hasWholeRead`). */
   readonly isMainThread?: boolean;
-  /**
-   * The settings for splitting collections into pages. They are required if a command writes a collection.
-   */
+  /** Required if a command writes a collection. */
   readonly paging?: Paging;
 }
 
-/**
- * A decoded, mutable form of a string value, so that consecutive commands can change it without re-encoding
- * it each time.
- */
+/** A decoded, mutable string value, which consecutive commands change without re-encoding it. */
 export interface Draft {
   /** The approximate length of the encoded string. */
   readonly length: number;
@@ -169,21 +141,14 @@ export interface ScriptCall {
 export type Interpreter = (view: View, call: ScriptCall) => Reply;
 
 export const SEED_COUNT = 2 ** 31;
-/**
- * The increment between consecutive random seeds of a transaction. It is large and odd, so that seeds are far
- * apart and don't repeat.
- */
+/** Large and odd, so that a transaction's consecutive seeds are far apart and don't repeat. */
 const SEED_STEP = 0x4f1bbcdd;
 
 /** The most pages that one evaluation may read in the main thread. This many leaf pages hold up to 1 MiB. */
 const SMALL_READ_PAGES_MAX = 64;
 /** The estimated memory overhead per key or message, in addition to its bytes. */
 const ENTRY_BYTES = 200;
-/**
- * Commands such as PFADD keep a value in decoded form (a `Draft`), so that the next command need not decode
- * it again. At most this many values stay decoded. They need their own limit, because the memory estimate
- * `heldBytes` ignores their decoded size, which is 16 KiB even for a small HyperLogLog.
- */
+/** Drafts need their own limit, because `heldBytes` ignores their decoded size: 16 KiB per HyperLogLog. */
 const DRAFTS_MAX = 256;
 
 export function mayHavePages(key: Bytes, paging: Paging | undefined): boolean {
@@ -196,22 +161,16 @@ export class View {
   /** The uncommitted writes. A deleted key maps to undefined. */
   readonly writes = new Map<Bytes, WrittenItem | undefined>();
   readonly missingListings = new Map<string, ListingRequest>();
-  /** The ids of the pages that commands needed but that had not been fetched, by collection key. */
+  /** The ids of the missed pages, by collection key. */
   readonly missingPages = new Map<Bytes, Set<string>>();
-  /**
-   * What the commands tried to read, but had not been fetched from the store. Each entry is either a key, or
-   * a string that identifies a SCAN or KEYS request.
-   */
+  /** The missed keys and listings. */
   readonly unread = new Set<string>();
   /** The keys that a command has deleted, or would have deleted if they existed. */
   readonly removals = new Set<Bytes>();
   /** Warnings for the gateway to log, for example that a script called an unsupported command. */
   readonly warnings = new Set<Bytes>();
   readonly messages: Message[] = [];
-  /**
-   * The keys that have changed since blocked commands (such as BRPOP) were last retried. A command that waits
-   * for one of them may now succeed. Undefined if the evaluation includes no blocked commands.
-   */
+  /** The keys changed since the blocked commands were last retried. Undefined if there are none to retry. */
   changedKeys: Set<Bytes> | undefined;
   /** The state of the running transaction. `evaluate` replaces it for each transaction. */
   transaction = new TransactionState();
@@ -225,38 +184,22 @@ export class View {
   needsValues = false;
   /** True if TIME has been called. */
   usesTime = false;
-  /**
-   * True if the commands need so much of a large collection that they would stall the main thread, as HGETALL
-   * of a huge hash would. The caller must then run them again in a worker thread.
-   */
+  /** True if the commands need too many pages for the main thread, and must run again in a worker. */
   hasWholeRead = false;
   pageMissCount = 0;
   /** The decoded collections. Each is decoded only once, however many commands use it. */
   readonly #collections = new Map<Bytes, MemberMap | Sequence>();
   /** The keys of changed collections that have not been encoded into `writes` yet. */
   readonly #unencoded = new Set<Bytes>();
-  /**
-   * Mutable copies of string values, by key, so that a series of APPENDs or SETBITs decodes a value only
-   * once. If there are more than `DRAFTS_MAX` copies, the oldest is dropped after its changes are saved in
-   * `writes`.
-   */
+  /** The drafts, oldest first. */
   readonly #drafts = new Map<Bytes, Draft>();
-  /**
-   * The keys of strings that commands such as APPEND or SETBIT have changed. Their new values exist only in
-   * `#drafts`, and still have to be encoded and stored in `writes`.
-   */
+  /** The keys of changed drafts that have not been encoded into `writes` yet. */
   readonly #unencodedDrafts = new Set<Bytes>();
-  /**
-   * Each collection's member count when a command last accessed it. `saveMembers` compares it with the new
-   * count to find how many members were added or removed.
-   */
+  /** Each collection's size when a command last got it, from which `saveMembers` derives the change. */
   readonly #sizesBefore = new Map<Bytes, number>();
-  /** How many bytes each written value contributes to the memory estimate `heldBytes`. */
+  /** Each written value's share of `heldBytes`. */
   readonly #contentBytes = new Map<Bytes, number>();
-  /**
-   * The ids of the collection pages that the commands have asked for. In a gateway's main thread, commands
-   * may read only `SMALL_READ_PAGES_MAX` different pages, so that a large read does not stall other clients.
-   */
+  /** The pages that count towards `SMALL_READ_PAGES_MAX`. */
   readonly #pageIds = new Set<string>();
   readonly #rows: Rows;
   readonly #interpreter: Interpreter | undefined;
@@ -269,18 +212,12 @@ export class View {
     this.#interpreter = interpreter;
   }
 
-  /**
-   * True once a command has needed a row, value, key listing or page that had not been fetched. The replies
-   * and writes must then be discarded.
-   */
+  /** True after any miss. The replies and writes must then be discarded. */
   get hasMissingData(): boolean {
     return this.unread.size > 0 || this.pageMissCount > 0;
   }
 
-  /**
-   * True once a script has asked for at least `unreadMax` keys that have not been loaded yet. The caller
-   * should then abort the script, load those keys together, and run the script again.
-   */
+  /** True once a script has missed `unreadMax` keys, and should be stopped. */
   get hasFoundEnough(): boolean {
     return this.unread.size >= (this.#rows.unreadMax ?? LIMITS.readKeysMax);
   }
@@ -322,21 +259,14 @@ export class View {
     }
   }
 
-  /**
-   * Returns a string's value, or undefined if the key does not exist.
-   * @throws ReplyError if the key has another type.
-   */
+  /** @throws ReplyError if the key has another type. */
   getString(key: Bytes): Bytes | undefined {
     if (this.#collections.has(key)) throw wrongType();
     const item = this.#get(key);
     return item && decodeString(item.value);
   }
 
-  /**
-   * Returns the key's string value as a mutable object, so that a series of commands such as APPEND or PFADD
-   * decodes the value only once. After changing the object, call `saveDraft`.
-   * @param kind the object's class, such as `StringDraft` or `HyperLogLogDraft`.
-   */
+  /** Returns the key's string value as a draft of the class `kind`. After changing it, call `saveDraft`. */
   draft<Kind extends Draft>(key: Bytes, kind: new (value: Bytes | undefined) => Kind): Kind {
     const known = this.#drafts.get(key);
     if (known instanceof kind) return known;
@@ -345,10 +275,7 @@ export class View {
     return draft;
   }
 
-  /**
-   * Makes `draft` the key's new value, and keeps the key's TTL. Commands such as SETBIT and PFADD get an
-   * editable form of the value from `draft()`, change it, and then call this method.
-   */
+  /** Makes `draft` the key's new value, and keeps its TTL. */
   saveDraft(key: Bytes, draft: Draft): void {
     this.replaceString(key, '');
     this.#keepDraft(key, draft);
@@ -407,8 +334,7 @@ export class View {
   copy(from: Bytes, to: Bytes): void {
     const item = this.#get(from)!;
     if (!this.#unencoded.has(from) && !isRoot(item.value)) return this.set(to, item);
-    // A large collection's value only references the pages that hold its members. Two keys can't share pages,
-    // so copying the value is not enough. Build a new collection from the members.
+    // Two keys can't share pages, so build a new collection from the members.
     this.#setCollection(to, this.#copyOfMembers(from, to), item.deadlineMs);
   }
 
@@ -460,11 +386,7 @@ export class View {
     return true;
   }
 
-  /**
-   * DEL must know which of its keys exist. For a script on the primary, where reads are cheap, this method
-   * fetches those keys right away. Elsewhere it does nothing: missing keys are fetched after the script has
-   * run, and the script then runs again.
-   */
+  /** Lets the caller fetch the keys of a DEL together (see `awaitDeletedRows`). */
   prepareDeletes(keys: Argv): void {
     this.#rows.awaitDeletedRows?.(keys.filter((key) => !this.writes.has(key)));
   }
@@ -475,9 +397,7 @@ export class View {
     this.transaction.noteWriteAttempt(key);
     const isWritten = this.writes.has(key);
     if (!isWritten) this.#noteRead(key, 'existence');
-    // If the key has not been fetched, we don't know whether it exists. Fetching keys one by one could cost a
-    // script thousands of round trips. So record the key in `unread`, and return false for now. The commands
-    // run again once all those keys have been fetched together.
+    // Only record the miss: fetching keys one by one could cost a script thousands of round trips.
     if (!isWritten && !this.#rows.items.has(key)) {
       this.unread.add(key);
       return false;
@@ -498,10 +418,7 @@ export class View {
     this.heldBytes += message.channel.length + message.payload.length + ENTRY_BYTES;
   }
 
-  /**
-   * The check for WATCH: returns whether the key's last write is still at this log position. An undefined
-   * position means that the key must not exist.
-   */
+  /** The check for WATCH: is the key's last write still at `position`? Undefined stands for a missing key. */
   isAt(key: Bytes, position: string | undefined): boolean {
     if (this.writes.has(key)) return false;
     this.#noteRead(key, 'row');

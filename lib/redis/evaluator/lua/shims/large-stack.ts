@@ -14,9 +14,8 @@ import { LuaWasmModule } from 'lua-redis-wasm';
 import { KIB, MIB } from '../../../../base/limits.ts';
 
 /**
- * The size of the Lua interpreter's C stack, which is allocated from Lua's memory. A script needs 1.3 MiB if
- * it reaches both of Lua's own limits: 200 nested C calls, and 8,000 values per C function. Only an error
- * handler can need more, because it runs while the failed calls are still on the stack.
+ * Taken from Lua's memory. A script needs 1.3 MiB at both of Lua's own limits: 200 nested C calls, and 8,000
+ * values per C function. Only an error handler, which runs on top of the failed calls, can need more.
  */
 const STACK_BYTES = 2 * MIB;
 const STACK_ALIGNMENT_BYTES = 16;
@@ -48,8 +47,7 @@ export default async function createModule(options: EmscriptenOptions): Promise<
   const original = (await import(LuaWasmModule.defaultModulePath())) as {
     default: CreateModule;
   };
-  // Capture the WebAssembly instance, because Emscripten's module does not expose the function that sets the
-  // stack pointer.
+  // Only the WebAssembly instance exposes the function that sets the stack pointer.
   let instance!: Instance;
   let isOutOfMemory = false;
   const refuseGrowth = (): never => {
@@ -66,8 +64,7 @@ export default async function createModule(options: EmscriptenOptions): Promise<
       });
     },
   });
-  // Replace the library's small C stack with a larger one. That is safe now, because no C function is
-  // running. The stack grows downwards, so the stack pointer starts at the end of the allocated block.
+  // Switching stacks is safe while no C function runs. The stack grows downwards.
   const start = module._alloc(STACK_BYTES);
   const end = start + STACK_BYTES;
   instance.exports._emscripten_stack_restore(end - (end % STACK_ALIGNMENT_BYTES));
@@ -76,8 +73,7 @@ export default async function createModule(options: EmscriptenOptions): Promise<
   guard.set(GUARD);
   checkAfterScripts(module, () => {
     if (!GUARD.equals(guard)) throw new Error("it has overflowed Lua's C stack");
-    // If memory ran out during a `redis.call`, lua-redis-wasm has caught the exception and turned it into an
-    // error reply. Throw it again, so that the script fails.
+    // During a `redis.call`, lua-redis-wasm turns this exception into an error reply, so throw it again.
     if (isOutOfMemory) throw outOfMemory(module);
   });
   return module;
@@ -87,18 +83,14 @@ function outOfMemory({ HEAPU8 }: EmscriptenModule): Error {
   return new Error(`it has used up Lua's ${(HEAPU8.length - STACK_BYTES) / MIB} MiB of memory`);
 }
 
-/**
- * Makes the Lua interpreter call `check` after each script. `check` must throw if the script has corrupted
- * the interpreter, for example by a stack overflow, so that the interpreter is not used again.
- */
+/** Calls `check` after each script. It must throw if the interpreter is corrupt, to prevent its reuse. */
 function checkAfterScripts(module: EmscriptenModule, check: () => void): void {
   const evaluate = module._eval_with_args;
   const guarded = (...args: number[]): unknown => {
     try {
       return evaluate(...args);
     } finally {
-      // Check the interpreter even if the script has crashed. If `check` throws, its error hides the original
-      // WebAssembly error. That is intended, because only `check` names the cause, such as a stack overflow.
+      // An error from `check` deliberately hides a WebAssembly trap, because only it names the cause.
       check();
     }
   };
