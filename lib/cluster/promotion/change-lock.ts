@@ -14,10 +14,8 @@ export interface RoleChange {
 }
 
 /**
- * How long a role change waits for the lock, if the periodic search for the primary holds it.
- *
- * A request for this node's vote also waits for the lock. So keep this below the timeout of that request, or
- * the sender would give up before it gets an answer.
+ * How long a role change waits while the search for the primary holds the lock. A request for a vote waits
+ * too, so keep this below that request's timeout.
  */
 const WAIT_TIMEOUT_MS = 5_000;
 

@@ -96,12 +96,8 @@ export class EpochChanges {
   }
 
   /**
-   * Waits until the replicas that serve up-to-date reads have applied the log through `lsn`. A write at
-   * `ack=step` is acknowledged only after these replicas have applied it. Returns at once if that ack level
-   * is not configured.
-   *
-   * Call this method before handing the primary role to another node. After the handover, the replicas report
-   * their progress to the new primary, so this node could never acknowledge the waiting writes.
+   * If `ack=step` is configured, waits until the replicas with read leases have applied the log through
+   * `lsn`. Call this before a handover, after which they no longer confirm this node's waiting writes.
    */
   async #untilVisibleInStep(lsn: number): Promise<void> {
     const { acknowledgements, generation, keepsStep } = this.#options;

@@ -134,10 +134,8 @@ export class FailoverRequests {
     if (this.#book.votes.length >= VOTES_MAX) {
       refuse(`has promised itself to ${VOTES_MAX} promotions that never finished`);
     }
-    // Refuse to vote for a failover while this node still receives the log, because the primary is evidently
-    // alive. There are two exceptions:
-    // - The operator forces the promotion.
-    // - The current primary itself asks for the vote, in order to open a new epoch.
+    // While this node receives the log, the primary is alive. So refuse the vote, unless the promotion is
+    // forced, or the primary itself wants to open a new epoch.
     const isFromPrimary = own.heard?.primaryNodeId === vote.targetNodeId;
     if (own.isFollowing && state === 'following' && !isFromPrimary && !isForced) {
       refuse(

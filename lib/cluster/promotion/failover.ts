@@ -166,11 +166,8 @@ export class Failover {
   }
 
   async #runRound(): Promise<void> {
-    // Record this node's current votes before asking the peers for their states.
-    //
-    // This node withdraws a vote if the candidate's answer shows that the promotion was abandoned. That is
-    // safe only for the votes recorded here. For a newer vote, the answer may date from before the promotion
-    // began.
+    // Only votes from before the poll may be released as abandoned. For a newer vote, the target's answer may
+    // predate its promotion.
     const before: BeforePoll = {
       voteIds: this.#book.votes.map(({ epoch }) => epoch.id),
       endedId: this.#facts.ended?.nextEpoch.id,
@@ -215,9 +212,8 @@ export class Failover {
   }
 
   /**
-   * Updates the member list with the URLs that the members report for themselves. Normally the primary keeps
-   * the list current. If there is no primary, this node updates the list itself. Otherwise a promotion could
-   * miss a member whose URL has changed.
+   * Without a primary to keep the member list current, this node adopts the URLs that members report.
+   * Otherwise a promotion could miss one that has moved.
    */
   async #noteMoved(peers: readonly PeerState[]): Promise<void> {
     const { members } = this.#dependencies;
@@ -319,11 +315,8 @@ export class Failover {
   }
 
   /**
-   * Handles a peer that has the same id as this node. If both are primaries, this schedules a check of which
-   * one must step down.
-   *
-   * Two nodes have the same id if they start from copies of one data directory. Both can become the primary
-   * if they cannot reach each other at startup.
+   * If this node and its clone are both primaries, schedules a check of which must step down. That happens if
+   * they could not reach each other at start-up.
    */
   #noteOwnId(answer: PeerState): void {
     const { state } = this.#facts;
@@ -428,12 +421,7 @@ export class Failover {
     return this.#lock.runAfterSearch(change, work);
   }
 
-  /**
-   * Returns the "busy" error for a role change that cannot get the lock.
-   *
-   * Another node may relay the message to the operator during a promotion. The words "this node" would then
-   * mislead, so the message gives the busy node's name and URL.
-   */
+  /** The error gives this node's name and URL, because another node may relay it to the operator. */
   busyWith({ activity }: RoleChange): ShiplogError {
     const { name, url } = this.#facts.peerState();
     const message = `${name} (${url}) is busy ${activity}; try again in a moment`;

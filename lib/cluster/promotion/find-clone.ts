@@ -47,11 +47,9 @@ export function findClone(
 ): Clone | undefined {
   const clones = answers.filter((peer) => isClone(own, peer));
   const primary = clones.find(isPrimary);
-  // Use the replicas to detect an unreachable clone (another process with this node's id). If a replica
-  // receives the log from a primary with this id, but not from this process, the sender must be a clone.
-  //
-  // Require this evidence from every replica whose primary has this id. A single replica could be out of
-  // date: if it follows another replica, it is slow to notice that the primary is gone.
+  // A replica that streams from a primary with this id, but not from this process, reveals an unreachable
+  // clone. All replicas of that id must agree, because a cascading one is slow to notice that the primary is
+  // gone.
   const witnesses = answers.filter(
     ({ nodeId, heard }) => nodeId !== own.nodeId && heard?.primaryNodeId === own.nodeId,
   );
@@ -59,10 +57,7 @@ export function findClone(
     ? witnesses[0]
     : undefined;
   const isFollowed = witness !== undefined;
-  // This node must not become the primary if another process with its id (a clone) is any of these:
-  // - already the primary
-  // - in a state that this release does not know, so that it may be taking writes
-  // - ahead of this process in the tie-break of `comesBefore`
+  // Yield to a clone that is the primary, may be one (its state is unknown), or wins the tie-break.
   const first = primary ?? clones.find((clone) => clone.state === 'unknown' || comesBefore(clone, own));
   if (first !== undefined) {
     return {
@@ -80,13 +75,8 @@ export function findClone(
 }
 
 /**
- * Returns true if the peer is a clone: another process with this node's id.
- *
- * Even with the same id, the peer does not count as a clone in these cases:
- *
- * - The peer is in an earlier epoch than this node. It will stop taking writes when it learns of the later
- *   epoch.
- * - The peer belongs to another cluster, or its log has nothing in common with this node's.
+ * A peer with this node's id is no clone if it has another cluster or an unrelated log. Nor is one in an
+ * earlier epoch, which will stop taking writes when it learns of the later one.
  */
 export function isClone(own: PeerState, peer: PeerState): boolean {
   if (peer.nodeId !== own.nodeId || isSameProcess(own, peer)) return false;
@@ -112,11 +102,8 @@ export function givesWay(own: PeerState, clone: PeerState, forkLsn: number): boo
 }
 
 /**
- * Checks quickly whether this node might have to step down for `clone`, another process with the same node
- * id.
- *
- * If the result is false, this node stays the primary. If it is true, the caller must run the costly search
- * for the LSN at which the two logs fork, and then ask `givesWay`.
+ * Returns false if this node certainly stays the primary. That saves the costly search for the fork, which
+ * `givesWay` needs.
  */
 export function mayGiveWay(own: PeerState, clone: PeerState): boolean {
   return (

@@ -79,10 +79,8 @@ export class Following {
   }
 
   /**
-   * Decides whether this node steps down for `clone`, another primary that runs with the same node id. If so,
-   * this node takes a new id and becomes a replica of `clone`.
-   * @param isFollowed true if the replicas already follow `clone`. This node then always steps down.
-   * @returns true if this node stepped down. Otherwise nothing has changed.
+   * Returns true if this node steps down for its clone: it takes a new id, and becomes the clone's replica.
+   * @param isFollowed true if the replicas already follow the clone. This node then always steps down.
    */
   async yieldToClone(clone: PeerState, isFollowed: boolean): Promise<boolean> {
     const { node, directory, role, generation, facts, fencing, idChange, replacement } = this.#options;

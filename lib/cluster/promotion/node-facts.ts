@@ -144,11 +144,7 @@ export class NodeFacts {
     return termOf(this.#options.directory.identity);
   }
 
-  /**
-   * Returns why this node is fenced, or null if it is not. A fenced node is out of service because its log
-   * may conflict with another node's log. The result is also null if the node only followed another cluster
-   * by mistake.
-   */
+  /** Null if this node is not fenced, or only followed another cluster by mistake. */
   get fenceReason(): string | null {
     const { fence } = this.#options.directory.identity;
     return fence === null || fence.isForeign === true ? null : fence.reason;

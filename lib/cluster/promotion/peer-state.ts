@@ -13,14 +13,8 @@ export interface PeerState {
   readonly name: string;
   readonly url: string;
   /**
-   * The peer's role state. It is `unknown` if the peer runs a newer release and reports a state that this
-   * release does not recognize.
-   *
-   * If the state is `unknown`, this node:
-   *
-   * - does not follow the peer
-   * - assumes that the peer may be taking writes
-   * - still uses the peer's history and votes, because they may reveal a later epoch
+   * `unknown` stands for a state of a newer release. This node does not follow such a peer, and assumes that
+   * it may be taking writes. Its history and votes still count, because they may reveal a later epoch.
    */
   readonly state: RoleState | 'unknown';
   /** The id of the peer's cluster, or null if the peer has not joined one yet. */
@@ -129,10 +123,8 @@ export function hasLostEpoch(target: PeerState, epoch: EpochRef): boolean {
 }
 
 /**
- * Returns the peers whose disk seems to have been reset to an older state. The sign is that some node has
- * voted to promote the peer, but the peer has no record of ever asking for that vote.
- *
- * This can be a false alarm: the peer may have reported its state just before it asked.
+ * Returns the peers that have no record of a promotion for which they got a vote (see `hasLostEpoch`). This
+ * is a false alarm if a peer reported its state just before it asked for votes.
  */
 export function rolledBackTargets(peers: readonly PeerState[]): readonly PeerState[] {
   const votes = peers.flatMap((peer) => peer.promises.filter(({ kind }) => kind === 'failover'));
@@ -148,12 +140,8 @@ export function knowsOlderPosition(first: PeerState, second: PeerState): boolean
 }
 
 /**
- * Returns the latest position in the primary's log that a node knows of. That is the later of:
- *
- * - the end of the node's own log
- * - the last position that the primary announced to the node (`heard`)
- *
- * `heard` alone can be out of date, because a node stops saving it once its own log has caught up.
+ * Returns the later of the end of the node's log and the primary's last announced position (`heard`). A node
+ * stops saving `heard` once its log has caught up.
  */
 function latestKnownPosition({ history, end, heard }: PeerState): {
   readonly number: number;

@@ -42,12 +42,8 @@ export interface PrimarySearchDependencies {
 }
 
 /**
- * The promotions that were pending when this node began to ask its peers for their states. Each promotion is
- * identified by the id of the epoch that it would open.
- *
- * - `voteIds`: the promotions that this node had voted for.
- * - `endedId`: set if the last record in this node's log was a planned handover. It identifies the promotion
- *   of the node that was to take over.
+ * The epoch ids of the promotions that were pending when the poll began: those that this node had voted for
+ * (`voteIds`), and that of a switchover at the end of its log (`endedId`).
  */
 export interface BeforePoll {
   readonly voteIds: readonly string[];
@@ -122,9 +118,8 @@ export class PrimarySearch {
     }
     const primary = choosePrimary(this.#facts.peerState(), peers);
     if (primary !== undefined) return this.#turnTo(primary, peers, asked);
-    // No primary was found, so withdraw this node's votes for abandoned promotions. Do this even if
-    // replication is running, because a leftover vote could keep this node from following the real primary.
-    // After voting for a failover to epoch N, a node may not follow a primary of an earlier epoch.
+    // No primary was found, so release the votes for abandoned promotions. Do so even while replicating,
+    // because a vote for a later epoch could keep this node from following the real primary.
     await this.#releaseIfWithdrawn(asked, before);
     if (state === 'handed-over' && !this.#isOvertaken(peers)) await this.#takeBackIfWithdrawn(asked, before);
     if (state === 'following' && !this.#facts.peerState().isFollowing) {

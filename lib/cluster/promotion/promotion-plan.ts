@@ -441,11 +441,8 @@ function isInPlaceOf(node: PeerState, former: Member): boolean {
 }
 
 /**
- * Returns true if `member` is an obsolete entry for the node being promoted. A node that loses its data comes
- * back with the same name and URL but a new id, and its old entry stays in the member list.
- *
- * Returns false once all members have confirmed the new id (`isSettled`). An obsolete entry cannot confirm
- * anything, so in that case `member` must be a different node.
+ * Returns true if `member` is the target's old id from before it lost its data. An old id confirms nothing,
+ * so once all members have confirmed the new one (`isSettled`), `member` must be a different node.
  */
 function isFormerSelf({ own, primaryNodeId }: PromotionFacts, member: Member): boolean {
   return (
@@ -456,9 +453,8 @@ function isFormerSelf({ own, primaryNodeId }: PromotionFacts, member: Member): b
 }
 
 /**
- * Returns true if the node being promoted has received the member list from the latest primary. Such a list
- * names both the primary and the node being promoted. A node that has only downloaded a snapshot has no such
- * list yet, so it does not know whom to ask for votes.
+ * Returns true if the target has the latest primary's member list, which names them both. A node that has
+ * only downloaded a snapshot lacks it, and does not know whom to ask for votes.
  */
 function isListed({ own, primaryNodeId }: PromotionFacts): boolean {
   const isMember = (nodeId: string): boolean => own.members.some((member) => member.nodeId === nodeId);
@@ -547,9 +543,8 @@ function forcedWarnings(facts: PromotionFacts, overridden: PromotionRefusal): st
   const asked = replicas.filter((member) => member.nodeId === own.nodeId || answers.has(member.nodeId));
   const warnings = [`overridden: ${overridden.message}`];
   if (asked.length < replicas.length) {
-    // Tell the operator which writes survive the forced promotion. Suppose that 2 replicas did not answer. If
-    // 3 replicas confirmed a write, then at least one answering replica has that write. The node being
-    // promoted has the write too, unless an answering replica is ahead of that node.
+    // Tell the operator which writes survive. If 2 replicas are silent, a write that 3 confirmed is on one
+    // that answered. The target has it too, unless that replica is ahead.
     const hasMost = [...answers.values()].every(
       (peer) => !['ahead', 'superseded', 'conflict'].includes(judgePeer(own, peer).kind),
     );

@@ -144,9 +144,8 @@ export class Promotion {
   }
 
   /**
-   * Checks whether the promotion may proceed. If the only obstacle is a replica that still streams from the
-   * primary, this method retries for a few seconds. The primary may have just died, and a replica does not
-   * notice a dead primary until its stream times out.
+   * Checks whether the promotion may proceed. Retries for a few seconds if the only obstacle is a replica
+   * that still streams, because it notices a dead primary only when its stream times out.
    */
   async #judgeAfterSilence(): Promise<JudgedPromotion> {
     const { clock } = this.#dependencies.environment;
@@ -203,9 +202,8 @@ export class Promotion {
     const answers = new Map(
       [...states].filter(([each, { clusterId }]) => members.has(each) && clusterId === peerState.clusterId),
     );
-    // Find each node that has received votes for a promotion, but has no record of that promotion. The node's
-    // disk may have been reset to an older state. Or the node may simply have answered just before its
-    // promotion began. Ask the node again to tell the two cases apart.
+    // A node that has no record of a promotion for which it got votes may have been rolled back. Or it
+    // answered just before that promotion began, so ask it again.
     const rolledBack = rolledBackTargets([this.#facts.peerState(), ...answers.values()]);
     for (const answer of (await this.#failover.peers.askStates(rolledBack.map(({ url }) => url))).values()) {
       if (answers.has(answer.nodeId)) answers.set(answer.nodeId, answer);

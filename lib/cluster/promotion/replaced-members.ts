@@ -70,9 +70,8 @@ export class ReplacedMembers {
       ) {
         continue;
       }
-      // Keep the old member if it is still receiving the log from this primary. In that case the old member
-      // is alive, and the new node has only taken over its URL. Removing the old member could lose a write
-      // that no other replica has.
+      // If the old member still streams, the new node has only taken over its URL. Removing the old member
+      // could lose a write that no other replica has.
       if (this.#facts.state !== 'primary' || this.#facts.isStreamingTo(nodeId)) continue;
       logger.info('a member has come back with a new node id: its former id is removed from the members', {
         member: name,
@@ -84,11 +83,8 @@ export class ReplacedMembers {
   }
 
   /**
-   * Returns the LSN at which this node's log ended when this node started or became the primary. A member
-   * that has not connected since then cannot have confirmed a higher LSN.
-   *
-   * The result may be too high, because the LSN is only recorded at the first call in each epoch. That is
-   * safe: the caller uses the result as an upper bound.
+   * Returns an upper bound on what a member can have confirmed if it has not connected since this node
+   * started or became the primary. It is the end of the log at the first call in each epoch.
    */
   #termStartLsn({ end }: PeerState): number {
     const epochId = this.#facts.term.lastEpochId;

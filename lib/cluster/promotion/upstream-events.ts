@@ -40,11 +40,7 @@ export interface UpstreamEventsOptions {
 
 export class UpstreamEvents implements UpstreamListener {
   readonly #options: UpstreamEventsOptions;
-  /**
-   * The latest list of cluster members that this node has received, as long as that list is unconfirmed. An
-   * unconfirmed list may be outdated, so the members that it omits are not removed yet. A heartbeat straight
-   * from the primary confirms the list and clears this field.
-   */
+  /** The latest member list, until a heartbeat straight from the primary confirms it (see `onMembers`). */
   #unconfirmedList: readonly Member[] | undefined = [];
   /** The node id of the primary, according to the last heartbeat. */
   #primaryNodeId: string | undefined;
@@ -220,9 +216,8 @@ export class UpstreamEvents implements UpstreamListener {
   }
 
   /**
-   * Gives this node a new id. Called after the upstream has refused this node as a duplicate for several
-   * seconds. Such a refusal means that another process uses the same id, so one of the two data directories
-   * must be a copy of the other.
+   * Takes a new id after the upstream has refused this node as a duplicate for several seconds. One of the
+   * two data directories must be a copy.
    */
   async #resolveDuplicateId({ message }: ShiplogError): Promise<void> {
     const { directory, role, generation, upstream, upstreamAddress, idChange, failover } = this.#options;

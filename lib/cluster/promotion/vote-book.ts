@@ -133,11 +133,9 @@ export class VoteBook {
   }
 
   /**
-   * Removes the votes that this node has cast for other nodes, for all epochs up to and including `number`.
-   *
-   * Do not call this method until this node's log contains epoch `number`. Being connected to the new primary
-   * is not enough. Until the log contains that epoch, only the vote keeps this node from confirming the old
-   * primary's writes.
+   * Removes the votes for other nodes through epoch `number`. Call this only once the log contains that
+   * epoch. Until then, even if this node follows the new primary, only the vote keeps it from confirming the
+   * old primary's writes.
    */
   async fulfil(number: number): Promise<void> {
     await this.#withdraw(

@@ -17,9 +17,8 @@ export class Imports implements NodeImports {
   /** The URLs to which imports were forwarded, keyed by the import's id, oldest first. */
   readonly #forwarded = new Map<string, string>();
   /**
-   * For each import id, the newest retry that is waiting for the running import to stop. If several retries
-   * wait, only the newest may start. Each retry creates its own `Error` in `supersede`, and this map uses
-   * that object to identify the retry.
+   * For each import id, the newest retry that waits for the running import to stop. Only that one may start.
+   * It is identified by the `Error` that it created in `supersede`.
    */
   readonly #latest = new Map<string, Error>();
 

@@ -3,9 +3,7 @@ import type { Engine } from '../../storage/engine.ts';
 import { countKeys, listedOf } from './key-listing.ts';
 
 /**
- * The interval between two counts of the keys, as a multiple of how long the last count took. For example, a
- * count that takes 1 s is repeated after 200 s at the earliest. Counting must be rare, because it scans all
- * keys.
+ * The pause after a count, as a multiple of its duration. Counts must be rare, because they scan all keys.
  */
 const PAUSE_FACTOR = 200;
 
