@@ -10,10 +10,7 @@ export interface BenchDocument {
   readonly valueBytes: number;
   readonly keys: number;
   readonly readPercent: number;
-  /**
-   * The fixed request rate per second. It is null if each connection sent its next request as soon as it got
-   * a response (a closed loop).
-   */
+  /** The fixed rate per second, or null for a closed loop. */
   readonly rate: number | null;
   /** The measured figures, or null if no load was run. */
   readonly load: LoadFigures | null;
@@ -123,10 +120,7 @@ export function remarksOnBench(
 }
 
 const CPU_SHARE_MAX = 0.9;
-/**
- * The report warns of the benchmark's own CPU use only if the run lasted at least this long. In a shorter
- * run, program start-up dominates the CPU use.
- */
+/** In a shorter run, start-up dominates the benchmark's own CPU use, so the report does not warn of it. */
 const CPU_MEASURED_MS = 1_000;
 
 export function wholeNumber(value: number): string {

@@ -47,13 +47,9 @@ export async function findUpstream(
 }
 
 /**
- * Decides whether this node joins a cluster or creates one. Use it for a node that has no data and is
- * configured as the first primary.
- *
- * The node may create a cluster only if every peer reports that it has never belonged to a cluster.
- * @returns the URL of a node to follow, or undefined if this node may create the cluster.
- * @throws ShiplogError `no-primary` if the node can neither join nor create a cluster yet, for example
- * because a peer does not answer.
+ * Finds the upstream for a node that is configured as the first primary.
+ * @returns undefined if this node may found the cluster, because no peer has ever belonged to one.
+ * @throws ShiplogError `no-primary` if it can neither join nor found yet, as when a peer does not answer.
  */
 export async function findUpstreamOfFirst(
   peers: readonly string[],
@@ -71,10 +67,7 @@ export async function findUpstreamOfFirst(
   );
 }
 
-/**
- * Returns the id of the node at `url`, or undefined if that node does not answer. Failures are not logged
- * here. The caller goes on to download a snapshot from the same node, and the download reports any failure.
- */
+/** Returns undefined if the node does not answer. The snapshot download that follows logs the failure. */
 export async function findNodeId(
   url: string,
   env: Omit<SearchEnvironment, 'logger'>,
@@ -159,8 +152,7 @@ async function askPeer(url: string, env: SearchEnvironment): Promise<PeerAnswer>
       nodeId: nodeId ?? undefined,
       clusterId,
       isMember,
-      // A missing cluster id does not prove that the peer is new. A member also reports none while it
-      // replaces its data with a snapshot. So require an empty member list too.
+      // A member has no cluster id either while it replaces its data with a snapshot.
       isNew: !isMember && members?.length === 0,
       isPrimary,
       upstreamUrl: isPrimary ? null : (upstream?.url ?? null),

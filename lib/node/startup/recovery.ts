@@ -69,8 +69,7 @@ export class Recovery {
    */
   async run(): Promise<RoleEvent> {
     const begin = await this.#begin();
-    // A node whose data directory vanishes leaves a marker file, which keeps it from founding an empty
-    // cluster by mistake. Delete that file once the node has data again.
+    // The loss mark only guards a node without data.
     if (begin !== 'recovered-without-data') {
       await this.#lossMark.clear().catch((error: unknown) =>
         this.#options.node.logger.warn('a mark that the data directory was gone can not be removed', {
@@ -113,8 +112,7 @@ export class Recovery {
       case 'open-primary': {
         const begin = await this.#openAsPrimary();
         if (facts.isCopy && (await this.#followSuccessor())) return 'recovered-as-replica';
-        // Warn that the option `follow` has no effect on a primary. Skip the warning if the primary was
-        // restored from a backup: such a node does contact the `follow` URL later, and logs its own warning.
+        // A restored primary does contact `follow`, and logs its own warning.
         if (plan.isFollowIgnored && !isRestoredWithFollow(this.#options)) {
           logger.warn("this data directory is a primary's: follow in the configuration is ignored");
         }
@@ -159,15 +157,11 @@ export class Recovery {
   }
 
   /**
-   * Decides whether a node without data joins a cluster or founds one. The node's port must already be open.
+   * Decides whether a node without data joins a cluster or founds one. Its port must already be open.
    *
-   * The node normally joins the node named in the option `follow`. But if all nodes share one configuration,
-   * `follow` on the primary names the primary itself. Such a primary may be new, or it may have lost its disk
-   * while its cluster lives on. So the primary founds a cluster only in one of these cases:
-   * - The option `newCluster` is set.
-   * - The peers report that no cluster exists.
-   *
-   * A node with the option `firstPrimary` has no node to follow yet, and waits until it finds one.
+   * If all nodes share one configuration, `follow` on the primary names the primary itself. That node may be
+   * new, or may have lost its disk while its cluster lives on. So it founds a cluster only if `newCluster` is
+   * set, or the peers report that none exists.
    * @throws ShiplogError `bad-config`, `no-primary`.
    */
   async beginWithoutData(): Promise<RoleEvent> {
@@ -225,10 +219,8 @@ export class Recovery {
   }
 
   /**
-   * Checks a copied or restored data directory. Returns a description of the damage, if there is any.
-   *
-   * A copy that was made while the node was running can mix files from different moments. The check is
-   * skipped if the node was stopped cleanly and the database has not changed since.
+   * Checks a copied or restored data directory, because a copy of a running node can mix files from different
+   * moments. A database that is unchanged since a clean stop needs no check.
    */
   async #findCopyDamage(): Promise<string | undefined> {
     const { node, directory } = this.#options;
@@ -247,10 +239,7 @@ export class Recovery {
     return node.stores.findDamage(node.environment.disk, current);
   }
 
-  /**
-   * Replaces a damaged copy of a data directory with a snapshot from the node that this node follows. Throws
-   * if this node follows no other node.
-   */
+  /** Replaces a damaged copy with a snapshot from the upstream. Throws if there is no upstream. */
   async #replaceCopy(plan: StartPlan, damage: string): Promise<RoleEvent> {
     const { path } = this.#options.directory;
     if (plan.kind !== 'open-replica' && plan.kind !== 'open-seeded') {
@@ -319,14 +308,12 @@ export class Recovery {
     if (directory.identity.role === null) await directory.changeIdentity({ kind: 'founded' });
     await generation.open();
     const { wal } = generation.engine!;
-    // If the log has no operations yet, begin the first epoch. Compare LSNs instead of looking for a log
-    // file, because a crash can leave an empty file behind.
+    // Compare LSNs instead of looking for a log file, because a crash can leave an empty file behind.
     if (wal.end.lsn === directory.current!.base.lsn) await this.#openFirstEpoch();
     const currentEpochId = wal.history.current!.id;
     const opened = termOf(directory.identity).lastEpochId;
-    // Refuse to start if the log lacks the last epoch that this node began as the primary. In that case, the
-    // end of the log is missing. New writes would go into an older epoch that the cluster has left behind,
-    // and would be lost.
+    // A log that lacks the last epoch which this node opened has lost its end. New writes would go into an
+    // epoch that the cluster has left behind, and would be lost.
     if (opened !== null && wal.history.find(opened) === undefined) {
       throw new ShiplogError(
         'log-damaged',
@@ -340,9 +327,7 @@ export class Recovery {
     }
     const { formerUrl } = this.#options;
     await members.add({ nodeId, name: node.name, url: node.advertiseUrl, writeLevel: OWN_WRITE_LEVEL });
-    // If this node's URL has changed, remember the old URL so that it gets polled. This node may be running
-    // on a copy of another node's data directory. That other node would then answer at the old URL, with the
-    // same id as this node.
+    // Keep polling the old URL. If this directory is a copy, the original answers there with the same id.
     if (formerUrl !== undefined) await members.keepUrl(formerUrl);
     this.#throwIfFailed();
     return wal.ended === undefined ? 'recovered-as-primary' : 'recovered-handed-over';
@@ -373,19 +358,15 @@ export class Recovery {
     // A new cluster may use all formats of this release. A restored one keeps those of its backup.
     const isNew = wal.history.current === undefined;
     await epochs.commitEpochBegin('first', { number, id: isNew ? markedWithOwnLevel(id) : id }, 0);
-    // Wait until SQLite has applied the log record that begins the epoch. Snapshots are copies of the SQLite
-    // database, so one taken earlier would not include this epoch.
+    // Snapshots copy the table, so one taken before the table has applied this record would lack the epoch.
     await Promise.race([table.appliedThrough(wal.end.lsn), failed]);
   }
 
   async #openAsReplica(upstreamUrl: string): Promise<RoleEvent> {
     const { node, directory, book, fencing, upstreamAddress, generation, epochs, fullDisk } = this.#options;
     const { fence, configuredFollow } = directory.identity;
-    // This replica may have stopped replicating because its log conflicted with that of the node it followed.
-    // Let it try again in either of these cases:
-    // - The operator has changed the option `follow`.
-    // - The only problem was that the other node belonged to a different cluster.
-    // This is safe, because the logs and cluster ids are compared again when it connects.
+    // A diverged replica tries again if `follow` has changed, or if its upstream only belonged to another
+    // cluster. That is safe, because the handshake compares the logs and cluster ids again.
     if (
       fence?.kind === 'diverged' &&
       (fence.isForeign === true || (node.follow ?? null) !== configuredFollow)
@@ -409,8 +390,8 @@ export class Recovery {
       return 'recovered-as-primary';
     }
     if (wal.ended?.nextEpoch.id === own.epoch.id) return begin;
-    // Abandon the interrupted promotion by removing this node's vote for itself from disk. If the disk is too
-    // full for that, the node serves reads but does not replicate. `Failover` then retries every second.
+    // If the disk is too full to withdraw the vote, the node serves reads but does not replicate. `Failover`
+    // then retries every second.
     return (await fullDisk.trySave('give up an interrupted promotion', () => book.withdraw(own.epoch.id)))
       ? begin
       : 'recovered-promised';
@@ -422,8 +403,8 @@ export class Recovery {
   }
 
   /**
-   * Returns whether this replica switches to the new primary after a failover. This setting is stored
-   * together with a URL. If `upstreamUrl` differs from the stored URL, the result is false.
+   * Returns whether this replica switches to the new primary after a failover. The stored setting holds only
+   * for the stored URL.
    */
   #storedFollowsPrimary(upstreamUrl: string): boolean {
     const { identity } = this.#options.directory;

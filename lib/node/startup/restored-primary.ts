@@ -50,12 +50,7 @@ export interface RestoredPrimaryOptions {
   readonly failover: Pick<Failover, 'peers' | 'exclusivelySoon'>;
 }
 
-/**
- * Returns true if all of these hold:
- * - This node is a primary that was restored from a backup.
- * - It is still in its first epoch since the restore.
- * - The option `follow` names another node.
- */
+/** Returns true for a primary in its first epoch since a restore, whose `follow` names another node. */
 export function isRestoredWithFollow({
   node,
   directory,
@@ -84,8 +79,8 @@ export class RestoredPrimary {
   }
 
   /**
-   * Checks whether the peer at the `follow` URL was restored from the same backup as this node. If so, this
-   * node drops its data to become the peer's replica. Otherwise it looks for a rival cluster. Call this before the first write.
+   * Drops this node's data if the peer at `follow` was restored from the same backup. Otherwise looks for a
+   * rival cluster. Call this before the first write.
    * @returns true if this node has dropped its data.
    * @throws ShiplogError `bad-config` if an operator has to choose between two clusters.
    */
@@ -180,11 +175,7 @@ export class RestoredPrimary {
     return peerMayFollow || isRestoredWithFollow(this.#options);
   }
 
-  /**
-   * Asks the peer at the `follow` URL for its state. Returns the state only if both of these hold:
-   * - The peer belongs to a different cluster.
-   * - That cluster is running: the peer is its primary, or is replicating from its primary.
-   */
+  /** Returns the state of the peer at `follow`, if it belongs to another running cluster. */
   async #findOtherCluster(): Promise<PeerState | undefined> {
     const { node, generation, failover } = this.#options;
     const { engine } = generation;
@@ -193,10 +184,8 @@ export class RestoredPrimary {
   }
 
   /**
-   * Returns true if the peer's cluster was restored from the same backup as this node.
-   *
-   * A restore ends the backup's last epoch at the backup's last LSN. So this method looks up that epoch in
-   * the peer's history. The epoch's final LSN and log checksum must match this node's backup.
+   * A restore ends the backup's last epoch at the backup's last LSN. So in a cluster from the same backup,
+   * that epoch ends with the same LSN and log checksum.
    */
   #hasSameBackup({ history }: PeerState): boolean {
     const backup = this.#options.directory.current!;
@@ -221,12 +210,8 @@ export class RestoredPrimary {
   }
 
   /**
-   * Returns how many polls in a row must find the other restored primary before this node steps down.
-   *
-   * Two such primaries may be polling each other, and only one should step down. So they wait for different
-   * counts:
-   * - A node with no writes and no replicas steps down sooner than a node that has either.
-   * - In a tie, the node with the greater cluster id steps down sooner.
+   * Two restored primaries may poll each other, and only one should step down. So an unused node yields after
+   * fewer sightings in a row. In a tie, the node with the greater cluster id does.
    */
   #sightingsBeforeYielding(other: PeerState): number {
     const hasGreaterId = this.#options.generation.engine!.clusterId > other.clusterId!;
@@ -237,17 +222,13 @@ export class RestoredPrimary {
     if (!this.#isLeading) return;
     if (!this.#isUnused) throw this.#twoPrimariesError();
     this.#options.role.apply('superseded');
-    // Wait until all accepted writes have reached the log. `#becomeReplica` drops this node's data only if
-    // the log shows no client writes. Without the wait, `#becomeReplica` would overlook a write in progress.
+    // `#becomeReplica` looks for writes in the log, and would overlook one that is still in progress.
     await this.#options.generation.untilIdle();
     await this.#becomeReplica();
     if (!isEnding(this.#options.role.state)) this.#options.role.apply('reseed');
   }
 
-  /**
-   * Drops the restored data, so that this node can become a replica of the peer at the `follow` URL. Nothing
-   * is lost: both nodes were restored from the same backup, and this node has taken no writes since.
-   */
+  /** Drops the restored data. Nothing is lost: the peer has the same backup, and this node is unused. */
   async #becomeReplica(): Promise<void> {
     if (!this.#isUnused) throw this.#twoPrimariesError();
     const { node, directory, members } = this.#options;

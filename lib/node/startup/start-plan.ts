@@ -12,7 +12,6 @@ export interface StartFacts {
   /** The saved value of the option `follow`. If the current value differs, the operator has edited it. */
   readonly storedFollow: string | null;
   readonly follow: string | undefined;
-  /** Other nodes reach this node at this URL. */
   readonly advertiseUrl: string;
   readonly peers: readonly string[];
   readonly firstPrimary?: string | undefined;
@@ -36,12 +35,10 @@ export type StartPlan =
  * @throws ShiplogError `bad-config` if the directory is a replica's and no upstream is known.
  */
 export function planStart(facts: StartFacts): StartPlan {
-  // Ignore the option `follow` if it is this node's own URL. This is normal when all nodes share one
-  // configuration file: the primary then reads its own URL there.
+  // If all nodes share one configuration, the primary finds its own URL in `follow`.
   const follow = facts.follow === facts.advertiseUrl ? undefined : facts.follow;
-  // Start as a replica if an operator has copied a primary's data directory and set the option `follow`.
-  // Ignore `follow` if it equals the value saved in the directory. That value may be left over from a time
-  // when the primary was a replica.
+  // Only an edited `follow` makes the copy of a primary a replica. The saved value may date from a time when
+  // the primary was a replica.
   if (
     facts.hasData &&
     facts.storedRole === 'primary' &&
@@ -51,14 +48,11 @@ export function planStart(facts: StartFacts): StartPlan {
   ) {
     return { kind: 'open-seeded', upstreamUrl: follow };
   }
-  // A node with data starts as a primary, unless it was a replica before. It may have no stored role at all:
-  // that happens after a restore, or after a crash while founding a cluster.
+  // Data has no stored role after a restore, or after a crash while founding a cluster.
   if (facts.hasData && facts.storedRole !== 'replica') {
     return { kind: 'open-primary', isFollowIgnored: follow !== undefined };
   }
-  // Choose which node to follow. Prefer the node that was followed last, because the option `follow` may
-  // still name a primary that has since been replaced. But if the operator has edited the option, use its new
-  // value.
+  // Prefer the last upstream to an unedited `follow`, which may name a primary that has been replaced.
   const isUnchanged = facts.storedFollow !== null && facts.storedFollow === facts.follow;
   const upstreamUrl =
     (isUnchanged ? facts.storedUpstreamUrl : undefined) ?? follow ?? facts.storedUpstreamUrl ?? undefined;
@@ -79,10 +73,8 @@ export function planStart(facts: StartFacts): StartPlan {
     };
   }
   if (upstreamUrl !== undefined) return { kind: 'join', upstreamUrl };
-  // Here the option `follow` is either unset or names this node itself. A node that names itself may be the
-  // first of a new cluster, but it may also be a primary that has lost its disk. So founding a cluster is not
-  // safe yet, and the plan is to join one. After the node has opened its port, `Recovery.beginWithoutData`
-  // makes the final choice between joining and founding.
+  // A node whose `follow` names itself may be a primary that has lost its disk, so founding is not safe yet.
+  // `Recovery.beginWithoutData` decides once the port is open.
   if (facts.follow !== undefined && !facts.isNewCluster && facts.storedRole === null) {
     return { kind: 'join', upstreamUrl: facts.follow };
   }

@@ -51,10 +51,7 @@ export class ImportNotices {
     return this.#leftOutCount;
   }
 
-  /**
-   * Returns the notices to print after the import, such as which keys were left out. Each kind of notice gets
-   * one line, with a few examples. Hints come last.
-   */
+  /** One line for each kind of notice, with a few examples. Hints come last. */
   get lines(): readonly string[] {
     const notices = [...this.#notices].map(([notice, { count, examples }]) => {
       const rest = count > examples.length ? ` and ${count - examples.length} more` : '';
@@ -81,7 +78,6 @@ export class ImportNotices {
   }
 }
 
-/** Holds the user's options for parsing an import file, and collects notices for the user. */
 export interface ReadContext {
   readonly choices: ImportChoices;
   readonly notices: ImportNotices;

@@ -50,9 +50,8 @@ export function etcdEntryOf(piece: string): ForeignEntry {
 }
 
 /**
- * Converts a Consul or etcd entry to a record for the import, or returns undefined to leave the entry out.
- * Command-line options decide what happens to temporary keys, binary data and Consul's per-key flags.
- * @throws ChoiceNeededError if the entry needs such an option, and the user has not given it.
+ * Converts an entry as the user's choices say, or returns undefined to leave it out.
+ * @throws ChoiceNeededError if the entry needs a choice that the user has not made.
  */
 export function importRecordOf(
   entry: ForeignEntry,
@@ -108,8 +107,7 @@ export function importRecordOf(
  * entries are yielded first.
  */
 export async function* etcdPieces(text: AsyncIterable<string>): AsyncGenerator<readonly string[], void> {
-  // `envelope` collects the JSON around the export's array of entries. Those outer fields say whether etcd
-  // left any keys out, and are checked at the end.
+  // The JSON around the array says whether etcd left out any keys.
   let envelope = '';
 
   async function* fromArrayOn(): AsyncGenerator<string, void> {

@@ -16,15 +16,11 @@ export type ImportFormat =
   | { readonly kind: 'object' }
   /** The file is CSV or a similar table with a header line. */
   | ({ readonly kind: 'table' } & TableFormat)
-  /**
-   * The file's format is not supported. `hint` is advice for the user, such as a command that converts the
-   * file. The word FILE in the hint is a placeholder for the file's name.
-   */
+  /** The format is unsupported. In `hint`, the word FILE stands for the file's name. */
   | { readonly kind: 'foreign'; readonly hint: string };
 
 export interface TableFormat {
   readonly delimiter: string;
-  /** The number of the line that holds the header. */
   readonly headerLine: 1 | 2;
   /** True if the header has white space around its delimiters. Then all cells are trimmed. */
   readonly isSpaced: boolean;
@@ -43,10 +39,7 @@ const FROM_RUNNING_REDIS = 'load it into a Redis, then use: shiplog import redis
 const UTF16_HINT =
   'this is UTF-16 text: save it as UTF-8, or use: iconv -f UTF-16 -t UTF-8 FILE | shiplog import';
 
-/**
- * The signatures of unsupported file formats, each paired with advice for the user. A signature is the first
- * few bytes of a file, written here as a Latin-1 string.
- */
+/** The first bytes of unsupported formats, as Latin-1, each with advice for the user. */
 const SIGNATURES: readonly (readonly [signature: string, hint: string])[] = [
   ['\x1f\x8b', 'this is compressed with gzip: zcat FILE | shiplog import'],
   ['\x28\xb5\x2f\xfd', 'this is compressed with Zstandard: zstdcat FILE | shiplog import'],
@@ -107,7 +100,7 @@ export function recognizeFormat(head: Buffer, isWhole: boolean): ImportFormat | 
     if (beginning.startsWith(signature)) return { kind: 'foreign', hint };
     if (!isAll && signature.startsWith(beginning)) return undefined;
   }
-  // Detect UTF-16 that has no byte order mark. In UTF-16, one of the two bytes of an ASCII character is zero.
+  // In UTF-16 without a byte order mark, one of the two bytes of an ASCII character is zero.
   if (/^(?:\0[^\0]|[^\0]\0)/.test(beginning)) {
     return {
       kind: 'foreign',
@@ -148,10 +141,8 @@ function formatOfObjects(text: string, isAll: boolean): ImportFormat | undefined
   if (first === undefined) return records;
   const foreign = foreignFormatOf(first);
   if (foreign !== undefined) return foreign;
-  // Decide whether the file's first object is one record, like {"key":"a","value":"1"}, or a map of keys to
-  // values, like {"a":"1"}. A property such as `key` or `value` means a record.
-  // So a map with such a property is mistaken for a record. The server refuses that record if any of its
-  // other properties is not allowed in a record.
+  // A property such as `key` or `value` tells a record from a map like {"a":"1"}. A map with such a key is
+  // mistaken for a record, which the node refuses if it has a property that records can't have.
   if (
     ['key', 'value', 'del'].some((name) => name in first) ||
     ('type' in first && ['header', 'footer', 'failed'].includes(String(first.type)))
@@ -186,7 +177,6 @@ function formatOfText(text: string, isAll: boolean): ImportFormat | undefined {
   return /[,;\t]/.test(line) ? TABLE_WITHOUT_HEADER : LINES;
 }
 
-/** Normalizes a header cell: strips spaces and quotes, and converts it to lower case. */
 export function columnName(cell: string): string {
   return cell
     .trim()

@@ -12,8 +12,7 @@ import { KIB, LIMITS } from '../../base/limits.ts';
 export type JsonContainer = 'members' | 'documents' | 'one-array';
 
 /**
- * Splits streamed JSON into pieces: array elements, object members or whole objects. After each chunk of
- * text, yields the pieces that are now complete.
+ * Yields the pieces that each chunk of text completes.
  * @throws ShiplogError `bad-json` if the JSON is truncated or has stray text.
  */
 export async function* jsonPieces(
@@ -25,10 +24,7 @@ export async function* jsonPieces(
   return splitter.end();
 }
 
-/**
- * The characters that matter when splitting JSON text. `OUTSIDE` matches quotes, brackets and commas outside
- * a string. `INSIDE` matches the closing quote or a backslash inside a string.
- */
+/** The characters that matter outside and inside a string. */
 const OUTSIDE = /["{}[\],]/g;
 const INSIDE = /["\\]/g;
 
@@ -41,10 +37,7 @@ class JsonSplitter {
    */
   readonly #containerDepth: { readonly '[': 0 | 1; readonly '{': 0 | 1 };
   #depth = 0;
-  /**
-   * The nesting depth at which the JSON text is currently being split. At depth 1, the splitter returns the
-   * elements of a top-level array or object one by one. At depth 0, it returns whole top-level values.
-   */
+  /** The `#containerDepth` of the current top-level value. */
   #pieceDepth: 0 | 1 = 0;
   #isInString = false;
   /** True if the previous chunk ended with the backslash of an escape sequence. */
@@ -52,15 +45,9 @@ class JsonSplitter {
   #rest = '';
   readonly #isOnlyOne: boolean;
   #isDone = false;
-  /**
-   * The text that follows the array in `one-array` mode. Once this string reaches `TAIL_LENGTH_MAX`, further
-   * text is dropped.
-   */
+  /** The text after the array in `one-array` mode. It stops growing at `TAIL_LENGTH_MAX`. */
   #tail = '';
-  /**
-   * True if another element must follow, because the splitter has seen a comma in the top-level array or
-   * object. A trailing comma, as in `[1,]`, therefore yields an empty element, which fails to parse.
-   */
+  /** True after a top-level comma. So `[1,]` yields an empty piece, which fails to parse. */
   #isPieceDue = false;
 
   constructor(container: JsonContainer) {

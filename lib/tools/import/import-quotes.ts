@@ -13,9 +13,8 @@ import { ChoiceNeededError, type QuoteStyle, type ReadContext } from './import-c
 import type { TableFormat } from './import-format.ts';
 
 /**
- * Says whether the quotation marks in a table file are CSV quoting or part of the values. `unsure` means that
- * the examined text fits both, as the cell `"dark"` does. The import then keeps the marks in the values, and
- * tells the user.
+ * `unsure` means that the sample fits both dialects, as the cell `"dark"` does. The import then keeps the
+ * marks, and tells the user.
  */
 type Dialect = QuoteStyle | 'unsure';
 
@@ -26,10 +25,8 @@ const KEPT_NOTICE = 'kept the quotation marks around a cell (if a spreadsheet ad
 const BOTH_CHOICES = '--quotes csv reads them as a spreadsheet does, --quotes literal keeps them';
 
 /**
- * Yields the text of a table file in a form that a CSV parser can read. Quotation marks are escaped if they
- * are part of a value.
- * @throws ChoiceNeededError if the marks could be either CSV quoting or part of the values, and a wrong guess
- * would garble the data.
+ * Yields the table with CSV quoting.
+ * @throws ChoiceNeededError if both dialects fit, and a wrong guess would garble the data.
  */
 export async function* withCsvQuoting(
   text: AsyncIterable<string>,
@@ -95,10 +92,7 @@ interface SampleLocation {
   readonly isWhole: boolean;
 }
 
-/**
- * Decides whether a table's quotation marks are CSV quoting or literal text. It reads the sample as CSV, and
- * looks for cells that make sense in only one of the two ways.
- */
+/** Reads the sample as CSV, and looks for cells that make sense in only one dialect. */
 function detectDialect(sample: string, delimiter: string, { line, isWhole }: SampleLocation): Dialect {
   const cell = new RegExp(`(?: *"([^"]*(?:""[^"]*)*)" *|[^"${delimiter}\r\n]*)([${delimiter}\r\n]|$)`, 'y');
   let isCsv = false;
@@ -107,12 +101,9 @@ function detectDialect(sample: string, delimiter: string, { line, isWhole }: Sam
   for (let index = 0; index < sample.length; index = cell.lastIndex) {
     const match = cell.exec(sample);
     if (match === null) {
-      // The next cell is not valid CSV. Only a sample of the file is examined here, so check whether the
-      // sample merely ends in the middle of a quoted cell.
+      // The next cell is not valid CSV, but the sample may merely end inside it.
       const isCutOff = !isWhole && /^ *"[^"]*(?:""[^"]*)*$/.test(sample.slice(index));
-      // A complete cell that is not valid CSV decides what the file's quotation marks mean:
-      // - If earlier cells used CSV quoting, the file is damaged CSV. The CSV parser will report the error.
-      // - Otherwise the quotation marks are part of the values.
+      // If earlier cells used CSV quoting, the file is damaged CSV, which the parser will report.
       if (!isCutOff) return isCsv ? 'csv' : 'literal';
       if (!spansRows(sample.slice(index).trimEnd(), delimiter)) isCsv = true;
       else ambiguousIndex ??= index;

@@ -16,10 +16,7 @@ import { withCsvQuoting } from './import-quotes.ts';
 import { tableRows } from './import-table.ts';
 import type { KeyValue } from './key-value.ts';
 
-/**
- * The file formats that are imported only if the user names them with `--format`. They can't be detected
- * reliably from the content.
- */
+/** These formats can't be detected reliably, so they need `--format`. */
 export const NAMED_FORMATS = ['consul', 'etcd', 'dotenv'] as const;
 export type NamedFormat = (typeof NAMED_FORMATS)[number];
 
@@ -44,8 +41,7 @@ export async function* importRecordLines(
     let failure: ShiplogError | undefined;
     try {
       for (const record of batch) {
-        // Send an empty line for each skipped record, so that line N of the upload matches record N of the
-        // file. The line numbers in the server's errors then point to the right records.
+        // An empty line stands for a skipped record, so that the node's line numbers match the records.
         lines += record === undefined ? '\n' : `${JSON.stringify(record)}\n`;
         count += 1;
       }
@@ -61,10 +57,7 @@ export async function* importRecordLines(
   }
 }
 
-/**
- * Yields the records in batches. A record is parsed only when the caller reaches it. An invalid record
- * therefore throws only after the caller has received all earlier ones.
- */
+/** Yields batches that are parsed lazily, so an invalid record throws only after all earlier ones. */
 function recordsOf(
   text: AsyncIterable<string>,
   format: ImportRecordFormat,

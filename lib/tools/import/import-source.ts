@@ -34,10 +34,7 @@ export class ImportSource {
     this.#options = options;
   }
 
-  /**
-   * Returns what one item of this file is called in messages: `line` or `record`. The word depends on the
-   * file's format, so it is reliable only after `lines()` has yielded something.
-   */
+  /** The unit is reliable only after `lines()` has yielded something. */
   get unit(): ImportUnit {
     return this.#unit;
   }

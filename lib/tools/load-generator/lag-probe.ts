@@ -13,16 +13,12 @@ import { KEY_PREFIX } from './protocol.ts';
 export interface LagProbeOptions {
   readonly clock: Clock;
   readonly connect: RawConnect;
-  /**
-   * The URL of the node to which the probe writes a test key. The probe then waits for that key on the
-   * replica.
-   */
+  /** The node to which the probe writes the marker key. */
   readonly url: string;
   readonly replicaUrl: string;
-  /** Identifies this probe within the run. The probe writes to the key `bench:lag:INDEX`. */
+  /** The marker key is `bench:lag:INDEX`. */
   readonly index: number;
   readonly accessToken?: string | undefined;
-  /** The probe calls this with each measured lag. */
   readonly onLag?: (lagMs: number) => void;
 }
 
@@ -36,10 +32,7 @@ export interface LagFigures {
 }
 
 const PROBE_INTERVAL_MS = 10;
-/**
- * The probe measures lag by writing a key and reading it from the replica. Each read waits at most this long
- * for the new value. The wait is short, because it delays the end of the benchmark.
- */
+/** Each read waits at most this long for the new value. A longer wait would delay the benchmark's end. */
 const WAIT_MS = 1_000;
 const GIVE_UP_MS = 30_000;
 
@@ -106,8 +99,7 @@ export class LagProbe {
             `ms: ${body}`,
         );
       }
-      // The benchmark may end while the replica is still behind. Record the time waited so far as the lag.
-      // The real lag is longer, but recording nothing would hide it completely.
+      // If the replica is still behind, record the wait so far. Recording nothing would hide the lag.
       if (signal.aborted) break;
     }
     const lagMs = clock.monotonicMs() - writtenMs;

@@ -19,17 +19,10 @@ export interface LoadConnectionOptions {
   readonly protocol: Protocol;
   readonly templates: ReadonlyMap<RequestKind, RequestTemplate>;
   readonly pipeline: number;
-  /**
-   * The connection calls this for each response. `kind` says whether the request was a get, set or delete.
-   * `sinceMs` is the time from which the request's latency is measured.
-   */
+  /** `sinceMs` is the time from which the request's latency is measured. */
   readonly onAnswer: (connection: LoadConnection, kind: RequestKind, sinceMs: number, status: number) => void;
-  /**
-   * The connection calls this after each chunk of data from the socket. By then it has called `onAnswer` for
-   * every response in the chunk.
-   */
+  /** Is called for each chunk from the socket, after `onAnswer` for all its responses. */
   readonly onRead: (connection: LoadConnection) => void;
-  /** The connection calls this when it is lost, with the requests that will never get a response. */
   readonly onLost: (
     connection: LoadConnection,
     unanswered: readonly UnansweredRequest[],

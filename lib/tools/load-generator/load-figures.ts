@@ -11,17 +11,11 @@ export interface LoadFigures {
   readonly failed: number;
   /** The number of answered requests that found no such key. */
   readonly missing: number;
-  /**
-   * The number of requests that a run at a fixed rate should have sent but did not, because all connections
-   * stayed busy.
-   */
+  /** The requests that were due at a fixed rate, but found no free connection. */
   readonly unsent: number;
   /** Counts the failures by reason: an HTTP status or a connection error. */
   readonly errors: Readonly<Record<string, number>>;
-  /**
-   * If the load ended early because the node stayed unreachable, this is the last connection error. Otherwise
-   * it is null.
-   */
+  /** The last connection error, if the load ended early because the node stayed unreachable. */
   readonly gaveUp: string | null;
   readonly requestsPerS: number;
   readonly reads: OperationFigures;
@@ -77,10 +71,7 @@ export class LoadRecorder {
     this.#errors.set(reason, (this.#errors.get(reason) ?? 0) + 1);
   }
 
-  /**
-   * Records a failure for a request that is still unanswered when the benchmark ends. The time that it has
-   * waited is recorded as its latency, although the real latency is higher.
-   */
+  /** Fails a request that is unanswered at the end. Its wait is recorded as a lower bound of its latency. */
   abandon(kind: RequestKind, waitedMs: number): void {
     this.fail('no answer');
     this.#of(kind).histogram.record(waitedMs);

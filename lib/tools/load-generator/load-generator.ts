@@ -26,10 +26,7 @@ export interface LoadPlan {
    */
   readonly requestsMax?: number;
   readonly durationMs?: number;
-  /**
-   * The fixed request rate of all connections together. Without it, each connection sends its next request as
-   * soon as it gets a response (a closed loop).
-   */
+  /** The fixed rate of all connections together. Without it, the load is a closed loop. */
   readonly requestsPerS?: number;
 }
 
@@ -41,9 +38,8 @@ export interface LoadGeneratorOptions {
   readonly workload: Workload;
   readonly plan: LoadPlan;
   /**
-   * The generator busy-waits for the last `spinMs` milliseconds before each scheduled request. A timer alone
-   * can fire up to 2 ms late, and that delay would count as the node's latency. Set this option to 0 to turn
-   * off busy-waiting.
+   * The generator busy-waits this long before each scheduled request; 0 turns that off. A timer can fire up
+   * to 2 ms late, which would count as the node's latency.
    */
   readonly spinMs?: number;
 }
@@ -76,10 +72,7 @@ export class LoadGenerator {
   readonly #templates: ReadonlyMap<RequestKind, RequestTemplate>;
   readonly #record = new LoadRecorder();
   readonly #open = new Set<LoadConnection>();
-  /**
-   * The connections that have room for another request, longest idle first. A connection with room for three
-   * is listed three times. Only a run at a fixed request rate uses this list.
-   */
+  /** At a fixed rate, this lists a connection once for each free slot in its pipeline, longest idle first. */
   #idle: LoadConnection[] = [];
   readonly #timers = new Set<Timer>();
   readonly #done = Promise.withResolvers<void>();
@@ -140,8 +133,7 @@ export class LoadGenerator {
 
   async #openAll(): Promise<void> {
     const connections = Array.from({ length: this.#options.plan.connections }, () => this.#makeConnection());
-    // Several loops below open the connections in parallel. They all take from this one iterator, so no
-    // connection is opened twice.
+    // The parallel loops share this iterator, so no connection is opened twice.
     const waiting = connections.values();
     const openSome = async (): Promise<void> => {
       for (const connection of waiting) await connection.open();
@@ -162,8 +154,7 @@ export class LoadGenerator {
       for (let slot = 0; slot < this.#options.plan.pipeline; slot += 1) this.#idle.push(...this.#open);
     }
     if (durationMs !== undefined) {
-      // Set the timer that ends the run. A run at a fixed request rate normally ends by itself, when its last
-      // request is answered. Its timer is only a fallback, and allows an extra `DRAIN_MS` for slow responses.
+      // A fixed-rate run ends with its last answer. Its timer is a fallback, which allows for slow responses.
       this.#after(this.#schedule === undefined ? durationMs : durationMs + DRAIN_MS, () =>
         this.#schedule === undefined ? this.#drain() : this.#done.resolve(),
       );
@@ -179,7 +170,7 @@ export class LoadGenerator {
     this.#endIfComplete();
   }
 
-  /** Sends requests until the connection's pipeline is full. Only a load without a fixed rate uses this. */
+  /** Fills the connection's pipeline, in a closed loop. */
   #fill(connection: LoadConnection): void {
     const { workload } = this.#options;
     const nowMs = this.#nowMs();
@@ -190,10 +181,7 @@ export class LoadGenerator {
     connection.flush();
   }
 
-  /**
-   * Sends the requests that are due, for as long as a connection is free. If all of them were sent, it
-   * schedules another call for the next request. Only a run at a fixed request rate uses this method.
-   */
+  /** At a fixed rate, sends the due requests for as long as a connection is free. */
   #sendDue(nowMs = this.#nowMs()): void {
     const schedule = this.#schedule!;
     const { workload } = this.#options;
@@ -206,8 +194,7 @@ export class LoadGenerator {
       used.push(connection);
     }
     for (const connection of used) connection.flush();
-    // Schedule a wake-up for the next request, unless overdue requests are still waiting for a free
-    // connection. In that case the next response frees a connection and calls this method again.
+    // Overdue requests need no timer: the next response frees a connection, and calls this method again.
     if (this.#started === dueCount && this.#started < this.#requestsMax) {
       this.#wakeAt(schedule.dueMs(this.#started));
     }
@@ -223,8 +210,7 @@ export class LoadGenerator {
     const spinMs = this.#options.spinMs ?? SPIN_MS;
     const waitMs = dueMs - this.#nowMs() - spinMs;
     if (waitMs <= 0 && spinMs > 0) this.#options.clock.defer(wake);
-    // Never set a timer shorter than `TIMER_MS_MIN`. A tiny delay can vanish in floating-point rounding. The
-    // timer would then fire again and again at the same clock time, before the request is due.
+    // A tiny delay can vanish in rounding, and the timer would keep firing at the same clock time.
     else this.#after(Math.max(waitMs, TIMER_MS_MIN), wake);
   }
 
@@ -304,8 +290,7 @@ export class LoadGenerator {
   /** Stops sending and waits for the requests in flight. */
   #drain(): void {
     if (this.#state !== 'running') return;
-    // Before stopping, send the requests that have become due by now, so that the report does not count them
-    // as unsent. Requests that are due later are never sent.
+    // Send the requests that are due by now, so that they do not count as unsent.
     const nowMs = this.#nowMs();
     if (this.#schedule !== undefined) this.#sendDue(nowMs);
     this.#state = 'draining';

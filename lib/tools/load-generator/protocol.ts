@@ -36,10 +36,7 @@ export interface AnswerParser {
   push(bytes: Buffer): void;
 }
 
-/**
- * A callback that receives the status code of each response. 200 means success, 404 means a missing key, and
- * any other code is an error.
- */
+/** 200 means success, 404 a missing key, and any other status an error. */
 export type OnAnswer = (status: number) => void;
 
 export interface Protocol {
@@ -48,8 +45,7 @@ export interface Protocol {
 }
 
 /**
- * Builds a request that can be reused for any key, by overwriting the digits in the key's name.
- * @param text The request without its body. It must contain the first benchmark key, `keyAt(0)`.
+ * @param text The request without its body. It must contain `keyAt(0)`.
  * @param tail The request's body.
  */
 export function templateOf(text: string, tail: Buffer): RequestTemplate {
@@ -67,7 +63,7 @@ export function templateOf(text: string, tail: Buffer): RequestTemplate {
 const COPIED_BYTES_MAX = 16 * 1024;
 const DIGIT_ZERO = 0x30;
 
-/** Makes a prebuilt request refer to key number `index`, by overwriting the digits in its key name. */
+/** Overwrites the key's digits in a prebuilt request. */
 export function setKey(request: Buffer, digitsAt: number, index: number): void {
   let rest = index;
   for (let at = digitsAt + KEY_DIGITS - 1; at >= digitsAt; at -= 1) {

@@ -17,10 +17,7 @@ export function mixedWorkload(random: Random, readPercent: number, keyCount: num
   };
 }
 
-/**
- * Returns a workload that uses the keys in order: 0, 1, 2 and so on. It never stops by itself, so the caller
- * must limit the number of requests to the number of keys.
- */
+/** Uses the keys in order. The caller must limit the number of requests to the number of keys. */
 export function eachKeyOnce(kind: RequestKind): Workload {
   let next = 0;
   return { kind: () => kind, key: () => next++ };

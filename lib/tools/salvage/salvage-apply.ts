@@ -29,13 +29,10 @@ export interface ApplyRules {
   readonly ack: SyncedAck | undefined;
 }
 
-/**
- * The result of restoring the writes that a failover discarded. Each key in the file of saved writes is
- * counted under exactly one outcome.
- */
+/** Counts each key of the file under exactly one outcome. */
 export interface ApplyAccount {
   readonly applied: number;
-  /** The number of keys that did not need restoring, because the cluster already had the saved state. */
+  /** The number of keys whose saved state the cluster already had. */
   readonly inPlace: number;
   /**
    * The number of keys that were not restored, by reason:
@@ -60,10 +57,7 @@ export interface ApplyPlan {
   readonly counts: ClassCounts;
   readonly chosenPuts: number;
   readonly chosenDeletes: number;
-  /**
-   * The keys to restore. Each maps to the log position of its current value in the cluster, or to null if the
-   * cluster lacks the key. If that position changes after the plan is made, the key is not restored.
-   */
+  /** The keys to restore, each with the position of its current value, or null if the cluster lacks it. */
   readonly chosen: ReadonlyMap<string, string | null>;
   /** The keys of the pages of each chosen root. */
   readonly pages: ReadonlyMap<string, ReadonlySet<string>>;
@@ -72,10 +66,7 @@ export interface ApplyPlan {
   readonly sequenceKeys: readonly string[];
 }
 
-/**
- * Selects the writes to restore. It compares each write that the failover discarded with the key's current
- * value in the cluster. This function writes nothing.
- */
+/** Selects the writes to restore, and writes nothing. */
 export async function planApply(comparison: SalvageComparison, rules: ApplyRules): Promise<ApplyPlan> {
   const counts = noCounts();
   const chosen = new Map<string, string | null>();
@@ -117,8 +108,8 @@ function isChosen(classified: ClassifiedWrite, { absent, overwrite }: ApplyRules
 }
 
 /**
- * Restores the keys that `plan` selected, by writing their saved state to the cluster. It stops early when
- * `stop` resolves, or after an error that would make the remaining writes fail too.
+ * Restores the chosen keys. It ends early when `stop` resolves, or after an error that would fail the
+ * remaining writes too.
  */
 export async function executeApply(
   comparison: SalvageComparison,
@@ -206,7 +197,7 @@ async function writePages(
   }
 }
 
-/** Returns a plan's initial `ApplyAccount`: the counts before any key is restored. */
+/** Returns the counts before any key is restored. */
 export function untouched(
   comparison: SalvageComparison,
   { counts, chosen, lackingPages }: ApplyPlan,
@@ -229,10 +220,7 @@ export function untouched(
   };
 }
 
-/**
- * Returns true if every key that the failover affected was restored, or already had its saved state. The
- * operator then has nothing left to decide.
- */
+/** Returns true if every key was restored or in place, so that the operator has nothing left to decide. */
 export function isDecided({
   skipped,
   leftOut,
@@ -273,14 +261,12 @@ async function writeBack(
       });
       return { kind: 'applied' };
     }
-    // `del` returns undefined if the key was already gone. That is reported as `in-place`, which means that
-    // the cluster needed no change.
+    // `del` returns undefined if the key was already gone.
     return { kind: (await client.del(write.key, options)) === undefined ? 'in-place' : 'applied' };
   } catch (error) {
     if (isShiplogError(error, 'precondition-failed')) return { kind: 'superseded' };
     if (isShiplogError(error, 'damages-collection')) return { kind: 'lacking-pages' };
-    // The error `not-shown-yet` counts as success. The primary has stored the write; only the replica that
-    // forwarded the request can't serve the new value yet.
+    // The primary has stored the write. Only the replica that forwarded it can't serve it yet.
     if (isShiplogError(error, 'not-shown-yet')) return { kind: 'applied' };
     return { kind: mayHaveExecuted(error) ? 'unknown' : 'refused', error };
   }

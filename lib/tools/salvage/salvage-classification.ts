@@ -34,19 +34,13 @@ export interface ClassifiedWrite {
   readonly isSequence: boolean;
 }
 
-/**
- * Describes the old primary's log after a failover. `history` lists the log's epochs. `forkLsn` is the last
- * LSN that the old and the new primary have in common. The failover discarded all writes after that LSN.
- */
+/** The epochs of the old primary's log, and the fork. */
 export interface AbandonedHistory {
   readonly history: EpochHistory;
   readonly forkLsn: number;
 }
 
-/**
- * Says how a write that a failover discarded relates to the cluster's data, for example whether a newer write
- * has replaced it. `current` is the key's value in the cluster, or undefined if the key is missing.
- */
+/** @param current The key's value in the cluster, or undefined if the key is missing. */
 export function classifyWrite(
   write: SalvagedWrite,
   current: ReadValue<Value> | undefined,
@@ -64,18 +58,15 @@ export function classifyWrite(
 }
 
 /**
- * Returns true if both the old and the new primary had the write at this log position. Their logs are
- * identical up to `forkLsn`.
- *
- * The epoch is checked as well as the LSN. A second failover may have cut the log back to before `forkLsn`.
- * New writes then reuse old LSNs, but have an epoch that the old primary never saw.
+ * The LSN alone does not tell. A second failover may have cut the log back to before the fork. New writes
+ * then reuse old LSNs, but in an epoch that the old primary never saw.
  */
 function isBeforeFork(text: string, { history, forkLsn }: AbandonedHistory): boolean {
   const position = parsePosition(text);
   return position !== undefined && position.lsn <= forkLsn && history.contains(position);
 }
 
-/** Finds the newest write of each key in a salvage file, which holds writes lost in a failover. */
+/** Finds the newest write of each key in a salvage file. */
 export class LastWrites {
   readonly pages = new SalvagePages();
   readonly #lsns = new Map<string, number>();
@@ -86,10 +77,7 @@ export class LastWrites {
     return this.#lsns.size - this.#pageCount;
   }
 
-  /**
-   * Records the operation's LSN if it is the highest seen so far for its key. The file's order can't be used
-   * to find a key's newest write, because the file may begin with unsorted rows copied from the database.
-   */
+  /** Compares LSNs, because the file may begin with unsorted rows that were copied from the table. */
   note(operation: SalvagedOperation): void {
     if (!isWrite(operation)) return;
     const lsn = lsnOf(operation);
@@ -105,10 +93,7 @@ export class LastWrites {
     return this.#lsns.has(key) && !isPageKey(key);
   }
 
-  /**
-   * Reads the file of saved writes, and yields only the newest write of each key. The writes come in batches
-   * that are small enough to send to the cluster concurrently.
-   */
+  /** Yields each key's newest write, in batches that are small enough to send concurrently. */
   async *batches(
     reader: SalvageReader,
     isWanted: (key: string) => boolean,
@@ -137,10 +122,7 @@ export class LastWrites {
 }
 
 const BATCH_COUNT_MAX = 16;
-/**
- * Limits the total length of the values in one batch of writes to restore. The value that reaches this limit
- * is still included, so a batch can be larger.
- */
+/** A batch ends with the value that takes its total length to this limit. */
 const BATCH_LENGTH_MAX = 4 * 1024 * 1024;
 
 /**

@@ -103,10 +103,7 @@ export class SalvageComparison {
     return this.#keys === undefined ? 0 : this.keyCount - this.#keys.size;
   }
 
-  /**
-   * Compares each key's newest write in the salvage file with the key's current value in the cluster. Yields
-   * the results in batches, in the order of the file.
-   */
+  /** Classifies each key's newest write, in batches and in the order of the file. */
   async *classified(): AsyncGenerator<readonly ClassifiedWrite[], void> {
     const abandoned = {
       history: this.reader.history,

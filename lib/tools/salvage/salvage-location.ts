@@ -6,8 +6,7 @@ import { type ListedSalvage, listSalvage } from '../../cluster/salvage/salvage-d
 export type LocatedSalvage = ListedSalvage & { readonly dataDirectory: string };
 
 /**
- * Lists the salvage files (writes lost in a failover) that the operator has not yet marked as done. It does
- * not lock the data directory, so the node may be running.
+ * Lists the files that are not marked as done. It takes no lock, so the node may be running.
  * @throws ShiplogError `bad-request` if a data directory does not exist. An empty list would hide a typo.
  */
 export async function locateSalvage(
