@@ -1,6 +1,6 @@
 /**
- * A `Caller` represents one connection's Redis client to the code that executes its commands. It enforces the
- * command timeout, and cancels the running work if the client disconnects.
+ * A `Caller` represents a connection's client to the code that runs its commands. It enforces the command
+ * timeout, and cancels the running work if the client disconnects.
  */
 import { messageOf } from '../../base/errors.ts';
 import { type CallOptions, OutcomeUnknown } from '../../client/index.ts';
@@ -9,15 +9,12 @@ import { type Bytes, ReplyError, bytesOfText } from '../evaluator/resp/reply.ts'
 import type { QueueRole } from '../protocol/redis-document.ts';
 import type { WriteRecorder } from './store/write-recorder.ts';
 
-/**
- * When a command's deadline passes, the gateway waits this much longer before it replies with a generic
- * timeout error. That lets its request to the cluster fail first, with an error that names the cause.
- */
+/** Added to the deadline, so that the cluster request fails first, with an error that names the cause. */
 const GRACE_MS = 100;
 
 /**
- * The error reply for a write that may or may not have been applied. It uses the code `ERR`, because client
- * libraries retry some other codes automatically, which could apply the write twice.
+ * A write may or may not have been applied. The code is `ERR`, because client libraries retry some other
+ * codes, which could apply the write twice.
  */
 export class UnknownOutcome extends ReplyError {
   constructor(reason: string) {
@@ -29,7 +26,7 @@ export function isUnknownOutcome(error: unknown): boolean {
   return error instanceof OutcomeUnknown || error instanceof UnknownOutcome;
 }
 
-/** Returns the error for a multi-batch deletion that failed after it had already deleted some keys. */
+/** The error for a deletion that failed after some of its batches had committed. */
 export function brokenOff(cause: unknown): UnknownOutcome {
   return new UnknownOutcome(bytesOfText(`the deletion broke off, so run it again: ${messageOf(cause)}`));
 }
@@ -43,32 +40,26 @@ export class Caller {
   /** A longer timeout for commands that are retried through a cluster outage. 0 means the usual timeout. */
   retryTimeoutMs = 0;
   /**
-   * The client's role in a job queue: `declared` if it is configured as a worker, `worker` if its commands
-   * show that it is one, and otherwise `sender`. When a quota or the disk is full, the primary lets workers
-   * use reserved space.
+   * The client's role in a job queue: `declared` if it is configured as a worker, `worker` if it behaves like
+   * one, and otherwise `sender`. Workers may use the storage reserve.
    */
   role: QueueRole = 'sender';
   /** Charges the bytes that the running command has read to the gateway's memory budget. */
   readonly hold: (bytes: number) => void;
   /** Receives the keys that a Lua script has read. Set only while commands run with CLIENT TRACKING on. */
   onScriptReads: ((keys: Iterable<Bytes>) => void) | undefined;
-  /**
-   * Records the client's own writes, so that CLIENT TRACKING NOLOOP can suppress their invalidations. Set
-   * only while the running commands may write a tracked key.
-   */
+  /** Set while a NOLOOP client runs commands that may write a tracked key. */
   recorder: WriteRecorder | undefined;
   /**
-   * When the running command's timeout began. It begins when the command arrives, and restarts whenever work
-   * for this client succeeds, such as a read from a node. Without the restarts, the last commands of a long
-   * pipeline would time out while they wait for the earlier ones.
+   * When the timeout began: at the command's arrival, or at the last progress. Otherwise the end of a long
+   * pipeline would time out while the earlier commands run.
    */
   #sinceMs = -Infinity;
   #hasHungUp = false;
   #giveUp: (() => void) | undefined;
   /**
-   * The timer that checks whether the running command has timed out. To save creating a timer per command, it
-   * is left running for the client's next commands. One of those may have a shorter timeout, so the timer is
-   * never set for longer than the shortest possible timeout.
+   * Left running between commands, to save a timer for each. The next command may have a shorter timeout, so
+   * the delay is capped at the usual one.
    */
   #timer: Timer | undefined;
 
@@ -86,10 +77,7 @@ export class Caller {
     this.#sinceMs = Math.max(this.#sinceMs, arrivalMs);
   }
 
-  /**
-   * Restarts the client's command timeout, so that slow but steady work does not time out. Call this on any
-   * progress, for example when a transaction that the client is queued behind has advanced.
-   */
+  /** Restarts the timeout, so that slow but steady work can finish. */
   noteProgress(): void {
     this.#sinceMs = this.#clock.monotonicMs();
   }
@@ -126,10 +114,7 @@ export class Caller {
     });
   }
 
-  /**
-   * Runs `start` and waits for its result, until the command times out or the client disconnects. `start`
-   * receives a timeout and an abort signal, so that its requests to the cluster end at that point too.
-   */
+  /** Like `wait`, but gives `start` a timeout and an abort signal for its requests. */
   call<Result>(kind: 'read' | 'write', start: (options: CallOptions) => Promise<Result>): Promise<Result> {
     const abandoned = new AbortController();
     return this.wait(
@@ -171,11 +156,8 @@ export function optionsUntil(clock: Clock, deadlineMs: () => number, signal: Abo
 
 class OptionsUntil implements CallOptions {
   /**
-   * Defines `timeout` as a getter that returns the time left. An ordinary class getter would be lost when a
-   * caller copies the options with `{ ...options }`, so the constructor adds this one to each instance.
-   *
-   * All instances use the same function, to save memory. If each had its own, V8 would keep that function and
-   * everything that it references until the next full garbage collection.
+   * An own getter, because `{ ...options }` would lose one on the prototype. All instances share the
+   * function: V8 would keep a closure, and all that it references, until the next full garbage collection.
    */
   static readonly #TIMEOUT = {
     enumerable: true,

@@ -1,7 +1,6 @@
 /**
- * The gateway is a server that speaks the Redis protocol and stores the keys in a Shiplog cluster, through
- * Shiplog's client library. It stores no data itself, so any number of gateways can serve one cluster.
- * README.md in this folder explains the design.
+ * A server that speaks the Redis protocol and stores the keys in a Shiplog cluster. It stores no data itself,
+ * so any number of gateways can serve one cluster. README.md explains the design.
  */
 import type { Socket } from 'node:net';
 import { GatewayClient } from '../client/gateway-client.ts';
@@ -59,9 +58,8 @@ export interface GatewayOptions extends GatewaySettings {
   readonly version: string;
   /** Names this gateway in the primary's log, in the console and in CLIENT LIST. */
   readonly name: string;
-  /** Whether the gateway caches frequently read keys in memory. If false, every read goes to a node. */
   readonly hasNearCache: boolean;
-  /** If true, every connection is treated as a job-queue worker, as if it had logged in as `worker`. */
+  /** Treats every connection as if it had logged in as `worker`. */
   readonly hasOnlyWorkers?: boolean | undefined;
   /** How long a command waits for the cluster, from its arrival. */
   readonly timeoutMs: number;
@@ -69,46 +67,30 @@ export interface GatewayOptions extends GatewaySettings {
   readonly memoryBytesMax?: number | undefined;
   /** The maximum stored size of a hash, set or sorted set. */
   readonly collectionBytesMax?: number | undefined;
-  /** Large collections are split into pages of this size. Tests set a tiny size to exercise paging. */
+  /** The page size of large collections. Tests lower it to exercise paging. */
   readonly leafBytes?: number | undefined;
-  /**
-   * The maximum number of keys that a script commits in one batch. Tests set a tiny limit, so that ordinary
-   * scripts exercise the code that commits a script's writes in several requests.
-   */
+  /** The most keys that a script commits in one batch. Tests lower it to exercise bulk commits. */
   readonly scriptBatchKeys?: number | undefined;
-  /** Overrides the size of the caches for collection pages. Tests set a tiny size to force evictions. */
+  /** The size of the page and score caches. Tests lower it to force evictions. */
   readonly pageCacheBytes?: number | undefined;
   readonly log: GatewayLog;
 }
 
-/** During shutdown, the gateway waits up to this long for a connection to become idle before ending it. */
+/** How long shutdown waits for a connection to become idle. */
 const DRAIN_MS = 3_000;
 /**
- * A request to the cluster gets this long to finish after its Redis client has disconnected. A healthy
- * cluster responds sooner. Aborting at once would close the HTTP connection and leave a write in doubt, which
- * takes another request to resolve.
+ * How long a request may go on after its client has disconnected. Aborting at once would close the HTTP
+ * connection and leave a write in doubt, which takes another request to resolve.
  */
 const ABORT_GRACE = '1s';
-/**
- * The gateway's caches of collection pages and of frequently read keys may each use this share of the memory
- * that is not taken by buffered commands and replies.
- */
+/** The page cache and the near cache may each use this share of the free memory budget. */
 const CACHE_SHARE = 0.25;
-/**
- * The size limit of the cache of decoded collections, as a fraction of the size limit of the near cache (the
- * gateway's cache of frequently read keys).
- */
+/** The size of the cache of decoded collections, relative to the near cache. */
 const DECODED_SHARE = 0.25;
-/**
- * Unread pub/sub messages may use this share of the memory budget. The remainder ensures that slow
- * subscribers never make commands wait for memory.
- */
+/** The budget's share for unread messages. The rest keeps slow subscribers from stalling commands. */
 const MESSAGE_SHARE = 0.75;
 
-/**
- * A gateway numbers its connections (CLIENT ID) upwards from a random number below this one. That leaves room
- * for over a billion connections before an id exceeds a signed 32-bit integer.
- */
+/** The bound of `#idBase`. It leaves over a billion ids within a signed 32-bit integer. */
 const FIRST_IDS = 1_000_000_000;
 
 export class Gateway {
@@ -120,9 +102,8 @@ export class Gateway {
   readonly #closed = new AbortController();
   readonly #startedMs: number;
   /**
-   * Connection ids (CLIENT ID) count up from this random number, so that gateways are unlikely to share ids.
-   * Otherwise CLIENT TRACKING REDIRECT with an id from another gateway would silently select an unrelated
-   * connection on this one.
+   * Client ids count up from this random number, so that CLIENT TRACKING REDIRECT with another gateway's id
+   * fails instead of selecting an unrelated connection.
    */
   readonly #idBase: number;
   #urls: readonly string[];
@@ -238,8 +219,7 @@ export class Gateway {
       for (const connection of connections) connection.drain();
       const timers = [
         clock.setTimer(DRAIN_MS, () => connections.forEach((each) => each.end())),
-        // Enforce a hard deadline, because a multi-step command such as FLUSHDB restarts its own timeout
-        // after each step.
+        // A hard deadline, because commands such as FLUSHDB restart their timeout after each step.
         clock.setTimer(DRAIN_MS + timeoutMs, () => connections.forEach((each) => each.abandon())),
       ];
       await Promise.all(connections.map(({ ended }) => ended));
@@ -304,8 +284,7 @@ export class Gateway {
       dataReturns: new DataReturns(scripts),
       pageCache: new PageCache(() => pageCacheBytes ?? cacheBytesMax()),
       scoreCache: new ScoreCache(scoreCacheSizes ?? GATEWAY_LIMITS.mainThreadScoreCache),
-      // Size warnings contain key names, so there can be many different ones. They are throttled separately,
-      // so that they can't crowd out other warnings.
+      // Size warnings name keys, so they get their own throttle, where they can't crowd out others.
       sizeWatch: new SizeWatch(collectionBytesMax, stats, throttledWarnings(clock, log)),
       scriptThread: threadOf(GATEWAY_LIMITS.script),
       longScriptThread: threadOf(GATEWAY_LIMITS.longScript),

@@ -16,14 +16,12 @@ export const GATEWAY_LIMITS = {
   /** A subscriber is disconnected if it has more than this many bytes of unread messages. */
   unreadBytesMax: 32 * MIB,
   /**
-   * A Lua script may call PUBLISH, which returns the channel's number of subscribers. So the gateway counts
-   * the subscribers of every channel before the script runs. If more than this many channels have
-   * subscribers, it counts only for the channels that the script's arguments name.
+   * A script is given the subscriber count of every channel, for PUBLISH. With more channels than this, it
+   * gets only those that its arguments name.
    */
   countedChannelsMax: 256,
   /**
-   * While a command runs, the gateway buffers up to this much further input from the connection. It then
-   * stops reading the socket, and so can't notice a disconnect.
+   * The input buffered behind a running command. Beyond it, reading stops, and a disconnect goes unnoticed.
    */
   readAheadBytes: 8 * MIB,
   /** The maximum total size of the values that one transaction reads. */
@@ -36,35 +34,21 @@ export const GATEWAY_LIMITS = {
   bulkKeysMax: 250_000,
   cursorsMax: 10_000,
   script: { lua: { stepsMax: 10_000_000, memoryMib: 64 }, msMax: 1_000 },
-  /**
-   * The limits for a script that reads a lot of data, and for a transaction with many scripts. Both run in a
-   * separate thread, so that they don't delay short scripts.
-   */
+  /** For the thread that runs scripts that read much data, and transactions with many scripts. */
   longScript: { lua: { stepsMax: 200_000_000, memoryMib: 256 }, msMax: 10_000 },
   /** The time limit for a script that uses more keys than the primary accepts in one write request. */
   bulkScriptMsMax: 60_000,
-  /**
-   * The time limit for the thread that runs large reads, such as HGETALL of a big hash. It can be generous,
-   * because the thread runs no Lua, and the size of the collection bounds the work.
-   */
+  /** For the thread that runs large reads. It runs no Lua, so the collection's size bounds the work. */
   wholeRead: { msMax: 600_000 },
-  /**
-   * A transaction on the main thread delays all other clients. If it still has commands to run after this
-   * long, the gateway aborts it, and runs it again in a worker thread.
-   */
+  /** A transaction that blocks the main thread for this long starts over in a worker thread. */
   mainThreadMsMax: 50,
   mainThreadScoreCache: { indexBytes: 2 * MIB, scoreBytes: MIB / 2, nameBytes: 2 * MIB },
-  /**
-   * The gateway combines a client's pipelined commands into transactions, each with at most this many Lua
-   * scripts. A MULTI block can't be split. If it has more scripts, it gets the higher time and memory limits
-   * in `longScript`.
-   */
+  /** The most scripts in one transaction of a pipeline. A MULTI block with more runs under `longScript`. */
   scriptsMax: 32,
-  /** The maximum number of attempts for a transaction that keeps conflicting with concurrent writes. */
+  /** The most attempts for a transaction that keeps conflicting. */
   attemptsMax: 200,
   /**
-   * A script with too many keys for one write request locks its keys on the primary. It fails with TRYAGAIN
-   * after this many conflicts. The limit is lower than `attemptsMax`, because the locks block other writers.
+   * The most attempts for a bulk commit that locks its keys. It is low, because locks block other writers.
    */
   lockedAttemptsMax: 20,
 } as const;

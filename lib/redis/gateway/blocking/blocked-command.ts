@@ -4,19 +4,15 @@ import type { Reply, RespVersion } from '../../evaluator/resp/reply.ts';
 import type { Argv } from '../../evaluator/resp/argv.ts';
 import type { Database } from '../store/database.ts';
 
-/**
- * A blocking command (such as BRPOP), without any per-client state. Clients whose commands differ only in the
- * timeout can share one instance.
- */
+/** A blocking command without its timeout or any other per-client state, so that clients can share it. */
 export class BlockedCommand {
   readonly argv: Argv;
   readonly blocking: Blocking;
   readonly database: Database;
   readonly version: RespVersion;
   /**
-   * True for a blocking XREAD that has not read its streams yet. The gateway does this first read separately
-   * for each client, because `$` (the stream's last id) depends on when the client's command arrived. The
-   * read need not go to the primary.
+   * True for an XREAD that has not read its streams yet. Each client makes this read alone, on any up-to-date
+   * node, because the meaning of `$` depends on when its command arrived.
    */
   readonly isFirstAttempt: boolean;
 
@@ -38,12 +34,7 @@ export class BlockedCommand {
     return this.blocking.undo !== undefined || this.blocking.delivers === true;
   }
 
-  /**
-   * True if clients that send this same command can wait in one queue. For `BRPOP jobs 0`, for example, the
-   * gateway pops an element, and then gives it to whichever client has waited longest. False for:
-   * - XREADGROUP, whose entries must go to the client that asked for them.
-   * - The first read of an XREAD, because `$` may mean a different id for each client.
-   */
+  /** True if clients with this command can share a wait queue. XREADGROUP's entries belong to one client. */
   get isShared(): boolean {
     return !this.isFirstAttempt && this.blocking.delivers !== true;
   }
@@ -58,18 +49,14 @@ export class BlockedCommand {
     return keysOf(dataCommandOf(this.argv), this.argv);
   }
 
-  /**
-   * The commands that one non-blocking attempt runs: this command, and any reads needed to turn XREAD's `$`
-   * into the stream's last id.
-   */
+  /** What a non-blocking attempt runs: this command, and any reads that resolve XREAD's `$`. */
   get commands(): readonly Argv[] {
     return [this.argv, ...(this.blocking.pinning?.reads ?? [])];
   }
 
   /**
-   * Returns the command to use for retries, after a blocking XREAD has found no entries. If the stream's last
-   * id was 5-0, `STREAMS s $` becomes `STREAMS s 5-0`. A retry with `$` would skip the entries added since.
-   * @param replies the last entry of each stream, as read during the first attempt.
+   * Returns the XREAD with each `$` replaced by an id, so that retries don't skip the entries added since.
+   * @param replies each stream's last entry, from the first attempt.
    */
   afterFirstAttempt(replies: readonly Reply[]): BlockedCommand {
     const { pinning, ...blocking } = this.blocking;

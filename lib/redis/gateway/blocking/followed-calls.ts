@@ -1,9 +1,9 @@
 /**
- * Runs transactions whose outcome the gateway must learn even if the client disconnects, because a queued job
- * could otherwise be lost:
- * - The non-blocking attempts, such as pops, that the gateway makes for blocked commands such as BRPOP.
- * - The pushes that put an element back if its client has left before receiving it.
- * - The writes with which a worker records a job that it has just popped.
+ * Runs transactions whose outcome the gateway must learn even if the client disconnects, because a job could
+ * otherwise be lost:
+ * - The non-blocking attempts of blocked commands.
+ * - The pushes that put undelivered elements back.
+ * - Task notes (task-note.ts).
  */
 import { messageOf, refusalOf } from '../../../base/errors.ts';
 import { type ShiplogError, isShiplogError } from '../../../client/index.ts';
@@ -26,33 +26,20 @@ export interface FollowDependencies {
 }
 
 export interface FollowedCall {
-  /**
-   * The replies to the transaction's commands.
-   * @throws if the transaction fails. The promise rejects with the same errors as `TransactionQueue.execute`.
-   */
+  /** Rejects with the errors of `TransactionQueue.execute`. */
   readonly replies: Promise<Reply[]>;
-  /**
-   * Cancels the transaction if it has certainly written nothing yet. Otherwise the transaction continues,
-   * because its reply may hold a popped element that must not be lost.
-   */
+  /** Cancels the transaction, unless it may have written: its reply could then hold a popped element. */
   readonly withdraw: () => void;
 }
 
-/**
- * If a write such as the pop of a job gets no response, the gateway resends it for up to this long to learn
- * its result. The write is never applied twice, because the nodes remember completed requests for much
- * longer.
- */
+/** How long an unanswered write is resent. Idempotency records last much longer, so it applies only once. */
 const FOLLOW_MS = 3_600_000;
 const RETRY_MS = 1_000;
 
 export class FollowedCalls {
   readonly #dependencies: FollowDependencies;
   readonly #callers = new Set<Caller>();
-  /**
-   * The unfinished writes whose failure could lose a job, such as pushing a popped job back onto its
-   * list after the client has disconnected. `close` waits for these writes.
-   */
+  /** The unfinished work of `putBack` and `insist`. */
   readonly #pending = new Set<Promise<unknown>>();
   #hasGivenUp = false;
 
@@ -86,11 +73,8 @@ export class FollowedCalls {
   }
 
   /**
-   * Puts back elements that were popped for clients that have since left. `undos` are the commands that do
-   * so, such as an RPUSH after a BRPOP. They start in order, and are retried during an outage or while a
-   * storage quota is full.
-   * @returns a promise that later pops can wait for. It resolves after each command's first attempt. Waiting
-   *   for the retries too could deadlock, because a retry may need those pops to free space.
+   * Starts, in order, the commands that put undelivered elements back, and retries those that fail. Resolves
+   * after their first attempts: later pops wait for this, and a retry may need those pops to free space.
    */
   putBack(undos: readonly Argv[], database: Database): Promise<unknown> {
     const firstCalls = undos.map((argv) => {
@@ -102,11 +86,8 @@ export class FollowedCalls {
   }
 
   /**
-   * Runs the transaction in which a worker records a job that it has just popped. The job is no longer in its
-   * queue, so a failure would lose it. This method therefore retries for up to an hour while the cluster is
-   * unavailable, or the disk or a quota is full.
-   * @throws the last error if retrying can't help, the write may already have been applied, the hour is over,
-   * or the gateway stops.
+   * Runs a task note, and retries it for up to `FOLLOW_MS` during an outage or a lack of space.
+   * @throws the last error if it is permanent, the outcome is unknown, the time is up, or the gateway stops.
    */
   insist(transaction: Transaction, database: Database, role: QueueRole): Promise<Reply[]> {
     const replies = this.#repeat(transaction, database, role);
@@ -114,10 +95,7 @@ export class FollowedCalls {
     return replies;
   }
 
-  /**
-   * At shutdown, waits for the writes that keep popped jobs from being lost, such as pushing an undelivered
-   * job back to its list. If they take longer than `timeoutMs`, it cancels all running calls.
-   */
+  /** Waits for the pending writes, and cancels all calls after `timeoutMs`. */
   async close(timeoutMs: number): Promise<void> {
     const timer = this.#dependencies.clock.setTimer(timeoutMs, () => {
       this.#hasGivenUp = true;
@@ -149,12 +127,7 @@ export class FollowedCalls {
     }
   }
 
-  /**
-   * Puts back an element that a command such as BRPOP popped for a client that has since disconnected.
-   * Retries if that fails, for example in an outage or at a full quota.
-   * @param first the first attempt to put the element back, which the caller has already started.
-   * @param argv the command that puts it back, such as an RPUSH.
-   */
+  /** Awaits the `first` attempt to put an element back, and retries `argv` if it fails. */
   async #return(first: FollowedCall, argv: Argv, database: Database): Promise<void> {
     const { clock, stats, warn } = this.#dependencies;
     for (let call = first; ; call = this.start({ commands: [argv] }, database)) {

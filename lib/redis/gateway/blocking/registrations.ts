@@ -1,11 +1,9 @@
 /**
- * Sends this gateway's blocked commands (such as BRPOP) to the primary, where they wait for an element. Each
- * such command is a *registration*. The gateway sends registrations and receives their outcomes in a series
- * of long polls, called a *session* (redis/protocol/wait-queue-document.ts).
+ * Sends this gateway's blocked commands to the primary, where each waits as a *registration*. Registrations
+ * and their outcomes travel in a series of long polls, a *session* (redis/protocol/wait-queue-document.ts).
  *
- * If any poll fails, the gateway opens a new session and sends its registrations again. The primary may
- * already have popped an element for a registration, so the gateway keeps each one that it has sent until a
- * primary reports the outcome.
+ * If a poll fails, the gateway opens a new session and resends its registrations. The primary may already
+ * have popped an element for one, so each sent pop is kept until a primary reports its outcome.
  */
 import { messageOf, refusalOf } from '../../../base/errors.ts';
 import { KIB } from '../../../base/limits.ts';
@@ -35,30 +33,19 @@ export interface RegistrationDependencies extends GroupDependencies {
 }
 
 /**
- * The result of sending a blocked command, such as BRPOP, to the primary to wait there:
+ * How a registration has ended:
  * - `{ reply }`: the primary has run the command.
- * - `empty`: the gateway cancelled the command while its keys were empty.
- * - `lapsed`: the command got no element, but that does not prove that its keys are empty. For example, the
- *   primary cancelled it without checking them.
- * - `declined`: the primary won't serve the command, so the gateway must poll the keys itself.
+ * - `empty`: it was withdrawn while its keys were empty.
+ * - `lapsed`: it got no element, but its keys may not be empty.
+ * - `declined`: the primary won't serve it, so the gateway must poll the keys itself.
  */
 export type RegistrationEnd = { readonly reply: Reply } | 'empty' | 'lapsed' | 'declined';
 
-/**
- * When clients block on a command such as BRPOP, the gateway sends the command to the primary to wait there
- * (a *registration*). The code that manages those clients supplies this object, to learn how the wait ends.
- */
 export interface RegistrationOwner {
   readonly startMs: number;
-  /**
-   * Called exactly once, and always asynchronously, when the blocked command stops waiting on the primary.
-   */
+  /** Called exactly once, and never synchronously. */
   readonly onEnd: (end: RegistrationEnd) => void;
-  /**
-   * Returns how many blocked clients the primary can't see, so that it can include them in its statistics.
-   * For example, if 100 clients wait in `BRPOP jobs 0`, the gateway may send only 16 of these commands to the
-   * primary. The other 84 clients are the extra waiters.
-   */
+  /** Counts the waiters that have no registration, for the primary's statistics. */
   readonly countExtraWaiters: () => number;
 }
 
@@ -66,66 +53,40 @@ interface Registration extends RegistrationOwner {
   readonly id: string;
   readonly dequeues: boolean;
   request?: RedisRequest;
-  /**
-   * How many times the gateway has sent the blocked command to a primary. The gateway resends all its blocked
-   * commands whenever it starts a new session of long polls, for example after a poll has failed.
-   */
   sentCount: number;
   isWithdrawn: boolean;
 }
 
 interface Session {
-  /**
-   * The id under which the primary keeps this gateway's blocked commands from one long poll to the next. It
-   * is undefined until the primary assigns it, in its response to the first poll.
-   */
+  /** The primary assigns it in its answer to the first poll. */
   readonly id: string | undefined;
   pollCount: number;
   unansweredCount: number;
 }
 
-/**
- * The gateway sends blocked commands, such as BRPOP, to the primary in long-polling requests. At most this
- * many requests are open at once. With only one, a new command could not be sent while the primary delays its
- * response to replicate a pop.
- */
+/** The most polls in flight. With only one, new commands would wait while the primary replicates a pop. */
 const UNANSWERED_MAX = 4;
 const POLL_BYTES = 128 * KIB;
-/**
- * The gateway forwards a blocking command, such as BRPOP, to the primary only if it is at most this large.
- * The command must fit in one HTTP request even after JSON escaping, which can make it seven times larger.
- */
+/** A command must fit into one request even after JSON escaping, which can make it seven times larger. */
 const COMMAND_BYTES_MAX = 64 * KIB;
 const RETRY_MS = 250;
-/**
- * Normally the gateway sends a blocking command such as BRPOP to the primary, to wait there for an element.
- * For this long after such a request fails, new commands wait in the gateway instead, which retries them
- * without blocking. If the primary has refused the request as invalid, the longer `BACKOFF_MS` applies.
- */
+/** New commands are declined for this long after a failed poll, or for `BACKOFF_MS` after a refused one. */
 const AFTER_FAILURE_MS = 1_000;
 const BACKOFF_MS = 10_000;
 /**
- * The gateway gets the results of blocked commands, such as BRPOP, by long polling the primary. If this many
- * polls in a row fail although ordinary writes succeed, a proxy is probably blocking them. The gateway then
- * serves the blocked commands itself, by retrying them at intervals.
+ * If this many polls in a row fail while ordinary writes succeed, a proxy is probably blocking them, and all
+ * registrations are declined.
  */
 const LONE_FAILURES_MAX = 5;
 
 export class Registrations {
   readonly #dependencies: RegistrationDependencies;
   readonly #registrations = new Map<string, Registration>();
-  /**
-   * The blocked commands, such as BRPOP, that the gateway still has to send to the primary. When the gateway
-   * opens a new session with the primary, it sends all its blocked commands again.
-   */
+  /** The registrations that this session has yet to send. */
   #unsent = new Set<Registration>();
   #withdrawals: string[] = [];
   #session: Session = { id: undefined, pollCount: 0, unansweredCount: 0 };
-  /**
-   * The primary keeps a gateway's blocked commands, such as BRPOP, in a session. This is the id of the
-   * gateway's previous session. The gateway sends it when it opens a new one, so that the primary stops
-   * popping elements for the old session.
-   */
+  /** The previous session's id. A new session names it, so that the primary stops popping for it. */
   #formerId = '';
   #backoffEndsMs = -Infinity;
   #loneFailureCount = 0;
@@ -166,9 +127,8 @@ export class Registrations {
   }
 
   /**
-   * Tells the primary to stop serving this gateway's blocked commands. Call this just before the gateway
-   * switches to other node URLs: they may belong to another cluster, and elements that the old cluster went
-   * on popping would reach no client.
+   * Ends the session. Call this just before the node URLs change, or the old cluster could go on popping
+   * elements that reach no client.
    */
   leaveCluster(): void {
     const { id } = this.#session;
@@ -179,10 +139,7 @@ export class Registrations {
     this.#beginSession(undefined);
   }
 
-  /**
-   * Builds the request that makes a blocked command wait on the primary. Returns undefined if the command
-   * can't wait there now, in which case the gateway must keep trying its non-blocking form.
-   */
+  /** Returns undefined if the command can't wait on the primary now. */
   async #requestOf({
     argv,
     keys,
@@ -192,10 +149,8 @@ export class Registrations {
   }: BlockedCommand): Promise<RedisRequest | undefined> {
     const { clock, cluster, queue } = this.#dependencies;
     if (clock.monotonicMs() < this.#backoffEndsMs || sizeOfArgv(argv) > COMMAND_BYTES_MAX) return undefined;
-    // Suppose that a client sends LPUSH, disconnects before the reply, and sends BRPOP on a new connection.
-    // The BRPOP must run after the LPUSH, but might reach the primary first. So while such a write is
-    // pending, don't let the pop wait on the primary. The gateway instead tries non-blocking pops, which it
-    // queues behind the write.
+    // A reconnected client's pop must not overtake its abandoned push. A registration could, whereas a
+    // non-blocking pop queues behind the write.
     if (dequeues && queue.hasAbandoned(database, keys)) return undefined;
     if (!(await cluster.primaryRoute.isOpen())) return undefined;
     const head = requestHeadOf(database, this.#dependencies, await cluster.allowsPages());
@@ -203,11 +158,7 @@ export class Registrations {
     return { ...head, role: 'worker', transactions: [transaction] };
   }
 
-  /**
-   * Returns the request of one of the blocked commands, no matter which. The gateway uses it as a template
-   * when it polls the primary for their results, because older nodes can parse a poll only if it has all the
-   * fields of an ordinary `POST /redis` request.
-   */
+  /** A template for polls. Older nodes parse a poll only if it has all the fields of an ordinary request. */
   get #anyRequest(): RedisRequest {
     return this.#registrations.values().next().value!.request!;
   }
@@ -291,10 +242,7 @@ export class Registrations {
   #noteOutcome(id: string, outcome: RegistrationOutcome): void {
     const registration = this.#registrations.get(id);
     if (registration === undefined) return;
-    // Null means that the primary has cancelled a blocked command, such as BLPOP, at the gateway's request.
-    // Normally that proves that the command's lists were empty. But a command that was sent again may have
-    // been cancelled before the primary checked the lists. Report that as `lapsed`: no element was popped,
-    // but the lists may have some.
+    // Null confirms a withdrawal. A resent command may have been withdrawn before its keys were checked.
     if (outcome === null) return this.#end(registration, registration.sentCount > 1 ? 'lapsed' : 'empty');
     if ('results' in outcome) {
       const reply = outcome.results[0]![0]!;
@@ -315,12 +263,8 @@ export class Registrations {
   }
 
   /**
-   * Called when the gateway has failed to get the results of blocked commands from the primary. It stops
-   * asking for results until `work` has finished.
-   *
-   * A pop such as BLPOP that was already sent keeps waiting, because the primary may have popped an element
-   * for it. The gateway takes over all other commands, since that can't lose an element: those not sent yet,
-   * and pure reads such as XREAD.
+   * Starts a new session, and suspends polling during `work`. Registrations that can't have popped, because
+   * they are unsent or only read, are declined.
    */
   async #recover(work: () => Promise<void>): Promise<void> {
     this.#isRecovering = true;
@@ -334,10 +278,8 @@ export class Registrations {
   }
 
   /**
-   * Finds out which blocked commands, such as BRPOP, have already popped an element. The gateway normally
-   * learns this by long polling, but a new primary may run an older release that does not support those
-   * polls. This method sends one request for each command instead. The primary answers from the results that
-   * it stores for retries (idempotency records).
+   * Asks for each registration's outcome separately, because the primary is too old for polls. It answers
+   * from its idempotency records.
    */
   async #resolveEach(): Promise<void> {
     const { client, closed } = this.#dependencies;

@@ -1,9 +1,7 @@
 /**
- * A Celery worker pops a job on one connection, and then saves it as "in progress" on another. This module
- * runs that second write, for Celery and similar libraries.
- *
- * Until the write succeeds, the job exists only in the worker's memory. So the gateway keeps retrying while
- * the cluster is down or out of space, even if the client disconnects.
+ * A *task note* is the MULTI block with which a worker, such as Celery's, saves a popped job as "in
+ * progress", on another connection. Until it commits, the job exists only in the worker's memory. So the
+ * gateway retries it while the cluster is down or out of space, even if the client disconnects.
  */
 import type { Reply, RespVersion } from '../../evaluator/resp/reply.ts';
 import type { Argv } from '../../evaluator/resp/argv.ts';
@@ -20,11 +18,7 @@ interface BlockedClient {
 }
 
 /**
- * Runs the MULTI block with which a worker, such as Celery's, saves a job that it has just popped. If this
- * write failed, the job could be lost, so the gateway keeps retrying it during an outage.
- *
- * The client normally waits without a timeout. The timeout starts only when the client closes its side of the
- * connection, or the gateway shuts down. It ends the client's wait, but not the retries.
+ * The client's timeout starts only when its connection is interrupted. It ends the wait, but not the retries.
  * @throws the errors of `FollowedCalls.insist` and of `Caller.wait`.
  */
 export async function writeTaskNote(

@@ -1,17 +1,14 @@
 /**
- * The queue of this gateway's clients (*waiters*) that are blocked on the same command, such as `BRPOP jobs`.
+ * The queue of this gateway's clients (*waiters*) that are blocked on the same command.
  *
- * The queue asks for elements on behalf of all its waiters, and gives each element to the oldest one. So a
- * few requests (*attempts*) serve any number of waiters, and most waiters can time out without a request to
- * the primary.
+ * The queue asks for elements on behalf of all its waiters, and gives each to the oldest. So a few requests
+ * (*attempts*) serve any number of waiters, and most waiters can time out without a request.
  *
- * Normally the queue sends the command to the primary, where it blocks until an element arrives. If the
- * primary declines that, the queue pops without blocking until the keys are empty. It then pauses, and tries
- * the primary again.
+ * An attempt is normally a registration, which waits on the primary. If the primary declines it, the queue
+ * pops without blocking until the keys are empty, pauses, and tries the primary again.
  *
- * Even `BRPOP jobs 0.001` should get nil only if the list was found empty after the command arrived. So the
- * queue numbers its waiters in order of arrival (*tickets*). When a request finds the keys empty, the numbers
- * tell which waiters arrived before that request, and may therefore get nil.
+ * Even `BRPOP jobs 0.001` may get nil only if the keys were found empty after it arrived. So waiters are
+ * numbered in arrival order (*tickets*), and an empty result holds for those that arrived before its request.
  */
 import type { Clock, Timer } from '../../../env/time/clock.ts';
 import { type Reply, isErrorReply, isNil, stringsOf } from '../../evaluator/resp/reply.ts';
@@ -31,56 +28,31 @@ export interface WaitQueueDependencies {
 
 /** What a wait queue needs from the `WaitingRoom` that owns it. */
 export interface WaitQueueHost {
-  /**
-   * The polling interval: how long the gateway waits before it tries a blocked command again after finding no
-   * element.
-   */
+  /** The polling interval. */
   readonly pauseMs: number;
-  /**
-   * If a client disconnects during `BRPOP jobs 0`, the gateway pushes back any job that was popped for it.
-   * Until then, other clients must not pop from `jobs`, or they would get the jobs out of order. Returns true
-   * if the clients in `waitQueue` must wait for this reason, because of a client in another wait queue.
-   */
+  /** Returns whether the queue must not pop, because another may still push an element back to its keys. */
   isHeldUp(waitQueue: WaitQueue): boolean;
-  /**
-   * A wait queue calls this after it has adjusted its requests to the primary, for example because a client
-   * has blocked or left. The gateway removes the queue if it has no work left. If other queues were waiting
-   * for this one to push back a popped element, the gateway checks whether they can resume.
-   */
+  /** Called after each balancing, so that the host can drop a finished queue and resume held-up ones. */
   noteBalanced(waitQueue: WaitQueue): void;
-  /**
-   * Clients that wait for the same stream entries share a wait queue, and so one request to the primary. A
-   * client with `XREAD BLOCK 0 STREAMS s $` must first read alone, to learn which id `$` stands for. If that
-   * read finds no entries, this method moves the client into the shared queue for that id.
-   */
+  /** Moves an XREAD whose first attempt found nothing into the shared queue for its resolved ids. */
   readmit(waiter: Waiter, command: BlockedCommand, replies: readonly Reply[]): void;
 }
 
 interface Attempt {
   /**
-   * The blocked client for which the gateway started this pop. The pop's priority on the primary depends on
-   * how long this client has waited. Only an error is returned to this particular client. A popped element
-   * goes to the client that has waited longest, which may be another one.
+   * The waiter whose age sets the attempt's priority. It gets an error, but an element goes to the oldest.
    */
   readonly owner: Waiter;
   readonly isNonBlocking: boolean;
   /**
-   * A client whose BRPOP times out may get nil only if the keys were found empty after it arrived. Clients
-   * are numbered in order of arrival. If this pop finds nothing, that proves the keys empty for the clients
-   * up to this number.
-   *
-   * It is the newest client's number at the time when the gateway asks for the pop's result: by sending a
-   * non-blocking pop, or by cancelling a blocking one.
+   * The last ticket for which an empty result holds: the newest when a non-blocking pop was sent, or a
+   * registration was withdrawn.
    */
   ticket: number;
   withdraw(): void;
 }
 
-/**
- * When many clients block on the same command, such as `BRPOP jobs 0`, the gateway sends only a limited
- * number of those pops to the primary at a time. The limit starts at this value, and never falls below it. It
- * rises, up to `ATTEMPTS_MAX`, when many pops return an element at once.
- */
+/** The lowest limit on a queue's registrations. It rises up to `ATTEMPTS_MAX` when many succeed at once. */
 const REGISTRATIONS_MIN = 16;
 const ATTEMPTS_MAX = 256;
 
@@ -91,32 +63,19 @@ export class WaitQueue implements QueueOfWaiter {
   /** The oldest waiter comes first. */
   readonly #waiters = new Set<Waiter>();
   readonly #expired = new Set<Waiter>();
-  /**
-   * The requests that are blocked on the primary on behalf of this queue's clients, oldest first. All run the
-   * same command, such as BRPOP.
-   */
+  /** The registrations that wait on the primary, oldest first. */
   #standing: Attempt[] = [];
-  /**
-   * The pop requests in flight that won't wait for an element to be pushed. They either were sent as
-   * non-blocking pops, or the gateway has asked the primary to cancel them.
-   */
+  /** The attempts that will end without a push: non-blocking pops, and withdrawn registrations. */
   readonly #ending = new Set<Attempt>();
-  /** Popped elements that no client was left to receive, in the order in which they were popped. */
+  /** Popped elements that no waiter was left to receive, oldest first. */
   readonly #undelivered: Reply[] = [];
   #isReturning = false;
-  /**
-   * True if the gateway has begun to shut down while this queue's client was blocked in XREADGROUP. That
-   * command can't be undone, so the client stays blocked until the primary has answered the request already
-   * sent.
-   */
+  /** True while an XREADGROUP awaits its last result at shutdown. */
   #isDraining = false;
   #phase: 'registering' | 'polling' | 'pausing';
   #pauseTimer: Timer | undefined;
   #ticketCount = 0;
-  /**
-   * Blocked clients are numbered in order of arrival. For clients up to this number, a pop has found the keys
-   * empty since they arrived. So the gateway can reply nil at their timeout without checking the keys again.
-   */
+  /** The keys have been found empty since the waiters up to this ticket arrived. */
   #emptyTicket = 0;
   #registrationsMax = REGISTRATIONS_MIN;
   #nonBlockingMax = 1;
@@ -134,10 +93,7 @@ export class WaitQueue implements QueueOfWaiter {
     return this.#waiters.size;
   }
 
-  /**
-   * If a client disconnects while its BRPOP is in flight, the gateway may have to push the popped element
-   * back. True while such a push is pending, or may still become necessary.
-   */
+  /** True while an element is being pushed back, or may yet have to be. */
   get isInDoubt(): boolean {
     const mayGoUndelivered =
       this.command.blocking.undo !== undefined && this.#attemptCount > this.#waiters.size;
@@ -162,9 +118,8 @@ export class WaitQueue implements QueueOfWaiter {
   }
 
   /**
-   * Unblocks a client because the gateway is shutting down. A client that pops is released at once: if an
-   * element still arrives for it, the gateway pushes it back. XREADGROUP can't be undone, so its client first
-   * waits for the result of the request in flight.
+   * Unblocks a waiter at shutdown. A pop ends at once, because a late element can be pushed back. XREADGROUP
+   * can't be undone, so it first awaits the attempt in flight.
    */
   drain(waiter: Waiter): void {
     if (this.command.blocking.delivers !== true) return waiter.resolve(undefined);
@@ -180,10 +135,7 @@ export class WaitQueue implements QueueOfWaiter {
   }
 
   /**
-   * Call this when the blocked clients or their pop requests have changed. Replies to the clients that have
-   * timed out. Then starts or cancels pop requests, to match the number of clients that are still blocked.
-   *
-   * The work is deferred to a microtask, so that it is done only once for many calls in a row.
+   * Answers the expired waiters, and matches the attempts to the others. Calls in a row share a microtask.
    */
   balanceSoon(): void {
     if (this.#isBalanceDue) return;
@@ -204,10 +156,8 @@ export class WaitQueue implements QueueOfWaiter {
   }
 
   /**
-   * Replies nil to clients whose blocking command, such as BRPOP, has timed out. The reply is delayed while:
-   * - The keys have not been checked since the client blocked. They may hold an element for it.
-   * - As many pops are in flight as clients are blocked, or more. If the client left now, one of these pops
-   *   could return an element that no client would receive.
+   * Replies nil to each expired waiter, once the keys have been found empty for it, and enough waiters remain
+   * to receive what the attempts in flight may pop.
    */
   #answerExpired(): void {
     const { dequeues, isFirstAttempt } = this.command;
@@ -241,18 +191,12 @@ export class WaitQueue implements QueueOfWaiter {
     for (const waiter of unregistered.take(newCount)) this.#register(waiter);
   }
 
-  /**
-   * Cancels blocking pops that the gateway has sent to the primary, in two cases:
-   * - There are more pops than clients that still want an element.
-   * - A client has timed out, and the gateway must confirm that the keys are empty before it replies nil.
-   *   Cancelling one pop makes the primary report whether that pop has found an element.
-   */
+  /** Withdraws surplus registrations, or one to confirm for an expired waiter that the keys are empty. */
   #withdrawAttempts(): void {
     const surplus = this.#standing.length - (this.#waiters.size - this.#expired.size);
     const needsEmptyCheck = this.#expired.size > 0 && this.#ending.size === 0 && this.#standing.length > 0;
     for (let count = Math.max(surplus, Number(needsEmptyCheck)); count > 0; count -= 1) {
-      // Choose which blocking pop to cancel. Prefer one whose client has timed out or no longer waits.
-      // Otherwise `findIndex` returns -1, so `splice` takes the last pop, which is the newest.
+      // If all owners still wait, the index is -1, and `splice` takes the newest registration.
       const index = this.#standing.findIndex(({ owner }) => owner.isExpired || !this.#waiters.has(owner));
       const registration = this.#standing.splice(index, 1)[0]!;
       registration.ticket = this.#ticketCount;
@@ -263,10 +207,7 @@ export class WaitQueue implements QueueOfWaiter {
     for (const attempt of this.#ending) if (attempt.isNonBlocking) attempt.withdraw();
   }
 
-  /**
-   * Pushes back elements that were popped when no client was left to receive them. It waits until no pop is
-   * in flight, so that the elements return in their original order.
-   */
+  /** Pushes undelivered elements back once no pop is in flight, so that they keep their order. */
   #returnUndelivered(): void {
     if (this.#undelivered.length === 0 || this.#attemptCount > 0) return;
     const { database, blocking } = this.command;
@@ -328,11 +269,7 @@ export class WaitQueue implements QueueOfWaiter {
     this.#host.readmit(attempt.owner, this.command, furtherReplies);
   }
 
-  /**
-   * Handles an error that occurred while the gateway polled the keys of a blocked command, such as BRPOP. The
-   * client receives only permanent errors. After a temporary one, such as an outage or a full disk, the
-   * client stays blocked, and the gateway tries again later.
-   */
+  /** Only a permanent error reaches the client. After any other, it stays blocked. */
   #failNonBlocking({ owner }: Attempt, error: unknown): void {
     if (isRefusal(error) && this.#waiters.has(owner)) return owner.reject(error);
     if (lacksSpace(error)) {
@@ -345,8 +282,7 @@ export class WaitQueue implements QueueOfWaiter {
 
   #handOut(reply: Reply, { owner }: Attempt): void {
     if (isErrorReply(reply)) {
-      // Check whether the client was already blocked before this error. As in Redis, such a client stays
-      // blocked if its only key changes type, whereas a newly arrived client gets the WRONGTYPE error.
+      // As in Redis, a waiting client stays blocked if its only key changes type. A new one gets WRONGTYPE.
       const hasWaited =
         owner.ticket <= this.#emptyTicket || (!this.command.dequeues && !this.command.isFirstAttempt);
       const isIgnored =

@@ -2,17 +2,10 @@
 import type { Reply } from '../../evaluator/resp/reply.ts';
 import type { Alarms, Sleeper } from './alarms.ts';
 
-/** The methods that a blocked command, such as BRPOP, calls on the queue in which it waits. */
 export interface QueueOfWaiter {
-  /**
-   * Call this when a blocked command, such as BRPOP, times out. If a pop for the command is still in flight,
-   * the wait queue delays the nil reply, because that pop may yet return an element.
-   */
+  /** Called at the timeout. The queue delays the nil reply while a pop may yet return an element. */
   expire(waiter: Waiter): void;
-  /**
-   * Unblocks the client because the gateway is shutting down. A pop such as BRPOP ends at once. XREADGROUP
-   * first waits for any request in flight, because the primary may already have marked entries as delivered.
-   */
+  /** Called at shutdown. */
   drain(waiter: Waiter): void;
   remove(waiter: Waiter): void;
 }
@@ -24,27 +17,17 @@ export interface WaitTimes {
   readonly graceMs: number;
 }
 
-/**
- * A command such as `BRPOP jobs 0.001` can time out before the primary has even checked the list. It should
- * still get an element that is already there. So the gateway gives the primary at least this long to respond.
- */
+/** The primary gets this long to check the keys, so that even a tiny timeout finds an existing element. */
 const FIRST_ATTEMPT_MS = 1_000;
-/**
- * The deadlines of blocked commands are rounded up to a multiple of this, so that one timer serves many
- * clients. Redis's timeouts are similarly coarse. A timeout below `GRID_TIMEOUT_MS_MIN` is not rounded.
- */
+/** Deadlines are rounded up to this grid, so that they share timers. Redis's are similarly coarse. */
 const GRID_MS = 100;
 const GRID_TIMEOUT_MS_MIN = 500;
 
 export class Waiter implements Sleeper {
   readonly startMs: number;
-  /**
-   * True if the timeout is long enough (`FIRST_ATTEMPT_MS`) to assume that the primary has checked the keys
-   * by then. For example, if the primary has not answered `BRPOP jobs 5` at the timeout, the gateway may
-   * reply nil at once. With `BRPOP jobs 0.001`, it first needs to hear that the list is empty.
-   */
+  /** True if the primary can be assumed to have checked the keys by the timeout. */
   readonly waitsLong: boolean;
-  /** The queue in which this blocked client waits. The queue sets this field when it adds the client. */
+  /** Set by the queue. */
   waitQueue!: QueueOfWaiter;
   ticket = 0;
   isExpired = false;
@@ -82,19 +65,13 @@ export class Waiter implements Sleeper {
     this.#result.reject(error);
   }
 
-  /**
-   * Ends the blocked command when the client half-closes its connection or the gateway shuts down. The signal
-   * `#interrupted` calls this method, because this object is its `abort` listener.
-   */
+  /** The `abort` listener of `#interrupted`. */
   handleEvent(): void {
     if (this.#interrupted.reason === 'drain') this.waitQueue.drain(this);
     else this.resolve(undefined);
   }
 
-  /**
-   * Makes the command time out now. If the primary may already be popping an element for it, the command
-   * still waits for that element during its grace period (`graceMs`).
-   */
+  /** Makes the command time out now. Its grace period still applies. */
   expireAt(nowMs: number): void {
     if (this.isExpired) return;
     this.#alarms.delete(this.#alarmMs, this);

@@ -1,8 +1,6 @@
 /**
- * Manages the queues in which a gateway's clients wait during blocking commands such as BRPOP.
- *
- * If a client leaves while an element is being popped for it, the gateway pushes the element back. Other pops
- * of that key are delayed until then, so that elements are delivered in order.
+ * Holds a gateway's wait queues. If a client leaves while an element is being popped for it, the element is
+ * pushed back. Its queue is *in doubt* until then, and other pops of the key wait, to keep elements in order.
  */
 import { Broadcast } from '../../../base/async/broadcast.ts';
 import { isPop } from '../../evaluator/commands/pops.ts';
@@ -16,24 +14,16 @@ import type { BlockedCommand } from './blocked-command.ts';
 import { WaitQueue, type WaitQueueHost, type WaitQueueDependencies } from './wait-queue.ts';
 import { Waiter } from './waiter.ts';
 
-/**
- * A blocked command such as BRPOP normally waits on the primary until there is data. If the primary declines
- * that, the gateway retries the command at this interval. The interval grows if very many different commands
- * are blocked, to limit the total rate of retries.
- */
+/** The polling interval for commands that the primary declines. It grows with very many queues. */
 const PAUSE_MS = 200;
 const ATTEMPTS_PER_MS_MAX = 4;
-/** After its timeout, a command waits this much longer for the result of a pop that is in flight. */
+/** See `WaitTimes.graceMs`. */
 const GRACE_MS = 250;
 
 export class WaitingRoom implements WaitQueueHost {
   readonly #dependencies: WaitQueueDependencies;
   readonly #alarms: Alarms;
-  /**
-   * All queues of blocked clients, each with its lookup key in `#waitQueues`. Clients that send the same
-   * command, such as `BLPOP jobs 0`, use that key to join the same queue. A queue that clients can't share,
-   * as for XREADGROUP, has no lookup key.
-   */
+  /** All queues, each with its name in `#waitQueues` if it is shared. */
   readonly #names = new Map<WaitQueue, string | undefined>();
   readonly #waitQueues = new Map<string, WaitQueue>();
   /** The number of wait queues on each key. Keys include their database prefix. */
@@ -65,10 +55,8 @@ export class WaitingRoom implements WaitQueueHost {
     if (interrupted.aborted) return Promise.resolve(undefined);
     const waitQueue = this.#waitQueueOf(command);
     const { timeoutMs, delivers } = command.blocking;
-    // When a command times out, its request to the primary may still be in flight. The gateway waits up to
-    // `graceMs` for the response before it replies nil. XREADGROUP (`delivers`) waits much longer, enough for
-    // a failover, because the primary may already have assigned entries to the consumer. After a nil reply,
-    // those entries would be pending for a consumer that has never seen them.
+    // XREADGROUP's grace outlasts a failover. The primary may already have assigned it entries, which after a
+    // nil reply would be pending for a consumer that never saw them.
     const graceMs = delivers ? this.#dependencies.timeoutMs : GRACE_MS;
     const waiter = new Waiter(
       this.#alarms,
@@ -79,10 +67,7 @@ export class WaitingRoom implements WaitQueueHost {
     return waiter.reply;
   }
 
-  /**
-   * Delays pop commands while an element may still be pushed back to one of their keys, because it was popped
-   * for a client that has since left. Returns undefined if the commands need not wait.
-   */
+  /** Delays pops while a queue on their keys is in doubt. Returns undefined if they need not wait. */
   untilResolved(database: Database, commands: readonly Argv[]): Promise<void> | undefined {
     if (this.#inDoubt.size === 0 || !this.#mayComeBack(database, namedKeysOf(commands.filter(isPop)))) {
       return undefined;
@@ -90,11 +75,7 @@ export class WaitingRoom implements WaitQueueHost {
     return this.#resolved.next().then(() => this.untilResolved(database, commands));
   }
 
-  /**
-   * If a client disconnects during a BRPOP, the gateway pushes back any element that was popped for it. At
-   * shutdown, this method waits up to `timeoutMs` for those pushes, so that the elements are not lost. Call
-   * it only once no client is blocked.
-   */
+  /** Waits up to `timeoutMs` until no queue is in doubt. Call it only once no client is blocked. */
   async close(timeoutMs: number): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
     const timer = this.#dependencies.clock.setTimer(timeoutMs, resolve);
@@ -135,10 +116,7 @@ export class WaitingRoom implements WaitQueueHost {
     return false;
   }
 
-  /**
-   * Returns the wait queue for a blocked command such as BRPOP, and creates the queue if necessary.
-   * @throws ReplyError if the gateway's clients would then be blocked on more than `blockedKeysMax` keys.
-   */
+  /** Finds or creates a command's queue. @throws ReplyError beyond `blockedKeysMax`. */
   #waitQueueOf(command: BlockedCommand): WaitQueue {
     const name = command.isShared ? command.waitQueueName : undefined;
     const known = name === undefined ? undefined : this.#waitQueues.get(name);

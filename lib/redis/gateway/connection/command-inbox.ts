@@ -10,19 +10,16 @@ export interface ArrivedCommand {
 
 /** A TLS handshake begins with these bytes. */
 const TLS_HELLO = '\x16\x03';
-/**
- * The memory overhead charged for each input chunk, so that many tiny chunks can't bypass the memory limit.
- */
+/** Charged for each chunk, so that many tiny chunks can't bypass the memory limit. */
 const CHUNK_BYTES = 64;
 
 export class CommandInbox {
   /** The protocol error that follows the last valid command in the input, if any. */
   error: ReplyError | undefined;
-  /** When the latest chunk arrived. */
   lastInputMs = 0;
   readonly #parser = new CommandParser();
   readonly #chunks: { readonly text: Bytes; readonly arrivalMs: number }[] = [];
-  /** The parsed commands in reverse order, so that `pop` returns the next command to run. */
+  /** In reverse order: the next command is last. */
   readonly #parsed: ArrivedCommand[] = [];
   #queuedBytes = 0;
   /** The arrival time of the last chunk that was passed to the parser. */

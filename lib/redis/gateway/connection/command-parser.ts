@@ -87,9 +87,8 @@ export class CommandParser {
   }
 
   /**
-   * Parses a bulk string's `$<length>` header if the fast path, `#takePlainHeader`, could not. Returns
-   * undefined if the header is incomplete. For a malformed length it returns Infinity, which the caller
-   * rejects as out of range.
+   * Parses a length that `#takePlainHeader` could not. Returns undefined if it is incomplete, and Infinity,
+   * which the caller rejects, if it is malformed.
    */
   #takeUnusualLength(): number | undefined {
     const line = this.#takeLine();
@@ -98,10 +97,7 @@ export class CommandParser {
     return /^\$\d+$/.test(line) ? Number(line.slice(1)) : Infinity;
   }
 
-  /**
-   * The fast path for parsing a RESP header of the usual form: `*` or `$`, a few digits, and CRLF. For any
-   * other input, it consumes nothing and returns undefined.
-   */
+  /** The fast path for a header of a few digits. For other input, it consumes nothing. */
   #takePlainHeader(mark: '*' | '$'): number | undefined {
     const input = this.#input;
     if (input[0] !== mark) return undefined;

@@ -1,4 +1,4 @@
-/** The state machine of a client connection: its phases and the valid transitions. This module is pure. */
+/** The state machine of a client connection. */
 import { assert } from '../../../base/errors.ts';
 
 export type Phase =
@@ -6,27 +6,18 @@ export type Phase =
   | 'open'
   /** The gateway is shutting down. The connection keeps serving commands until it is idle. */
   | 'draining'
-  /**
-   * The client has closed its sending side of the TCP connection. The gateway still runs all the commands
-   * that it has received.
-   */
+  /** The client has closed its sending side. The commands that it has sent still run. */
   | 'half-closed'
   /** The commands that are running finish, and no others start. */
   | 'ending'
-  /**
-   * The gateway has given up on the connection. Its running commands fail at once, and send no more writes to
-   * the cluster.
-   */
+  /** The running commands fail at once, and send no more writes. */
   | 'abandoned'
   /** The socket is closed, and no command runs. */
   | 'closed';
 
 export type PhaseEvent = 'drain' | 'half-close' | 'end' | 'abandon' | 'close';
 
-/**
- * Maps a connection's current phase and an event to its next phase. Most events are allowed in every phase,
- * because a timer may still fire after the phase has changed. An event without an entry fails an assertion.
- */
+/** Most events are valid in every phase, because a timer may fire after the phase has changed. */
 const TRANSITIONS: Readonly<Record<Phase, Partial<Record<PhaseEvent, Phase>>>> = {
   open: { drain: 'draining', 'half-close': 'half-closed', end: 'ending', abandon: 'abandoned' },
   draining: { drain: 'draining', 'half-close': 'half-closed', end: 'ending', abandon: 'abandoned' },

@@ -25,32 +25,24 @@ export interface ConnectionDependencies extends GatewayContext {
 
 const PIPELINE_COMMANDS_MAX = 512;
 const PIPELINE_BYTES_MAX = MIB;
-/**
- * A connection that buffers less than this keeps reading input even when the memory budget is exhausted, so
- * that clients with small commands are still served.
- */
+/** A connection that holds less than this keeps reading even when the memory budget is full. */
 const SMALL_BYTES = 16 * KIB;
 /**
- * When a client ends its side of the connection, the gateway can't tell whether the client is gone or still
- * reads replies. A reply to a client that is gone causes a TCP reset. If no reset arrives within this time
- * after a reply, the gateway assumes that the client still reads.
+ * A reply to a client that is gone causes a TCP reset. If none arrives within this time, a half-closed client
+ * is taken to be reading.
  */
 const RESET_MS_MAX = 400;
-/** After a client's socket has closed, the commands that it already sent may keep running for this long. */
+/** How long a client's commands may keep running after its socket has closed. */
 const AFTER_CLOSE_MS = 1_000;
 /** When the gateway closes a connection, the client gets this long to read the remaining replies. */
 const LINGER_MS = 5_000;
 /**
- * During shutdown, the gateway tries not to close a connection while a command is on its way. So after it has
- * answered a client's commands, it waits this long, and closes only if no further command has arrived. A
- * connection that was already idle is closed once it has been idle for `LONG_IDLE_MS`.
+ * While draining, a connection closes when no command is likely to be on its way: after this much silence
+ * following a reply, or after `LONG_IDLE_MS` if it was already idle.
  */
 const AFTER_BURST_MS = 5;
 const LONG_IDLE_MS = 1_000;
-/**
- * After an EXEC has failed, phpredis 5 hangs, because it still expects a reply for each queued command. If a
- * client that may be phpredis then sends nothing for this long, the gateway closes its connection.
- */
+/** How long `endUnlessUsed` waits for input. */
 const AFTER_REFUSAL_MS = 2_000;
 
 export class Connection implements ConnectionControl, MemoryConsumer {
@@ -65,22 +57,16 @@ export class Connection implements ConnectionControl, MemoryConsumer {
   #phase: Phase = 'open';
   #isServing = false;
   #running: readonly Argv[] = [];
-  /**
-   * If a pipeline fails without writing, for example because it is too large, the gateway retries each half
-   * of its commands separately. This stack holds the halves that have not run yet.
-   */
+  /** The stack of pipeline halves that have yet to be retried (see `#execute`). */
   readonly #halves: (readonly Argv[])[] = [];
   #runningBytes = 0;
-  /** The size of the rows that the running commands have read. It counts as this connection's memory use. */
+  /** The size of the rows that the running commands have read. */
   #rowBytes = 0;
   /** When the running commands started, or the connection became idle. */
   #startedMs: number;
-  /**
-   * When the gateway first replied after the client had half-closed the connection. If no TCP reset follows
-   * within `RESET_MS_MAX`, the gateway assumes that the client is still reading replies.
-   */
+  /** When the first reply after a half-close was sent. */
   #halfClosedReplyMs: number | undefined;
-  /** Callbacks that send the pub/sub messages which are delayed until the running commands have replied. */
+  /** Each callback sends a message that `holdMessages` has delayed. */
   #heldMessages: (() => void)[] | undefined;
   #heldMessageBytes = 0;
   #drainTimer: Timer | undefined;
@@ -158,10 +144,7 @@ export class Connection implements ConnectionControl, MemoryConsumer {
     this.#outbox.sendShared(encoded, onSent);
   }
 
-  /**
-   * Called at shutdown. Keeps serving commands, and closes the connection once it is idle. The client's
-   * connection pool can then discard the connection without a command failing.
-   */
+  /** Closes the connection once it is idle, so that the client's pool can discard it without a failure. */
   drain(): void {
     this.#apply('drain');
     this.#endIfQuietIn(this.#startedMs + LONG_IDLE_MS - this.#dependencies.clock.monotonicMs());
@@ -173,10 +156,7 @@ export class Connection implements ConnectionControl, MemoryConsumer {
     this.quit();
   }
 
-  /**
-   * Closes the gateway's side of the connection once the running commands have finished. Unlike `end`, it
-   * gives the client some time to close its own side before the socket is destroyed.
-   */
+  /** Like `end`, but gives the client time to close its own side. */
   quit(): void {
     this.#apply('end');
     void this.#serve();
@@ -207,9 +187,8 @@ export class Connection implements ConnectionControl, MemoryConsumer {
   evict(reason: string): void {
     this.#dependencies.stats.counts.evictedConnections += 1;
     this.#dependencies.warn(`closed a connection: ${reason}`);
-    // Close the socket at once only if the client is not reading its replies. Otherwise `abandon` first sends
-    // an error reply for the running commands. A client that got no reply might resend them, and they would
-    // run twice.
+    // A client that still reads gets error replies first. Without them it might resend its commands, and they
+    // would run twice.
     if (this.#socket.writableNeedDrain) this.#socket.destroy();
     this.abandon();
   }
@@ -239,9 +218,8 @@ export class Connection implements ConnectionControl, MemoryConsumer {
   }
 
   #onInputEnd(): void {
-    // The socket's `end` and `close` events both call this method, but only the first call counts. The code
-    // below measures how long the client waited for a reply before it closed the connection. A second call
-    // would measure too long a wait, and could cancel the client's commands as if the client had timed out.
+    // Both `end` and `close` lead here. The second call would overstate the client's wait, and could mistake
+    // it for a timeout.
     if (this.#phase === 'half-closed') return;
     this.#apply('half-close');
     if (!this.#isServing) return void this.#serve();
@@ -264,12 +242,7 @@ export class Connection implements ConnectionControl, MemoryConsumer {
     });
   }
 
-  /**
-   * Call this when the client has closed its side of the socket. The client may have timed out, and may send
-   * newer writes on a new connection. Its unfinished writes on this connection must not overwrite those. So
-   * this method adds a placeholder for the unfinished writes to the gateway's transaction queue. Later writes
-   * to the same keys wait behind it.
-   */
+  /** Makes later writes wait for this half-closed connection's unfinished writes to the same keys. */
   #setPlaceholder(): void {
     const { caller, multi, databaseIndex } = this.#session;
     const unread = this.isEnding ? [] : this.#inbox.peekAll(GATEWAY_LIMITS.commandBytesMax);
@@ -304,10 +277,7 @@ export class Connection implements ConnectionControl, MemoryConsumer {
     else if (this.#phase === 'draining') this.#endIfQuietIn(AFTER_BURST_MS);
   }
 
-  /**
-   * Removes the next command from the inbox, along with the pipelined commands that can share its
-   * transaction. Returns an empty array if there is nothing to run.
-   */
+  /** Takes the next command, if any, and the pipelined commands that can share its transaction. */
   #take(): readonly Argv[] {
     const session = this.#session;
     const { commandBytesMax, commandBytesBeforeAuthMax } = GATEWAY_LIMITS;
@@ -341,15 +311,13 @@ export class Connection implements ConnectionControl, MemoryConsumer {
   }
 
   /**
-   * Runs commands and sends their replies. Pipelined commands run as one transaction, so one of them can make
-   * all fail, for example by exceeding a size limit. If the failed transaction wrote nothing, the pipeline is
-   * split in half, and each half is retried separately.
+   * Runs commands and sends their replies. One command can fail a whole pipeline, so a pipeline that fails
+   * without writing is retried in halves.
    */
   async #execute(commands: readonly Argv[]): Promise<void> {
     const session = this.#session;
     const { budget, clock } = this.#dependencies;
-    // Pause only if both the socket's send buffer and the memory budget are full. Many clients send a whole
-    // pipeline before they read, so pausing for a full socket alone could deadlock.
+    // Many clients send a whole pipeline before they read, so pausing for a full socket alone could deadlock.
     while (budget.isFull && this.#socket.writableNeedDrain) await this.#relieved.next();
     const startMs = clock.monotonicMs();
     const lastName = nameOf(commands.at(-1)!);

@@ -1,10 +1,9 @@
 /**
- * Pure functions for handling a client that has closed its side of the connection. That can mean two things:
- * - The client has finished sending, and still reads the replies, as `nc` does.
- * - The client has timed out. It may reconnect and write newer values, which its old commands must not
- *   overwrite.
+ * A client that closes its side of the connection has done one of two things:
+ * - It has finished sending, and still reads the replies, as `nc` does.
+ * - It has timed out. It may reconnect and write newer values, which its old commands must not overwrite.
  *
- * Both are the same in TCP, so the gateway guesses from the timing.
+ * Both look the same in TCP, so the gateway guesses from the timing.
  */
 import { COMMANDS } from '../session/command-table.ts';
 import { keysOf, mayWriteAnyKey, nameOf } from '../../evaluator/commands/command.ts';
@@ -13,17 +12,11 @@ import type { Argv } from '../../evaluator/resp/argv.ts';
 import type { Databases } from '../store/databases.ts';
 import type { KeyClaim } from '../transactions/key-queues.ts';
 
-/**
- * Tells apart two kinds of client that close their side of the connection before they have their replies. One
- * that closes within this time after sending, as `nc` does, probably still reads the replies. One that waits
- * longer for its running command and then closes has probably timed out.
- */
+/** A client that has waited this long for its last command before closing has probably timed out. */
 const WAIT_MS_MIN = 50;
 /**
- * A client that closes its side of the connection may have timed out, or may still be reading replies. The
- * gateway assumes a timeout if the client's current commands have been running for at least this long. The
- * time counts from their start, not from their arrival, because even a healthy pipeline can take long to
- * reach its last commands.
+ * A client has also timed out if its current commands have run for this long. The time counts from their
+ * start, not their arrival, because even a healthy pipeline can take long to reach them.
  */
 const STALL_MS_MIN = 400;
 
@@ -40,20 +33,13 @@ export function hasGivenUp({ lastInputMs, startedMs, closedMs }: CloseTimes): bo
 }
 
 export interface UnansweredCommands {
-  /**
-   * The client's commands that have started, but have no reply yet. `claimOf` leaves their keys out of its
-   * result, because the transaction queue already makes newer writes to those keys wait.
-   */
+  /** The transaction queue already holds these commands' keys, so `claimOf` leaves them out. */
   readonly running: readonly Argv[];
   readonly waiting: readonly Argv[];
   readonly databaseIndex: number;
 }
 
-/**
- * Returns the keys that a client's queued commands will still write after the client has closed its side of
- * the connection. Newer writes of these keys must wait, or the older commands could overwrite them. Returns
- * undefined if none of the client's unanswered commands is a write.
- */
+/** Returns the keys that the waiting commands will write, or undefined if no unanswered command writes. */
 export function claimOf(
   { running, waiting, databaseIndex }: UnansweredCommands,
   databases: Databases,

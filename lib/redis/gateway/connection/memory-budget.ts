@@ -8,7 +8,7 @@ import type { Clock, Timer } from '../../../env/time/clock.ts';
 export interface MemoryConsumer {
   /** Called when the total memory use has fallen below the limit again. */
   resume(): void;
-  /** Called to free the connection's memory. The implementation must close the connection. */
+  /** Must close the connection. */
   evict(reason: string): void;
 }
 
@@ -44,10 +44,7 @@ export class MemoryBudget {
     this.#enforce(OVERDRAFT_FACTOR * this.bytesMax);
   }
 
-  /**
-   * Records a connection's memory use. If all connections together use more than `OVERDRAFT_FACTOR` times the
-   * budget, this immediately closes those that use the most.
-   */
+  /** Records a connection's memory use, which may evict connections at once. */
   note(consumer: MemoryConsumer, bytes: number): void {
     const before = this.#held.get(consumer);
     if (before === undefined) return;

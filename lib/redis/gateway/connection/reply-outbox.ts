@@ -3,10 +3,7 @@ import { MIB } from '../../../base/limits.ts';
 import { sizeOfArgv } from '../../evaluator/resp/argv.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
 
-/**
- * A large reply is written to the socket in chunks of this size. `socket.write` copies its argument at once,
- * so a single call would put a second copy of the whole reply in memory.
- */
+/** A large reply is written in parts, because `socket.write` would copy all of it at once. */
 const PART_BYTES = MIB;
 
 /**
@@ -17,15 +14,9 @@ export class ReplyOutbox {
   readonly #socket: Socket;
   readonly #backlog: Bytes[] = [];
   #backlogBytes = 0;
-  /**
-   * Replies are taken from `#backlog`, joined, and written to the socket in chunks. If the socket fills up
-   * midway, the remaining bytes wait here, and are sent first when it has room again.
-   */
+  /** Bytes taken from `#backlog` that did not fit into the socket. They are sent first. */
   #rest: Bytes = '';
-  /**
-   * The size of the queued pub/sub buffers that are shared with other connections. `heldBytes` excludes them,
-   * because `Deliveries` counts each buffer once for all connections.
-   */
+  /** The size of the queued shared buffers. `Deliveries` accounts for them, so `heldBytes` does not. */
   #sharedBytes = 0;
 
   constructor(socket: Socket) {

@@ -13,7 +13,7 @@ export interface DeliveryDependencies {
   readonly clock: Clock;
   /** The limit for the unread messages of all subscribers together. */
   readonly bytesMax: number;
-  /** Called when a slow subscriber is disconnected. The callback must remove all its subscriptions. */
+  /** Must remove all subscriptions of the disconnected subscriber. */
   readonly onEvicted: (subscriber: Subscriber) => void;
 }
 
@@ -25,24 +25,19 @@ interface SharedMessage {
 
 const SHARED_BYTES_MIN = 16 * KIB;
 /**
- * The gateway buffers small pub/sub messages until the end of the event loop iteration. It sends them earlier
- * if they exceed this many bytes across all subscribers.
- *
- * Sending copies a message for each subscriber's socket, and the gateway checks its memory limit only
- * afterwards. Sending a whole burst at once could therefore far exceed the memory limit.
+ * Pending messages are flushed early above this size. A flush copies them for each socket before it checks
+ * the memory limit, so a whole burst could far exceed that limit.
  */
 const PENDING_BYTES_MAX = 4 * MIB;
 
 export class Deliveries {
   readonly #dependencies: DeliveryDependencies;
-  /**
-   * Each subscriber's buffered small messages, which are written at the end of this turn of the event loop.
-   */
+  /** The small messages of this turn of the event loop. */
   readonly #pending = new Map<Subscriber, Bytes>();
   /** The subscribers that still had unsent output after the last write to their sockets. */
   readonly #lagging = new Set<Subscriber>();
   readonly #shared = new Set<SharedMessage>();
-  /** The bytes added to `#pending` since the last flush. A message to ten subscribers counts ten times. */
+  /** The bytes added to `#pending` since the last flush, over all subscribers. */
   #pendingBytes = 0;
   #isFlushDue = false;
 
@@ -127,9 +122,7 @@ export class Deliveries {
     return this.#shared.values().reduce((sum, { bytes }) => sum + bytes.length, 0);
   }
 
-  /**
-   * Returns each subscriber that has unread messages, with their total size. The largest backlog comes first.
-   */
+  /** Returns the subscribers that are behind, each with its unread bytes. */
   #slowestFirst(): [Subscriber, number][] {
     const unread = new Map(this.#lagging.values().map((each) => [each, each.outlet.unsentBytes]));
     for (const { bytes, recipients } of this.#shared) {

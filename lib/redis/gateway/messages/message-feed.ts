@@ -11,10 +11,7 @@ import type { Subscriptions } from './subscriptions.ts';
 
 export interface FeedDependencies {
   readonly clock: Clock;
-  /**
-   * The cluster client that receives the stream of pub/sub messages. Reads use a different client, so that
-   * they stay on their node when the stream reconnects to another node.
-   */
+  /** Separate from the client for reads, so that they stay on their node when the watch moves. */
   readonly watchClient: Client;
   readonly cluster: Cluster;
   readonly subscriptions: Subscriptions;
@@ -23,10 +20,7 @@ export interface FeedDependencies {
   readonly closed: AbortSignal;
 }
 
-/**
- * The message stream stays open for at least this long without subscribers, because Celery subscribes and
- * unsubscribes for each task.
- */
+/** The watch outlives its subscribers by at least this long, because Celery subscribes for each task. */
 const IDLE_MS = 60_000;
 
 export class MessageFeed {
@@ -42,18 +36,14 @@ export class MessageFeed {
     dependencies.closed.addEventListener('abort', () => this.#stop());
   }
 
-  /**
-   * True while the gateway is receiving pub/sub messages from the cluster. A client that subscribes in this
-   * state can't miss a message unnoticed: if the gateway loses messages, it disconnects its subscribers.
-   */
+  /** While true, a new subscriber either gets every later message or is disconnected. */
   get isRunning(): boolean {
     return this.#isRunning;
   }
 
   /**
-   * Starts receiving pub/sub messages from the cluster, unless that has already started.
-   * @throws ReplyError if the cluster is known to be down.
-   * @throws the errors of Shiplog's client library, if the request to the cluster fails.
+   * Starts the watch, unless it has started.
+   * @throws ReplyError if the cluster is known to be down; the errors of Shiplog's client.
    */
   start(): Promise<void> {
     this.#wasUsed = true;
@@ -82,9 +72,8 @@ export class MessageFeed {
   async #open(): Promise<void> {
     const { clock, watchClient, cluster, subscriptions, closed } = this.#dependencies;
     const { layout } = cluster.channels;
-    // A subscriber must not receive messages that were published before it subscribed, but a lagging node
-    // would report them as new. So get the current log position from an up-to-date node, and deliver only the
-    // messages after it. The read below serves only to learn that position.
+    // A lagging node would report old messages as new, so start at an up-to-date node's position. The read
+    // serves only to learn it.
     const after = await cluster.read(async (client) => {
       const reader = client.at(client.position);
       await reader.getBytes(layout.prefix, { signal: closed });

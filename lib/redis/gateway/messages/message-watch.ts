@@ -20,10 +20,7 @@ export interface MessageWatchOptions {
   /** The log position after which the watch starts. The default is the end of the serving node's log. */
   readonly after?: string | undefined;
   readonly onMessage: (key: string, value: Uint8Array) => void;
-  /**
-   * Called once if the stream of messages breaks, and can't continue where it left off. Messages may have
-   * been missed, and no more will arrive. If the stream never started, `started` rejects instead.
-   */
+  /** Called once if the watch breaks and can't resume. If it never started, `started` rejects instead. */
   readonly onLoss: (error: unknown) => void;
 }
 
@@ -35,12 +32,7 @@ export class MessageWatch {
   readonly #advanced = new Broadcast();
   #stream = new AbortController();
   #position: string | undefined;
-  /**
-   * Where to resume reading pub/sub messages if a failover discards the end of the log, including
-   * `#position`. This is the log position of the last message received, or the start position if there was
-   * none. It can be older than `#position`, which advances even without messages, so it may survive the
-   * failover.
-   */
+  /** The position of the last message, or of the start. `#position` advances without messages too. */
   #lastMessagePosition: string | undefined;
   #hasStarted = false;
   #isStopped = false;
@@ -53,18 +45,12 @@ export class MessageWatch {
     void this.#run();
   }
 
-  /**
-   * Resolves when a node has accepted the request to stream pub/sub messages to this gateway. Rejects if
-   * `stop` is called first, or if the request fails with an error that is not retried.
-   */
+  /** Resolves when a node has accepted the watch. Rejects on an earlier `stop` or permanent error. */
   get started(): Promise<void> {
     return this.#started.promise;
   }
 
-  /**
-   * The gateway reads pub/sub messages from the cluster's log. This method waits until it has delivered all
-   * messages up to `position` in that log, or has stopped reading for good.
-   */
+  /** Waits until all messages through `position` are delivered, or the watch has stopped. */
   async untilReached(position: string, signal?: AbortSignal): Promise<void> {
     while (!this.hasReached(position)) await this.#advanced.next(signal);
   }
@@ -96,14 +82,13 @@ export class MessageWatch {
       } catch (error) {
         if (signal.aborted) continue;
         if (error instanceof PositionLost && this.#position !== this.#lastMessagePosition) {
-          // A failover has discarded the end of the log, including `#position`. Try to resume at the last
-          // message received, which is earlier in the log and may have survived. No message lay between the
-          // two positions, so none is repeated.
+          // A failover has discarded `#position`, but the last message's position may have survived. No
+          // message lies between the two, so none is repeated.
           this.#position = this.#lastMessagePosition;
           continue;
         }
         if (!mayResumeAfter(error)) return this.#lose(error);
-        // Retry until the outage ends. Nothing is logged here, because the circuit breakers log outages.
+        // Retry until the outage ends. The circuit breakers log it.
         await sleep(this.#options.clock, RETRY_MS, signal).catch(() => {});
       }
     }
@@ -113,9 +98,8 @@ export class MessageWatch {
     const { client, selection } = this.#options;
     const onPosition = (position: string): void => this.#advanceTo(position);
     const batch: Change<Uint8Array>[] = [];
-    // The client library normally reads only from nodes that have reached the newest log position it has
-    // seen. `at(undefined)` turns that rule off. The operator may have pointed the gateway at a different
-    // cluster, whose nodes would never reach that position.
+    // `at(undefined)` lets a node serve the watch without having reached the client's newest position. After
+    // a move to another cluster, no node would reach it.
     const changes = client
       .at(undefined)
       .watchBytes({ ...selection, after: this.#position, onPosition, signal });
@@ -129,9 +113,8 @@ export class MessageWatch {
   }
 
   /**
-   * Delivers the pub/sub messages among the changes of one atomic write. A published message appears in the
-   * log as a put of a key, directly followed by its delete. A put without the delete, for example from a data
-   * import or an undo of writes, is not a message.
+   * Delivers the messages of one atomic write. A message is a put directly followed by its delete. A put
+   * alone, as from an import or an undo, is not one.
    */
   #passOn(batch: readonly Change<Uint8Array>[]): void {
     for (const [index, { key, value }] of batch.entries()) {
@@ -157,10 +140,7 @@ export class MessageWatch {
   }
 }
 
-/**
- * Returns whether the watch should retry after an error. A rejected token or certificate counts as temporary,
- * because the operator can fix it by reloading the configuration.
- */
+/** A rejected token or certificate counts as temporary, because a reload of the configuration can fix it. */
 function mayResumeAfter(error: unknown): boolean {
   if (!isShiplogError(error) || error instanceof PositionLost || error instanceof PositionCompacted) {
     return false;

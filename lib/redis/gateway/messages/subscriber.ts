@@ -5,10 +5,7 @@ export type SubscriptionKind = 'channel' | 'pattern';
 
 /** The part of a client connection that is used to deliver pub/sub messages. */
 export interface Outlet {
-  /**
-   * The size of the connection's output that has not been sent yet. It excludes large messages whose buffer
-   * is shared by all their subscribers (`pushShared`).
-   */
+  /** Excludes the buffers of `pushShared`. */
   readonly unsentBytes: number;
   /** Sends out-of-band data, such as a pub/sub message. */
   push(encoded: Bytes): void;
@@ -43,7 +40,6 @@ export class Subscriber {
     return this.names.channel.size + this.names.pattern.size;
   }
 
-  /** The memory that the subscriptions take. */
   get heldBytes(): number {
     return this.#heldBytes;
   }

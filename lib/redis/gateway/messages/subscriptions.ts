@@ -59,11 +59,7 @@ export class Subscriptions {
     return count;
   }
 
-  /**
-   * PUBLISH returns the number of receivers, so a Lua script is given the subscriber counts before it runs.
-   * Returns those counts, by channel and by pattern. If there are too many channels to pass them all, only
-   * those named in the script's `args` are included.
-   */
+  /** Returns the counts that a script with these arguments needs for the replies of PUBLISH. */
   subscriberCountsFor(args: Argv): SubscriberCounts {
     const { channel, pattern } = this.#byName;
     const channels =
@@ -105,10 +101,7 @@ export class Subscriptions {
     this.#deliveries.sendNow(subscriber, confirmations.join(''));
   }
 
-  /**
-   * Unsubscribes a client from all channels and patterns, without sending it `unsubscribe` replies. The
-   * client still gets the messages that are already buffered for it.
-   */
+  /** Ends all of a client's subscriptions without confirmations, and sends its buffered messages. */
   clear(subscriber: Subscriber): void {
     for (const kind of ['channel', 'pattern'] as const) {
       for (const name of subscriber.names[kind]) this.#remove(subscriber, kind, name);
@@ -122,9 +115,7 @@ export class Subscriptions {
     this.clear(subscriber);
   }
 
-  /**
-   * Disconnects all subscribers. Called when the message stream has a gap, so that clients notice the loss.
-   */
+  /** Disconnects all subscribers, so that they notice a gap in the messages. */
   closeAll(): void {
     for (const subscriber of this.#subscribers) {
       this.clear(subscriber);

@@ -22,10 +22,7 @@ export interface SurveyDependencies {
   readonly random: Random;
   readonly watchClient: Client;
   readonly cluster: Cluster;
-  /**
-   * Returns this gateway's part of the reply to a PUBSUB or CLIENT LIST that any gateway has received.
-   * Returns an empty array if it does not recognize the question.
-   */
+  /** Returns this gateway's answer, which is empty for an unknown question. */
   readonly answer: (question: Argv) => Argv;
   readonly warn: (message: string) => void;
   /** Aborts when the gateway closes. */
@@ -46,12 +43,9 @@ interface OwnSurvey {
   isComplete: boolean;
 }
 
-/**
- * For PUBSUB and CLIENT LIST, a gateway queries all other gateways. It waits this long for their answers, and
- * assumes that any gateway that has not answered has stopped.
- */
+/** A gateway that has not answered within this time is taken to have stopped. */
 const ANSWER_MS = 2_000;
-/** After announcing itself, a new gateway collects answers for this long to discover the other gateways. */
+/** How long a new gateway collects answers to discover the others. */
 const INTRODUCTION_MS = 500;
 const RETRY_MS = 2_000;
 
@@ -59,10 +53,7 @@ export class Surveys {
   readonly #dependencies: SurveyDependencies;
   readonly #gatewayId: string;
   readonly #otherIds = new Set<string>();
-  /**
-   * For a command such as CLIENT LIST, a gateway queries all other gateways. This maps the id of each
-   * unfinished query to the ids of the gateways that have not answered yet.
-   */
+  /** For each open survey, the gateways that have not answered. */
   readonly #awaitedIds = new Map<string, Set<string>>();
   readonly #own = new Map<string, OwnSurvey>();
   readonly #changed = new Broadcast();
@@ -75,10 +66,7 @@ export class Surveys {
     dependencies.closed.addEventListener('abort', () => this.#membership.abort());
   }
 
-  /**
-   * Announces this gateway to the other gateways. From then on, it reports its clients and subscriptions
-   * whenever another gateway needs them to answer CLIENT LIST or PUBSUB.
-   */
+  /** Announces this gateway, and starts answering surveys. */
   join(): void {
     if (this.#phase === 'idle') this.#start();
   }
@@ -88,10 +76,7 @@ export class Surveys {
     if (this.#phase !== 'idle') this.#start();
   }
 
-  /**
-   * Asks all live gateways for their part of the reply to a command such as CLIENT LIST or PUBSUB CHANNELS.
-   * Returns their answers, beginning with this gateway's own.
-   */
+  /** Returns the answers of all live gateways, this one's first. */
   async ask(question: Argv, options: CallOptions): Promise<Argv[]> {
     const { cluster, answer, warn } = this.#dependencies;
     this.join();
@@ -152,11 +137,7 @@ export class Surveys {
     await sleep(clock, INTRODUCTION_MS, signal);
   }
 
-  /**
-   * Sends a question (for example, for CLIENT LIST) or an answer to all gateways, by writing it to the
-   * cluster's log. Its order relative to other writes does not matter. So it uses a different cluster client
-   * than Redis commands do, and can't delay them or make them fail.
-   */
+  /** Notices need no ordering, so they use the watch client, where they can't delay or fail commands. */
   async #send(notice: Omit<Notice, 'gatewayId'>, options: CallOptions): Promise<void> {
     const { cluster, watchClient } = this.#dependencies;
     const value = JSON.stringify({ ...notice, gatewayId: this.#gatewayId });
@@ -201,7 +182,6 @@ export class Surveys {
   }
 }
 
-/** Parses a question or an answer that one gateway has sent to the others. Returns undefined if malformed. */
 function noticeIn(value: Uint8Array): Notice | undefined {
   try {
     return validated(NOTICE, JSON.parse(Buffer.from(value).toString()));

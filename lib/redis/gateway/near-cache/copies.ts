@@ -1,9 +1,8 @@
 /**
- * Stores the keys that the gateway caches in its own memory (the near cache), within a size limit.
+ * Stores the near cache's entries (*copies*) within a size limit.
  *
- * An entry may serve reads only while it has a lease: the primary's promise to invalidate the entry before it
- * writes the key. A new entry has no lease. The gateway then requests one (the code calls this an "offer"),
- * and finally the primary grants it.
+ * A copy serves reads only under a lease: the primary's promise to invalidate it before writing the key. A
+ * new copy is `wanted`, becomes `offered` when a poll requests its lease, and `leased` when that is granted.
  */
 import { MIB } from '../../../base/limits.ts';
 import {
@@ -17,9 +16,9 @@ import type { StoredItem } from '../../evaluator/view/view.ts';
 
 /** The result of reading one key from a node. */
 export interface Row {
-  /** The key's value and metadata, or undefined if the key does not exist. */
+  /** Undefined if the key does not exist. */
   readonly item: StoredItem | undefined;
-  /** False if only the key's metadata (version and expiry time) is present, and not its value. */
+  /** False if `item` has only the version and expiry time. */
   readonly hasValue: boolean;
 }
 
@@ -36,30 +35,23 @@ interface Copy {
 
 export interface CopiesOptions {
   readonly bytesMax: () => number;
-  /** Called for each cache entry that is invalidated or evicted, with the number of reads that it served. */
+  /** Called for each invalidated or evicted copy, with the number of reads that it served. */
   readonly onEnd: (key: string, hits: number) => void;
-  /** Called with the keys of entries that are removed from the cache, for any reason. */
+  /** Called when copies are removed for any reason. */
   readonly onDrop: (keys: Iterable<string>) => void;
-  /** Called with a description of the exceeded limit when cache entries have to be evicted. */
+  /** Called with a description of the limit that forces an eviction. */
   readonly onLimit: (limit: string) => void;
 }
 
-/** The approximate memory overhead of a cache entry, in addition to its key and value. */
+/** The approximate memory overhead of a copy. */
 const COPY_BYTES = 500;
-/** A single entry may use at most this share of the cache's memory. */
+/** The largest share of the cache for a single copy. */
 const COPY_SHARE_MAX = 1 / 8;
-/** The maximum number of cached keys. The primary must track each cached key of every gateway. */
+/** Bounded because the primary must track every copy of every gateway. */
 const COPIES_MAX = 100_000;
-/**
- * The approximate limit on the total size of the rows that the gateway asks permission to cache in one
- * request. It bounds the work of the primary, which reads each row to confirm that the gateway's copy is
- * current.
- */
+/** Roughly bounds the offers of one poll, because the primary reads each row to verify it. */
 const OFFERED_BYTES_MAX = 4 * MIB;
-/**
- * The primary sends no invalidation when a key expires. So the gateway checks the TTLs of this many cached
- * keys each time the primary answers its request for invalidations.
- */
+/** How many copies are checked for expiry after each poll. */
 const SWEPT_COPIES_MAX = 256;
 
 export class Copies {
@@ -68,10 +60,7 @@ export class Copies {
   readonly #copies = new Map<string, Copy>();
   readonly #wantedKeys = new Set<string>();
   readonly #returnedKeys = new Set<string>();
-  /**
-   * The memory that the primary needs to remember which keys this gateway has cached, so that it can send
-   * invalidations.
-   */
+  /** The memory that the primary needs to track these copies. */
   #leasedKeyBytes = 0;
   #shareBytes = Infinity;
   #unswept: Iterator<[string, Copy], undefined> | undefined;
@@ -84,10 +73,7 @@ export class Copies {
     return this.#copies.size;
   }
 
-  /**
-   * Returns a key's cached row and counts a hit, but only if the primary has granted a lease on the key (a
-   * promise to invalidate the entry before the key is written).
-   */
+  /** Returns a leased copy's row, and counts a hit. */
   get(key: string): Row | undefined {
     const copy = this.#copies.get(key);
     if (copy?.state !== 'leased') return undefined;
@@ -102,28 +88,18 @@ export class Copies {
     return copy?.state === 'leased' ? copy.row : undefined;
   }
 
-  /**
-   * Returns true if the key has a cache entry. The entry may not be usable yet, because the primary must
-   * first agree to report the key's changes.
-   */
+  /** Includes copies that are not leased yet. */
   has(key: string): boolean {
     return this.#copies.has(key);
   }
 
-  /**
-   * Returns the key's version in the cache, or undefined if the key is not cached. The version may be stale
-   * if the primary has not yet agreed to report the key's changes (by granting a lease).
-   */
+  /** The version may be stale if the copy is not leased yet. */
   versionOf(key: string): Version | undefined {
     const copy = this.#copies.get(key);
     return copy && (copy.row.item?.position ?? null);
   }
 
-  /**
-   * A key may be cached with its metadata but without its value. This method fills in the value from `row`,
-   * if `row` is the same version of the key and is small enough to cache.
-   * @returns false only if the key is not cached, or is cached in a different version.
-   */
+  /** Fills in a copy's missing value, if it fits. Returns false if there is no copy of the row's version. */
   complete(key: string, row: Row): boolean {
     const copy = this.#copies.get(key);
     if (copy === undefined || copy.row.item?.position !== row.item?.position) return false;
@@ -135,10 +111,7 @@ export class Copies {
     return true;
   }
 
-  /**
-   * Adds a row to the cache, or returns false if it is too large. The row can't serve reads until the primary
-   * has promised to invalidate it before any write (a cache lease), so this also queues a lease request.
-   */
+  /** Adds a copy and queues its offer. Returns false if it is too large. */
   add(key: string, row: Row): boolean {
     if (!this.#fits(key, row)) return false;
     this.giveBack(key);
@@ -150,19 +123,13 @@ export class Copies {
     return true;
   }
 
-  /**
-   * Removes a key from the cache. If the gateway has asked the primary for the key's invalidations, its next
-   * request for invalidations says that it no longer caches the key.
-   */
+  /** Drops a copy. If it was offered, the next poll returns its lease. */
   giveBack(key: string): void {
     if ((this.#copies.get(key)?.state ?? 'wanted') !== 'wanted') this.#returnedKeys.add(key);
     this.#drop(key);
   }
 
-  /**
-   * Evicts the oldest entries until the cache is within its limits. An entry that is marked as used is not
-   * evicted yet: it loses the mark, and moves to the end of the eviction order.
-   */
+  /** Evicts by second chance until the cache is within its limits. */
   trim(): void {
     const limit = this.#exceededLimit();
     if (limit === undefined) return;
@@ -180,11 +147,7 @@ export class Copies {
     }
   }
 
-  /**
-   * Dequeues the changes to the cache that the gateway has yet to send to the primary:
-   * - `offers`: the newly cached keys, whose writes the primary should report from now on.
-   * - `returns`: the keys that are no longer cached, whose writes it need not report any more.
-   */
+  /** Dequeues the leases that the next poll requests (`offers`) and gives up (`returns`). */
   takeChanges(): Pick<CacheLeasePoll, 'offers' | 'returns'> {
     const offers: Offer[] = [];
     let offeredBytes = 0;
@@ -196,9 +159,7 @@ export class Copies {
       offers.push({ key, position: item?.position ?? null, deadlineMs: item?.deadlineMs ?? null });
       offeredBytes += bytesOf(key, copy.row);
       this.#wantedKeys.delete(key);
-      // The gateway is now asking for permission to cache this key. If it dropped an earlier copy, it may
-      // still have an unsent notice that it no longer caches the key. Discard that notice, or the primary
-      // would take it as giving up the new permission.
+      // An unsent return of an earlier copy would give up the new lease.
       this.#returnedKeys.delete(key);
     }
     const returns = [...this.#returnedKeys].slice(0, POLL_KEYS_MAX);
@@ -206,11 +167,7 @@ export class Copies {
     return { offers, returns };
   }
 
-  /**
-   * Updates the gateway's cache as the primary instructs. The keys in `lent` may now be served from the
-   * cache. The keys in `recalls` are removed from it.
-   * @returns how many of the removed keys the gateway had been allowed to serve.
-   */
+  /** Applies the primary's grants and invalidations. Returns how many leased copies were invalidated. */
   apply({ lent, recalls, timeMs, shareBytes = Infinity }: CacheLeaseUpdate): number {
     this.#shareBytes = shareBytes;
     for (const key of lent) {
@@ -246,7 +203,7 @@ export class Copies {
       : undefined;
   }
 
-  /** Scans the next few entries and removes the expired ones. The primary sends no invalidation on expiry. */
+  /** Removes the expired ones among the next few copies. The primary sends no invalidation on expiry. */
   #sweep(timeMs: number): void {
     this.#unswept ??= this.#copies.entries();
     for (let count = 0; count < SWEPT_COPIES_MAX; count += 1) {

@@ -1,9 +1,9 @@
 /**
- * The near cache serves reads of frequently read keys from the gateway's memory.
+ * The near cache serves frequently read keys from the gateway's memory.
  *
- * The gateway holds a cache lease on each cached key: the primary invalidates the cached value before it
- * writes the key. The gateway long-polls the primary to request leases, renew them and receive invalidations.
- * So a cached value is never stale while the lease is valid. See lib/redis/primary/cache-leases/README.md.
+ * The gateway holds a lease on each cached key: the primary invalidates the copy before it writes the key, so
+ * a leased copy is never stale. Long polls to the primary request leases, renew them and receive
+ * invalidations. See lib/redis/primary/cache-leases/README.md.
  */
 import { messageOf } from '../../../base/errors.ts';
 import { type Clock, sleep } from '../../../env/time/clock.ts';
@@ -17,7 +17,6 @@ import { ReadCounts } from './read-counts.ts';
 
 export interface NearCacheOptions extends Pick<CacheLeasePoll, 'borrowerId' | 'name'> {
   readonly clock: Clock;
-  /** Sends the primary a long poll, which requests and renews cache leases and returns invalidations. */
   readonly send: (poll: CacheLeasePoll) => Promise<CacheLeaseAnswer>;
   readonly bytesMax: () => number;
   readonly warn: (message: string) => void;
@@ -26,46 +25,33 @@ export interface NearCacheOptions extends Pick<CacheLeasePoll, 'borrowerId' | 'n
 /** The near cache's interface to CLIENT TRACKING: the keys that Redis clients are reading or have cached. */
 export interface Tracking {
   has(key: string): boolean;
-  /**
-   * Ends the tracking of these keys, which invalidates them in the Redis clients' caches. Called when the
-   * gateway has no cache lease on the keys any more, so the primary would not report their next change.
-   */
+  /** Invalidates keys in the clients' caches, because the gateway no longer holds their leases. */
   end(keys: Iterable<string>): void;
 }
 
 export interface NearCacheFigures {
-  /** The number of key reads that were served from the near cache. */
+  /** Hits and misses count keys, not commands. */
   readonly hits: number;
-  /** The number of key reads that had to go to a node. */
   readonly misses: number;
   readonly recalls: number;
   readonly keyCount: number;
   readonly bytes: number;
   readonly hasLease: boolean;
-  /** The reason why the last request for cache leases failed, or undefined if it succeeded. */
+  /** Why the last poll failed, if it did. */
   readonly refusal: string | undefined;
   /** A description of the limits that the near cache has hit recently, if any. */
   readonly limit: string | undefined;
 }
 
-/**
- * The cache stops serving a key this long before its TTL ends. The primary sends no invalidation on expiry,
- * so the gateway must itself avoid serving an expired key.
- */
+/** A key is not served this close to its expiry, for which the primary sends no invalidation. */
 const DEADLINE_MARGIN_MS = 2_000;
-/**
- * To keep its cache valid, the gateway constantly asks the primary for invalidations. If the cache is unused
- * for this long, the gateway stops asking, and no longer serves the cached values.
- */
+/** A cache that is unused for this long stops polling, and so loses its lease. */
 const IDLE_MS = 10_000;
-/** The bounds of the exponential back-off after failed requests for cache leases. */
+/** The bounds of the exponential back-off after failed polls. */
 const PAUSE_MS_MIN = 100;
 const PAUSE_MS_MAX = 5_000;
 const FAILURES_BEFORE_PAUSE = 2;
-/**
- * When something restricts caching, such as a full cache, the gateway's statistics show the reason. They keep
- * showing it for this long after it last occurred.
- */
+/** How long the statistics show a limit after it was last hit. */
 const LIMIT_SHOWN_MS = 60_000;
 const PENALTY = 'the primary withholds its lease, because writes have waited for this gateway';
 
@@ -76,24 +62,16 @@ export class NearCache {
   readonly #counts = { hits: 0, misses: 0, recalls: 0 };
   #phase: 'idle' | 'polling' | 'paused' | 'closed' = 'idle';
   #pollCount = 0;
-  /**
-   * The gateway fetches cache invalidations from the primary with numbered requests (polls). It ignores the
-   * responses to polls up to this number. They were sent before the configured node URLs changed, so they may
-   * have gone to a different cluster.
-   */
+  /** Answers to polls up to this number are ignored, because the node URLs have changed since. */
   #lastObsoletePoll = 0;
   #reportedHits = 0;
   /**
-   * The id that the primary sent with its permission to cache keys. The primary changes the id after a
-   * failover or a clock correction, which invalidates all cached keys. Undefined while the gateway has no
-   * such permission. Its next request for invalidations then registers it with the primary afresh.
+   * The id under which the primary grants leases. A failover or a clock correction changes it, which
+   * invalidates all copies. While it is undefined, the next poll registers afresh.
    */
   #basisId: string | undefined;
   #leaseEndsMs = -Infinity;
-  /**
-   * The lease's expiry by the wall clock. It is checked too, because the monotonic clock stops while the
-   * machine is suspended.
-   */
+  /** Checked too, because the monotonic clock stops while the machine is suspended. */
   #leaseEndsWallMs = -Infinity;
   /** Adding this offset to the local monotonic time gives an upper bound for the cluster's time. */
   #timeOffsetMs = 0;
@@ -102,7 +80,7 @@ export class NearCache {
   #refusal: string | undefined;
   #isPenalized = false;
   #tracking: Tracking | undefined;
-  /** The time at which each cache limit was last hit, by the limit's description. */
+  /** When each limit was last hit. */
   readonly #limitedMs = new Map<string, number>();
 
   constructor(options: NearCacheOptions) {
@@ -123,7 +101,7 @@ export class NearCache {
     return { ...this.#counts, keyCount, bytes, hasLease, refusal: this.#refusal, limit };
   }
 
-  /** Returns the current rows of all given keys from the cache, or undefined if any key is a cache miss. */
+  /** Returns the rows of all the keys, or undefined if any is a miss. */
   read(keys: readonly string[], needsValues: boolean): readonly Row[] | undefined {
     const nowMs = this.#options.clock.monotonicMs();
     if (!this.#hasLeaseAt(nowMs)) return undefined;
@@ -138,11 +116,7 @@ export class NearCache {
     return rows;
   }
 
-  /**
-   * Call this after a cache miss, with the row that was read from a node. The gateway caches the row if the
-   * key is read often, or is tracked with CLIENT TRACKING. It then asks the primary to report the key's next
-   * write.
-   */
+  /** Call this with the row that a miss has fetched. It is cached if the key is read often, or is tracked. */
   noteRead(key: string, row: Row): void {
     this.#counts.misses += 1;
     if (this.#phase === 'paused' || this.#phase === 'closed') return this.#tracking?.end([key]);
@@ -161,10 +135,7 @@ export class NearCache {
     this.#tracking = tracking;
   }
 
-  /**
-   * Returns a cached key's remaining TTL, or Infinity if it has none. Returns undefined if the key is not
-   * cached, or if the primary's permission to use the cache (the lease) has expired.
-   */
+  /** Returns a key's remaining TTL (Infinity for none), or undefined if it has no valid lease. */
   lifetimeMsOf(key: string): number | undefined {
     const nowMs = this.#options.clock.monotonicMs();
     const row = this.#copies.peek(key);
@@ -177,29 +148,20 @@ export class NearCache {
   }
 
   /**
-   * Drops the key from the cache, unless the cache holds `version`, which a client has just written.
-   *
-   * The primary normally invalidates the old version during the write. But if the gateway cached the key only
-   * a moment ago, the primary may not know of that copy yet.
+   * Drops a copy of any version but the one just written. The primary may not know of a new copy yet, and
+   * then does not invalidate it.
    */
   keepOnly(key: string, version: Version): void {
     if (this.versionOf(key) !== version) this.#copies.giveBack(key);
   }
 
-  /**
-   * Marks the cache as in use, so that the gateway keeps renewing its lease. Returns whether the lease is
-   * valid.
-   */
+  /** Marks the cache as in use, so that its lease is renewed. Returns whether the lease is valid. */
   keepLease(): boolean {
     this.#usedMs = this.#options.clock.monotonicMs();
     return this.#hasLeaseAt(this.#usedMs);
   }
 
-  /**
-   * The gateway caches a key once it has been read often enough. This method adds one to the key's read
-   * count. Call it when the primary has run a transaction on the key that wrote nothing, such as an EVAL that
-   * only calls GET. The cache does not see such reads itself.
-   */
+  /** Counts a read by a transaction that ran on the primary and wrote nothing. */
   noteReadOnPrimary(key: string): void {
     this.#readCounts.noteWithoutRow(key);
   }
@@ -209,19 +171,12 @@ export class NearCache {
     return this.#copies.has(key) || this.#readCounts.isDue(key);
   }
 
-  /**
-   * Call this when this gateway has written the key. A key is cached only after enough reads without a write
-   * in between, so this restarts the count of its reads.
-   */
+  /** Restarts the key's read count after a write by this gateway. */
   noteWrite(key: string): void {
     this.#readCounts.reset(key);
   }
 
-  /**
-   * Clears the cache. Call this when the gateway is configured with different node URLs. They may belong to
-   * another cluster, whose primary does not know what this gateway has cached, and would send no
-   * invalidations.
-   */
+  /** Clears the cache when the node URLs change. Another cluster's primary would send no invalidations. */
   noteMove(): void {
     this.#lastObsoletePoll = this.#pollCount;
     this.#startOver();
@@ -237,10 +192,7 @@ export class NearCache {
     if (hasLeasedKeys) await this.#send(false);
   }
 
-  /**
-   * Caches a key for CLIENT TRACKING. If the value is too large, only the metadata is cached, which is enough
-   * to receive the primary's invalidations.
-   */
+  /** If the value is too large, only the metadata is cached, which is enough to receive invalidations. */
   #addTracked(key: string, row: Row): void {
     if (this.#copies.add(key, row)) return;
     const { item } = row;
@@ -270,9 +222,8 @@ export class NearCache {
     const { clock } = this.#options;
     const isUsed = (): boolean => clock.monotonicMs() - this.#usedMs < IDLE_MS;
     this.#phase = 'polling';
-    // The gateway backs off if its requests for cache invalidations (polls) keep failing. After each failure,
-    // it registers with the primary again. A successful registration does not reset this count. Otherwise
-    // registrations and failed polls could alternate forever without a pause.
+    // Registering does not reset this count, or registrations and failed polls could alternate without a
+    // pause.
     let failureCount = 0;
     const keepsFailing = (): boolean => failureCount >= FAILURES_BEFORE_PAUSE;
     const owesLease = (): boolean => this.#isPenalized && this.#hasLeaseAt(clock.monotonicMs());
@@ -282,18 +233,13 @@ export class NearCache {
       const isAnswered = await this.#poll(wantsLease);
       if (!isAnswered) failureCount += 1;
       else if (!startsOver) failureCount = 0;
-      // When a request for invalidations fails, the gateway empties its cache and registers with the primary
-      // again. Don't pause before that: until then, the primary may delay writes to the keys that were
-      // cached. Pause only afterwards, if the registration has failed too or the requests keep failing.
+      // Pause only after registering again. Until then, the primary may delay writes to the dropped keys.
       if (startsOver && (!isAnswered || keepsFailing())) await this.#pause();
       else if (!wantsLease && !isUsed() && this.#phase === 'polling') this.#phase = 'idle';
     }
   }
 
-  /**
-   * Asks the primary which keys this gateway may cache and which it must drop, and updates the cache. Returns
-   * false if the request was refused or failed, or if the cache was reset or closed in the meantime.
-   */
+  /** Returns false if the poll failed or was refused, or the cache was reset or closed meanwhile. */
   async #poll(wantsLease: boolean): Promise<boolean> {
     const { clock } = this.#options;
     if (!wantsLease) this.#leaseEndsMs = -Infinity;
@@ -323,9 +269,8 @@ export class NearCache {
   #send(wantsLease: boolean): Promise<CacheLeaseAnswer> {
     const { borrowerId, name, send } = this.#options;
     const basisId = this.#basisId;
-    // Don't ask for permission to cache keys in the first request. The client library may retry that request
-    // on another node, and both nodes could then grant the same keys. Later requests are safe: they carry an
-    // id from an earlier response (`basisId`), and only the node that issued the id accepts them.
+    // The first poll makes no offers: it may be retried on another node, and both could grant them. Later
+    // polls carry a `basisId`, which only its issuer accepts.
     const changes = basisId === undefined ? { offers: [], returns: [] } : this.#copies.takeChanges();
     const hits = this.#counts.hits - this.#reportedHits;
     this.#reportedHits += hits;

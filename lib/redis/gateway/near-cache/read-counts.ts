@@ -5,18 +5,12 @@ const SLOT_COUNT = 2 ** 18;
 const BUCKET_SLOTS = 8;
 const KEY_END_LENGTH = 16;
 /**
- * How often a key must be read without changing before it is cached. The array index is the number of times
- * that the key was cached in vain, without getting a single hit.
- *
- * Requiring at least three reads keeps out web sessions and counters, which are read only once or twice
- * between writes. The first two thresholds are equal, because even a hot key is sometimes written right after
- * it is cached.
+ * How often a key must be read unchanged before it is cached, by the number of times that it was cached
+ * without a hit. Three reads keep out sessions and counters, which are read once or twice between writes. The
+ * first waste is forgiven, because even a hot key is sometimes written right after it is cached.
  */
 const READS_BEFORE_OFFER = [3, 3, 12, 48, 192] as const;
-/**
- * Caching a key pays off after this many cache hits. Each hit saves a round trip, but caching costs round
- * trips too: the gateway must tell the primary that it caches the key, and the primary must invalidate it.
- */
+/** This many hits repay the round trips for a lease and its invalidation. */
 const PAYING_HITS = 3;
 
 /**
@@ -40,32 +34,19 @@ export class ReadCounts {
     return isWorthLeasing;
   }
 
-  /**
-   * Counts a read that ran on the primary, and so gave the gateway no value to cache. The gateway caches a
-   * key when its read count reaches a threshold. This method stops one short of it, so that the read that
-   * reaches the threshold is one that has fetched the value.
-   */
+  /** Counts a read that gave no value to cache. It stops one short of the threshold. */
   noteWithoutRow(key: string): void {
     const slot = this.#claim(key);
     if (!this.#isDue(slot)) this.#reads[slot] = this.#reads[slot]! + 1;
   }
 
-  /**
-   * The gateway caches a key after a certain number of reads with no write in between. Returns true if this
-   * key needs only one more read.
-   */
+  /** Returns whether the key is one read short of its threshold. */
   isDue(key: string): boolean {
     const slot = this.#slotOf(key);
     return slot !== undefined && this.#isDue(slot);
   }
 
-  /**
-   * Call this when a key is invalidated or evicted from the cache. It adjusts how often the key must be read
-   * before the gateway caches it again:
-   * - With no hits, caching the key was wasted. The threshold moves to the next value in
-   *   `READS_BEFORE_OFFER`, for example from 12 reads to 48.
-   * - With at least `PAYING_HITS` hits, caching paid off. The threshold drops to the minimum.
-   */
+  /** Adjusts the threshold of an invalidated or evicted key by the hits that its copy served. */
   noteEnd(key: string, hits: number): void {
     const slot = this.#claim(key);
     if (hits >= PAYING_HITS) this.#wastedLeases[slot] = 0;
@@ -74,12 +55,7 @@ export class ReadCounts {
     }
   }
 
-  /**
-   * Call this when a key is written. It restarts the count of how often the key was read without changing.
-   *
-   * Reads alone can't detect every write. In the sequence GET, SET, DEL, GET on a new key, both GETs find
-   * nothing, so the key seems unchanged.
-   */
+  /** Call this after a write. Reads alone miss some: in GET, SET, DEL, GET, the key seems unchanged. */
   reset(key: string): void {
     const slot = this.#slotOf(key);
     if (slot !== undefined) this.#noteWrite(slot);
@@ -96,11 +72,8 @@ export class ReadCounts {
   }
 
   /**
-   * Resets a key's read count, because its value has changed.
-   *
-   * If the old value was read so often that caching it would have paid off, this also lowers the number of
-   * reads that the key needs to get cached. That number rises when the key leaves the cache without a hit. If
-   * it never fell, a few badly timed writes could keep a popular key out of the cache forever.
+   * Restarts the count, and lowers the threshold if caching the old value would have paid off. Otherwise a
+   * few badly timed writes could keep a popular key out forever.
    */
   #noteWrite(slot: number): void {
     const wouldHavePaid = this.#reads[slot]! >= READS_BEFORE_OFFER[0] + PAYING_HITS;
@@ -109,9 +82,8 @@ export class ReadCounts {
   }
 
   /**
-   * Returns the hash table slot that counts this key's reads, and assigns one if the key has none. If the
-   * key's bucket is full, the key takes over another key's slot. That slot is chosen pseudo-randomly: with a
-   * fixed choice, two hot keys could keep resetting each other's counts.
+   * Finds or assigns the key's slot. In a full bucket, the victim is pseudo-random: with a fixed choice, two
+   * hot keys could keep resetting each other's counts.
    */
   #claim(key: string): number {
     const keyHash = hashOf(key);
@@ -129,10 +101,7 @@ export class ReadCounts {
     return slot;
   }
 
-  /**
-   * Searches the hash bucket that begins at index `start` for a key's counters, and returns their index. If
-   * the key is not there, returns an unused index in the bucket, or undefined if the bucket is full.
-   */
+  /** Returns the key's slot in the bucket at `start`, or else a vacant one, if any. */
   #slotFor(keyHash: number, start: number): number | undefined {
     let vacantSlot;
     for (let slot = start; slot < start + BUCKET_SLOTS; slot += 1) {
@@ -148,11 +117,8 @@ function hashOf(key: string): number {
 }
 
 /**
- * Returns the index at which a key's bucket starts in the table of read counts.
- *
- * Within a bucket, a key is identified only by its 32-bit hash. Among 50,000 keys, two may well have the same
- * hash. Mixing in the key's last characters usually puts those two in different buckets, so that their reads
- * are counted separately.
+ * Returns the first slot of a key's bucket. Among 50,000 keys, two may well share a 32-bit hash. Mixing in
+ * the key's end usually puts them in different buckets.
  */
 function bucketOf(key: string, keyHash: number): number {
   return (scatter(mixText(keyHash, key.slice(-KEY_END_LENGTH))) * BUCKET_SLOTS) % SLOT_COUNT;

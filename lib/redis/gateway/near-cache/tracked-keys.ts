@@ -14,10 +14,7 @@ export interface KeyTracker {
   invalidate(keys: readonly TrackedKey[]): void;
 }
 
-/**
- * A key that clients have read with CLIENT TRACKING on, and may have cached. The gateway discards this object
- * when it tells the clients to drop the key. The next tracked read of the key creates a new object.
- */
+/** A key that tracking clients have read. An invalidation ends it, and the next read creates a new one. */
 export interface TrackedKey {
   readonly storedKey: string;
   /** The key's name as Redis clients see it, without the database prefix. */
@@ -31,11 +28,7 @@ export interface TrackedKey {
 
 const CHECK_INTERVAL_MS = 100;
 /**
- * With CLIENT TRACKING, the gateway must tell a client when a key that it has read changes. So the gateway
- * asks the primary to report the key's next write. If the primary has not agreed within this time, the
- * gateway tells the client to drop the key from its cache.
- *
- * The gateway can ask only after its previous request has returned, which may take half of this time.
+ * A key that has no lease within this time is invalidated. Half of it may pass before the next poll can ask.
  */
 const LEASE_WAIT_MS = 400;
 /** A timer can't wait for weeks, so a tracked key with a longer TTL is invalidated early, after this time. */
@@ -49,11 +42,7 @@ export class TrackedKeys {
   readonly #clock: Clock;
   readonly #nearCache: NearCache | undefined;
   readonly #keys = new Map<string, TrackedKey>();
-  /**
-   * The keys that clients have cached, but whose changes the primary has not yet agreed to report to this
-   * gateway. Each key maps to a deadline. If the primary has not agreed by then, the gateway tells the
-   * clients to drop the key, because their copies could become stale unnoticed.
-   */
+  /** The keys that await their lease, each with its deadline. */
   readonly #unconfirmed = new Map<TrackedKey, number>();
   #isCheckDue = false;
 
@@ -68,13 +57,9 @@ export class TrackedKeys {
   }
 
   /**
-   * Starts to watch a key for changes, before a client with CLIENT TRACKING reads it. Call `endRead` after
-   * the read. The gateway can watch only the keys in its own cache (the near cache), because the primary
-   * reports changes only for those.
-   * @param passesNearCache true if the read will go through the near cache. The key need not be cached yet in
-   *   that case.
-   * @returns undefined if the key can't be watched. The caller must then send the client an invalidation, so
-   *   that the client does not keep the value.
+   * Starts tracking a key before a client reads it. Call `endRead` afterwards.
+   * @param passesNearCache true if the read goes through the near cache. Otherwise the key must be leased.
+   * @returns undefined if the key can't be tracked. The caller must then invalidate it.
    */
   beginRead(storedKey: string, name: Bytes, passesNearCache: boolean): TrackedKey | undefined {
     if (this.#nearCache === undefined) return undefined;
@@ -94,10 +79,7 @@ export class TrackedKeys {
     this.#dropIfUnused(key);
   }
 
-  /**
-   * Records that a client has cached the key, so that it is notified when the key changes. Don't call this if
-   * `key.state` is `ended`: the key has then been invalidated already.
-   */
+  /** Records that a client has cached the key, which must not have ended. */
   hold(key: TrackedKey, tracker: KeyTracker): void {
     if (!key.trackers.has(tracker)) this.bytes += TRACKER_BYTES;
     key.trackers.add(tracker);
@@ -112,11 +94,7 @@ export class TrackedKeys {
     this.#dropIfUnused(key);
   }
 
-  /**
-   * Call this after this gateway has written keys. Tells the clients that have cached them (CLIENT TRACKING)
-   * to drop their copies. Keys in the gateway's own cache are skipped: the primary reports every write to
-   * those, and the clients are told when that report arrives.
-   */
+  /** Invalidates the unleased keys that this gateway has written. The primary reports the leased ones. */
   noteWrite(storedKeys: readonly string[]): void {
     this.#end(storedKeys.filter((key) => this.#nearCache?.lifetimeMsOf(key) === undefined));
   }
@@ -145,10 +123,7 @@ export class TrackedKeys {
     this.#end(ended);
   }
 
-  /**
-   * Call this when the primary has agreed to tell this gateway about the key's next write. The primary does
-   * not report expiry. So if the key has a TTL, a timer sends the CLIENT TRACKING invalidation instead.
-   */
+  /** Marks a key as leased. The primary does not report expiry, so a timer does. */
   #confirm(key: TrackedKey, lifetimeMs: number): void {
     key.state = 'leased';
     this.#unconfirmed.delete(key);

@@ -27,11 +27,7 @@ interface Totals {
 }
 
 const WINDOW_MS = 60_000;
-/**
- * The gateway regularly sends its statistics to each node. If a node rejects them, the gateway waits this
- * long before it tries that node again. The wait is long because the cause usually persists: the node runs an
- * older release, or a proxy blocks the request.
- */
+/** The pause after a node rejects a report. The cause, an older release or a proxy, usually persists. */
 const REFUSED_MS = 60_000;
 const NO_HITS: HitCounts = { hits: 0, misses: 0 };
 
@@ -55,7 +51,7 @@ export class GatewayReports {
     }));
   }
 
-  /** Sends the gateway's statistics to the nodes now, and then periodically until the gateway closes. */
+  /** Reports now, and then periodically until the gateway closes. */
   start(): void {
     const { clock, closed } = this.#dependencies;
     if (closed.aborted) return;
@@ -86,10 +82,7 @@ export class GatewayReports {
     };
   }
 
-  /**
-   * Sends a report to one node. Failures are not logged: the gateway is then merely missing from the web
-   * console, and the circuit breakers already log outages.
-   */
+  /** Failures are not logged: they affect only the console, and the circuit breakers log outages. */
   async #send(report: GatewayReport, recipient: Recipient): Promise<void> {
     const { clock, closed } = this.#dependencies;
     const isRefused = await recipient.client.report(report, closed).then(

@@ -21,24 +21,16 @@ export interface GatewayCounts {
   errorReplies: number;
   unknownOutcomes: number;
   outages: number;
-  /** The number of writes after which a collection was larger than half of its size limit. */
+  /** The writes that left a collection above half of its size limit. */
   largeCollectionWrites: number;
   refusedCollectionWrites: number;
-  /**
-   * The number of popped elements that were pushed back, because the blocked client was no longer waiting.
-   */
+  /** The popped elements that were pushed back, because their client had stopped waiting. */
   returnedElements: number;
-  /**
-   * The number of times that an element popped for a blocked client may have been lost: neither delivered to
-   * a client nor pushed back.
-   */
+  /** The pops whose elements may have been neither delivered nor pushed back. */
   lostElements: number;
-  /** The number of delivered pub/sub messages, counted once for each receiving subscriber. */
+  /** A message counts once for each subscriber that receives it. */
   deliveredMessages: number;
-  /**
-   * The number of subscribers that the gateway has disconnected because it may have missed pub/sub messages
-   * from the cluster. The disconnect lets the clients notice the loss.
-   */
+  /** The subscribers that were disconnected because they may have missed messages. */
   lostSubscribers: number;
 }
 

@@ -1,4 +1,4 @@
-/** Serves blocking commands such as BRPOP outside MULTI. Inside MULTI they never block, as in Redis. */
+/** Serves blocking commands outside MULTI. Inside MULTI they never block, as in Redis. */
 import { type Arguments, type DataCommand } from '../../evaluator/commands/command.ts';
 import { DATA_COMMANDS } from '../../evaluator/commands/data-commands.ts';
 import type { Reply } from '../../evaluator/resp/reply.ts';
@@ -31,8 +31,8 @@ async function serve(session: Session, command: DataCommand, name: string, args:
   });
   if (reply !== undefined) return reply;
   if (connection.interrupted.reason !== 'drain') return { isNullArray: true };
-  // The gateway is shutting down. A client that blocks without a timeout does not expect a nil reply. So
-  // close the connection, as Redis does, and the client reconnects and retries.
+  // The gateway is shutting down. A client without a timeout does not expect nil, so close the connection, as
+  // Redis does.
   connection.quit();
   return NO_REPLY;
 }

@@ -14,16 +14,10 @@ interface Selection {
   readonly spares?: (storedKey: string) => boolean;
 }
 
-/**
- * A flush deletes this many keys per batch. Nodes of every release accept a batch of this size, even with the
- * longest keys.
- */
+/** Nodes of every release accept a batch of this size, even with the longest keys. */
 const FLUSH_PAGE_KEYS = 4_000;
 
-/**
- * Runs a multi-key command with the flag `divisible`, such as MGET or DEL, splitting its keys into chunks if
- * necessary. The chunks' replies are concatenated if they are arrays, and summed if they are numbers.
- */
+/** Runs a `divisible` command, in parts if necessary, and concatenates or sums their replies. */
 export async function executeInParts(
   session: Session,
   command: Command,
@@ -32,8 +26,7 @@ export async function executeInParts(
   const isWrite = command.flags.includes('write');
   const replies: Reply[] = [];
   const atomicKeysMax = isWrite ? LIMITS.batchOperationsMax : LIMITS.readKeysMax;
-  // If the keys don't fit into one request, the command can't be atomic anyway. Then use small chunks, which
-  // delay other clients only briefly.
+  // A command that can't be atomic anyway uses small parts, which delay other clients less.
   let partSize: number = keys.length > atomicKeysMax ? COMMAND_LIMITS.partKeys : atomicKeysMax;
   let replyBytes = 0;
   for (let start = 0; start < keys.length;) {
@@ -79,19 +72,16 @@ export async function flushAll(session: Session): Promise<void> {
     session,
     indexes.map((index) => ownKeysOf(session, index)),
   );
-  // The gateway stores its SCAN cursors in the cluster, and they contain key names, so delete them too.
-  // Ignore HTTP 403 (forbidden): an access token that may not delete cursors can't have stored any.
+  // Stored SCAN cursors contain key names, so delete them too. A token that may not (403) has stored none.
   await deleteUnder(session, [{ prefix: cursors.prefix }]).catch((error: unknown) => {
     if (!isShiplogError(error) || error.status !== 403) throw brokenOff(error);
   });
 }
 
 /**
- * Selects the keys that FLUSHALL deletes in the database `index`.
- *
- * A stored key may belong to another gateway. For example, `redis/42/0/x` may be our key `0/x` in database
- * 42, or the key `x` of a gateway with `--prefix redis/42/`. FLUSHALL skips such ambiguous keys, except in
- * the database that the client has chosen with SELECT.
+ * Selects the keys that FLUSHALL deletes in a database. `redis/42/0/x` may be our key `0/x` in database 42,
+ * or the key `x` of a gateway with `--prefix redis/42/`. Such keys are spared, except in the selected
+ * database.
  */
 function ownKeysOf({ context, databaseIndex }: Session, index: number): Selection {
   const { prefix } = context.databases.get(index).layout;
@@ -106,9 +96,8 @@ function ownKeysOf({ context, databaseIndex }: Session, index: number): Selectio
 }
 
 /**
- * Lists the selected keys page by page, and deletes each page in one batch. The nodes' range delete is not
- * used, because it can't be cancelled: after the client has timed out, it could delete the client's later
- * writes.
+ * Deletes the keys page by page. A range delete can't be cancelled, so after a timeout it could remove the
+ * client's later writes.
  */
 async function deleteUnder(
   { context: { cluster }, caller }: Session,

@@ -3,8 +3,8 @@ import type { Session } from './session.ts';
 import { redirectIdOf } from './tracking-commands.ts';
 
 /**
- * Returns a connection's line for CLIENT INFO and CLIENT LIST. Client libraries parse the line and expect
- * Redis' numeric fields, so fields that don't apply to the gateway are reported as 0.
+ * Returns a connection's line for CLIENT INFO and CLIENT LIST. Libraries expect all of Redis' numeric fields,
+ * so those that don't apply are 0.
  */
 export function describeClient(session: Session): Bytes {
   const { context, connection, subscriber, library } = session;

@@ -9,11 +9,7 @@ import { SUBSCRIBER_COMMANDS } from './subscriber-commands.ts';
 import { SURVEY_COMMANDS } from './survey-commands.ts';
 import { TRANSACTION_COMMANDS } from './transaction-commands.ts';
 
-/**
- * All commands by name. Some are defined twice. For example, BRPOP in `DATA_COMMANDS` never waits, as inside
- * MULTI or Lua. `BLOCKING_COMMANDS` copies that definition, and adds a handler that waits for an element when
- * BRPOP is sent on its own. `DATA_COMMANDS` must come first, so that such copies replace the originals.
- */
+/** `DATA_COMMANDS` must come first, because the other tables replace some of them to add a handler. */
 export const COMMANDS: ReadonlyMap<string, Command> = new Map<string, Command>([
   ...DATA_COMMANDS,
   ...Object.entries(BLOCKING_COMMANDS),

@@ -22,8 +22,8 @@ import { checkListening } from './subscriber-commands.ts';
 import { addToMulti } from './transaction-commands.ts';
 
 /**
- * Executes one command. Every error except a programming error becomes an error reply. Closing the connection
- * instead would make many clients send the command again.
+ * Turns every error except a programming error into a reply. Closing the connection instead would make many
+ * clients resend the command.
  */
 export async function executeCommand(session: Session, argv: Argv): Promise<Reply> {
   try {
@@ -53,8 +53,7 @@ export async function executePipeline(
 ): Promise<Reply[] | undefined> {
   try {
     if (pipeline.every(readsOnlyValues)) {
-      // Cache hits need no I/O, so yield to the event loop. Otherwise a long pipeline would starve other
-      // connections.
+      // Cache hits need no I/O, so yield, or a long pipeline would starve other connections.
       if (session.connection.hasMoreInput) await session.context.untilTurnEnds();
       const replies = repliesFromCopies(session, pipeline);
       if (replies !== undefined) {
@@ -65,9 +64,8 @@ export async function executePipeline(
     const commands = pipeline.map((argv) => session.context.scripts.resolve(argv));
     return await session.execute({ commands, isDivisible: true });
   } catch (error) {
-    // One command can make the whole pipeline fail, such as a SET among GETs with a read-only token. Return
-    // undefined, so that the caller retries the commands in smaller groups. But if the pipeline may already
-    // have written, a retry could write twice, so every command gets the error.
+    // One command can fail them all, such as a SET among GETs with a read-only token. But after an unknown
+    // outcome, a retry could write twice.
     return isUnknownOutcome(error) ? pipeline.map(() => errorReply(session, error)) : undefined;
   }
 }
@@ -88,16 +86,14 @@ function dispatch(session: Session, argv: Argv): Reply | Promise<Reply> {
     if (command.flags.includes('no_multi')) {
       throw session.refusal(`ERR Command '${name}' not allowed inside a transaction`);
     }
-    // Cache an EVAL's script as soon as MULTI queues it, so that EVALSHA can find it. A script that is too
-    // large is thus rejected now, rather than at EXEC.
+    // Cache an EVAL's script now, so that EVALSHA finds it, and an oversized one is rejected before EXEC.
     context.scripts.resolve(argv);
     return addToMulti(session, multi, argv);
   }
   if (command.flags.includes('blocking')) return serveBlocking(session, command, argv);
   if (command.serve !== undefined) {
     const serve = (): Reply | Promise<Reply> => command.serve!(session, argumentsOf(argv));
-    // If the client is configured as a job queue worker, retry its command during a cluster outage. EXEC is
-    // excluded, because its handler empties the MULTI queue and so can't run twice. It does its own retries.
+    // EXEC empties the MULTI queue, and so can't run twice. It does its own retries.
     return session.isDeclaredWorker && name !== 'exec' ? retryInOutage(session, serve) : serve();
   }
   if ('readsOneValue' in command && !session.waitsInOutage) return readOneValue(session, argv);
@@ -108,12 +104,7 @@ function dispatch(session: Session, argv: Argv): Reply | Promise<Reply> {
   return session.execute({ commands: [context.scripts.resolve(argv)] }).then((replies) => replies![0]!);
 }
 
-/**
- * Runs a blocking command, such as BRPOP or XREAD BLOCK. A client that blocks is probably a job-queue worker,
- * so this function also grants two privileges:
- * - During a cluster outage, the connection's commands wait instead of failing.
- * - Each successful pop permits one write while storage is full, so that the worker can put the job back.
- */
+/** Runs a blocking command, and notes that its client is probably a worker (see worker-detection.ts). */
 async function serveBlocking(session: Session, command: Command, argv: Argv): Promise<Reply> {
   const { queueUse, workers, connection } = session;
   const args = argumentsOf(argv);
@@ -126,10 +117,7 @@ async function serveBlocking(session: Session, command: Command, argv: Argv): Pr
   return reply;
 }
 
-/**
- * The fast path for a single-key read such as GET, the most common kind of command. It bypasses the
- * transaction queue, and replies synchronously if the key is in the near cache.
- */
+/** The fast path for a single-key read. It skips the transaction queue, and a cache hit is synchronous. */
 function readOneValue(session: Session, argv: Argv): Reply | Promise<Reply> {
   const { context, caller, database } = session;
   const key = argv[1]!;
@@ -141,7 +129,6 @@ function readOneValue(session: Session, argv: Argv): Reply | Promise<Reply> {
     .then((item) => replyFrom(item, session, argv));
 }
 
-/** Builds the reply to a single-key read from the key's stored value. GET bypasses the command evaluator. */
 function replyFrom(
   item: StoredItem | undefined,
   session: Session,
@@ -167,10 +154,7 @@ function readsOnlyValues(argv: Argv): boolean {
   return dataCommandOf(argv).readsOneValue === true || nameOf(argv) === 'mget';
 }
 
-/**
- * The fast path for MGET and pipelined reads, which web applications send often. Answers them from the near
- * cache, bypassing the transaction queue. Returns undefined unless all the data is cached.
- */
+/** The fast path for MGET and pipelined reads. Returns undefined unless all their data is cached. */
 function repliesFromCopies(session: Session, commands: readonly Argv[]): Reply[] | undefined {
   const { context, database } = session;
   const hasOnlyGets = commands.every(isGet);
@@ -179,9 +163,7 @@ function repliesFromCopies(session: Session, commands: readonly Argv[]): Reply[]
     : commands.flatMap((argv) => keysOf(dataCommandOf(argv), argv));
   const copies = database.peek(keys);
   if (copies === undefined) return undefined;
-  // Fast path: if all commands are GETs of small strings, reply directly with the cached values. Any other
-  // value could cause WRONGTYPE or exceed the reply size limit, so it goes through the evaluator, which
-  // handles those errors.
+  // GETs of small strings skip the evaluator: they can neither cause WRONGTYPE nor exceed the reply limit.
   const bytesMax = GATEWAY_LIMITS.outputBytesMax / commands.length;
   const isSmallString = (value = ''): boolean => value.length <= bytesMax && typeOf(value) === 'string';
   if (hasOnlyGets && copies.every(({ item }) => isSmallString(item?.value))) {
@@ -194,9 +176,8 @@ function repliesFromCopies(session: Session, commands: readonly Argv[]): Reply[]
 }
 
 /**
- * Evaluates read commands on values that are already fetched. Returns undefined if they need a page of a
- * large collection that is not cached. The commands must then go through the transaction queue, which fetches
- * pages and handles concurrent changes to them.
+ * Evaluates reads on fetched values. Returns undefined if they need an uncached page, which only a
+ * transaction can fetch safely.
  */
 function repliesFrom(
   items: Rows['items'],
@@ -205,8 +186,7 @@ function repliesFrom(
   decoder: Rows['decoder'],
 ): Reply[] | undefined {
   const { pageCache, scoreCache } = context;
-  // These commands only read, so `isAllowed` and `leafBytes`, which control writes, get dummy values.
-  // `prefix` must be real: `scoreCache` uses it to tell apart sorted sets in different databases.
+  // `isAllowed` and `leafBytes` matter only to writes. `scoreCache` needs `prefix` to tell databases apart.
   const paging = { isAllowed: false, leafBytes: 0, prefix: database.layout.prefix };
   const rows = { items, nowMs: 0, pages: pageCache, isMainThread: true, decoder, scoreCache, paging };
   const { results, missingPages, reports } = evaluate([{ commands }], rows);

@@ -51,8 +51,7 @@ function authenticate(session: Session, args: Argv): Reply {
   }
   const refusal = 'WRONGPASS invalid username-password pair or user is disabled.';
   const user = args.at(-2) ?? 'default';
-  // An unknown user name gets a different error message than a wrong password. So check the name first:
-  // otherwise that message would reveal that the password was right.
+  // Check the name first, or its distinct error would reveal that the password was right.
   if (user !== 'default' && user !== 'worker') {
     const hint = 'has only the user "default", and "worker" for job workers: use one of these names, or none';
     // Don't log the user name: if the client's URL lacks the colon, the "name" is really the password.
@@ -102,8 +101,7 @@ function client(session: Session, [subcommand, ...args]: Arguments): Reply | Pro
       if (/^lib-name$/i.test(args[0] ?? '')) session.library.name = args[1] ?? '';
       if (/^lib-ver$/i.test(args[0] ?? '')) session.library.version = args[1] ?? '';
       return OK;
-    // NO-EVICT and NO-TOUCH are no-ops: the gateway has no `maxmemory-clients` setting, and reading a key
-    // does not delay the key's eviction.
+    // These are no-ops: the gateway has no `maxmemory-clients`, and a read does not delay eviction.
     case 'NO-EVICT':
     case 'NO-TOUCH':
       return OK;
@@ -121,8 +119,8 @@ function client(session: Session, [subcommand, ...args]: Arguments): Reply | Pro
 }
 
 /**
- * Serves PING, which fails while the cluster can't serve reads. Pub/Sub subscribers and job-queue workers get
- * a normal reply even then, because an error would make them give up instead of waiting out the outage.
+ * PING fails while the cluster can't serve reads, except for subscribers and workers, which would give up
+ * instead of waiting out the outage.
  */
 async function servePing(session: Session, args: Argv): Promise<Reply> {
   const { subscriber, waitsInOutage } = session;

@@ -10,10 +10,7 @@ import type { Argv } from '../../evaluator/resp/argv.ts';
 import { type Reply, bytesOfText, plainText } from '../../evaluator/resp/reply.ts';
 import type { Session, GatewayContext } from './session.ts';
 
-/**
- * The Redis version that the gateway claims to be. Client libraries read it to decide which commands they can
- * use. Valkey reports the same number.
- */
+/** Client libraries choose their commands by this version. Valkey reports the same number. */
 export const REDIS_VERSION = '7.2.4';
 
 type Fields = Readonly<Record<string, string | number>>;
@@ -135,17 +132,14 @@ function commandStats({ commands }: GatewayFigures): Fields {
   const lines = [...commands].map(([name, { calls, failures, durationMs }]) => {
     const totalUs = Math.round(durationMs * 1_000);
     const time = `usec=${totalUs},usec_per_call=${(totalUs / calls).toFixed(2)}`;
-    // Metrics exporters parse these fields by position, so `rejected_calls` must be present. It is always 0,
-    // because the gateway counts rejected calls as failed.
+    // Exporters parse these fields by position, so `rejected_calls` must be present. Such calls count as
+    // failed here.
     return [`cmdstat_${name}`, `calls=${calls},${time},rejected_calls=0,failed_calls=${failures}`] as const;
   });
   return Object.fromEntries(lines);
 }
 
-/**
- * Produces the Keyspace section of INFO. An INFO without arguments does not wait for fresh key counts,
- * because some web applications send it on every page view.
- */
+/** A plain INFO does not wait for fresh key counts, because some applications send it on every page view. */
 async function keyspace(
   _figures: GatewayFigures,
   { census }: GatewayContext,

@@ -1,8 +1,6 @@
 /**
- * Runs a connection's transactions. During a cluster outage, it retries the transactions of job-queue workers
- * and pub/sub publishers. It also retries some writes that were rejected for lack of space. For a worker, a
- * late reply is better than an error: many workers exit on an error reply, and no end user is waiting for a
- * background job. See ../README.md.
+ * Runs a connection's transactions. Those of workers and publishers are retried during an outage, and some
+ * writes also after a refusal for lack of space. See "Workers" in ../README.md.
  */
 import { refusalOf } from '../../../base/errors.ts';
 import { isShiplogError } from '../../../client/index.ts';
@@ -20,10 +18,7 @@ import { isPublish } from './publishing.ts';
 import type { BlockingWorkers, QueueUse } from './worker-detection.ts';
 
 export const WORKER_RETRY_TIMEOUT_MS = 600_000;
-/**
- * How long a PUBLISH is retried during an outage. Nodes keep idempotency records for twice as long, so a
- * retry can't publish the message twice.
- */
+/** Nodes keep idempotency records for twice as long, so a retry can't publish a message twice. */
 const PUBLISH_RETRY_TIMEOUT_MS = 12 * 3_600_000;
 const RETRY_MS = 250;
 
@@ -41,10 +36,7 @@ export interface RetryingSession {
   readonly workers: BlockingWorkers;
 }
 
-/**
- * Runs a transaction, with retries if it comes from a job-queue worker or only publishes messages.
- * @throws the errors of `TransactionQueue.execute`.
- */
+/** @throws the errors of `TransactionQueue.execute`. */
 export async function runWithRetries(
   session: RetryingSession,
   transaction: Transaction,

@@ -49,8 +49,8 @@ export async function executePublishing(
     if (refusal === undefined) throw error;
     context.warn(refusal);
     if (commands.some(isPublish)) throw new ReplyError(refusal);
-    // A script has called PUBLISH, which the access token forbids, so the whole write was rejected. Rerun the
-    // script, and make its PUBLISH call raise the permission error, so that the script can catch it.
+    // The token forbids a script's PUBLISH, so the whole write was rejected. Rerun the script with a PUBLISH
+    // that raises the error, so that it can catch it.
     return run({ ...transaction, subscriberCounts: { channels: [], patterns: [], refusal } });
   });
   if (needsSubscriberCounts || counts.some((count) => count > 0)) {
@@ -60,10 +60,7 @@ export async function executePublishing(
   return replies?.map((reply, index) => (reply === 0 ? counts[index]! : reply));
 }
 
-/**
- * Returns a NOPERM message if `error` means that the gateway's access token does not cover the key prefix
- * used for pub/sub. Returns undefined for any other error.
- */
+/** Returns a NOPERM message if `error` means that the access token does not cover the channels' prefix. */
 export function channelRefusalOf({ cluster }: PublishingDependencies, error: unknown): Bytes | undefined {
   if (!isShiplogError(error, 'prefix-required')) return undefined;
   const { prefix } = cluster.channels.layout;

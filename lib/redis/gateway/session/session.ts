@@ -41,7 +41,7 @@ import { BlockingWorkers, QueueUse } from './worker-detection.ts';
 export interface GatewayContext extends WaitQueueDependencies {
   readonly waitingRoom: WaitingRoom;
   readonly version: string;
-  /** The gateway's human-readable name, as shown in CLIENT LIST. */
+  /** The gateway's name in CLIENT LIST. */
   readonly name: string;
   readonly commands: ReadonlyMap<string, Command>;
   readonly cluster: Cluster;
@@ -61,16 +61,10 @@ export interface GatewayContext extends WaitQueueDependencies {
   readonly feed: MessageFeed;
   readonly surveys: Surveys;
   readonly sessions: () => readonly Session[];
-  /** If true, every connection is treated as a job-queue worker, as if it had logged in as `worker`. */
+  /** Treats every connection as if it had logged in as `worker`. */
   readonly hasOnlyWorkers: boolean;
   /**
-   * For each database, the connections that have sent a blocking pop such as BRPOP. A worker may pop a job on
-   * one connection and requeue it on a second. So a pop also gives privileges to other connections: some of
-   * their writes may exceed a full quota, or wait for an outage to end instead of failing.
-   *
-   * A pop gives these privileges only within its own group of connections:
-   * - `declared`: the connections that have logged in as the user `worker`.
-   * - `detected`: all other connections.
+   * Declared and detected workers are counted apart, so a pop grants privileges only within its own group.
    */
   readonly workers: Readonly<Record<'declared' | 'detected', WeakMap<Database, BlockingWorkers>>>;
   readonly stats: GatewayStats;
@@ -80,8 +74,8 @@ export interface GatewayContext extends WaitQueueDependencies {
   /** Logs a warning, unless the same warning was logged recently. */
   readonly warn: (message: string) => void;
   /**
-   * Resolves after the event loop has handled the input that is ready on all connections. Commands that await
-   * this resume together, so the gateway can send the GETs of many clients to the cluster in one request.
+   * Resolves after the event loop has handled all ready input, so that the GETs of many clients can share a
+   * request.
    */
   readonly untilTurnEnds: () => Promise<void>;
 }
@@ -89,11 +83,7 @@ export interface GatewayContext extends WaitQueueDependencies {
 type Serve = (session: Session, args: Arguments) => Reply | Promise<Reply>;
 
 export interface Command extends CommandSpec {
-  /**
-   * A custom handler for the command, with access to the client's connection. It is used when the client
-   * sends the command directly, outside MULTI and Lua. A command without a handler, such as SET, runs through
-   * its implementation in lib/redis/evaluator.
-   */
+  /** A handler with access to the connection. Without one, the command runs in the evaluator. */
   readonly serve?: Serve;
 }
 
@@ -104,10 +94,7 @@ export function sessionCommand(arity: number, serve: Serve, ...flags: readonly C
   return { arity, flags: ['noscript', 'no_multi', ...flags], keys: NO_KEYS, serve };
 }
 
-/**
- * Defines a command that uses no key. It may be queued in MULTI. EXEC runs such commands first, and then runs
- * the block's other commands as a transaction.
- */
+/** Defines a command that uses no key. MULTI may queue it, but EXEC runs it outside the transaction. */
 export function keylessCommand(arity: number, serve: Serve): Command {
   return { arity, flags: ['noscript'], keys: NO_KEYS, serve };
 }
@@ -116,10 +103,7 @@ export function keylessCommand(arity: number, serve: Serve): Command {
 export interface ConnectionControl extends Outlet {
   /** True if the connection will close once the running commands have finished. */
   readonly isEnding: boolean;
-  /**
-   * Aborts when the client closes its side of the connection, or the gateway starts to close it. If the
-   * gateway is shutting down, the abort reason is `drain`.
-   */
+  /** Aborts when either side starts to close the connection. At shutdown, the reason is `drain`. */
   readonly interrupted: AbortSignal;
   /** True if more input from the client is buffered behind the running commands. */
   readonly hasMoreInput: boolean;
@@ -127,15 +111,11 @@ export interface ConnectionControl extends Outlet {
   readonly addresses: { readonly remote: string; readonly local: string };
   /** Delays pub/sub messages to this connection until the replies to the running commands have been sent. */
   holdMessages(): void;
-  /**
-   * Sends an out-of-band message, such as a CLIENT TRACKING invalidation, without waiting for the replies to
-   * the running commands. `holdMessages` does not delay it.
-   */
+  /** Like `push`, but `holdMessages` does not delay it. */
   pushAtOnce(encoded: Bytes): void;
   quit(): void;
   /**
-   * Closes the connection unless the client sends more input soon. phpredis hangs after a failed EXEC, and
-   * closing the connection unblocks it.
+   * Closes the connection unless more input arrives soon, which frees phpredis after a failed EXEC.
    * @param refusal the EXEC's error. It is logged on closing, because the client may never report it.
    */
   endUnlessUsed(refusal: string): void;
@@ -170,10 +150,7 @@ export class Session {
   name: Bytes = '';
   isAuthenticated: boolean;
   user: 'default' | 'worker' = 'default';
-  /**
-   * True once the client has sent HELLO or CLIENT SETINFO. A client that has sent neither may be phpredis 5,
-   * which hangs after a failed EXEC unless the gateway closes its connection.
-   */
+  /** True once the client has sent HELLO or CLIENT SETINFO, which phpredis 5 never does. */
   hasIntroducedItself = false;
   watched = new Map<Bytes, Watch>();
   watchedBytes = 0;
@@ -215,10 +192,7 @@ export class Session {
     return this.multi !== undefined || this.watched.size > 0;
   }
 
-  /**
-   * True in RESP2's subscriber mode. RESP2 can't distinguish a pub/sub message from a reply, so only a few
-   * commands are allowed in this mode.
-   */
+  /** True in RESP2's subscriber mode, which allows few commands because replies look like messages. */
   get onlyListens(): boolean {
     return this.version === 2 && this.subscriber.count > 0;
   }
@@ -251,7 +225,7 @@ export class Session {
     });
   }
 
-  /** Logs a warning that a client has made an unsupported request, and returns the error to throw. */
+  /** Logs an unsupported request, and returns the error to throw. */
   refusal(message: Bytes): ReplyError {
     this.context.warn(message);
     return new ReplyError(message);

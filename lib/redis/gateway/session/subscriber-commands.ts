@@ -16,15 +16,9 @@ export const SUBSCRIBER_COMMANDS: Commands = {
 
 export const NO_KEYSPACE_EVENTS = 'Shiplog has no keyspace notifications';
 
-/**
- * An empty reply. The confirmations of SUBSCRIBE and UNSUBSCRIBE are sent through the same buffer as pub/sub
- * messages instead, so that confirmations and messages stay in order.
- */
+/** Empty, because confirmations go through the message buffer, to stay in order with the messages. */
 const CONFIRMED: Reply = { encoded: '' };
-/**
- * SUBSCRIBE waits up to this long for the delivery of messages that this gateway published earlier, so that
- * the new subscriber does not receive them.
- */
+/** How long SUBSCRIBE waits for this gateway's earlier messages to pass, so as not to receive them. */
 const EARLIER_MESSAGES_MS = 1_000;
 const KEYSPACE_CHANNEL = /^__key(space|event|[*?[])/;
 const ALLOWED_WHILE_LISTENING = new Set([...Object.keys(SUBSCRIBER_COMMANDS), 'ping', 'quit', 'reset']);

@@ -1,7 +1,4 @@
-/**
- * PUBSUB and CLIENT LIST report on the clients of all gateways. The gateway that receives the command
- * broadcasts a query (a survey) and merges the answers. This file has both the asking and the answering side.
- */
+/** PUBSUB and CLIENT LIST, which cover the clients of all gateways through a survey (messages/surveys.ts). */
 import { type Arguments, syntaxError, wrongArity } from '../../evaluator/commands/command.ts';
 import { Glob } from '../../evaluator/commands/glob.ts';
 import { type Reply, ReplyError, plainText } from '../../evaluator/resp/reply.ts';
@@ -13,11 +10,7 @@ export const SURVEY_COMMANDS: Commands = { pubsub: keylessCommand(-2, pubsub) };
 
 const CLIENT_TYPES = ['normal', 'pubsub', 'master', 'primary', 'replica', 'slave'];
 
-/**
- * To answer PUBSUB or CLIENT LIST, a gateway asks all gateways about their clients. This function returns
- * this gateway's answer. `topic` names the question, such as `channels` for PUBSUB CHANNELS. Never change
- * what an existing topic means, because the asking gateway may run another release.
- */
+/** Never change what a topic means: the asking gateway may run another release. */
 export function answerSurvey(context: GatewayContext, [topic, ...args]: Argv): Argv {
   const { subscriptions } = context;
   switch (topic) {
@@ -61,7 +54,7 @@ async function pubsub(session: Session, [subcommand, ...args]: Arguments): Promi
   switch (subcommand.toUpperCase()) {
     case 'CHANNELS':
       if (length > 1) throw wrongArity('pubsub|channels');
-      // Validate the pattern before sending it to other gateways. The constructor throws if it is invalid.
+      // Throws for an invalid pattern, before other gateways get it.
       if (length === 1) void new Glob(args[0]);
       return [...new Set((await ask(session, ['channels', ...args])).flat())];
     case 'NUMPAT':

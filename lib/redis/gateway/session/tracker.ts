@@ -1,6 +1,9 @@
 /**
  * Implements CLIENT TRACKING for one connection: records which keys the client reads, and sends it an
- * invalidation when a key may have changed. ../near-cache/README.md explains the design.
+ * invalidation when one may have changed. ../near-cache/README.md explains the design.
+ *
+ * A NOLOOP client gets no invalidations for its own writes. Only a write's result shows which those are, so
+ * the tracker records the write, and defers the client's invalidations while it runs.
  */
 import { LIMITS } from '../../../base/limits.ts';
 import type { Clock, Timer } from '../../../env/time/clock.ts';
@@ -46,38 +49,24 @@ export interface TrackingOptions {
   readonly isNoLoop: boolean;
 }
 
-/**
- * What CLIENT TRACKING must remember while a client's commands execute, such as the keys that they read.
- * `Tracker.begin` returns it before the commands run. Pass it to `Tracker.end` afterwards.
- */
+/** The state that `Tracker.begin` hands to `Tracker.end`. */
 export interface TrackedRun {
-  /**
-   * The commands that execute now. If the client sent EXEC, they are the commands queued since MULTI. The
-   * array is empty if the client's command is only being queued.
-   */
+  /** The commands that run now: the whole block for EXEC, and none while MULTI is queueing. */
   readonly commands: readonly Argv[];
   readonly isExec: boolean;
-  /**
-   * True if the running command is CLIENT, with any subcommand. CLIENT CACHING normally affects only the next
-   * command, but as in Redis, CLIENT commands don't count: in `CLIENT CACHING YES`, `CLIENT ID`, `GET k`, it
-   * affects the GET.
-   */
+  /** True for a CLIENT command, which does not use up CLIENT CACHING, as in Redis. */
   readonly keepsChoice: boolean;
-  /** The keys that the commands read, or undefined if tracking does not apply to these commands. */
+  /** Undefined if these commands are not tracked. */
   readonly reads: Reads | undefined;
 }
 
 interface Reads {
   /**
-   * The CLIENT TRACKING state of each key that the commands may read. A key maps to undefined if the gateway
-   * can't be sure that it will hear of changes to that key. The gateway then sends an invalidation soon after
-   * the read, even without a change, so that the client can't keep a stale value.
+   * The keys that the commands may read. A key whose changes the gateway might miss maps to undefined, and is
+   * invalidated soon after the read.
    */
   readonly keys: Map<Bytes, TrackedKey | undefined>;
-  /**
-   * The keys that the commands read. Once the commands finish, CLIENT TRACKING notifies the client of changes
-   * to these keys. A Lua script's reads are not known in advance, so they are added after it has run.
-   */
+  /** The keys to track when the commands end. A script's reads are added after it has run. */
   readonly names: Set<Bytes>;
 }
 
@@ -88,44 +77,29 @@ interface DueInvalidation {
   readonly version: Version | undefined;
 }
 
-/**
- * The state kept while a client with CLIENT TRACKING NOLOOP runs commands that may write its tracked keys.
- */
+/** A NOLOOP client's running write. */
 interface OwnWrite {
   readonly recorder: WriteRecorder;
-  /**
-   * With NOLOOP, a client must not get invalidations for its own writes. The gateway can tell which ones
-   * those are only from the write's result. So it holds back the client's invalidations until the result
-   * arrives, but no later than this time.
-   */
+  /** Invalidations are deferred until this time at most. */
   readonly untilMs: number;
   readonly deferredKeys: Set<string>;
 }
 
 const INVALIDATION_CHANNEL = '__redis__:invalidate';
-/**
- * How often the gateway sends the delayed CLIENT TRACKING invalidations that have become due. For example,
- * with NOLOOP an invalidation is delayed until it is clear whether the client's own write has caused it.
- */
+/** How often due invalidations are sent. */
 const SOON_MS = 100;
-/**
- * With CLIENT TRACKING NOLOOP, the gateway delays a client's invalidations during the client's write, to see
- * whether that write has caused them. This is the longest delay.
- */
+/** The longest that a NOLOOP client's write defers its invalidations. */
 const OWN_WRITE_MS = 400;
 
 export class Tracker implements KeyTracker {
-  /** The options of CLIENT TRACKING ON, or undefined while tracking is off. */
+  /** Undefined while tracking is off. */
   options: TrackingOptions | undefined;
   /** True after CLIENT CACHING, until the end of the next command or transaction. */
   hasCachingChoice = false;
   isRedirectBroken = false;
   readonly #session: TrackingSession;
   readonly #held = new Map<string, { readonly key: TrackedKey; readonly version: Version | undefined }>();
-  /**
-   * The invalidation messages that have yet to be sent for this client. They are indexed by the key's name in
-   * the store, which includes the database prefix.
-   */
+  /** The unsent invalidations, by stored key. */
   readonly #due = new Map<string, DueInvalidation>();
   #ownWrite: OwnWrite | undefined;
   #timer: Timer | undefined;
@@ -150,10 +124,7 @@ export class Tracker implements KeyTracker {
     this.hasCachingChoice = this.isRedirectBroken = false;
   }
 
-  /**
-   * Prepares CLIENT TRACKING for the keys that these commands will read. Call this method before running the
-   * commands. Afterwards, pass its result to `end()` before sending the replies.
-   */
+  /** Call this before the commands run, and pass the result to `end` before their replies are sent. */
   begin(sent: readonly Argv[]): TrackedRun {
     const { multi } = this.#session;
     const isExec = multi !== undefined && nameOf(sent[0]!) === 'exec';
@@ -181,11 +152,9 @@ export class Tracker implements KeyTracker {
       trackedKeys.noteWrite(ownWrites?.keys().toArray() ?? this.#writtenKeysOf(commands));
     }
     if (this.options !== undefined && replies !== undefined) {
-      // Send queued invalidations before the reply to a write. Otherwise the client could still read the old
-      // value from its cache after its own write.
+      // Invalidate before replying to a write, or the client could still read the old value from its cache.
       if (this.#due.size > 0 && commands.some((argv) => this.#hasFlag(argv, 'write'))) this.#sendDue();
-      // If CLIENT TRACKING ON ran inside this MULTI, tracking was still off when the transaction began. The
-      // client may now cache values whose keys are not tracked, so send it invalidations for those keys.
+      // If CLIENT TRACKING ON ran inside this MULTI, the block's reads were not tracked, so invalidate them.
       const lateNames = reads === undefined && this.#tracksNext ? this.#keysOf(commands, 'readonly') : [];
       for (const name of lateNames) this.#sendLater(database.layout.storedKey(name), name, 0);
       if (reads !== undefined) this.#holdReads(reads, ownWrites);
@@ -211,10 +180,7 @@ export class Tracker implements KeyTracker {
     return this.options !== undefined && this.hasCachingChoice === (this.options.mode === 'optin');
   }
 
-  /**
-   * True if an invalidation could reach the client before an earlier reply. That can happen with REDIRECT,
-   * which uses a second socket, while the reply is still buffered.
-   */
+  /** True if an invalidation on REDIRECT's socket could overtake a reply that is still buffered. */
   get #mayOvertake(): boolean {
     return this.#target !== undefined && this.#session.connection.unsentBytes > 0;
   }
@@ -222,13 +188,9 @@ export class Tracker implements KeyTracker {
   #beginReads(commands: readonly Argv[]): Reads {
     const { context, caller, database } = this.#session;
     const reads: Reads = { keys: new Map(), names: new Set(this.#keysOf(commands, 'readonly')) };
-    // CLIENT TRACKING needs to know when a key changes, but the primary reports that only for keys in the
-    // gateway's cache (the near cache). So work out whether these commands are sure to read through that
-    // cache.
-    //
-    // A command that writes, blocks or runs a script may run on the primary, which bypasses the cache. The
-    // exception is a NOLOOP client's write (`isRecorded`). The gateway always runs that itself, and reads
-    // even a script's KEYS through the cache.
+    // The primary reports changes only for keys in the near cache. Writes, blocking commands and scripts may
+    // run on the primary, and so bypass it. A recorded write always runs in the gateway, and reads even a
+    // script's KEYS through the cache.
     const isRecorded = this.#ownWrite !== undefined;
     const passesNearCache =
       isRecorded || !commands.some((argv) => this.#hasFlag(argv, 'write', 'blocking', 'script_runner'));
@@ -257,12 +219,9 @@ export class Tracker implements KeyTracker {
   }
 
   /**
-   * With CLIENT TRACKING NOLOOP, a client that reads and writes a key keeps it cached, and must be told of
-   * later changes. But the write has removed the key from the gateway's cache, and the primary reports
-   * changes only for keys in that cache. So this method reads the keys into the gateway's cache again.
-   *
-   * Another client may change a key before that read. So this method first schedules an invalidation message
-   * for each key. It cancels the message if the read finds the version that this client wrote.
+   * Keeps tracking the keys that a NOLOOP client has both read and written, by reading them back into the
+   * near cache. Another client may write first, so an invalidation is scheduled, and cancelled only if the
+   * read finds this client's version.
    */
   async #holdWritten(versions: ReadonlyMap<Bytes, Version>): Promise<void> {
     const { context, database } = this.#session;
@@ -295,9 +254,7 @@ export class Tracker implements KeyTracker {
 
   #mayWriteTracked(commands: readonly Argv[]): boolean {
     const { database, multi } = this.#session;
-    // With NOLOOP, the gateway records a client's own writes, so that it can skip their invalidations. It can
-    // record only commands that it runs itself. That excludes a blocking command such as BLPOP outside MULTI,
-    // which runs on the primary.
+    // Outside MULTI, a blocking command runs on the primary, where its write can't be recorded.
     if (multi === undefined && commands.some((argv) => this.#hasFlag(argv, 'blocking'))) return false;
     const isWritingScript = (argv: Argv): boolean =>
       this.#hasFlag(argv, 'script_runner') && this.#hasFlag(argv, 'write');
@@ -317,10 +274,8 @@ export class Tracker implements KeyTracker {
   }
 
   /**
-   * With CLIENT TRACKING NOLOOP, a client gets no invalidations for its own writes. So while it writes, the
-   * gateway delays its invalidations, and records what it has written. Call this when its commands have run.
-   * It drops the invalidations that the client itself has caused, and schedules the others for sending.
-   * @returns the client's writes by key, or undefined if they were not recorded.
+   * Drops the deferred invalidations that the client has caused itself, and schedules the others.
+   * @returns the client's writes, or undefined if they were not recorded.
    */
   #endOwnWrite(): WriteRecorder['writes'] | undefined {
     if (this.#ownWrite === undefined) return undefined;
@@ -360,10 +315,7 @@ export class Tracker implements KeyTracker {
     if (due.length > 0) this.#send(due.map(([, { name }]) => name));
   }
 
-  /**
-   * Sends an invalidation for the given keys. As in Redis, a RESP2 connection receives it only if the
-   * connection is a REDIRECT target and has a subscription.
-   */
+  /** As in Redis, a RESP2 connection gets invalidations only as a subscribed REDIRECT target. */
   #send(names: Bytes[]): void {
     const own = this.#session;
     const { connection, version, subscriber, id } = this.#target ?? own;
@@ -376,9 +328,7 @@ export class Tracker implements KeyTracker {
     }
   }
 
-  /**
-   * Returns the keys in the arguments of the write commands, in their stored form (with the database prefix).
-   */
+  /** Returns the stored keys that the write commands name. */
   #writtenKeysOf(commands: readonly Argv[]): string[] {
     return this.#keysOf(commands, 'write').map((name) => this.#session.database.layout.storedKey(name));
   }
@@ -402,10 +352,8 @@ export class Tracker implements KeyTracker {
 }
 
 /**
- * With CLIENT TRACKING NOLOOP, the gateway drops the invalidation for a client's own write. That could hide
- * another client's change just before the write. Returns true if dropping it is safe, because either:
- * - the write replaced the value regardless of what it was, as a plain SET does (`ANY_VERSION`), or
- * - nobody else had changed the key: the write found it at the `version` that the client has cached.
+ * Returns whether the invalidation for a client's own write can be dropped without hiding another client's
+ * change: the write ignored the old value, as SET does, or found the `version` that the client has cached.
  */
 function hidesNoChange({ before }: RecordedWrite, version: Version | undefined): boolean {
   return before === ANY_VERSION || (before !== undefined && before === version);

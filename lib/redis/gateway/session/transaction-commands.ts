@@ -35,8 +35,7 @@ export function addToMulti(session: Session, multi: Multi, argv: Argv): Reply | 
     throw session.refusal(`ERR the transaction has more than ${GATEWAY_LIMITS.commandBytesMax} bytes`);
   }
   multi.bytes = bytes;
-  // Queueing needs no I/O, so yield to the event loop regularly. Otherwise a long MULTI block would starve
-  // other connections.
+  // Queueing needs no I/O, so yield regularly, or a long block would starve other connections.
   const mayGoOn = multi.commands.push(argv) % QUEUED_PER_TURN !== 0;
   return mayGoOn ? QUEUED : session.context.untilTurnEnds().then(() => QUEUED);
 }
@@ -49,11 +48,9 @@ async function execute(session: Session): Promise<Reply> {
   try {
     return (await runQueued(session, multi.commands, watched)) ?? { isNullArray: true };
   } catch (error) {
-    // If EXEC fails, phpredis 5 hangs: it keeps waiting for one reply per queued command. Sending one error
-    // per command won't do, because other clients would take that array for success. So close the connection,
-    // unless the client soon sends another command, which shows that it does not hang.
-    //
-    // A client that has sent HELLO or CLIENT SETINFO is not phpredis 5, and a pipelined EXEC does not hang.
+    // After a failed EXEC, phpredis 5 hangs, waiting for one reply per queued command, unless it has
+    // pipelined the block. Other clients would take an array of errors for success, so close the connection
+    // instead if it stays silent.
     const mayBePhpredis = !session.hasIntroducedItself && !multi.isPipelined;
     if (mayBePhpredis && multi.commands.length > 0) session.connection.endUnlessUsed(messageOf(error));
     throw error;

@@ -26,10 +26,7 @@ export function blindOperation(
   }
 }
 
-/**
- * Builds the Redis reply to a command that needed no read, such as SET or DEL, from the results of its
- * writes.
- */
+/** Builds the reply to a command that needed no read from the results of its writes. */
 export function blindReply(writes: readonly BlindWrite[], results: BatchWritten['results']): Reply {
   const { kind } = writes[0]!;
   if (kind === 'set') return OK;
@@ -37,10 +34,7 @@ export function blindReply(writes: readonly BlindWrite[], results: BatchWritten[
   return kind === 'incr' ? BigInt(written[0]!.value!) : written.length;
 }
 
-/**
- * Returns the store operation that commits the commands' effect on each key. If the commands read the key,
- * the operation has a condition, so that the commit fails if what they read (`rows`) has changed since.
- */
+/** Returns each key's operation. If the commands read the key, it is conditional on what they read. */
 export function conditionalOperations(
   layout: KeyLayout,
   keys: readonly Bytes[],
@@ -77,10 +71,7 @@ function ttlOf(ttlMs: number | 'keep' | undefined): string | undefined {
   return typeof ttlMs === 'number' ? `${ttlMs}ms` : ttlMs;
 }
 
-/**
- * Returns the write condition that checks that a key is still as the commands read it.
- * @param position the version of the key that they read, or undefined if the key did not exist.
- */
+/** @param position the version that the commands read, or undefined if the key did not exist. */
 export function conditionOf(
   dependency: Dependency | undefined,
   position: string | undefined,

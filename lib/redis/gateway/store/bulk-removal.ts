@@ -1,17 +1,11 @@
-/**
- * The fallback for a Lua script that deletes too many keys to be committed atomically. The gateway then
- * applies the deletes in several requests, and calls this module for each of them.
- */
+/** One step of the deletes of a script that can't commit atomically (transactions/bulk-commit.ts). */
 import { LIMITS } from '../../../base/limits.ts';
 import { type CallOptions, PreconditionFailed } from '../../../client/index.ts';
 import type { KeyAtPosition } from '../../evaluator/run/key-parts.ts';
 import type { WritingStep } from '../../protocol/staging-document.ts';
 import type { Database } from './database.ts';
 
-/**
- * Deletes the keys in one atomic write. The caller may pass a key together with the version (log position)
- * that it has read. Such a key is deleted only if it still has that version.
- */
+/** Deletes the keys in one write. A key that comes with a version is spared if it has changed. */
 export async function removeKeys(
   database: Database,
   keys: readonly KeyAtPosition[],

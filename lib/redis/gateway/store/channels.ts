@@ -1,7 +1,6 @@
 /**
- * Pub/sub messages reach subscribers through the cluster's log, so this module turns each message into write
- * operations. It also remembers the log position of the last message published through this gateway, so that
- * a command can wait until the gateway has delivered that message.
+ * Turns pub/sub messages into writes, and remembers the log position of the last one that this gateway has
+ * published, so that a command can wait for its delivery.
  */
 import { type BatchCheck, type BatchOperation, comparePositions } from '../../../client/index.ts';
 import { ChannelLayout, type Message, type StoredMessage } from '../../evaluator/stored/channel-layout.ts';
@@ -16,10 +15,6 @@ export class Channels {
     this.layout = new ChannelLayout(`${gatewayPrefix}channels/`);
   }
 
-  /**
-   * The log position of the latest acknowledged PUBLISH through this gateway. Once the gateway has read the
-   * log up to there, it has received its own messages, and can deliver them to its subscribers.
-   */
   get publishedPosition(): string | undefined {
     return this.#publishedPosition;
   }
@@ -28,39 +23,26 @@ export class Channels {
     return messages.flatMap((message) => passingOperations(this.layout.stored(message)));
   }
 
-  /**
-   * Returns true if a batch publishes messages. Messages always come last, so it checks only the last
-   * operation.
-   */
+  /** Messages always come last in a batch. */
   hasMessages(operations: readonly Operation[]): boolean {
     const last = operations.at(-1);
     return last !== undefined && 'del' in last && last.del.startsWith(this.layout.prefix);
   }
 
-  /**
-   * Remembers the highest log position at which this gateway has published a pub/sub message, so that it can
-   * later wait until its messages are delivered.
-   * @param position null if the primary responded before it had logged the write. The call then does nothing.
-   */
+  /** @param position null if the primary answered before logging the write. */
   notePublished(position: string | null): void {
     if (position !== null && comparePositions(position, this.#publishedPosition ?? position) >= 0) {
       this.#publishedPosition = position;
     }
   }
 
-  /**
-   * Forgets the log position of this gateway's latest PUBLISH. Call this when the gateway may have switched
-   * to another cluster, in whose log that position means nothing.
-   */
+  /** Call this when the gateway may have moved to another cluster, where the position means nothing. */
   forgetPosition(): void {
     this.#publishedPosition = undefined;
   }
 }
 
-/**
- * Returns the writes that publish a pub/sub message: a set of a key, followed by its delete. Gateways read
- * the message from the cluster's log, so the key need not stay in the store.
- */
+/** Returns the writes that put a message into the log without leaving it in the store. */
 export function passingOperations({ key, value }: StoredMessage): Operation[] {
   return [{ set: key, value }, { del: key }];
 }

@@ -27,16 +27,9 @@ export interface BreakerDependencies {
 }
 
 const PROBE_PAUSE_MS = 250;
-/**
- * The circuit breaker declares an outage when requests have been failing for a whole command timeout. It
- * accepts a period that is up to this much shorter, because a request gives up just before its timeout if no
- * time is left for a retry.
- */
+/** An outage may begin this much early, because a request gives up when no time is left for a retry. */
 const EARLY_END_MS = 1_000;
-/**
- * During an outage, commands fail immediately. But once every `RECHECK_PAUSE_MS`, a command first sends a
- * test request to see whether the cluster is back. It waits at most this long for the response.
- */
+/** During an outage, one command per `RECHECK_PAUSE_MS` first waits up to this long for a probe. */
 const RECHECK_WAIT_MS = 100;
 const RECHECK_PAUSE_MS = 500;
 
@@ -68,10 +61,7 @@ export class CircuitBreaker {
     return this.#doubtSinceMs !== undefined;
   }
 
-  /**
-   * Runs `call`, a request to the cluster, and passes on its result or error.
-   * @throws Outage if the cluster is known to be down. `call` is then not run.
-   */
+  /** Runs a request. @throws Outage instead, during an outage. */
   run<Result>(call: () => Promise<Result>): Promise<Result> {
     return this.isAvailable ? this.#observe(call) : this.check().then(() => this.#observe(call));
   }
@@ -86,10 +76,7 @@ export class CircuitBreaker {
     if (this.#outage !== undefined) throw this.#outage;
   }
 
-  /**
-   * Sends a test request to the cluster if no request has succeeded for `idleMs`, so that even an idle
-   * gateway notices an outage.
-   */
+  /** Probes if no request has succeeded for `idleMs`, so that even an idle gateway notices an outage. */
   probeIfIdle(idleMs: number): void {
     if (this.#dependencies.clock.monotonicMs() - this.#servedMs >= idleMs) void this.#probeUntilServed();
   }
@@ -107,9 +94,8 @@ export class CircuitBreaker {
   }
 
   #noteError(startMs: number, error: unknown, isProbe: boolean): void {
-    // A 403 may mean only that the gateway's access token is read-only, or excludes one database. So if a
-    // read gets a 403, test the token by reading a key that every valid token may read. Count a failure
-    // towards an outage only if that test read (the probe) fails too.
+    // A 403 may concern only one database. It counts as a failure only for the probe, whose key every valid
+    // token may read.
     const isForbiddenRead = this.#subject === 'reads' && isShiplogError(error) && error.status === 403;
     if (isForbiddenRead && !isProbe) void this.#probeUntilServed();
     else if (!isForbiddenRead && isOwnFault(error)) this.#noteServed();
@@ -133,9 +119,7 @@ export class CircuitBreaker {
     this.#doubtSinceMs = Math.min(this.#doubtSinceMs ?? Infinity, Math.max(startMs, this.#servedMs));
     void this.#probeUntilServed();
     const doubtMs = clock.monotonicMs() - this.#doubtSinceMs;
-    // If a probe fails because of a wrong URL, CA or token, waiting won't help, so declare an outage at once.
-    // The exception is when another request has succeeded since the probe began: the configuration may have
-    // been fixed by now.
+    // If a request has succeeded since the probe began, the configuration may have been fixed.
     const isLasting = isProbe && startMs >= this.#servedMs && isMisconfiguration(error);
     if (!isLasting && doubtMs < Math.max(timeoutMs / 2, timeoutMs - EARLY_END_MS)) return;
 
@@ -169,11 +153,7 @@ function isOwnFault(error: unknown): boolean {
   return error.status < 500 || error.code === 'disk-full' || error.code === 'outdated-member';
 }
 
-/**
- * Returns the error that commands report during an outage. An `outcome-unknown` error is replaced by its
- * cause: it would suggest that the command may have run, but the breaker rejects commands without sending
- * them.
- */
+/** Returns the error to report in an outage. It is never `outcome-unknown`, because nothing is sent. */
 function causeOf(error: unknown): { readonly code: string; readonly message: string } {
   if (!isShiplogError(error)) return { code: 'timeout', message: 'no answer came in time' };
   if (error.code === 'outcome-unknown') return causeOf(error.cause);

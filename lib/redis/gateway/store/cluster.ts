@@ -38,24 +38,17 @@ export type Operation = (BatchOperation<string | Uint8Array> | BatchCheck) & {
   readonly force?: true;
 };
 
-/**
- * The timeout of a health check of the cluster. It is long enough for the client library to give up on an
- * unresponsive node and try another.
- */
+/** Long enough for the client library to give up on an unresponsive node and try another. */
 const PROBE_TIMEOUT = '3s';
 /** A gateway without traffic reads a key this often, so that PING and the metrics know of an outage. */
 const IDLE_PROBE_MS = 4_000;
-/**
- * To count replicas for WAIT, the gateway repeats a request, and each time requires one more replica to
- * confirm it. This is the timeout of each repetition.
- */
+/** How long `countCopies` waits for each further replica. */
 const COPIES_TIMEOUT = '500ms';
 const REPEATS_MAX = 2;
 
 export class Cluster {
   readonly reads: CircuitBreaker;
   readonly writes: CircuitBreaker;
-  /** The gateway's in-memory cache of frequently read keys, or undefined if the cache is turned off. */
   readonly nearCache: NearCache | undefined;
   readonly primaryRoute: PrimaryRoute;
   readonly channels: Channels;
@@ -63,11 +56,7 @@ export class Cluster {
   readonly claims = new KeyClaims();
   readonly #client: GatewayClient;
   readonly #routeCheck: RouteCheck;
-  /**
-   * A key that the gateway never writes. To answer WAIT, the gateway sends a write request that changes
-   * nothing, and counts the replicas that acknowledge it. That request contains only the condition "this key
-   * does not exist".
-   */
+  /** A key that the gateway never writes. Checking its absence is a write request that changes nothing. */
   readonly #absentKey: string;
   readonly #dependencies: BreakerDependencies;
 
@@ -77,9 +66,7 @@ export class Cluster {
     gatewayPrefix: string,
     dependencies: BreakerDependencies & { readonly warn: (message: string) => void },
   ) {
-    // The gateway's health checks use this key to test whether the cluster serves reads and writes. The test
-    // write only checks a condition, and stores nothing. The key is in Redis database 0, so the gateway's
-    // access token needs no extra permission.
+    // The probes store nothing. Their key is in database 0, so the token needs no extra permission.
     const probeKey = `${gatewayPrefix}0/`;
     this.channels = new Channels(gatewayPrefix);
     this.#client = client;
@@ -108,9 +95,8 @@ export class Cluster {
   }
 
   /**
-   * Runs a read. If the cluster has lost a write that this gateway has seen, for example through a restore
-   * from a backup, the read fails with `PositionLost`. Redis clients can't handle that error, so this method
-   * retries the read, up to `REPEATS_MAX` times.
+   * Runs a read, and retries it after `PositionLost`, which Redis clients can't handle. That error means that
+   * the cluster has lost a write that this gateway saw, as after a restore.
    */
   async read<Result>(call: (client: GatewayClient) => Promise<Result>): Promise<Result> {
     for (let repeats = 0; ; repeats += 1) {
@@ -123,28 +109,19 @@ export class Cluster {
   }
 
   /**
-   * Returns the cluster's current time. The client library usually computes it without contacting a node, so
-   * a success does not prove that the cluster is up. That is why the result is not reported to the circuit
-   * breaker (`reads`).
+   * Returns the cluster's time. That usually needs no request, so the breaker must not count it as success.
    */
   async nowMs(): Promise<number> {
     if (!this.reads.isAvailable) await this.reads.check();
     return this.#client.now();
   }
 
-  /**
-   * Returns true if the cluster allows large collections to be split into pages. This may cost a request for
-   * the cluster's status. Right after `nowMs()` or `primaryRoute.isOpen()` it costs none, because those calls
-   * cache the status.
-   */
+  /** May request the cluster's status, unless `nowMs` or `primaryRoute.isOpen` has just cached it. */
   allowsPages(): Promise<boolean> {
     return this.#client.allowsFormat('pages');
   }
 
-  /**
-   * Returns true if all nodes support the consumer groups of streams. It needs no request if the cluster's
-   * status is already cached.
-   */
+  /** Returns whether all nodes support consumer groups. */
   allowsGroups(): Promise<boolean> {
     return this.#client.allMembersKnow('groups');
   }
@@ -157,18 +134,12 @@ export class Cluster {
     return this.#client.allMembersKnow('staging');
   }
 
-  /**
-   * Uploads one part of a transaction that has too many keys for one request. The primary locks the part's
-   * keys.
-   */
+  /** Uploads one part of a staged transaction. The primary locks the part's keys. */
   stage(step: StagingStep, operations: readonly Operation[], options: CallOptions): Promise<StagingAnswer> {
     return this.writes.run(() => this.#client.stage(step, operations, options)).catch(rethrowForSplit);
   }
 
-  /**
-   * Renews or aborts a transaction that is being uploaded to the primary in several requests. Errors are
-   * ignored: its key locks then expire, and a later commit fails.
-   */
+  /** Renews or aborts a staged transaction. After an error, its locks expire, and a later commit fails. */
   notifyTransaction(step: StagingStep): void {
     this.#client
       .stage(step, [], { timeout: PROBE_TIMEOUT, signal: this.#dependencies.closed })
@@ -176,11 +147,8 @@ export class Cluster {
   }
 
   /**
-   * Sends a batch of operations as one atomic write.
-   *
-   * An earlier write to the same keys may have timed out, and still be on its way to the primary. The client
-   * library first makes sure that such a write can't arrive late and overwrite this batch.
-   * @throws SplitAndRetry if the operations are too many or too large for one batch.
+   * Sends one atomic batch, after resolving any in-doubt writes to its keys.
+   * @throws SplitAndRetry if the operations are too many or too large.
    */
   async write(
     operations: readonly Operation[],
@@ -188,9 +156,8 @@ export class Cluster {
     terms: BatchTerms = {},
   ): Promise<BatchWritten> {
     checkKeyCount(operations.length, LIMITS.batchOperationsMax);
-    // PUBLISH is stored as a write to the channel's key. The client library normally sends writes of the same
-    // key one at a time, so each message would need its own disk sync. `anyKeyUnder` lifts that rule for the
-    // keys under the channels' prefix.
+    // The client library sends a key's writes one at a time, which would cost each message a disk sync.
+    // `anyKeyUnder` lifts that rule for channels.
     const anyKeyUnder = this.channels.hasMessages(operations) ? this.channels.layout.prefix : undefined;
     const written = await this.writes
       .run(() => this.#client.batchOnTerms(operations.map(inJsonForm), { ...terms, anyKeyUnder }, options))
@@ -208,10 +175,7 @@ export class Cluster {
     this.#changeReservation(reservation, { lengthMs: RESERVATION_MS_MAX, isRenewal: true });
   }
 
-  /**
-   * Sets one key unconditionally. This is cheaper for the primary than a batch with one operation. Like a
-   * batch, the request is sent at once, and is never merged with other writes.
-   */
+  /** Sets one key, more cheaply than a batch. It too is sent at once, and never merged with other writes. */
   set(
     key: string,
     value: string | Uint8Array,
@@ -221,24 +185,18 @@ export class Cluster {
     return this.writes.run(() => this.#client.setAlone(key, value, ttl, options)).catch(rethrowForSplit);
   }
 
-  /**
-   * Returns how many replicas have all writes so far, as WAIT does. To find out, it sends write requests that
-   * change nothing, and sees how many replicas acknowledge them.
-   */
+  /** Counts the replicas that have all writes so far, by their acknowledgements of an empty write. */
   async countCopies(wantedCount: number, options: CallOptions): Promise<number> {
     const checks = [{ check: this.#absentKey, ifAbsent: true }] as const;
     const { ack } = await this.write(checks, options);
     let count = typeof ack === 'number' ? ack : 0;
-    // The response above confirms only as many replicas as a write is configured to wait for, but more may be
-    // up to date. To count them, repeat the request, and require one more replica each time. Stop at
-    // `wantedCount`, or when a request fails.
+    // More replicas may be up to date than a write waits for, so ask for one more each time.
     try {
       for (; count < wantedCount; count += 1) {
         await this.#client.batch(checks, { ack: count + 1, timeout: COPIES_TIMEOUT, signal: options.signal });
       }
     } catch (error) {
-      // The request fails with a ShiplogError if no further replica confirms it in time. That just ends the
-      // counting: the result is the number of replicas that have confirmed so far.
+      // A ShiplogError means that no further replica has confirmed in time.
       if (!isShiplogError(error)) throw error;
     }
     return count;
@@ -257,30 +215,23 @@ export class Cluster {
   }
 
   /**
-   * A write that has timed out or was aborted may still take effect later. This waits until each such write
-   * from this gateway to `keys` has either taken effect, or never can.
+   * A write that has timed out or was aborted is *in doubt*. Waits until each of this gateway's in-doubt
+   * writes to `keys` has either taken effect, or never can.
    */
   async resolveInDoubt(
     keys: readonly string[] | { readonly prefix: string },
     options: CallOptions,
   ): Promise<void> {
     if (this.writes.isAvailable) return this.#client.settle(keys, options);
-    // The cluster is not accepting writes, so a request to it could hang. `settle` needs no request if the
-    // gateway already knows how its earlier writes to these keys ended, so try it with a 1 ms timeout. If
-    // that fails, try again with the full timeout, but only if the outage is over. Otherwise `check` throws.
+    // In an outage, a request could hang. But `settle` needs none if nothing is in doubt, so try it briefly,
+    // and use the full timeout only if the outage is over.
     await this.#client.settle(keys, { timeout: '1ms' }).catch(async () => {
       await this.writes.check();
       await this.#client.settle(keys, options);
     });
   }
 
-  /**
-   * Asks the primary to renew or release this gateway's reservation of some keys. The request is a batch that
-   * writes nothing.
-   *
-   * Errors are safe to ignore. If a release fails, the reservation expires by itself. If a renewal fails,
-   * another gateway may change the keys, but the primary detects that conflict when this gateway commits.
-   */
+  /** Errors are safe to ignore: a reservation expires by itself, and the commit detects any conflict. */
   #changeReservation({ id, key }: GrantedReservation, change: ReservationRequest): void {
     const options = { timeout: PROBE_TIMEOUT, signal: this.#dependencies.closed };
     this.#client

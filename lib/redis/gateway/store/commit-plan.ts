@@ -1,7 +1,4 @@
-/**
- * Plans the write requests (batches) that commit a Redis transaction. Almost always, one request is enough.
- * This module is pure.
- */
+/** Plans the batches that commit a transaction. One is almost always enough. This module is pure. */
 import { MIB } from '../../../base/limits.ts';
 import { COMMAND_LIMITS } from '../../evaluator/limits.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
@@ -15,15 +12,11 @@ import { type KeyLayout, sendable } from '../../evaluator/stored/key-layout.ts';
 
 export interface CommitPlan {
   /**
-   * The write requests to send before the commit, if the new pages (parts of large collections) don't fit in
-   * the commit request. Readers can't reach these pages until the commit links them into their collections.
-   * Each request is built only when needed, to spread the CPU work.
+   * The batches that upload new pages if they don't fit into the commit. Readers can't reach them until then.
+   * Each batch is built on demand, to spread the CPU work.
    */
   readonly pagesAhead: readonly (() => Operation[])[];
-  /**
-   * The batch that commits the transaction. It is sent last, and succeeds only if the rows that the commands
-   * have read are unchanged.
-   */
+  /** The commit, which is conditional on the rows that the commands have read. */
   readonly guarded: readonly Operation[];
 }
 
@@ -32,10 +25,7 @@ interface NewPage {
   readonly value: Bytes;
 }
 
-/**
- * New collection pages up to this total size are sent in the request that commits the transaction. More pages
- * are uploaded in advance, because one large request would delay other clients' writes too long.
- */
+/** More bytes of pages are uploaded ahead, because one large request would delay other clients' writes. */
 const GUARDED_PAGE_BYTES_MAX = 4 * MIB;
 const PART_BYTES = MIB;
 
@@ -54,18 +44,14 @@ export function planCommit(layout: KeyLayout, rows: FetchedRows, evaluation: Eva
     item?.replacedIds?.forEach((id) => replacedKeys.push(layout.pageKey(key, id)));
   }
   const goAhead = inParts(pages, GUARDED_PAGE_BYTES_MAX).length > 1;
-  // A large write uploads a collection's new pages before it commits. Nothing references them until the
-  // commit, so the primary may delete them as garbage. The commit must then fail. The primary deletes the
-  // oldest pages first, so the commit only checks that the first pages that it uploaded still exist.
-  //
-  // As a second safeguard, the primary rejects a collection with missing pages. Release 0.31 lacks this
-  // safeguard. If the primary may run that release, the commit checks as many pages as fit into the request.
+  // The primary may collect uploaded pages as garbage before the commit, which must then fail. It collects
+  // the oldest first, so checking the first pages is enough. The primary also rejects an incomplete
+  // collection itself. If it may be too old for that, check as many pages as fit.
   const checkedCount = mayAcceptMissingPages(rows) ? PAGE_OPERATIONS_MAX : COMMAND_LIMITS.partPages;
   const forPages = goAhead
     ? pages.slice(0, checkedCount).map(({ key }): Operation => ({ check: key, ifMatch: '*' }))
     : pages.map(putOf);
-  // This write makes some of the collections' old pages obsolete (`replacedKeys`). Delete them in the same
-  // request if it has room. Otherwise leave them to the primary's garbage collection.
+  // Replaced pages that don't fit into the batch are left to garbage collection.
   const hasRoom = forPages.length + roots.length + replacedKeys.length <= PAGE_OPERATIONS_MAX;
   return {
     pagesAhead: goAhead ? inParts(pages, PART_BYTES).map((part) => () => part.map(putOf)) : [],
@@ -73,12 +59,7 @@ export function planCommit(layout: KeyLayout, rows: FetchedRows, evaluation: Eva
   };
 }
 
-/**
- * Returns true if the primary may be running release 0.31. That release stores a large collection without
- * checking that all its pages exist.
- *
- * Consumer groups are newer than 0.31. So if all nodes support them (`allowsGroups`), no node runs 0.31.
- */
+/** Release 0.31 does not check that a collection's pages exist. Support for consumer groups rules it out. */
 function mayAcceptMissingPages({ paging }: Rows): boolean {
   return paging?.allowsGroups !== true;
 }

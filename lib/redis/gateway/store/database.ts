@@ -1,4 +1,4 @@
-/** Reads and writes the rows of one numbered database. */
+/** Reads the rows of one numbered database. */
 import { LIMITS } from '../../../base/limits.ts';
 import type { CallOptions, KeysDocument, KeysOptions, ReadValue } from '../../../client/index.ts';
 import { COMMAND_LIMITS } from '../../evaluator/limits.ts';
@@ -15,16 +15,11 @@ export interface ReadRequest {
   readonly keys: Argv;
   readonly needsValues: boolean;
   /**
-   * The most keys that the caller allows in this read. With more keys, the read fails.
-   *
-   * By allowing more keys than fit in one request (`LIMITS.readKeysMax`), the caller accepts a read in
-   * several requests. Only then may the read also be split because its values are too large for one response.
+   * A read of more keys fails. A limit above `LIMITS.readKeysMax` allows several requests, also for values
+   * that are too large for one response.
    */
   readonly keysMax: number;
-  /**
-   * If true, rows read from a node are not added to the gateway's cache of frequently read keys (the near
-   * cache), and the read does not count towards a key's read frequency.
-   */
+  /** If true, fetched rows are neither cached nor counted towards caching. */
   readonly skipsNearCache?: boolean;
   /** Called with the number of bytes read so far, for memory accounting. */
   readonly hold?: (bytes: number) => void;
@@ -39,10 +34,7 @@ export interface FetchedRows extends Omit<Rows, 'pages'> {
 
 type Entry = Omit<ReadValue, 'value'> & { readonly value?: Uint8Array };
 
-/**
- * How to split a read of many keys into requests of `size` keys each. If `mayShrink` is true, a request that
- * fails as too large is retried with half as many keys.
- */
+/** Splits a read into requests of `size` keys. With `mayShrink`, one that is too large is halved. */
 interface Parts {
   readonly size: number;
   readonly mayShrink: boolean;
@@ -107,8 +99,7 @@ export class Database {
         copies.map(({ item }) => (needsValues ? item : item && { ...item, value: '' })),
       );
     }
-    // Choose the time that the commands see as "now". Keep it before the earliest expiry among the rows, so
-    // that a key that was live when it was read does not appear expired.
+    // Keep "now" before the earliest expiry, so that a key that was live when read does not appear expired.
     const nowMs = Math.min(await this.cluster.nowMs(), earliestDeadlineMs - 1);
     return { items, nowMs, isSnapshot: partCount <= 1 };
   }
@@ -130,10 +121,7 @@ export class Database {
     });
   }
 
-  /**
-   * A write that has timed out or was aborted may still take effect later. This method waits until each such
-   * write from this gateway to `keys` has either taken effect, or never can.
-   */
+  /** See `Cluster.resolveInDoubt`. */
   resolveInDoubt(keys: Argv, options: CallOptions): Promise<void> {
     const storedKeys = keys.map((key) => this.layout.storedKey(key));
     return this.cluster.resolveInDoubt(storedKeys, options);
@@ -154,8 +142,7 @@ export class Database {
     options: CallOptions,
     take: (start: number, items: readonly (StoredItem | undefined)[]) => void,
   ): Promise<void> {
-    // Read all keys in one request if possible, because that gives a consistent snapshot. With too many keys
-    // for one request, there is no snapshot anyway, so read them in small chunks.
+    // One request gives a snapshot. If the keys don't fit, there is none anyway, so use small parts.
     const size = keys.length > LIMITS.readKeysMax ? COMMAND_LIMITS.partKeys : LIMITS.readKeysMax;
     const parts = { size, mayShrink: keysMax > LIMITS.readKeysMax, needsValues };
     return this.#readInParts(storedKeys, parts, options, (start, entries) => {
@@ -199,8 +186,7 @@ export class Database {
       if (storedKeys.length > 1) {
         return client[mayBeStale ? 'staleEntries' : 'entriesBytes'](storedKeys, options);
       }
-      // Pass no timeout, because the client library merges a read with other transactions' reads into one
-      // request only if the read has no timeout of its own.
+      // The client library merges reads into one request only if they have no timeout of their own.
       return [await client.entryBytes(storedKeys[0]!, { signal: options.signal })];
     });
   }

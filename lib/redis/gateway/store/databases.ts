@@ -7,9 +7,8 @@ import type { Cluster } from './cluster.ts';
 import { Database } from './database.ts';
 
 /**
- * Redis has 16 databases by default, so most applications use only those. FLUSHALL and key counts normally
- * ask the cluster which databases have keys. If the gateway's access token does not permit that, they try
- * these 16, and any others that this gateway has opened.
+ * Redis's default number of databases. If the token may not list the databases, these and the opened ones are
+ * assumed to be in use.
  */
 const USUAL_COUNT = 16;
 const PAGE_KEYS = 1_000;
@@ -34,12 +33,9 @@ export class Databases {
   }
 
   /**
-   * Returns true if the key may belong to a gateway with another prefix, so that FLUSHALL should spare it.
-   * For example, the stored key `redis/42/0/x` has two meanings:
-   * - With the prefix `redis/`, it is the key `0/x` in database 42.
-   * - With the prefix `redis/42/`, it is the key `x` in database 0.
-   *
-   * Both prefixes may be in use, because they don't clash in releases up to 0.30, which have 16 databases.
+   * Returns whether a key may belong to a gateway with a longer prefix: `redis/42/0/x` is also the key `x`
+   * under the prefix `redis/42/`. Both prefixes may be in use, because releases up to 0.30 have only 16
+   * databases.
    */
   mayBeNeighbours(index: number, storedKey: string): boolean {
     if (index < USUAL_COUNT) return false;
@@ -47,10 +43,7 @@ export class Databases {
     return folder !== undefined && (isDatabaseName(folder) || folder === 'cursors');
   }
 
-  /**
-   * A write whose request has timed out may still be applied later. Waits until each such write, in any
-   * database, has either been applied or can no longer be applied.
-   */
+  /** Like `Cluster.resolveInDoubt`, for all databases. */
   resolveInDoubt(options: CallOptions): Promise<void> {
     return this.#cluster.resolveInDoubt({ prefix: this.#prefix }, options);
   }

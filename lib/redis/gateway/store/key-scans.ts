@@ -12,11 +12,7 @@ import type { Listing, ListingRequest } from '../../evaluator/view/view.ts';
 import type { Database } from './database.ts';
 import { START, type ScanCursors, type ScanPoint } from './scan-cursors.ts';
 
-/**
- * Lets the caller limit the time and memory that a SCAN or KEYS uses:
- * - `read` wraps each request to the cluster, and applies the client's timeout to it.
- * - `hold` is told how many bytes KEYS has collected so far, and counts them as the client's memory use.
- */
+/** Applies the client's timeout to each request (`read`), and accounts for the collected keys (`hold`). */
 export interface ListingReader {
   read<Result>(start: (options: CallOptions) => Promise<Result>): Promise<Result>;
   hold(bytes: number): void;
@@ -74,9 +70,7 @@ export class KeyScans {
     const { database, glob, type } = filter;
     const { layout } = database;
     const prefix = isHashed ? layout.hashedPrefix : layout.prefix + glob.prefix;
-    // Listing keys needs their values in only two cases:
-    // - `SCAN ... TYPE` filters by type, and the type is stored in the value.
-    // - A long or binary key is stored under its SHA-256, and its real name is stored in the value.
+    // The value holds a key's type, and a hashed key's real name.
     const values = isHashed || type !== undefined ? ({ values: true, bytes: 'base64' } as const) : {};
     const page = await database.page({ prefix, ...values, after, limit: PAGE_KEYS, ...options });
     const keys: Bytes[] = [];

@@ -12,10 +12,7 @@ export interface KeyspaceCount {
 
 const SAMPLE_KEYS = 1_000;
 const PAUSE_MS_MIN = 1_000;
-/**
- * After counting the keys, pause this many times as long as the counting took, to limit the load on the
- * nodes.
- */
+/** The pause after a count, as a multiple of its duration. It limits the load on the nodes. */
 const PAUSE_FACTOR = 50;
 const WAIT_MS_MAX = 250;
 const OVERDUE_MS_MAX = 30_000;
@@ -48,8 +45,7 @@ export class KeyspaceCensus {
   async #refresh(): Promise<void> {
     const startMs = this.#clock.monotonicMs();
     this.#dueMs = Infinity;
-    // INFO must still work if the cluster is down, or the gateway's access token can't read every database.
-    // So if a request below fails, reuse the previous list of databases or the previous key count.
+    // INFO must work during an outage and with a restricted token, so a failure keeps the previous result.
     const indexes = await this.#databases.usedIndexes({}).catch(() => [...this.#counts.keys()]);
     const counts = new Map<number, KeyspaceCount>();
     let hasCounted = false;

@@ -1,15 +1,9 @@
 import { isShiplogError } from '../../../client/index.ts';
 
-/**
- * An HTTP 4xx status from a proxy usually means that the gateway is misconfigured. These statuses are the
- * exceptions: a proxy may return them when the nodes are down or busy, or when a request is too large.
- */
+/** The 4xx statuses with which a proxy may report that the nodes are down or busy, or a request too large. */
 const TRANSIENT_PROXY_STATUSES = new Set([404, 408, 413, 429]);
 
-/**
- * Returns true if a request has failed because of the gateway's URLs, CA or token. Unlike a failover, this
- * kind of failure does not go away by itself.
- */
+/** Returns whether the gateway's URLs, CA or token caused the error, so that waiting won't help. */
 export function isMisconfiguration(error: unknown): boolean {
   if (!isShiplogError(error)) return false;
   if (error.code !== 'peer-protocol') {

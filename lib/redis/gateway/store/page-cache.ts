@@ -27,11 +27,7 @@ export class PageCache {
     this.#pages.set(id, value, value.length + ENTRY_BYTES);
   }
 
-  /**
-   * Call this with the pages that a write has replaced, so that obsolete pages don't fill the cache. The last
-   * `REPLACED_PAGES_MAX` replaced pages stay cached for reads that are still in progress. Older ones are
-   * evicted.
-   */
+  /** Queues the pages that a write has replaced for eviction, so that they don't fill the cache. */
   noteReplaced(ids: readonly string[]): void {
     this.#replacedIds.push(...ids);
     for (const id of this.#replacedIds.splice(0, this.#replacedIds.length - REPLACED_PAGES_MAX)) {

@@ -40,29 +40,22 @@ export class PrimaryRoute {
   }
 
   /**
-   * Returns true if the gateway should send transactions to the primary instead of evaluating them itself.
-   *
-   * While writes to the cluster are failing, it returns false. By evaluating commands itself, the gateway can
-   * still answer those that turn out to write nothing, such as SET NX on an existing key.
+   * Returns whether to send transactions to the primary. While writes are failing, the gateway evaluates them
+   * itself, so that it can still answer those that change nothing.
    */
   async isOpen(): Promise<boolean> {
     if (this.#writes.isInDoubt || this.#clock.monotonicMs() < this.#backoffEndsMs) return false;
     return (await this.#client.runsRedisCommands()) && this.#check.isPassed();
   }
 
-  /**
-   * Asks the primary to run Redis commands. If the result says `declined`, nothing was written, and the
-   * gateway may run the commands itself.
-   * @throws the client library's error if the request fails.
-   */
+  /** A `declined` result means that nothing was written. @throws the errors of the client library. */
   async send(request: RedisRequest, terms: RedisTerms, options: CallOptions): Promise<RedisResult> {
     const body = JSON.stringify(request);
     if (Buffer.byteLength(body) > REDIS_BODY_BYTES_MAX) return declined('too-large');
     const response = await this.#writes
       .run(() => this.#client.runRedis(body, terms, options))
       .catch((error: unknown) => {
-        // The cluster may be healthy, while a proxy in front of it has begun to block `POST /redis`. So if
-        // writes are failing, test that endpoint again before sending it another transaction.
+        // A proxy may have begun to block the route, so probe it before the next transaction.
         if (this.#writes.isInDoubt) this.#check.forget();
         if (error instanceof OutcomeUnknown || !isShiplogError(error)) throw error;
         if (error.code.endsWith('too-large')) return declined('too-large');

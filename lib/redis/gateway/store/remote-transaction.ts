@@ -21,10 +21,7 @@ export interface RemoteTransactionOptions extends Pick<Environment, 'clock' | 'r
 }
 
 const RENEWAL_INTERVAL_MS = STAGING_IDLE_MS / 6;
-/**
- * The pause before the gateway resends a chunk of a transaction's keys, if an older transaction has locked
- * one of the keys.
- */
+/** The pause before a part is resent, if an older transaction has locked one of its keys. */
 const BLOCKED_RETRY_MS = 50;
 
 export class RemoteTransaction {
@@ -40,28 +37,19 @@ export class RemoteTransaction {
     this.#keepRenewing();
   }
 
-  /**
-   * To commit this transaction, send this value in the `transaction` field of a write request. The primary
-   * then atomically applies that request's writes and the deletes that the latest call of `stage` uploaded.
-   */
+  /** A batch with this `transaction` field commits, together with the deletes of the last `stage`. */
   get commitStep(): WritingStep {
     return { id: this.#id, step: 'commit', attempt: this.#attempt, partCount: this.#partCount };
   }
 
-  /**
-   * Marks a write request as this transaction's own, so that the transaction's locks don't block it. Send the
-   * value in the request's `transaction` field. Such a request does not commit the transaction.
-   */
+  /** A batch with this `transaction` field passes the transaction's locks, but does not commit it. */
   get writeStep(): WritingStep {
     return { id: this.#id, step: 'write' };
   }
 
   /**
-   * Asks the primary to lock the keys that a script has used, and tells it which of them to delete at the
-   * commit. Each element of `parts` is sent as one request.
-   *
-   * Call this after each run of the script. Only the deletes of the last call are committed, but the keys of
-   * earlier calls stay locked.
+   * Locks a script's keys and stages its deletes, in one request per part. Call this after each run. Only the
+   * last call's deletes are committed, but earlier keys stay locked.
    * @returns the keys that have changed since the script read them.
    */
   async stage(parts: readonly KeyPart[]): Promise<Bytes[]> {
@@ -69,8 +57,7 @@ export class RemoteTransaction {
     const mayForce = await cluster.tracksDeletes();
     this.#attempt += 1;
     this.#partCount = Math.max(1, parts.length);
-    // The primary opens the transaction when the first chunk of keys arrives. So send an empty chunk if the
-    // script has read no keys.
+    // The first part opens the transaction, so send one even without keys.
     if (parts.length === 0) await this.#stagePart(0, []);
     const changedKeys: Bytes[] = [];
     for (const [partIndex, part] of parts.entries()) {
@@ -98,9 +85,7 @@ export class RemoteTransaction {
     const waitEndMs = clock.monotonicMs() + STAGING_MS_MAX;
     for (;;) {
       const { changed = [], isBlocked = false } = await database.cluster.stage(step, operations, call);
-      // This loop retries while another transaction has locked the keys. The Redis command should not time
-      // out during that wait, so `noteProgress` restarts its timeout. After `STAGING_MS_MAX`, let the command
-      // time out, which ends the loop.
+      // Waiting for a lock counts as progress for `STAGING_MS_MAX`. The command's timeout then ends the loop.
       if (clock.monotonicMs() < waitEndMs) noteProgress();
       if (!isBlocked) return changed;
       await sleep(clock, BLOCKED_RETRY_MS, call.signal);

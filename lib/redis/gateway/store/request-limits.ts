@@ -1,7 +1,4 @@
-/**
- * Checks that commands don't need more keys or bytes than one request to the cluster allows. If they do, the
- * checks throw `SplitAndRetry`, which tells the caller to retry the work in smaller pieces.
- */
+/** Checks the limits of one request. `SplitAndRetry` tells the caller to retry in smaller pieces. */
 import { isShiplogError } from '../../../client/index.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import { bytesOfText } from '../../evaluator/resp/reply.ts';
@@ -23,10 +20,7 @@ export function isTooLarge(error: unknown): error is Error {
   return isShiplogError(error) && error.code.endsWith('too-large');
 }
 
-/**
- * Rethrows the error of a request to a node. A "too large" error is thrown as `SplitAndRetry`, which tells
- * the caller that a retry with fewer commands or keys may succeed.
- */
+/** Rethrows a request's error, as `SplitAndRetry` if the request was too large. */
 export function rethrowForSplit(error: unknown): never {
   if (!isTooLarge(error)) throw error;
   throw new SplitAndRetry(bytesOfText(`ERR nothing was written: ${error.message}`), { cause: error });

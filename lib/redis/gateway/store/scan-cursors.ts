@@ -16,21 +16,14 @@ import type { Cluster } from './cluster.ts';
 
 export interface ScanPoint {
   readonly isHashed: boolean;
-  /** SCAN continues after this key. It is the name under which the cluster stores the key. */
+  /** The stored key after which the scan continues. */
   readonly after?: string;
 }
 
 export const START: ScanPoint = { isHashed: false };
 
-/**
- * SCAN cursors have at most 14 digits, because a Lua script would round a longer number when converting it to
- * a string.
- */
+/** Lua would round a number of more than 14 digits when converting it to a string. */
 const CURSOR_MAX = 10 ** 14 - 1;
-/**
- * The gateway saves each SCAN cursor in the cluster, so that the client can continue the scan on another
- * gateway. SCAN waits up to this long for that write before it replies.
- */
 const STORE_WAIT_MS = 250;
 const STORED_POINT = /^(hashed|ordinary) (.*)$/s;
 
@@ -43,10 +36,7 @@ export interface ScanCursorsDependencies {
 export class ScanCursors {
   readonly prefix: string;
   readonly #dependencies: ScanCursorsDependencies;
-  /**
-   * The cursors that this gateway has issued most recently. The cache limits the number of entries, not their
-   * bytes.
-   */
+  /** This gateway's latest cursors. Each has the size 1, so the limit is a count. */
   readonly #recent = new LruCache<string, ScanPoint>(() => GATEWAY_LIMITS.cursorsMax);
   /** False after storing a cursor has failed or was too slow, until a cursor is stored successfully. */
   #canStore = true;
@@ -73,11 +63,8 @@ export class ScanCursors {
     if (!/^\d{1,20}$/.test(cursor)) throw invalidCursor();
     const point = this.#recent.peek(cursor) ?? (await this.#readPoint(cursor, options));
     if (point !== undefined) return point;
-    // The cursor is unknown. Gateways share cursors by storing them as keys, so a FLUSHALL may have deleted
-    // it. Restart the scan, which is safe because SCAN may return duplicates.
-    //
-    // If this gateway can't store cursors, fail instead. Other gateways would not know the next cursor
-    // either, so a client that alternates between gateways could restart forever.
+    // FLUSHALL may have deleted the cursor. Restarting is safe, because SCAN may return duplicates. But if
+    // cursors can't be stored, a client that alternates between gateways could restart forever.
     if (this.#canStore) return START;
     throw invalidCursor();
   }

@@ -32,11 +32,8 @@ export class SequenceSupport {
   }
 
   /**
-   * Warns if the gateway stores a list or stream while some node runs a release that is too old for these
-   * types. It asks the nodes at most once a minute.
-   *
-   * Call it with each value that the gateway writes after running a command itself. Commands that it forwards
-   * are covered too: while any node is that old, the primary sends them back for the gateway to run.
+   * Call this with each value that the gateway writes itself. That covers forwarded commands too, because the
+   * primary declines them while any node is that old.
    */
   noteStored(value: Bytes): void {
     if (!isSequenceType(typeOf(value)) || this.#clock.monotonicMs() < this.#dueMs) return;
@@ -45,10 +42,7 @@ export class SequenceSupport {
   }
 }
 
-/**
- * Returns true if this status shows that a node of the cluster is too old for lists and streams. Those types
- * came in the same release as `POST /redis`, so a node without that route is too old.
- */
+/** Lists and streams came in the same release as `POST /redis`. */
 function showsOlderNode({ hasRedisRoute, lowestWriteLevel = Infinity }: StatusFacts): boolean {
   return hasRedisRoute !== true || lowestWriteLevel < WRITE_KINDS.redisCalls.level;
 }

@@ -16,29 +16,16 @@ type GuardedOperation = Partial<Record<'set' | 'touch' | 'del' | 'ifMatch', stri
 };
 
 export const ANY_VERSION = '*';
-/**
- * The property that attaches a `WriteRecorder` to a request's options. The options are passed on to the
- * client library, which would warn of an unknown option if the property were a string instead of a symbol.
- */
+/** Attaches a recorder to a request's options. The client library would warn of an unknown string key. */
 export const RECORDER = Symbol('recorder');
 
 export class WriteRecorder {
-  /**
-   * Maps each key that the client has written to the key's versions before and after the write. A version is
-   * undefined if the gateway does not know it. The keys are in their stored form, with the database's prefix.
-   */
+  /** By stored key. An unknown version is undefined. */
   readonly writes = new Map<string, RecordedWrite>();
-  /**
-   * Set when the gateway starts to run the client's transaction with this recorder. While it is false,
-   * nothing is recorded, so an empty `writes` does not prove that the client has written nothing.
-   */
+  /** True once a transaction runs with this recorder. Until then, an empty `writes` proves nothing. */
   isAttached = false;
 
-  /**
-   * Call this after a client's write has committed. Records each written key's version before and after the
-   * write, so that CLIENT TRACKING NOLOOP can recognize the write as the client's own. `results[i]` is the
-   * primary's result for `operations[i]`.
-   */
+  /** Records a committed batch. */
   record(operations: readonly GuardedOperation[], { results }: BatchWritten): void {
     for (const [index, { set, touch, del, ifAbsent, ifMatch = ANY_VERSION }] of operations.entries()) {
       const key = set ?? touch ?? del;

@@ -1,13 +1,12 @@
 /**
- * Commits a Lua script that has used more keys than fit into one write request, for example to clear a cache.
+ * Commits a script that has used more keys than fit into one write request:
  *
- * 1. The gateway uploads (*stages*) the names of the keys in several requests. The primary locks the keys.
- * 2. If a key has changed since the script read it, the gateway runs the script again. The keys stay locked,
- *    so other clients can't change them a second time.
- * 3. A final request commits all the script's writes atomically.
+ * 1. The gateway uploads (*stages*) the keys' names in several requests, and the primary locks them.
+ * 2. If a key has changed since it was read, the script runs again, with the locks still held.
+ * 3. A last batch commits all writes atomically.
  *
- * This is impossible if a node's release is too old, or if the writes don't fit into one log frame. The
- * gateway then spreads the script's deletes over several commits, so the script is not atomic.
+ * If a node is too old, the writes exceed a log frame, or the primary lacks disk space, the deletes are
+ * spread over several commits, and the script is not atomic.
  */
 import { isShiplogError } from '../../../base/errors.ts';
 import type { CallOptions } from '../../../client/index.ts';
@@ -32,14 +31,11 @@ export interface BulkCommitOptions {
   readonly reservation: GroupReservation;
   readonly call: CallOptions;
   readonly noteProgress: () => void;
-  /** Called with the keys that changed after the script had read them. Its next run must read them again. */
+  /** Called with the keys that the script's next run must read again. */
   readonly onChanged: (keys: readonly Bytes[]) => void;
 }
 
-/**
- * The options for each request of a script that is committed non-atomically, in several requests. The commit
- * should not stop halfway, so the timeout outlasts a failover, and a client's disconnect aborts nothing.
- */
+/** A non-atomic commit should not stop halfway, so its requests outlast a failover and a disconnect. */
 const STEP_OPTIONS: CallOptions = { timeout: '30s' };
 
 export class BulkCommit {
@@ -55,18 +51,16 @@ export class BulkCommit {
   }
 
   /**
-   * Commits the script's writes, unless a key has changed since the script read it. In that case the method
-   * either returns false or throws `PreconditionFailed`. Both mean that the script has to run again.
-   * @throws PreconditionFailed; other errors of the client library.
+   * Commits the script's writes. After a conflict, it returns false or throws `PreconditionFailed`.
+   * @throws also the other errors of the client library.
    */
   async commit(rows: FetchedRows, evaluation: BulkEvaluation): Promise<boolean> {
     const { cluster } = this.#options.dependencies;
     if (!(await cluster.allowsStaging())) return this.#commitWithoutLocks(rows, evaluation);
     if (changesLog(evaluation)) return this.#commitWithLocks(rows, evaluation);
 
-    // The script wrote nothing, but it may have seen inconsistent data, because its keys were read in several
-    // requests. So ask the primary to lock the keys and verify that none has changed. Locking counts as a
-    // write. If this gateway can't write to the primary, accept the unverified result and log a warning.
+    // The script wrote nothing, but read in several requests, so the primary must verify that its keys are
+    // unchanged. That takes locks, so a gateway that can't write accepts the result unverified.
     try {
       if (cluster.writes.isAvailable) return await this.#commitWithLocks(rows, evaluation);
     } catch (error) {
@@ -87,17 +81,14 @@ export class BulkCommit {
     const { pending, dependencies, call, onChanged } = this.#options;
     const { reads, writes, bulk } = evaluation;
     const transaction = (this.#transaction ??= await this.#begin());
-    // Send the script's keys to the primary, which locks them and reports those that have changed since the
-    // script read them. `bulk` holds the keys that don't fit into the final commit request, so their deletes
-    // are sent now too. The writes of the other keys (`reads`) follow in that request, so omit them here.
+    // The deletes in `bulk` are staged with their keys. The other writes follow in the last batch.
     const batchParts = keyPartsOf(reads.keys(), rows.items, { reads, writes: new Map() });
     const changedKeys = await transaction.stage([...batchParts, ...bulk.parts]);
     onChanged(changedKeys);
     if (changedKeys.length > 0) return false;
 
-    // A key can expire even while it is locked. Suppose that the script has read a counter as 5 and set it to
-    // 6. If the counter has expired since, 6 is wrong. So the commit checks once more that each key that the
-    // script both read and set is unchanged. A watched key may have come and gone before it was locked.
+    // A locked key can still expire, so recheck the keys that the script both read and set. A watched key may
+    // have come and gone before it was locked.
     const isChecked = (key: Bytes): boolean =>
       writes.get(key) !== undefined || rows.absences?.has(key) === true;
     const conditions = new Map(reads.entries().filter(([key]) => isChecked(key)));
@@ -121,13 +112,7 @@ export class BulkCommit {
     return true;
   }
 
-  /**
-   * Opens a transaction that spans several requests to the primary.
-   *
-   * An earlier write of this gateway may have timed out, but still be in progress. This method first makes
-   * sure that such writes have either finished or can no longer take effect. Waiting for them later could
-   * deadlock, because they may need a key that the transaction has locked by then.
-   */
+  /** Resolves in-doubt writes first. Waiting for them later could deadlock on the transaction's locks. */
   async #begin(): Promise<RemoteTransaction> {
     const { pending, dependencies, call, noteProgress } = this.#options;
     const { database } = pending;
@@ -155,10 +140,7 @@ export class BulkCommit {
     return true;
   }
 
-  /**
-   * Returns the operations of the request that commits the script. If the script has written more pages of
-   * large collections than fit into that request, this method first uploads the excess pages.
-   */
+  /** Uploads the pages that don't fit into the last batch, and returns that batch. */
   async #prepareLastBatch(rows: FetchedRows, evaluation: Evaluation): Promise<Operation[]> {
     const { pending, dependencies, call, noteProgress } = this.#options;
     for (const makeBatch of planCommit(pending.database.layout, rows, evaluation).pagesAhead) {
@@ -172,18 +154,15 @@ export class BulkCommit {
     const { layout, cluster } = this.#options.pending.database;
     const { guarded } = planCommit(layout, rows, evaluation);
     const operations = [...guarded, ...cluster.channels.operationsOf(evaluation.messages)];
-    // The primary rejects a request without operations. If there are none, send a condition that always
-    // holds: that the key `hashedPrefix`, which the gateway never writes, is absent.
+    // The primary rejects an empty batch, so check a key that the gateway never writes.
     return operations.length > 0 ? operations : [{ check: layout.hashedPrefix, ifAbsent: true }];
   }
 
   /**
-   * Commits a script non-atomically: its deletes go in several requests, and `sendValues` sends the other
-   * writes. The order limits the harm of a crash in between:
-   * - If the script only removes data, the deletes come first. A set that lists the keys to delete, for
-   *   example, then survives the crash, so that a rerun finds the remaining keys.
-   * - Any other script may have moved data out of the deleted keys. They are deleted last, and only if they
-   *   are unchanged, so that no data is lost.
+   * Commits a script non-atomically, in an order that limits the harm of a crash:
+   * - If the script only removes data, the deletes come first. A set that lists the keys to delete then
+   *   survives, so that a rerun finds the rest.
+   * - Any other script may have moved data out of the deleted keys. They go last, and only if unchanged.
    */
   async #writeInSteps(bulk: BulkKeys, sendValues: () => Promise<unknown>): Promise<void> {
     const { pending, call } = this.#options;

@@ -10,15 +10,11 @@ import type { ReadSources } from './read-set.ts';
 import type { SizeWatch } from './size-watch.ts';
 import type { WholeReads } from './whole-reads.ts';
 
-/** The dependencies that the gateway needs to run a group of transactions. */
 export interface GroupDependencies extends Pick<Environment, 'clock'>, ReadSources {
   readonly cluster: Cluster;
   readonly scripts: ScriptCache;
   readonly scriptThread: ScriptThread;
-  /**
-   * A separate thread for scripts that read a lot or fetch rows on demand, so that they don't delay short
-   * scripts.
-   */
+  /** For scripts that read much or fetch rows on demand, so that they don't delay short ones. */
   readonly longScriptThread: ScriptThread;
   readonly scoreCache?: ScoreCache;
   readonly wholeReads: WholeReads;

@@ -1,7 +1,6 @@
 /**
- * Sends the writes of a group of transactions to the primary, which rejects them if a key has changed since
- * the group read it. On a busy key, every retry could fail in that way. So the group asks the primary to
- * *reserve* its keys after a conflict: competing writers then wait briefly while the group retries.
+ * Sends a transaction group's conditional writes. On a busy key, every retry could conflict, so after a
+ * conflict the primary *reserves* the keys: other writers wait briefly while the group retries.
  * lib/write/reservations/README.md explains the protocol.
  */
 import { type BatchTerms, type GrantedReservation, reservationIn } from '../../client/gateway-client.ts';
@@ -20,17 +19,13 @@ export interface GroupReservationOptions {
   readonly clock: Clock;
   readonly database: Database;
   readonly call: CallOptions;
-  /**
-   * If true, the transactions ask the primary to reserve their keys after a conflict, so that other writers
-   * can't starve the retry.
-   */
+  /** Whether the group may reserve keys. */
   readonly isWanted: boolean;
   readonly terms: () => BatchTerms;
 }
 
 /**
- * A key is reserved for this much longer if it holds a large collection, because the retry needs about this
- * long to fetch and rewrite the collection's pages.
+ * Added to an attempt's duration if it has a large collection, whose pages the retry must fetch and rewrite.
  */
 const PAGES_MS = 50;
 const HELD_KEYS_MAX = 256;
@@ -38,17 +33,11 @@ const RENEWAL_INTERVAL_MS = RESERVATION_MS_MAX / 4;
 
 export class GroupReservation {
   readonly #options: GroupReservationOptions;
-  /**
-   * The gateway-local key locks that this group of transactions holds, by stored key. They make other groups
-   * in the same gateway wait before writing these keys.
-   */
+  /** This group's locks in `KeyClaims`, by stored key. */
   readonly #claims = new Map<string, Claim>();
   #granted: GrantedReservation | undefined;
   #attemptStartMs = 0;
-  /**
-   * The primary reserves keys for at most `RESERVATION_MS_MAX`, but slow work, such as a huge script, can
-   * take longer. So if the gateway has asked for that maximum, this timer keeps renewing the reservation.
-   */
+  /** Keeps renewing a reservation of the maximum length, because slow work may outlast it. */
   #renewal: Timer | undefined;
 
   constructor(options: GroupReservationOptions) {
@@ -59,20 +48,12 @@ export class GroupReservation {
     return this.#granted !== undefined;
   }
 
-  /**
-   * Starts timing an attempt to run the transactions. If the attempt conflicts with another write, the
-   * primary reserves the keys for the retry. The slower the attempt was, the longer the reservation that the
-   * gateway asks for.
-   */
+  /** Starts timing an attempt. The slower it is, the longer the reservation for its retry. */
   noteAttempt(): void {
     this.#attemptStartMs = this.#options.clock.monotonicMs();
   }
 
-  /**
-   * Takes a lock on these keys within the gateway, so that only one group of transactions at a time can
-   * reserve them on the primary. If another group holds the lock, returns a promise that resolves when this
-   * group gets it. Otherwise returns undefined.
-   */
+  /** Locks the keys within this gateway. Returns a promise if it has to wait for another group. */
   claim(writtenKeys: readonly string[]): Promise<unknown> | undefined {
     if (!this.#options.isWanted) return undefined;
     const { claims } = this.#options.database.cluster;
@@ -84,11 +65,7 @@ export class GroupReservation {
     return claim.granted;
   }
 
-  /**
-   * Sends a transaction's writes to the primary. `items` holds the keys and values that the transaction read.
-   * @throws PreconditionFailed if another client has changed one of those keys. To help a retry succeed, the
-   *   primary may then make competing writers wait for a short time.
-   */
+  /** @throws PreconditionFailed after a conflict. The primary may then have reserved the keys. */
   async send(operations: readonly Operation[], { items }: Rows, call?: CallOptions): Promise<void> {
     const { clock, isWanted } = this.#options;
     const hasPages = items.values().some((item) => isRoot(item?.value ?? ''));
@@ -101,11 +78,8 @@ export class GroupReservation {
   }
 
   /**
-   * Asks the primary to reserve a slow transaction's keys, so that other writers wait instead of forcing the
-   * transaction to start over. Of the keys that the commands have read, it reserves:
-   * - Those that the commands name in their arguments (`declaredKeys`).
-   * - Those that get a new value.
-   * @returns false if one of these keys has already changed since it was read.
+   * Reserves keys ahead of slow work: those that the commands have read, and either name or set.
+   * @returns false if one of them has already changed.
    */
   async hold(declaredKeys: readonly Bytes[], { items }: Rows, evaluation: Evaluation): Promise<boolean> {
     const { database, isWanted } = this.#options;
@@ -120,9 +94,8 @@ export class GroupReservation {
       const item = items.get(key);
       return item === undefined ? { check, ifAbsent: true } : { check, ifMatch: item.position };
     });
-    // The primary reserves keys only after a conditional write has failed, so that its retry can succeed. To
-    // get a reservation now, send a write that must fail: it requires the first key both to exist and not to
-    // exist.
+    // The primary reserves keys only after a failed condition, so send one that must fail: the first key both
+    // exists and does not.
     const check = database.layout.storedKey(keys[0]!);
     const contradiction =
       items.get(keys[0]!) === undefined ? { check, ifMatch: '*' } : { check, ifAbsent: true as const };
@@ -136,9 +109,8 @@ export class GroupReservation {
   }
 
   /**
-   * Asks the primary to hold off other writers of the large collections among these rows. Such a collection
-   * is stored as many pages. A gateway that has not cached them could otherwise retry forever, because other
-   * writers would keep replacing pages while it is still fetching them.
+   * Reserves the large collections among these rows. Otherwise other writers could keep replacing their pages
+   * faster than a gateway with a cold cache fetches them.
    */
   async askForRoots(rows: Rows): Promise<void> {
     const { database, isWanted } = this.#options;
@@ -153,11 +125,7 @@ export class GroupReservation {
     });
   }
 
-  /**
-   * Lets other transactions write the keys again: releases the reservation on the primary, and the locks in
-   * this gateway. The reservation would also expire by itself, but the clients that wait for it on other
-   * gateways might time out first.
-   */
+  /** Releases the reservation and the local locks. Other writers might time out before it expired. */
   giveBack(): void {
     if (this.#granted !== undefined) this.#options.database.cluster.releaseReservation(this.#granted);
     this.#forget();
@@ -165,11 +133,7 @@ export class GroupReservation {
     this.#claims.clear();
   }
 
-  /**
-   * Sends a batch of writes, which fails if another client has changed its keys since they were read. If
-   * `lengthMs` is given, the primary is asked to reserve the keys for that long after such a failure.
-   * Competing transactions then wait while this gateway retries.
-   */
+  /** With `lengthMs`, a conflict reserves the keys for that long. */
   async #send(
     operations: readonly Operation[],
     lengthMs: number | undefined,

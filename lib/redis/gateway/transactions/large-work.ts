@@ -5,34 +5,22 @@ import type { Evaluation } from '../../evaluator/run/evaluate.ts';
 import type { PendingTransaction } from './pending-transaction.ts';
 
 export interface Work {
-  /** The monotonic time at which the work has begun. */
+  /** In monotonic time. */
   readonly startMs: number;
   /** The size of the transaction: the number of its keys, commands or pages, whichever is largest. */
   readonly itemCount: number;
 }
 
-/**
- * A large transaction pauses this long between its steps, to let other clients run. Yielding for one event
- * loop turn would be too short, because another client's read needs a round trip to a node.
- */
+/** One turn of the event loop would be too short: another client's read needs a round trip to a node. */
 const PAUSE_MS = 10;
 
-/**
- * Call this between the steps of a transaction, so that a large one does not stall other clients. Returns a
- * promise for a short pause if the transaction is large and has already run for more than `PAUSE_MS`.
- * Otherwise returns undefined.
- */
+/** Returns a pause if the work is large and has already taken a while. */
 export function pauseIn(clock: Clock, { startMs, itemCount }: Work): Promise<void> | undefined {
   const isDue = itemCount > COMMAND_LIMITS.partKeys && clock.monotonicMs() - startMs > PAUSE_MS;
   return isDue ? sleep(clock, PAUSE_MS) : undefined;
 }
 
-/**
- * Large transactions pause now and then, so that other clients can run. This function returns what `pauseIn`
- * needs to decide that: when the oldest of `transactions` began, and the size of the largest. The size is the
- * number of keys or of commands, whichever is higher.
- * @param knownCount a minimum for the size, such as the number of rows that the transactions have read.
- */
+/** Returns the oldest transaction's start and the largest one's size, which is at least `knownCount`. */
 export function workOf(transactions: readonly PendingTransaction[], knownCount = 0): Work {
   let [startMs, itemCount] = [Infinity, knownCount];
   for (const pending of transactions) {

@@ -29,49 +29,31 @@ import { ReadSet } from './read-set.ts';
 export interface Contention {
   readonly attemptsMax: number;
   /**
-   * Transactions on the same keys run together as a group. Before the group is retried after a conflict, this
-   * callback may add newly arrived transactions to it.
-   *
-   * Setting the callback also allows the group to reserve its keys on the primary, so that other writers
-   * wait. Leave it undefined for transactions on unrelated keys: all of them would have to wait for the
-   * reservation of one busy key.
+   * Lets newly queued transactions join a retry. Setting it also allows reservations, so leave it out for
+   * transactions on unrelated keys, which would all wait for one busy key.
    */
   readonly admitFollowers?: (() => void) | undefined;
-  /**
-   * Called when the running transactions make progress. It restarts the timeouts of the transactions that
-   * wait for them, so that a long script does not make other clients time out.
-   */
+  /** Restarts the timeouts of the transactions that are queued behind the group. */
   readonly noteProgress?: (() => void) | undefined;
-  /**
-   * If true, `OptimisticRun.run` returns false as soon as it finds that the transactions would write. The
-   * caller can then have the primary execute them instead of the gateway.
-   */
+  /** Makes `run` give up if the transactions would write or have a long script. */
   readonly onlyReads?: boolean | undefined;
 }
 
 /**
- * The result of one attempt to read, evaluate and commit the transactions:
+ * The result of one attempt:
  * - `done`: no further attempt is needed.
- * - `given-up`: the caller has allowed only quick reads (`onlyReads`), but the commands write or may be slow.
- * - `whole-read`: the commands read too much for the main thread, as a large HGETALL does. They start again
- *   in a worker thread.
- * - `incomplete`: the commands need keys that were not fetched, or had to wait for a key lock. They run
- *   again.
- * - `conflict`: another client has changed data that the commands have read.
+ * - `given-up`: see `onlyReads`.
+ * - `whole-read`: the commands are too heavy for the main thread, and start over in a worker thread.
+ * - `incomplete`: they need unfetched keys, or had to wait for a key lock, and run again.
+ * - `conflict`: another client has changed what they read.
  */
 type Outcome = 'done' | 'given-up' | 'whole-read' | 'incomplete' | 'conflict';
 
 const PAUSE_MS_MAX = 10;
 const PROGRESS_INTERVAL_MS = 500;
-/**
- * The gateway logs a warning if a script takes longer than this. Applications often run a script while they
- * hold a Redis lock with a TTL of 30 seconds, which could expire before the script ends.
- */
+/** A slower script causes a warning, because its caller may hold a lock with the usual TTL of 30 s. */
 const SLOW_SCRIPT_MS = 20_000;
-/**
- * Commands with more arguments than this in total go straight to a worker thread, because they would block
- * the main thread for too long.
- */
+/** Commands with more arguments in total go straight to a worker thread. */
 const MAIN_THREAD_ARGUMENTS_MAX = 10_000;
 
 /** Thrown to abort an evaluation in the main thread, so that it can restart in a worker thread. */
@@ -85,20 +67,12 @@ export class OptimisticRun {
   readonly #readSet: ReadSet;
   readonly #contention: Contention;
   readonly #reservation: GroupReservation;
-  /**
-   * What TIME returned in the first evaluation, in microseconds. A conflict with another writer resets it.
-   *
-   * A script that needs a key that is not loaded runs again after the gateway has loaded it. If the script
-   * builds the key's name from TIME, that run must see the same time, or it would need yet another key.
-   */
+  /** The TIME of the first evaluation since the last conflict. */
   #firstUs: number | undefined;
   #isWholeRead = false;
   #discardsJobs = false;
   #bulkCommit: BulkCommit | undefined;
-  /**
-   * Restarts the clients' timeouts. The timeouts exist to detect a failing cluster, and should not abort a
-   * large transaction that is making progress.
-   */
+  /** Restarts the clients' timeouts, which exist to detect a failing cluster, not to abort large work. */
   readonly #noteProgress = (): void => {
     for (const { caller } of this.#transactions.filter(isAwaited)) caller.noteProgress();
     this.#contention.noteProgress?.();
@@ -133,11 +107,8 @@ export class OptimisticRun {
   }
 
   /**
-   * Runs the transactions, resolves the `result` promise of each, and returns true.
-   *
-   * With the `onlyReads` option, it gives up and returns false if a transaction would write, or has a
-   * long-running script. The caller can then send the transactions to the primary instead.
-   * @throws SplitAndRetry if the commands exceed a limit. Errors of requests to the cluster are passed on.
+   * Runs the transactions and resolves their results. Returns false if it gives up under `onlyReads`.
+   * @throws SplitAndRetry if the commands exceed a limit; the errors of the client library.
    */
   async run(): Promise<boolean> {
     const startMs = this.#dependencies.clock.monotonicMs();
@@ -190,9 +161,8 @@ export class OptimisticRun {
       if (!this.#reservation.isHeld) {
         await sleep(clock, random.uniform() * Math.min(conflictCount, PAUSE_MS_MAX));
       }
-      // Other transactions may be waiting for the same keys. Include them in the retry, so that one commit
-      // serves them all. A long Lua script must stay alone, though: it may need several requests to commit,
-      // and a group of transactions has to commit in one.
+      // Let waiting transactions share the retry. A long script stays alone, because it may need a bulk
+      // commit.
       else if (!this.#usesLongThread) admitFollowers?.();
     }
     return 'done';
@@ -234,18 +204,12 @@ export class OptimisticRun {
       const transactions = this.#transactions.filter(isAwaited);
       const evaluation = await this.#evaluate(transactions, { ...rows, nowUs });
       if (evaluation === undefined) return 'whole-read';
-      // A script may build a key name from TIME. The gateway fetches that key and retries, but with a new
-      // time the script asks for yet another key, and never finishes. So a script that has called TIME and
-      // lacks data runs again with the time of its first attempt. This is not the default, because a script
-      // could then see data that is newer than its clock.
+      // A script that builds a key name from TIME would ask for a new key in every run, so give it the first
+      // run's time. That is not the default, because a script could see data newer than its clock.
       if (evaluation.usesTime && nowUs !== firstUs && readSet.fallsShortOf(evaluation)) nowUs = firstUs;
       else if (readSet.growFor(evaluation)) {
-        // The script needs keys that were not loaded, so it must run again. Decide whether other writers of
-        // its keys should wait meanwhile:
-        // - If it was stopped for lacking too many keys (`isCutShort`), the next run may only discover more.
-        //   Let the other writers proceed.
-        // - If it ran to its end and uses very many keys (`bulk`), the next run will probably commit, but
-        //   takes seconds. Make the other writers wait, so that they cause no conflict.
+        // After a run that was cut short, the next may only discover more keys, so let other writers proceed.
+        // After a complete bulk run, the next will probably commit but takes seconds, so make them wait.
         if (readSet.isCutShort) this.#reservation.giveBack();
         else if (evaluation.bulk !== undefined && !this.#holdsLocks) await this.#holdKeys(rows, evaluation);
         return readSet.isBulkRead && !this.#isWholeRead ? 'whole-read' : 'incomplete';
@@ -299,11 +263,7 @@ export class OptimisticRun {
     return scriptThread.evaluate(inputs, { ...rows, pages: readSet.pages.byId }, { signal });
   }
 
-  /**
-   * Keeps restarting the clients' command timeouts while a Lua script runs, so that a slow script is not
-   * mistaken for an unresponsive cluster. The script still can't run forever, because the worker thread
-   * enforces a separate time limit.
-   */
+  /** Keeps restarting the clients' timeouts while a script runs. Its thread has its own time limit. */
   async #countAsProgress(running: Promise<Evaluation>): Promise<Evaluation> {
     const { clock } = this.#dependencies;
     let timer: Timer;
@@ -343,18 +303,13 @@ export class OptimisticRun {
     }
   }
 
-  /**
-   * Asks the primary to hold back other writers of the keys that the commands name or write. Returns false if
-   * one of these keys has changed since it was read.
-   */
   #holdKeys(rows: Rows, evaluation: Evaluation): Promise<boolean> {
     const declaredKeys = this.#transactions.flatMap((pending) => pending.keys);
     return this.#reservation.hold(declaredKeys, rows, evaluation);
   }
 
   /**
-   * Commits an evaluation. Returns undefined if a client stopped waiting before the writes were sent. The
-   * remaining transactions must then be evaluated again without that client's transaction.
+   * Returns undefined if a client left before the writes were sent. The rest must then be evaluated again.
    */
   async #commit(
     transactions: readonly PendingTransaction[],
@@ -371,28 +326,22 @@ export class OptimisticRun {
     if (!transactions.every(isAwaited)) return undefined;
     this.#discardsJobs = discardsJobs(transactions, evaluation);
     const sizeWarnings = checkSizes(rows, writes, sizeWatch.bytesMax);
-    // If the rows were read in several requests, a write may have come in between. So even a read-only
-    // transaction must then ask the primary to check that the rows are unchanged.
+    // Rows from several requests are no snapshot, so even a read-only transaction must verify them.
     const needsChecks = reads.size > 0 && !rows.isSnapshot && !this.#readSet.isBulkRead;
     if (bulk !== undefined) {
       if (!(await this.#bulkCommitOf(transactions[0]!).commit(rows, { ...evaluation, bulk }))) {
         return 'conflict';
       }
     } else if (changesLog(evaluation) || needsChecks) {
-      // An earlier attempt of this script may have locked keys on the primary. Release the locks, because
-      // they would block the ordinary write that this attempt sends.
+      // The locks of an earlier bulk attempt would block this ordinary write.
       this.#bulkCommit?.releaseLocks();
       await pause();
       const { pagesAhead, guarded } = planCommit(layout, rows, evaluation);
       await pause();
       const claiming = this.#reservation.claim(Array.from(writes.keys(), (key) => layout.storedKey(key)));
-      // Other transactions of this gateway are writing the same keys, so wait for them. Then start a new
-      // attempt, because the wait would make this one seem slow. If a slow attempt hits a conflict, the
-      // gateway reserves the keys for longer, which blocks other writers.
+      // Start over after the wait. It would make this attempt seem slow, and so lengthen its reservation.
       if (claiming !== undefined) return claiming.then(() => 'incomplete');
-      // The new pages of a large collection may not fit in the commit request, and are then uploaded before
-      // it. Ask the primary to reserve the keys first. Otherwise another writer could change them during the
-      // upload, and the upload would be wasted.
+      // Reserve the keys before uploading pages, so that a conflict does not waste the upload.
       if (pagesAhead.length > 0 && !(await this.#holdKeys(rows, evaluation))) return 'conflict';
       for (const makeBatch of pagesAhead) {
         await cluster.write(makeBatch(), this.#options);
@@ -415,10 +364,7 @@ export class OptimisticRun {
     return 'done';
   }
 
-  /**
-   * Returns the object that commits a script with more keys than one write request may hold. Such a script is
-   * never grouped with other transactions.
-   */
+  /** A script that needs a bulk commit is always alone in its group. */
   #bulkCommitOf(pending: PendingTransaction): BulkCommit {
     return (this.#bulkCommit ??= new BulkCommit({
       pending,

@@ -12,7 +12,7 @@ import type { Transaction, TransactionResult } from '../../evaluator/run/evaluat
 import { type Dequeue, type QueueRole, sharedRoleOf } from '../../protocol/redis-document.ts';
 import type { QueuedTransaction } from './key-queues.ts';
 
-/** A pending transaction: its commands, its client, and its progress from being queued to having a result. */
+/** A transaction with its client and its progress, from being queued to having a result. */
 export class PendingTransaction implements QueuedTransaction {
   transaction: Transaction;
   readonly database: Database;
@@ -28,45 +28,25 @@ export class PendingTransaction implements QueuedTransaction {
   readonly mayWrite: boolean;
   readonly mayWriteAnyKey: boolean;
   readonly hasScript: boolean;
-  /**
-   * The writes of each command, if all commands can be applied without reading first, like a plain SET.
-   * Otherwise undefined.
-   */
+  /** Each command's writes, if all are *blind*: they need no read, like a plain SET. */
   readonly blindWrites: readonly (readonly BlindWrite[])[] | undefined;
   /** True once the transaction's writes have been sent. It is reset if they are definitely rejected. */
   mayHaveWritten = false;
-  /**
-   * A Lua script's deletes may be too many to commit atomically, and are then sent in several requests. True
-   * from the first such request on: if the script fails after that, some keys may already be deleted.
-   */
+  /** True once a non-atomic bulk commit has begun to delete keys. */
   hasWrittenPart = false;
   /** True once the client has timed out or disconnected. The writes must not be sent after that. */
   isAbandoned = false;
   /**
-   * True if the gateway expects a script in this transaction to PUBLISH, or to write keys outside its KEYS.
-   * Such a script may write any key. So it waits for all earlier writes in its database that have timed out
-   * or lost their client, because they could still commit and overwrite its changes.
-   *
-   * If a script has such effects unexpectedly, the primary commits nothing. The gateway then sets this flag
-   * and retries.
+   * True if a script is expected to publish, or to write outside its KEYS. It then waits for all abandoned
+   * and in-doubt writes in its database. If a script does so unexpectedly, the primary declines it, and the
+   * gateway retries with this flag.
    */
   hasUndeclaredWrites = false;
-  /**
-   * True if this transaction started while an abandoned write was in flight: one whose client had timed out
-   * or disconnected. The same client may have reconnected and sent this transaction, so the abandoned write
-   * must not be applied after it.
-   *
-   * This matters for a script that writes keys outside its KEYS. With this flag set, the script runs in the
-   * gateway instead of on the primary. The gateway thus learns the keys, and can wait for older writes to
-   * them.
-   */
+  /** True if an abandoned write was in flight when this transaction started (see `runOnPrimary`). */
   isBesideAbandoned = false;
   /**
-   * How the finished transaction has removed elements from lists or sorted sets:
-   * - `taken`: it popped elements, as with LPOP.
-   * - `removed`: it removed them in another way, as with LREM.
-   * - `asked`: it tried to pop, but found nothing.
-   * - undefined: it did none of these, or has not finished.
+   * How the finished transaction has removed elements, if at all: `taken` by a pop, `removed` in another way,
+   * or `asked` if a pop found nothing.
    */
   dequeue: Dequeue | undefined;
   /** The total size of the dequeued elements, if it is known. */
@@ -107,10 +87,7 @@ export class PendingTransaction implements QueuedTransaction {
     return this.database === other.database && (this.hasUndeclaredWrites || other.hasUndeclaredWrites);
   }
 
-  /**
-   * True if the transaction may write, has no script, and uses just one key, with at least one collection
-   * command. An example is HSET followed by EXPIRE of the same key.
-   */
+  /** True for a write to a single collection without a script, such as HSET and EXPIRE of one key. */
   get writesOneCollection(): boolean {
     if (!this.mayWrite || this.hasScript || this.keys.length !== 1) return false;
     return this.transaction.commands.some((argv) => nameOf(argv) in COLLECTION_COMMANDS);
@@ -122,9 +99,8 @@ export function isAwaited(pending: PendingTransaction): boolean {
 }
 
 /**
- * Returns true if these transactions use no WATCH, and write only with the commands that cache libraries use,
- * such as SET and EXPIRE. Only such writes can be *cache fills*, which are acknowledged before they are
- * durable, because losing a cache entry in a failover is harmless.
+ * Returns whether the writes may be cache fills, which are acknowledged before they are durable. That
+ * requires the commands that cache libraries use, and no WATCH.
  */
 export function mayFill(transactions: readonly PendingTransaction[]): boolean {
   return transactions.every(
@@ -137,9 +113,8 @@ export function roleOf(transactions: readonly PendingTransaction[]): QueueRole |
 }
 
 /**
- * Calls `send`, which sends the writes of these transactions. It first sets their `mayHaveWritten` flag: if a
- * client times out during the request, the gateway must know that the write may have been applied. The flag
- * is cleared if `send` fails with an error which proves that nothing was written.
+ * Sends the transactions' writes. `mayHaveWritten` is set first, because a client may time out during the
+ * request, and is cleared if the error proves that nothing was written.
  */
 export async function sendFor<Result>(
   transactions: readonly PendingTransaction[],
@@ -160,9 +135,7 @@ function blindWritesOf(commands: readonly Argv[], layout: KeyLayout): PendingTra
   for (const argv of commands) {
     const writes = dataCommandOf(argv).blind?.(argumentsOf(argv));
     if (writes === undefined) return undefined;
-    // A node's `incr` operation needs a stored value that is a plain number. That rules out some keys, such
-    // as very long ones: they are stored under a hash of their name, so their stored value begins with the
-    // real name.
+    // A node's `incr` needs a plain number, but the value of a hashed key begins with the key's name.
     if (writes.some(({ kind, key }) => kind === 'incr' && !layout.isOrdinary(key))) return undefined;
     all.push(writes);
   }

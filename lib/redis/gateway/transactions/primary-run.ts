@@ -16,10 +16,9 @@ import type { GroupDependencies } from './group-dependencies.ts';
 import { type PendingTransaction, isAwaited, mayFill, roleOf, sendFor } from './pending-transaction.ts';
 
 /**
- * Asks the primary to run transactions, which must all use the same database, and gives each its replies.
- * Returns false if the primary can't run them, for example because they are too large. Nothing has been
- * written in that case, and the gateway must run them itself.
- * @throws the errors of Shiplog's client library, if the request to the primary fails.
+ * Runs transactions of one database on the primary, and resolves their results. Returns false if it declines
+ * them. Nothing is written then, and the gateway must run them itself.
+ * @throws the errors of the client library.
  */
 export async function runOnPrimary(
   given: readonly PendingTransaction[],
@@ -58,10 +57,8 @@ export async function runOnPrimary(
     else if (answer.declined !== 'undeclared-key' || !transactions.some(declaresWrites)) return false;
     else {
       noteUndeclaredWrites(transactions, dependencies.scripts);
-      // The primary declined the script because it writes keys outside its KEYS. The loop normally resends it
-      // with such writes allowed. That is unsafe if an older write of a timed-out or disconnected client may
-      // be in flight: it could arrive later, and overwrite one of those keys. In that case run the script in
-      // the gateway, which learns the keys and waits for older writes to them.
+      // An abandoned write could arrive late, and overwrite one of the script's undeclared keys. So run the
+      // script in the gateway, which learns the keys and waits for older writes to them.
       if (transactions.some((pending) => pending.isBesideAbandoned)) return false;
     }
   }
@@ -86,11 +83,7 @@ function noteUndeclaredWrites(transactions: readonly PendingTransaction[], scrip
 }
 
 /**
- * To keep writes to a key in order, the client library must know which keys a request may write. Returns a
- * prefix that covers the keys that the commands don't name, or undefined if there are none. The first case
- * that applies decides:
- * - A script writes outside its KEYS, or a transaction names no key: the prefix of the whole database.
- * - A transaction publishes: the prefix of the internal keys that carry pub/sub messages.
+ * Returns a prefix for the unnamed keys that the request may write, so that the client library can order it.
  */
 function undeclaredPrefixOf(transactions: readonly PendingTransaction[]): string | undefined {
   const { layout, cluster } = transactions[0]!.database;

@@ -1,7 +1,4 @@
-/**
- * A large collection is stored as many pages. This module fetches the pages that a group of transactions
- * needs. It keeps them for the group's retries, because the gateway's shared page cache may evict them.
- */
+/** Fetches a transaction group's collection pages, and keeps them for retries: the cache may evict them. */
 import { LIMITS } from '../../../base/limits.ts';
 import type { CallOptions } from '../../../client/index.ts';
 import { damageMessage, typeOf } from '../../evaluator/stored/stored-value.ts';
@@ -12,11 +9,7 @@ import type { PageCache } from '../store/page-cache.ts';
 import { SplitAndRetry } from '../../evaluator/resp/split-and-retry.ts';
 import type { StoredItem } from '../../evaluator/view/view.ts';
 
-/**
- * A large collection is stored as a root key that references separately stored pages. This error is thrown if
- * a page is gone because another writer has changed the collection since its root was read. The gateway
- * handles it like any write conflict.
- */
+/** A conflict: another writer has replaced a page since its collection's root was read. */
 export class PageReplaced extends Error {}
 
 export class ReadPages {
@@ -41,13 +34,12 @@ export class ReadPages {
   }
 
   /**
-   * Loads these pages of a large collection, unless they are already in memory.
-   * @throws PageReplaced if a page is missing, and the collection has changed since `root` was read.
-   * @throws SplitAndRetry if the pages are too large in total, or the collection is damaged.
+   * Loads those of the pages that are not in memory.
+   * @throws PageReplaced; SplitAndRetry if the pages are too large in total, or the collection is damaged.
    */
   async load(key: Bytes, root: StoredItem, ids: readonly string[]): Promise<void> {
-    // A page never changes, so the first attempt may read from any node, even a lagging replica. That replica
-    // may not have a new page yet, so the second attempt requires an up-to-date node.
+    // Pages are immutable, so any node will do. But a lagging one may lack a new page, so then ask an
+    // up-to-date one.
     for (const mayBeStale of [true, false]) {
       const lacking = ids.filter((id) => this.get(id) === undefined);
       await this.#database.readPages(key, { ids: lacking, mayBeStale }, this.#options, (id, value) => {
@@ -56,9 +48,7 @@ export class ReadPages {
         checkPageBytes(this.bytes);
       });
       if (lacking.every((id) => this.byId.has(id))) return;
-      // A page of the collection was not found. That need not mean damage: a concurrent write may have
-      // replaced the page. Such a write also changes the version of the collection's key, so check that
-      // version.
+      // A write that replaces a page also changes the root, which tells a conflict from damage.
       const request = { keys: [key], needsValues: false, keysMax: LIMITS.readKeysMax };
       const { items } = await this.#database.read(request, this.#options);
       if (items.get(key)?.position !== root.position) throw new PageReplaced();

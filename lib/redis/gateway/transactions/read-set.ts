@@ -1,6 +1,11 @@
 /**
  * Tracks and fetches the data that a transaction group reads. The set grows whenever an evaluation asks for
  * something that is not loaded: keys, their values, collection pages, or the results of SCAN and KEYS.
+ *
+ * A script normally runs again after each fetch, which takes quadratic time if each value names the next key.
+ * Such a script, or one that reads much, becomes a *long script*. It runs in a separate thread, where it can
+ * pause for a fetch up to `#waitsMax` times. After that it continues without the missing keys, so that they
+ * can be fetched together for a rerun. A run that misses `#unreadMax` keys is *cut short*.
  */
 import { LIMITS, MIB } from '../../../base/limits.ts';
 import type { CallOptions } from '../../../client/index.ts';
@@ -23,69 +28,34 @@ import type { PendingTransaction } from './pending-transaction.ts';
 import { PageReplaced, ReadPages } from './read-pages.ts';
 import type { ListingRequest, ListingResult, Rows, StoredItem } from '../../evaluator/view/view.ts';
 
-/**
- * If a script has at most this many keys, the gateway fetches their values before running it. With more keys,
- * the gateway waits until the script reads a value, because such a script may only be deleting the keys.
- */
+/** A script's values are prefetched only up to this many keys. With more, it may only be deleting them. */
 const FEW_KEYS = 8;
-/**
- * When a script needs keys that are not loaded, the gateway fetches them and reruns the script. That is slow
- * if each value names the next key, as in a linked list. So after this many reruns, the script moves to a
- * thread that can pause it during a fetch instead.
- */
+/** A script becomes long after this many reruns for missing keys. */
 const GROWTHS_MAX = 4;
 /**
- * When a script needs a page of a large collection that is not loaded, the gateway fetches the page and
- * reruns the script. After this many reruns, it moves the script to a thread that can fetch pages without a
- * rerun.
- *
- * The limit is high enough that a single HSET should not reach it. A hash's pages form a tree, and HSET may
- * need one rerun per level of the tree, plus one for a neighbouring page.
+ * Likewise for missing pages. A single HSET should stay below it: it may need one rerun per level of the
+ * tree, and one for a neighbouring page.
  */
 const PAGE_MISSES_MAX = 6;
-/**
- * A script that reads more page data than this moves to the thread for long scripts, so that it does not
- * delay short scripts.
- */
+/** A script that reads more bytes of pages becomes long. */
 const SHORT_SCRIPT_BYTES = MIB;
-/**
- * If more than this many keys are only deleted, they are read in a separate request, without their values, to
- * avoid transferring data that no command needs.
- */
+/** If more keys than this are only deleted, they are read separately, without their values. */
 const FEW_REMOVALS = 64;
-/**
- * In its first run, a long script may pause this many times while the gateway fetches a row for it. After
- * that, the script continues without the missing rows. The gateway then fetches them all at once and reruns
- * the script, which saves round trips.
- */
 const FIRST_WAITS_MAX = 64;
-/**
- * Two limits apply when a Lua script reads keys that are not loaded:
- * - `#waitsMax`: how often the script may pause while a key is fetched. After that, it continues without the
- *   missing keys, and must run again once they are loaded.
- * - `#unreadMax`: how many keys may be missing before the run is stopped.
- *
- * If a limit proves too low, the gateway multiplies it by this factor, so that the script needs fewer runs.
- */
+/** The factor by which `#waitsMax` or `#unreadMax` grows when it proves too low. */
 const RUN_GROWTH = 16;
 
 export interface ReadSources {
   readonly random: Random;
   readonly scans: KeyScans;
   readonly pageCache: PageCache;
-  /**
-   * Overrides how many keys a script may commit in one request. Tests set a tiny limit, so that ordinary
-   * scripts exercise the multi-request commit.
-   */
+  /** See `GatewayOptions.scriptBatchKeys`. */
   readonly scriptBatchKeys?: number | undefined;
 }
 
 export class ReadSet {
   readonly pages: ReadPages;
-  /**
-   * True if the script's last run was stopped because it had asked for too many keys that were not loaded.
-   * The script may then need further keys that are not known yet.
-   */
+  /** True if the last run was cut short, so the script may need keys that are not known yet. */
   isCutShort = false;
   readonly #transactions: readonly PendingTransaction[];
   readonly #database: Database;
@@ -94,37 +64,27 @@ export class ReadSet {
   readonly #noteProgress: () => void;
   #keys: Set<Bytes>;
   #removedKeys = new Set<Bytes>();
-  /**
-   * The keys of large collections that the latest evaluation could not finish reading, because a concurrent
-   * write had replaced a page that it needed. The next attempt reads the new versions of these keys.
-   */
+  /** The collections whose pages were replaced during the last evaluation. The next attempt rereads them. */
   readonly #replacedKeys = new Set<Bytes>();
   readonly #hasManyScripts: boolean;
   readonly #random: Random;
   readonly #scriptBatchKeys: number | undefined;
   #changedKeys: readonly Bytes[] = [];
-  /**
-   * Whether a read first waits for this gateway's unfinished writes to the same keys. False once a script has
-   * locked its keys on the primary: those writes may be blocked by the locks, so waiting could deadlock.
-   */
+  /** Whether reads wait for in-doubt writes. Once a script holds locks, that could deadlock. */
   #awaitsWrites = true;
   #bulkId: string | undefined;
   #exceedsBatch = false;
   #waitsMax = FIRST_WAITS_MAX;
   #unreadMax: number = LIMITS.readKeysMax;
   /**
-   * The number and total size of the rows that a Lua script has fetched while running. The script's thread
-   * may keep these rows for a retry, so they count against the gateway's memory limit.
+   * The rows that a script has fetched on demand. Its thread may keep them, so they count as memory in use.
    */
   #kept = { count: 0, bytes: 0 };
   #needsValues: boolean;
   #growthCount = 0;
   #pageMissCount = 0;
   #rowBytes = 0;
-  /**
-   * True if the latest evaluation fetched rows on demand. Rows fetched at different times are not a
-   * consistent snapshot, so the evaluation must be repeated.
-   */
+  /** True if the last evaluation fetched rows on demand. */
   #hasFetched = false;
   readonly #listings = new Map<string, ListingResult>();
   #missingListings: Iterable<[string, ListingRequest]> = [];
@@ -145,9 +105,8 @@ export class ReadSet {
     this.#scriptBatchKeys = scriptBatchKeys;
     this.#options = options;
     this.pages = new ReadPages(this.#database, pageCache, options);
-    // Fetch keys in advance only for transactions with a script or WATCH. Other transactions are first
-    // evaluated without any data, just to see which keys they try to read. That is cheap, and avoids needless
-    // fetches: a plain SET, for example, never reads its key.
+    // Prefetch only for scripts and WATCH. For other transactions, a cheap dry run shows which keys they
+    // read: a plain SET reads none.
     const foreseen = transactions.filter((pending) => pending.hasScript || pending.transaction.watched?.size);
     this.#keys = new Set(foreseen.flatMap((pending) => pending.keys));
     this.#hasManyScripts = foreseen.some(
@@ -158,12 +117,6 @@ export class ReadSet {
       transactions.some(({ hasScript, keys }) => hasScript && keys.length > 0 && keys.length <= FEW_KEYS);
   }
 
-  /**
-   * True if the Lua scripts should run in the worker thread for long scripts. The main reasons are:
-   * - They read a lot of data, and would delay short scripts.
-   * - They keep asking for keys that are not loaded. The ordinary thread restarts a script after each fetch,
-   *   which takes quadratic time. The thread for long scripts can pause the script instead.
-   */
   get isForLongScript(): boolean {
     const growsSlowly = this.#growthCount >= GROWTHS_MAX || this.#pageMissCount >= PAGE_MISSES_MAX;
     const readsMuch = this.pages.bytes > SHORT_SCRIPT_BYTES || this.#unreadMax > LIMITS.readKeysMax;
@@ -175,18 +128,14 @@ export class ReadSet {
     return this.#exceedsBatch || this.pages.bytes > LIMITS.valueBytesMax;
   }
 
-  /**
-   * True if the gateway may use several requests to read and commit keys that don't fit in one. It may only
-   * for a single atomic transaction, such as one EVAL, whose commands can't be run separately. An oversized
-   * pipeline or group of transactions is instead retried in smaller groups.
-   */
+  /** Only a lone, indivisible transaction may read and commit in several requests. Others are split. */
   get #allowsParts(): boolean {
     return this.#transactions.length === 1 && this.#transactions[0]!.transaction.isDivisible !== true;
   }
 
   /**
-   * True if a single read-only command, such as SUNION, reads too many keys to verify in one request that
-   * they are unchanged. The gateway then skips that check, so the command may not see a consistent snapshot.
+   * True if a single read-only command, such as SUNION, has too many keys to verify in one request. The check
+   * is then skipped, so the command may not see a snapshot.
    */
   get isBulkRead(): boolean {
     if (this.#keys.size <= LIMITS.batchOperationsMax || this.#transactions.length > 1) return false;
@@ -196,18 +145,15 @@ export class ReadSet {
   }
 
   /**
-   * Fetches the current rows of the keys that the transactions use. Also fetches the key names that a SCAN or
-   * KEYS command has asked for, unless an earlier call has fetched them.
-   * @throws SplitAndRetry if there is too much data to read at once.
+   * Fetches the keys' current rows, and any missing results of SCAN or KEYS.
+   * @throws SplitAndRetry if there is too much data.
    */
   async read(): Promise<FetchedRows> {
     for (const [name, request] of this.#missingListings) await this.#list(name, request);
     this.#pageMissCount = 0;
     this.#hasFetched = false;
     const keysMax = this.#allowsParts ? LIMITS.batchOperationsMax : LIMITS.readKeysMax;
-    // A transaction may have to run again if another client changes a key between its read and its commit.
-    // The later a key is read, the lower that risk. So first read the keys that the commands only delete, and
-    // then the keys that their results depend on.
+    // The later a key is read, the less likely a conflict. So read first the keys that are only deleted.
     const removed =
       this.#removedKeys.size > 0 && (await this.#read(this.#removedKeys, { needsValues: false, keysMax }));
     const kept = await this.#read(this.#keys, {
@@ -225,18 +171,12 @@ export class ReadSet {
     return { ...rows, items, nowMs: Math.min(removed.nowMs, rows.nowMs), isSnapshot: false };
   }
 
-  /**
-   * Returns true if the commands needed more data than `read()` had loaded before they ran. That includes
-   * rows that they fetched while running.
-   */
+  /** Returns whether the commands needed more than `read` had loaded, even if they fetched it on demand. */
   fallsShortOf({ isIncomplete }: Evaluation): boolean {
     return isIncomplete || this.#hasFetched;
   }
 
-  /**
-   * Call this after running the commands. It notes the data that they needed but that was not loaded, so that
-   * the next `read` fetches it. Returns true if the commands must run again with that data.
-   */
+  /** Adds what the evaluation lacked to the next `read`. Returns true if the commands must run again. */
   growFor(evaluation: Evaluation): boolean {
     const { reads, needsValues, missingListings, bulk } = evaluation;
     const unread = [...reads.keys()].filter((key) => !this.#keys.has(key));
@@ -245,10 +185,7 @@ export class ReadSet {
     const keyCount = this.#keys.size + this.#removedKeys.size;
     for (const key of unread) (hasManyRemovals && removed.has(key) ? this.#removedKeys : this.#keys).add(key);
     const hasGrown = this.#keys.size + this.#removedKeys.size > keyCount;
-    // The commands must run again if they needed data that was not loaded at the start. Even rows that a
-    // script fetched while it ran count as missing, because rows read at different times may be inconsistent.
-    // The exception is a script with too many keys for one request (`bulk`). It may use such rows, because
-    // the primary verifies at the commit that none of them has changed.
+    // Rows fetched on demand are no snapshot, so they count as missing, unless a bulk commit verifies them.
     const hasMissed =
       hasGrown || missingListings.size > 0 || (bulk ? evaluation.isIncomplete : this.#hasFetched);
     const hasScript = this.#transactions.some((pending) => pending.hasScript);
@@ -265,11 +202,7 @@ export class ReadSet {
     return hasMissed || lacksValues || unknownRoots.size > 0;
   }
 
-  /**
-   * Call this when the primary has locked a script's keys against other writers.
-   * @param changedKeys the keys that others wrote after the script had read them, but before they were
-   *   locked. The script's next run reads them again.
-   */
+  /** Call this when the primary has locked a script's keys. The next run rereads `changedKeys`. */
   noteLocked(changedKeys: readonly Bytes[]): void {
     this.#changedKeys = changedKeys;
     this.#awaitsWrites = false;
@@ -285,10 +218,6 @@ export class ReadSet {
     this.#hold(this.#rowBytes);
   }
 
-  /**
-   * Returns the options for running a long Lua script. They let the script pause while the gateway fetches
-   * data that it lacks: a key's value, pages of a large collection, or the result of SCAN or KEYS.
-   */
   optionsForLongScript(): EvaluationOptions {
     this.#hasFetched = false;
     const options = { fetch: this.#fetch, waitsMax: this.#waitsMax };
@@ -302,11 +231,7 @@ export class ReadSet {
     return { ...options, bulk, msMax: this.#exceedsBatch ? GATEWAY_LIMITS.bulkScriptMsMax : undefined };
   }
 
-  /**
-   * Returns the options for running a large read, such as HGETALL, in a worker thread. When the thread asks
-   * for pages of the collection, it gets only those that are already in the gateway's memory. Its result
-   * lists the missing pages, so that the gateway can fetch them all together and run the read again.
-   */
+  /** The thread gets only the pages in memory. It reports the others, to be fetched together for a rerun. */
   optionsForWholeRead(): EvaluationOptions {
     const fetch: Fetch = async (miss) => ({
       pages: this.#pagesAtHand('pageIds' in miss ? miss.pageIds : []),
@@ -318,10 +243,7 @@ export class ReadSet {
     if ('pageIds' in miss) {
       await this.pages.load(miss.key, miss.root, miss.pageIds).catch((error: unknown) => {
         if (!(error instanceof PageReplaced)) throw error;
-        // Another client has changed the collection and replaced this page, so the script must run again.
-        // Note the key, so that the gateway rereads the collection first. Don't throw, because that would
-        // discard this run's list of the keys that the script uses. The gateway needs the list to fetch them
-        // for the next run.
+        // Don't throw: that would discard this run's list of keys, which the rerun needs.
         this.#replacedKeys.add(miss.key);
       });
       this.#hold(this.#rowBytes);
@@ -346,12 +268,8 @@ export class ReadSet {
   };
 
   /**
-   * When a Lua script reads a key that the gateway has not loaded, it either pauses until the key is loaded,
-   * or continues without it and must run again. After a run, this method adjusts two limits to save reruns:
-   * - A script is stopped once it has missed `#unreadMax` keys. If that happened, the limit is raised, so
-   *   that the next run discovers more of the keys to load.
-   * - A script may pause `#waitsMax` times. If it paused and missed only a few keys, this limit is raised.
-   *   Such a script probably finds each key's name in the previous key, so a rerun would discover little.
+   * Raises the limits, to save reruns. A script that has paused, and then missed only a few keys, probably
+   * follows a chain of keys, so it gets more pauses.
    */
   #adaptTo({ unreadCount, bulk }: Evaluation): void {
     this.#exceedsBatch ||= bulk !== undefined && bulk.keyCount > COMMAND_LIMITS.partKeys;
@@ -378,9 +296,7 @@ export class ReadSet {
   }
 
   async #readKeys(keys: readonly Bytes[], request: Omit<ReadRequest, 'keys'>): Promise<FetchedRows> {
-    // An earlier write that timed out may still take effect. Before reading its keys, wait until it has taken
-    // effect or never can. Otherwise a DEL could find no key and do nothing, and an earlier SET could then
-    // create the key.
+    // Resolve in-doubt writes first, or a DEL could find nothing, and an earlier SET then create the key.
     if (this.#transactions[0]!.mayWrite && this.#awaitsWrites && keys.length > 0) {
       await this.#database.resolveInDoubt(keys, this.#options);
     }

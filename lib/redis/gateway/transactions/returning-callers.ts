@@ -1,54 +1,35 @@
 /**
  * Briefly delays a request on a busy key, so that it can carry the commands of several clients.
  *
- * A gateway has only one write request in flight for each key. Suppose that one client repeats LPUSH on a
- * list, and another repeats RPOP. Without a delay, their requests would alternate, with one command in each.
- * So after replying to the LPUSH, the gateway waits a moment for the next LPUSH, and sends it together with
- * the queued RPOP.
+ * A gateway has one write request in flight per key. If one client repeats LPUSH and another RPOP, their
+ * requests would alternate, with one command in each. So after replying to the LPUSH, the gateway waits a
+ * moment for the next one, and sends it with the queued RPOP.
  *
- * The gateway waits only for clients that sent their next command quickly last time. Commands still run in
- * the order in which they arrived.
+ * It waits only for clients that returned quickly last time. Commands still run in arrival order.
  */
 import type { Clock } from '../../../env/time/clock.ts';
 import type { QueuedTransaction } from './key-queues.ts';
 
 type PendingTransaction = Pick<QueuedTransaction, 'caller' | 'queueKeys'>;
 
-/**
- * Records which keys a client's transaction used, and when. The gateway predicts from this whether the client
- * is about to use the same keys again.
- */
+/** The keys and timing of one transaction. */
 interface Visit {
   readonly queueKeys: readonly string[];
-  /**
-   * How soon after its previous transaction ended the client sent this one. It predicts how soon the client
-   * will use the same key again, so it is Infinity if the two transactions have no key in common.
-   */
+  /** The time since the client's previous transaction ended, or Infinity if they share no key. */
   readonly gapMs: number;
   endMs?: number;
   onReturn?: (() => void) | undefined;
 }
 
 const WAIT_MS_MAX = 10;
-/**
- * After replying to the clients of a busy key, the gateway briefly waits for their next transactions, to send
- * them to the primary in one request. It skips the wait if it expects more than this many transactions,
- * including those already queued. With so many, requests are large enough anyway, and waiting would only
- * leave clients idle.
- */
+/** With more expected and queued transactions, requests are large enough, and waiting only idles clients. */
 const TRANSACTIONS_MAX = 16;
-/**
- * To predict whether a client will use the same key again, the gateway compares the keys of its consecutive
- * transactions. It compares only this many keys, to bound the cost.
- */
+/** Only this many keys of a transaction are compared, to bound the cost. */
 const KEYS_MAX = 32;
 
 export class ReturningCallers {
   readonly #clock: Clock;
-  /**
-   * Records each transaction's keys and timing, to predict whether its client will soon use the same keys
-   * again. Look up a transaction to get its record, or a client to get the record of its latest transaction.
-   */
+  /** Maps a transaction to its visit, and a client to its latest visit. */
   readonly #visits = new WeakMap<object, Visit>();
 
   constructor(clock: Clock) {
@@ -66,11 +47,9 @@ export class ReturningCallers {
   }
 
   /**
-   * Clients that have just got a reply often send another command on the same key at once. If that is likely,
-   * this method waits briefly, so that those commands can share the gateway's next request to the cluster.
-   * @param transactions the transactions that have just finished, after running for `durationMs`.
-   * @param waitingCount the number of transactions that are already queued for the same keys.
-   * @param release is called after the wait, if any, to let the queued transactions start.
+   * Calls `release` once the clients that are expected back have returned, or the wait is over.
+   * @param transactions have just finished, after running for `durationMs`.
+   * @param waitingCount the number of transactions that are queued for their keys.
    */
   hold(
     transactions: readonly PendingTransaction[],
@@ -78,8 +57,7 @@ export class ReturningCallers {
     durationMs: number,
     release: () => void,
   ): void {
-    // Waiting for more commands delays every transaction that is already queued. So the more are queued, the
-    // shorter the wait.
+    // The wait delays every queued transaction, so the more there are, the shorter it is.
     const waitMs = Math.min(
       WAIT_MS_MAX,
       (durationMs * transactions.length) / (2 * transactions.length + waitingCount),

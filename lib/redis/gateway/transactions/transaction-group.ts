@@ -1,9 +1,8 @@
 /**
  * Commits several clients' transactions together, in one of three ways:
- * - If no command needs to read a key (a plain SET, for example), the gateway sends them as ordinary writes.
- * - Otherwise the gateway forwards the Redis commands to the primary, which runs them.
- * - If that is not possible, the gateway reads the keys and runs the commands itself. It retries if another
- *   writer changes the keys before the commit (`OptimisticRun`).
+ * - *Blind* writes, which need no read, are sent as the store's own operations.
+ * - Other writes are forwarded to the primary, which runs the commands.
+ * - Reads, and writes that the primary declines, run in the gateway (`OptimisticRun`).
  */
 import { refusalOf } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
@@ -24,19 +23,12 @@ import { pauseIn, workOf } from './large-work.ts';
 import { OptimisticRun } from './optimistic-run.ts';
 import { runOnPrimary } from './primary-run.ts';
 
-/**
- * The limit on attempts for commands that need not be atomic, such as a pipeline. After this many conflicts
- * with other writers, the commands are split into smaller parts, which are less likely to conflict.
- */
+/** After this many conflicts, a pipeline is split into parts, which are less likely to conflict. */
 const DIVISIBLE_ATTEMPTS_MAX = 5;
 
-/** Gives a running group of transactions access to the later transactions that are waiting for its keys. */
+/** The transactions that are queued for a running group's keys. */
 export interface Followers {
-  /**
-   * While a group of transactions runs, later transactions on the same keys wait. If the group must retry
-   * after a conflict, call this to let them join the retry. Returns those that have joined. A transaction
-   * can't join if it also waits for a transaction outside the group.
-   */
+  /** Adds those that wait only for the group to its retry, and returns them. */
   readonly admit: () => readonly PendingTransaction[];
   readonly noteProgress: () => void;
 }
@@ -82,27 +74,19 @@ export class TransactionGroup {
     return true;
   }
 
-  /**
-   * Aborts these transactions if none of their clients waits for a reply any more. A request that was already
-   * sent to the cluster gets a short time to finish.
-   */
+  /** Aborts the group if all its clients have left. A request in flight gets a short time to finish. */
   stopIfAbandoned(): void {
     if (this.#transactions.every((pending) => pending.isAbandoned)) this.#stopping.abort();
   }
 
-  /**
-   * Runs the transactions together. If that fails with an error that a single transaction may have caused,
-   * runs each half separately, and so on. In the end, only the transaction at fault gets the error.
-   */
+  /** Runs the transactions together, and bisects them after an error that a single one may have caused. */
   async #runInHalves(given: readonly PendingTransaction[]): Promise<void> {
     const pausing = pauseIn(this.#dependencies.clock, workOf(given));
     if (pausing !== undefined) await pausing;
     const transactions = given.filter(isAwaited);
     if (transactions.length === 0) return;
     const isRecorded = transactions.some((pending) => pending.recorder !== undefined);
-    // With CLIENT TRACKING NOLOOP, a client gets no invalidations for its own writes. The gateway can tell
-    // which writes are that client's only if its transaction runs alone. So keep halving the group until it
-    // does.
+    // A recorded transaction must run alone, so that all recorded writes are its own.
     if (isRecorded && transactions.length > 1) return this.#runEachHalf(transactions);
     try {
       if (isRecorded) return await this.#runRecorded(transactions[0]!);
@@ -128,9 +112,8 @@ export class TransactionGroup {
   }
 
   /**
-   * Runs the transaction of a client that uses CLIENT TRACKING NOLOOP, and so wants no invalidations for its
-   * own writes. To recognize those writes, the gateway needs each key's version before and after the write.
-   * The primary does not report the earlier version when it runs commands, so the gateway runs them itself.
+   * Runs a NOLOOP client's transaction in the gateway, because the primary would not report which versions it
+   * has replaced.
    */
   async #runRecorded(pending: PendingTransaction): Promise<void> {
     const { caller, recorder } = pending;
@@ -138,26 +121,19 @@ export class TransactionGroup {
     recorder!.isAttached = true;
     await new OptimisticRun([pending], this.#dependencies, Object.assign(options, { [RECORDER]: recorder }), {
       attemptsMax: attemptsMaxOf([pending]),
-      // This callback normally lets other queued transactions join a retry. Here it does nothing, because
-      // this transaction must run alone. It can't be omitted: without it, `OptimisticRun` would not reserve
-      // the keys against other writers after a conflict.
+      // Admits nobody, but its presence allows reservations.
       admitFollowers: () => {},
       noteProgress: this.#followers.noteProgress,
     }).run();
   }
 
-  /**
-   * Logs a warning that a transaction has exceeded a limit, for example on its size. Pipelined commands that
-   * the gateway has combined into one transaction cause no warning: the gateway retries them in smaller
-   * groups.
-   */
+  /** A divisible transaction causes no warning, because it is retried in parts. */
   #warnOfLimit(
     { transaction: { commands, isDivisible } }: PendingTransaction,
     { message }: SplitAndRetry,
   ): void {
     const warning = isDivisible ? undefined : limitWarning(commands, message);
-    // The second argument identifies duplicate warnings. It omits the numbers, which differ from call to
-    // call.
+    // The topic omits the numbers, which differ from call to call.
     if (warning !== undefined) this.#dependencies.warn(warning, warning.replaceAll(/ \d+ /g, ' '));
   }
 
@@ -176,17 +152,13 @@ export class TransactionGroup {
     const { cluster } = this.#dependencies;
     for (const operation of cluster.channels.operationsOf(messages)) operations.push(operation);
     const first = operations[0]!;
-    // A client that has logged in as `worker` may use the storage reserved for job queue workers. The gateway
-    // tells the primary so by sending the role `declared`. Only a batch request has a field for the role, so
-    // even a single SET of such a client is sent as a batch.
-    //
-    // Other roles are not sent. They matter only for enqueuing jobs, which SET, INCR and the like never do.
+    // Only a batch can carry a role, so even a single SET of a declared worker is sent as one. The other
+    // roles matter only for enqueuing jobs, which blind writes never do.
     const role = roleOf(transactions) === 'declared' ? 'declared' : undefined;
     const maySendAlone = operations.length === 1 && role === undefined;
     try {
-      // Send a single SET as a single-key request, unless its value is too large. A node would reject that
-      // request in the middle of the upload, which can look like a lost connection. The batch request below
-      // rejects such a value with a clear error.
+      // An oversized value goes in a batch, for a clear error. A node would reject a single SET in
+      // mid-upload, which can look like a lost connection.
       if (maySendAlone && 'set' in first && first.value.length <= LIMITS.valueBytesMax) {
         await sendFor(transactions, () => cluster.set(first.set, first.value, first.ttl, this.#options));
         return transactions[0]!.result.resolve([OK]);
@@ -211,20 +183,17 @@ export class TransactionGroup {
   }
 
   /**
-   * Tries to have the primary run and commit the transactions.
+   * Returns false if the gateway still has to run the transactions itself.
    *
-   * A write command may change nothing, like SET NX on an existing key. That is likely if all the keys are
-   * often read and rarely changed. In that case, the gateway first runs the transactions itself, using its
-   * cache. If they change nothing, it replies without sending them to the primary.
-   * @returns false if the gateway still has to run and commit the transactions itself.
+   * A write to keys that rarely change probably changes nothing, like SET NX on an existing key. So it is
+   * first tried against the near cache.
    */
   async #tryPrimary(transactions: readonly PendingTransaction[]): Promise<boolean> {
     const { nearCache, primaryRoute } = this.#dependencies.cluster;
     if (transactions.every(({ transaction }) => this.#dependencies.dataReturns.expects(transaction))) {
       return false;
     }
-    // For CLIENT TRACKING, the gateway must know which keys a script reads. The primary does not report them,
-    // so the gateway runs a tracking client's scripts itself.
+    // CLIENT TRACKING needs the keys that a script reads, which the primary does not report.
     if (transactions.some((pending) => pending.hasScript && pending.caller.onScriptReads !== undefined)) {
       return false;
     }
@@ -247,12 +216,8 @@ export class TransactionGroup {
   }
 
   /**
-   * Runs transactions that need their keys' current values. If they may write, the gateway first asks the
-   * primary to run them. If they only read, or the primary declines, the gateway runs them itself, and
-   * retries when another writer changes their keys.
-   * @param isWholeGroup true if `transactions` holds all transactions of this `TransactionGroup`. Only then
-   *   may newly queued transactions on the same keys join a retry. Otherwise they would overtake the rest of
-   *   the group.
+   * Runs transactions that need their keys' values.
+   * @param isWholeGroup lets followers join a retry. By joining a part, they would overtake the rest.
    */
   async #runOnView(transactions: PendingTransaction[], isWholeGroup: boolean): Promise<void> {
     if (transactions[0]!.mayWrite && (await this.#tryPrimary(transactions))) return;
@@ -277,12 +242,10 @@ function mayBeCausedByOneTransaction(error: unknown): boolean {
 }
 
 /**
- * As a fast path, the gateway translates simple writes such as INCR directly into store operations. Returns
- * true if, after `error` on that path, it should retry with its full implementation of the Redis commands.
- * That helps in three cases:
- * - An increment is invalid. The retry produces Redis's exact error message.
- * - A counter reaches -2^63, which Redis allows and the store's own counters don't.
- * - A transaction is too large for one request. The retry merges writes to the same key, so it may then fit.
+ * Returns whether a failed blind write should be retried through the evaluator, which:
+ * - gives Redis's exact error for an invalid increment;
+ * - lets a counter reach -2^63, unlike the store's own counters;
+ * - merges writes to the same key, so that an oversized transaction may fit.
  */
 function maySucceedOnView({ transaction }: PendingTransaction, error: unknown): boolean {
   if (error instanceof SplitAndRetry) return transaction.isDivisible !== true;

@@ -1,11 +1,11 @@
 /**
- * Decides when a gateway's transactions run, and which of them share a request to the cluster.
+ * Decides when a gateway's transactions run, and which of them share a request. Writes wait in per-key queues
+ * (key-queues.ts, which also explains placeholders). Reads never wait.
  *
- * Transactions that write wait in per-key queues, so they neither overtake nor conflict with each other.
- * Read-only transactions never wait. To save requests, these transactions run together:
- * - Those that have waited for the same keys, such as many INCRs of one counter.
- * - Writes that need no read, such as plain SETs, even of different keys.
- * - Transactions that each write only one collection, such as HSETs of different hashes.
+ * These transactions run together:
+ * - Those that have waited for the same keys.
+ * - Blind writes, which need no read, even of different keys.
+ * - Those that each write one collection, such as HSETs of different hashes.
  */
 import { assert } from '../../../base/errors.ts';
 import { MIB } from '../../../base/limits.ts';
@@ -20,10 +20,7 @@ import { ReturningCallers } from './returning-callers.ts';
 import type { GroupDependencies } from './group-dependencies.ts';
 import { SEED_COUNT } from '../../evaluator/view/view.ts';
 
-/**
- * Once a batch of blind writes (writes that need no read) has this size, further transactions start a new
- * batch.
- */
+/** A batch of blind writes is full at this size. */
 const SHARED_BATCH_BYTES = MIB / 4;
 /** Limits how many unrelated collections share a batch, because a conflict on one makes all of them retry. */
 const SHARED_COLLECTIONS_MAX = 32;
@@ -33,10 +30,7 @@ export class TransactionQueue {
   readonly #keyQueues = new KeyQueues<PendingTransaction>();
   readonly #returning: ReturningCallers;
   readonly #running = new Map<PendingTransaction, TransactionGroup>();
-  /**
-   * The transactions that have just arrived, or whose keys have just become free. At the end of this event
-   * loop iteration, the queue starts those that need not wait for an earlier transaction.
-   */
+  /** The new or unblocked transactions, which may start at the end of this turn of the event loop. */
   readonly #candidates = new Set<PendingTransaction>();
 
   constructor(dependencies: GroupDependencies) {
@@ -45,10 +39,8 @@ export class TransactionQueue {
   }
 
   /**
-   * Queues a transaction, runs it, and resolves with its replies.
-   * @throws SplitAndRetry if the transaction exceeds a limit. A retry with fewer commands or keys may
-   *   succeed.
-   * @throws the errors of `Caller.wait`, such as a timeout, and those of the client library.
+   * Queues and runs a transaction.
+   * @throws SplitAndRetry if it exceeds a limit; the errors of `Caller.wait` and of the client library.
    */
   execute(transaction: Transaction, caller: Caller, database: Database): Promise<TransactionResult> {
     return this.start(transaction, caller, database).result;
@@ -86,11 +78,7 @@ export class TransactionQueue {
     return { result, pending };
   }
 
-  /**
-   * A client may send writes and close its side of the connection before they have run. Call this to keep
-   * other clients from overtaking those writes. Their later writes to the keys in `claim` then wait until
-   * `release` is called.
-   */
+  /** Makes other clients' later writes to the claimed keys wait until `release`. */
   setPlaceholder(caller: Caller, claim: KeyClaim): void {
     this.#considerAll(this.#keyQueues.setPlaceholder(caller, claim));
   }
@@ -106,9 +94,7 @@ export class TransactionQueue {
   }
 
   /**
-   * A client may send writes, and close its side of the connection before they have run. This method waits
-   * for such writes, so that `caller` does not overtake them. Call it before a write that bypasses this
-   * queue, such as FLUSHDB.
+   * Call this before a write that bypasses the queue, such as FLUSHDB.
    * @throws the errors of `Caller.wait`.
    */
   async waitForPlaceholders(caller: Caller): Promise<void> {
@@ -163,9 +149,8 @@ export class TransactionQueue {
   }
 
   /**
-   * Saves round trips by committing several transactions, which share no keys, in one request. If that fails,
-   * for example because another client has changed a key, each transaction is retried separately. That way,
-   * repeated conflicts on one key don't delay the other transactions.
+   * Tries once to commit transactions without common keys together. After a failure they run separately, so
+   * that conflicts on one key don't delay the others.
    */
   async #runUnrelated(transactions: PendingTransaction[]): Promise<void> {
     const isDone = transactions.length > 1 && (await this.#groupOf(transactions).tryTogether());
@@ -204,11 +189,8 @@ export class TransactionQueue {
   }
 
   /**
-   * Gives up a transaction whose client has timed out or disconnected. Returns true if it may already have
-   * written data.
-   *
-   * If it has not started, it is removed at once, so that unwanted work never piles up. If it is running,
-   * later writes to its keys must still wait for it to finish.
+   * Returns true if the transaction may have written. One that has not started is removed at once, so that
+   * unwanted work never piles up. A running one keeps its keys until it ends.
    */
   #abandon(pending: PendingTransaction): boolean {
     pending.isAbandoned = true;
@@ -232,10 +214,7 @@ export class TransactionQueue {
   }
 }
 
-/**
- * Returns true for a write that has to read first, such as LPUSH. Only such writes are worth delaying to form
- * larger batches, because writes that need no read, such as SET, are batched anyway.
- */
+/** Only writes that read are worth delaying for a larger batch. Blind writes are batched anyway. */
 function isEvaluatedWrite(pending: PendingTransaction): boolean {
   return pending.mayWrite && pending.blindWrites === undefined;
 }

@@ -8,10 +8,7 @@ import { type Clock, sleep } from '../../../env/time/clock.ts';
 import type { ScriptThread } from '../../evaluator/run/script-thread.ts';
 import { type PendingTransaction, isAwaited } from './pending-transaction.ts';
 
-/**
- * A large read waits up to this long for clients to consume their replies and so free memory. It then starts
- * anyway, and the gateway may have to disconnect a client to stay within its memory limit.
- */
+/** How long a read waits for free memory. It then starts anyway, which may get a client evicted. */
 const MEMORY_WAIT_MS_MAX = 5_000;
 const POLL_MS = 10;
 
@@ -29,8 +26,7 @@ export class WholeReads {
   }
 
   /**
-   * Runs `work`, a read of many pages, once the earlier such reads have finished. If `signal` aborts, the
-   * wait ends early, but `work` is still called, and must handle the abort.
+   * Runs `work` after the earlier reads. An abort ends the wait, but `work` still runs and must handle it.
    */
   async run<Result>(
     transactions: readonly PendingTransaction[],
@@ -51,8 +47,7 @@ export class WholeReads {
         await sleep(this.#clock, POLL_MS);
       }
       const result = await work();
-      // Large reads run one at a time, and this one has finished. Restart the timeouts of the clients that
-      // wait behind it, so that they don't time out merely because the queue is long.
+      // The waiting clients must not time out merely because the queue is long.
       if (!signal.aborted) {
         for (const pending of [...this.#queued].flat().filter(isAwaited)) pending.caller.noteProgress();
       }
