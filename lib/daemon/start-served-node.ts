@@ -1,4 +1,4 @@
-/** Wires a node to its HTTP listener. Both `shiplog serve` and the embedded replica start their node here. */
+/** Wires a node to its Redis support and its HTTP listener, for `shiplog serve` and the embedded replica. */
 import { resolve } from 'node:path';
 import { restoreTable } from '../archive/restore/restore-archive.ts';
 import { BodyBudget } from '../base/body-budget.ts';
@@ -14,10 +14,12 @@ import { CallAccounting } from '../http/data/call-accounting.ts';
 import { DataCalls } from '../http/data/data-calls.ts';
 import { SlowCalls } from '../http/traffic/slow-calls.ts';
 import { TrafficMeter } from '../http/traffic/traffic-meter.ts';
-import type { LiveNodeOptions } from '../node/node-options.ts';
+import type { LiveNodeOptions } from '../node/live-options.ts';
 import { Node } from '../node/node.ts';
 import type { AccessToken } from '../protocol/access-token.ts';
 import { quotasOf } from '../protocol/quota.ts';
+import { RedisSupport } from '../redis/primary/redis-support.ts';
+import { redisRoutes } from '../redis/routes/redis-routes.ts';
 import { sqliteStores } from '../storage/store-provider.ts';
 import { openConfiguredArbiter } from './arbiter/configured-arbiter.ts';
 import { openConfiguredArchive } from './archive/configured-archive.ts';
@@ -100,6 +102,7 @@ export async function startServedNode({
     peerTokens: () => peerTokens,
     triesDisk: true,
     checkSources: [certificateCheck],
+    createExtension: (host) => new RedisSupport(host),
     live,
   });
   const meter = new TrafficMeter(environment);
@@ -108,7 +111,8 @@ export async function startServedNode({
   slowCalls.thresholdMs = config.slowCallMs;
   metrics.readTrafficFrom(() => ({ byToken: meter.totals(), slowCallCount: slowCalls.count }));
   const accounting = new CallAccounting(meter, slowCalls, node.writes);
-  const calls = new DataCalls({ node, accounting, clock, logger, requestBodies, metrics });
+  const { addedCalls, extendRouter } = redisRoutes(RedisSupport.of(node));
+  const calls = new DataCalls({ node, addedCalls, accounting, clock, logger, requestBodies, metrics });
   const streams = new OpenStreams();
   const ownHosts = ({ allowedHosts }: Config): readonly string[] => [
     ...allowedHosts,
@@ -127,6 +131,7 @@ export async function startServedNode({
       calls,
       accounting,
       streams,
+      extendRouter,
       bodyIdleMs: changed.bodyIdleMs,
     }).callback();
   // The current request handler. `applyConfig` replaces it with a new one, which is cheap to build. Requests

@@ -22,18 +22,15 @@ import { metering } from './middleware/metering.ts';
 import { strayInputCheck } from './middleware/stray-input-check.ts';
 import { tokenTracking } from './middleware/token-tracking.ts';
 import { unrouted } from './middleware/unrouted.ts';
-import { addCacheLeaseRoute } from '../redis/routes/cache-leases.ts';
 import { addConsoleRoute } from './routes/console.ts';
 import { addDataRoutes } from './routes/data.ts';
 import { addExportRoute } from './routes/export.ts';
-import { addGatewayRoutes } from '../redis/routes/gateways.ts';
 import { addHistoryRoute } from './routes/history.ts';
 import { addImportRoutes } from './routes/import.ts';
 import { addKeysRoute } from './routes/keys.ts';
 import { addNodeRoutes } from './routes/nodes.ts';
 import { addOpenApiRoute } from './routes/openapi.ts';
 import { addOperationRoutes } from './routes/operations.ts';
-import { addQueuesRoute } from '../redis/routes/queues.ts';
 import { addStatusRoutes } from './routes/status.ts';
 import { addTrafficRoute } from './routes/traffic.ts';
 import { addUndoRoute } from './routes/undo.ts';
@@ -64,6 +61,8 @@ export interface AppOptions extends Omit<RouteOptions, 'bodyIdleMs' | 'stallMs' 
    */
   readonly answerIdleMs?: number;
   readonly lingerMs?: number;
+  /** Adds the routes of the node's extension. */
+  readonly extendRouter?: (router: KoaRouter.Router<HttpState>, options: RouteOptions) => void;
 }
 
 export function createApp({
@@ -71,6 +70,7 @@ export function createApp({
   bodyIdleMs = LIMITS.bodyIdleMs,
   answerIdleMs = LIMITS.answerIdleMs,
   lingerMs = LINGER_MS,
+  extendRouter,
   ...shared
 }: AppOptions): Koa<HttpState> {
   const options: RouteOptions = {
@@ -83,6 +83,7 @@ export function createApp({
 
   const router = new Router<HttpState>({ sensitive: true, strict: true });
   for (const addRoutes of ROUTES) addRoutes(router, options);
+  extendRouter?.(router, options);
   assertScopes(router);
 
   const app = new Koa<HttpState>();
@@ -105,10 +106,7 @@ const ROUTES = [
   addExportRoute,
   addKeysRoute,
   addUsageRoute,
-  addQueuesRoute,
   addWatchRoute,
-  addCacheLeaseRoute,
-  addGatewayRoutes,
   addImportRoutes,
   addUndoRoute,
   addHistoryRoute,

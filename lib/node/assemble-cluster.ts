@@ -18,7 +18,6 @@ import { Following } from '../cluster/promotion/following.ts';
 import { NodeFacts } from '../cluster/promotion/node-facts.ts';
 import type { VoteBook } from '../cluster/promotion/vote-book.ts';
 import { FullDiskPolicy } from '../cluster/full-disk-policy.ts';
-import { cacheLeaseTermsOf } from '../redis/primary/cache-leases/cache-lease-terms.ts';
 import type { MemberList } from '../cluster/membership/member-list.ts';
 import { NodeIdChange } from '../cluster/node-id-change.ts';
 import { ReadGate } from '../cluster/read-gate.ts';
@@ -36,8 +35,9 @@ import type { DataDirectory } from '../storage/directory/data-directory.ts';
 import { ClusterTime } from '../storage/table/cluster-time.ts';
 import type { WriteProbe } from '../storage/write-probe.ts';
 import { Acknowledgements, keepsStep as isStepConfigured } from '../write/acknowledgements.ts';
-import { GenerationSlot } from './generation-slot.ts';
-import type { LiveNodeOptions, NodeOptions } from './node-options.ts';
+import { GenerationSlot, type GenerationSlotOptions } from './generation-slot.ts';
+import type { NodeOptions } from './node-options.ts';
+import type { LiveNodeOptions } from './live-options.ts';
 
 export interface AssemblyOptions {
   readonly node: NodeOptions;
@@ -55,6 +55,7 @@ export interface AssemblyOptions {
   readonly freeBytes: () => Promise<number>;
   /** The control loop calls this once a second. */
   readonly sampleChecks: () => void;
+  readonly extendWritePath: GenerationSlotOptions['extendWritePath'];
 }
 
 /**
@@ -173,19 +174,9 @@ export function assembleCluster(options: AssemblyOptions): ClusterComponents {
       mayArchive: () => arbitration === undefined || arbitration.proof.isProven,
       hasRecord: () => arbitration?.status().record != null,
     },
-    cacheLeaseTerms: cacheLeaseTermsOf({
-      role,
-      members,
-      directory,
-      fullDisk,
-      keepsStep,
-      leases: () => generation.downstream?.leases,
-    }),
+    extendWritePath: options.extendWritePath,
   });
-  role.changes.listen(() => {
-    generation.current?.archiving?.noteRole(role.state);
-    if (role.state !== 'primary') generation.current?.cacheLeases.revokeAll();
-  });
+  role.changes.listen(() => generation.current?.archiving?.noteRole(role.state));
 
   // ——— changes of role ———
 

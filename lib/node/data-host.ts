@@ -11,7 +11,8 @@ import type { Transport } from '../env/network/transport.ts';
 import type { DataDirectory } from '../storage/directory/data-directory.ts';
 import type { Acknowledgements } from '../write/acknowledgements.ts';
 import type { GenerationSlot } from './generation-slot.ts';
-import type { LiveNodeOptions, NodeOptions } from './node-options.ts';
+import type { NodeOptions } from './node-options.ts';
+import type { LiveNodeOptions } from './live-options.ts';
 
 export interface DataHostDependencies {
   readonly node: NodeOptions;
@@ -36,12 +37,11 @@ export interface DataHostDependencies {
 export function dataHostOf(dependencies: DataHostDependencies): DataHost {
   const { node, clientTransport, live, directory, members, acknowledgements } = dependencies;
   const { role, generation, upstream, upstreamAddress, readGate, step } = dependencies;
-  const { environment, logger, metrics, advertiseUrl, replicaWrites } = node;
+  const { environment, logger, advertiseUrl, replicaWrites } = node;
   return {
     clock: environment.clock,
     random: environment.random,
     logger,
-    metrics,
     clientTransport,
     peerTransport: environment.transport,
     ownUrl: advertiseUrl,

@@ -146,11 +146,8 @@ export class GenerationSlot implements CurrentGeneration {
 
   untilIdle(): Promise<void> {
     if (this.#open === undefined) return Promise.resolve();
-    const { cacheLeases, groupCommit, staging } = this.#open;
-    staging.endAll();
-    return cacheLeases.hasLeasedKeys
-      ? cacheLeases.endLeases().then(() => groupCommit.idle())
-      : groupCommit.idle();
+    const { extension, groupCommit } = this.#open;
+    return extension?.releaseKeys()?.then(() => groupCommit.idle()) ?? groupCommit.idle();
   }
 
   dropFollowers(reason: string): void {

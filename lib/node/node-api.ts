@@ -3,7 +3,6 @@
  * requests into these calls, and decides nothing itself.
  */
 import type { FailoverPauseOutcome } from '../protocol/failover-document.ts';
-import type { CacheLeaseAnswer, CacheLeasePoll } from '../redis/protocol/cache-lease-document.ts';
 import type { Position } from '../protocol/position.ts';
 import type { PromoteEvent, PromoteOptions } from '../protocol/promotion-document.ts';
 import type { NodeStatus } from '../protocol/status-document.ts';
@@ -12,7 +11,6 @@ import type { ExecuteWrite } from '../cluster/forwarding/forwarded-write.ts';
 import type { StepReadsApi } from '../cluster/read-leases/step-reads-api.ts';
 import type { NodeImports } from '../services/import/import-api.ts';
 import type { NodePast } from '../services/past/past-api.ts';
-import type { QueueService } from '../redis/queue-monitor/queue-service.ts';
 import type { Reads, ShownFills } from '../services/read-api.ts';
 import type { NodeWatches } from '../services/watch/watch-api.ts';
 import type { WriteRouting, Writes } from '../services/write-api.ts';
@@ -31,13 +29,9 @@ export interface NodeApi {
   readonly routing: WriteRouting;
   readonly imports: NodeImports;
   readonly past: NodePast;
-  readonly queues: Pick<QueueService, 'measure' | 'measureSites' | 'noteSite'>;
   readonly peers: PeerApi;
   readonly admin: AdminApi;
   readonly report: ReportApi;
-
-  /** Answers a gateway's long poll for cache leases. @throws ShiplogError `not-primary`. */
-  pollCacheLease(poll: CacheLeasePoll): Promise<CacheLeaseAnswer>;
 }
 
 /** Serves the requests of other nodes. */
@@ -120,7 +114,7 @@ export interface ReportApi {
    * @param lagMsMax the lag that is allowed. It defaults to the node's configured limit.
    */
   readiness(lagMsMax?: number): Verdict;
-  /** @param mayReadKeys if this is false, job queues have numbers instead of their names, unless an option allows those. */
+  /** @param mayReadKeys false if the metrics may name no key. */
   metricsText(mayReadKeys: boolean): Promise<{ readonly contentType: string; readonly text: string }>;
 }
 

@@ -1,11 +1,10 @@
 import type { ArchiveOptions } from '../archive/archive-options.ts';
 import type { restoreTable } from '../archive/restore/restore-archive.ts';
 import type { RestoreOrder } from '../archive/restore/restore-order.ts';
-import type { AckLevel } from '../protocol/ack-level.ts';
 import type { CheckSource } from '../protocol/check-document.ts';
 import type { ClusterOptions } from '../cluster/cluster-options.ts';
-import type { EvictionBound } from '../protocol/eviction-bound.ts';
-import type { Quota } from '../protocol/quota.ts';
+import type { ExtensionHost, NodeExtension } from './extension.ts';
+import type { LiveNodeOptions } from './live-options.ts';
 
 export interface NodeOptions extends ClusterOptions {
   readonly dataDirectory: string;
@@ -43,28 +42,6 @@ export interface NodeOptions extends ClusterOptions {
   readonly triesDisk?: boolean;
   /** The checks of the components around the node, such as its certificates. */
   readonly checkSources?: readonly CheckSource[];
-  /** Holds the initial values of the options that can be reloaded while the node runs. */
+  readonly createExtension?: ((host: ExtensionHost) => NodeExtension) | undefined;
   readonly live: LiveNodeOptions;
-}
-
-export interface LiveNodeOptions {
-  readonly readyLagMs: number;
-  readonly forwardTimeoutMs: number;
-  readonly queueBytesMax: number;
-  /** A write that names no ack level gets this one. */
-  readonly ackDefault: AckLevel;
-  /** The lowest ack level allowed. A write that asks for a lower level gets this level instead. */
-  readonly ackMinimum: AckLevel;
-  /** If false, this node leaves all Redis commands to the gateways. Default: true. */
-  readonly runsRedisCommands?: boolean;
-  /** If true, the metrics name job queues even to a monitor's token. Default: false. */
-  readonly showsQueueNames?: boolean;
-  /** Patterns of the Redis keys that are job queues, besides those of the common libraries. Default: none. */
-  readonly queueKeys?: readonly string[];
-  /** A job queue that has stalled for longer than this is stuck. Default: five minutes. */
-  readonly queueStuckMs?: number;
-  /** The quotas of the access tokens. Default: none. */
-  readonly quotas?: readonly Quota[];
-  /** The prefixes under which the primary evicts keys. Default: none. */
-  readonly bounds?: readonly EvictionBound[];
 }

@@ -1,5 +1,5 @@
 /** Produces a node's status for operators, its health for load balancers, and its gauges for Prometheus. */
-import { isShiplogError, messageOf } from '../base/errors.ts';
+import { messageOf } from '../base/errors.ts';
 import type { Arbitration } from '../cluster/auto-failover/arbitration.ts';
 import type { DataReplacement } from '../cluster/bootstrap/data-replacement.ts';
 import type { Failover } from '../cluster/promotion/failover.ts';
@@ -13,7 +13,6 @@ import type { Role } from '../cluster/role.ts';
 import type { SalvageKeeper } from '../cluster/salvage/salvage-keeper.ts';
 import type { StepReads } from '../cluster/read-leases/step-reads.ts';
 import { KeyCensus } from '../services/keys/key-census.ts';
-import type { QueueService } from '../redis/queue-monitor/queue-service.ts';
 import type { FollowerGauges, NodeGauges } from '../env/observe/metrics.ts';
 import { sleep } from '../env/time/clock.ts';
 import type { CheckSource } from '../protocol/check-document.ts';
@@ -22,7 +21,6 @@ import { EpochHistory } from '../protocol/epoch-history.ts';
 import { judgeFormats } from '../protocol/format-gate.ts';
 import type { FormatsStatus } from '../protocol/formats-document.ts';
 import { POSITION_ZERO, epochTagOf, formatPosition } from '../protocol/position.ts';
-import type { Queue } from '../redis/protocol/queues-document.ts';
 import type {
   DiskStatus,
   FollowerStatus,
@@ -38,12 +36,11 @@ import type { SnapshotService } from '../storage/snapshot/snapshot-service.ts';
 import { keepsStep } from '../write/acknowledgements.ts';
 import type { GenerationSlot } from './generation-slot.ts';
 import type { Verdict } from './node-api.ts';
-import type { LiveNodeOptions, NodeOptions } from './node-options.ts';
-import { QueueReadings } from '../redis/queue-monitor/queue-readings.ts';
+import type { NodeOptions } from './node-options.ts';
+import type { LiveNodeOptions } from './live-options.ts';
+import type { NodeExtension } from './extension.ts';
 
 const DISK_WAIT_MS = 200;
-/** The lag of a consumer group may need pages from the disk. */
-const QUEUES_WAIT_MS = 2_000;
 
 export interface NodeReportOptions {
   readonly node: NodeOptions;
@@ -64,7 +61,7 @@ export interface NodeReportOptions {
   readonly failover: Pick<Failover, 'failureReason'>;
   readonly arbitration: Pick<Arbitration, 'status'> | undefined;
   readonly snapshots: Pick<SnapshotService, 'tasks'>;
-  readonly queues: Pick<QueueService, 'measureSites' | 'stuckAfterMs'>;
+  readonly extension: Pick<NodeExtension, 'metricReadings'> | undefined;
   /**
    * Returns the components that contribute checks. A component that this node lacks at the moment is
    * undefined.
@@ -76,7 +73,6 @@ export class NodeReport {
   readonly #options: NodeReportOptions;
   readonly #startedMs: number;
   readonly #census: KeyCensus;
-  readonly #queueReadings: QueueReadings;
   /** The free disk space as last reported by the file system, or null if it is unknown. */
   #freeBytes: number | null = null;
 
@@ -85,7 +81,6 @@ export class NodeReport {
     this.#options = options;
     this.#startedMs = environment.clock.monotonicMs();
     this.#census = new KeyCensus(environment.clock);
-    this.#queueReadings = new QueueReadings(environment.clock);
     metrics.readGaugesFrom(() => this.#gauges());
   }
 
@@ -331,21 +326,8 @@ export class NodeReport {
       Promise.all([this.freshStatus(), this.#census.refresh(this.#options.generation.engine)]),
       sleep(environment.clock, DISK_WAIT_MS),
     ]);
-    const queues = await Promise.race([this.#queues(), sleep(environment.clock, QUEUES_WAIT_MS)]);
-    const showsNames = mayReadKeys || this.#options.live().showsQueueNames === true;
-    const { stuckAfterMs } = this.#options.queues;
-    const readings = this.#queueReadings.of(queues ?? [], { showsNames, stuckAfterMs });
+    const readings = await this.#options.extension?.metricReadings(mayReadKeys);
     return { contentType: metrics.contentType, text: await metrics.text(readings) };
-  }
-
-  /** A node that can't read its table still has its other metrics, which say why. */
-  async #queues(): Promise<readonly Queue[]> {
-    try {
-      return this.role === 'primary' ? (await this.#options.queues.measureSites()).queues : [];
-    } catch (error) {
-      if (isShiplogError(error)) return [];
-      throw error;
-    }
   }
 
   #gauges(): NodeGauges {

@@ -11,7 +11,7 @@
  *   node-report        produces status, health and metrics
  */
 import { closeInOrder } from '../base/async/close-in-order.ts';
-import { assert, expectedError } from '../base/errors.ts';
+import { assert } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { namesOf } from '../cluster/auto-failover/holder-plan.ts';
 import { membersInDoubt } from '../cluster/auto-failover/proof/epoch-renewal.ts';
@@ -27,7 +27,6 @@ import { BearerTransport } from '../env/network/bearer-transport.ts';
 import { LogOnce } from '../env/observe/log-once.ts';
 import { randomId } from '../env/random.ts';
 import { sleep } from '../env/time/clock.ts';
-import type { CacheLeaseAnswer, CacheLeasePoll } from '../redis/protocol/cache-lease-document.ts';
 import type { NodeRole } from '../protocol/status-document.ts';
 import { DataDirectory } from '../storage/directory/data-directory.ts';
 import { DirectoryMonitor } from '../storage/directory/directory-monitor.ts';
@@ -39,8 +38,10 @@ import { type ClusterComponents, assembleCluster } from './assemble-cluster.ts';
 import { DiskChecks } from './checks/disk-checks.ts';
 import { StateChecks } from './checks/state-checks.ts';
 import { dataHostOf } from './data-host.ts';
+import type { NodeExtension } from './extension.ts';
 import type { AdminApi, NodeApi, PeerApi } from './node-api.ts';
-import type { LiveNodeOptions, NodeOptions } from './node-options.ts';
+import type { NodeOptions } from './node-options.ts';
+import type { LiveNodeOptions } from './live-options.ts';
 import { NodeReport } from './node-report.ts';
 import { PeerService } from './peer-service.ts';
 import { Recovery } from './startup/recovery.ts';
@@ -64,7 +65,7 @@ export class Node implements NodeApi {
   readonly routing: NodeApi['routing'];
   readonly imports: NodeApi['imports'];
   readonly past: NodeApi['past'];
-  readonly queues: NodeApi['queues'];
+  readonly extension: NodeExtension | undefined;
   readonly peers: PeerApi;
   readonly admin: AdminApi;
   readonly report: NodeReport;
@@ -124,6 +125,7 @@ export class Node implements NodeApi {
       // replica that has just installed a snapshot needs the log records that are newer than the snapshot.
       // Without those records, the replica would have to start over.
       freeBytes: () => this.#snapshots.reclaimSpace(LIMITS.diskFreeBytesMin),
+      extendWritePath: (path) => this.extension?.extendWritePath(path),
       sampleChecks: () => {
         stateChecks.sample();
         diskChecks?.sample();
@@ -170,7 +172,18 @@ export class Node implements NodeApi {
     this.routing = this.#data.routing;
     this.imports = this.#data.imports;
     this.past = this.#data.past;
-    this.queues = this.#data.queues;
+    this.extension = options.createExtension?.({
+      ...host,
+      ...this.#data,
+      logger,
+      metrics,
+      settings: live,
+      role,
+      members,
+      directory,
+      fullDisk,
+      readLeases: () => generation.downstream?.leases,
+    });
     this.peers = new PeerService({
       role,
       generation,
@@ -243,7 +256,7 @@ export class Node implements NodeApi {
       failover,
       arbitration,
       snapshots: this.#snapshots,
-      queues: this.#data.queues,
+      extension: this.extension,
       time: this.#cluster.time,
       checkSources: () => [
         // The status lists the checks in this order.
@@ -396,18 +409,7 @@ export class Node implements NodeApi {
   /** Applies the options that may change while the node runs. */
   reconfigure(live: LiveNodeOptions): void {
     this.#live = live;
-    this.#cluster.generation.current?.quotas.apply(live.quotas ?? []);
-    this.#cluster.generation.current?.applyBounds(live.bounds ?? []);
-  }
-
-  // ——— cache leases ———
-
-  async pollCacheLease(poll: CacheLeasePoll): Promise<CacheLeaseAnswer> {
-    const cacheLeases = this.#cluster.generation.current?.cacheLeases;
-    if (cacheLeases === undefined) {
-      throw expectedError('not-primary', 'this node has no data for a near cache');
-    }
-    return await cacheLeases.poll(poll);
+    this.#cluster.generation.current?.reconfigure(live);
   }
 
   // ——— status ———
@@ -463,7 +465,7 @@ export class Node implements NodeApi {
       () => this.#cluster.replacement.stop(),
       () => this.#cluster.upstream.stop(),
       () => this.#data.routing.close(),
-      () => this.#data.writes.close(),
+      () => this.extension?.close(),
       // Close the log before the snapshots. Closing the snapshots can be slow, and the process may be killed
       // before it is done.
       () => this.#cluster.generation.close('the node is stopping'),

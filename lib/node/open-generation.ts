@@ -10,7 +10,6 @@ import { neededAfterLsn } from '../cluster/replication/log-retainer.ts';
 import type { HeartbeatFrame } from '../cluster/replication/stream-protocol.ts';
 import { type Check, triedCheck } from '../protocol/check-document.ts';
 import type { EpochRef } from '../protocol/epoch-history.ts';
-import type { EvictionBound } from '../protocol/eviction-bound.ts';
 import type { DataDirectory } from '../storage/directory/data-directory.ts';
 import { Engine, type EngineOptions } from '../storage/engine.ts';
 import type { ClusterTime } from '../storage/table/cluster-time.ts';
@@ -27,21 +26,18 @@ import { MeteredPrefixes } from '../write/background/metered-prefixes.ts';
 import { PageSweeper } from '../write/background/page-sweeper.ts';
 import { QuotaKeeper } from '../write/background/quota-keeper.ts';
 import { backgroundQueue } from '../write/background/background-queue.ts';
-import {
-  CacheLeaseGranter,
-  type CacheLeaseTerms,
-} from '../redis/primary/cache-leases/cache-lease-granter.ts';
-import type { InvalidationGate } from '../write/locks/lock-table.ts';
+import { type CommitCheck, SPACE_CHECK } from '../write/commit-checks.ts';
+import { pageCheck } from '../write/pages/page-check.ts';
+import { LockTable } from '../write/locks/lock-table.ts';
 import { PageKeeper } from '../write/pages/page-keeper.ts';
-import { StagingArea } from '../redis/primary/staging/staging-area.ts';
-import { BoundGuard } from '../redis/primary/queue-limits/bound-guard.ts';
-import { DiskGuard } from '../redis/primary/queue-limits/disk-guard.ts';
 import { missingArchiveCheck } from './archive-standby.ts';
 import { Archiving, type ArchivingOptions } from './archiving.ts';
-import type { LiveNodeOptions, NodeOptions } from './node-options.ts';
+import type { NodeOptions } from './node-options.ts';
+import type { LiveNodeOptions } from './live-options.ts';
 import { Renewer } from '../write/renewer.ts';
 import { WRITE_KINDS } from '../protocol/write-level.ts';
 import { type GatedFormat, judgeFormats } from '../protocol/format-gate.ts';
+import type { WritePath, WritePathExtension } from './extension.ts';
 
 export interface OpenGenerationOptions {
   readonly node: NodeOptions;
@@ -62,7 +58,7 @@ export interface OpenGenerationOptions {
   readonly engine: Pick<EngineOptions, 'freeBytes' | 'keepsLog' | 'isEnding' | 'onFailed'>;
   readonly downstream: DownstreamNeeds;
   readonly archiving: ArchivingNeeds;
-  readonly cacheLeaseTerms: CacheLeaseTerms;
+  readonly extendWritePath: (path: WritePath) => WritePathExtension | undefined;
 }
 
 interface RoleNeeds {
@@ -96,10 +92,9 @@ const KEEP_ALL: LogNeeds = { neededAfterLsn: 0, readAfterLsn: null };
 export class OpenGeneration {
   readonly engine: Engine;
   readonly groupCommit: GroupCommit;
-  readonly staging: StagingArea;
-  readonly cacheLeases: CacheLeaseGranter;
-  /** All writes but those of expiry reach `groupCommit` through this gate. */
-  readonly gate: InvalidationGate;
+  /** All writes but those of expiry reach `groupCommit` through the lock table. */
+  readonly locks: LockTable;
+  readonly extension: WritePathExtension | undefined;
   readonly ackBoundKeeper: AckBoundKeeper;
   readonly quotas: QuotaKeeper;
   readonly pageKeeper = new PageKeeper();
@@ -108,7 +103,6 @@ export class OpenGeneration {
   /** This is undefined if the node has no archive. */
   readonly archiving: Archiving | undefined;
   readonly #options: OpenGenerationOptions;
-  readonly #boundGuard = new BoundGuard();
   readonly #backgroundTasks: readonly BackgroundTask[];
   #downstream: Downstream | undefined;
 
@@ -120,12 +114,11 @@ export class OpenGeneration {
     this.#downstream = this.#newDownstream();
     const writableEpoch = (): EpochRef | undefined => (role.mayCommit() ? engine.history.current : undefined);
     const queueBytesMax = (): number => live().queueBytesMax;
+    const checks: CommitCheck[] = [];
     this.groupCommit = new GroupCommit({
       committer: engine.committer,
       table: engine.table,
-      pageKeeper: this.pageKeeper,
-      boundGuard: this.#boundGuard,
-      diskGuard: new DiskGuard(),
+      checks,
       clock: environment.clock,
       metrics,
       logger,
@@ -135,29 +128,15 @@ export class OpenGeneration {
       renewer: options.node.logTouchedValues === true ? undefined : this.#newRenewer(),
       diskShortage: () => engine.diskReserve.shortage(),
     });
-    this.cacheLeases = new CacheLeaseGranter({
-      clock: environment.clock,
-      logger,
-      metrics,
-      engine,
-      groupCommit: this.groupCommit,
-      queueBytesMax,
-      terms: options.cacheLeaseTerms,
-    });
-    this.gate = this.cacheLeases.gate;
-    this.staging = new StagingArea({
-      clock: environment.clock,
-      metrics,
-      engine,
-      gate: this.gate,
-      diskReserve: engine.diskReserve,
-      epochId: () => engine.history.current!.id,
-    });
+    const { groupCommit } = this;
+    this.locks = new LockTable({ clock: environment.clock, metrics, groupCommit, queueBytesMax });
+    this.extension = options.extendWritePath({ locks: this.locks, groupCommit, engine });
+    checks.push(pageCheck(this.pageKeeper), ...(this.extension?.checks ?? []), SPACE_CHECK);
     this.ackBoundKeeper = new AckBoundKeeper({
       clock: environment.clock,
       file: engine.ackBound,
       wal: engine.wal,
-      groupCommit: this.gate,
+      groupCommit: this.locks,
       writableEpoch,
       awaitsReplicas: () => options.keepsStep() || options.acknowledgements.isInUse,
       onWithdrawn: () => options.acknowledgements.noteChange(),
@@ -166,7 +145,7 @@ export class OpenGeneration {
     const dependencies = {
       store: engine.store,
       table: engine.table,
-      groupCommit: backgroundQueue(this.gate, isWritable),
+      groupCommit: backgroundQueue(this.locks, isWritable),
       clock: environment.clock,
       logger,
       isWritable,
@@ -185,7 +164,6 @@ export class OpenGeneration {
     });
     const meters = new MeteredPrefixes(dependencies);
     this.quotas = new QuotaKeeper({ ...dependencies, meters });
-    this.quotas.apply(live().quotas ?? []);
     this.evictor = new Evictor({ ...dependencies, meters });
     const formatStarter = new FormatStarter({
       ...dependencies,
@@ -199,7 +177,7 @@ export class OpenGeneration {
       settings: live,
       isWritable,
     });
-    this.applyBounds(live().bounds ?? []);
+    this.reconfigure(live());
     this.archiving = options.node.archive && this.#newArchiving(options.node.archive);
   }
 
@@ -233,10 +211,12 @@ export class OpenGeneration {
     return this.#downstream;
   }
 
-  applyBounds(bounds: readonly EvictionBound[]): void {
+  reconfigure(live: LiveNodeOptions): void {
+    const { quotas = [], bounds = [] } = live;
+    this.quotas.apply(quotas);
     this.evictor.apply(bounds);
     this.fillRules.apply(bounds);
-    this.#boundGuard.apply(bounds);
+    this.extension?.reconfigure(live);
   }
 
   checks(): readonly Check[] {
@@ -449,8 +429,8 @@ export class OpenGeneration {
     this.dropFollowers(reason);
     this.#downstream = undefined;
     for (const task of this.#backgroundTasks) task.stop();
-    this.staging.endAll();
-    if (this.cacheLeases.hasLeasedKeys) await this.cacheLeases.endLeases();
+    const releasing = this.extension?.releaseKeys();
+    if (releasing !== undefined) await releasing;
     this.engine.beginClose();
     await this.groupCommit.close();
   }

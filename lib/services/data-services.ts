@@ -1,19 +1,18 @@
 /** Assembles the services that clients use: reads, writes, write routing, watches, imports and undo. */
+import type { Environment } from '../env/environment.ts';
+import { KeyReservations } from '../write/reservations/key-reservations.ts';
 import { AwaitedPositions, type PositionsHost } from './awaited-positions.ts';
 import { TableExports, type TableExportsOptions } from './export/table-exports.ts';
 import { FillReads, type FillReadsHost } from './fill-reads.ts';
 import { Imports } from './import/imports.ts';
 import { type PastHost, PastService } from './past-service.ts';
-import { type QueueHost, QueueService } from '../redis/queue-monitor/queue-service.ts';
 import { type ReadHost, ReadService } from './read-service.ts';
 import { type WatchHost, Watches } from './watch/watches.ts';
+import { WriteAdmission } from './write-admission.ts';
 import { type RoutingHost, WriteRouter } from './write-router.ts';
 import { type WriteHost, WriteService } from './write-service.ts';
 
-/**
- * Everything that the data services need from the node. It combines the interfaces that the individual
- * services declare.
- */
+/** What the services need from the node. */
 export type DataHost = PositionsHost &
   ReadHost &
   RoutingHost &
@@ -21,7 +20,7 @@ export type DataHost = PositionsHost &
   FillReadsHost &
   WatchHost &
   PastHost &
-  QueueHost;
+  Pick<Environment, 'random'>;
 
 export interface DataServices {
   readonly reads: ReadService;
@@ -31,15 +30,17 @@ export interface DataServices {
   readonly watches: Watches;
   readonly imports: Imports;
   readonly past: PastService;
-  readonly queues: QueueService;
+  readonly admission: WriteAdmission;
+  readonly reservations: KeyReservations;
 }
 
 export function createDataServices(host: DataHost, exports: TableExportsOptions): DataServices {
   const awaited = new AwaitedPositions(host);
   const reads = new ReadService(host, awaited, new TableExports(exports));
   const routing = new WriteRouter(host, awaited);
-  const queues = new QueueService(host, reads);
-  const writes = new WriteService(host, routing, reads, queues.activity);
+  const admission = new WriteAdmission(host);
+  const reservations = new KeyReservations(host);
+  const writes = new WriteService(host, routing, reads, admission, reservations);
   return {
     reads,
     fills: new FillReads(host, reads, routing),
@@ -48,6 +49,7 @@ export function createDataServices(host: DataHost, exports: TableExportsOptions)
     watches: new Watches(host, reads),
     imports: new Imports({ reads, writes }, host.clock),
     past: new PastService(host, writes),
-    queues,
+    admission,
+    reservations,
   };
 }

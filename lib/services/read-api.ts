@@ -1,5 +1,4 @@
 /** The reads that a client can request, and their results. */
-import type { CollectionPage, CollectionRequest } from '../redis/protocol/collection-document.ts';
 import type { KeyDetail, KeyRange, PageRange } from '../protocol/key-range.ts';
 import type { Position } from '../protocol/position.ts';
 import type { RowContent } from '../protocol/row.ts';
@@ -23,12 +22,6 @@ export interface Reads {
 
   /** For a key that `read` does not find, returns a position after which the key has not been written. */
   absentSince(key: string): Position;
-
-  /**
-   * Returns a page of a Redis collection's members, or undefined if the key holds no collection.
-   * @throws ShiplogError `damages-collection` if the collection is damaged; `bad-request`; `not-ready`.
-   */
-  readCollection(key: string, request: CollectionRequest): Promise<CollectionResult | undefined>;
 
   /** Returns direct access to the row cache, or undefined while the node has no consistent state. */
   hotReads(): HotReads | undefined;
@@ -94,8 +87,6 @@ export interface ReadResult {
    */
   readonly expiresAtMs?: number | null;
 }
-
-export type CollectionResult = Omit<CollectionPage, 'position'> & Pick<ReadResult, 'position'>;
 
 /** A copy of all keys at one position. */
 export interface TableExport {

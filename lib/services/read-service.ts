@@ -5,7 +5,6 @@
 import { ShiplogError, isShiplogError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { type ClockCorrections, withShownDeadline } from '../protocol/clock-correction.ts';
-import type { CollectionRequest } from '../redis/protocol/collection-document.ts';
 import { POSITION_ZERO, type Position, formatPosition } from '../protocol/position.ts';
 import type { KeyedRow, RowContent, StoredRow } from '../protocol/row.ts';
 import { WRITE_KINDS } from '../protocol/write-level.ts';
@@ -18,7 +17,6 @@ import type { EngineSource } from './engine-source.ts';
 import type { TableExports } from './export/table-exports.ts';
 import { countKeys, listKeys, listedOf } from './keys/key-listing.ts';
 import type {
-  CollectionResult,
   KeyCount,
   KeyList,
   KeyListRequest,
@@ -75,16 +73,6 @@ export class ReadService implements Reads {
       if (isShiplogError(error, 'store-failed')) this.#host.fail(error);
       throw error;
     }
-  }
-
-  /** The evaluator loads on demand, so that a node without collections spends no memory on it. */
-  async readCollection(key: string, request: CollectionRequest): Promise<CollectionResult | undefined> {
-    const { readCollection } = await import('../redis/collections/collection-read.ts');
-    const rows = {
-      read: (rowKey: string) => this.read(rowKey),
-      prefetch: (keys: readonly string[]) => this.#host.readableEngine().prefetchFromDisk(keys),
-    };
-    return readCollection(rows, key, request);
   }
 
   hotReads(): HotReads | undefined {

@@ -5,14 +5,11 @@ import type { TransportResponse } from '../env/network/transport.ts';
 import type { AckLevel, ReachedAck } from '../protocol/ack-level.ts';
 import type { IdempotentRequest } from '../protocol/idempotency-record.ts';
 import type { KeyRange } from '../protocol/key-range.ts';
-import type { RegistrationDocument, WaitQueuePoll } from '../redis/protocol/wait-queue-document.ts';
 import type { EncodedPuts } from '../protocol/operation-codec.ts';
 import type { Position } from '../protocol/position.ts';
-import type { DeclineReason, QueueRole, RedisRequest } from '../redis/protocol/redis-document.ts';
-import type { AliasedRequest, RequestedOperation } from '../protocol/requested-operation.ts';
+import type { RequestedOperation } from '../protocol/requested-operation.ts';
 import type { SyncTimes } from '../storage/wal/sync-timeline.ts';
-import type { PlainSetCommit, ResultCallbacks, SyncListener } from '../write/commit-request.ts';
-import type { StagingAnswer, StagingStep, WritingStep } from '../redis/protocol/staging-document.ts';
+import type { Commit, PlainSetCommit, ResultCallbacks, SyncListener } from '../write/commit-request.ts';
 import type { ReservationDocument, ReservationRequest } from '../protocol/reservation-document.ts';
 import type { PageHold } from '../write/pages/page-keeper.ts';
 import type { InvalidationWait } from '../write/locks/lock-table.ts';
@@ -39,10 +36,10 @@ export interface Writes {
   /** Explains a recent write that arrived at the monotonic time `sinceMs`. A node without data returns nothing. */
   syncTimesOf(lsn: number, sinceMs: number): SyncTimes | undefined;
 
-  /** True while some write waits for a gateway to drop its key. A later write of another key would overtake it. */
+  /** True while the lock table holds a write, which a later write of another key would overtake. */
   readonly holdsWrites: boolean;
 
-  /** Names the gateway for which a recent write has waited. `sinceMs` is the monotonic time of its arrival. */
+  /** Names the cache for which a recent write has waited. `sinceMs` is the monotonic time of its arrival. */
   invalidationWaitOf(firstKey: string, sinceMs: number): InvalidationWait | undefined;
 
   /**
@@ -101,7 +98,7 @@ export interface WriteRouting {
   forwardBulkRequest(primaryUrl: string, request: ForwardedBulkRequest): Promise<TransportResponse>;
 }
 
-export type WriteRequest = PlainSet | SingleWrite | Batch | StagingRequest | RedisCallWrite;
+export type WriteRequest = PlainSet | SingleWrite | Batch;
 
 /**
  * A write of one value, without a condition. This common case has its own type for
@@ -150,69 +147,20 @@ export interface Batch extends WriteOptions, ResultCallbacks<BatchResult> {
    * for a retry.
    */
   readonly keyReservation?: ReservationRequest | undefined;
-  readonly role?: QueueRole | undefined;
-  /** True if the batch shortens job queues without taking a job, so that they stay stalled. */
-  readonly discardsJobs?: boolean | undefined;
-  /** Present if the batch belongs to a large transaction: see redis/primary/staging/README.md. */
-  readonly transaction?: WritingStep | undefined;
+  readonly hooks?: BatchHooks | undefined;
   /** Tells whether the client has disconnected, in which case no keys stay reserved for it. */
   readonly caller?: { readonly isGone: boolean } | undefined;
 }
 
-/** A step of a large transaction that writes nothing yet. */
-export interface StagingRequest extends ResultCallbacks<StagingAnswer> {
-  readonly kind: 'staging';
-  readonly step: StagingStep;
-  readonly writes: readonly BatchWrite[];
-}
-
-/** Redis transactions that a gateway lets the primary evaluate: see redis/gateway/README.md. */
-export interface RedisCallWrite extends RedisWrite, ResultCallbacks<RedisResult> {
-  readonly kind: 'redis';
-  /** A poll has no transactions. */
-  readonly poll?: PollWrite | undefined;
-}
-
-export interface PollWrite extends Omit<WaitQueuePoll, 'places'> {
-  readonly places: readonly RegistrationWrite[];
-  readonly caller: { readonly isGone: boolean; onGone(listener: () => void): () => void };
-}
-
-export interface RegistrationWrite extends Omit<RegistrationDocument, 'request'> {
-  readonly write: RedisWrite;
-}
-
-export interface RedisWrite {
-  readonly document: RedisRequest;
-  readonly grant: KeyGrant;
-  readonly durability: WriteDurability;
-  readonly request: AliasedRequest;
-  /** If true, the answer is logged even if the transactions write nothing. */
-  readonly needsRecord: boolean;
-  /** Hears each stored key that the commands name. */
-  readonly noteKey: (key: string) => void;
-}
-
-/** What a request's token allows. The requests of one token have the same object. */
-export interface KeyGrant extends UnderQuota {
-  /** Keeps the names that clients choose apart from those of other tokens. */
-  readonly namespace: string;
-  covers(key: string): boolean;
-  /** @throws ShiplogError `prefix-required` unless the token covers the key. */
-  checkKey(key: string): void;
-}
-
-export interface RedisResult {
-  /** The JSON of the answer. */
-  readonly text: string;
-  readonly isRecorded: boolean;
-  readonly ack: ReachedAck;
-  /** Null for an asynchronous cache write, and for a response that depends on no data. */
-  readonly position: Position | null;
-  readonly evaluationMs: number;
-  /** How long a poll has waited for outcomes. That time is no latency. */
-  readonly heldMs?: number | undefined;
-  readonly declined?: DeclineReason | undefined;
+/** Lets the node's extension take part in a batch. */
+export interface BatchHooks {
+  /** True if a commit check adds writes. The batch then waits for replicas even if it has none of its own. */
+  readonly addsWrites: boolean;
+  readonly allowsFill: boolean;
+  /** Called just before the batch is queued. */
+  commitFields(): Pick<Commit, 'origin' | 'ownLocks'>;
+  /** Called when the batch is synced on this node. */
+  onWritten(endLsn: number): void;
 }
 
 export interface UnderQuota {

@@ -1,12 +1,13 @@
 /** The writes that `GroupCommit.execute` takes, and their outcomes. */
+import type { ShiplogError } from '../base/errors.ts';
 import type { EpochHistory } from '../protocol/epoch-history.ts';
 import type { CountRefusal } from '../protocol/increment.ts';
 import type { DataOperation } from '../protocol/operation.ts';
 import type { ByteRange, EncodedPuts, ValueRange } from '../protocol/operation-codec.ts';
 import type { WalkedTree } from '../protocol/page-walk.ts';
-import type { QueueRole } from '../redis/protocol/redis-document.ts';
+import type { Quota } from '../protocol/quota.ts';
 import type { AliasedRequest, RequestedOperation } from '../protocol/requested-operation.ts';
-import type { Growth, PagedChange } from './pages/paged-change.ts';
+import type { Growth } from './pages/paged-change.ts';
 
 export type CommitRequest = PlainSetCommit | PutsCommit | OperationsCommit;
 
@@ -15,33 +16,25 @@ export function callbacksOf(write: CommitRequest): Pick<Commit, 'onFailed'> {
 }
 
 /**
- * A request to write one key, without a condition.
- *
- * Most writes are of this kind, so the type is designed to need few allocations. The key and the value are
- * bytes, not strings. The caller may reuse those bytes as soon as `GroupCommit.execute` returns.
+ * An unconditional write of one key. Most writes are of this kind, so key and value stay bytes. The caller
+ * may reuse them once `GroupCommit.execute` returns.
  */
 export interface PlainSetCommit {
   readonly kind: 'plain-set';
   readonly key: ByteRange;
   readonly value: ValueRange;
-  /** How long the key lives before it expires. If undefined, the key never expires. */
   readonly ttlMs: number | undefined;
-  /** Identifies the request if it has an idempotency key, so that a retry is not written again. */
   readonly request?: AliasedRequest | undefined;
   readonly listener: SyncListener;
 }
 
 export interface SyncListener {
   /**
-   * Called when the write is on this node's disk and visible to reads.
-   * @param history the list of the log's epochs, for finding out which epoch `lsn` belongs to.
-   * @param isReplayed true if the request is a retry, and `lsn` belongs to its first attempt.
+   * Called when the write is synced on this node, and visible.
+   * @param isReplayed true for a retry. `lsn` then belongs to the first attempt.
    */
   onSynced(lsn: number, history: EpochHistory, isReplayed?: true): void;
-  /**
-   * Called if the write fails, for example because the queue or the disk is full. With the error code
-   * `outcome-unknown`, the write may have been stored anyway.
-   */
+  /** After the code `outcome-unknown`, the write may be stored anyway. */
   onFailed(error: unknown): void;
 }
 
@@ -51,111 +44,53 @@ export interface ResultCallbacks<Result> {
   readonly onFailed: (error: unknown) => void;
 }
 
-/** A quota that is used up. */
-export interface ReachedQuota {
-  /** @throws ShiplogError `quota-exceeded` unless the quota allows this growth. */
-  admit(growth: Growth, workerWrite?: WorkerWrite): void;
+/** A token's quota, as it was when a write arrived. */
+export interface QuotaUsage extends Pick<Quota, 'name' | 'quotaBytes'> {
+  readonly usedBytes: number;
+  readonly isReached: boolean;
+  /** @throws ShiplogError `quota-exceeded` unless a reached quota allows this growth. */
+  admit(growth: Growth, mayExceed: boolean): void;
+  /** Counts and logs a refusal, and returns its error. */
+  refuse(texts?: RefusalTexts): ShiplogError;
 }
 
-/**
- * The reason why a write may exceed a storage quota a little, so that workers can still drain job queues:
- * - `declared`: the client is configured as a worker, so any of its writes qualifies.
- * - `dequeue`: the write removes a job from a queue. It may also store the job elsewhere, as LMOVE does.
- * - `bookkeeping`: it is a small write of a worker, such as a heartbeat.
- */
-export type WorkerWrite = 'declared' | 'dequeue' | 'bookkeeping';
-
-/**
- * A storage quota that is full or nearly full. Pushes of new jobs are rejected before the quota is used up.
- * That leaves space for the writes that workers need to finish the existing jobs (see queues/README.md).
- */
-export interface TightQuota {
-  /**
-   * Decides whether a request may exceed the quota because a worker needs it to process jobs. If so, returns
-   * the reason, such as `dequeue`. Otherwise returns undefined.
-   * @throws ShiplogError `quota-exceeded` if the request pushes to a list, and the quota has no room for the
-   *   push.
-   */
-  review(change: PagedChange, origin: Origin): WorkerWrite | undefined;
+export interface RefusalTexts {
+  /** For the node's log. */
+  readonly warning: string;
+  /** For the client. */
+  readonly advice: string;
 }
-
-export type Origin = Pick<Commit, 'isMerged' | 'role'>;
 
 /** A request whose operations are written atomically, with consecutive LSNs. */
 export interface Commit extends ResultCallbacks<CommitOutcome> {
-  /**
-   * True if the client sent the operations as a batch. A batch is stored differently from other requests:
-   * - It never shares a log frame (a checksummed block of the log) with another request.
-   * - The response that is saved for retries has a separate result for each operation.
-   */
+  /** A batch has a log frame of its own, and its idempotency record has a result for each operation. */
   readonly isBatch: boolean;
   /**
-   * If true, `onResult` is called only after the log is synced to disk.
-   *
-   * If false, `onResult` gets `accepted` as soon as the primary has decided to log the write. `onResult` or
-   * `onFailed` may later be called again for the same write, and must ignore that call.
+   * If false, `onResult` gets `accepted` before the sync. Either callback may then be called once more, and
+   * must ignore that call.
    */
   readonly awaitsSync: boolean;
-  /**
-   * Set if the client sent an idempotency key. If the node has already executed a request with that key, it
-   * returns the stored outcome and writes nothing.
-   */
+  /** Set if the client sent an idempotency key. A retry writes nothing, and gets the stored outcome. */
   readonly request?: AliasedRequest | undefined;
   /**
-   * Set instead of `request` if this write combines several client requests, each with its own idempotency
-   * key. If the node has already executed one of them, it writes nothing. It then reports
-   * `precondition-failed`, with -1 in place of the index of a failed operation.
+   * Replaces `request` if the commit combines several requests. If one of them is a retry, nothing is
+   * written, and the outcome is `precondition-failed` with the index -1.
    */
   readonly sharedBy?: readonly SharingRequest[];
-  /**
-   * Set if the client's storage quota was full when the write arrived. The write is then refused if it adds
-   * data. The write queue first checks whether the write is a retry of one that has already succeeded: such a
-   * retry must get the original result, not a quota error.
-   */
-  readonly reachedQuota?: ReachedQuota | undefined;
-  /**
-   * Set if the client's storage quota is nearly full. The primary may then reject pushes to lists, to save
-   * the remaining space for the workers that drain job queues.
-   */
-  readonly tightQuota?: TightQuota | undefined;
-  /**
-   * True if the request combines several Redis transactions, which can be retried separately if it is
-   * rejected.
-   */
-  readonly isMerged?: boolean;
-  /** Whether the Redis client is a worker or a producer of a job queue. Only Redis gateways set this. */
-  readonly role?: QueueRole | undefined;
-  /**
-   * The pages that a large collection still uses, if the caller has already listed them to find unused pages
-   * to delete. Before the commit, `PageKeeper` checks that the request deletes no page that is in use. This
-   * list saves it from traversing the collection a second time.
-   */
+  /** The group checks it after the idempotency key, because a retry must get its original result. */
+  readonly quota?: QuotaUsage | undefined;
+  /** The pages that the caller has found in use, which saves `PageKeeper` a second traversal. */
   readonly walkedTree?: WalkedTree | undefined;
   /**
-   * When the condition of the operation at `index` fails, the node normally stores the failure, so that a
-   * retry of the request gets the same response. Return true to skip that if every retry will fail anyway.
-   * For example, a write that requires an outdated version of a key can never succeed.
+   * Returns true if the condition at `index` can never hold again once it has failed. The failure then needs
+   * no idempotency record.
    */
   readonly failsForGood?: ((index: number) => boolean) | undefined;
-  /**
-   * Set if the request only stores cache entries (keys that may be evicted). Losing those in a crash is
-   * harmless, so the primary may acknowledge the request before it is on disk, with the outcome `accepted`.
-   * It does so only if `fill.isAllowed()` is true, and no other write to these keys is in flight.
-   */
   readonly fill?: Fill | undefined;
-  /**
-   * The key locks of the transaction that sent this request. The request may write the locked keys, while
-   * other writers must wait (see staging/README.md).
-   */
+  /** The locks that don't hold this request back. */
   readonly ownLocks?: KeyLocks | undefined;
-  /**
-   * A transaction that deletes too many keys for one request uploads the deletes before its final batch. This
-   * function returns them, so that they commit atomically with that batch. It returns undefined if the
-   * transaction was aborted. The batch then fails with `precondition-failed`.
-   * @param ownBytes the size of the final batch in the log, without the uploaded deletes.
-   * @throws ShiplogError `batch-too-large`.
-   */
-  readonly stagedDeletes?: (ownBytes: number) => StagedDeletes | undefined;
+  /** What the node's extension tells its own commit checks about this request. */
+  readonly origin?: object | undefined;
 }
 
 /** The keys that one transaction has locked against other writers. */
@@ -163,37 +98,16 @@ export interface KeyLocks {
   isLocked(key: string): boolean;
 }
 
-/**
- * The deletes that a large transaction has sent ahead of its commit. They are already checked and encoded, so
- * that the write queue need not process them one by one.
- */
-export interface StagedDeletes {
-  readonly payloads: readonly Buffer[];
-  readonly bytes: number;
-  readonly operationCount: number;
-  /** The size of the deleted keys and their values. */
-  readonly freedBytes: number;
-}
-
 export interface SharingRequest {
   readonly request: AliasedRequest;
-  /**
-   * The response that a retry of this request will get. If the write's preconditions hold, the primary stores
-   * the response in the request's idempotency record, atomically with the write.
-   */
+  /** The response for the request's idempotency record, if it gets one. */
   readonly outcome: string | undefined;
 }
 
-/**
- * A write that the primary might acknowledge before it is on disk. It only sets cache keys that could be
- * evicted anyway, so losing it in a crash is acceptable (see fills/README.md).
- */
+/** A write of new, evictable keys, which may be acknowledged before its sync (see fills/README.md). */
 export interface Fill {
   readonly keys: readonly string[];
-  /**
-   * Returns true if the request may be acknowledged before it is on disk. Before acknowledging it, the caller
-   * must also check that no other write to any of `keys` is in flight.
-   */
+  /** The caller must also check that no other write of `keys` is in flight. */
   readonly isAllowed: () => boolean;
 }
 
@@ -210,18 +124,13 @@ export interface PutsCommit extends Commit {
 export interface OperationsCommit extends Commit {
   readonly kind: 'operations';
   readonly operations: readonly ConditionalOperation[];
-  /**
-   * If set, this function decides for each put and delete whether it is logged or skipped. It replaces the
-   * default rule, which skips deletes of missing keys.
-   */
+  /** Replaces the default rule, which skips deletes of missing keys. */
   readonly guard?: Guard;
 }
 
 /**
- * Lets the sender of a request cancel individual puts and deletes at the last moment. The write queue calls
- * this function for each of them in order, just before it logs the request. Return true to write the
- * operation, or false to skip it.
- * @param unsyncedWriteOf returns a key's latest write if that write is not on disk yet. A read would miss it.
+ * Returns false to skip a put or a delete, just before it would be logged.
+ * @param unsyncedWriteOf returns a key's last write in the group, which a read would miss.
  */
 export type Guard = (
   operation: DataOperation,
@@ -230,10 +139,7 @@ export type Guard = (
 
 export interface ConditionalOperation {
   readonly operation: RequestedOperation;
-  /**
-   * The condition is checked against the key's state before the request, even if an earlier operation of the
-   * same request writes the key.
-   */
+  /** It sees the key as it was before the request. */
   readonly condition?: CommitCondition | undefined;
 }
 
@@ -247,9 +153,8 @@ export type CommitOutcome = FinalOutcome | Accepted;
 
 export type FinalOutcome = (Written | PreconditionFailed | NotCounted) & {
   /**
-   * The log must be durable up to this LSN before the client gets its response. It is normally the LSN of the
-   * request's last write. A request that wrote nothing has one too: its condition may have failed because of
-   * an earlier write that a crash could still undo.
+   * The response waits until the log is durable up to this LSN. That holds even if nothing was written,
+   * because a condition may have failed on a write that a crash could still undo.
    */
   readonly endLsn: number;
   /** Set if the request was a retry, and this is the stored outcome of the first attempt. */
@@ -277,17 +182,12 @@ interface NotCounted {
   readonly refusal: CountRefusal;
 }
 
-/**
- * The outcome of a write that is acknowledged before it is on disk. The primary has validated the write, but
- * reports no log position for it, and a crash could still lose it.
- */
+/** The write is valid, but not synced. It has no position yet, and a crash could lose it. */
 interface Accepted {
   readonly outcome: 'accepted';
   readonly isWritten: readonly boolean[];
   readonly counts?: Counts;
 }
 
-/**
- * The results of a request's increments: each counter's new value, by the operation's index in the request.
- */
+/** Each counter's new value, by the index of its increment. */
 export type Counts = ReadonlyMap<number, string>;

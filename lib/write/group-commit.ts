@@ -1,10 +1,8 @@
 /**
- * The primary's write queue. Writes are synced to disk in groups. During the sync of one group, new writes
- * collect for the next group.
+ * The primary's write queue. While one group of writes is synced, the next one collects.
  *
- * Unconditional puts are queued already encoded for the log (`QueuedPuts`). Other writes, such as a
- * compare-and-swap, must first be checked against the current data (`QueuedOperations`). A `WriteGroup` takes
- * both kinds from the queue in order, until the group is full.
+ * Unconditional puts are queued encoded (`QueuedPuts`). Other writes depend on the data (`QueuedOperations`).
+ * A `WriteGroup` takes both kinds in order, until it is full.
  */
 import type { EpochRef } from '../protocol/epoch-history.ts';
 import { Broadcast } from '../base/async/broadcast.ts';
@@ -21,6 +19,7 @@ import type { DiskShortage } from '../storage/disk-reserve.ts';
 import { isLargeFrame } from '../storage/wal/frame.ts';
 import type { FrameSource } from '../storage/wal/wal.ts';
 import {
+  type Commit,
   type CommitRequest,
   type OperationsCommit,
   type PlainSetCommit,
@@ -31,7 +30,8 @@ import { type ReadKeys, UnshownFills } from './fills/unshown-fills.ts';
 import { PlainSets } from './plain-sets.ts';
 import { QueuedOperations, checkBatchSize } from './queued-operations.ts';
 import { QueuedPuts } from './queued-puts.ts';
-import { type QueueEntry, type WriteGroupOptions, WriteGroup } from './write-group.ts';
+import type { QueueEntry } from './queue-entry.ts';
+import { type WriteGroupOptions, WriteGroup } from './write-group.ts';
 
 export interface GroupCommitOptions extends WriteGroupOptions {
   readonly committer: Committer;
@@ -40,73 +40,41 @@ export interface GroupCommitOptions extends WriteGroupOptions {
   readonly logger: Logger;
   /** Returns the epoch in which this node may write now, or undefined if it is not the primary. */
   readonly writableEpoch: () => EpochRef | undefined;
-  /**
-   * Returns the size limit of the queue. The limit may change while the node runs, so every write calls this.
-   */
   readonly queueBytesMax: () => number;
-  /**
-   * Checks for low disk space before a group commit. Returns undefined if there is clearly enough space.
-   * Otherwise it measures the free space again, and returns a promise for the result.
-   */
+  /** Returns undefined if the disk clearly has room. Otherwise it measures the free space. */
   readonly diskShortage?: () => Promise<DiskShortage> | undefined;
 }
 
-/**
- * Before a disk sync, the queue waits for more writes, so that they can share the sync. The wait lasts at
- * most this many turns of the event loop. Under load, these turns take less than a millisecond in total.
- */
+/** Under load, this many turns of the event loop take less than a millisecond. */
 const GATHER_TURNS_MAX = 8;
-/**
- * Once this many bytes are queued, they are written to disk without waiting for more writes to share the
- * sync. At this size the fixed cost of a sync hardly matters, so waiting would only leave the disk idle.
- */
+/** At this size the fixed cost of a sync hardly matters, so gathering would only idle the disk. */
 const GATHER_BYTES_MAX = 256 * KIB;
-/**
- * Asynchronous cache writes are already acknowledged, so their disk sync is delayed this long to let more
- * writes share it (see fills/README.md).
- */
+/** Fills are acknowledged already, so their sync waits this long for more writes (see fills/README.md). */
 const FILL_PAUSE_MS = 20;
-/**
- * If the write queue exceeds these limits, cache writes are acknowledged only after their disk sync. That
- * limits how many acknowledged writes a failover can lose.
- */
+/** Above these limits, a fill waits for its sync. That bounds what a failover can lose. */
 const FILL_QUEUE_BYTES_MAX = 4 * MIB;
 const FILL_QUEUE_OPERATIONS_MAX = 1_024;
 const WARNING_INTERVAL_MS = 60_000;
 
 export class GroupCommit {
   readonly #options: GroupCommitOptions;
-  /**
-   * A pool of reusable buffers for encoded writes. It must hold enough for the writes that are being synced
-   * to disk, plus the writes that queue up meanwhile.
-   */
+  /** Buffers for the plain sets that are being synced, and for those that queue up meanwhile. */
   readonly #spare = new SpareMemory(3 * LIMITS.groupBytesMax);
   #queue: QueueEntry[] = [];
   #queueBytes = 0;
   #queueOperations = 0;
-  /** The group of writes that is being synced to disk. */
   #committing: WriteGroup | undefined;
-  /**
-   * True if the queued writes must be committed without delay, for example because a client waits for a
-   * reply. If they were all acknowledged in advance (asynchronous cache writes), the commit can wait for more
-   * writes to share its disk sync.
-   */
+  /** False while only fills are queued, and no caller waits for their sync. */
   #isAwaited = false;
   readonly #unshownFills = new UnshownFills<QueueEntry>();
   #endPause: (() => void) | undefined;
   #isRunning = false;
   #isClosed = false;
-  /**
-   * The state of a nearly full disk, or undefined if the disk has room. The write queue updates this field
-   * before each group commit.
-   */
+  /** Measured before each group. */
   #shortage: DiskShortage | undefined;
   #nextWarningMs = Number.NEGATIVE_INFINITY;
   readonly #becameIdle = new Broadcast();
-  /**
-   * The pending callbacks of `whenFlushed`. Each waits for `last`, the newest write that was queued when the
-   * callback was registered.
-   */
+  /** Each waits for `last`, the newest write at the time of its `whenFlushed`. */
   #flushWaiters: { readonly last: QueueEntry | undefined; readonly callback: () => void }[] = [];
 
   constructor(options: GroupCommitOptions) {
@@ -146,7 +114,7 @@ export class GroupCommit {
     if (last instanceof PlainSets && last.takes(set, bytes)) return last.add(set, expiresAtMs, bytes);
     const sets = new PlainSets(set, bytes, committer, this.#spare);
     sets.add(set, expiresAtMs, bytes);
-    this.#enqueue(new QueuedPuts(sets, sets));
+    this.#enqueue(new QueuedPuts(sets, sets, sets.concernsPages));
     this.#hurry();
   }
 
@@ -162,22 +130,22 @@ export class GroupCommit {
       return commit.onResult({ outcome: 'accepted', isWritten: commit.fill!.keys.map(() => true) });
     }
     this.#hurry();
-    // A client may ask for its response before the write is on disk. To respond already now, the primary must
-    // be sure that it won't reject the write later, for example because of a full quota. So only a single put
-    // without conditions is answered here. Other writes must first pass the checks in `WriteGroup`.
+    // Only an unconditional put that no check can refuse is answered now. Others wait for their group.
     if (commit.awaitsSync || commit.isBatch || !(entry instanceof QueuedPuts)) return;
-    if (
-      (commit.request ?? commit.reachedQuota ?? this.#shortage?.refusal) === undefined &&
-      !entry.concernsPages
-    ) {
+    if (commit.request === undefined && this.#hasSpaceFor(commit) && !entry.concernsPages) {
       commit.onResult({ outcome: 'accepted', isWritten: [true] });
     }
   }
 
-  #isFill({ commit: { fill, reachedQuota } }: QueueEntry): boolean {
+  #hasSpaceFor({ quota }: Commit): boolean {
+    return quota?.isReached !== true && this.#shortage?.refusal === undefined;
+  }
+
+  #isFill({ commit }: QueueEntry): boolean {
+    const { fill } = commit;
     return (
       fill !== undefined &&
-      (reachedQuota ?? this.#shortage?.refusal) === undefined &&
+      this.#hasSpaceFor(commit) &&
       this.#queueBytes <= FILL_QUEUE_BYTES_MAX &&
       this.#queueOperations <= FILL_QUEUE_OPERATIONS_MAX &&
       fill.isAllowed() &&
@@ -197,9 +165,8 @@ export class GroupCommit {
   /** @throws ShiplogError `batch-too-large`. */
   #checkBatch({ operationCount, bytes }: QueueEntry): void {
     checkBatchSize(operationCount, bytes);
-    // A full write queue normally causes the error `overloaded`, which clients retry. A batch that is larger
-    // than the whole queue would fail on every retry, so give it a permanent error. Only batches for which
-    // `isLargeFrame` is true can be that large, even with the smallest configurable queue.
+    // Clients retry after `overloaded`, so a batch that can never fit gets a permanent error. Only a large
+    // frame can exceed even the smallest queue.
     const queueBytesMax = this.#options.queueBytesMax();
     if (isLargeFrame(bytes) && bytes > queueBytesMax) {
       throw new ShiplogError(
@@ -209,10 +176,7 @@ export class GroupCommit {
     }
   }
 
-  /**
-   * Adds a write's size and operation count to the queue's totals, or refuses the write.
-   * @throws ShiplogError `overloaded` if the queue is full, or `stopping` if the node is shutting down.
-   */
+  /** @throws ShiplogError `overloaded` or `stopping`. */
   #admit(bytes: number, operations: number): void {
     if (this.#isClosed) throw new ShiplogError('stopping', 'this node is stopping; ask another one');
     if (
@@ -253,18 +217,14 @@ export class GroupCommit {
       this.#committing = undefined;
       this.#options.renewer?.endGroup();
       this.#noteFlushed();
-      await this.#gather();
+      if (this.#queue.length > 0) await this.#gather();
     }
     this.#noteFlushed();
     this.#isRunning = this.#isAwaited = false;
     this.#becameIdle.fire();
   }
 
-  /**
-   * Delays the disk sync briefly, so that more writes can share it. This applies only while all queued writes
-   * are cache writes that are already acknowledged. The delay ends as soon as a caller needs the sync, for
-   * example for an ordinary write.
-   */
+  /** Delays the sync of fills, until `#hurry` at the latest. */
   async #pause(): Promise<void> {
     const { clock } = this.#options;
     const { promise, resolve } = Promise.withResolvers<void>();
@@ -293,14 +253,11 @@ export class GroupCommit {
     ) {
       const before = this.#queueOperations;
       await nextTurn(this.#options.clock);
-      // Stop waiting for more writes once an event loop iteration has brought none. The first iteration does
-      // not count: it sends the responses to the previous writes, so those clients have had no time to write
-      // again.
+      // The first turn only sends the responses, so their clients have had no time to write again.
       if (turn > 0 && this.#queueOperations === before) return;
     }
   }
 
-  /** Removes from the queue as many writes as fit into one disk sync, and returns them as a group. */
   #formGroup(): WriteGroup {
     const group = new WriteGroup(this.#options, this.#options.committer.endLsn, this.#shortage);
     let takenCount = 0;
@@ -341,18 +298,13 @@ export class GroupCommit {
       return group.reject(isCertain ? error : unknownOutcome(error));
     }
     assert(batches.at(-1)!.lastLsn === group.endLsn, 'a group gets the LSNs that it has foreseen');
-    // Report success only if this node has remained the primary throughout the disk sync. If another node has
-    // taken over, it may not have these writes.
+    // A node that has taken over during the sync may lack these writes.
     if (writableEpoch()?.id === epoch.id) return group.resolve();
     group.reject(
       new ShiplogError('outcome-unknown', 'this node ceased to be the primary while the write was synced'),
     );
   }
 
-  /**
-   * Logs a "no disk space" warning, at most once a minute. Without this limit, a nearly full disk could cause
-   * thousands of warnings a second.
-   */
   #warnOfFullDisk(error: ShiplogError): void {
     const { clock, logger } = this.#options;
     const nowMs = clock.monotonicMs();
@@ -369,21 +321,12 @@ export class GroupCommit {
     for (const { commit } of queue) commit.onFailed(error);
   }
 
-  /**
-   * Tells the garbage collector which collections it need not search for unused pages after a write batch.
-   * Returns the keys of the large collections that the batch has changed without leaving unused pages.
-   * @param lastLsn identifies the batch by the LSN of its last operation.
-   * @returns undefined unless that batch is being committed right now.
-   */
+  /** Returns `Decision.tidyRoots` of the batch that ends at `lastLsn`, while it is being committed. */
   tidyRootsAt(lastLsn: number): ReadonlySet<string> | undefined {
     return this.#committing?.tidyRoots.get(lastLsn);
   }
 
-  /**
-   * Returns true if a write has been acknowledged, but is not visible to reads yet. This happens with
-   * asynchronous cache writes, which the primary acknowledges before they are on disk.
-   * @param read if given, only writes of these keys count.
-   */
+  /** Returns true if a fill of these keys, or of any key, is acknowledged but not visible yet. */
   hasUnshownFill(read?: ReadKeys): boolean {
     return this.#unshownFills.has(read);
   }
@@ -422,10 +365,7 @@ export class GroupCommit {
   }
 }
 
-/**
- * Creates the write queue's entry for a request. Unconditional puts are encoded at once, so that the encoding
- * overlaps with the disk sync of earlier writes.
- */
+/** Unconditional puts are encoded at once, so that the encoding overlaps with the running sync. */
 function entryOf(commit: PutsCommit | OperationsCommit): QueueEntry {
   if (commit.kind === 'puts') return new QueuedPuts(commit, commit.puts);
   const puts: PutOperation[] = [];

@@ -1,30 +1,24 @@
 /**
- * Commits the writes of expiry, eviction, range deletes and undo. These tasks first read keys, and delete or
- * overwrite them later. If a client has written one of the keys in between, that key is skipped, so that the
- * client's write survives. The other keys are still written.
+ * Commits the writes of expiry, eviction, range deletes and undo, which read keys first and write them later.
+ * A key that a client has written in between is skipped.
  */
 import { assert } from '../base/errors.ts';
 import { type DataOperation, isExpiry } from '../protocol/operation.ts';
 import type { Commit, CommitOutcome, Guard } from './commit-request.ts';
 import type { GroupCommit } from './group-commit.ts';
 
-export interface GuardedCommit extends Pick<Commit, 'reachedQuota' | 'walkedTree'> {
+export interface GuardedCommit extends Pick<Commit, 'quota' | 'walkedTree'> {
   /** The operations, each on a different key. */
   readonly operations: readonly DataOperation[];
   /**
-   * Returns whether the key should still be written. The write queue calls this function right before it logs
-   * the key's operation, so that the caller can check the key's current state once more.
-   * @param hasUnsyncedWrite tells whether a given key has a write that is not on disk yet. Reads don't show
-   *   such a write, so a check that only reads the store would miss it.
+   * Checks the key once more, just before its operation is logged.
+   * @param hasUnsyncedWrite tells of the group's earlier writes, which a read would miss.
    */
   readonly shouldWrite: (key: string, hasUnsyncedWrite: (key: string) => boolean) => boolean;
 }
 
 export interface GuardedOutcome {
-  /**
-   * The operations that were written to the log, where they have consecutive LSNs. Skipped operations, such
-   * as those for which `shouldWrite` returned false, are not included.
-   */
+  /** The operations that were not skipped. They have consecutive LSNs. */
   readonly written: readonly DataOperation[];
   /** The LSN of the last operation in `written`, or null if `written` is empty. */
   readonly endLsn: number | null;
@@ -32,7 +26,7 @@ export interface GuardedOutcome {
 
 export async function commitGuarded(
   queue: Pick<GroupCommit, 'execute'>,
-  { operations, shouldWrite, reachedQuota, walkedTree }: GuardedCommit,
+  { operations, shouldWrite, quota, walkedTree }: GuardedCommit,
 ): Promise<GuardedOutcome> {
   const guard: Guard = (operation, unsyncedWriteOf) =>
     !yieldsTo(operation, unsyncedWriteOf(operation.key)) &&
@@ -44,7 +38,7 @@ export async function commitGuarded(
       guard,
       isBatch: false,
       awaitsSync: true,
-      reachedQuota,
+      quota,
       walkedTree,
       onResult,
       onFailed,
@@ -56,11 +50,8 @@ export async function commitGuarded(
 }
 
 /**
- * Returns true if `operation` must be skipped because it would overwrite `earlier`, a write to the same key
- * that is not on disk yet. Reads don't show such a write. So eviction, for example, could otherwise delete a
- * key that a client has just SET.
- *
- * The exception is a put that follows the removal of an expired key, because it overwrites no client's write.
+ * An operation yields to an unsynced write of its key, or eviction could delete what a client has just set. A
+ * put may follow an expiry, because that overwrites no client's write.
  */
 function yieldsTo(operation: DataOperation, earlier: DataOperation | undefined): boolean {
   return earlier !== undefined && !(operation.kind === 'put' && isExpiry(earlier));

@@ -10,18 +10,17 @@ import type { Commit, CommitOutcome, PlainSetCommit, SyncListener } from './comm
 const SHARED_BYTES_INITIAL = 4 * KIB;
 
 /**
- * Encodes the unconditional single-key writes (sets) of many clients into one buffer, which the write queue
- * handles as one request. Queuing each write separately would be too costly at a hundred thousand a second.
+ * The plain sets of many clients, encoded into one buffer and queued as one write. Queuing each would be too
+ * costly at a hundred thousand a second.
  *
- * The queue can only commit or skip a whole buffer. So a write that may have to be skipped gets its own:
- * - A write with an idempotency key. It may be a retry of a write that was already applied.
- * - A write to one of the keys that store a large collection. It is refused if it would damage the
- *   collection.
+ * A buffer commits as a whole, so a set that may be left out gets its own: one with an idempotency key, which
+ * may be a retry, and one of a page or a root, which may be refused.
  */
 export class PlainSets implements Commit, EncodedPuts {
   readonly isBatch = false;
   readonly awaitsSync = true;
   readonly request: AliasedRequest | undefined;
+  readonly concernsPages: boolean;
   readonly #committer: Committer;
   readonly #listeners: SyncListener[] = [];
   /** The pool that the buffer comes from. It is undefined if the buffer was allocated for a single write. */
@@ -32,7 +31,8 @@ export class PlainSets implements Commit, EncodedPuts {
   constructor(first: PlainSetCommit, bytes: number, committer: Committer, spare: SpareMemory) {
     this.request = first.request;
     this.#committer = committer;
-    this.#spare = staysAlone(first) ? undefined : spare;
+    this.concernsPages = concernsPages(first);
+    this.#spare = first.request !== undefined || this.concernsPages ? undefined : spare;
     this.#bytes = this.#spare?.take(Math.max(bytes, SHARED_BYTES_INITIAL)) ?? Buffer.allocUnsafe(bytes);
   }
 
@@ -47,7 +47,8 @@ export class PlainSets implements Commit, EncodedPuts {
   takes(set: PlainSetCommit, bytes: number): boolean {
     return (
       this.#spare !== undefined &&
-      !staysAlone(set) &&
+      set.request === undefined &&
+      !concernsPages(set) &&
       this.#listeners.length < LIMITS.sharedFrameOperationsMax &&
       this.#length + bytes <= LIMITS.groupBytesMax
     );
@@ -61,7 +62,7 @@ export class PlainSets implements Commit, EncodedPuts {
 
   onResult(result: CommitOutcome): void {
     assert(result.outcome === 'written', 'a put without a condition is written');
-    // Return the buffer to the pool. Reusing it is safe, because the log has made its own copy.
+    // The log has made its own copy.
     this.#spare?.give(this.#bytes);
     const { history } = this.#committer;
     let lsn = result.endLsn - this.#listeners.length;
@@ -84,10 +85,6 @@ export class PlainSets implements Commit, EncodedPuts {
   }
 }
 
-function staysAlone({ request, key, value }: PlainSetCommit): boolean {
-  return (
-    request !== undefined ||
-    isPageKeyAt(key.bytes, key.start, key.end) ||
-    beginsLikeRootAt(value.bytes, value.start, value.end)
-  );
+function concernsPages({ key, value }: PlainSetCommit): boolean {
+  return isPageKeyAt(key.bytes, key.start, key.end) || beginsLikeRootAt(value.bytes, value.start, value.end);
 }

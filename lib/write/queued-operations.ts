@@ -6,15 +6,13 @@ import { derive, isDerived, sizePlaceholderOf } from '../protocol/requested-oper
 import type { RowContent } from '../protocol/row.ts';
 import type { OperationsCommit } from './commit-request.ts';
 import { keysOf } from './locks/held-write.ts';
-import { type Decision, type QueueEntry, type WriteGroup, unwritten } from './write-group.ts';
+import { type Decision, type QueueEntry, type GroupView, unwritten } from './queue-entry.ts';
 
-/**
- * An entry of the write queue whose effect depends on the current data: deletes, increments, TTL changes
- * (touches), and conditional operations.
- */
+/** A write whose effect depends on the data: deletes, increments, touches and conditions. */
 export class QueuedOperations implements QueueEntry {
   readonly commit: OperationsCommit;
   readonly bytes: number = 0;
+  readonly needsChecks = true;
 
   constructor(commit: OperationsCommit) {
     this.commit = commit;
@@ -33,7 +31,7 @@ export class QueuedOperations implements QueueEntry {
     return keysOf(this.commit);
   }
 
-  decide(group: WriteGroup): Decision {
+  decide(group: GroupView): Decision {
     for (const [index, { operation, condition }] of this.commit.operations.entries()) {
       if (condition === undefined) continue;
       const currentLsn = group.get(operation.key)?.lsn ?? null;
@@ -50,10 +48,9 @@ export class QueuedOperations implements QueueEntry {
 
   /**
    * Evaluates the operations in order, so that each sees the effects of the earlier ones.
-   * @throws ShiplogError `batch-too-large` if TTL changes take the request over its size limit. A TTL change
-   *   rewrites the key, so the key's whole value counts towards that limit.
+   * @throws ShiplogError `batch-too-large`.
    */
-  #evaluate(group: WriteGroup): Decision {
+  #evaluate(group: GroupView): Decision {
     const { operations: requests, guard } = this.commit;
     const nowMs = group.nowMs();
     const ownRows = new Map<string, RowContent | undefined>();
@@ -87,9 +84,7 @@ export class QueuedOperations implements QueueEntry {
       ownRows.set(key, row);
       if (requested.kind === 'increment') (counts ??= new Map()).set(index, String(row!.value));
       if (requested.kind === 'touch') {
-        // To change a key's TTL, the primary logs the key's whole value again. So the value counts towards
-        // the request's size limit. Check the limit after each key, to avoid loading more values for a
-        // request that is already too large.
+        // A touch rewrites the value, so the value counts. Checking after each key bounds the values loaded.
         bytes += Buffer.byteLength(row!.value);
         checkBatchSize(requests.length, bytes);
         group.noteTouch(key);
@@ -107,13 +102,8 @@ export class QueuedOperations implements QueueEntry {
     };
   }
 
-  /**
-   * Even a request that changes nothing, like a delete of a missing key, reveals the result of earlier
-   * writes. So its response must wait until those writes are durable. Returns the LSN to wait for:
-   * - the current end of this group commit, if the group has written one of the request's keys;
-   * - otherwise, the last LSN before the group.
-   */
-  #dependsOnLsn(group: WriteGroup): number {
+  /** Even a request that changes nothing reveals earlier writes. Returns the LSN that its response awaits. */
+  #dependsOnLsn(group: GroupView): number {
     const isAffected = this.commit.operations.some(({ operation }) => group.unsyncedWriteOf(operation.key));
     return isAffected ? group.endLsn : group.afterLsn;
   }

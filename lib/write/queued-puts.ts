@@ -1,19 +1,20 @@
 import { type EncodedPuts, concernsPages } from '../protocol/operation-codec.ts';
 import type { Commit } from './commit-request.ts';
 import { keysOfPuts } from './locks/held-write.ts';
-import type { Decision, QueueEntry, WriteGroup } from './write-group.ts';
+import type { Decision, QueueEntry, GroupView } from './queue-entry.ts';
 
 /**
- * Unconditional puts that are waiting in the write queue. They have no conditions to check, so they stay in
- * the encoded form in which they are logged. Decoding them would create thousands of objects that stay alive
- * during the disk sync. Garbage-collecting those would cost more than the write itself.
+ * Unconditional puts, which stay encoded. As objects they would outlive a sync, and collecting them would
+ * cost more than the write.
  */
 export class QueuedPuts implements QueueEntry {
   readonly commit: Commit;
   readonly onlyDeletes = false;
+  readonly needsChecks: boolean;
   readonly #puts: EncodedPuts;
 
-  constructor(commit: Commit, puts: EncodedPuts) {
+  constructor(commit: Commit, puts: EncodedPuts, needsChecks = true) {
+    this.needsChecks = needsChecks;
     this.commit = commit;
     this.#puts = puts;
   }
@@ -34,7 +35,7 @@ export class QueuedPuts implements QueueEntry {
     return keysOfPuts(this.#puts);
   }
 
-  decide({ endLsn: afterLsn }: WriteGroup): Decision {
+  decide({ endLsn: afterLsn }: GroupView): Decision {
     const { payload, operationCount } = this.#puts;
     const endLsn = afterLsn + operationCount;
     const lsns = [];

@@ -22,6 +22,8 @@ import type { AccessToken } from '../../lib/protocol/access-token.ts';
 import { MemoryNode, type MemoryNodeOptions } from './memory-node.ts';
 import { NodeStubs } from './node-stubs.ts';
 import { type RawAnswer, RawClient } from './raw-client.ts';
+import { RedisSupport } from '../../lib/redis/primary/redis-support.ts';
+import { redisRoutes } from '../../lib/redis/routes/redis-routes.ts';
 
 export interface TestServerOptions {
   readonly clock?: Clock;
@@ -90,7 +92,9 @@ export class TestServer {
     const certificates = tls.clientCas === undefined ? undefined : new CertificateGuard(clock);
     const meter = new TrafficMeter({ clock, random: new RealRandom() });
     const accounting = new CallAccounting(meter, new SlowCalls(clock, logger), node.writes);
+    const routes = node.extension && redisRoutes(RedisSupport.of(node));
     const calls = new DataCalls({
+      ...routes,
       accounting,
       node,
       clock,
@@ -99,6 +103,7 @@ export class TestServer {
       ...(app.largeAnswers !== undefined && { largeAnswers: app.largeAnswers }),
     });
     const handler = createApp({
+      ...routes,
       node,
       clock,
       logger,

@@ -40,7 +40,7 @@ describe('a primary whose disk fills during a Redis call', () => {
       engineOf(machine).diskReserve.shortage = () =>
         isFull && where === 'the reserve' ? onlyDeletes(refusal) : undefined;
       const run = async (command: string, request = newRequest()): Promise<string> =>
-        (await cluster.clock.until(executeRedis(machine.node.writes, [command], { request }))).text;
+        (await cluster.clock.until(executeRedis(machine.node, [command], { request }))).text;
       await run('rpush jobs first second third');
 
       const request = newRequest();

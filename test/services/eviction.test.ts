@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { ShiplogError } from '../../lib/base/errors.ts';
 import { remarksOnChecks } from '../../lib/cli/status/check-remarks.ts';
 import { SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
-import type { LiveNodeOptions } from '../../lib/node/node-options.ts';
+import type { LiveNodeOptions } from '../../lib/node/live-options.ts';
 import type { Check } from '../../lib/protocol/check-document.ts';
 import { typeMarkOf } from '../../lib/protocol/collection-mark.ts';
 import { pageIdOf } from '../../lib/protocol/page-walk.ts';

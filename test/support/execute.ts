@@ -11,7 +11,7 @@ import type {
 import type { GroupCommit } from '../../lib/write/group-commit.ts';
 import type { WriteCondition, WriteDurability, WriteResult, Writes } from '../../lib/services/write-api.ts';
 
-type CommitOptions = Pick<Commit, 'awaitsSync' | 'request' | 'reachedQuota'>;
+type CommitOptions = Pick<Commit, 'awaitsSync' | 'request' | 'quota' | 'origin' | 'ownLocks'>;
 
 export function executeSingle(
   writes: Writes,

@@ -26,6 +26,7 @@ import { SeededRandom } from './seeded-random.ts';
 import { serveSnapshotOf } from './snapshot-route.ts';
 import { executeSingle } from './execute.ts';
 import { asText } from './as-text.ts';
+import { RedisSupport } from '../../lib/redis/primary/redis-support.ts';
 
 export class MemoryCluster {
   readonly clock: FakeClock;
@@ -153,6 +154,7 @@ export class Machine {
       environment: { clock, disk: this.disk, random: this.random, transport },
       logger: this.logger,
       metrics: this.metrics,
+      createExtension: (host) => new RedisSupport(host),
       stores: this.stores,
       version: '0.0.0-test',
       name: this.name,

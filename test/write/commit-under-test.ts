@@ -9,7 +9,6 @@ import { Committer } from '../../lib/storage/committer.ts';
 import { GroupCommit, type GroupCommitOptions } from '../../lib/write/group-commit.ts';
 import type { CommitCondition, CommitOutcome } from '../../lib/write/commit-request.ts';
 import { PageKeeper } from '../../lib/write/pages/page-keeper.ts';
-import { BoundGuard } from '../../lib/redis/primary/queue-limits/bound-guard.ts';
 import { DiskGuard } from '../../lib/redis/primary/queue-limits/disk-guard.ts';
 import { ClusterTime } from '../../lib/storage/table/cluster-time.ts';
 import { VisibleTable } from '../../lib/storage/table/visible-table.ts';
@@ -22,6 +21,9 @@ import { MemoryStore } from '../support/memory-store.ts';
 import { noMetrics } from '../support/no-metrics.ts';
 import { SeededRandom } from '../support/seeded-random.ts';
 import { commitSingle } from '../support/execute.ts';
+import { SPACE_CHECK } from '../../lib/write/commit-checks.ts';
+import { LockTable } from '../../lib/write/locks/lock-table.ts';
+import { pageCheck } from '../../lib/write/pages/page-check.ts';
 
 const CLUSTER_ID = 'c1'.repeat(16);
 export const EPOCH: EpochRef = { number: 1, id: '1e'.repeat(16) };
@@ -66,6 +68,8 @@ export class CommitUnderTest {
   readonly table: VisibleTable;
   readonly committer: Committer;
   readonly groupCommit: GroupCommit;
+  readonly locks: LockTable;
+  readonly checks = [pageCheck(new PageKeeper()), new DiskGuard(), SPACE_CHECK];
   readonly wal: Wal;
   /** Counted from the first write of a test on. */
   readonly calls: DiskCall[];
@@ -162,9 +166,7 @@ export class CommitUnderTest {
       onDiskFull: () => {},
     });
     this.groupCommit = new GroupCommit({
-      pageKeeper: new PageKeeper(),
-      diskGuard: new DiskGuard(),
-      boundGuard: new BoundGuard(),
+      checks: this.checks,
       committer: this.committer,
       table: this.table,
       clock,
@@ -174,6 +176,12 @@ export class CommitUnderTest {
       queueBytesMax: () => this.queueBytesMax,
       admitLargeFrame: () => this.admitLargeFrame?.(),
       diskShortage: () => this.diskShortage?.(),
+    });
+    this.locks = new LockTable({
+      clock,
+      metrics,
+      groupCommit: this.groupCommit,
+      queueBytesMax: () => this.queueBytesMax,
     });
   }
 

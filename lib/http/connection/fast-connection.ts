@@ -17,7 +17,7 @@ import type { AnswerBuffer } from '../answer/answer-buffer.ts';
 import type { DataAnswer } from '../answer/data-answer.ts';
 import type { DataRequest, Requester } from '../data/data-request.ts';
 import type { GatheredReads } from '../data/gathered-reads.ts';
-import { type KnownHeads, RequestReader } from './request-reader.ts';
+import { type KnownHeads, RequestReader, type Start } from './request-reader.ts';
 import type { FastPathHost } from './fast-path-host.ts';
 import type { FallbackReason } from './fallback-reasons.ts';
 import { destroyAfter } from './lingering-close.ts';
@@ -44,6 +44,7 @@ export interface ConnectionOwner {
   readonly answers: AnswerBuffer;
   readonly reads: GatheredReads;
   readonly spare: SpareMemory;
+  readonly starts: readonly Start[];
   readonly heads: KnownHeads;
   noteRequest(): void;
   noteAnswer(): void;
@@ -111,7 +112,13 @@ export class FastConnection implements Requester {
     this.#socket = socket;
     this.#path = path;
     this.#host = path.host;
-    this.#reader = new RequestReader(path.host.limits.headBytesMax, this, path.host.guard, path.heads);
+    this.#reader = new RequestReader(
+      path.starts,
+      path.host.limits.headBytesMax,
+      this,
+      path.host.guard,
+      path.heads,
+    );
     this.#idleSinceMs = nowMs;
     this.#hasSentData = hasSentData;
     this.#outlet = new SocketOutlet(socket, this.#onDrain);

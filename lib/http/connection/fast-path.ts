@@ -12,7 +12,7 @@ import { MIB } from '../../base/limits.ts';
 import { SpareMemory } from '../../base/spare-memory.ts';
 import { AnswerBuffer } from '../answer/answer-buffer.ts';
 import { GatheredReads } from '../data/gathered-reads.ts';
-import type { KnownHeads } from './request-reader.ts';
+import { type KnownHeads, type Start, startsOf } from './request-reader.ts';
 import { type ConnectionOwner, FastConnection } from './fast-connection.ts';
 import type { FastPathHost } from './fast-path-host.ts';
 import { FALLBACK_REASONS, type FallbackReason } from './fallback-reasons.ts';
@@ -27,6 +27,7 @@ export class FastPath implements ConnectionOwner {
   /** Reusable buffers for requests that arrive in several chunks. */
   readonly spare = new SpareMemory(8 * MIB);
   readonly heads: KnownHeads = new Map();
+  readonly starts: readonly Start[];
   readonly fallbacks = new Map<FallbackReason, number>(FALLBACK_REASONS.map((reason) => [reason, 0]));
   readonly #connections = new Set<FastConnection>();
   /**
@@ -43,6 +44,7 @@ export class FastPath implements ConnectionOwner {
   constructor(host: FastPathHost) {
     this.host = host;
     this.answers = new AnswerBuffer(host.limits.keepAliveTimeoutMs);
+    this.starts = startsOf(host.calls.all);
     this.reads = new GatheredReads(host.calls);
   }
 

@@ -14,7 +14,6 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { isShiplogError } from '../../base/errors.ts';
 import { KIB, LIMITS, MIB } from '../../base/limits.ts';
 import type { WriteGuard } from '../access/write-guard.ts';
-import { DATA_CALLS } from '../data/data-calls.ts';
 import { type DataCall, DataRequest, type Requester } from '../data/data-request.ts';
 import { IDEMPOTENCY_KEY_LENGTH_MAX } from '../request/idempotency-key.ts';
 import { ROUTE_PARAMETERS, type RouteParameters } from '../request/route-parameters.ts';
@@ -54,6 +53,7 @@ const KNOWN_HEADS_MAX = 512;
  * caches the request heads that it has recently parsed.
  */
 export class RequestReader {
+  readonly #starts: readonly Start[];
   readonly #headBytesMax: number;
   readonly #requester: Requester;
   /**
@@ -64,16 +64,18 @@ export class RequestReader {
   readonly #known: KnownHeads;
   /**
    * Caches the last request head that the client sent for each method and route, such as `GET /get/`. If the
-   * next one matches, it need not be parsed. The array has the same order as `STARTS`.
+   * next one matches, it need not be parsed. The array has the same order as `#starts`.
    */
   readonly #remembered: (CachedHead | undefined)[] = [];
 
   constructor(
+    starts: readonly Start[],
     headBytesMax: number,
     requester: Requester,
     guard: () => WriteGuard,
     known: KnownHeads = new Map(),
   ) {
+    this.#starts = starts;
     this.#headBytesMax = Math.min(HEAD_BYTES_MAX, headBytesMax);
     this.#requester = requester;
     this.#guard = guard;
@@ -85,7 +87,7 @@ export class RequestReader {
    * @returns the request; `partial` if the head is incomplete; or the reason to leave it to node:http.
    */
   next(bytes: Buffer, index: number): DataRequest | ForeignReason | 'partial' {
-    const start = startAt(bytes, index);
+    const start = startAt(this.#starts, bytes, index);
     if (start === undefined) return this.#unfinished(bytes, index);
     const keyStart = index + start.bytes.length;
     const keyEnd = start.takesKey ? endOf(IN_KEY, bytes, keyStart) : keyStart;
@@ -189,14 +191,17 @@ export class RequestReader {
    */
   #unfinished(bytes: Buffer, index: number): ForeignReason | 'partial' {
     if (bytes.length - index > this.#headBytesMax) return 'large-head';
-    const beginning = bytes.toString('latin1', index, index + START_LENGTH_MAX);
-    if (STARTS.some(({ text }) => beginning.startsWith(text) || text.startsWith(beginning))) return 'partial';
-    return STARTS.some(({ method }) => beginning.startsWith(`${method} `)) ? 'target' : 'method';
+    const lengthMax = Math.max(...this.#starts.map(({ text }) => text.length));
+    const beginning = bytes.toString('latin1', index, index + lengthMax);
+    if (this.#starts.some(({ text }) => beginning.startsWith(text) || text.startsWith(beginning))) {
+      return 'partial';
+    }
+    return this.#starts.some(({ method }) => beginning.startsWith(`${method} `)) ? 'target' : 'method';
   }
 }
 
 /** The text that a data request starts with: a method and a route, such as `GET /get/`. */
-interface Start {
+export interface Start {
   readonly index: number;
   readonly call: DataCall;
   readonly method: string;
@@ -208,24 +213,27 @@ interface Start {
   readonly bytes: Buffer;
 }
 
-const STARTS: readonly Start[] = DATA_CALLS.flatMap((call) =>
-  call.methods
-    .flatMap((method) => (method === 'GET' ? ['GET', 'HEAD'] : [method]))
-    .map((method) => ({ call, method })),
-).map(({ call, method }, index) => {
-  const text = `${method} ${call.route}`;
-  return {
-    index,
-    call,
-    method,
-    parameters: ROUTE_PARAMETERS.get(text),
-    takesKey: call.route.endsWith('/'),
-    takesBody: call.bodies !== 'none',
-    text,
-    bytes: Buffer.from(text),
-  };
-});
-const START_LENGTH_MAX = Math.max(...STARTS.map(({ text }) => text.length));
+export function startsOf(calls: readonly DataCall[]): readonly Start[] {
+  return calls
+    .flatMap((call) =>
+      call.methods
+        .flatMap((method) => (method === 'GET' ? ['GET', 'HEAD'] : [method]))
+        .map((method) => ({ call, method })),
+    )
+    .map(({ call, method }, index) => {
+      const text = `${method} ${call.route}`;
+      return {
+        index,
+        call,
+        method,
+        parameters: ROUTE_PARAMETERS.get(text),
+        takesKey: call.route.endsWith('/'),
+        takesBody: call.bodies !== 'none',
+        text,
+        bytes: Buffer.from(text),
+      };
+    });
+}
 
 const SPACE = 0x20;
 const QUESTION_MARK = 0x3f;
@@ -246,8 +254,8 @@ function allBut(characters: string): Uint8Array {
   );
 }
 
-function startAt(bytes: Buffer, index: number): Start | undefined {
-  for (const each of STARTS) if (matchesAt(bytes, index, each.bytes)) return each;
+function startAt(starts: readonly Start[], bytes: Buffer, index: number): Start | undefined {
+  for (const each of starts) if (matchesAt(bytes, index, each.bytes)) return each;
   return undefined;
 }
 

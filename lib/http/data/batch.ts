@@ -5,20 +5,12 @@ import { parseTtl } from '../../protocol/expiry.ts';
 import { type ByteRange, type EncodedPuts, OperationCursor } from '../../protocol/operation-codec.ts';
 import { type Position, formatPosition, parsePosition } from '../../protocol/position.ts';
 import {
-  DECLARED_HEADER,
-  DISCARDS_HEADER,
-  ROLE_HEADER,
-  decodeRole,
-  isRoleField,
-} from '../../redis/protocol/redis-document.ts';
-import {
   EXPIRY_FIELDS,
   putIn,
   type RequestedOperation,
   setsBinaryValue,
 } from '../../protocol/requested-operation.ts';
-import { type StagingStep, type WritingStep, isStagingStep } from '../../redis/protocol/staging-document.ts';
-import type { BatchResult, BatchWrite, StagingRequest, WriteCondition } from '../../services/write-api.ts';
+import type { Batch, BatchHooks, BatchResult, BatchWrite, WriteCondition } from '../../services/write-api.ts';
 import {
   type DataAnswer,
   UsualAnswer,
@@ -28,7 +20,6 @@ import {
   writtenKind,
 } from '../answer/data-answer.ts';
 import { ByteWriter } from '../answer/byte-writer.ts';
-import { rangeOf } from '../answer/json-value.ts';
 import {
   type DocumentShape,
   type JsonObject,
@@ -42,21 +33,14 @@ import { UNCONDITIONAL } from '../request/conditions.ts';
 import { COUNTING_PARAMETERS, countIn, lifetimeIn } from '../request/counting.ts';
 import { plainSetsIn } from '../request/plain-sets.ts';
 import { checkIdempotencyKey } from '../request/idempotency-key.ts';
-import { transactionStepIn } from '../../redis/routes/transaction-step.ts';
 import type { CallContext, DataRequest } from './data-request.ts';
 import { ENTRIES_PER_ITEM, boundsOf, checkEach, documentIn, listOf } from './many-keys.ts';
 import { type ParsedWrite, WriteCall } from './write-call.ts';
 
-interface ParsedBatch {
-  readonly writes: readonly BatchWrite[] | EncodedPuts;
-  /** Present if the batch belongs to a gateway's large transaction. */
-  readonly step?: StagingStep | WritingStep | undefined;
-}
-
-const BOUNDS = boundsOf(LIMITS.batchBodyBytesMax);
+export const BATCH_BOUNDS = boundsOf(LIMITS.batchBodyBytesMax);
 
 export function batch(request: DataRequest, calls: CallContext): void {
-  new WriteCall(request, calls).begin(parse, BOUNDS);
+  new WriteCall(request, calls).begin(parse, BATCH_BOUNDS);
 }
 
 /**
@@ -69,42 +53,37 @@ export function admitBatch({ head }: DataRequest): void {
 }
 
 function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
-  const { request } = call;
-  const puts = plainSetsIn(body!);
-  const { writes, step }: ParsedBatch = puts ? { writes: puts } : batchIn(body!, request.grant.namespace);
-  forEachKey(writes, (key) => {
-    request.grant.checkKey(key);
-    call.noteKey(key);
-  });
-  if (isStagingStep(step)) return () => stagingRequestOf(call, step, writes as readonly BatchWrite[]);
-  call.hasBinaryValue = !('payload' in writes) && writes.some(({ operation }) => setsBinaryValue(operation));
-  const role = request.head.headers[ROLE_HEADER];
-  const isDeclared = request.head.headers[DECLARED_HEADER] === 'true';
-  return () => ({
-    kind: 'batch',
-    writes,
-    durability: request.head.writing.durability,
-    quotaName: request.grant.quotaName,
-    transaction: step,
-    keyReservation: request.head.keyReservation,
-    role: isRoleField(role) ? decodeRole({ role, isDeclared }) : undefined,
-    discardsJobs: request.head.headers[DISCARDS_HEADER] === 'true',
-    caller: request.requester,
-    request: call.idempotentRequestOf([body!]),
-    onResult: (result) => call.respond(withReplay(answerTo(result, writes, call.visiblePosition()), result)),
-    onFailed: (error) => call.onFailed(error),
-  });
+  const writes = plainSetsIn(body!) ?? writesIn(documentIn(body!, BATCH_SHAPE));
+  admitKeys(call, writes);
+  return (service) => service.execute(batchOf(call, body!, writes));
 }
 
-function stagingRequestOf(call: WriteCall, step: StagingStep, writes: readonly BatchWrite[]): StagingRequest {
+/** @throws ShiplogError `prefix-required` unless the token covers all keys. */
+export function admitKeys(call: WriteCall, writes: Batch['writes']): void {
+  forEachKey(writes, (key) => {
+    call.request.grant.checkKey(key);
+    call.noteKey(key);
+  });
+  call.hasBinaryValue = !('payload' in writes) && writes.some(({ operation }) => setsBinaryValue(operation));
+}
+
+export function batchOf(
+  call: WriteCall,
+  body: ByteRange,
+  writes: Batch['writes'],
+  hooks?: BatchHooks,
+): Batch {
+  const { head, grant, requester } = call.request;
   return {
-    kind: 'staging',
-    step,
+    kind: 'batch',
     writes,
-    onResult: (answer) => {
-      const body = rangeOf(`${JSON.stringify(answer)}\n`);
-      call.respond(new UsualAnswer(writtenKind('memory', 'json'), call.visiblePosition(), undefined, body));
-    },
+    durability: head.writing.durability,
+    quotaName: grant.quotaName,
+    keyReservation: head.keyReservation,
+    hooks,
+    caller: requester,
+    request: call.idempotentRequestOf([body]),
+    onResult: (result) => call.respond(withReplay(answerTo(result, writes, call.visiblePosition()), result)),
     onFailed: (error) => call.onFailed(error),
   };
 }
@@ -225,18 +204,19 @@ function conditionFailed(
   );
 }
 
-const SHAPE: DocumentShape = { depthMax: 3, entriesMax: ENTRIES_PER_ITEM * LIMITS.batchOperationsMax };
+export const BATCH_SHAPE: DocumentShape = {
+  depthMax: 3,
+  entriesMax: ENTRIES_PER_ITEM * LIMITS.batchOperationsMax,
+};
 const EXAMPLE = '{"operations":[{"set":"key","value":"text"},{"del":"key"}]}';
 
 /**
  * Parses the body of a batch.
  * @throws ShiplogError that says which operation is invalid, and why.
  */
-function batchIn(body: ByteRange, namespace: string): ParsedBatch {
-  const { transaction, ...document } = documentIn(body, SHAPE);
-  const step = transaction === undefined ? undefined : transactionStepIn(transaction, namespace);
-  const list = listOf(document, 'operations', LIMITS.batchOperationsMax, EXAMPLE, isStagingStep(step));
-  return { writes: checkEach(list, 'operations', writeOf), step };
+export function writesIn(document: JsonObject, mayBeEmpty = false): readonly BatchWrite[] {
+  const list = listOf(document, 'operations', LIMITS.batchOperationsMax, EXAMPLE, mayBeEmpty);
+  return checkEach(list, 'operations', writeOf);
 }
 
 const CONDITION_FIELDS = ['ifMatch', 'ifAbsent', 'ifAbsentSince'];

@@ -1,7 +1,6 @@
 /** Reports each data call to the traffic meter, and explains the slow ones. */
 import { type ByteRange, textOf } from '../../protocol/operation-codec.ts';
 import { parsePosition } from '../../protocol/position.ts';
-import { REDIS_ROUTE } from '../../redis/protocol/redis-document.ts';
 import type { CallPhases } from '../../protocol/traffic-document.ts';
 import type { Writes } from '../../services/write-api.ts';
 import { type DataAnswer, POSITION_HEADER } from '../answer/data-answer.ts';
@@ -41,7 +40,8 @@ export class CallAccounting {
     counts.receivedBytes += request.upload?.bytes ?? request.bodyBytes;
     if (answer === undefined) return;
     counts.sentBytes += answer.body.end - answer.body.start;
-    if (isRefusal(answer.status) && !isRouteProbe(request, answer)) counts.refusals += 1;
+    const { status } = answer;
+    if (isRefusal(status) && request.call.isProbe?.(request, status) !== true) counts.refusals += 1;
   }
 
   noteDuration(request: DataRequest, answer: DataAnswer | undefined, nowMs: number): void {
@@ -58,8 +58,8 @@ export class CallAccounting {
       status: answer?.status ?? null,
       durationMs: Math.round(durationMs),
       phases: this.#phasesOf(request, answer, nowMs, invalidation?.waitedMs),
-      ...(invalidation !== undefined && { gateway: invalidation.gatewayName }),
-      ...(request.redis?.declined !== undefined && { declined: request.redis.declined }),
+      ...(invalidation !== undefined && { gateway: invalidation.cacheName }),
+      ...(request.evaluation?.declined !== undefined && { declined: request.evaluation.declined }),
     });
   }
 
@@ -71,7 +71,7 @@ export class CallAccounting {
   ): CallPhases {
     const uploadMs = request.upload?.durationMs ?? 0;
     const receivedMs = request.beganMs + uploadMs;
-    const evaluationMs = request.redis?.evaluationMs;
+    const evaluationMs = request.evaluation?.evaluationMs;
     const waits = {
       ...(recallMs !== undefined && { recallMs: Math.round(recallMs) }),
       ...(evaluationMs !== undefined && { evaluationMs: Math.round(evaluationMs) }),
@@ -103,9 +103,4 @@ export class CallAccounting {
       replicaMs: lsn === undefined ? 0 : Math.round(nowMs - times.durableMs),
     };
   }
-}
-
-/** A gateway tests whether a URL passes its route with a request that lacks an idempotency key. It expects the 400. */
-function isRouteProbe({ call, idempotencyKey }: DataRequest, { status }: DataAnswer): boolean {
-  return status === 400 && call.route === REDIS_ROUTE && idempotencyKey === undefined;
 }

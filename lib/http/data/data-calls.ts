@@ -2,9 +2,9 @@
  * Executes requests that read or write keys ("data calls"). The code in this folder uses neither Koa nor
  * sockets: requests and responses are plain objects.
  *
- *   node:http ─▶ Koa ─▶ routes/data ─┐               ┌─▶ get, mget, keys, collection ─▶ node.reads
+ *   node:http ─▶ Koa ─▶ routes/data ─┐               ┌─▶ get, mget, keys ─▶ node.reads
  *                                    ├─▶ DataCalls ──┤
- *   socket ─▶ fast-connection ───────┘               └─▶ set, touch, del, incr, batch, redis ─▶ write-call
+ *   socket ─▶ fast-connection ───────┘               └─▶ set, touch, del, incr, batch ─▶ write-call
  *
  * On the primary, write-call.ts executes the write. On a replica, it forwards the write to the primary.
  */
@@ -24,14 +24,12 @@ import { RequestWarnings } from '../traffic/request-warnings.ts';
 import { admitBatch, batch } from './batch.ts';
 import type { CallAccounting } from './call-accounting.ts';
 import type { CallContext, DataCall, DataNode, DataRequest } from './data-request.ts';
-import { COLLECTION_PARAMETERS, collection } from '../../redis/routes/collection.ts';
 import { del } from './del.ts';
 import { get } from './get.ts';
 import { admitIncrement, incr } from './incr.ts';
 import { KEYS_PARAMETERS, keys } from './keys.ts';
 import { mget } from './mget.ts';
 import { admitWrite } from './one-key.ts';
-import { admitRedis, redis } from '../../redis/routes/redis.ts';
 import { isPlainSet, set } from './set.ts';
 import { admitTouch, touch } from './touch.ts';
 import { routeAtOnce } from './write-route.ts';
@@ -89,16 +87,7 @@ export const DATA_CALLS: readonly DataCall[] = [
     answer: keys,
     parameters: KEYS_PARAMETERS,
   },
-  {
-    route: '/collection/',
-    methods: ['GET'],
-    bodies: 'none',
-    isRead: true,
-    answer: collection,
-    parameters: COLLECTION_PARAMETERS,
-  },
   { route: '/batch', methods: ['POST'], bodies: 'of writes', admit: admitBatch, answer: batch },
-  { route: '/redis', methods: ['POST'], bodies: 'of writes', admit: admitRedis, answer: redis },
 ];
 
 export interface DataCallsOptions {
@@ -106,6 +95,8 @@ export interface DataCallsOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly requestBodies: BodyBudget;
+  /** The calls of the node's extension. One replaces the call of the same route. */
+  readonly addedCalls?: readonly DataCall[];
   readonly accounting?: CallAccounting;
   readonly metrics?: Pick<Metrics, 'callSeconds'>;
   /** The memory budget for large responses (64 KiB or more) that are not sent yet. Default: 256 MiB. */
@@ -113,6 +104,7 @@ export interface DataCallsOptions {
 }
 
 export class DataCalls implements CallContext {
+  readonly all: readonly DataCall[];
   readonly node: DataNode;
   readonly clock: PacedClock;
   readonly largeAnswers: BodyBudget;
@@ -129,6 +121,8 @@ export class DataCalls implements CallContext {
   #lastAnswer: DataAnswer | undefined;
 
   constructor(options: DataCallsOptions) {
+    const calls = [...DATA_CALLS, ...(options.addedCalls ?? [])];
+    this.all = [...new Map(calls.map((call) => [call.route, call])).values()];
     this.node = options.node;
     this.clock = new PacedClock(options.clock);
     this.largeAnswers = options.largeAnswers ?? new BodyBudget(LIMITS.requestBodiesBytesMax);
@@ -136,7 +130,7 @@ export class DataCalls implements CallContext {
     this.#accounting = options.accounting;
     this.#logger = options.logger;
     this.#seconds = new Map(
-      DATA_CALLS.map((call) => [call, options.metrics?.callSeconds(call.route.replaceAll('/', ''))]),
+      this.all.map((call) => [call, options.metrics?.callSeconds(call.route.replaceAll('/', ''))]),
     );
     this.#writeBodies = options.requestBodies;
   }

@@ -60,6 +60,8 @@ export interface DataCall {
    * requests in a row, the second starts before the first is answered.
    */
   readonly mayQueue?: (head: RequestHead) => boolean;
+  /** Returns true if a client provokes this refusal on purpose, so that it is not counted as one. */
+  readonly isProbe?: (request: DataRequest, status: number) => boolean;
 }
 
 /** The parts of a node that data calls use. */
@@ -133,8 +135,8 @@ export class DataRequest implements WaitingRequest {
   upload: { readonly bytes: number; readonly durationMs: number } | undefined;
   /** How long a read has waited for rows from the disk. */
   diskMs = 0;
-  /** What the primary has done with the Redis transactions of this request. */
-  redis: { readonly evaluationMs: number; readonly declined: string | undefined } | undefined;
+  /** A call that computes its writes on the primary sets this, for the log of slow calls. */
+  evaluation: { readonly evaluationMs: number; readonly declined: string | undefined } | undefined;
   /** The monotonic time at which this node forwarded the write to the primary. */
   forwardedMs: number | undefined;
   /** A finished response waits here until the connection has sent all earlier responses. */

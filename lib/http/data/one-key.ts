@@ -76,9 +76,9 @@ function unexpectedBody(hint: string): ShiplogError {
  */
 export function singleWrite(call: WriteCall, operation: RequestedOperation): ParsedWrite {
   const { head } = call.request;
-  return () => {
+  return (writes) => {
     const content = contentOf(operation.kind, operation.key, 'value' in operation ? operation.value : '');
-    return {
+    writes.execute({
       kind: 'single',
       operation,
       condition: head.writeCondition,
@@ -87,7 +87,7 @@ export function singleWrite(call: WriteCall, operation: RequestedOperation): Par
       request: call.idempotentRequestOf(content),
       onResult: (result) => call.respond(withReplay(answerTo(result, operation, call), result)),
       onFailed: (error) => call.onFailed(error),
-    };
+    });
   };
 }
 

@@ -32,9 +32,9 @@ function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
   if (expiry !== 'keep' && isPlainSet(head)) {
     const ttlMs = expiry?.ttlMs;
     if (call.request.idempotencyKey === undefined) return plainSetOf(call, value, ttlMs, undefined);
-    return () => {
+    return (writes) => {
       const kind = ttlMs === undefined ? 'put' : 'timed-put';
-      return plainSetOf(call, value, ttlMs, call.idempotentRequestOf(contentOf(kind, key, value)));
+      writes.execute(plainSetOf(call, value, ttlMs, call.idempotentRequestOf(contentOf(kind, key, value))));
     };
   }
   return singleWrite(

@@ -9,7 +9,7 @@ import type {
   ForwardedResponse,
   WriteRoute,
 } from '../../cluster/forwarding/forwarded-write.ts';
-import type { PlainSet, PlainSetListener, WriteRequest, WriteResult } from '../../services/write-api.ts';
+import type { PlainSet, PlainSetListener, WriteResult, Writes } from '../../services/write-api.ts';
 import { sleep } from '../../env/time/clock.ts';
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
 import { type ByteRange, textOf } from '../../protocol/operation-codec.ts';
@@ -40,10 +40,10 @@ export type ParseWrite = (call: WriteCall, body: ByteRange | undefined) => Parse
 /**
  * A parsed write, in one of two forms:
  * - A `/set` without a condition or an idempotency key is just its key and value, as bytes.
- * - Any other write is a function that builds the `WriteRequest`, which may involve hashing the HTTP request.
- *   A replica that only forwards the write never calls the function, and so saves that work.
+ * - Any other write is a function that executes it, which may involve hashing the HTTP request. A replica that
+ *   only forwards the write never calls the function, and so saves that work.
  */
-export type ParsedWrite = PlainSet | (() => WriteRequest);
+export type ParsedWrite = PlainSet | ((writes: Writes) => void);
 
 /** A batch that is slow to parse is slow to execute too. It pauses in between, so that other requests get their answers. */
 const SLOW_PARSE_MS = 40;
@@ -93,7 +93,7 @@ export class WriteCall implements PlainSetListener, ForwardListener {
     this.#parsed = parse(this, body);
     this.#dispatch(route, body);
     // On the primary, let the connection start its next write before this write is answered, unless this one may
-    // be waiting for a gateway. A replica must forward writes one at a time. Otherwise they could be reordered if
+    // be in the lock table. A replica must forward writes one at a time. Otherwise they could be reordered if
     // its link to the primary breaks.
     request.isQueued =
       route.kind === 'local' && call.mayQueue?.(head) === true && !this.#calls.node.writes.holdsWrites;
@@ -144,7 +144,9 @@ export class WriteCall implements PlainSetListener, ForwardListener {
 
   #execute(): void {
     const parsed = this.#parsed;
-    this.#calls.node.writes.execute(typeof parsed === 'function' ? parsed() : parsed);
+    const { writes } = this.#calls.node;
+    if (typeof parsed === 'function') parsed(writes);
+    else writes.execute(parsed);
   }
 
   /** Returns what identifies this write across retries, or undefined if it has no idempotency key. */

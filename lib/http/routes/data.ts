@@ -7,7 +7,6 @@ import type { Router } from '@koa/router';
 import type { DataAnswer } from '../answer/data-answer.ts';
 import { rangeOf } from '../answer/json-value.ts';
 import { ResponseWriter } from '../answer/response-writer.ts';
-import { DATA_CALLS } from '../data/data-calls.ts';
 import { DataRequest } from '../data/data-request.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../http-context.ts';
 import type { BodyBounds } from '../request/body-bounds.ts';
@@ -19,7 +18,7 @@ export function addDataRoutes(
   router: Router<HttpState>,
   { calls, clock, bodyIdleMs, stallMs }: RouteOptions,
 ): void {
-  for (const call of DATA_CALLS) {
+  for (const call of calls.all) {
     router.register(call.route, [...call.methods], async (ctx: HttpContext): Promise<void> => {
       const reservation = calls.budgetOf(call).open();
       const { promise, resolve } = Promise.withResolvers<DataAnswer | undefined>();

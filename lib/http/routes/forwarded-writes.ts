@@ -13,7 +13,6 @@ import type {
 import type { Scope } from '../../protocol/access-token.ts';
 import type { AccessGuard } from '../access/access-guard.ts';
 import { DATA_HEADERS, type DataAnswer, positionOfPut, problemAnswer } from '../answer/data-answer.ts';
-import { DATA_CALLS } from '../data/data-calls.ts';
 import { DataRequest, type Requester } from '../data/data-request.ts';
 import type { RouteOptions } from '../http-context.ts';
 import { FORWARDED_HEADER } from '../request/forwarded-headers.ts';
@@ -69,7 +68,7 @@ export class ForwardedWrites {
     requester: Requester,
   ): DataRequest {
     const { route, rawKey = '', search } = parseRequestTarget(bytes.toString('latin1', start, end));
-    const call = DATA_CALLS.find(
+    const call = this.options.calls.all.find(
       (each) => each.route === route && each.isRead !== true && each.methods.includes(method),
     );
     if (call === undefined) {

@@ -8,6 +8,7 @@ import { type Bytes, ReplyError, bytesOfText } from '../evaluator/resp/reply.ts'
 import { KeyLayout, bytesOfValue } from '../evaluator/stored/key-layout.ts';
 import { typeOf } from '../evaluator/stored/stored-value.ts';
 import {
+  type CollectionPage,
   type CollectionRequest,
   PAGE_MEMBERS_MAX,
   type RedisKey,
@@ -16,8 +17,10 @@ import {
 import { isIntact } from '../../protocol/page-walk.ts';
 import { isPageKey, pageKeyOf } from '../../protocol/pages.ts';
 import type { Value } from '../../protocol/value.ts';
-import type { CollectionResult, Reads } from '../../services/read-api.ts';
+import type { ReadResult, Reads } from '../../services/read-api.ts';
 import { readMemberPage } from './member-page.ts';
+
+export type CollectionResult = Omit<CollectionPage, 'position'> & Pick<ReadResult, 'position'>;
 
 export interface CollectionRows extends Pick<Reads, 'read'> {
   /** Loads these rows from disk in the background. Returns undefined if there is nothing to wait for. */

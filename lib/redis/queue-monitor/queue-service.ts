@@ -21,12 +21,22 @@ import { QueueCensus } from './queue-census.ts';
 import { QueuePatterns, bullMqMetaKeyOf } from './queue-patterns.ts';
 import { StallTimers } from './stall-timers.ts';
 import type { Reads } from '../../services/read-api.ts';
+import type { MetricReading } from '../../env/observe/metric-reading.ts';
+import type { CollectionResult } from '../collections/collection-read.ts';
+import type { CollectionRequest } from '../protocol/collection-document.ts';
+import { QueueReadings } from './queue-readings.ts';
 
 export interface QueueHost extends EngineSource {
   readonly clock: Clock;
   readonly settings: () => { readonly queueKeys?: readonly string[]; readonly queueStuckMs?: number };
 }
 
+interface QueueReads extends Pick<Reads, 'read'> {
+  readCollection(key: string, request: CollectionRequest): Promise<CollectionResult | undefined>;
+}
+
+/** A scrape waits this long for the queues, because a consumer group's lag may need pages from the disk. */
+const METRICS_WAIT_MS = 2_000;
 const SITES_MAX = 32;
 /** This bounds the queues of all sites together. */
 const SITE_QUEUES_MAX = 200;
@@ -38,17 +48,19 @@ const GROUP_NAME_LENGTH_MAX = 100;
 export class QueueService {
   readonly activity: QueueActivity;
   readonly #host: QueueHost;
-  readonly #reads: Pick<Reads, 'read' | 'readCollection'>;
+  readonly #reads: QueueReads;
   readonly #census: QueueCensus;
+  readonly #readings: QueueReadings;
   /** The prefixes of the gateways that have reported. The latest comes last. */
   readonly #sites = new Set<string>();
   #patterns = new QueuePatterns([]);
   /** Only a primary has timers, from the first report of a gateway or the first question on. */
   #timers: StallTimers | undefined;
 
-  constructor(host: QueueHost, reads: Pick<Reads, 'read' | 'readCollection'>) {
+  constructor(host: QueueHost, reads: QueueReads) {
     this.#host = host;
     this.#reads = reads;
+    this.#readings = new QueueReadings(host.clock);
     this.#census = new QueueCensus(host.clock, (candidate) => this.#isQueue(candidate));
     this.activity = new QueueActivity(host.clock, (key, lsn) => this.#timers?.noteDiscard(key, lsn));
   }
@@ -81,6 +93,21 @@ export class QueueService {
     if (!document.isSearching || searchWaitMs === 0) return document;
     await Promise.race([this.#census.untilSearched(), sleep(this.#host.clock, searchWaitMs)]);
     return this.measureSites();
+  }
+
+  async metricReadings(showsNames: boolean): Promise<readonly MetricReading[]> {
+    const queues = await Promise.race([this.#queuesOfPrimary(), sleep(this.#host.clock, METRICS_WAIT_MS)]);
+    return this.#readings.of(queues ?? [], { showsNames, stuckAfterMs: this.stuckAfterMs });
+  }
+
+  /** A node that can't read its table still has its other metrics, which say why. */
+  async #queuesOfPrimary(): Promise<readonly Queue[]> {
+    try {
+      return commitsWrites(this.#host.state()) ? (await this.measureSites()).queues : [];
+    } catch (error) {
+      if (isShiplogError(error)) return [];
+      throw error;
+    }
   }
 
   async #measureUnder(prefixes: readonly string[], countMax: number): Promise<QueuesDocument> {

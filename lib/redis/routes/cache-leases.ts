@@ -17,6 +17,7 @@ import { boundsOf } from '../../http/data/many-keys.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../../http/http-context.ts';
 import { readJsonBody } from '../../http/routes/koa-request.ts';
 import { FRESH } from '../../http/routes/status.ts';
+import type { RedisSupport } from '../primary/redis-support.ts';
 
 const KEY = v.pipe(v.string(), v.nonEmpty(), v.maxBytes(LIMITS.keyBytesMax));
 const SHORT_TEXT = v.pipe(v.string(), v.maxLength(512));
@@ -35,13 +36,17 @@ const POLL: v.GenericSchema<unknown, CacheLeasePoll> = v.object({
 const BODY_BOUNDS = boundsOf(2 * POLL_KEYS_MAX * 7 * LIMITS.keyBytesMax);
 const BODY_SHAPE = { depthMax: 3, entriesMax: 16 * POLL_KEYS_MAX };
 
-export function addCacheLeaseRoute(router: Router<HttpState>, options: RouteOptions): void {
+export function addCacheLeaseRoute(
+  router: Router<HttpState>,
+  options: RouteOptions,
+  redis: RedisSupport,
+): void {
   router.post('/borrow', async (ctx: HttpContext) => {
     const poll = validated(POLL, await readJsonBody(ctx, options, BODY_BOUNDS, BODY_SHAPE));
     if (poll === undefined) throw new ShiplogError('bad-request', "the body is not a gateway's poll");
     for (const { key } of poll.offers) ctx.state.grant.checkKey(key);
     const answer: CacheLeaseAnswer = mayWrite(ctx)
-      ? await options.node.pollCacheLease(poll)
+      ? await redis.pollCacheLease(poll)
       : { refusal: 'the access token may not write' };
     ctx.set({ ...FRESH, 'Content-Type': 'application/json' });
     ctx.body = `${JSON.stringify(answer)}\n`;

@@ -11,12 +11,22 @@ import { formatPosition } from '../../protocol/position.ts';
 import { type DataAnswer, documentAnswer } from '../../http/answer/data-answer.ts';
 import { untilTurn } from '../../http/answer/large-answer.ts';
 import { type Query, quoted } from '../../http/request/query.ts';
-import type { CallContext, DataRequest } from '../../http/data/data-request.ts';
+import type { CallContext, DataCall, DataRequest } from '../../http/data/data-request.ts';
 import { untilEverywhere, untilPrefixShown } from '../../http/data/until-shown.ts';
+import type { RedisSupport } from '../primary/redis-support.ts';
 
-export const COLLECTION_PARAMETERS = ['order', 'limit', 'cursor', 'match', 'groups'];
+export function collectionCall(redis: RedisSupport): DataCall {
+  return {
+    route: '/collection/',
+    methods: ['GET'],
+    bodies: 'none',
+    isRead: true,
+    answer: (request, calls) => answer(redis, request, calls),
+    parameters: ['order', 'limit', 'cursor', 'match', 'groups'],
+  };
+}
 
-export async function collection(request: DataRequest, calls: CallContext): Promise<DataAnswer> {
+async function answer(redis: RedisSupport, request: DataRequest, calls: CallContext): Promise<DataAnswer> {
   const { node, clock, largeAnswers } = calls;
   const key = textOf(request.key);
   const asked = collectionRequestOf(request.head.query);
@@ -24,7 +34,7 @@ export async function collection(request: DataRequest, calls: CallContext): Prom
   request.keep();
   await untilPrefixShown(request, node, key);
   await untilTurn(request.requester, clock);
-  const found = await node.reads.readCollection(key, asked);
+  const found = await redis.readCollection(key, asked);
   const visible = node.reads.visiblePosition();
   await untilEverywhere(request, node, visible.lsn, key);
   if (found === undefined) throw new ShiplogError('not-found', `there is no collection ${quoted(key)}`);

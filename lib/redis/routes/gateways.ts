@@ -11,6 +11,7 @@ import { GatewayRoster } from './gateway-roster.ts';
 import { boundsOf } from '../../http/data/many-keys.ts';
 import { readJsonBody } from '../../http/routes/koa-request.ts';
 import { FRESH } from '../../http/routes/status.ts';
+import type { RedisSupport } from '../primary/redis-support.ts';
 
 const HIT_COUNTS = v.object({ hits: WHOLE_NUMBER, misses: WHOLE_NUMBER });
 const REPORT: v.GenericSchema<unknown, GatewayReport> = v.object({
@@ -30,7 +31,11 @@ const REPORT: v.GenericSchema<unknown, GatewayReport> = v.object({
 const BODY_BOUNDS = boundsOf(16 * KIB);
 const BODY_SHAPE = { depthMax: 3, entriesMax: 256 };
 
-export function addGatewayRoutes(router: Router<HttpState>, options: RouteOptions): void {
+export function addGatewayRoutes(
+  router: Router<HttpState>,
+  options: RouteOptions,
+  redis: RedisSupport,
+): void {
   const roster = new GatewayRoster(options.clock);
 
   router.post(GATEWAYS_ROUTE, async (ctx: HttpContext) => {
@@ -39,7 +44,7 @@ export function addGatewayRoutes(router: Router<HttpState>, options: RouteOption
     // The token of any gateway covers its database 0.
     ctx.state.grant.checkKey(`${report.prefix}0/`);
     roster.note(report, ctx.state.grant);
-    options.node.queues.noteSite(report.prefix);
+    redis.queues.noteSite(report.prefix);
     show(ctx, {});
   });
 

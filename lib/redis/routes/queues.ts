@@ -5,11 +5,12 @@ import { DATA_HEADERS } from '../../http/answer/data-answer.ts';
 import { untilShown } from '../../http/data/until-shown.ts';
 import type { HttpContext, HttpState, RouteOptions } from '../../http/http-context.ts';
 import { stampedRequestOf } from '../../http/routes/koa-request.ts';
+import type { RedisSupport } from '../primary/redis-support.ts';
 
 /** On most sites, the first `shiplog status` then shows the idle queues too. */
 const SEARCH_WAIT_MS = 500;
 
-export function addQueuesRoute(router: Router<HttpState>, { node }: RouteOptions): void {
+export function addQueuesRoute(router: Router<HttpState>, { node }: RouteOptions, redis: RedisSupport): void {
   router.get('/queues', async (ctx: HttpContext): Promise<void> => {
     ctx.set(DATA_HEADERS);
     const request = stampedRequestOf(ctx, node, ['prefix', 'sites']);
@@ -18,8 +19,8 @@ export function addQueuesRoute(router: Router<HttpState>, { node }: RouteOptions
     // A limited token has to name a prefix, which then counts.
     const isForSites = request.head.query.flag('sites') && prefix === '';
     const document = await (isForSites
-      ? node.queues.measureSites(SEARCH_WAIT_MS)
-      : node.queues.measure(prefix));
+      ? redis.queues.measureSites(SEARCH_WAIT_MS)
+      : redis.queues.measure(prefix));
     ctx.type = 'application/json';
     ctx.body = `${JSON.stringify(document)}\n`;
   });

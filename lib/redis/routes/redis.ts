@@ -1,32 +1,42 @@
 /** `POST /redis` lets the primary evaluate a gateway's transactions. redis/protocol/redis-document.ts has its messages. */
 import { ShiplogError } from '../../base/errors.ts';
-import type { PollWrite } from '../../services/write-api.ts';
+import type { PollWrite, RedisResult } from '../primary/commands/redis-write.ts';
 import { type WaitQueuePoll, emptyPoll } from '../protocol/wait-queue-document.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
-import { IDEMPOTENCY_RECORD_HEADER, REDIS_BODY_BYTES_MAX } from '../protocol/redis-document.ts';
+import { IDEMPOTENCY_RECORD_HEADER, REDIS_BODY_BYTES_MAX, REDIS_ROUTE } from '../protocol/redis-document.ts';
 import { UsualAnswer, writtenKind } from '../../http/answer/data-answer.ts';
 import { rangeOf } from '../../http/answer/json-value.ts';
 import { redisRequestIn } from './redis-request.ts';
 import { admitBatch } from '../../http/data/batch.ts';
-import type { CallContext, DataRequest } from '../../http/data/data-request.ts';
+import type { DataCall, DataRequest } from '../../http/data/data-request.ts';
 import { boundsOf } from '../../http/data/many-keys.ts';
-import { type ParsedWrite, WriteCall } from '../../http/data/write-call.ts';
+import { type ParseWrite, type ParsedWrite, WriteCall } from '../../http/data/write-call.ts';
+import type { RedisSupport } from '../primary/redis-support.ts';
 
 const BOUNDS = boundsOf(REDIS_BODY_BYTES_MAX);
 
-export function redis(request: DataRequest, calls: CallContext): void {
-  new WriteCall(request, calls).begin(parse, BOUNDS);
+export function commandsCall(redis: RedisSupport): DataCall {
+  const parseBody: ParseWrite = (call, body) => parse(redis, call, body);
+  return {
+    route: REDIS_ROUTE,
+    methods: ['POST'],
+    bodies: 'of writes',
+    admit,
+    answer: (request, calls) => new WriteCall(request, calls).begin(parseBody, BOUNDS),
+    // A gateway tests whether a URL passes this route with a request that lacks an idempotency key.
+    isProbe: ({ idempotencyKey }, status) => status === 400 && idempotencyKey === undefined,
+  };
 }
 
 /** @throws ShiplogError */
-export function admitRedis(request: DataRequest): void {
+function admit(request: DataRequest): void {
   admitBatch(request);
   if (request.idempotencyKey === undefined) {
     throw new ShiplogError('bad-request', 'the request has no Idempotency-Key, which a gateway always sends');
   }
 }
 
-function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
+function parse(redis: RedisSupport, call: WriteCall, body: ByteRange | undefined): ParsedWrite {
   const { request } = call;
   const { head, grant } = request;
   // A body that has arrived with its head has passed no bound yet.
@@ -52,22 +62,28 @@ function parse(call: WriteCall, body: ByteRange | undefined): ParsedWrite {
     }),
     caller: request.requester,
   });
-  return () => ({
-    kind: 'redis',
-    ...terms,
-    document,
-    request: call.idempotentRequestOf([body!])!,
-    // A replica may repeat a forwarded request, and the gateway would not know of that attempt.
-    needsRecord: head.isForwarded || head.headers[IDEMPOTENCY_RECORD_HEADER] !== undefined,
-    poll: line && pollOf(line),
-    onResult: ({ text, isRecorded, ack, position, evaluationMs, declined, heldMs = 0 }) => {
-      request.redis = { evaluationMs, declined };
-      request.beganMs += heldMs;
-      const response = rangeOf(`{"isRecorded":${isRecorded},"answer":${text}}\n`);
-      call.respond(
-        new UsualAnswer(writtenKind(ack, 'json'), position ?? call.visiblePosition(), undefined, response),
-      );
-    },
-    onFailed: (error) => call.onFailed(error),
-  });
+  return () => {
+    const executing = redis.execute({
+      ...terms,
+      document,
+      request: call.idempotentRequestOf([body!])!,
+      // A replica may repeat a forwarded request, and the gateway would not know of that attempt.
+      needsRecord: head.isForwarded || head.headers[IDEMPOTENCY_RECORD_HEADER] !== undefined,
+      poll: line && pollOf(line),
+    });
+    void executing.then(
+      (result) => respond(call, result),
+      (error: unknown) => call.onFailed(error),
+    );
+  };
+}
+
+function respond(call: WriteCall, result: RedisResult): void {
+  const { text, isRecorded, ack, position, evaluationMs, declined, heldMs = 0 } = result;
+  call.request.evaluation = { evaluationMs, declined };
+  call.request.beganMs += heldMs;
+  const body = rangeOf(`{"isRecorded":${isRecorded},"answer":${text}}\n`);
+  call.respond(
+    new UsualAnswer(writtenKind(ack, 'json'), position ?? call.visiblePosition(), undefined, body),
+  );
 }

@@ -1,6 +1,4 @@
-/**
- * Helpers for writes that must wait before they enter the write queue, for example for a cache invalidation.
- */
+/** What the lock table needs to know of a write, whatever its form. */
 import { type ByteRange, type EncodedPuts, OperationCursor, textOf } from '../../protocol/operation-codec.ts';
 import type { CommitRequest } from '../commit-request.ts';
 
@@ -39,10 +37,7 @@ export function bytesOf(write: CommitRequest): number {
   );
 }
 
-/**
- * A parsed write may point into its connection's input buffer, which the next request overwrites. Returns the
- * write with its own copy of those bytes, so that it can be kept for later.
- */
+/** Copies the write out of its connection's input buffer, which the next request overwrites. */
 export function detached(write: CommitRequest): CommitRequest {
   if (write.kind === 'puts') {
     return { ...write, puts: { ...write.puts, payload: Buffer.from(write.puts.payload) } };

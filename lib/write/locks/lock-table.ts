@@ -1,9 +1,12 @@
 /**
- * Delays a write on the primary until it may enter the write queue. A write waits here while:
- * - a gateway could still serve the key's old value from its cache;
- * - a large transaction has locked the key;
- * - the key is reserved for another write that is still being computed, such as a script's (`WriteBarrier`);
- * - an earlier write of the same key is waiting here, so that the two keep their order.
+ * Holds a write back, before the group commit, while one of its keys is not free. A key may be:
+ * - leased: a remote cache may serve its value, until the cache confirms an invalidation or its lease ends;
+ * - locked by a transaction that spans several requests;
+ * - behind a barrier, whose owner is reading the key to compute its own write;
+ * - awaited by an earlier write, so that the two keep their order.
+ *
+ * Writes of other keys pass. Key reservations are not kept here, because they are advisory: they order only
+ * the writers that ask for one.
  */
 import { ShiplogError } from '../../base/errors.ts';
 import type { Metrics } from '../../env/observe/metrics.ts';
@@ -12,74 +15,55 @@ import { type CommitRequest, type KeyLocks, callbacksOf } from '../commit-reques
 import type { GroupCommit } from '../group-commit.ts';
 import { bytesOf, detached, firstKeyOf, keysOf } from './held-write.ts';
 
-/**
- * The primary has asked a gateway to drop a key from its cache, and the gateway has not yet confirmed that.
- * It may therefore still serve the cached value, at most until `untilMs` on the primary's monotonic clock.
- */
-export interface PendingInvalidation {
-  readonly gatewayName: string;
-  readonly untilMs: number;
-}
-
-/** How long a write has waited for a cache invalidation, and for which gateway. */
-export interface InvalidationWait {
-  readonly gatewayName: string;
-  readonly waitedMs: number;
-}
-
-export interface InvalidationGateOptions {
+export interface LockTableOptions {
   readonly clock: Clock;
   readonly metrics: Pick<Metrics, 'recallWaits'>;
   readonly groupCommit: Pick<GroupCommit, 'execute' | 'whenFlushed' | 'queueOperations'>;
-  /**
-   * Returns how many bytes of writes may wait to enter the write queue, for example until gateways have
-   * dropped their keys from their caches. Beyond that, a write fails with `overloaded` instead of waiting.
-   * Writes that are already in the queue don't count.
-   */
+  /** Limits the held writes. Those in the group commit's queue don't count. */
   readonly queueBytesMax: () => number;
-  /**
-   * Returns false if no gateway can have any key in its cache. There is then nothing to invalidate, which
-   * saves extracting the keys from each write.
-   */
-  readonly hasLeasedKeys: () => boolean;
-  /**
-   * Asks the gateways to drop these keys from their caches before a write. Returns the name and deadline of
-   * the gateway that the write may have to wait for longest, or undefined if the write need not wait.
-   */
-  readonly invalidate: (keys: readonly string[]) => PendingInvalidation | undefined;
+}
+
+/** The leases of remote caches. Their granter calls `review` when a cache has dropped keys. */
+export interface KeyLeases {
+  readonly hasLeasedKeys: boolean;
+  /** Tells the caches to drop these keys. Returns the unconfirmed invalidation whose lease ends last. */
+  invalidate(keys: readonly string[]): PendingInvalidation | undefined;
+}
+
+export interface PendingInvalidation {
+  readonly cacheName: string;
+  /** The monotonic time at which the cache's lease ends. */
+  readonly untilMs: number;
+}
+
+export interface InvalidationWait {
+  readonly cacheName: string;
+  readonly waitedMs: number;
 }
 
 export interface WriteBarrier {
-  /**
-   * A barrier holds back new writes to some keys. This promise resolves once the writes from before the
-   * barrier have finished, so that the caller can read the keys' latest values.
-   */
+  /** Resolves when the writes from before the barrier are visible. */
   readonly ready: Promise<void>;
   /**
-   * Lets the writes that this barrier has held back continue. Only the first call has an effect.
-   * @param write the caller's own write, which is queued ahead of them.
+   * Releases the writes behind the barrier. Only the first call has an effect.
+   * @param write the owner's write, which is queued ahead of them.
    */
   end(write?: CommitRequest): void;
 }
 
+/** What a write waits for. A barrier counts as a lock. */
+type Obstacle = PendingInvalidation | 'lock';
+
 interface HeldWrite {
-  /**
-   * The write that is waiting. Undefined if a request is still computing its write, and has added this entry
-   * only to make other writes of the same keys wait (see `addBarrier`).
-   */
+  /** Undefined for a barrier whose owner has no write yet. */
   write: CommitRequest | undefined;
-  /**
-   * A caller of `addBarrier` blocks other writes of `keys`, so that it can read the keys and then compute its
-   * own write. Only such entries have this callback. It is called once, when the keys are no longer cached by
-   * a gateway, locked by another transaction, or awaited by an earlier write.
-   */
+  /** A barrier's callback. It is called once, when nothing is ahead of the barrier. */
   onFree?: (() => void) | undefined;
   readonly ownLocks: KeyLocks | undefined;
   keys: readonly string[];
   bytes: number;
   readonly sinceMs: number;
-  /** The gateway whose cache invalidation this write has most recently waited for. */
-  gatewayName: string;
+  obstacle: Obstacle;
 }
 
 interface PastWait extends InvalidationWait, Pick<HeldWrite, 'sinceMs'> {
@@ -87,29 +71,22 @@ interface PastWait extends InvalidationWait, Pick<HeldWrite, 'sinceMs'> {
 }
 
 const PAST_WAITS_MAX = 256;
-/**
- * The `gatewayName` of a write that waits only because another request has locked its key, and not because a
- * gateway must first drop the key from its cache.
- */
-const NO_GATEWAY = '';
 
-export class InvalidationGate {
-  readonly #options: InvalidationGateOptions;
+export class LockTable {
+  readonly #options: LockTableOptions;
   #held: HeldWrite[] = [];
   #heldBytes = 0;
-  /** For each key with waiting writes, the most recent of those writes. */
+  /** The last held write of each key. */
   readonly #heldKeys = new Map<string, HeldWrite>();
   readonly #locks = new Set<KeyLocks>();
+  #leases: KeyLeases | undefined;
   #timer: Timer | undefined;
   #timerDueMs = Infinity;
-  /**
-   * The callbacks passed to `whenFlushed`, each with the time of that call (`sinceMs`). A callback stays here
-   * until all writes that had arrived by that time have entered the write queue.
-   */
+  /** Each waits for the held writes that had arrived by `sinceMs`. */
   #flushWaiters: { readonly sinceMs: number; readonly callback: () => void }[] = [];
   readonly #pastWaits: PastWait[] = [];
 
-  constructor(options: InvalidationGateOptions) {
+  constructor(options: LockTableOptions) {
     this.#options = options;
   }
 
@@ -122,26 +99,28 @@ export class InvalidationGate {
     return this.#options.groupCommit.queueOperations + this.#heldKeys.size;
   }
 
-  /** Like `GroupCommit.execute`, but first waits until the write's keys are neither cached nor locked. */
+  /** Like `GroupCommit.execute`, but first waits until the keys are free. */
   execute(write: CommitRequest): void {
-    const { groupCommit, hasLeasedKeys, clock, queueBytesMax } = this.#options;
-    if (!this.holdsWrites && this.#locks.size === 0 && !hasLeasedKeys()) return groupCommit.execute(write);
+    const { groupCommit, clock, queueBytesMax } = this.#options;
+    const areAllFree = !this.holdsWrites && this.#locks.size === 0 && this.#leases?.hasLeasedKeys !== true;
+    if (areAllFree) return groupCommit.execute(write);
     const keys = keysOf(write);
     const ownLocks = write.kind === 'plain-set' ? undefined : write.ownLocks;
-    const gatewayName = this.#obstacleOf(keys, ownLocks);
-    if (gatewayName === undefined) return groupCommit.execute(write);
+    const obstacle = this.#obstacleOf(keys, ownLocks);
+    if (obstacle === undefined) return groupCommit.execute(write);
     const bytes = bytesOf(write);
     if (this.holdsWrites && this.#heldBytes + bytes > queueBytesMax()) {
-      const message = `${this.#held.length} writes are waiting for gateways to drop their keys already`;
+      const cause =
+        obstacle === 'lock'
+          ? 'a transaction has locked the key'
+          : `the key is in the cache of ${obstacle.cacheName}`;
+      const message = `${cause}, and ${this.#held.length} writes are waiting for their keys already`;
       return callbacksOf(write).onFailed(new ShiplogError('overloaded', message));
     }
-    this.#hold({ write: detached(write), ownLocks, keys, bytes, sinceMs: clock.monotonicMs(), gatewayName });
+    this.#hold({ write: detached(write), ownLocks, keys, bytes, sinceMs: clock.monotonicMs(), obstacle });
   }
 
-  /**
-   * Lets the caller read, modify and write these keys without a conflict. Later writes of the keys wait until
-   * the caller calls `end` on the returned barrier.
-   */
+  /** Holds later writes of these keys back, for a read-modify-write without a conflict. */
   addBarrier(keys: readonly string[], ownLocks?: KeyLocks): WriteBarrier {
     const { clock, groupCommit } = this.#options;
     const { promise: ready, resolve } = Promise.withResolvers<void>();
@@ -154,7 +133,7 @@ export class InvalidationGate {
       keys,
       bytes: 0,
       sinceMs,
-      gatewayName: NO_GATEWAY,
+      obstacle: 'lock',
     };
     this.#held.push(entry);
     this.review();
@@ -167,7 +146,10 @@ export class InvalidationGate {
     return { ready, end };
   }
 
-  /** Registers a transaction's locks. From now on, other clients' writes of the locked keys wait. */
+  setLeases(leases: KeyLeases): void {
+    this.#leases = leases;
+  }
+
   addLocks(locks: KeyLocks): void {
     this.#locks.add(locks);
   }
@@ -181,10 +163,7 @@ export class InvalidationGate {
     return this.#locks.values().some((locks) => locks.isLocked(key));
   }
 
-  /**
-   * Calls back once every write submitted so far has succeeded or failed. This includes the writes that are
-   * still waiting here for a cache invalidation or a lock.
-   */
+  /** Like `GroupCommit.whenFlushed`, but also waits for the held writes. */
   whenFlushed(callback: () => void): void {
     const { groupCommit, clock } = this.#options;
     if (this.holdsWrites) this.#flushWaiters.push({ sinceMs: clock.monotonicMs(), callback });
@@ -192,11 +171,8 @@ export class InvalidationGate {
   }
 
   /**
-   * A write must wait while a gateway caches one of its keys, or while another request blocks one. This
-   * method checks all waiting writes, and queues for commit those that no longer have to wait.
-   *
-   * The check also invalidates each write's keys again, because a gateway may have asked to cache one of them
-   * during the wait.
+   * Releases the writes whose keys are free. It invalidates their keys again, because a cache may have asked
+   * for one during the wait.
    */
   review(): void {
     if (this.holdsWrites) this.#reviewAll();
@@ -208,12 +184,12 @@ export class InvalidationGate {
     this.#heldBytes = 0;
     this.#heldKeys.clear();
     for (const held of reviewed) {
-      const gatewayName = this.#obstacleOf(held.keys, held.ownLocks);
-      if (gatewayName !== undefined) this.#hold(Object.assign(held, { gatewayName }));
+      const obstacle = this.#obstacleOf(held.keys, held.ownLocks);
+      if (obstacle !== undefined) this.#hold(Object.assign(held, { obstacle }));
       else if (held.write !== undefined) this.#release(held.write, held);
       else {
         held.onFree?.();
-        this.#hold(Object.assign(held, { gatewayName: NO_GATEWAY, onFree: undefined }));
+        this.#hold(Object.assign(held, { obstacle: 'lock', onFree: undefined }));
       }
     }
     const oldestMs = this.#held[0]?.sinceMs ?? Infinity;
@@ -223,38 +199,25 @@ export class InvalidationGate {
     }
   }
 
-  /**
-   * Returns how long a recent write waited for gateways to drop its keys from their caches. The log of slow
-   * requests uses this to explain the delay.
-   * @param firstKey the write's first key.
-   * @param sinceMs the monotonic time at which the request began. Waits that began earlier are ignored.
-   */
+  /** Explains a slow write, which arrived at the monotonic time `sinceMs`. */
   waitOf(firstKey: string, sinceMs: number): InvalidationWait | undefined {
     return this.#pastWaits.find((wait) => wait.firstKey === firstKey && wait.sinceMs >= sinceMs);
   }
 
-  /**
-   * Asks the gateways to drop these keys from their caches. Returns what a write of the keys must wait for:
-   * - A gateway's name, if that gateway has yet to confirm that it has dropped a key.
-   * - `NO_GATEWAY`, if another request has locked one of the keys, or is still computing its new value.
-   * - undefined, if the write need not wait.
-   *
-   * A write that only waits behind an earlier write of the same key inherits its reason for waiting.
-   */
-  #obstacleOf(keys: readonly string[], ownLocks: KeyLocks | undefined): string | undefined {
-    const open = this.#options.invalidate(keys);
+  /** Invalidates the keys. A write that only waits behind an earlier one inherits that one's obstacle. */
+  #obstacleOf(keys: readonly string[], ownLocks: KeyLocks | undefined): Obstacle | undefined {
+    const open = this.#leases?.invalidate(keys);
     if (open !== undefined) {
       this.#reviewAt(open.untilMs);
-      return open.gatewayName;
+      return open;
     }
     for (const locks of this.#locks) {
-      if (locks !== ownLocks && keys.some((key) => locks.isLocked(key))) return NO_GATEWAY;
+      if (locks !== ownLocks && keys.some((key) => locks.isLocked(key))) return 'lock';
     }
-    // A write normally waits behind earlier writes of its keys. A transaction that holds locks skips them:
-    // they may be waiting for its locks, so waiting behind them would deadlock.
+    // A transaction overtakes the held writes. They may be waiting for its locks, which would deadlock.
     if (ownLocks !== undefined) return undefined;
     const heldKey = this.holdsWrites ? keys.find((key) => this.#heldKeys.has(key)) : undefined;
-    return heldKey === undefined ? undefined : this.#heldKeys.get(heldKey)!.gatewayName;
+    return heldKey === undefined ? undefined : this.#heldKeys.get(heldKey)!.obstacle;
   }
 
   #hold(held: HeldWrite): void {
@@ -263,12 +226,17 @@ export class InvalidationGate {
     for (const key of held.keys) this.#heldKeys.set(key, held);
   }
 
-  #release(write: CommitRequest, { keys, sinceMs, gatewayName }: HeldWrite): void {
+  #release(write: CommitRequest, { keys, sinceMs, obstacle }: HeldWrite): void {
     const { clock, metrics, groupCommit } = this.#options;
-    if (gatewayName === NO_GATEWAY) return groupCommit.execute(write);
+    if (obstacle === 'lock') return groupCommit.execute(write);
     metrics.recallWaits.increment();
     const waitedMs = clock.monotonicMs() - sinceMs;
-    this.#pastWaits.push({ firstKey: firstKeyOf(write, keys), sinceMs, waitedMs, gatewayName });
+    this.#pastWaits.push({
+      firstKey: firstKeyOf(write, keys),
+      sinceMs,
+      waitedMs,
+      cacheName: obstacle.cacheName,
+    });
     if (this.#pastWaits.length > PAST_WAITS_MAX) this.#pastWaits.shift();
     groupCommit.execute(write);
   }

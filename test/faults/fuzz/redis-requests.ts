@@ -16,6 +16,7 @@ import { documentOf, executeRedis } from '../../redis/primary/commands/redis-req
 import { MemoryCluster } from '../../support/memory-cluster.ts';
 import { type FuzzTarget, alwaysInTheEnd } from './fuzz-target.ts';
 import { type Json, spoiledJson } from './spoiled.ts';
+import { RedisSupport } from '../../../lib/redis/primary/redis-support.ts';
 
 const GRANT = new Grant({ prefixes: ['db/'] });
 /** The cluster's clock stands still while a thread works, so these requests keep to the main thread's commands. */
@@ -109,24 +110,20 @@ export const redis: FuzzTarget = {
   open: async () => {
     const { cluster, primary } = await MemoryCluster.pair();
     const { node } = primary;
-    await cluster.clock.until(
-      executeRedis(node.writes, COLLECTIONS, { document: { leafBytes: SAMPLE.leafBytes } }),
-    );
+    await cluster.clock.until(executeRedis(node, COLLECTIONS, { document: { leafBytes: SAMPLE.leafBytes } }));
     return {
       property: alwaysInTheEnd(fc.tuple(documents, reads), async ([json, [name, parameters]]) => {
         const bytes = Buffer.from(JSON.stringify(json) ?? '');
         try {
           const document = redisRequestIn({ bytes, start: 0, end: bytes.length });
-          const { declined } = await cluster.clock.until(
-            executeRedis(node.writes, [], { document, grant: GRANT }),
-          );
+          const { declined } = await cluster.clock.until(executeRedis(node, [], { document, grant: GRANT }));
           expect(declined).not.to.equal('failed');
         } catch (error) {
           expectRefusal(error);
         }
         try {
           const query = new Query(new URLSearchParams(parameters).toString());
-          await node.reads.readCollection(`db/${name}`, collectionRequestOf(query));
+          await RedisSupport.of(node).readCollection(`db/${name}`, collectionRequestOf(query));
         } catch (error) {
           expectRefusal(error);
         }

@@ -30,6 +30,7 @@ import { nodeHandler } from './node-handler.ts';
 import { ProcessClock } from './process-clock.ts';
 import { SlowStarts } from './slow-starts.ts';
 import type { World } from './world.ts';
+import { RedisSupport } from '../../../lib/redis/primary/redis-support.ts';
 
 export const DATA_DIRECTORY = '/data/node';
 
@@ -309,6 +310,7 @@ export class SimulatedMachine {
       this.name === 'n1';
     this.#isFirstStart = false;
     const options: NodeOptions = {
+      createExtension: (host) => new RedisSupport(host),
       environment: {
         clock: process.clock,
         disk: mutation.wrapDisk?.(this.disk, this.name) ?? this.disk,

@@ -13,7 +13,7 @@ import type { Clock } from '../../../lib/env/time/clock.ts';
 import { AccessGuard } from '../../../lib/http/access/access-guard.ts';
 import { POSITION_HEADER, STEP_HEADER } from '../../../lib/http/answer/data-answer.ts';
 import { noteDoubt, stepStamp } from '../../../lib/http/answer/step-stamp.ts';
-import { DATA_CALLS, DataCalls } from '../../../lib/http/data/data-calls.ts';
+import { DataCalls } from '../../../lib/http/data/data-calls.ts';
 import { DataRequest, type WaitingRequest } from '../../../lib/http/data/data-request.ts';
 import type { Client } from '../../../lib/http/access/client.ts';
 import { untilEverywhere, untilShown } from '../../../lib/http/data/until-shown.ts';
@@ -22,6 +22,8 @@ import { parseRequestTarget } from '../../../lib/http/request/request-target.ts'
 import type { Node } from '../../../lib/node/node.ts';
 import type { StoredItem } from '../../../lib/redis/evaluator/view/view.ts';
 import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
+import { RedisSupport } from '../../../lib/redis/primary/redis-support.ts';
+import { redisRoutes } from '../../../lib/redis/routes/redis-routes.ts';
 
 /** What an answer says about a key that holds a number. A missing key counts as 0. */
 export interface StampedAnswer {
@@ -55,7 +57,14 @@ export class StampedCalls {
 
   constructor(node: Node, clock: Clock) {
     this.#node = node;
-    this.#calls = new DataCalls({ node, clock, logger: SILENT_LOGGER, requestBodies: new BodyBudget(MIB) });
+    const { addedCalls } = redisRoutes(RedisSupport.of(node));
+    this.#calls = new DataCalls({
+      node,
+      addedCalls,
+      clock,
+      logger: SILENT_LOGGER,
+      requestBodies: new BodyBudget(MIB),
+    });
   }
 
   async set(key: string, value: number): Promise<StampedAnswer> {
@@ -228,7 +237,7 @@ export class StampedCalls {
 
   #answerTo(method: string, target: string, body: string, sent: CallRequest['headers']): Promise<HttpAnswer> {
     const { route, rawKey = '', search } = parseRequestTarget(target);
-    const call = DATA_CALLS.find((each) => each.route === route)!;
+    const call = this.#calls.all.find((each) => each.route === route)!;
     const head = new RequestHead(method, call, search, { ...sent, 'content-length': String(body.length) });
     const bytes = Buffer.from(rawKey + body);
     return new Promise<HttpAnswer>((resolve) => {

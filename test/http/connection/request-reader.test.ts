@@ -8,10 +8,14 @@ import {
   HEAD_BYTES_MAX,
   type KnownHeads,
   RequestReader,
+  startsOf,
 } from '../../../lib/http/connection/request-reader.ts';
 import type { DataRequest, Requester } from '../../../lib/http/data/data-request.ts';
 import { VALUE_BOUNDS } from '../../../lib/http/request/value.ts';
 import { CLIENT_HEADS } from './client-heads.ts';
+import { DATA_CALLS } from '../../../lib/http/data/data-calls.ts';
+
+const STARTS = startsOf(DATA_CALLS);
 
 const GET = 'GET /get/key HTTP/1.1\r\n';
 const SET = 'POST /set/key HTTP/1.1\r\n';
@@ -111,7 +115,7 @@ describe('RequestReader', () => {
     const known: KnownHeads = new Map();
     const guard = new AccessGuard([{ scope: 'client-write', secret: 'good' }]);
     const next = (name: string, token: string): ReturnType<RequestReader['next']> =>
-      new RequestReader(HEAD_BYTES_MAX, { ...SOURCE, access: () => guard }, () => GUARD, known).next(
+      new RequestReader(STARTS, HEAD_BYTES_MAX, { ...SOURCE, access: () => guard }, () => GUARD, known).next(
         Buffer.from(
           `${SET}${HOST}Idempotency-Key: ${name}\r\nAuthorization: Bearer ${token}\r\n${LENGTH}\r\nhello`,
         ),
@@ -129,7 +133,7 @@ describe('RequestReader', () => {
 
   it('keeps a bounded number of heads', () => {
     const known: KnownHeads = new Map();
-    const shared = new RequestReader(HEAD_BYTES_MAX, SOURCE, () => GUARD, known);
+    const shared = new RequestReader(STARTS, HEAD_BYTES_MAX, SOURCE, () => GUARD, known);
     for (let lsn = 0; lsn < 3_000; lsn += 1) {
       shared.next(Buffer.from(`GET /get/k?min=1.c04d-${lsn} HTTP/1.1\r\n${HOST}\r\n`), 0);
     }
@@ -191,7 +195,7 @@ describe('RequestReader', () => {
 });
 
 function reader(): RequestReader {
-  return new RequestReader(HEAD_BYTES_MAX, SOURCE, () => GUARD);
+  return new RequestReader(STARTS, HEAD_BYTES_MAX, SOURCE, () => GUARD);
 }
 
 function read(text: string): ReturnType<RequestReader['next']> {

@@ -71,9 +71,7 @@ export class StillNode {
   }
 
   #execute(write: WriteRequest): void {
-    if (write.kind === 'redis') write.onFailed(new Error('the fake runs no Redis commands'));
-    else if (write.kind === 'staging') write.onFailed(new Error('the fake stages no transactions'));
-    else if (write.kind === 'plain-set') this.#put(write);
+    if (write.kind === 'plain-set') this.#put(write);
     else if (write.kind === 'batch') this.#writeBatch(write).then(write.onResult, write.onFailed);
     else this.#write(write.operation, write.condition, write.durability).then(write.onResult, write.onFailed);
   }

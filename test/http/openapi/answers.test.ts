@@ -358,7 +358,7 @@ function positionIn(headers: Headers): string {
   return headers.get('shiplog-position')!;
 }
 
-/** Finds the names that lib/http reads from a query, except those that only `/forget`, `/collection/` and `/queues` read. */
+/** Finds the names that lib/http reads from a query, except the one that only `/forget` reads. */
 function parameterNamesInSource(): string[] {
   const reading =
     /(?:\b(?:query|asked|parameters)\.(?:get|has)\(|\.(?:flag|matching|durationMs)\(|\(query, )'(.+?)'/g;
@@ -367,6 +367,6 @@ function parameterNamesInSource(): string[] {
     .map(([, name]) => name!);
   expect(read).to.include.members(['dry-run', 'max_lag', 'skip', 'until']);
   return [...read, ...DATA_CALLS.flatMap(({ parameters = [] }) => parameters)].filter(
-    (name) => !['node', 'order', 'cursor', 'match', 'groups', 'sites'].includes(name),
+    (name) => name !== 'node',
   );
 }

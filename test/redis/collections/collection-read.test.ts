@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { MIB } from '../../../lib/base/limits.ts';
 import { asOneValue, readWholeCollection } from '../../../lib/redis/client/collection-call.ts';
-import type { CollectionResult } from '../../../lib/services/read-api.ts';
+import type { CollectionResult } from '../../../lib/redis/collections/collection-read.ts';
 import { type CollectionRows, readCollection } from '../../../lib/redis/collections/collection-read.ts';
 import { evaluate } from '../../../lib/redis/evaluator/run/evaluate.ts';
 import { KeyLayout } from '../../../lib/redis/evaluator/stored/key-layout.ts';

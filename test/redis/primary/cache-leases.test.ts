@@ -45,7 +45,7 @@ describe('cache leases on the primary', () => {
       roomBytes: 8 * LEASED_KEY_BYTES,
       logger: SILENT_LOGGER,
       metrics: noMetrics(),
-      queueBytesMax: () => test.queueBytesMax,
+      locks: test.locks,
       engine: { table, history: wal.history, timeOfDay, prefetchFromDisk: () => undefined },
       terms: {
         isPrimary: () => true,
@@ -90,7 +90,7 @@ describe('cache leases on the primary', () => {
   }
 
   function put(key: string, value = 'new'): Promise<CommitOutcome> {
-    return commitSingle(granter.gate, { kind: 'put', key, value });
+    return commitSingle(test.locks, { kind: 'put', key, value });
   }
 
   describe('invalidation before a write', () => {
@@ -113,7 +113,7 @@ describe('cache leases on the primary', () => {
       expect(write.isSettled).to.equal(false);
       await test.clock.advance(HONOURED_LEASE_MS - 500 + 1);
       expect(write.isSettled).to.equal(true);
-      expect(granter.gate.waitOf('k', 0)).to.include({ gatewayName: 'shop' });
+      expect(test.locks.waitOf('k', 0)).to.include({ cacheName: 'shop' });
     });
 
     it('keeps the order of a key that shares a batch with a leased key', async () => {
@@ -121,7 +121,7 @@ describe('cache leases on the primary', () => {
       const operations = ['k', 'other'].map((key) => ({
         operation: { kind: 'put', key, value: 'first' } as const,
       }));
-      await test.clock.until(Promise.all([commitBatch(granter.gate, operations), put('other', 'second')]));
+      await test.clock.until(Promise.all([commitBatch(test.locks, operations), put('other', 'second')]));
       expect(test.table.get('other')?.value).to.equal('second');
     });
 
@@ -134,7 +134,7 @@ describe('cache leases on the primary', () => {
         { bytes, start: 0, end: 1 },
         { bytes, start: 1, end: 2 },
       ];
-      granter.gate.execute({ kind: 'plain-set', key, value, ttlMs: undefined, listener });
+      test.locks.execute({ kind: 'plain-set', key, value, ttlMs: undefined, listener });
       bytes.fill('x');
       await test.clock.until(synced.promise);
       expect(test.table.get('k')?.value).to.equal('v');
@@ -144,7 +144,7 @@ describe('cache leases on the primary', () => {
       await lease('k');
       void put('k');
       const shown = new Promise((resolve) =>
-        granter.gate.whenFlushed(() => resolve(test.table.get('k')?.value)),
+        test.locks.whenFlushed(() => resolve(test.table.get('k')?.value)),
       );
       expect(await test.clock.until(shown)).to.equal('new');
     });
@@ -173,7 +173,7 @@ describe('cache leases on the primary', () => {
       await lease('k');
       expect(await granter.poll(overtaken)).to.have.property('refusal');
       void put('k');
-      expect(granter.gate.holdsWrites).to.equal(true);
+      expect(test.locks.holdsWrites).to.equal(true);
     });
 
     it('cancels the cache leases after a missing poll', async () => {
@@ -215,7 +215,7 @@ describe('cache leases on the primary', () => {
       await lease('k');
       await poll({ wantsLease: false });
       void put('k');
-      expect(granter.gate.holdsWrites).to.equal(false);
+      expect(test.locks.holdsWrites).to.equal(false);
       expect(await poll()).to.deep.include({ recalls: ['k'], grantsLease: true });
     });
 

@@ -40,7 +40,7 @@ describe('a staged transaction', () => {
       metrics,
       engine,
       logger: SILENT_LOGGER,
-      queueBytesMax: () => test.queueBytesMax,
+      locks: test.locks,
       terms: {
         isPrimary: () => true,
         isOutwaited: () => true,
@@ -56,10 +56,11 @@ describe('a staged transaction', () => {
       clock,
       metrics,
       engine,
-      gate: granter.gate,
+      locks: test.locks,
       epochId: () => epoch.id,
       diskReserve: { hasRoomToDelete: () => hasDiskRoom },
     });
+    test.checks.push(staging);
     await clock.until(Promise.all(['a', 'b'].map((key) => test.put(key, 'an old value'))));
   });
 
@@ -73,18 +74,21 @@ describe('a staged transaction', () => {
 
   function startCommit(
     { id = 'own', attempt = 1, partCount = 1 } = {},
-    reachedQuota?: Commit['reachedQuota'],
+    quota?: Commit['quota'],
   ): Promise<CommitOutcome> {
-    const fields = staging.commitFieldsOf({ id, step: 'commit', attempt, partCount });
+    const fields = {
+      ownLocks: staging.locksOf(id),
+      origin: { step: { id, step: 'commit', attempt, partCount } },
+    };
     const operations = [{ operation: { kind: 'put', key: 'done', value: '1' } as const }];
-    return commitBatch(granter.gate, operations, { ...fields, reachedQuota });
+    return commitBatch(test.locks, operations, { ...fields, quota });
   }
 
   const commit = async (...terms: Parameters<typeof startCommit>): Promise<string> =>
     (await test.clock.until(startCommit(...terms))).outcome;
   const existing = (): string[] => ['a', 'b', 'done'].filter((key) => test.table.get(key) !== undefined);
   const put = (key: string): Promise<CommitOutcome> =>
-    commitSingle(granter.gate, { kind: 'put', key, value: 'new' });
+    commitSingle(test.locks, { kind: 'put', key, value: 'new' });
 
   it('writes its batch and its deletes as one frame, without missing keys and repeated parts', async () => {
     const frameSizes: number[] = [];
@@ -180,7 +184,7 @@ describe('a staged transaction', () => {
   it('shows its deletes to a check that is queued right behind its commit', async () => {
     await stage(['a']);
     void startCommit();
-    const check = commitSingle(granter.gate, { kind: 'check', key: 'a' }, (lsn) => lsn !== null);
+    const check = commitSingle(test.locks, { kind: 'check', key: 'a' }, (lsn) => lsn !== null);
     expect(await test.clock.until(check)).to.include({ outcome: 'precondition-failed' });
   });
 
@@ -214,7 +218,8 @@ describe('a staged transaction', () => {
   it('may store as much as it deletes at a full quota', async () => {
     const addedBytes: number[] = [];
     await stage(['a']);
-    await commit({}, { admit: (growth) => void addedBytes.push(growth.addedBytes) });
+    const full = { name: 'team', quotaBytes: 1, usedBytes: 1, isReached: true, refuse: () => expect.fail() };
+    await commit({}, { ...full, admit: (growth) => void addedBytes.push(growth.addedBytes) });
     expect(addedBytes).to.deep.equal([0]);
   });
 
@@ -222,7 +227,7 @@ describe('a staged transaction', () => {
     hasDiskRoom = false;
     await stage(['a']);
     expect(await commit().catch(String)).to.include('disk is too full');
-    expect([existing(), granter.gate.isLocked('a')]).to.deep.equal([['a', 'b'], true]);
+    expect([existing(), test.locks.isLocked('a')]).to.deep.equal([['a', 'b'], true]);
   });
 
   it('deletes no page of a collection', async () => {
@@ -234,7 +239,7 @@ describe('a staged transaction', () => {
     for (let start = 0; start < keys.length; start += LIMITS.batchOperationsMax) {
       const part = keys.slice(start, start + LIMITS.batchOperationsMax);
       const puts = part.map((key) => ({ operation: { kind: 'put', key, value: '' } as const }));
-      await test.clock.until(commitBatch(granter.gate, puts));
+      await test.clock.until(commitBatch(test.locks, puts));
     }
     await stage(['a', ...keys]);
     const storing = Promise.withResolvers<void>();

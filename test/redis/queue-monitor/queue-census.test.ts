@@ -6,6 +6,7 @@ import type { DataOperation } from '../../../lib/protocol/operation.ts';
 import { del, put } from '../../support/log-writer.ts';
 import { type Machine, MemoryCluster } from '../../support/memory-cluster.ts';
 import { MemoryStore } from '../../support/memory-store.ts';
+import { RedisSupport } from '../../../lib/redis/primary/redis-support.ts';
 
 describe('the census of queues', () => {
   let cluster: MemoryCluster;
@@ -30,8 +31,10 @@ describe('the census of queues', () => {
     await cluster.clock.advance(100);
   };
   async function lengths(prefix: string, { node } = primary): Promise<readonly string[]> {
-    while ((await node.queues.measure(prefix)).isSearching) await cluster.clock.advance(10);
-    return (await node.queues.measure(prefix)).queues.map(({ key, length }) => `${key} ${length}`);
+    while ((await RedisSupport.of(node).queues.measure(prefix)).isSearching) await cluster.clock.advance(10);
+    return (await RedisSupport.of(node).queues.measure(prefix)).queues.map(
+      ({ key, length }) => `${key} ${length}`,
+    );
   }
   /** None of these keys is a queue under `a/`. */
   const others = (name: string): readonly DataOperation[] => [
@@ -73,9 +76,11 @@ describe('the census of queues', () => {
   it('knows at the first question for how long a short queue has stalled behind longer lists', async () => {
     await write(...Array.from({ length: 50 }, (_, user) => put(`a/0/seen:${user}`, valueOf('list', 9))));
     await write(put('a/0/queue:mail', valueOf('list', 1)));
-    primary.node.queues.noteSite('a/');
+    RedisSupport.of(primary.node).queues.noteSite('a/');
     await cluster.clock.advance(7_000);
-    const { queues, isSearching } = await cluster.clock.until(primary.node.queues.measureSites(500));
+    const { queues, isSearching } = await cluster.clock.until(
+      RedisSupport.of(primary.node).queues.measureSites(500),
+    );
     expect([isSearching, queues[0]!.key, queues[0]!.stall!.isStuck]).to.deep.equal([
       false,
       'a/0/queue:mail',
@@ -85,7 +90,7 @@ describe('the census of queues', () => {
   });
 
   it('lets a damaged stream commit while it times the stalls', async () => {
-    primary.node.queues.noteSite('a/');
+    RedisSupport.of(primary.node).queues.noteSite('a/');
     for (const rest of ['', ',"groups":7}', ',"groups":[null]}']) {
       await write(put('a/0/orders', `${typeMarkOf('stream')}[\n1\n],"groupLines":0${rest}`));
     }
@@ -96,7 +101,10 @@ describe('the census of queues', () => {
     await lengths('a/');
     await cluster.clock.advance(600_000);
     await write(put('a/jobs', valueOf('list', 1)));
-    expect(await primary.node.queues.measure('a/')).to.deep.equal({ queues: [], isSearching: true });
+    expect(await RedisSupport.of(primary.node).queues.measure('a/')).to.deep.equal({
+      queues: [],
+      isSearching: true,
+    });
     expect(await lengths('a/')).to.deep.equal(['a/jobs 1']);
   });
 });

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { type BatchWrite, type WriteDurability, executeBatch } from '../../../lib/services/write-api.ts';
 import { sleep } from '../../../lib/env/time/clock.ts';
-import type { LiveNodeOptions } from '../../../lib/node/node-options.ts';
+import type { LiveNodeOptions } from '../../../lib/node/live-options.ts';
 import { pageIdOf } from '../../../lib/protocol/page-walk.ts';
 import { formatPageIndex, pageKeyOf } from '../../../lib/protocol/pages.ts';
 import type { RequestedOperation } from '../../../lib/protocol/requested-operation.ts';

@@ -18,75 +18,47 @@ import {
 import { formatPosition } from '../../../protocol/position.ts';
 import type { Engine } from '../../../storage/engine.ts';
 import { Account, type Offence } from './account.ts';
-import {
-  type PendingInvalidation,
-  InvalidationGate,
-  type InvalidationGateOptions,
-} from '../../../write/locks/lock-table.ts';
 import { idsToClose, shareOf } from './room.ts';
+import type { Clock } from '../../../env/time/clock.ts';
+import type { GroupCommit } from '../../../write/group-commit.ts';
+import type { KeyLeases, LockTable, PendingInvalidation } from '../../../write/locks/lock-table.ts';
 
 /** The facts about the cluster that decide whether this node may grant cache leases. */
 export interface CacheLeaseTerms {
   /** Returns true while this node is the primary, and is not about to hand over or stop. */
   isPrimary(): boolean;
-  /**
-   * Returns true if a failover can't make the gateways' caches stale. This node allows gateways to cache keys
-   * for a limited time (a lease). A failover is safe if every node that could take over would wait for those
-   * leases to expire before it writes. Always true in a cluster of one node.
-   */
+  /** Returns true if every node that could take over would wait for the leases to end before it writes. */
   isOutwaited(): boolean;
-  /**
-   * Returns true if this node is sure that no other node has taken over as primary. Otherwise there may be
-   * newer writes that this node does not know of.
-   */
+  /** Returns true if this node is sure that no other has taken over. */
   isInStep(): boolean;
   /** Returns the highest LSN that all in-sync nodes have applied. */
   minAppliedLsn(): number;
-  /**
-   * Returns true if a flag on disk says that this node may have allowed gateways to cache keys. After a
-   * restart, the node no longer knows which keys, so it must wait for those permissions (leases) to expire.
-   */
+  /** Returns true if a mark on disk says that this node may have granted leases before its restart. */
   hasMark(): boolean;
-  /**
-   * Before this node grants a cache lease, it must store a flag on disk. After a restart, the flag tells it
-   * to wait for its earlier leases to expire. Returns true if the flag is stored. Otherwise starts to write
-   * it, and returns false.
-   */
+  /** Returns true if the mark is on disk, as a lease requires. Otherwise begins to write it. */
   ensureMark(): boolean;
 }
 
-export interface CacheLeaseGranterOptions extends Pick<
-  InvalidationGateOptions,
-  'clock' | 'groupCommit' | 'queueBytesMax'
-> {
+export interface CacheLeaseGranterOptions {
+  readonly clock: Clock;
+  readonly groupCommit: Pick<GroupCommit, 'whenFlushed'>;
+  readonly locks: Pick<LockTable, 'setLeases' | 'review' | 'isLocked'>;
   readonly engine: Pick<Engine, 'table' | 'history' | 'timeOfDay' | 'prefetchFromDisk'>;
   readonly logger: Logger;
-  readonly metrics: Pick<Metrics, 'nearCacheHits' | 'recallWaits'>;
+  readonly metrics: Pick<Metrics, 'nearCacheHits'>;
   readonly terms: CacheLeaseTerms;
   /** The primary's memory budget for tracking cached keys, shared by all gateways. */
   readonly roomBytes?: number;
 }
 
-/**
- * The primary honours a lease 1 % longer than the gateway uses it, in case their clocks run at different
- * rates.
- */
+/** The extra 1 % allows for clock drift. */
 export const HONOURED_LEASE_MS = 1.01 * CACHE_LEASE_MS;
-/**
- * The primary responds to a gateway's long poll after this time even if it has nothing to report, so that the
- * lease is renewed before it expires.
- */
+/** A poll without news is answered after this time, which renews the lease before it ends. */
 const POLL_MS = CACHE_LEASE_MS / 3;
-/**
- * A gateway that caches keys regularly asks the primary for invalidations. If it has not asked for this long,
- * the primary forgets which keys it caches.
- */
+/** The keys of a gateway that has not polled for this long are forgotten. */
 const IDLE_MS_MAX = 600_000;
 const GATEWAYS_MAX = 256;
-/**
- * By default, the primary may use this much memory to track which keys the gateways have cached. That is
- * enough for twelve gateways with 50,000 keys each, if a key's name has 120 bytes.
- */
+/** Enough to track twelve gateways with 50,000 keys each, at 120 bytes for a name. */
 const ROOM_BYTES = 128 * MIB;
 const LEASES_REVOKED = { refusal: 'the loans are void' };
 const EARLIER_GATEWAYS = 'the gateways from before the restart';
@@ -95,42 +67,29 @@ const WARNINGS: Readonly<Record<Offence, string>> = {
   slow: 'writes have waited for a gateway again and again, so it gets no lease for a while',
 };
 
-export class CacheLeaseGranter {
-  readonly gate: InvalidationGate;
+export class CacheLeaseGranter implements KeyLeases {
   readonly #options: CacheLeaseGranterOptions;
   readonly #accounts = new Map<string, Account>();
-  /**
-   * Fires when a gateway asks for its next invalidations. That request also confirms the earlier ones, so it
-   * wakes `endLeases`, which waits for all gateways to drop their cached keys.
-   */
+  /** Fires on each poll, which confirms the earlier invalidations. */
   readonly #polls = new Broadcast();
-  /**
-   * After a restart, the primary no longer knows which keys it has allowed gateways to cache. So it assumes
-   * that every key is cached until this time, when all permissions from before the restart have expired.
-   */
+  /** A restart forgets the leased keys, so every key counts as leased until this time. */
   #presumedUntilMs: number | undefined;
 
   constructor(options: CacheLeaseGranterOptions) {
     const { clock, terms } = options;
     this.#options = options;
-    if (terms.hasMark()) this.#presumedUntilMs = clock.monotonicMs() + HONOURED_LEASE_MS;
-    this.gate = new InvalidationGate({
-      ...options,
-      hasLeasedKeys: () => this.hasLeasedKeys,
-      invalidate: (keys) => this.#invalidate(keys),
-    });
+    if (terms.hasMark()) {
+      this.#presumedUntilMs = clock.monotonicMs() + HONOURED_LEASE_MS;
+      options.locks.setLeases(this);
+    }
   }
 
-  /** False if no gateway can have a cached key, so that writes need no invalidation. */
   get hasLeasedKeys(): boolean {
     return this.#accounts.size > 0 || this.#presumedUntilMs !== undefined;
   }
 
   /**
-   * Handles the long poll with which a gateway keeps its cache valid. The primary responds as soon as:
-   * - it allows the gateway to cache more keys,
-   * - it needs the gateway to drop cached keys, or
-   * - it has to renew the gateway's lease (the time-limited permission to serve cached values).
+   * Answers a gateway's long poll, once there are newly leased keys, invalidations or a lease to renew.
    * @throws ShiplogError `not-primary`.
    */
   async poll(poll: CacheLeasePoll): Promise<CacheLeaseAnswer> {
@@ -141,14 +100,12 @@ export class CacheLeaseGranter {
     }
     const startsOver = poll.basisId === undefined;
     const continues = !startsOver && known?.basisId === poll.basisId && poll.number === known.lastNumber + 1;
-    // In its poll, the gateway confirms which keys it has dropped from its cache. Process that before the
-    // checks below, which may reject the poll. A primary that is stepping down or stopping rejects polls, but
-    // still waits for these confirmations.
+    // Take the confirmations first. A primary that is stepping down rejects the poll, but waits for them.
     let offence;
     if (known !== undefined && (startsOver || continues)) {
       offence = known.notePoll(poll);
       if (offence !== undefined) logger.warn(WARNINGS[offence], { gateway: known.name });
-      this.gate.review();
+      this.#options.locks.review();
       this.#polls.fire();
     }
     if (!terms.isPrimary()) throw expectedError('not-primary', 'only the primary grants cache leases');
@@ -160,22 +117,14 @@ export class CacheLeaseGranter {
     account.basisId = basisId;
     metrics.nearCacheHits.increment(poll.hits);
     this.#takeOffers(account, poll.offers);
-    // The primary normally keeps the gateway's request open until it has something to report, such as an
-    // invalidated key (long polling). Answer at once in two cases:
-    // - The gateway has just been barred from caching, because it confirms invalidations too slowly. Writes
-    //   keep waiting for it until it learns that.
-    // - The gateway is shrinking its cache: the request lists as many evicted keys as fit, and no new keys.
-    //   The gateway probably has more evicted keys to report in its next request.
+    // Don't hold the poll of a gateway that has just lost its lease, because writes wait until it knows. Nor
+    // of one that is shrinking its cache, and probably has more keys to return.
     const isUrgent =
       offence === 'slow' || (poll.returns.length === POLL_KEYS_MAX && poll.offers.length === 0);
     return await this.#answer(account, poll, isUrgent);
   }
 
-  /**
-   * Tells all gateways to empty their caches, and returns without waiting for them. A write of a cached key
-   * must therefore still wait until the gateway confirms that it has dropped the key, or until the gateway's
-   * permission to cache (its lease) expires.
-   */
+  /** Tells all gateways to empty their caches. Writes still wait for the confirmations. */
   revokeAll(): void {
     for (const account of this.#accounts.values()) {
       account.basisId = undefined;
@@ -195,7 +144,7 @@ export class CacheLeaseGranter {
       await this.#polls.next();
       timer.cancel();
     }
-    this.gate.review();
+    this.#options.locks.review();
   }
 
   get #basisId(): string {
@@ -210,10 +159,7 @@ export class CacheLeaseGranter {
     return endMs - this.#options.clock.monotonicMs();
   }
 
-  /**
-   * Registers a gateway that wants to cache keys. If `GATEWAYS_MAX` are already registered, it replaces one
-   * that currently has no permission to use its cache (no lease). Returns undefined if they all have a lease.
-   */
+  /** At `GATEWAYS_MAX`, it replaces the account of a gateway without a lease, or returns undefined. */
   #open(poll: CacheLeasePoll): Account | undefined {
     if (this.#accounts.size >= GATEWAYS_MAX) {
       const [idleId] = [...this.#accounts].find(([, account]) => !account.hasLease) ?? [];
@@ -223,30 +169,26 @@ export class CacheLeaseGranter {
     const account = new Account(poll.name, this.#options.clock);
     account.notePoll(poll);
     this.#accounts.set(poll.borrowerId, account);
+    this.#options.locks.setLeases(this);
     return account;
   }
 
   /**
-   * Handles a gateway's request to cache values that it has read.
-   *
-   * A write invalidates caches before it enters the commit queue, so a write that is already queued would not
-   * invalidate these values. The primary therefore waits until the queued writes are visible to reads. Then
-   * it lets the gateway cache only the values that are still current.
+   * Decides which of the offered values the gateway may cache. Queued writes have passed the lock table, and
+   * won't invalidate them. So the decision waits until those writes are visible.
    */
   #takeOffers(account: Account, offers: readonly Offer[]): void {
     if (offers.length === 0) return;
     const { engine, groupCommit, logger } = this.#options;
     for (const offer of offers) account.addOffer(offer);
-    this.gate.review();
+    this.#options.locks.review();
     const decide = (): void => {
       const shareBytes = this.#makeRoomFor(account);
       if (account.bytes > shareBytes && !account.wasFull) {
         account.wasFull = true;
         logger.warn("a gateway's near cache has filled its share of the memory", { gateway: account.name });
       }
-      // Reject keys while tracking them would take more of the primary's memory than this gateway may use
-      // (`shareBytes`). At first, `account.bytes` includes all the keys that the gateway has asked to cache.
-      // It shrinks with each rejected key, until the remaining keys fit.
+      // `account.bytes` includes all offers at first, and shrinks with each rejected one.
       for (const offer of offers) {
         account.decide(offer, account.bytes <= shareBytes && this.#isCurrent(offer));
       }
@@ -255,27 +197,18 @@ export class CacheLeaseGranter {
     void prefetching.catch(() => {}).then(() => groupCommit.whenFlushed(decide));
   }
 
-  /**
-   * Returns how many bytes the primary may use to track the keys that this gateway caches. All gateways share
-   * one memory budget. If it is exceeded, first frees memory by forgetting gateways that no longer poll for
-   * invalidations.
-   */
+  /** Returns this gateway's share of the memory budget, after forgetting idle gateways if it is exceeded. */
   #makeRoomFor(account: Account): number {
     const { roomBytes = ROOM_BYTES } = this.#options;
     for (const id of idsToClose(this.#accounts, roomBytes)) this.#accounts.delete(id);
     return shareOf(account, [...this.#accounts.values()], roomBytes);
   }
 
-  /**
-   * Returns true if the value that a gateway asks to cache is still the key's latest version, and all in-sync
-   * nodes have applied that version.
-   */
+  /** Returns true if the offered value is the key's latest, and all in-sync nodes have applied it. */
   #isCurrent({ key, position, deadlineMs }: Offer): boolean {
     const { table, history, timeOfDay } = this.#options.engine;
-    // Don't let a gateway cache a key that a transaction has locked. The primary has already invalidated the
-    // key's cached copies when it took the lock, and won't do so again at the commit. A gateway that cached
-    // the key now would go on serving the old value.
-    if (this.gate.isLocked(key)) return false;
+    // A transaction invalidates its keys when it locks them, and not again at its commit.
+    if (this.#options.locks.isLocked(key)) return false;
     try {
       const row = table.get(key);
       const isUnchanged =
@@ -315,18 +248,18 @@ export class CacheLeaseGranter {
     };
   }
 
-  #invalidate(keys: readonly string[]): PendingInvalidation | undefined {
+  invalidate(keys: readonly string[]): PendingInvalidation | undefined {
     const nowMs = this.#options.clock.monotonicMs();
     if (nowMs >= (this.#presumedUntilMs ?? Infinity)) this.#presumedUntilMs = undefined;
     let longest: PendingInvalidation | undefined;
     if (this.#presumedUntilMs !== undefined && keys.length > 0) {
-      longest = { gatewayName: EARLIER_GATEWAYS, untilMs: this.#presumedUntilMs };
+      longest = { cacheName: EARLIER_GATEWAYS, untilMs: this.#presumedUntilMs };
     }
     for (const [id, account] of this.#accounts) {
       if (nowMs - account.polledMs > IDLE_MS_MAX) this.#accounts.delete(id);
       for (const key of keys) {
         const untilMs = account.invalidate(key) ?? -Infinity;
-        if (untilMs > (longest?.untilMs ?? -Infinity)) longest = { gatewayName: account.name, untilMs };
+        if (untilMs > (longest?.untilMs ?? -Infinity)) longest = { cacheName: account.name, untilMs };
       }
     }
     return longest;

@@ -1,39 +1,25 @@
-/**
- * After the primary has evaluated a batch of Redis commands, this module commits their writes and responds to
- * the gateways. If a gateway retries a request that has already been committed, it gets the stored response
- * of the first attempt.
- */
+/** Commits an evaluated batch with its idempotency records, and answers its calls. */
 import { ShiplogError } from '../../../base/errors.ts';
 import type { Metrics } from '../../../env/observe/metrics.ts';
 import type { Clock } from '../../../env/time/clock.ts';
 import { type DeclineReason, decodeRole, sharedRoleOf } from '../../protocol/redis-document.ts';
-import type { RequestedOperation } from '../../../protocol/requested-operation.ts';
 import type { Engine } from '../../../storage/engine.ts';
 import type { CommitOutcome, OperationsCommit } from '../../../write/commit-request.ts';
 import type { WriteBarrier } from '../../../write/locks/lock-table.ts';
 import { checkIsRetry } from '../../../write/stored-outcome.ts';
 import type { QueueActivity } from '../../queue-monitor/queue-activity.ts';
-import type { WriteDurability } from '../../../services/write-api.ts';
 import type { WriteTarget } from '../../../services/write-target.ts';
 import { Declined, type RedisCall } from './redis-call.ts';
 import { ReplyBudget } from './reply-budget.ts';
 import { type BatchPlan, noChange } from './batch-plan.ts';
+import type { WriteAdmission } from '../../../services/write-admission.ts';
+import type { WriteOrigin } from '../write-origin.ts';
 
 export interface CommitHost {
   readonly clock: Clock;
   readonly metrics: Pick<Metrics, 'redisDeclined'>;
   readonly queueActivity: QueueActivity;
-  /**
-   * Checks that this node may write `operations`. Returns the components that commit them, such as the
-   * storage engine and the write queue.
-   * @throws ShiplogError `not-primary`, or `outdated-member` if a node is too old to support `operations`.
-   */
-  readonly writable: (operations: readonly RequestedOperation[]) => WriteTarget;
-  /**
-   * Called before each write. @throws ShiplogError if there are too few replicas for the requested
-   * durability.
-   */
-  readonly admit: (durability: WriteDurability) => void;
+  readonly admission: Pick<WriteAdmission, 'writable' | 'admitSynced'>;
 }
 
 export class BatchCommits {
@@ -45,17 +31,13 @@ export class BatchCommits {
     this.#replyBudget = new ReplyBudget(host.clock);
   }
 
-  /**
-   * Returns the components that a write needs, such as the storage engine and the write queue.
-   * @throws ShiplogError `not-primary` if this node is not the primary.
-   */
+  /** @throws ShiplogError `not-primary`. */
   target(): WriteTarget {
-    return this.#host.writable([]);
+    return this.#host.admission.writable([], undefined);
   }
 
   /**
-   * Answers a retried request with the result that was stored for its first attempt, so that its commands
-   * don't run twice. Returns false, without answering, if it finds no stored result.
+   * Answers a retry from its idempotency record. Returns false if the call has none.
    * @throws ShiplogError `not-primary`.
    */
   replay(call: RedisCall): boolean {
@@ -76,12 +58,9 @@ export class BatchCommits {
   }
 
   /**
-   * Commits the writes of a batch of gateway requests, and responds to each request. The commit also stores
-   * replies, so that a retried request can be answered without running again.
-   * @param engine the storage engine from which the commands have read.
-   * @returns undefined on success. An array means that nothing was written:
-   *   - `[key]`: another write has changed this key since the commands read it.
-   *   - `[]`: the batch contains a retry of a request that was already committed.
+   * @param engine the engine that the commands have read.
+   * @returns undefined on success. Otherwise nothing was written, and it returns the key that has changed
+   *   since it was read, or no key if one of the calls is a retry.
    * @throws Declined if the gateway must run the commands itself; the errors of `Writes.execute`.
    */
   async commit(
@@ -91,7 +70,10 @@ export class BatchCommits {
     declined?: DeclineReason,
   ): Promise<readonly string[] | undefined> {
     for (const key of [...writtenKeys, ...messageKeys]) grant.checkKey(key);
-    const target = this.#host.writable(operations.map(({ operation }) => operation));
+    const target = this.#host.admission.writable(
+      operations.map(({ operation }) => operation),
+      undefined,
+    );
     if (target.engine !== engine) {
       throw new ShiplogError('not-primary', 'this node has replaced its data meanwhile');
     }
@@ -103,7 +85,7 @@ export class BatchCommits {
     });
     const recordTexts = sharedBy.flatMap(({ outcome }) => outcome ?? []);
     if (!this.#replyBudget.take(recordTexts, engine.store.freeBytes)) throw new Declined('reply-budget');
-    this.#host.admit(durability);
+    this.#host.admission.admitSynced(durability);
     const mayFill = calls.length === 1 && calls[0]!.write.durability.mayFill === true;
     const result = await new Promise<CommitOutcome>((onResult, onFailed) => {
       const write: OperationsCommit = {
@@ -112,15 +94,16 @@ export class BatchCommits {
         sharedBy,
         isBatch: true,
         awaitsSync: true,
-        reachedQuota: target.quotas.reached(grant.quotaName),
-        tightQuota: target.quotas.tight(grant.quotaName),
-        isMerged: calls.flatMap((call) => call.transactions).length > 1,
-        role: sharedRoleOf(calls.map((call) => decodeRole(call.write.document))),
+        quota: target.quotas.usageOf(grant.quotaName),
+        origin: {
+          isMerged: calls.flatMap((call) => call.transactions).length > 1,
+          role: sharedRoleOf(calls.map((call) => decodeRole(call.write.document))),
+        } satisfies WriteOrigin,
         fill: mayFill ? target.fillRules.fillOf(operations, calls[0]!.write.request) : undefined,
         onResult,
         onFailed,
       };
-      if (barrier === undefined) target.gate.execute(write);
+      if (barrier === undefined) target.locks.execute(write);
       else barrier.end(write);
     });
     if (result.outcome === 'precondition-failed') {
@@ -161,9 +144,8 @@ export class BatchCommits {
       if (!call.write.needsRecord) {
         return call.resolve({ text, isRecorded: false, lsn: undefined, declined: reason });
       }
-      // The gateway will now run the commands itself, so the primary must never run a delayed duplicate of
-      // this request. To ensure that, store "declined" as the request's result. `commit` reports a conflict
-      // only if a duplicate has already stored a result.
+      // The record keeps the primary from running a delayed duplicate. A conflict means that a duplicate has
+      // a record already.
       const isRepeated = (await this.commit(plan, this.target().engine, undefined, reason)) !== undefined;
       if (isRepeated && !this.replay(call)) {
         throw new ShiplogError('overloaded', 'the request has a twin; try again');

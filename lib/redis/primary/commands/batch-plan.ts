@@ -12,7 +12,7 @@ import type { RequestedOperation } from '../../../protocol/requested-operation.t
 import { type Value, valueOf } from '../../../protocol/value.ts';
 import type { CommitCondition, ConditionalOperation } from '../../../write/commit-request.ts';
 import type { KeyFlow } from '../../queue-monitor/queue-activity.ts';
-import type { RedisWrite } from '../../../services/write-api.ts';
+import type { RedisWrite } from './redis-write.ts';
 import { REDIS_LIMITS } from './limits.ts';
 import { Declined, type RedisCall } from './redis-call.ts';
 import type { EvaluatedBatch } from './batch-evaluator.ts';

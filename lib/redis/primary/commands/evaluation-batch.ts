@@ -12,7 +12,7 @@ import type { DeclineReason } from '../../protocol/redis-document.ts';
 import type { Engine } from '../../../storage/engine.ts';
 import type { WriteBarrier } from '../../../write/locks/lock-table.ts';
 import type { KeyReservations } from '../../../write/reservations/key-reservations.ts';
-import type { RedisWrite } from '../../../services/write-api.ts';
+import type { RedisWrite } from './redis-write.ts';
 import { REDIS_LIMITS } from './limits.ts';
 import { RegisteredWaiter } from './wait-queue/registered-waiter.ts';
 import type { PrimaryScripts } from './primary-scripts.ts';
@@ -84,7 +84,7 @@ export class EvaluationBatch {
     let barrier: WriteBarrier | undefined;
     try {
       const target = commits.target();
-      if (this.#barrierKeys.size > 0) barrier = target.gate.addBarrier([...this.#barrierKeys]);
+      if (this.#barrierKeys.size > 0) barrier = target.locks.addBarrier([...this.#barrierKeys]);
       if (barrier !== undefined) await barrier.ready;
       const startMs = clock.monotonicMs();
       const plan = await this.#plan(target.engine);

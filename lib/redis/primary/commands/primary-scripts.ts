@@ -7,7 +7,7 @@ import { LruCache } from '../../../base/lru-cache.ts';
 import type { Clock } from '../../../env/time/clock.ts';
 import { ScriptCache, isEval } from '../../evaluator/lua/script-cache.ts';
 import type { Argv } from '../../evaluator/resp/argv.ts';
-import type { RedisWrite } from '../../../services/write-api.ts';
+import type { RedisWrite } from './redis-write.ts';
 import { Declined } from './redis-call.ts';
 
 interface Conduct {

@@ -6,7 +6,7 @@ import { sizeOfArgv } from '../../evaluator/resp/argv.ts';
 import type { Transaction } from '../../evaluator/run/evaluate.ts';
 import { KeyLayout } from '../../evaluator/stored/key-layout.ts';
 import type { DeclineReason } from '../../protocol/redis-document.ts';
-import type { RedisWrite } from '../../../services/write-api.ts';
+import type { RedisWrite } from './redis-write.ts';
 import type { BatchMember } from './batch-scheduler.ts';
 
 /** Thrown if the primary will not run a request, so the gateway must run it itself. Nothing was written. */

@@ -2,17 +2,16 @@
  * The primary's entry point for Redis transactions from gateways. It validates each request, and either
  * queues it for evaluation or declines it, so that the gateway runs it. README.md explains the design.
  */
-import type { Logger } from '../../../env/observe/logger.ts';
-import type { Metrics } from '../../../env/observe/metrics.ts';
-import type { Random } from '../../../env/random.ts';
+import { isShiplogError } from '../../../base/errors.ts';
+import type { ExtensionHost } from '../../../node/extension.ts';
+import { keepsStep } from '../../../write/acknowledgements.ts';
 import { type Blocking, argumentsOf, fitsArity, nameOf } from '../../evaluator/commands/command.ts';
 import { DATA_COMMANDS, dataCommandOf } from '../../evaluator/commands/data-commands.ts';
 import { ReplyError } from '../../evaluator/resp/reply.ts';
 import type { Argv } from '../../evaluator/resp/argv.ts';
 import type { Transaction } from '../../evaluator/run/evaluate.ts';
 import { EVALUATOR_VERSION } from '../../protocol/redis-document.ts';
-import type { KeyReservations } from '../../../write/reservations/key-reservations.ts';
-import type { RedisCallWrite, RedisWrite, RegistrationWrite } from '../../../services/write-api.ts';
+import type { RedisCallWrite, RedisResult, RedisWrite, RegistrationWrite } from './redis-write.ts';
 import { REDIS_LIMITS } from './limits.ts';
 import { WaitQueuePolls } from './wait-queue/wait-queue-polls.ts';
 import { WaitQueues } from './wait-queue/wait-queues.ts';
@@ -24,18 +23,7 @@ import { BatchEvaluator } from './batch-evaluator.ts';
 import { EvaluationBatch, type EvaluationBatchDependencies } from './evaluation-batch.ts';
 import { BatchScheduler } from './batch-scheduler.ts';
 
-export interface RedisHost extends CommitHost {
-  readonly random: Random;
-  readonly logger: Logger;
-  readonly metrics: Pick<
-    Metrics,
-    'redisTransactions' | 'redisDeclined' | 'redisEvaluationSeconds' | 'redisRegistrations'
-  >;
-  readonly reservations: KeyReservations;
-  readonly allowsGroups: () => boolean;
-  /** Returns false if the primary currently can't run Redis commands for this request. */
-  readonly isOpenFor: (write: RedisWrite) => boolean;
-}
+type RedisHost = ExtensionHost & Pick<CommitHost, 'queueActivity'>;
 
 export class RedisCalls {
   readonly #host: RedisHost;
@@ -44,7 +32,7 @@ export class RedisCalls {
   readonly #polls: WaitQueuePolls;
 
   constructor(host: RedisHost) {
-    const { clock, random, logger, metrics, reservations, isOpenFor } = host;
+    const { clock, random, logger, metrics, reservations } = host;
     const scripts = new PrimaryScripts(clock);
     this.#host = host;
     this.#dependencies = {
@@ -53,7 +41,7 @@ export class RedisCalls {
       metrics,
       reservations,
       scripts,
-      evaluator: new BatchEvaluator(clock, host.allowsGroups),
+      evaluator: new BatchEvaluator(clock, () => host.isSupported('groups')),
       commits: new BatchCommits(host),
     };
     this.#scheduler = new BatchScheduler(clock, {
@@ -74,23 +62,50 @@ export class RedisCalls {
       random,
       waitQueues,
       commits: this.#dependencies.commits,
-      isOpenFor,
+      isOpenFor: (write) => this.#isOpenFor(write),
       waiterOf,
     });
   }
 
   /**
-   * Runs the Redis commands that a gateway has sent to the primary.
-   * @throws ShiplogError `prefix-required` if the access token does not cover a key, or any error of an
-   *   ordinary write (see `Writes.execute`).
+   * Resolves when the writes are as durable as requested.
+   * @throws ShiplogError `prefix-required`, or an error of `Writes.execute`.
    */
-  async execute(write: RedisCallWrite): Promise<RedisOutcome & { readonly evaluationMs: number }> {
+  async execute(write: RedisCallWrite): Promise<RedisResult> {
+    const { routing, admission, settings } = this.#host;
+    const { durability, request } = write;
+    if (routing.isPrimaryChanging) await routing.untilRoleSettled();
+    const { engine } = admission.writable([], request);
+    const level = admission.levelOf(durability);
+    let outcome;
+    try {
+      outcome = await this.#run(write);
+    } catch (error) {
+      return admission.failBatch(error, engine, level, durability);
+    }
+    const { lsn, isRecorded } = outcome;
+    if (typeof lsn !== 'number') {
+      return { ...outcome, ack: lsn === 'fill' ? 'memory' : 'local', position: null };
+    }
+    // A response without an idempotency record is a read. It waits while another node may have taken over,
+    // but needs no replication.
+    const readLevel = keepsStep(settings()) ? 'step' : 'local';
+    const ack = await admission.acknowledged(lsn, isRecorded ? level : readLevel, durability, isRecorded);
+    return { ...outcome, ack, position: engine.history.positionOf(lsn) };
+  }
+
+  stop(): Promise<void> {
+    this.#polls.endAll();
+    return this.#dependencies.evaluator.stop();
+  }
+
+  async #run(write: RedisCallWrite): Promise<RedisOutcome & { readonly evaluationMs: number }> {
     if (write.poll !== undefined) {
       return { ...(await this.#polls.answer(write, write.poll)), evaluationMs: 0 };
     }
     let call;
     try {
-      if (!this.#host.isOpenFor(write)) throw new Declined('closed');
+      if (!this.#isOpenFor(write)) throw new Declined('closed');
       call = new RedisCall(write, this.#transactionsOf(write));
       checkAdmission(call);
       this.#scheduler.add(call);
@@ -106,9 +121,19 @@ export class RedisCalls {
     return { ...outcome, evaluationMs: call.evaluationMs };
   }
 
-  stop(): Promise<void> {
-    this.#polls.endAll();
-    return this.#dependencies.evaluator.stop();
+  /**
+   * The gateway does better by itself if writes need no sync. It also does if writes are being refused,
+   * because it can still serve the commands that write nothing.
+   */
+  #isOpenFor({ durability }: RedisWrite): boolean {
+    const { settings, isSupported, ackPolicy } = this.#host;
+    if (settings().runsRedisCommands === false || !isSupported('redisCalls')) return false;
+    try {
+      return ackPolicy.admit(durability.ack, settings()) !== 'memory';
+    } catch (error) {
+      if (isShiplogError(error)) return false;
+      throw error;
+    }
   }
 
   /**
@@ -149,18 +174,13 @@ export class RedisCalls {
   }
 }
 
-/**
- * Checks whether the primary may run a gateway's request.
- * @throws Declined if the request has too many scripts or keys, or names a key for which its access token has
- * no permission.
- */
+/** @throws Declined for too many scripts or keys, or a key that the token does not cover. */
 function checkAdmission({ write, scriptCount, queueKeys, storedKeys }: RedisCall): void {
   if (scriptCount > REDIS_LIMITS.scriptsMax || storedKeys.length > REDIS_LIMITS.keysMax) {
     throw new Declined('too-large');
   }
-  // The access token must cover the request's keys. If the request names no key, the token must cover the
-  // database's key prefix instead. The gateway needs that access if the response is lost: it then sends a
-  // no-op write to the prefix, with the same idempotency key, to learn whether the request was applied.
+  // A request without keys needs the database's prefix, because the gateway resolves a lost response by a
+  // no-op write there.
   if (!queueKeys.every((key) => write.grant.covers(key))) throw new Declined('token');
   for (const key of storedKeys) write.noteKey(key);
 }

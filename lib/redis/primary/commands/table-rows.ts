@@ -8,7 +8,7 @@ import { formatPosition, parsePosition } from '../../../protocol/position.ts';
 import type { StoredRow } from '../../../protocol/row.ts';
 import type { Engine } from '../../../storage/engine.ts';
 import type { CommitCondition } from '../../../write/commit-request.ts';
-import type { RedisWrite } from '../../../services/write-api.ts';
+import type { RedisWrite } from './redis-write.ts';
 import { absenceCondition } from '../../../services/write-results.ts';
 import { REDIS_LIMITS } from './limits.ts';
 import { Declined } from './redis-call.ts';

@@ -7,28 +7,20 @@ import type { QueueRole } from '../../protocol/redis-document.ts';
 import type { QueueFlow } from './queue-flow.ts';
 
 const COUNTED_JOBS_MAX = 256;
-/**
- * When storage is full, only job-queue workers may store jobs in the reserved space. But some requests, such
- * as those of older gateways, don't say whether they come from a worker. The primary treats such a request as
- * a worker's if any client has dequeued a job within this time.
- */
+/** A write without a role, as from an older gateway, counts as a worker's for this long after any dequeue. */
 const DEQUEUE_MEMORY_MS = 600_000;
 
 export class DequeuedJobs {
   /**
-   * How many jobs workers may still store when the quota or the disk is full. `list` is for lists and
-   * streams, and `sorted` for sorted sets. Each dequeued job raises both counts by one, up to
-   * `COUNTED_JOBS_MAX`.
-   *
-   * With a single count, LPUSHes could use it all up. A worker could then not ZADD a failed job for a retry.
+   * The jobs that workers may still store, in lists or streams and in sorted sets. A dequeue raises both.
+   * With one count, pushes could use up what a worker needs to schedule a retry.
    */
   readonly #counts = { list: 0, sorted: 0 };
   #lastDequeueMs = -Infinity;
 
   /** Counts the jobs that a request removes. */
   note({ listGain, sortedGain, sortedLoss }: QueueFlow, nowMs: number): void {
-    // Count lists and sorted sets separately. A request may take one job with ZPOPMIN and add an unrelated
-    // job with LPUSH. It has dequeued one job, although the total number of jobs is unchanged.
+    // A ZPOPMIN counts even if an unrelated LPUSH in the same write keeps the total unchanged.
     const count = Math.max(0, -listGain) + Math.max(0, sortedLoss - sortedGain);
     if (count === 0) return;
     this.#lastDequeueMs = nowMs;
@@ -37,11 +29,8 @@ export class DequeuedJobs {
   }
 
   /**
-   * Returns true if this request may store its jobs in the space that a nearly full disk or quota reserves
-   * for workers, for example to requeue a failed job. Workers may normally store one job for each job that
-   * was dequeued, and this call deducts the request's jobs from that allowance.
-   * @param hasSpareRoom true if much of the reserved space is free. Workers may then store any number of
-   *   jobs.
+   * Returns true if the write's jobs may use the reserved space, and deducts them.
+   * @param hasSpareRoom true if much of that space is free. Workers may then store any number of jobs.
    */
   admits(flow: QueueFlow, role: QueueRole | undefined, nowMs: number, hasSpareRoom: boolean): boolean {
     const pushCount = Math.max(0, flow.listGain) + flow.streamGain;

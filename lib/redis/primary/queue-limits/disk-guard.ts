@@ -2,62 +2,46 @@
  * Decides which batches may use the reserved space of a nearly full disk, so that workers can still drain job
  * queues while producers are rejected. See README.md in this folder.
  */
-import type { QueueRole } from '../../protocol/redis-document.ts';
 import type { DiskShortage, ReserveUse } from '../../../storage/disk-reserve.ts';
 import type { PagedChange } from '../../../write/pages/paged-change.ts';
-import { type QueueFlow, flowOf, isDequeue, isBookkeeping } from './queue-flow.ts';
+import type { CommitCheck } from '../../../write/commit-checks.ts';
+import type { PendingWrite } from '../../../write/pending-write.ts';
+import { originOf } from '../write-origin.ts';
+import { type QueueFlow, flowOf, isDequeue, isBookkeeping, mayConcernQueues } from './queue-flow.ts';
 import { DequeuedJobs } from './dequeued-jobs.ts';
 
-export interface ReviewedBatch {
-  readonly change: PagedChange;
-  readonly isMerged: boolean;
-  readonly role: QueueRole | undefined;
-  readonly onlyDeletes: boolean;
-  /** The bytes that the current group commit will log, including this batch. */
-  readonly groupBytes: number;
-  readonly nowMs: number;
-}
-
-export class DiskGuard {
+export class DiskGuard implements CommitCheck {
   readonly #dequeuedJobs = new DequeuedJobs();
 
-  /**
-   * Decides whether a write request may use the remaining space of a nearly full disk. The space is kept for
-   * deletes, and for the writes that workers need to drain job queues.
-   * @throws ShiplogError `disk-full` if the request may not use it.
-   */
-  review(batch: ReviewedBatch, shortage: DiskShortage): void {
-    const { change, isMerged, role, onlyDeletes, groupBytes, nowMs } = batch;
+  /** @throws ShiplogError `disk-full`. */
+  admit(write: PendingWrite): void {
+    const { entry, shortage, groupBytes } = write;
+    if (shortage === undefined || !entry.commit.isBatch) return;
+    if (shortage.refusal === undefined && !mayConcernQueues(write.decision.payload)) return;
+    const { isMerged = false, role } = originOf(write);
+    const { change } = write;
     const flow = flowOf(change);
-    const isAdmitted = onlyDeletes || (role === 'declared' && shortage.hasRoom('declared', groupBytes));
+    const isAdmitted = entry.onlyDeletes || (role === 'declared' && shortage.hasRoom('declared', groupBytes));
     if (shortage.refusal !== undefined && !isAdmitted) {
-      const use = isMerged ? mergedUseOf(change, flow) : this.#useOf(batch, flow, shortage);
+      const use = isMerged ? mergedUseOf(change, flow) : this.#useOf(write, flow, shortage);
       if (use === undefined || !shortage.hasRoom(use, groupBytes)) throw shortage.refusal;
     }
-    this.#dequeuedJobs.note(flow, nowMs);
+    write.mayUseReserve = true;
+    this.#dequeuedJobs.note(flow, write.group.nowMs());
   }
 
-  #useOf(
-    { change, role, groupBytes, nowMs }: ReviewedBatch,
-    flow: QueueFlow,
-    shortage: DiskShortage,
-  ): ReserveUse | undefined {
+  #useOf(write: PendingWrite, flow: QueueFlow, shortage: DiskShortage): ReserveUse | undefined {
+    const { change, group, groupBytes } = write;
     const { addedBytes, aheadBytes } = change.growth();
     if (isDequeue(flow)) return addedBytes > 0 ? 'move' : 'removal';
     if (flow.listKeys.length === 0 && addedBytes === 0) return aheadBytes > 0 ? 'move' : 'removal';
     const hasSpareRoom = shortage.hasRoom('bookkeeping', groupBytes);
-    if (this.#dequeuedJobs.admits(flow, role, nowMs, hasSpareRoom)) return 'return';
+    if (this.#dequeuedJobs.admits(flow, originOf(write).role, group.nowMs(), hasSpareRoom)) return 'return';
     return flow.listKeys.length === 0 && isBookkeeping(change) ? 'bookkeeping' : undefined;
   }
 }
 
-/**
- * Decides whether a request that combines several transactions may use the last free disk space, which is
- * reserved for draining job queues. It may only if it adds no data. Otherwise a producer's LPUSH could use
- * the space by sharing a request with a worker's RPOP.
- *
- * A rejected request is split and retried, so the RPOP can still succeed on its own.
- */
+/** A merged write may add no data, or a worker's RPOP would let a producer's LPUSH through. */
 function mergedUseOf(change: PagedChange, { listKeys, listGain }: QueueFlow): ReserveUse | undefined {
   const drains = listKeys.length === 0 || listGain < 0;
   return drains && change.growth().addedBytes === 0 ? 'removal' : undefined;

@@ -19,22 +19,13 @@ export interface QueueFlow {
   /** The net change in the total length of the lists that the request writes. */
   readonly listGain: number;
   readonly shortensList: boolean;
-  /** How many members the request removes from sorted sets: the sum of each shrinking set's drop in ZCARD. */
+  /** The members lost, summed over the sorted sets that shrink. */
   readonly sortedLoss: number;
-  /**
-   * How many members the request adds to sorted sets. Only the sets that end up larger count: if one set
-   * grows by 3 and another shrinks by 2, this is 3.
-   */
+  /** The members gained, summed over the sorted sets that grow. */
   readonly sortedGain: number;
-  /**
-   * How many entries the request adds to streams that have consumer groups. A stream without groups is
-   * assumed to be an event log rather than a job queue, and is not counted.
-   */
+  /** The entries added to streams with consumer groups. Other streams count as event logs. */
   readonly streamGain: number;
-  /**
-   * True if the request seems to consume jobs from a stream, as XREADGROUP and XACK do. That is assumed if it
-   * changes a stream that has consumer groups, and the number of entries does not grow.
-   */
+  /** True if a stream with groups changes without growing, as by XREADGROUP or XACK. */
   readonly worksOffStream: boolean;
 }
 
@@ -42,16 +33,10 @@ export const BOOKKEEPING_BYTES_MAX = 16 * KIB;
 
 const SMALL_SET_BYTES_MAX = 32 * KIB;
 const MARK_BYTES = Buffer.from(COLLECTION_MARK);
-/**
- * A worker that moves due jobs out of a sorted set may push this many list elements per job. Any more count
- * as new jobs. It is 2 because Laravel pushes the job to one list, and a notification to another.
- */
+/** The pushes that may go with one due job from a sorted set. Laravel pushes the job and a notification. */
 const ELEMENTS_PER_JOB_MAX = 2;
 
-/**
- * Quickly rules out requests that can't push to or pop from a job queue, without decoding their values.
- * Returns false if every operation stores a non-empty value that is not a collection, as `SET a 1` does.
- */
+/** Returns false, without decoding, if every operation stores a non-empty string. */
 export function mayConcernQueues(payload: Buffer): boolean {
   const operation = new OperationCursor(payload);
   while (operation.next()) {
@@ -94,10 +79,7 @@ export function flowOf(change: PagedChange): QueueFlow {
   return { listKeys, listGain, shortensList, sortedLoss, sortedGain, streamGain, worksOffStream };
 }
 
-/**
- * Returns true if the request is a dequeue: it consumes jobs from lists or streams, or moves jobs between
- * lists and sorted sets, and enqueues no new jobs.
- */
+/** Returns true if the write consumes or moves jobs, and adds none. */
 export function isDequeue(flow: QueueFlow): boolean {
   const { listKeys, listGain, shortensList, sortedLoss, sortedGain, worksOffStream } = flow;
   if (listKeys.length === 0) return (sortedGain > 0 || worksOffStream) && sortedGain <= sortedLoss;
@@ -105,14 +87,10 @@ export function isDequeue(flow: QueueFlow): boolean {
   return hasSource && listGain <= ELEMENTS_PER_JOB_MAX * sortedLoss;
 }
 
-/**
- * Returns true for a bookkeeping write, such as a worker's heartbeat, lock or job status. It adds little
- * data, and enqueues no job.
- */
+/** Returns true for a small write that adds no job, such as a heartbeat, a lock or a status. */
 export function isBookkeeping(change: PagedChange): boolean {
   const rows = [...change.writtenKeys].flatMap((key) => change.rowAfter(key) ?? []);
-  // Ignore streams, because an XADD could either log an event or enqueue a job. The request's other keys
-  // decide: an XADD together with a lock renewal counts as bookkeeping, but an XADD alone does not.
+  // An XADD may log an event or add a job, so the other keys decide. Alone, it is no bookkeeping.
   const others = rows.filter(({ value }) => !hasType(value, 'stream'));
   return (
     !others.some(({ value }) => isLarge(value) || hasType(value, 'list')) &&
@@ -121,11 +99,7 @@ export function isBookkeeping(change: PagedChange): boolean {
   );
 }
 
-/**
- * Returns true if the value is a large collection, which means one that is stored in several pages. A sorted
- * set must also exceed `SMALL_SET_BYTES_MAX`, because job queues' sorted sets use pages even when they are
- * small.
- */
+/** A paged collection is large. A sorted set must also be big, because queues' sets are paged early. */
 function isLarge(value: Value): boolean {
   if (!hasIndex(value)) return false;
   const entries = hasType(value, 'zset') ? validIndexIn(value)?.entries : undefined;

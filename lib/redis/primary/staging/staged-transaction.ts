@@ -1,12 +1,12 @@
 /**
- * A Lua script may use too many keys for one request. The gateway then uploads their names to the primary
- * before the commit (staging). This module remembers which keys the primary has locked for one such script,
- * and which of them the commit will delete.
+ * The locks and the deletes of one staged transaction. The gateway uploads its keys in numbered *parts*.
+ * After a conflict, it uploads all parts again, as a new *attempt*.
  */
 import type { DataOperation } from '../../../protocol/operation.ts';
 import { encodeOperations } from '../../../protocol/operation-codec.ts';
 import type { StoredRow } from '../../../protocol/row.ts';
-import type { ConditionalOperation, KeyLocks, StagedDeletes } from '../../../write/commit-request.ts';
+import type { ConditionalOperation, KeyLocks } from '../../../write/commit-request.ts';
+import type { BulkDeletes } from '../../../write/queue-entry.ts';
 
 /** An existing key's version (the LSN of its last write) and its size. */
 export interface KeyVersion extends Pick<StoredRow, 'lsn'> {
@@ -20,25 +20,16 @@ interface Part {
   readonly freedBytes: number;
 }
 
-/**
- * The approximate memory overhead of one map entry: a locked key, or an uploaded chunk of the transaction.
- * The bytes of the keys themselves are counted separately.
- */
+/** The overhead of a map entry, without its key. */
 const ENTRY_BYTES = 80;
 
 export class StagedTransaction implements KeyLocks {
   /**
-   * The keys that this transaction has locked, each with its version at the start of the lock:
-   * - A number: the LSN of the key's last write.
-   * - null: the key did not exist.
-   * - undefined: not known yet, because writes that were queued before the lock may still change the key.
+   * Each locked key's LSN at the start of its lock, or null if it was missing. It is undefined while writes
+   * from before the lock may still change the key.
    */
   readonly #lockedLsns = new Map<string, number | null | undefined>();
-  /**
-   * The gateway uploads a large transaction's keys in numbered chunks. This map holds each chunk's deletes
-   * until the commit. A chunk is left out if one of its keys has changed since the gateway read it. The map
-   * is cleared when the gateway restarts the upload.
-   */
+  /** The current attempt's parts, except those with a changed key. */
   readonly #parts = new Map<number, Part>();
   #attempt = 0;
   #lockBytes = 0;
@@ -62,10 +53,7 @@ export class StagedTransaction implements KeyLocks {
   }
 
   /**
-   * Adds one part of a transaction that is too large for a single request. It checks that the part's keys are
-   * unchanged since the transaction read them. If so, it saves the part's deletes, to apply them at the
-   * commit. The caller must have locked the keys.
-   * @param versions the current version of each operation's key.
+   * Keeps a part's deletes, unless one of its keys has changed. The caller must have locked the keys.
    * @returns the indexes of the operations whose keys have changed.
    */
   addPart(
@@ -86,9 +74,7 @@ export class StagedTransaction implements KeyLocks {
       freedBytes += version?.bytes ?? 0;
     }
     if (attempt > this.#attempt) this.#beginAttempt(attempt);
-    // Store this chunk of the transaction only if its keys are unchanged, it belongs to the current attempt,
-    // and it is not a duplicate. After a conflict, the gateway uploads all chunks again as a new attempt, but
-    // a delayed chunk of the old attempt may still arrive.
+    // A part may arrive twice, or after the next attempt has begun.
     if (changed.length === 0 && attempt === this.#attempt && !this.#parts.has(part)) {
       const payload = encodeOperations(deletes);
       this.#parts.set(part, { payload, operationCount: deletes.length, freedBytes });
@@ -97,17 +83,11 @@ export class StagedTransaction implements KeyLocks {
     return changed;
   }
 
-  /**
-   * Returns true if the gateway has finished uploading the transaction's keys: all `partCount` chunks have
-   * arrived, and each key had the version that the gateway expected.
-   * @param attempt the number of the upload to check. After a conflict, the gateway uploads all chunks again
-   *   under a higher number.
-   */
   isComplete(attempt: number, partCount: number): boolean {
     return attempt === this.#attempt && partCount === this.#parts.size;
   }
 
-  deletes(): StagedDeletes {
+  deletes(): BulkDeletes {
     const parts = [...this.#parts.values()];
     return {
       payloads: parts.map(({ payload }) => payload),
@@ -118,11 +98,8 @@ export class StagedTransaction implements KeyLocks {
   }
 
   /**
-   * Checks that a key has not changed since a Lua script read it, so that the script may commit.
-   *
-   * If the key expires after the transaction has locked it, that does not count as a change. In Redis, too,
-   * keys don't expire during a script. Without this exception, a script that deletes a large cache might
-   * never commit, because some key would expire during every attempt.
+   * A key that expires under the lock counts as unchanged, as in Redis, where no key expires during a script.
+   * Otherwise a script that empties a large cache might never commit.
    */
   #holds({ operation: { key }, condition }: ConditionalOperation, currentLsn: number | null): boolean {
     const lockedLsn = this.#lockedLsns.get(key);

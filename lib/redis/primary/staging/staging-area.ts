@@ -1,7 +1,6 @@
 /**
- * A transaction may have more keys than fit in one write request. The gateway then sends it in parts, and
- * this module collects them on the primary until the commit. The parts are kept only in memory, so an aborted
- * transaction leaves nothing on disk. README.md explains the design.
+ * Collects the parts of transactions that are too large for one request, until their commit. The parts stay
+ * in memory, so an abort leaves nothing on disk. See README.md in this folder.
  */
 import { ShiplogError, expectedError } from '../../../base/errors.ts';
 import { LIMITS, MIB } from '../../../base/limits.ts';
@@ -16,8 +15,12 @@ import {
   type WritingStep,
 } from '../../protocol/staging-document.ts';
 import type { Engine } from '../../../storage/engine.ts';
-import type { Commit, ConditionalOperation, StagedDeletes } from '../../../write/commit-request.ts';
-import type { InvalidationGate } from '../../../write/locks/lock-table.ts';
+import type { ConditionalOperation, KeyLocks } from '../../../write/commit-request.ts';
+import type { LockTable } from '../../../write/locks/lock-table.ts';
+import type { CommitCheck } from '../../../write/commit-checks.ts';
+import type { PendingWrite } from '../../../write/pending-write.ts';
+import { type BulkDeletes, unwritten } from '../../../write/queue-entry.ts';
+import { originOf } from '../write-origin.ts';
 import { type KeyVersion, StagedTransaction } from './staged-transaction.ts';
 
 export interface StagingOptions {
@@ -26,28 +29,22 @@ export interface StagingOptions {
   readonly engine: Pick<Engine, 'table' | 'prefetchFromDisk'>;
   readonly diskReserve: Pick<Engine['diskReserve'], 'hasRoomToDelete'>;
   readonly epochId: () => string;
-  readonly gate: Pick<InvalidationGate, 'addLocks' | 'removeLocks' | 'addBarrier'>;
+  readonly locks: Pick<LockTable, 'addLocks' | 'removeLocks' | 'addBarrier'>;
 }
 
 interface OpenTransaction {
   readonly transaction: StagedTransaction;
-  /**
-   * The epoch (the primary's term) in which the transaction began. Its locks block only writes on this
-   * primary, so they are invalid in a later epoch.
-   */
+  /** The locks bind only this primary, so they are void in a later epoch. */
   readonly epochId: string;
   readonly startMs: number;
   timeout?: Timer;
 }
 
-/**
- * The memory limit for all large transactions that are waiting to commit. It is high enough for the largest
- * script that a gateway allows.
- */
+/** For all open transactions together. It fits the largest script that a gateway allows. */
 const BYTES_MAX = 384 * MIB;
 const TRANSACTIONS_MAX = 64;
 
-export class StagingArea {
+export class StagingArea implements CommitCheck {
   readonly #options: StagingOptions;
   /** The open transactions by their ids, oldest first. */
   readonly #open = new Map<string, OpenTransaction>();
@@ -64,16 +61,24 @@ export class StagingArea {
     return {};
   }
 
+  /** Renews a transaction, and returns its locks for one of its writes. */
+  locksOf(id: string): KeyLocks | undefined {
+    this.#renew(id);
+    return this.#open.get(id)?.transaction;
+  }
+
   /**
-   * Returns the extra fields for a write request that belongs to a large transaction. `ownLocks` lets the
-   * request write the keys that the transaction has locked. The commit request also gets `stagedDeletes`, the
-   * deletes that the transaction has sent in advance.
+   * Adds the staged deletes to a transaction's commit, or fails it if the transaction was aborted.
+   * @throws ShiplogError `batch-too-large`.
    */
-  commitFieldsOf(step: WritingStep): Pick<Commit, 'ownLocks' | 'stagedDeletes'> {
-    this.#renew(step.id);
-    const ownLocks = this.#open.get(step.id)?.transaction;
-    if (step.step === 'write') return { ownLocks };
-    return { ownLocks, stagedDeletes: (ownBytes) => this.#deletesOf(step, ownBytes) };
+  revise(write: PendingWrite): void {
+    const { step } = originOf(write);
+    const { decision, group } = write;
+    if (step?.step !== 'commit' || decision.outcome.outcome !== 'written') return;
+    const bulkDeletes = this.#deletesOf(step, decision.payload.length);
+    write.decision = bulkDeletes
+      ? { ...decision, bulkDeletes }
+      : unwritten({ outcome: 'precondition-failed', index: 0, currentLsn: null, endLsn: group.afterLsn });
   }
 
   noteCommitted(id: string): void {
@@ -81,10 +86,6 @@ export class StagingArea {
     this.#end(id);
   }
 
-  /**
-   * Aborts all open transactions, so that other writes stop waiting for their locks. Call it before this node
-   * shuts down, or hands the primary role to another node.
-   */
   endAll(): void {
     for (const id of this.#open.keys()) this.#end(id);
   }
@@ -93,7 +94,7 @@ export class StagingArea {
     step: Extract<StagingStep, { step: 'stage' }>,
     operations: readonly ConditionalOperation[],
   ): Promise<StagingAnswer> {
-    const { gate, epochId } = this.#options;
+    const { locks, epochId } = this.#options;
     operations.forEach(checkStageable);
     if (this.#open.get(step.id)?.epochId !== epochId()) this.#end(step.id);
     const keys = operations.map(({ operation }) => operation.key);
@@ -101,10 +102,9 @@ export class StagingArea {
     this.#renew(step.id);
     if (transaction === undefined || !this.#tryLock(transaction, keys)) return { isBlocked: true };
 
-    // The keys are locked now, but writes that were queued earlier may still change them. Wait until those
-    // writes are visible to reads, and until no gateway caches a key that this transaction will delete.
+    // Writes from before the lock may still change the keys, and gateways may still cache them.
     const deletedKeys = keys.filter((_, index) => operations[index]!.operation.kind === 'delete');
-    const barrier = gate.addBarrier(deletedKeys, transaction);
+    const barrier = locks.addBarrier(deletedKeys, transaction);
     await barrier.ready;
     barrier.end();
 
@@ -115,23 +115,19 @@ export class StagingArea {
 
   #begin(id: string): StagedTransaction | undefined {
     if (this.#open.size >= TRANSACTIONS_MAX) return undefined;
-    const { clock, epochId, gate } = this.#options;
+    const { clock, epochId, locks } = this.#options;
     const transaction = new StagedTransaction();
     this.#open.set(id, { transaction, epochId: epochId(), startMs: clock.monotonicMs() });
-    gate.addLocks(transaction);
+    locks.addLocks(transaction);
     return transaction;
   }
 
-  /**
-   * Forgets a committed or aborted transaction, including the list of keys to delete that it has uploaded.
-   * Unlocks its keys, so that other clients can write them again.
-   */
   #end(id: string): void {
     const open = this.#open.get(id);
     if (open === undefined) return;
     this.#open.delete(id);
     open.timeout?.cancel();
-    this.#options.gate.removeLocks(open.transaction);
+    this.#options.locks.removeLocks(open.transaction);
   }
 
   #renew(id: string): void {
@@ -193,7 +189,7 @@ export class StagingArea {
   #deletesOf(
     { id, attempt, partCount }: Extract<WritingStep, { step: 'commit' }>,
     ownBytes: number,
-  ): StagedDeletes | undefined {
+  ): BulkDeletes | undefined {
     const { epochId, diskReserve } = this.#options;
     const open = this.#open.get(id);
     if (open?.epochId !== epochId() || !open.transaction.isComplete(attempt, partCount)) {
@@ -211,13 +207,7 @@ export class StagingArea {
   }
 }
 
-/**
- * A transaction that is too large for one request uploads operations ahead of its commit. This function
- * throws unless such an operation is a `check` or a `delete`.
- *
- * It also throws if the key stores a page of a large collection. Uploaded deletes skip the usual validation,
- * so they could otherwise remove a page that its collection still uses.
- */
+/** Staged deletes skip the page check, so they may not name a page. */
 function checkStageable({ operation: { kind, key } }: ConditionalOperation): void {
   if ((kind === 'check' || kind === 'delete') && !isPageKey(key)) return;
   throw new ShiplogError(

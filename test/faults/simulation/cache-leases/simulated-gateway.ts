@@ -12,6 +12,7 @@ import { type SimulatedMachine, isProgramError } from '../simulated-machine.ts';
 import { StampedCalls } from '../stamped-calls.ts';
 import type { World } from '../world.ts';
 import type { LeasedKeys } from './leased-keys.ts';
+import { RedisSupport } from '../../../../lib/redis/primary/redis-support.ts';
 
 const POLL_TIMEOUT_MS = 1_500;
 const READ_TIMEOUT_MS = 300;
@@ -116,7 +117,7 @@ export class SimulatedGateway {
     const machine = (this.#primary ??= this.#random.pick(primaries.length > 0 ? primaries : world.machines));
     const outcome = await this.#connection.call(
       machine,
-      (node) => node.pollCacheLease(poll),
+      (node) => RedisSupport.of(node).pollCacheLease(poll),
       POLL_TIMEOUT_MS,
     );
     await this.#hearing;

@@ -658,7 +658,9 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'old-confirmation-counts',
     bug: 'assumed-confirmation',
     story: 'a replaced primary says that a key is missing, because a replica once confirmed its log',
-    edits: [{ file: 'services/write-service.ts', from: 'ackPolicy.stillReached(', to: 'ackPolicy.reached(' }],
+    edits: [
+      { file: 'services/write-admission.ts', from: 'ackPolicy.stillReached(', to: 'ackPolicy.reached(' },
+    ],
     plan: { hasIdleFailover: true, operations: 20, faults: [], actions: [] },
     caughtAt: 2,
   },

@@ -3,7 +3,8 @@ import { QueueActivity } from '../../../../lib/redis/queue-monitor/queue-activit
 import { RedisCall } from '../../../../lib/redis/primary/commands/redis-call.ts';
 import { BatchCommits } from '../../../../lib/redis/primary/commands/batch-commits.ts';
 import { noChange } from '../../../../lib/redis/primary/commands/batch-plan.ts';
-import { type RedisWrite, executeBatch } from '../../../../lib/services/write-api.ts';
+import { executeBatch } from '../../../../lib/services/write-api.ts';
+import type { RedisWrite } from '../../../../lib/redis/primary/commands/redis-write.ts';
 import type { WriteTarget } from '../../../../lib/services/write-target.ts';
 import { ScriptCache } from '../../../../lib/redis/evaluator/lua/script-cache.ts';
 import { Grant } from '../../../../lib/http/access/grant.ts';
@@ -16,13 +17,12 @@ import { documentOf, executeRedis, newRequest } from './redis-request.ts';
 
 describe('an evaluation batch of Redis commands', () => {
   it('commits nothing into other data than it has read', async () => {
-    const current = { engine: {}, gate: { execute: () => expect.fail('the round was committed') } };
+    const current = { engine: {}, locks: { execute: () => expect.fail('the round was committed') } };
     const commits = new BatchCommits({
       queueActivity: new QueueActivity(new FakeClock()),
       clock: new FakeClock(),
       metrics: { redisDeclined: () => expect.fail('nothing is declined') },
-      writable: () => current as unknown as WriteTarget,
-      admit: () => {},
+      admission: { writable: () => current as unknown as WriteTarget, admitSynced: () => 'local' },
     });
     const write = { document: documentOf([]), grant: Grant.ANONYMOUS, durability: {}, request: newRequest() };
     const call = new RedisCall(write as unknown as RedisWrite, []);
@@ -46,7 +46,7 @@ describe('an evaluation batch of Redis commands', () => {
     const { writes, reads } = primary.node;
     const source = "return redis.call('append', 'k', 'c')";
     const runScript = (): Promise<unknown> =>
-      executeRedis(writes, [`eval ${new ScriptCache().shaOf(source)} 0`], {
+      executeRedis(primary.node, [`eval ${new ScriptCache().shaOf(source)} 0`], {
         document: { scripts: [source] },
       });
     const sendReserving = (lsn: number, id?: string) => {

@@ -2,9 +2,10 @@
 import { expect } from 'chai';
 import { KIB } from '../../../../lib/base/limits.ts';
 import { ReplyBudget } from '../../../../lib/redis/primary/commands/reply-budget.ts';
-import { type RedisResult, executeBatch } from '../../../../lib/services/write-api.ts';
+import { executeBatch } from '../../../../lib/services/write-api.ts';
+import type { RedisResult } from '../../../../lib/redis/primary/commands/redis-write.ts';
 import { Grant } from '../../../../lib/http/access/grant.ts';
-import type { LiveNodeOptions } from '../../../../lib/node/node-options.ts';
+import type { LiveNodeOptions } from '../../../../lib/node/live-options.ts';
 import { formatPosition } from '../../../../lib/protocol/position.ts';
 import { boundsIn } from '../../../../lib/daemon/config/eviction-option.ts';
 import { ArbitratedCluster } from '../../../cluster/auto-failover/arbitrated-cluster.ts';
@@ -37,7 +38,7 @@ describe('Redis commands on the primary', () => {
     for (const { node } of [primary, replica]) node.reconfigure({ ...LIVE, ...more });
   };
   const send = (commands: readonly string[], terms?: CallTerms, { node } = primary): Promise<RedisResult> =>
-    executeRedis(node.writes, commands, terms);
+    executeRedis(node, commands, terms);
   const run = (...args: Parameters<typeof send>): Promise<RedisResult> => cluster.clock.until(send(...args));
   const codeOf = (sending: Promise<unknown>): Promise<unknown> =>
     cluster.clock.until(sending.catch(({ code }: { code: string }) => code));
@@ -185,9 +186,9 @@ describe('Redis commands on the primary', () => {
     it('waits for no replica that is down, unless that has to stay in sync', async () => {
       const pair = await MemoryCluster.pair();
       pair.primary.node.reconfigure({ ...LIVE, ackDefault: 1 });
-      await pair.cluster.clock.until(executeRedis(pair.primary.node.writes, ['set k v']));
+      await pair.cluster.clock.until(executeRedis(pair.primary.node, ['set k v']));
       pair.replica.kill();
-      const reading = executeRedis(pair.primary.node.writes, ['setnx k other']);
+      const reading = executeRedis(pair.primary.node, ['setnx k other']);
       expect(await pair.cluster.clock.until(reading)).to.include({ text: '{"results":[[0]]}' });
       await pair.cluster.stopAll();
     });

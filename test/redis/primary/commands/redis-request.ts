@@ -2,9 +2,15 @@
 // The primary's first call would otherwise load this module from the disk, for which a fake clock does not wait.
 // oxlint-disable-next-line import/no-unassigned-import
 import '../../../../lib/redis/primary/commands/redis-calls.ts';
-import type { PollWrite, RedisResult, RedisWrite, Writes } from '../../../../lib/services/write-api.ts';
+import type {
+  PollWrite,
+  RedisResult,
+  RedisWrite,
+} from '../../../../lib/redis/primary/commands/redis-write.ts';
 import { Grant } from '../../../../lib/http/access/grant.ts';
 import { EVALUATOR_VERSION, type RedisRequest } from '../../../../lib/redis/protocol/redis-document.ts';
+import { RedisSupport } from '../../../../lib/redis/primary/redis-support.ts';
+import type { Node } from '../../../../lib/node/node.ts';
 
 export type CallTerms = Partial<Pick<RedisWrite, 'grant' | 'durability' | 'needsRecord' | 'request'>> & {
   readonly document?: Partial<RedisRequest>;
@@ -37,22 +43,17 @@ export function documentOf(commands: readonly string[]): RedisRequest {
 }
 
 export function executeRedis(
-  writes: Writes,
+  node: Node,
   commands: readonly string[],
   terms: CallTerms = {},
 ): Promise<RedisResult> {
-  return new Promise((onResult, onFailed) =>
-    writes.execute({
-      kind: 'redis',
-      grant: Grant.ANONYMOUS,
-      durability: {},
-      needsRecord: false,
-      request: newRequest(),
-      noteKey: () => {},
-      ...terms,
-      document: { ...documentOf(commands), ...terms.document },
-      onResult,
-      onFailed,
-    }),
-  );
+  return RedisSupport.of(node).execute({
+    grant: Grant.ANONYMOUS,
+    durability: {},
+    needsRecord: false,
+    request: newRequest(),
+    noteKey: () => {},
+    ...terms,
+    document: { ...documentOf(commands), ...terms.document },
+  });
 }

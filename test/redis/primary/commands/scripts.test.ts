@@ -2,7 +2,7 @@ import { expect } from 'chai';
 import { PrimaryScripts } from '../../../../lib/redis/primary/commands/primary-scripts.ts';
 import { Declined } from '../../../../lib/redis/primary/commands/redis-call.ts';
 import { ScriptThreads } from '../../../../lib/redis/primary/commands/script-threads.ts';
-import type { RedisWrite } from '../../../../lib/services/write-api.ts';
+import type { RedisWrite } from '../../../../lib/redis/primary/commands/redis-write.ts';
 import { RealClock } from '../../../../lib/env/time/real-clock.ts';
 import { ScriptCache } from '../../../../lib/redis/evaluator/lua/script-cache.ts';
 import { ScriptEnded } from '../../../../lib/redis/evaluator/run/script-thread.ts';

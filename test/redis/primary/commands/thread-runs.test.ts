@@ -36,7 +36,7 @@ describe("the runs of an evaluation batch in the primary's threads", () => {
       (_, job) => `eval ${new ScriptCache().shaOf(source)} 0 ${job}`,
     );
     const document = { ...documentOf(commands), scripts: [source] };
-    const sending = executeRedis(machine.node.writes, [], { document });
+    const sending = executeRedis(machine.node, [], { document });
     // The fake clock stands still while the real thread works.
     while (evaluate.callCount === 0) await cluster.clock.advance(0).then(() => pause(5));
     expect(await evaluate.firstCall.returnValue).to.include({ isIncomplete: false });

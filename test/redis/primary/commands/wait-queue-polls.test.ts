@@ -1,6 +1,6 @@
 /** The primary's side of blocked commands, on a fake clock. lib/redis/gateway/blocking/README.md has the rules. */
 import { expect } from 'chai';
-import type { RegistrationWrite } from '../../../../lib/services/write-api.ts';
+import type { RegistrationWrite } from '../../../../lib/redis/primary/commands/redis-write.ts';
 import { Grant } from '../../../../lib/http/access/grant.ts';
 import { SESSION_LIFE_MS, type WaitQueueAnswer } from '../../../../lib/redis/protocol/wait-queue-document.ts';
 import { type Machine, MemoryCluster } from '../../../support/memory-cluster.ts';
@@ -41,7 +41,7 @@ class PollingGateway {
   async #poll(places: RegistrationWrite[], withdrawals: string[]): Promise<WaitQueueAnswer> {
     const caller = { isGone: false, onGone: () => () => {} };
     const poll = { session: this.#session, number: this.pollCount, places, withdrawals, caller };
-    const { text } = await executeRedis(this.#primary.node.writes, [], { grant: this.grant, poll });
+    const { text } = await executeRedis(this.#primary.node, [], { grant: this.grant, poll });
     return JSON.parse(text) as WaitQueueAnswer;
   }
 }
@@ -62,7 +62,7 @@ describe('a blocked command on the primary', () => {
   });
 
   async function run(command: string, grant = Grant.ANONYMOUS): Promise<unknown> {
-    const { text } = await cluster.clock.until(executeRedis(primary.node.writes, [command], { grant }));
+    const { text } = await cluster.clock.until(executeRedis(primary.node, [command], { grant }));
     return (JSON.parse(text) as { results: unknown[][] }).results[0]![0];
   }
 

@@ -21,7 +21,7 @@ describe('a Redis command on a full disk', () => {
     try {
       const transactions = commands.flatMap((command) => documentOf([command]).transactions);
       await cluster.clock.until(
-        executeRedis(machine.node.writes, [], { document: { transactions, ...encodeRole(role) } }),
+        executeRedis(machine.node, [], { document: { transactions, ...encodeRole(role) } }),
       );
       return lastUse;
     } catch (error) {

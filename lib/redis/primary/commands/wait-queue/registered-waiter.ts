@@ -3,7 +3,7 @@ import type { Blocking } from '../../../evaluator/commands/command.ts';
 import type { Argv } from '../../../evaluator/resp/argv.ts';
 import type { Transaction } from '../../../evaluator/run/evaluate.ts';
 import type { DeclineReason } from '../../../protocol/redis-document.ts';
-import type { RegistrationWrite } from '../../../../services/write-api.ts';
+import type { RegistrationWrite } from '../redis-write.ts';
 import { RedisCall } from '../redis-call.ts';
 
 /** What a waiter needs from its gateway's `WaitQueueSession`. */

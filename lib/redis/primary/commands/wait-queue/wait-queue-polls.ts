@@ -7,7 +7,7 @@ import { KIB } from '../../../../base/limits.ts';
 import { type Random, randomId } from '../../../../env/random.ts';
 import type { Clock } from '../../../../env/time/clock.ts';
 import type { Engine } from '../../../../storage/engine.ts';
-import type { KeyGrant, PollWrite, RedisWrite, RegistrationWrite } from '../../../../services/write-api.ts';
+import type { KeyGrant, PollWrite, RedisWrite, RegistrationWrite } from '../redis-write.ts';
 import { REDIS_LIMITS } from '../limits.ts';
 import { Declined, RedisCall, type RedisOutcome } from '../redis-call.ts';
 import type { BatchCommits } from '../batch-commits.ts';

@@ -6,7 +6,7 @@ import { Broadcast } from '../../../../base/async/broadcast.ts';
 import { KIB } from '../../../../base/limits.ts';
 import type { Clock, Timer } from '../../../../env/time/clock.ts';
 import { POLL_HOLD_MS, SESSION_LIFE_MS } from '../../../protocol/wait-queue-document.ts';
-import type { PollWrite } from '../../../../services/write-api.ts';
+import type { PollWrite } from '../redis-write.ts';
 import type { RedisOutcome } from '../redis-call.ts';
 import type { RegisteredWaiter, WaiterSession } from './registered-waiter.ts';
 

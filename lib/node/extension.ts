@@ -1,0 +1,59 @@
+/**
+ * How a feature is built on top of a node, without the node knowing it. Redis support is the one extension.
+ * It also adds routes, through `DataCalls` and `createApp`. `daemon/start-served-node` connects all three.
+ */
+import type { FullDiskPolicy } from '../cluster/full-disk-policy.ts';
+import type { MemberList } from '../cluster/membership/member-list.ts';
+import type { LeaseGranter } from '../cluster/read-leases/lease-granter.ts';
+import type { Role } from '../cluster/role.ts';
+import type { Logger } from '../env/observe/logger.ts';
+import type { MetricReading } from '../env/observe/metric-reading.ts';
+import type { Metrics } from '../env/observe/metrics.ts';
+import type { DataHost, DataServices } from '../services/data-services.ts';
+import type { DataDirectory } from '../storage/directory/data-directory.ts';
+import type { Engine } from '../storage/engine.ts';
+import type { CommitCheck } from '../write/commit-checks.ts';
+import type { GroupCommit } from '../write/group-commit.ts';
+import type { LockTable } from '../write/locks/lock-table.ts';
+import type { LiveNodeOptions } from './live-options.ts';
+
+export interface NodeExtension {
+  /** Called whenever the node opens its data: at the start, and after a snapshot or a rewind. */
+  extendWritePath(path: WritePath): WritePathExtension;
+  /** @param mayReadKeys false if the metrics may name no key. */
+  metricReadings(mayReadKeys: boolean): Promise<readonly MetricReading[]>;
+  /** Called when the node stops, before it closes its data. */
+  close(): Promise<void>;
+}
+
+export interface WritePath {
+  readonly locks: LockTable;
+  readonly groupCommit: GroupCommit;
+  readonly engine: Engine;
+}
+
+export interface WritePathExtension {
+  readonly checks: readonly CommitCheck[];
+  /** Called before the first write, and after each reload. */
+  reconfigure(live: LiveNodeOptions): void;
+  /**
+   * Ends the extension's locks and leases, before the primary hands over or closes its data.
+   * @returns a promise only if that takes time.
+   */
+  releaseKeys(): Promise<void> | undefined;
+}
+
+/** What a node offers its extension. */
+export interface ExtensionHost
+  extends
+    Pick<DataHost, 'clock' | 'random' | 'state' | 'engine' | 'readableEngine' | 'ackPolicy' | 'isSupported'>,
+    Pick<DataServices, 'reads' | 'routing' | 'admission' | 'reservations'> {
+  readonly logger: Logger;
+  readonly metrics: Metrics;
+  readonly settings: () => LiveNodeOptions;
+  readonly role: Pick<Role, 'state' | 'changes'>;
+  readonly members: Pick<MemberList, 'all'>;
+  readonly directory: Pick<DataDirectory, 'identity' | 'changeIdentity' | 'hasSaved'>;
+  readonly fullDisk: FullDiskPolicy;
+  readonly readLeases: () => LeaseGranter | undefined;
+}

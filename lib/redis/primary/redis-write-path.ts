@@ -1,0 +1,50 @@
+import type { ExtensionHost, WritePath, WritePathExtension } from '../../node/extension.ts';
+import type { LiveNodeOptions } from '../../node/live-options.ts';
+import type { CommitCheck } from '../../write/commit-checks.ts';
+import { CacheLeaseGranter } from './cache-leases/cache-lease-granter.ts';
+import { cacheLeaseTermsOf } from './cache-leases/cache-lease-terms.ts';
+import { BoundGuard } from './queue-limits/bound-guard.ts';
+import { DiskGuard } from './queue-limits/disk-guard.ts';
+import { QuotaGuard } from './queue-limits/quota-guard.ts';
+import { StagingArea } from './staging/staging-area.ts';
+
+/** The leases, locks and commit checks that Redis support adds to the write path of a node's open data. */
+export class RedisWritePath implements WritePathExtension {
+  readonly cacheLeases: CacheLeaseGranter;
+  readonly staging: StagingArea;
+  readonly checks: readonly CommitCheck[];
+  readonly #boundGuard = new BoundGuard();
+  readonly #quotaGuard: QuotaGuard;
+
+  constructor(host: ExtensionHost, path: WritePath) {
+    const { clock, logger, metrics } = host;
+    const { engine, locks } = path;
+    this.cacheLeases = new CacheLeaseGranter({
+      ...path,
+      clock,
+      logger,
+      metrics,
+      terms: cacheLeaseTermsOf(host),
+    });
+    this.staging = new StagingArea({
+      clock,
+      metrics,
+      engine,
+      locks,
+      diskReserve: engine.diskReserve,
+      epochId: () => engine.history.current!.id,
+    });
+    this.#quotaGuard = new QuotaGuard(clock);
+    this.checks = [this.staging, new DiskGuard(), this.#boundGuard, this.#quotaGuard];
+  }
+
+  reconfigure({ bounds = [], quotas = [] }: LiveNodeOptions): void {
+    this.#boundGuard.apply(bounds);
+    this.#quotaGuard.apply(quotas);
+  }
+
+  releaseKeys(): Promise<void> | undefined {
+    this.staging.endAll();
+    return this.cacheLeases.hasLeasedKeys ? this.cacheLeases.endLeases() : undefined;
+  }
+}

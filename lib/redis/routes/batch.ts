@@ -1,0 +1,78 @@
+/** `POST /batch` with what a gateway adds: the client's role in a job queue, and a staged transaction's step. */
+import { UsualAnswer, writtenKind } from '../../http/answer/data-answer.ts';
+import { rangeOf } from '../../http/answer/json-value.ts';
+import {
+  BATCH_BOUNDS,
+  BATCH_SHAPE,
+  admitBatch,
+  admitKeys,
+  batchOf,
+  writesIn,
+} from '../../http/data/batch.ts';
+import type { DataCall } from '../../http/data/data-request.ts';
+import { documentIn } from '../../http/data/many-keys.ts';
+import { type ParseWrite, type ParsedWrite, WriteCall } from '../../http/data/write-call.ts';
+import { plainSetsIn } from '../../http/request/plain-sets.ts';
+import type { ByteRange } from '../../protocol/operation-codec.ts';
+import type { BatchWrite } from '../../services/write-api.ts';
+import type { RedisSupport } from '../primary/redis-support.ts';
+import {
+  DECLARED_HEADER,
+  DISCARDS_HEADER,
+  ROLE_HEADER,
+  decodeRole,
+  isRoleField,
+} from '../protocol/redis-document.ts';
+import {
+  type StagingAnswer,
+  type StagingStep,
+  type WritingStep,
+  isStagingStep,
+} from '../protocol/staging-document.ts';
+import { transactionStepIn } from './transaction-step.ts';
+
+interface GatewayBatch {
+  readonly writes: readonly BatchWrite[];
+  readonly step?: StagingStep | WritingStep | undefined;
+}
+
+export function batchCall(redis: RedisSupport): DataCall {
+  const parseBody: ParseWrite = (call, body) => parse(redis, call, body!);
+  return {
+    route: '/batch',
+    methods: ['POST'],
+    bodies: 'of writes',
+    admit: admitBatch,
+    answer: (request, calls) => new WriteCall(request, calls).begin(parseBody, BATCH_BOUNDS),
+  };
+}
+
+function parse(redis: RedisSupport, call: WriteCall, body: ByteRange): ParsedWrite {
+  const { head, grant } = call.request;
+  const puts = plainSetsIn(body);
+  const { writes, step }: GatewayBatch = puts ? { writes: [] } : batchIn(body, grant.namespace);
+  admitKeys(call, puts ?? writes);
+  if (isStagingStep(step)) {
+    return () =>
+      void redis.stage(step, writes).then(
+        (answer) => respond(call, answer),
+        (error: unknown) => call.onFailed(error),
+      );
+  }
+  const role = head.headers[ROLE_HEADER];
+  const isDeclared = head.headers[DECLARED_HEADER] === 'true';
+  const origin = { role: isRoleField(role) ? decodeRole({ role, isDeclared }) : undefined, step };
+  const hooks = redis.batchHooks(origin, head.headers[DISCARDS_HEADER] === 'true' ? writes : []);
+  return (service) => service.execute(batchOf(call, body, puts ?? writes, hooks));
+}
+
+function batchIn(body: ByteRange, namespace: string): GatewayBatch {
+  const { transaction, ...document } = documentIn(body, BATCH_SHAPE);
+  const step = transaction === undefined ? undefined : transactionStepIn(transaction, namespace);
+  return { writes: writesIn(document, isStagingStep(step)), step };
+}
+
+function respond(call: WriteCall, answer: StagingAnswer): void {
+  const body = rangeOf(`${JSON.stringify(answer)}\n`);
+  call.respond(new UsualAnswer(writtenKind('memory', 'json'), call.visiblePosition(), undefined, body));
+}
