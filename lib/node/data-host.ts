@@ -1,4 +1,4 @@
-/** Supplies the services in data/ with the facts that they need about this node. */
+/** Supplies the services with the facts that they need about this node. */
 import type { Arbitration } from '../cluster/auto-failover/arbitration.ts';
 import type { MemberList } from '../cluster/membership/member-list.ts';
 import type { ReadGate } from '../cluster/read-gate.ts';

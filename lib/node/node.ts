@@ -5,8 +5,8 @@
  *   data-host          connects those components to the services that clients use
  *   peer-service       serves the requests of other nodes
  *   admin-service      executes an operator's commands
- *   recovery           opens the data directory and determines the first role
- *   restored-primary   resolves the case of one backup restored on two machines
+ *   startup/           opens the data directory and determines the first role
+ *   extension          lets a feature add to the node
  *   checks/            try the disk, and judge the node's state
  *   node-report        produces status, health and metrics
  */

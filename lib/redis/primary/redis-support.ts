@@ -88,8 +88,9 @@ export class RedisSupport implements NodeExtension {
 
   /** @throws ShiplogError `not-primary`. */
   async pollCacheLease(poll: CacheLeasePoll): Promise<CacheLeaseAnswer> {
-    if (this.#path === undefined)
+    if (this.#path === undefined) {
       throw expectedError('not-primary', 'this node has no data for a near cache');
+    }
     return await this.#path.cacheLeases.poll(poll);
   }
 

@@ -1,6 +1,6 @@
 /** The primary's side of the invariants in lib/redis/primary/staging/README.md, on a fake clock. */
 import { expect } from 'chai';
-import sinon from 'sinon';
+import { replaceGetter, restore } from 'sinon';
 import { LIMITS, MIB } from '../../../lib/base/limits.ts';
 import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
 import type { CacheLeaseUpdate, CacheLeasePoll } from '../../../lib/redis/protocol/cache-lease-document.ts';
@@ -162,9 +162,9 @@ describe('a staged transaction', () => {
 
   describe('at the memory limit of 384 MiB', () => {
     const takeEach = (bytes: number): unknown =>
-      sinon.replaceGetter(StagedTransaction.prototype, 'bytes', () => bytes);
+      replaceGetter(StagedTransaction.prototype, 'bytes', () => bytes);
 
-    afterEach(() => sinon.restore());
+    afterEach(() => restore());
 
     it('is refused if it exceeds the limit alone', async () => {
       takeEach(385 * MIB);

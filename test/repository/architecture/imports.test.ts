@@ -17,21 +17,21 @@ const FILES = readdirSync(LIB, { recursive: true, encoding: 'utf8' })
   .map((name) => join(LIB, name));
 
 const IMPORTS: readonly Import[] = FILES.flatMap((file) => importsOf(file));
-const LAZY_PACKAGES: readonly Import[] = FILES.flatMap((file) => lazyPackagesOf(file));
+const LAZY_IMPORTS: readonly Import[] = FILES.flatMap((file) => lazyImportsOf(file));
 
 /** Homes of libraries and of node: modules that reach the outside world. */
 const HOMES: Readonly<Record<string, readonly string[]>> = {
   koa: ['http'],
-  '@koa/router': ['http'],
+  '@koa/router': ['http', 'redis/routes'],
   'better-sqlite3': ['storage/sqlite', 'env'],
   'js-yaml': ['env'],
-  chokidar: ['server/config'],
+  chokidar: ['daemon/config'],
   winston: ['env/observe'],
   '@prometheus-io/client': ['env/observe'],
   commander: ['cli'],
   'chrono-node': ['cli'],
-  'csv-parse': ['cli'],
-  ioredis: ['cli/import/redis'],
+  'csv-parse': ['tools/import'],
+  ioredis: ['redis/import'],
   'cli-table3': ['cli'],
   'cli-progress': ['cli'],
   picocolors: ['cli', 'env/observe'],
@@ -40,16 +40,33 @@ const HOMES: Readonly<Record<string, readonly string[]>> = {
   unstorage: ['client/adapters'],
   diff: ['console'],
   uplot: ['console'],
-  'node:fs': ['env', 'storage/sqlite', 'cli', 'server/process', 'http', 'testing'],
-  'node:fs/promises': ['env', 'storage/sqlite', 'cli', 'testing'],
+  'node:fs': [
+    'tools/import',
+    'tools/installer',
+    'env',
+    'storage/sqlite',
+    'cli',
+    'daemon/process',
+    'http',
+    'testing',
+  ],
+  'node:fs/promises': [
+    'tools/*',
+    'tools/installer',
+    'redis/server',
+    'env',
+    'storage/sqlite',
+    'cli',
+    'testing',
+  ],
   'node:http': ['env', 'http'],
   'node:https': ['env', 'http'],
-  'node:tls': ['env', 'http', 'server/config'],
-  'node:net': ['env', 'http', 'cli/init', 'cli/redis', 'redis', 'testing'],
-  'node:worker_threads': ['storage/sqlite', 'evaluator/run'],
-  'lua-redis-wasm': ['evaluator/lua'],
-  'node:child_process': ['env', 'cli', 'testing'],
-  'node:perf_hooks': ['env', 'cli/bench'],
+  'node:tls': ['env', 'http', 'daemon/config'],
+  'node:net': ['env', 'http', 'cli/init', 'tools/installer', 'redis/gateway', 'redis/server', 'testing'],
+  'node:worker_threads': ['storage/sqlite', 'redis/evaluator/run'],
+  'lua-redis-wasm': ['redis/evaluator/lua'],
+  'node:child_process': ['tools/installer', 'redis/server', 'env', 'cli', 'testing'],
+  'node:perf_hooks': ['env', 'tools/load-generator'],
 };
 
 /**
@@ -79,28 +96,47 @@ const BANNED_CALLS: readonly { readonly pattern: RegExp; readonly except: readon
     pattern: /\bMath\.random\(|\brandomBytes\(|\brandomUUID\(|\brandomInt\(|\bgetRandomValues\(/,
     except: ['env', 'client/*', 'client/calls', 'client/routing', 'console'],
   },
-  { pattern: /\bprocess\.(exit|on|once|kill)\(/, except: ['cli', 'server/process', 'testing'] },
+  { pattern: /\bprocess\.(exit|on|once|kill)\(/, except: ['cli', 'tools/*', 'daemon/process', 'testing'] },
   { pattern: /\b(deflate|inflate|gzip|gunzip|brotliCompress|brotliDecompress)\(/, except: [] },
   { pattern: /(?<![.\w])fetch\(/, except: ['testing'] },
 ];
+
+/** The files outside the command line and the console that import lib/redis, and why. */
+const REDIS_IMPORTERS = {
+  'daemon/start-served-node.ts': 'assembles a node',
+  'daemon/config/schema.ts': "lists all of a node's options, with the queue monitor's default and limit",
+  'client/admin/shiplog-client.ts': 'fetches /queues for `shiplog status`, and needs only its type',
+};
 
 describe('the architecture', () => {
   const allowed = tableOfImports();
 
   it('names every folder of lib in its table, and no other', () => {
-    expect([...allowed.keys()]).to.have.members(foldersIn(LIB));
+    expect([...allowed.keys()].filter((folder) => !folder.includes('/'))).to.have.members(foldersIn(LIB));
   });
 
   it('holds: every folder imports only what the table in ARCHITECTURE.md allows', () => {
-    const inside = IMPORTS.filter((each) => each.specifier.startsWith('.'));
+    const inside = [...IMPORTS, ...LAZY_IMPORTS].filter((each) => each.specifier.startsWith('.'));
     expect(inside.length).to.be.greaterThan(300);
     const wrong = inside.filter((each) => {
-      const target = folderOf(resolve(dirname(each.file), each.specifier));
-      if (target === undefined || target === each.folder) return false;
-      const rule = allowed.get(each.folder)!;
-      return !rule.folders.has(target) && !(rule.typesOf.has(target) && each.isTypeOnly) && !rule.everything;
+      const target = resolve(dirname(each.file), each.specifier);
+      if ([undefined, each.folder].includes(folderOf(target))) return false;
+      const [, rule] = [...allowed].findLast(([folder]) => isIn(each.file, [folder]))!;
+      return !(
+        rule.everything ||
+        isIn(target, rule.folders) ||
+        (each.isTypeOnly && isIn(target, rule.typesOf))
+      );
     });
     expect(wrong.map(shown)).to.deep.equal([]);
+  });
+
+  it('keeps Redis support out of the core', () => {
+    const importers = [...IMPORTS, ...LAZY_IMPORTS]
+      .filter(({ folder }) => !['redis', 'cli', 'console'].includes(folder))
+      .filter(({ file, specifier }) => isIn(resolve(dirname(file), specifier), ['redis']))
+      .map(({ file }) => relative(LIB, file));
+    expect([...new Set(importers)]).to.have.members(Object.keys(REDIS_IMPORTERS));
   });
 
   it('has no circle of imports', () => {
@@ -130,7 +166,7 @@ describe('the architecture', () => {
 
   it('lets the Redis gateway use only the public client, and its poll for cache leases', () => {
     const ofClient = IMPORTS.filter(
-      ({ folder, specifier }) => folder === 'redis' && specifier.includes('/client/'),
+      ({ file, specifier }) => isIn(file, ['redis/gateway']) && specifier.includes('/client/'),
     );
     expect([...new Set(ofClient.map(({ specifier }) => specifier.split('/client/')[1]))]).to.have.members([
       'index.ts',
@@ -152,15 +188,13 @@ describe('the architecture', () => {
   });
 
   it('starts a node without the code that runs Redis commands', () => {
-    const entries = [
-      'cli/main',
-      'cli/commands/serve',
-      'server/start-served-node',
-      'server/embedded/embedded-node',
-    ];
+    const entries = ['cli/main', 'cli/commands/serve', 'daemon/start-served-node', 'embedded/embedded-node'];
     const loaded = filesLoadedBy(entries.map((entry) => join(LIB, `${entry}.ts`)));
     expect(loaded).to.include(join(LIB, 'services/write-service.ts'));
-    const wrong = loaded.filter((file) => isIn(file, ['evaluator', 'data/redis', 'redis']));
+    const needed = ['redis/protocol', 'redis/routes', 'redis/primary', 'redis/queue-monitor'];
+    const wrong = loaded.filter(
+      (file) => isIn(file, ['redis/primary/commands']) || (isIn(file, ['redis']) && !isIn(file, needed)),
+    );
     expect(wrong.map((file) => relative(LIB, file))).to.deep.equal([]);
   });
 
@@ -175,7 +209,7 @@ describe('the architecture', () => {
       Record<string, string>
     >;
     const used = new Set(
-      [...IMPORTS, ...LAZY_PACKAGES]
+      [...IMPORTS, ...LAZY_IMPORTS]
         .map((each) => packageOf(each.specifier))
         .filter((name) => !name.startsWith('.') && !name.startsWith('node:')),
     );
@@ -202,8 +236,8 @@ describe('the architecture', () => {
 });
 
 interface Rule {
-  readonly folders: ReadonlySet<string>;
-  readonly typesOf: ReadonlySet<string>;
+  readonly folders: readonly string[];
+  readonly typesOf: readonly string[];
   readonly everything: boolean;
 }
 
@@ -211,7 +245,7 @@ interface Rule {
 function rowsOf(heading: string): readonly (readonly [folder: string, list: string])[] {
   const paragraphs = readFileSync(join(PROJECT, 'ARCHITECTURE.md'), 'utf8').split('\n\n');
   const table = paragraphs.find((paragraph) => paragraph.startsWith(heading))!;
-  return [...table.matchAll(/^\| ([a-z\d]+) \| (.+) \|$/gm)]
+  return [...table.matchAll(/^\| ([a-z\d/-]+) \| (.+) \|$/gm)]
     .slice(1)
     .map(([, folder, list]) => [folder!, list!]);
 }
@@ -226,10 +260,8 @@ function tableOfImports(): ReadonlyMap<string, Rule> {
     rowsOf('| folder | may import |').map(([folder, list]) => [
       folder,
       {
-        folders: new Set(
-          list === 'nothing' ? [] : list.split(', ').filter((name) => /^[a-z\d]+$/.test(name)),
-        ),
-        typesOf: new Set([...list.matchAll(/([a-z\d]+) as types/g)].map((match) => match[1]!)),
+        folders: list.split(', '),
+        typesOf: [...list.matchAll(/(\S+) as types/g)].map((match) => match[1]!),
         everything: list === 'everything',
       },
     ]),
@@ -253,11 +285,9 @@ function importsOf(file: string): Import[] {
   }));
 }
 
-/** Returns the packages that a file loads with `import()`. */
-function lazyPackagesOf(file: string): Import[] {
-  const calls = withoutComments(readFileSync(file, 'utf8')).matchAll(
-    /await import\('(?!\.|node:)([^']+)'\)/g,
-  );
+/** Returns what a file loads with `import()`. */
+function lazyImportsOf(file: string): Import[] {
+  const calls = withoutComments(readFileSync(file, 'utf8')).matchAll(/(?<!typeof )\bimport\('([^']+)'\)/g);
   return [...calls].map((match) => ({
     file,
     folder: folderOf(file)!,
