@@ -23,30 +23,18 @@ export interface AckBoundKeeperOptions {
   readonly groupCommit: Pick<GroupCommit, 'whenFlushed'>;
   /** Returns the epoch in which this node may write now, or undefined if it is not the primary. */
   readonly writableEpoch: () => EpochRef | undefined;
-  /**
-   * Returns true if this primary normally waits for a replica before it acknowledges a write. Only such a
-   * primary records on disk that it acknowledges only replicated writes. On any other primary, the next write
-   * would make that record false.
-   */
+  /** Returns true if writes normally wait for a replica. Otherwise the next one would withdraw the bound. */
   readonly awaitsReplicas: () => boolean;
-  /**
-   * The primary may have promised, in a file, to acknowledge only replicated writes. It must withdraw that
-   * promise before it acknowledges a write that no replica has. Called once the withdrawal is on disk.
-   */
+  /** Called once a withdrawal that has delayed an acknowledgement is on disk. */
   readonly onWithdrawn: () => void;
 }
 
 /**
- * The primary keeps a record on disk which says that it acknowledges only replicated writes. A write with
- * `ack=local` waits for no replica, so the primary must first remove the record, which costs a disk sync. It
- * waits this long before it restores the record, so that a series of such writes pays for only one removal.
+ * A withdrawal costs a sync. After a write that waits for no replica, the bound stays withdrawn for this
+ * long, so that a series of such writes pays only once.
  */
 const PAUSE_AFTER_LOCAL_MS = 10_000;
-/**
- * The primary keeps a record on disk which says that it acknowledges only replicated writes. To acknowledge a
- * write that no replica has, it must first remove the record, which costs a disk sync. It waits this long
- * before it restores the record, so that a series of such writes pays for only one removal.
- */
+/** The same pause, after acknowledging a write that no replica has. */
 const PAUSE_AFTER_ALONE_MS = 500;
 /**
  * The primary saves the highest LSN that it has acknowledged, so that it can later detect a failover that has
@@ -58,18 +46,10 @@ export class AckBoundKeeper {
   readonly #options: AckBoundKeeperOptions;
   #acknowledgedLsn = 0;
   /**
-   * The primary keeps a promise on disk to acknowledge only replicated writes. An unreplicated write removes
-   * the promise, and sets this field to how long the primary must wait before restoring it.
-   *
-   * It is a duration, so that the write need not read the clock. `beginPause` later converts it to a
-   * deadline, and resets it to 0.
+   * The pause that `beginPause` has yet to start. It is a duration, so that a write need not read the clock.
    */
   #owedPauseMs = 0;
-  /**
-   * The primary can record on disk that it acknowledges only replicated writes. An unreplicated write, as
-   * with `ack=local`, must wait for that record to be removed. More such writes are likely to follow, so
-   * `refresh` does not store the record again before this monotonic time.
-   */
+  /** The monotonic time at which the pause ends. */
   #nextChangeMs = Number.NEGATIVE_INFINITY;
   #renewedMs = Number.NEGATIVE_INFINITY;
   #isSetting = false;
@@ -79,23 +59,14 @@ export class AckBoundKeeper {
     this.#options = options;
   }
 
-  /**
-   * Call this before queueing a write that will be acknowledged without waiting for a replica (`ack=local`).
-   * The primary's disk may hold a record (the ack bound) that says "every acknowledged write is replicated".
-   * This write would make the record false, so this method starts to remove it. The write commits only once
-   * the record is gone.
-   */
+  /** Call this before queueing a write that waits for no replica. It commits once the bound is withdrawn. */
   noteLocalWrite(): void {
     this.#owedPauseMs = PAUSE_AFTER_LOCAL_MS;
     this.#options.file.set(undefined);
   }
 
   /**
-   * Call this right before acknowledging a write. Returns false if the acknowledgement has to wait.
-   *
-   * The primary may have recorded on disk that all writes that it acknowledges are replicated. An
-   * unreplicated write must wait until that record is removed. This method starts the removal, and calls
-   * `onWithdrawn` when it is done.
+   * Call this right before acknowledging a write. Returns false if that has to wait for `onWithdrawn`.
    * @param isReplicated true if a replica has confirmed the write.
    */
   mayAcknowledge(lsn: number, isReplicated: boolean): boolean {
@@ -104,13 +75,7 @@ export class AckBoundKeeper {
     return true;
   }
 
-  /**
-   * A write that skips replication makes the primary remove its on-disk record "every acknowledged write is
-   * replicated". More such writes may follow, and each removal costs a disk sync. So the primary waits a
-   * while before it restores the record.
-   *
-   * This method starts that wait if there was such a write since the last call. Call it about once a second.
-   */
+  /** Starts the pause that the writes since the last call have caused. Call this about once a second. */
   beginPause(): void {
     if (this.#owedPauseMs === 0) return;
     const endMs = this.#options.clock.monotonicMs() + this.#owedPauseMs;
@@ -119,11 +84,7 @@ export class AckBoundKeeper {
   }
 
   /**
-   * Call this whenever a replica has confirmed a write. It updates the file that tells this node, after a
-   * failover, which writes it may have acknowledged to clients. The file holds:
-   * - A promise to acknowledge only replicated writes. An unreplicated write removes the promise. This method
-   *   restores it once there has been no such write for a while.
-   * - The highest acknowledged LSN. This method updates it every few seconds.
+   * Call this after each confirmation. It restores the bound after a pause, or renews its acknowledged LSN.
    */
   refresh(): void {
     const { clock, file, writableEpoch, awaitsReplicas } = this.#options;
@@ -140,11 +101,7 @@ export class AckBoundKeeper {
     }
   }
 
-  /**
-   * Call this before acknowledging a write that no replica has. A record on the primary's disk may say "every
-   * acknowledged write is replicated". That would become false, so this method starts to remove the record.
-   * @returns true if the record is already gone. Otherwise the acknowledgement must wait for `onWithdrawn`.
-   */
+  /** Starts to withdraw the bound. Returns true if it is already gone. */
   #withdrawForLoneWrite(): boolean {
     const { file, onWithdrawn } = this.#options;
     this.#owedPauseMs = Math.max(this.#owedPauseMs, PAUSE_AFTER_ALONE_MS);
@@ -159,11 +116,7 @@ export class AckBoundKeeper {
     return withdrawal === undefined;
   }
 
-  /**
-   * Saves a record on disk that says: "a replica has confirmed every acknowledged write after LSN n". The
-   * write queue may still hold writes that need no replica (`ack=local`). So this method waits until the
-   * queued writes are logged, and only then takes the end of the log as n.
-   */
+  /** Queued writes may need no replica, so the bound begins only after they are logged. */
   #setAfterQueuedWrites({ id: epochId }: EpochRef): void {
     const { clock, file, wal, groupCommit, writableEpoch } = this.#options;
     const nextChangeMs = this.#nextChangeMs;

@@ -33,7 +33,7 @@ export interface LeaseStream {
   readonly announcedLsn: number;
   /** The value of `LeaseGranter.sharedHeldLsn` that was sent with it. */
   readonly announcedHeldLsn: number | undefined;
-  /** Wakes the stream's send loop, because there is something new to send. */
+  /** Wakes the stream's send loop. */
   wake(): void;
 }
 
@@ -48,7 +48,7 @@ export interface LeaseGranterOptions {
   readonly keepsStep: () => boolean;
   /** Asks the other members whether one of them has become the primary. Resolves soon, and never rejects. */
   readonly askMembers: () => Promise<void>;
-  /** Called after each progress report from a replica, and whenever the lease holders may have changed. */
+  /** Called after each confirmation, and whenever the lease holders may have changed. */
   readonly onConfirmed: () => void;
   /** Returns true if this node's stored role is that of the primary. */
   readonly isPrimary: () => boolean;
@@ -75,10 +75,7 @@ export class LeaseGranter {
   /** The length of lease that the links call for. */
   #leaseMs = LEASE_MS;
   #minAppliedLsn = Number.POSITIVE_INFINITY;
-  /**
-   * True if the other members have been asked who the primary is. This node asks them when no replica holds a
-   * lease. The flag is cleared when a replica holds a lease again.
-   */
+  /** True if this node has asked the members who the primary is, since the last lease ended. */
   #hasCheckedRole = false;
   #isCheckingRole = false;
   #isClosed = false;
@@ -206,13 +203,11 @@ export class LeaseGranter {
   }
 
   /**
-   * Returns true if this replica holds a lease and must be sent the current `minAppliedLsn`. That LSN tells
-   * the replica which writes all other lease holders have applied. The replica's reads can then return those
-   * writes.
+   * Returns true if this replica must be sent the current `minAppliedLsn`, for which its reads wait. In a
+   * cluster of two it never must, because no other replica has a lease.
    *
    * With an arbiter, replicas without a lease are told too, because the message also carries `sharedHeldLsn`.
    * That LSN changes by itself when the first holder joins, and a replica must know it before the next write.
-   * A cluster of two has no other lease holder, so the result is always false there.
    */
   mustAnnounce({ nodeId, announcedLsn, announcedHeldLsn }: LeaseStream): boolean {
     return (
@@ -225,12 +220,8 @@ export class LeaseGranter {
   }
 
   /**
-   * Assumes that every disconnected member holds a lease. Writes then wait for those members for up to one
-   * lease period.
-   *
-   * After a restart or a promotion, this node can't know which replicas still hold an earlier lease. Such a
-   * replica considers its reads up to date. So a write must not be acknowledged until that replica has
-   * applied the write or the lease has expired.
+   * Assumes that every disconnected member holds a lease. After a restart or a promotion, this node can't
+   * know which replicas still serve reads under an earlier one.
    */
   presumeLeases(): void {
     const { keepsStep, membership, followers } = this.#options;
@@ -242,7 +233,7 @@ export class LeaseGranter {
     this.#updateMinAppliedLsn();
   }
 
-  /** Call this for each progress report, before the report is stored in the follower table. */
+  /** Call this for each confirmation, before it is stored in the follower table. */
   notePace(follower: Follower, stream: LeaseStream): void {
     const nowMs = this.#options.clock.monotonicMs();
     const lagMs = this.#lagMs(stream, follower, follower.awaitedLsn);
@@ -250,10 +241,7 @@ export class LeaseGranter {
     stream.holderPace.noteLag(follower, lagMs, nowMs);
   }
 
-  /**
-   * Handles the lease fields in a replica's progress report (`Confirmation`). Store the report in the
-   * follower table before calling this.
-   */
+  /** Handles the lease fields of a confirmation, which must already be in the follower table. */
   noteConfirmation(nodeId: string, stream: LeaseStream, confirmation: Confirmation): void {
     const { leaseRequest, receivedGrant, leaseMsMax = LEASE_MS, echoMs } = confirmation;
     if (echoMs !== undefined) stream.link.noteRoundTrip(this.#options.clock.monotonicMs() - echoMs);
@@ -300,8 +288,7 @@ export class LeaseGranter {
       this.#leases.end(nodeId);
       this.#grace.renew(nodeId, 0);
       this.#options.fence?.()?.leaseEnds.fire();
-      // Acknowledge that the replica has given up its lease. The replica waits for this reply before it
-      // disconnects, to be sure that its message has arrived.
+      // The replica waits for this reply before it disconnects, to be sure that its release has arrived.
       stream.pendingGrant = { ask: request, lsn: 0 };
       return stream.wake();
     }
@@ -400,11 +387,9 @@ export class LeaseGranter {
   }
 
   /**
-   * Recomputes the LSN that all replicas with a lease have applied. Writes at `ack=step` wait for this LSN.
-   *
    * If there are no leases, the replicas may have switched to a new primary while this node was frozen or cut
-   * off. So this node asks the other members who the primary is. The LSN is -1 until that check ends, which
-   * keeps the writes waiting.
+   * off. So this node asks the other members, and keeps writes waiting with an LSN of -1 until that check
+   * ends.
    */
   #updateMinAppliedLsn(): void {
     const { followers, membership, keepsStep } = this.#options;

@@ -92,10 +92,7 @@ function ageMs(start: LeaseStart, clock: Clock): number {
 
 interface GrantedLease extends TimedWaiter {
   readonly nodeId: string;
-  /**
-   * The LSN that the replica must have applied before it may use the lease. The value is -1 if this primary
-   * did not grant the lease, and only assumes that the replica still holds an earlier lease.
-   */
+  /** The replica uses the lease only once it has applied this LSN. It is -1 for a presumed lease. */
   readonly joinLsn: number;
   /** The times of the recent grants to this replica. The key is the number of the lease request. */
   readonly grants: Map<number, LeaseStart>;
@@ -103,10 +100,7 @@ interface GrantedLease extends TimedWaiter {
   received: LeaseStart | undefined;
 }
 
-/**
- * Tracks the leases that a primary has granted. A write at `ack=step` is acknowledged only after every lease
- * holder has applied it.
- */
+/** The primary's side of the leases. */
 export class GrantedLeases {
   readonly #clock: Clock;
   readonly #leases = new Map<string, GrantedLease>();
@@ -134,10 +128,8 @@ export class GrantedLeases {
   }
 
   /**
-   * Returns the highest LSN that all lease holders have applied, or Infinity if no replica holds a lease.
-   *
-   * A replica does not use its lease until it has applied the lease's `joinLsn`. So a replica that is behind
-   * `joinLsn` is treated as if it had applied `joinLsn`.
+   * Returns the highest LSN that all lease holders have applied, or Infinity if there are none. A holder that
+   * is behind its `joinLsn` does not use its lease yet, so it counts as having applied that LSN.
    */
   minAppliedLsn(appliedLsnOf: (nodeId: string) => number): number {
     const nowMs = this.#clock.monotonicMs();
@@ -148,16 +140,13 @@ export class GrantedLeases {
     return lsn;
   }
 
-  /**
-   * True if some replica has confirmed receiving a lease from this node, and that lease has not expired. No
-   * other primary can then have acknowledged a write, because a new primary first waits out all old leases.
-   */
+  /** True if some replica has confirmed a grant that has not expired. */
   get isFollowed(): boolean {
     for (const { received } of this.#leases.values()) if (isRunning(received, this.#clock)) return true;
     return false;
   }
 
-  /** True if this replica has confirmed receiving a lease from this node, and that lease has not expired. */
+  /** True if this replica has confirmed a grant that has not expired. */
   isFollowedBy(nodeId: string): boolean {
     return isRunning(this.#leases.get(nodeId)?.received, this.#clock);
   }
@@ -168,10 +157,7 @@ export class GrantedLeases {
     return received !== undefined && ageMs(received, this.#clock) + leaseMs <= 2 * received.leaseMs;
   }
 
-  /**
-   * Records a lease for the replica. Until the lease ends, writes at `ack=step` wait for that replica. Call
-   * this method before sending the grant, because the replica may use the lease as soon as the grant arrives.
-   */
+  /** Call this before sending the grant, because the replica may use the lease as soon as it arrives. */
   grant(nodeId: string, { ask, lsn, leaseMs = LEASE_MS }: StepGrant): void {
     const nowMs = this.#clock.monotonicMs();
     const held = this.#leases.get(nodeId);
@@ -185,10 +171,7 @@ export class GrantedLeases {
     });
   }
 
-  /**
-   * Makes writes wait for the given replica as if it had just been granted a lease. The replica may still
-   * hold a lease that a former primary granted, or that this node granted before a restart.
-   */
+  /** Records a lease that the replica may have from a former primary, or from before this node's restart. */
   presume(nodeId: string, leaseMs: number): void {
     this.#set(leaseMs, { nodeId, joinLsn: -1, grants: new Map(), received: undefined });
   }
@@ -203,20 +186,13 @@ export class GrantedLeases {
     this.#timer.schedule(Math.min(...[...this.#leases.values()].map((each) => each.deadlineMs)));
   }
 
-  /**
-   * Records that the replica has confirmed receiving a lease. The confirmation proves that the replica had
-   * not switched to another primary when the lease was granted.
-   * @param request the sequence number with which the replica asked for that lease.
-   */
+  /** Records that the replica has confirmed the grant for this request number. */
   noteReceived(nodeId: string, request: number): void {
     const lease = this.#leases.get(nodeId);
     if (lease !== undefined) lease.received = lease.grants.get(request) ?? lease.received;
   }
 
-  /**
-   * Ends a replica's lease, so that writes stop waiting for the replica. The replica must already have given
-   * up the lease.
-   */
+  /** Ends a lease early. The replica must already have given it up. */
   end(nodeId: string): void {
     this.#leases.delete(nodeId);
   }
@@ -252,10 +228,7 @@ export class HeldLease {
     this.#isReleased = true;
   }
 
-  /**
-   * Starts a request to get or renew the lease, and returns its sequence number for the caller to send to the
-   * primary. Returns undefined if the previous request is too recent.
-   */
+  /** Starts a lease request and returns its number, or undefined if the previous request is too recent. */
   nextRequest(): number | undefined {
     if (this.#isReleased) return RELEASE_REQUEST;
     const nowMs = this.#clock.monotonicMs();
@@ -278,11 +251,7 @@ export class HeldLease {
     this.#grantedRequest = ask;
   }
 
-  /**
-   * Returns the number of the lease request that the primary granted last. The replica sends this number to
-   * the primary to confirm that the grant has arrived. Returns undefined if no grant has arrived since the
-   * previous call.
-   */
+  /** Returns the request number of the latest grant, or undefined if that grant is already confirmed. */
   nextReceipt(): number | undefined {
     if (this.#grantedRequest === this.#reportedRequest) return undefined;
     this.#reportedRequest = this.#grantedRequest;

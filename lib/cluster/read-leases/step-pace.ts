@@ -23,10 +23,7 @@ export class StepPace {
   readonly #lagMsMax: number;
   #strikeCount = 0;
   #lateMs = Number.NEGATIVE_INFINITY;
-  /**
-   * The last LSN that the follower was too slow to apply. Several progress reports can show the same delay,
-   * and this field keeps it from being counted twice.
-   */
+  /** The last LSN that the follower applied late. Several confirmations can show the same delay. */
   #lateLsn = -1;
   #leasedUntilMs = Number.NEGATIVE_INFINITY;
 
@@ -46,8 +43,7 @@ export class StepPace {
   noteLag({ awaitedLsn, awaitedSinceMs }: Follower, lagMs: number, nowMs: number): void {
     if (nowMs - this.#lateMs > STRIKE_RESET_MS) this.#strikeCount = 0;
     if (lagMs <= this.#lagMsMax) return;
-    // Count the delay against the follower, but only once per LSN. Do not count it if the follower had no
-    // lease when the delay began: writes wait only for lease holders, so the delay slowed nobody down.
+    // A delay counts once, and only if it began under a lease. Otherwise no write waited for the follower.
     if (awaitedLsn !== this.#lateLsn && awaitedSinceMs < this.#leasedUntilMs) this.#strikeCount += 1;
     this.#lateLsn = awaitedLsn;
     this.#lateMs = nowMs;

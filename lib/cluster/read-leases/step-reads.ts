@@ -19,13 +19,7 @@ import { DRIFT_MAX, LEASE_MS, LEASE_MS_MAX } from './step-lease.ts';
 import { FIXED_HOLDER_LAG_MS_MAX } from './step-pace.ts';
 import type { StepReadsApi } from './step-reads-api.ts';
 
-/**
- * A read may see a write that other nodes have not applied yet. The read then waits for those nodes, for at
- * most this long.
- *
- * A replica may serve up-to-date reads only while it holds a lease. This timeout outlasts a lease, so a
- * replica that stays silent for that long has stopped serving such reads, and can be ignored.
- */
+/** How long a read waits for the other nodes. A replica that is silent for this long has lost its lease. */
 const APPLY_TIMEOUT_MS = 1.1 * LEASE_MS;
 /** With an arbiter, a replica can stay in step for two leases after a late holder's last grant. */
 const HOLDERS_TIMEOUT_MS = FIXED_HOLDER_LAG_MS_MAX + 3 * LEASE_MS_MAX;
@@ -156,8 +150,7 @@ export class StepReads implements StepReadsApi {
     try {
       while (lsn > this.minAppliedLsn && this.isInStep) await this.minAppliedChanges.next(deadline.signal);
     } catch {
-      // The wait timed out, and the read can go on. A replica that still lacks the write has lost its lease
-      // by now, so it does not claim to serve up-to-date reads.
+      // The wait timed out, so any replica that still lacks the write is out of step.
     } finally {
       deadline.cancel();
     }

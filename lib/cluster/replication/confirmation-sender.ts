@@ -47,16 +47,11 @@ export class ConfirmationSender {
   /** How many versions of the cluster's member list this replica has received on this connection. */
   listCount = 0;
   readonly #lease: HeldLease;
-  /**
-   * True if this replica streams directly from the primary, and the primary grants read leases. A read lease
-   * is a time-limited right to serve up-to-date reads.
-   */
+  /** True if this replica streams directly from the primary, and the primary grants read leases. */
   #canRequestLease = false;
   /**
-   * The primary's latest report of the LSN that all replicas with a read lease have applied. (A read lease is
-   * a time-limited right to serve up-to-date reads.) Two values are special:
-   * - Infinity: this replica has not been granted a lease yet.
-   * - -1: it has been granted a lease, but the primary has not reported the LSN yet.
+   * The primary's latest report of the LSN that all lease holders have applied. It is Infinity before this
+   * replica's first grant, and -1 from then until the first report.
    */
   minAppliedLsn = Number.POSITIVE_INFINITY;
   /** Is called when the primary confirms that this replica has given up its read lease. */
@@ -85,8 +80,6 @@ export class ConfirmationSender {
     if (grant.ask === RELEASE_REQUEST) return this.#onReleased();
     if (this.#options.longLeases?.admit(grant.leaseMs ?? LEASE_MS) === false) return;
     const wasInStep = this.isInStep;
-    // A replica with a read lease must know the LSN that all lease holders have applied. The primary reports
-    // that LSN only after granting the first lease. Mark the LSN as unknown (-1) until the report arrives.
     if (this.minAppliedLsn === Number.POSITIVE_INFINITY) this.minAppliedLsn = -1;
     this.#lease.accept(grant, this.#options.sink.visibleLsn);
     if (!wasInStep) this.#notifier.notify();

@@ -19,10 +19,7 @@ export type BatchVisitor = (batch: Batch) => boolean;
 
 export class BatchReader {
   readonly #wal: Wal;
-  /**
-   * A cache of the newest batches of the log. They are consecutive, and end with the last batch that is
-   * visible to reads.
-   */
+  /** The newest batches. They are consecutive, and end with the last one that reads can see. */
   readonly #recent: Batch[] = [];
   #recentBytes = 0;
   #lastTurn: Promise<unknown> = Promise.resolve();

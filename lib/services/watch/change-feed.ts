@@ -52,10 +52,7 @@ export class ChangeFeed {
     this.#notifier = new Notifier(clock);
   }
 
-  /**
-   * The LSN through which the feed has scanned the log. A newly added watcher is notified only of changes
-   * after this LSN.
-   */
+  /** The LSN through which the feed has scanned. A new watcher is told only of later changes. */
   get lsn(): number {
     return this.#lsn;
   }
@@ -72,10 +69,7 @@ export class ChangeFeed {
     if (this.#members.size === 0) this.wake();
   }
 
-  /**
-   * Makes the feed check the log for new operations. Call this whenever the highest LSN that watchers may see
-   * could have risen.
-   */
+  /** Call this whenever `shownLsn` may have risen. */
   wake(): void {
     this.#notifier.notify();
   }

@@ -52,11 +52,7 @@ export interface WatcherOptions {
   readonly selection: KeySelection;
   readonly hasValues: boolean;
   readonly afterLsn: number;
-  /**
-   * Lists the current rows, which the watcher sends before any changes. Undefined if the client wants only
-   * changes. If this function is given, SQLite must already have applied the log through `afterLsn`, where
-   * the watch starts.
-   */
+  /** Lists the rows for `initial`. SQLite must then have applied the log through `afterLsn`. */
   readonly readPage: ReadPage | undefined;
 }
 
@@ -71,19 +67,12 @@ export class Watcher implements FeedMember {
   readonly selection: KeySelection;
   readonly #options: WatcherOptions;
   readonly #notifier: Notifier;
-  /**
-   * The watcher still has to read the log after `#afterLsn`, up to and including `#dueLsn`. That range holds
-   * every known change of a watched key that the client has not received yet.
-   */
+  /** Every known change that the client has yet to receive lies after `#afterLsn`, through `#dueLsn`. */
   #afterLsn: number;
   #dueLsn: number;
-  /** The key ranges that still have to be listed. Only a watch that starts with the current rows has any. */
+  /** The key ranges that `initial` has yet to list. */
   readonly #ranges: (KeyRange & { after?: string })[];
-  /**
-   * The watcher must read the log through this LSN before it sends the client a position to resume from.
-   * Until then, the client may lack rows that changed during the initial listing. Undefined once a position
-   * is sent.
-   */
+  /** The watcher reads through this LSN before it sends its first position. Undefined after that. */
   #firstLsn: number | undefined;
   #failure: Error | undefined;
 
@@ -112,9 +101,8 @@ export class Watcher implements FeedMember {
       const events: WatchEvent[] = [];
       if (this.#ranges.length > 0) {
         await feed.batches.inTurn(() => this.#list(events));
-        // The rows come from SQLite, which may hold writes that watchers are not allowed to see yet. Watchers
-        // may see writes only up to `feed.lsn`. So hold the rows back until `feed.lsn` reaches the LSN of the
-        // listing.
+        // SQLite may hold writes that watchers may not see yet, so the rows wait until the feed has reached
+        // the listing's LSN.
         while (feed.lsn < this.#firstLsn! && this.#failure === undefined) {
           await this.#notifier.next(PAGE_POLL_MS);
         }

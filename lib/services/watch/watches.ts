@@ -17,18 +17,11 @@ import type { NodeWatches, Watch, WatchRequest } from './watch-api.ts';
 
 export interface WatchHost extends Pick<EngineSource, 'engine' | 'readableEngine'> {
   readonly clock: Clock;
-  /**
-   * The events after which this node recomputes the highest LSN that watchers may see. An event fires when
-   * the node's role, its storage engine or `minAppliedLsn` may have changed.
-   */
+  /** These fire when the node's role, its storage engine or `minAppliedLsn` may have changed. */
   readonly triggers: readonly Broadcast[];
-  /**
-   * Returns whether this node is "in step": writes at `ack=step` wait for it, so its reads are up to date.
-   */
+  /** See `StepReads` for this and the two LSNs below. */
   readonly isInStep: () => boolean;
-  /** Returns the LSN up to which the primary and every "in step" replica have applied the log. */
   readonly minAppliedLsn: () => number;
-  /** Returns the LSN through which no automatic failover discards the log, or Infinity. */
   readonly replicatedLsn: () => number;
 }
 
@@ -81,8 +74,8 @@ export class Watches implements NodeWatches {
       await this.#reads.waitFor(position, LIMITS.positionWaitMs, signal);
     } catch (error) {
       if (!isShiplogError(error, 'position-lost')) throw error;
-      // A failover has discarded the client's position. Find the last position that survived in the client's
-      // epoch, and report it in the field `fork`. That field is null if this node knows of no such position.
+      // A failover has discarded the client's position. `fork` is the last surviving position of its epoch,
+      // or null if this node knows of none.
       const epoch = engine.history.epochs.find(
         ({ number, id }) => number === position.epochNumber && id.startsWith(position.epochTag),
       );
@@ -110,11 +103,9 @@ export class Watches implements NodeWatches {
   }
 
   /**
-   * Returns the highest LSN that watchers may see. Normally that is the same LSN as for reads.
-   *
-   * At `ack=step`, the primary waits for a set of up-to-date replicas. On that primary and those replicas,
-   * watchers see a write only after the whole set has applied it. So a failover cannot undo an event that a
-   * client has received. A node with an arbiter keeps to that rule even while it is cut off.
+   * Returns the highest LSN that watchers may see. At `ack=step`, a node in step shows a write only once all
+   * such nodes have applied it, so that a failover cannot undo an event. A node with an arbiter keeps to that
+   * rule even while it is cut off.
    */
   #shownLsn(engine: Engine): number {
     const host = this.#host;
