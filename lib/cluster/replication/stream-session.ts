@@ -1,7 +1,6 @@
 import type { AckBound } from '../../protocol/ack-bound.ts';
 import { type EpochRef, isWithinReach } from '../../protocol/epoch-history.ts';
-import { ShiplogError, isShiplogError } from '../../base/errors.ts';
-import { retryWhileDiskFull } from '../../env/disk/disk-full-retry.ts';
+import { ShiplogError, isDiskFull, isShiplogError } from '../../base/errors.ts';
 import { KIB, LIMITS } from '../../base/limits.ts';
 import { nextTurn, sleep } from '../../env/time/clock.ts';
 import type { TransportResponse } from '../../env/network/transport.ts';
@@ -35,6 +34,12 @@ const PAUSE_MS = 8;
  * this size. A larger chunk means that the replica is catching up, and a pause would slow it down.
  */
 const SMALL_CHUNK_BYTES = 16 * KIB;
+
+/** The frames of one commit. Only an early group has a `primarySync`. */
+interface Group {
+  readonly frames: readonly FrameSource[];
+  readonly primarySync?: PrimarySync;
+}
 
 /** Wraps an error of this node's own storage, which reconnecting cannot fix. */
 export class SinkFailure extends Error {}
@@ -213,23 +218,61 @@ export class StreamSession {
   /**
    * Commits the pending frames in groups, until no frame is left. The frames that arrive while one group is
    * being synced form the next group.
+   *
+   * A group that a full disk refuses is retried for as long as the connection lives. Meanwhile the primary
+   * retains the unread part of the log.
    */
   async #commitAll(): Promise<void> {
-    while (this.#hasGroupToCommit) {
-      // An early group is committed alone, so that the frames before it never wait for the primary's disk.
-      if (this.#early !== undefined && this.#pending.length === 0) {
-        await this.#commit(this.#early.takeFrames(), this.#early.primarySync.promise);
-        continue;
+    const { sink, clock } = this.#options;
+    let refused: Group | undefined;
+    while (refused !== undefined || this.#hasGroupToCommit) {
+      const group: Group = refused ?? this.#takeGroup();
+      refused = undefined;
+      try {
+        await sink.commit(group.frames, this.#ackBound, group.primarySync);
+        this.stallReason = undefined;
+        this.#onProgress();
+        this.confirmations.confirm();
+      } catch (error) {
+        if (isDiskFull(error) && !this.#connection.signal.aborted) {
+          refused = group;
+          this.#noteDiskFull(error);
+          await sleep(clock, LIMITS.diskFullRetryMs);
+        } else {
+          this.#fail(error);
+        }
       }
-      const group = this.#pending;
-      this.#pending = [];
-      this.#pendingBytes = 0;
-      this.#renewedBytes = 0;
-      await this.#commit(group);
     }
-    // Clear `#isCommitting` right after the loop, with no `await` in between. If a frame arrived during such
-    // an `await`, the flag would still be set, so no new loop would start to commit the frame.
+    // No `await` may come between the loop and this line, or a frame that arrives then would start no commit.
     this.#isCommitting = false;
+  }
+
+  #takeGroup(): Group {
+    // An early group is committed alone, so that the frames before it never wait for the primary's disk.
+    if (this.#early !== undefined && this.#pending.length === 0) {
+      return { frames: this.#early.takeFrames(), primarySync: this.#early.primarySync.promise };
+    }
+    const frames = this.#pending;
+    this.#pending = [];
+    this.#pendingBytes = 0;
+    this.#renewedBytes = 0;
+    return { frames };
+  }
+
+  #noteDiskFull(error: ShiplogError): void {
+    if (this.stallReason === undefined) {
+      this.#options.logger.warn('no disk space for the log; the stream waits', {
+        retryMs: LIMITS.diskFullRetryMs,
+      });
+    }
+    this.stallReason = error.message;
+  }
+
+  #fail(error: unknown): void {
+    const isPeersFault =
+      isShiplogError(error) && ['peer-protocol', 'history-diverged', 'disk-full'].includes(error.code);
+    this.#sinkError = isPeersFault ? error : new SinkFailure('the sink failed', { cause: error });
+    this.#connection.abort(this.#sinkError);
   }
 
   /**
@@ -251,35 +294,6 @@ export class StreamSession {
     if (sink.readCount - readsBefore < BUSY_READS) return;
     await sleep(clock, PAUSE_MS);
     this.#hasPaused = true;
-  }
-
-  async #commit(group: readonly FrameSource[], primarySync?: PrimarySync): Promise<void> {
-    const { sink, clock, logger } = this.#options;
-    try {
-      await retryWhileDiskFull({
-        clock,
-        attempt: async () => {
-          await sink.commit(group, this.#ackBound, primarySync);
-          this.stallReason = undefined;
-          this.#onProgress();
-          this.confirmations.confirm();
-        },
-        onDiskFull: (error, isFirst) => {
-          if (this.#connection.signal.aborted) throw error;
-          // Warn only at the first failure, because this replica keeps retrying until the disk has space.
-          // Meanwhile it does not read the stream, and the primary retains the unread part of the log.
-          if (isFirst) {
-            logger.warn('no disk space for the log; the stream waits', { retryMs: LIMITS.diskFullRetryMs });
-          }
-          this.stallReason = error.message;
-        },
-      });
-    } catch (error) {
-      const isPeersFault =
-        isShiplogError(error) && ['peer-protocol', 'history-diverged', 'disk-full'].includes(error.code);
-      this.#sinkError = isPeersFault ? error : new SinkFailure('the sink failed', { cause: error });
-      this.#connection.abort(this.#sinkError);
-    }
   }
 }
 

@@ -135,11 +135,15 @@ export class UpstreamLink {
       get readCount() {
         return engine.table.cachedRows.readCount;
       },
-      commit: async (sources, ackBound, primarySync) => {
+      commit: (sources, ackBound, primarySync) => {
         const { history } = engine;
         engine.ackBound.set(ackBound);
-        await engine.committer.commit(sources, primarySync);
-        if (engine.history !== history) this.#options.listener().onHistoryChanged();
+        const committing = engine.committer.commit(sources, primarySync);
+        // Only a control record can change the history.
+        if (sources.every(({ control }) => control === undefined)) return committing;
+        return committing.then(() => {
+          if (engine.history !== history) this.#options.listener().onHistoryChanged();
+        });
       },
     };
   }

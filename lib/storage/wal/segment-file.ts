@@ -57,11 +57,14 @@ export class SegmentFile {
    * space, more is preallocated.
    * @throws DiskFullError. The caller must then remove the partial write with `cut`.
    */
-  async append(offset: number, bytes: Uint8Array): Promise<void> {
-    const end = offset + bytes.length;
-    if (end > this.#sizeBytes && this.#zeroBytes > 0) return this.#appendWithZeros(offset, bytes);
+  append(offset: number, bytes: Uint8Array): Promise<void> {
+    if (this.isAllocated(offset + bytes.length)) return writeFully(this.#file, offset, bytes);
+    return this.#zeroBytes > 0 ? this.#appendWithZeros(offset, bytes) : this.#extend(offset, bytes);
+  }
+
+  async #extend(offset: number, bytes: Uint8Array): Promise<void> {
     await writeFully(this.#file, offset, bytes);
-    this.#sizeBytes = Math.max(this.#sizeBytes, end);
+    this.#sizeBytes = offset + bytes.length;
   }
 
   async #appendWithZeros(offset: number, bytes: Uint8Array): Promise<void> {
@@ -88,8 +91,7 @@ export class SegmentFile {
    */
   async appendLast(offset: number, bytes: Uint8Array): Promise<void> {
     if (offset < this.#sizeBytes) await this.cut(offset);
-    await writeFully(this.#file, offset, bytes);
-    this.#sizeBytes = offset + bytes.length;
+    await this.#extend(offset, bytes);
   }
 
   /** Truncates the file at `offset`. The truncation is durable after the next sync. */

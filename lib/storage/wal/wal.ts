@@ -166,7 +166,7 @@ export class Wal {
   /** True once a segment allows large frames. Every new segment then allows them too. */
   #allowsLargeFrames: boolean;
   #isAppending = false;
-  /** Resolves when the latest append has finished, even if that append failed. */
+  /** The latest append, which may have failed. */
   #appending: Promise<unknown> = Promise.resolve();
   #isReserveHeld = false;
   #unsynced: UnsyncedGroup | undefined;
@@ -313,7 +313,7 @@ export class Wal {
    */
   append(sources: readonly FrameSource[], primarySync?: PrimarySync): Promise<readonly Batch[]> {
     const appending = this.#append(sources, primarySync);
-    this.#appending = appending.catch(() => {});
+    this.#appending = appending;
     return appending;
   }
 
@@ -371,7 +371,9 @@ export class Wal {
     if (sources.every(isOwnData)) this.#offerUnsynced(group.bytes, group.end, segment);
     this.syncs.begin(this.durable.lsn);
     try {
-      await this.#writeDurably(group.bytes);
+      await this.#activeFile!.append(segment.sizeBytes, group.bytes);
+    } catch (error) {
+      throw await this.#failedWrite(error);
     } finally {
       this.#unsynced = undefined;
       this.#options.metrics.syncSeconds.observe(this.syncs.end() / 1000);
@@ -454,22 +456,16 @@ export class Wal {
     return { bytes, end, history, ended, batches };
   }
 
-  /** Writes at the durable end of the log. If the disk is full, truncates the file to its previous end. */
-  async #writeDurably(bytes: Buffer, { isLast = false }: { readonly isLast?: boolean } = {}): Promise<void> {
-    const file = this.#activeFile!;
-    const offset = this.#segments.at(-1)!.sizeBytes;
-    try {
-      await (isLast ? file.appendLast(offset, bytes) : file.append(offset, bytes));
-    } catch (error) {
-      this.#unsynced = undefined;
-      if (!isDiskFull(error)) throw this.#poisoned('a write', error);
-      if (this.#streamedEarlyLsn > this.#end.lsn) throw this.#poisoned('a streamed write', error);
-      await this.#cutBack('cutting back after a full disk');
-      throw new ShiplogError('disk-full', `the log can not grow: ${messageOf(error)}`, {
-        cause: error,
-        retryAfterS: 5,
-      });
-    }
+  /** Returns the error to throw for a failed write. Only a full disk can leave the log usable. */
+  async #failedWrite(error: unknown): Promise<ShiplogError> {
+    this.#unsynced = undefined;
+    if (!isDiskFull(error)) return this.#poisoned('a write', error);
+    if (this.#streamedEarlyLsn > this.#end.lsn) return this.#poisoned('a streamed write', error);
+    await this.#cutBack('cutting back after a full disk');
+    return new ShiplogError('disk-full', `the log can not grow: ${messageOf(error)}`, {
+      cause: error,
+      retryAfterS: 5,
+    });
   }
 
   /** Truncates the active file to the durable end of the log. A failure poisons the log. */
@@ -610,7 +606,11 @@ export class Wal {
     const segment = this.#segments.at(-1)!;
     const bytes = this.#tail.allocate(MARK_BYTES);
     encodeMark({ kind, durable: this.#end }, bytes, 0, segment.sizeBytes, segment.markSeed);
-    await this.#writeDurably(bytes, { isLast: true });
+    try {
+      await this.#activeFile!.appendLast(segment.sizeBytes, bytes);
+    } catch (error) {
+      throw await this.#failedWrite(error);
+    }
     this.#tail.add(segment, segment.sizeBytes, MARK_BYTES);
     segment.sizeBytes += MARK_BYTES;
     this.#isActiveSealed = kind === 'seal';
@@ -778,7 +778,7 @@ export class Wal {
   async close(): Promise<void> {
     // Wait for the append in progress. Otherwise the clean-shutdown record below would be written at the same
     // file offset as that append.
-    await this.#appending;
+    await this.#appending.catch(() => {});
     if (this.#activeFile === undefined) return;
     try {
       if (this.#poison === undefined && !this.#isActiveSealed) await this.#writeLastMark('clean-stop');

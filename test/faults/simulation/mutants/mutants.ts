@@ -97,16 +97,15 @@ export const MUTANTS: readonly Mutant[] = [
     bug: 'unsynced-data-replicated',
     story: 'a group is handed to followers before it is synced',
     edits: [
-      { file: 'storage/wal/wal.ts', from: '    await this.#writeDurably(group.bytes);\n', to: '' },
       {
         file: 'storage/wal/wal.ts',
-        from: '    return group.batches;\n',
-        to: '    await this.#writeDurably(group.bytes);\n    return group.batches;\n',
+        from: 'await this.#activeFile!.append(segment.sizeBytes, group.bytes);',
+        to: '',
       },
       {
         file: 'storage/wal/wal.ts',
-        from: '    const offset = this.#segments.at(-1)!.sizeBytes;\n    try {',
-        to: '    const offset = this.#segments.at(-1)!.sizeBytes - bytes.length;\n    try {',
+        from: '    return group.batches;\n',
+        to: '    await this.#activeFile.append(segment.sizeBytes - group.bytes.length, group.bytes).catch(async (error) => { throw await this.#failedWrite(error); });\n    return group.batches;\n',
       },
     ],
     caughtAt: 1,
@@ -612,8 +611,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'cluster/replication/stream-session.ts',
-        from: '        await sink.commit(group, this.#ackBound, primarySync);\n',
-        to: '        await sink.commit(group, this.#ackBound, primarySync);\n        this.#options.rewound = group[0].header.firstLsn - 1;\n',
+        from: '        await sink.commit(group.frames, this.#ackBound, group.primarySync);\n',
+        to: '        await sink.commit(group.frames, this.#ackBound, group.primarySync);\n        this.#options.rewound = group.frames[0].header.firstLsn - 1;\n',
       },
       {
         file: 'cluster/replication/log-receiver.ts',
@@ -709,8 +708,8 @@ export const MUTANTS: readonly Mutant[] = [
     edits: [
       {
         file: 'storage/wal/wal.ts',
-        from: '    await this.#writeDurably(group.bytes);',
-        to: '    this.durably = this.#writeDurably(group.bytes); this.durably.catch(() => {});',
+        from: '    await this.#activeFile!.append(segment.sizeBytes, group.bytes);',
+        to: '    this.durably = this.#activeFile.append(segment.sizeBytes, group.bytes).catch(async (error) => { throw await this.#failedWrite(error); }); this.durably.catch(() => {});',
       },
       {
         file: 'storage/committer.ts',
