@@ -25,6 +25,8 @@ const HEAD_BYTES_MAX = 64 * 1024;
 // Browsers load this file with the client, and they have no `Buffer`.
 const HEAD_END = new TextEncoder().encode('\r\n\r\n');
 const LINE_END = HEAD_END.subarray(2);
+const HEX_DIGITS = [...new TextEncoder().encode('0123456789abcdef')];
+const USUAL_SIZE_DIGITS_MAX = 6;
 const STATUS_LINE = /^HTTP\/1\.[01] \d{3}(?: |\r\n|$)/;
 const NAMELESS_HEADER = /\r\n(?![^:\r]+:)/;
 const OTHER_HEADERS = /(?:\r\n(?!content-length|transfer-encoding|connection:.*close)[\w-]+:.*)*/.source;
@@ -77,6 +79,8 @@ export class ResponseParser {
   }
 
   #takeText(input: Buffer, offset: number): number {
+    const usualEnd = this.#takeUsualChunkLine(input, offset);
+    if (usualEnd !== undefined) return usualEnd;
     const terminator = this.#state === 'head' ? HEAD_END : LINE_END;
     const end = input.indexOf(terminator, offset);
     if (end >= 0) {
@@ -89,6 +93,27 @@ export class ResponseParser {
       throw invalid('it has no status line');
     }
     return input.length;
+  }
+
+  /**
+   * Takes the line before or after a chunk without making a string, because a replica gets four such lines
+   * for each write. Returns undefined if the line is incomplete or has any other form.
+   */
+  #takeUsualChunkLine(input: Buffer, offset: number): number | undefined {
+    const isSize = this.#state === 'chunk-size';
+    if (!isSize && this.#state !== 'chunk-end') return undefined;
+    let end = offset;
+    let size = 0;
+    for (; isSize && end < offset + USUAL_SIZE_DIGITS_MAX; end += 1) {
+      const digit = HEX_DIGITS.indexOf(input[end] ?? 0);
+      if (digit < 0) break;
+      size = 16 * size + digit;
+    }
+    const endsLine = input[end] === LINE_END[0] && input[end + 1] === LINE_END[1];
+    if (!endsLine || (isSize && size === 0)) return undefined;
+    this.#missingBytes = size;
+    this.#state = isSize ? 'chunk' : 'chunk-size';
+    return end + LINE_END.length;
   }
 
   #reportIfComplete(hasMoreBytes: boolean): void {

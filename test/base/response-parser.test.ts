@@ -32,6 +32,14 @@ describe('ResponseParser', () => {
       `${CHUNKED}A;x=1\r\n0123456789\r\n00b ;a="b"\r\nabcdefghi\r\n\r\n0\r\nA: b\r\n\r\n`,
       '200 0123456789abcdefghi\r\n reusable;',
     ],
+    ...['1a', '1A', '0000001a'].map(
+      (size) =>
+        [
+          `a chunk of size ${size}`,
+          `${CHUNKED}${size}\r\n${'x'.repeat(26)}\r\n1\r\ny`,
+          `200 ${'x'.repeat(26)}y`,
+        ] as const,
+    ),
     ['an unfinished last chunk', `${CHUNKED}1\r\na\r\n0`, '200 a'],
     ['an interim head', `HTTP/1.1 100 Continue\r\n\r\n${HELLO}`, '200 hello reusable;'],
     ['no body after HEAD', `${OK}Content-Length: 5\r\n\r\n`, '200  reusable;', { method: 'HEAD' }],

@@ -6,6 +6,7 @@ import { Notifier } from '../../env/time/notifier.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import { type Transport, readBody } from '../../env/network/transport.ts';
 import { ConfirmationEncoder } from './confirmation.ts';
+import type { Confirmation } from '../membership/follower.ts';
 import type { MemberList } from '../membership/member-list.ts';
 import type { LongLeases } from '../read-leases/long-leases.ts';
 import {
@@ -144,36 +145,46 @@ export class ConfirmationSender {
     return offsetMs === undefined ? undefined : Math.round(offsetMs + this.#options.clock.monotonicMs());
   }
 
-  async *#confirmations(encoder: ConfirmationEncoder): AsyncGenerator<Buffer> {
+  /** Returns the endless request body. A generator would cost twice as many promises for each write. */
+  #confirmations(encoder: ConfirmationEncoder): AsyncIterable<Buffer> {
+    const { signal } = this.#connection;
+    let sent: Confirmation | undefined;
+    const nextLine = (): IteratorResult<Buffer> => {
+      if (signal.aborted) return { done: true, value: undefined };
+      sent = this.#nextConfirmation();
+      return { done: false, value: encoder.encode(sent) };
+    };
+    return { [Symbol.asyncIterator]: () => ({ next: () => this.#untilDue(sent).then(nextLine) }) };
+  }
+
+  /** Does not wait if this node made progress, or saved a member list, while `sent` was being sent. */
+  #untilDue(sent: Confirmation | undefined): Promise<unknown> {
     const { sink } = this.#options;
-    while (!this.#connection.signal.aborted) {
-      const durableLsn = sink.end.lsn;
-      const appliedLsn = Math.min(sink.visibleLsn, durableLsn);
-      const listCount = this.#savedListCount;
-      const leaseRequest = this.#canRequestLease ? this.#lease.nextRequest() : undefined;
-      yield encoder.encode({
-        epochId: sink.history.current?.id ?? '',
-        durableLsn,
-        appliedLsn,
-        isReady: sink.isReady,
-        listCount,
-        leaseRequest,
-        receivedGrant: this.#lease.nextReceipt(),
-        leaseMsMax: leaseRequest === undefined ? undefined : this.#options.longLeases?.leaseMsMax,
-        echoMs: this.#nextEchoMs(),
-        clockAheadMs: this.#options.clockAheadMs?.(),
-        table: this.#options.tableFinding?.(),
-      });
-      // Confirm again without waiting if this node stored or applied more of the log, or saved a member list,
-      // while the last confirmation was being sent.
-      if (
-        sink.end.lsn > durableLsn ||
-        Math.min(sink.visibleLsn, durableLsn) > appliedLsn ||
-        listCount !== this.#savedListCount
-      ) {
-        continue;
-      }
-      await this.#notifier.next(this.#canRequestLease ? LEASE_RENEWAL_MS : LIMITS.heartbeatIntervalMs);
-    }
+    const isDue =
+      sent === undefined ||
+      sink.end.lsn > sent.durableLsn ||
+      Math.min(sink.visibleLsn, sent.durableLsn) > sent.appliedLsn ||
+      sent.listCount !== this.#savedListCount;
+    if (isDue) return Promise.resolve();
+    return this.#notifier.next(this.#canRequestLease ? LEASE_RENEWAL_MS : LIMITS.heartbeatIntervalMs);
+  }
+
+  #nextConfirmation(): Confirmation {
+    const { sink, longLeases, clockAheadMs, tableFinding } = this.#options;
+    const durableLsn = sink.end.lsn;
+    const leaseRequest = this.#canRequestLease ? this.#lease.nextRequest() : undefined;
+    return {
+      epochId: sink.history.current?.id ?? '',
+      durableLsn,
+      appliedLsn: Math.min(sink.visibleLsn, durableLsn),
+      isReady: sink.isReady,
+      listCount: this.#savedListCount,
+      leaseRequest,
+      receivedGrant: this.#lease.nextReceipt(),
+      leaseMsMax: leaseRequest === undefined ? undefined : longLeases?.leaseMsMax,
+      echoMs: this.#nextEchoMs(),
+      clockAheadMs: clockAheadMs?.(),
+      table: tableFinding?.(),
+    };
   }
 }

@@ -285,12 +285,21 @@ export class LogSender implements LogRetainer {
     const subscriptions = [members.onChange(wake), wal.durable.onAdvance(wake)];
     if (stream.takesEarly) subscriptions.push(wal.unsyncedGroups.listen(wake));
     stream.wake = wake;
-    gone.addEventListener('abort', wake, { once: true });
+    // Each read of `gone.aborted` would check all of its sources, through weak references.
+    let isGone = gone.aborted;
+    gone.addEventListener(
+      'abort',
+      () => {
+        isGone = true;
+        wake();
+      },
+      { once: true },
+    );
     let salt: Buffer | undefined;
     let isBetweenFrames = true;
     try {
       yield this.#hello(stream);
-      while (!gone.aborted) {
+      while (!isGone) {
         if (stream.earlyGroup !== undefined && stream.earlyGroup.end.lsn <= wal.end.lsn) {
           yield this.#announceSynced(stream, stream.earlyGroup);
         }
@@ -344,7 +353,7 @@ export class LogSender implements LogRetainer {
         if (
           wal.durable.lsn > cursor.point.lsn ||
           this.#nextEarlyGroup(stream, salt) !== undefined ||
-          gone.aborted ||
+          isGone ||
           members.all !== stream.sentMembers ||
           rollCalls.isDue(stream) ||
           stream.pendingGrant !== undefined ||

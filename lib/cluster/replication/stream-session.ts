@@ -100,7 +100,10 @@ export class StreamSession {
       for await (const bytes of this.#response.body) {
         this.#silence.noteData();
         this.#options.metrics.streamBytesReceived.increment(bytes.length);
-        for (const record of decoder.push(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length))) {
+        const chunk = Buffer.isBuffer(bytes)
+          ? bytes
+          : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+        for (const record of decoder.push(chunk)) {
           this.#handleRecord(record);
           if (this.#renewedBytes <= PENDING_BYTES_MAX) continue;
           this.#startCommitting();

@@ -4,6 +4,7 @@ import { SocketOutlet } from './socket-outlet.ts';
 
 const CHUNK_BYTES_MAX = 32 * KIB;
 const FRAMING_BYTES_MAX = 8;
+const CRLF = 0x0d0a;
 const FRAMED = Buffer.allocUnsafeSlow(CHUNK_BYTES_MAX + FRAMING_BYTES_MAX);
 
 /**
@@ -30,12 +31,17 @@ export class ChunkOutlet {
     const isIdle = socket?.writable === true && writableLength === 0;
     if (!isIdle || !chunkedEncoding || chunk.length > CHUNK_BYTES_MAX) return false;
 
-    let end = FRAMED.write(`${chunk.length.toString(16)}\r\n`, 'latin1');
+    let end = writeLine(chunk.length.toString(16), 0);
     FRAMED.set(chunk, end);
-    end += chunk.length;
-    end += FRAMED.write('\r\n', end, 'latin1');
+    end = writeLine('', end + chunk.length);
     this.#outlet ??= new SocketOutlet(socket);
     this.#outlet.write(FRAMED, 0, end);
     return true;
   }
+}
+
+/** Returns the line's end. For a few bytes, this loop is cheaper than the native `Buffer.write`. */
+function writeLine(text: string, offset: number): number {
+  for (let index = 0; index < text.length; index += 1) FRAMED[offset + index] = text.charCodeAt(index);
+  return FRAMED.writeUInt16BE(CRLF, offset + text.length);
 }

@@ -428,14 +428,11 @@ class ResponseBody implements AsyncIterable<Uint8Array> {
   [Symbol.asyncIterator](): AsyncIterator<Uint8Array> {
     assert(!this.#isTaken, 'a response body can be read once');
     this.#isTaken = true;
+    const fail = (error: unknown): never => {
+      throw this.#exchange.describe(error);
+    };
     return {
-      next: async () => {
-        try {
-          return await this.#chunks.next();
-        } catch (error) {
-          throw this.#exchange.describe(error);
-        }
-      },
+      next: () => this.#chunks.next().catch(fail),
       return: async () => {
         // If the body was left unfinished, drop the connection. After a complete body, keep the connection
         // for the next request.

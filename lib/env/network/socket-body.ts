@@ -24,8 +24,8 @@ export class SocketBody implements AsyncIterator<Uint8Array>, ResponseListener {
   #hasHead = false;
   #isPaused = false;
   #outcome: 'complete' | Error | undefined;
-  /** Wakes the reader. It is undefined while the reader is busy with earlier data. */
-  #wake: (() => void) | undefined;
+  /** The call of `next` that waits. It is undefined while the reader is busy with earlier data. */
+  #reader: PromiseWithResolvers<IteratorResult<Uint8Array>> | undefined;
 
   /**
    * @param isLent If true, two buffers take turns: the reader uses one while the socket fills the other.
@@ -57,27 +57,12 @@ export class SocketBody implements AsyncIterator<Uint8Array>, ResponseListener {
   }
 
   /** Returns all bytes that have been read. @throws if the body broke off. */
-  async next(): Promise<IteratorResult<Uint8Array>> {
-    while (this.#filledBytes === 0 && this.#outcome === undefined) {
-      this.#resume();
-      await new Promise<void>((resolve) => (this.#wake = resolve));
-      this.#wake = undefined;
-    }
-    // node:http has not seen the body, so it would leave the socket open.
-    if (this.#outcome !== undefined) this.#socket.destroy();
-    // A body with reused buffers yields its last bytes before an error, because a download can resume after
-    // them.
-    if (this.#outcome instanceof Error && !(this.#isLent && this.#filledBytes > 0)) throw this.#outcome;
-    if (this.#filledBytes === 0) return { done: true, value: undefined };
-    const chunk = this.#filling.subarray(0, this.#filledBytes);
-    this.#filledBytes = 0;
-    if (!this.#isLent) return { done: false, value: Buffer.from(chunk) };
-    [this.#filling, this.#handedOver] = [
-      this.#handedOver ?? Buffer.allocUnsafeSlow(CHUNK_BYTES),
-      this.#filling,
-    ];
-    this.#resume();
-    return { done: false, value: chunk };
+  next(): Promise<IteratorResult<Uint8Array>> {
+    this.#reader = Promise.withResolvers();
+    const { promise } = this.#reader;
+    if (this.#hasResult) this.#answerReader();
+    else this.#resume();
+    return promise;
   }
 
   onHead({ text }: ResponseHead): void {
@@ -106,10 +91,40 @@ export class SocketBody implements AsyncIterator<Uint8Array>, ResponseListener {
       if (!this.#hasHead) this.#socket.destroy(error as Error);
       this.#end(error as Error);
     }
-    const isFull = this.#isLent ? this.#filledBytes + READ_BYTES > CHUNK_BYTES : this.#wake === undefined;
+    const isFull = this.#isLent ? this.#filledBytes + READ_BYTES > CHUNK_BYTES : this.#reader === undefined;
     this.#isPaused = isFull && this.#hasHead && this.#outcome === undefined;
-    this.#wake?.();
+    if (this.#hasResult) this.#answerReader();
     return !this.#isPaused;
+  }
+
+  get #hasResult(): boolean {
+    return this.#filledBytes > 0 || this.#outcome !== undefined;
+  }
+
+  #answerReader(): void {
+    const reader = this.#reader;
+    if (reader === undefined) return;
+    this.#reader = undefined;
+    // node:http has not seen the body, so it would leave the socket open.
+    if (this.#outcome !== undefined) this.#socket.destroy();
+    // A body with reused buffers yields its last bytes before an error, because a download can resume after
+    // them.
+    const hasLastBytes = this.#isLent && this.#filledBytes > 0;
+    if (this.#outcome instanceof Error && !hasLastBytes) reader.reject(this.#outcome);
+    else if (this.#filledBytes === 0) reader.resolve({ done: true, value: undefined });
+    else reader.resolve({ done: false, value: this.#takeChunk() });
+  }
+
+  #takeChunk(): Buffer {
+    const chunk = this.#filling.subarray(0, this.#filledBytes);
+    this.#filledBytes = 0;
+    if (!this.#isLent) return Buffer.from(chunk);
+    [this.#filling, this.#handedOver] = [
+      this.#handedOver ?? Buffer.allocUnsafeSlow(CHUNK_BYTES),
+      this.#filling,
+    ];
+    this.#resume();
+    return chunk;
   }
 
   #resume(): void {
@@ -119,6 +134,6 @@ export class SocketBody implements AsyncIterator<Uint8Array>, ResponseListener {
 
   #end(outcome: 'complete' | Error): void {
     this.#outcome ??= outcome;
-    this.#wake?.();
+    this.#answerReader();
   }
 }
