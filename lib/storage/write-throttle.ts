@@ -63,8 +63,8 @@ export class WriteThrottle {
    * The wait is at most `2 * bytes / rate`. So a small commit does not wait long, even after a large commit.
    */
   admit(bytes: number): Promise<void> | undefined {
-    this.#settle();
-    const waiting = this.#waitForDebt(Math.max(0, this.#debtBytes - 2 * bytes));
+    const msPerByte = this.#settle();
+    const waiting = this.#waitForDebt(Math.max(0, this.#debtBytes - 2 * bytes), msPerByte);
     if (waiting !== undefined) return waiting.then(() => void (this.#debtBytes += bytes));
     this.#debtBytes += bytes;
     return undefined;
@@ -81,8 +81,8 @@ export class WriteThrottle {
     return this.#waitForDebt(0);
   }
 
-  #waitForDebt(debtBytesMax: number): Promise<void> | undefined {
-    const waitMs = this.#settle() * (this.#debtBytes - debtBytesMax);
+  #waitForDebt(debtBytesMax: number, msPerByte = this.#settle()): Promise<void> | undefined {
+    const waitMs = msPerByte * (this.#debtBytes - debtBytesMax);
     if (waitMs < WAIT_MS_MIN) return undefined;
     return sleep(this.#clock, Math.min(waitMs, RECHECK_MS)).then(() => this.#waitForDebt(debtBytesMax));
   }

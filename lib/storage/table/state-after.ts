@@ -1,5 +1,5 @@
 import { assert } from '../../base/errors.ts';
-import { checkOperations, operationCount } from '../../protocol/operation-codec.ts';
+import { OperationCursor, checkOperations, operationCount } from '../../protocol/operation-codec.ts';
 import type { Batch } from '../../protocol/operation.ts';
 import type { AppliedState } from './store.ts';
 
@@ -10,8 +10,10 @@ export function stateAfter({ clusterId, lsn, chain, history }: AppliedState, bat
     `the batch holds LSNs ${batch.firstLsn} to ${batch.lastLsn}, expected ${lsn + 1} and on`,
   );
   const next = { clusterId, lsn: batch.lastLsn, chain: batch.chain, history };
-  // The record that begins an epoch is the only operation of its batch, so larger batches need not be decoded.
-  const control = operationCount(batch) === 1 ? checkOperations(batch.payload, 1) : undefined;
+  // The record that begins an epoch is the only operation of its batch, so a batch of data need not be decoded.
+  const first = new OperationCursor(batch.payload);
+  if (operationCount(batch) > 1 || (first.next() && first.isData)) return next;
+  const control = checkOperations(batch.payload, 1);
   if (control?.kind !== 'epoch-begin') return next;
   const { epoch, parentEnd } = control;
   assert(
