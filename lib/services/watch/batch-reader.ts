@@ -38,6 +38,12 @@ export class BatchReader {
     }
   }
 
+  /** Call this in place of `keep` for batches that are not kept, because the cache must have no gap. */
+  clear(): void {
+    this.#recent.length = 0;
+    this.#recentBytes = 0;
+  }
+
   /**
    * Reads the log after `afterLsn`, and passes one or more batches of operations to `visit`. The operation at
    * `afterLsn + 1` must already be visible to reads.

@@ -35,6 +35,9 @@ export interface ChangeFeedOptions {
   readonly shownLsn: () => number;
 }
 
+/** Commits are still cached for this long after the last watcher has left, because it may reconnect. */
+const LINGER_MS = 10_000;
+
 export class ChangeFeed {
   readonly batches: BatchReader;
   readonly #shownLsn: () => number;
@@ -44,6 +47,7 @@ export class ChangeFeed {
   readonly #notifier: Notifier;
   #lsn = 0;
   #isRunning = false;
+  #stoppedMs = Number.NEGATIVE_INFINITY;
 
   constructor({ batches, clock, shownLsn }: ChangeFeedOptions) {
     this.batches = batches;
@@ -69,6 +73,13 @@ export class ChangeFeed {
     if (this.#members.size === 0) this.wake();
   }
 
+  noteCommitted(batches: readonly Batch[]): void {
+    const isWanted = this.#isRunning || this.#clock.monotonicMs() - this.#stoppedMs < LINGER_MS;
+    if (isWanted) this.batches.keep(batches);
+    else this.batches.clear();
+    this.wake();
+  }
+
   /** Call this whenever `shownLsn` may have risen. */
   wake(): void {
     this.#notifier.notify();
@@ -81,14 +92,18 @@ export class ChangeFeed {
         const throughLsn = this.#shownLsn();
         // The commit of a huge frame has just taken its time. Heartbeats come first, and then its scan.
         if (throughLsn - this.#lsn >= INDEXED_OPERATIONS_MIN) await sleep(this.#clock, 1);
-        if (throughLsn <= this.#lsn) await this.#notifier.next(LIMITS.heartbeatIntervalMs);
-        else await this.batches.read(this.#lsn, (batch) => this.#pass(batch) < throughLsn);
+        const waiting =
+          throughLsn <= this.#lsn
+            ? this.#notifier.next(LIMITS.heartbeatIntervalMs)
+            : this.batches.read(this.#lsn, (batch) => this.#pass(batch) < throughLsn);
+        if (waiting !== undefined) await waiting;
       }
     } catch (error) {
       for (const member of this.#members) member.fail(error as Error);
     }
     this.#notifier.close();
     this.#isRunning = false;
+    this.#stoppedMs = this.#clock.monotonicMs();
   }
 
   /** Notifies each watcher whose keys the batch changes, and returns the batch's last LSN. */

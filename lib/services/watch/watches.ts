@@ -88,16 +88,12 @@ export class Watches implements NodeWatches {
   }
 
   #openFeed(engine: Engine): ChangeFeed {
-    const batches = new BatchReader(engine.wal);
     const feed = new ChangeFeed({
-      batches,
+      batches: new BatchReader(engine.wal),
       clock: this.#host.clock,
       shownLsn: () => this.#shownLsn(engine),
     });
-    engine.committer.onCommitted((committed) => {
-      batches.keep(committed);
-      feed.wake();
-    });
+    engine.committer.onCommitted((committed) => feed.noteCommitted(committed));
     this.#feeds.set(engine, feed);
     return feed;
   }
