@@ -33,6 +33,8 @@ export interface WatchOptions extends CallOptions {
   readonly onPosition?: ((position: string) => unknown) | undefined;
 }
 
+type RequestHeaders = Readonly<Record<string, string>>;
+
 /** A change as a node sends it. If the value is not UTF-8, `base64` replaces `value`. */
 type SentChange = Change & { readonly base64?: string };
 
@@ -71,8 +73,14 @@ export function watch(session: Session, options: WatchOptions): AsyncGenerator<C
 export async function* watchBytes(
   session: Session,
   options: WatchOptions,
+  requestHeaders?: RequestHeaders,
 ): AsyncGenerator<Change<Uint8Array>, void> {
-  for await (const { key, value, base64, ...others } of sentChanges(session, options, 'bytes')) {
+  for await (const { key, value, base64, ...others } of sentChanges(
+    session,
+    options,
+    'bytes',
+    requestHeaders,
+  )) {
     const bytes = bytesIn({ value, base64 });
     yield bytes === undefined ? { key, ...others } : { key, value: bytes, ...others };
   }
@@ -82,6 +90,7 @@ async function* sentChanges(
   session: Session,
   options: WatchOptions,
   accepted: 'text' | 'bytes',
+  requestHeaders?: RequestHeaders,
 ): AsyncGenerator<SentChange, void> {
   const { prefix, key, signal } = options;
   if ((prefix ?? key) && !queryOf({ prefix, key })) throw new CodedError('bad-request', 'no key to watch');
@@ -95,7 +104,7 @@ async function* sentChanges(
     let isFirst = true;
     let behindMs = 0;
     const open = (bytes?: 'base64'): Promise<LineStream<Line>> =>
-      openStream(session, options, bytes, () => after);
+      openStream(session, options, bytes, () => after, requestHeaders);
     const stream = await (accepted === 'bytes' ? askingForBytes(open) : open());
     for await (const line of untilBroken(stream.lines)) {
       const { step, ...change } = line;
@@ -138,6 +147,7 @@ function openStream(
   options: WatchOptions,
   bytes: 'base64' | undefined,
   reached: () => string | undefined,
+  requestHeaders: RequestHeaders = {},
 ): Promise<LineStream<Line>> {
   const { prefix, key, values } = options;
   const after = reached();
@@ -148,7 +158,8 @@ function openStream(
     // Before the first position, the node may be listing keys, and may pause for longer than a heartbeat.
     return heartbeatMs === undefined || reached() === undefined ? SILENT_MS : SILENT_HEARTBEATS * heartbeatMs;
   };
-  return session.lines({ method: 'GET', target }, options, silentMs, after ? undefined : session.position);
+  const request = { method: 'GET', target, headers: requestHeaders } as const;
+  return session.lines(request, options, silentMs, after ? undefined : session.position);
 }
 
 /** Returns the interval of heartbeats that a node announces. Only nodes with an arbiter announce one. */

@@ -12,6 +12,8 @@ import type { Metrics } from '../env/observe/metrics.ts';
 import type { DataHost, DataServices } from '../services/data-services.ts';
 import type { DataDirectory } from '../storage/directory/data-directory.ts';
 import type { Engine } from '../storage/engine.ts';
+import type { BackgroundTask } from '../write/background/background-task.ts';
+import type { Expirer } from '../write/background/expirer.ts';
 import type { CommitCheck } from '../write/commit-checks.ts';
 import type { GroupCommit } from '../write/group-commit.ts';
 import type { LockTable } from '../write/locks/lock-table.ts';
@@ -30,10 +32,14 @@ export interface WritePath {
   readonly locks: LockTable;
   readonly groupCommit: GroupCommit;
   readonly engine: Engine;
+  readonly expirer: Pick<Expirer, 'runNow'>;
+  /** Returns true on a primary that is not handing over. */
+  readonly isWritable: () => boolean;
 }
 
 export interface WritePathExtension {
   readonly checks: readonly CommitCheck[];
+  readonly tasks: readonly BackgroundTask[];
   /** Called before the first write, and after each reload. */
   reconfigure(live: LiveNodeOptions): void;
   /**

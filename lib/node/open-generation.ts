@@ -130,8 +130,6 @@ export class OpenGeneration {
     });
     const { groupCommit } = this;
     this.locks = new LockTable({ clock: environment.clock, metrics, groupCommit, queueBytesMax });
-    this.extension = options.extendWritePath({ locks: this.locks, groupCommit, engine });
-    checks.push(pageCheck(this.pageKeeper), ...(this.extension?.checks ?? []), SPACE_CHECK);
     this.ackBoundKeeper = new AckBoundKeeper({
       clock: environment.clock,
       file: engine.ackBound,
@@ -170,7 +168,10 @@ export class OpenGeneration {
       random: environment.random,
       admit: () => this.#admitFormat('expiryBuckets'),
     });
-    this.#backgroundTasks = [expirer, sweeper, this.evictor, meters, formatStarter];
+    this.extension = options.extendWritePath({ locks: this.locks, groupCommit, engine, expirer, isWritable });
+    checks.push(pageCheck(this.pageKeeper), ...(this.extension?.checks ?? []), SPACE_CHECK);
+    const ownTasks = [expirer, sweeper, this.evictor, meters, formatStarter];
+    this.#backgroundTasks = [...ownTasks, ...(this.extension?.tasks ?? [])];
     this.fillRules = new FillRules({
       table: engine.table,
       ackPolicy: options.acknowledgements,

@@ -444,6 +444,12 @@ export class OperationCursor {
     );
   }
 
+  /** The request id of a put or a delete. */
+  get requestId(): string | undefined {
+    if ((this.flags & FLAG_REQUEST_ID) === 0) return undefined;
+    return this.#bytes.toString('hex', this.keyStart - REQUEST_ID_BYTES, this.keyStart);
+  }
+
   /**
    * The lowest version of the log format that includes this operation. `write-level.ts` lists the versions.
    */

@@ -8,10 +8,7 @@ export interface PutOperation {
   readonly value: Value;
   /** The key's deadline in wall-clock ms since 1970; undefined = it never expires. */
   readonly expiresAtMs?: number;
-  /**
-   * An optional id of 32 hex digits for recognizing a retried put. The log format has room for it, but
-   * clients cannot set it.
-   */
+  /** 32 hex digits, which clients can't set. Only those of `KEPT_MARKS` have a meaning. */
   readonly requestId?: string;
 }
 
@@ -35,6 +32,15 @@ export interface DeleteOperation {
  * Older releases see an ordinary delete.
  */
 export const NO_REQUEST = '0'.repeat(32);
+
+/** The part of a row that a put has left as it was. */
+export type KeptPart = 'value' | 'deadline';
+
+/** The request ids by which a put may tell watchers what it has kept. They change nothing else. */
+export const KEPT_MARKS: Readonly<Record<KeptPart, string>> = {
+  value: '1'.padStart(32, '0'),
+  deadline: '2'.padStart(32, '0'),
+};
 
 /** Returns true for the delete with which the primary removes an expired key. */
 export function isExpiry(operation: DataOperation): boolean {

@@ -57,6 +57,7 @@ const packageOf = {
   strace: 'strace',
   'systemd-analyze': 'systemd',
   'systemd-sysusers': 'systemd',
+  traefik: undefined,
   'valkey-server': undefined,
   zsh: 'zsh',
 } as const;

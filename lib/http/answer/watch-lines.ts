@@ -52,7 +52,7 @@ export function problemAsEvent(problem: Problem, accept: string | undefined): Pr
  */
 export function watchLine(
   format: WatchFormat,
-  { key, value, isBinary, expiresAtMs, deleted, position }: WatchEvent,
+  { key, value, isBinary, expiresAtMs, deleted, kept, position }: WatchEvent,
   doubt: StepDoubt | undefined,
 ): string {
   const shown = position && formatPosition(position);
@@ -60,7 +60,7 @@ export function watchLine(
   const text = isBinary ? undefined : value?.toString();
   const base64 = isBinary ? value?.toString('base64') : undefined;
   return format.event(
-    JSON.stringify({ key, value: text, base64, expires, deleted, position: shown, step: doubt }),
+    JSON.stringify({ key, value: text, base64, expires, deleted, kept, position: shown, step: doubt }),
     shown,
   );
 }

@@ -4,6 +4,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { ShiplogError } from '../../base/errors.ts';
 import { checkKey } from '../../protocol/json-document.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { OUTLINE_HEADER } from '../../protocol/watch-outline.ts';
 import type { WatchRequest } from '../../services/watch/watch-api.ts';
 import {
   BYTES_PARAMETER,
@@ -55,6 +56,7 @@ export function watchParametersOf(query: string, headers: IncomingHttpHeaders): 
     BYTES_PARAMETER,
   ]);
   const limit = parameters.matching('limit', /^[1-9]\d{0,14}$/, 'a number from 1 on');
+  const outline = headers[OUTLINE_HEADER];
   return {
     prefixes: prefix
       .map((field) => new Query(field).get('prefix')!)
@@ -62,6 +64,7 @@ export function watchParametersOf(query: string, headers: IncomingHttpHeaders): 
     keys: key.map((field) => checkKey(new Query(field).get('key'), 'key')),
     start: startOf(parameters, headers['last-event-id']),
     hasValues: parameters.flag('values', true),
+    ...(typeof outline === 'string' && { outlineExcept: new Query(`prefix=${outline}`).get('prefix') }),
     hasBase64: acceptsBase64(parameters),
     freshness,
     limit: Number(limit ?? Number.POSITIVE_INFINITY),

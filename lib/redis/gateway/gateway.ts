@@ -4,7 +4,8 @@
  */
 import type { Socket } from 'node:net';
 import { GatewayClient } from '../client/gateway-client.ts';
-import { type Client, type ConnectOptions, connect } from '../../client/index.ts';
+import { WatchClient } from '../client/watch-client.ts';
+import type { ConnectOptions } from '../../client/index.ts';
 import type { Environment } from '../../env/environment.ts';
 import { randomId } from '../../env/random.ts';
 import { nextTurn } from '../../env/time/clock.ts';
@@ -95,7 +96,7 @@ const FIRST_IDS = 1_000_000_000;
 
 export class Gateway {
   readonly #client: GatewayClient;
-  readonly #watchClient: Client;
+  readonly #watchClient: WatchClient;
   readonly #dependencies: ConnectionDependencies & GroupDependencies;
   readonly #reports: GatewayReports;
   readonly #connections = new Set<Connection>();
@@ -119,7 +120,7 @@ export class Gateway {
       abortGrace: ABORT_GRACE,
       nodeSockets: true,
     });
-    this.#watchClient = connect(urls, { ...access, timeout: `${timeoutMs}ms`, nodeSockets: true });
+    this.#watchClient = new WatchClient(urls, { ...access, timeout: `${timeoutMs}ms`, nodeSockets: true });
     this.#urls = urls;
     this.#password = password;
     this.#startedMs = environment.clock.monotonicMs();
@@ -315,7 +316,7 @@ export class Gateway {
       commands: COMMANDS,
       trackedKeys,
       subscriptions,
-      feed: new MessageFeed({ ...watchDependencies, subscriptions }),
+      feed: new MessageFeed({ ...watchDependencies, prefix, databases, subscriptions }),
       surveys: new Surveys({
         ...watchDependencies,
         random,

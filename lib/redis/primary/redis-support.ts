@@ -10,21 +10,25 @@ import { commitCondition } from '../../services/write-results.ts';
 import type { CollectionResult } from '../collections/collection-read.ts';
 import type { CacheLeaseAnswer, CacheLeasePoll } from '../protocol/cache-lease-document.ts';
 import type { CollectionRequest } from '../protocol/collection-document.ts';
+import { EVENT_FLAGS_SUFFIX } from '../protocol/event-flags.ts';
 import type { StagingAnswer, StagingStep } from '../protocol/staging-document.ts';
 import { QueueService } from '../queue-monitor/queue-service.ts';
 import type { RedisCalls } from './commands/redis-calls.ts';
 import type { RedisCallWrite, RedisResult } from './commands/redis-write.ts';
+import { EventSettings } from './notifications/event-settings.ts';
 import { RedisWritePath } from './redis-write-path.ts';
 import type { WriteOrigin } from './write-origin.ts';
 
 export class RedisSupport implements NodeExtension {
   readonly queues: QueueService;
   readonly #host: ExtensionHost;
+  readonly #events: EventSettings;
   #lastPath: RedisWritePath | undefined;
   #calls: Promise<RedisCalls> | undefined;
 
   constructor(host: ExtensionHost) {
     this.#host = host;
+    this.#events = new EventSettings(host);
     this.queues = new QueueService(host, {
       read: (key) => host.reads.read(key),
       readCollection: (key, request) => this.readCollection(key, request),
@@ -40,7 +44,7 @@ export class RedisSupport implements NodeExtension {
   }
 
   extendWritePath(path: WritePath): RedisWritePath {
-    return (this.#lastPath = new RedisWritePath(this.#host, path));
+    return (this.#lastPath = new RedisWritePath(this.#host, path, this.#events));
   }
 
   metricReadings(mayReadKeys: boolean): Promise<readonly MetricReading[]> {
@@ -50,6 +54,13 @@ export class RedisSupport implements NodeExtension {
   async close(): Promise<void> {
     const calls = await this.#calls?.catch(() => undefined);
     await calls?.stop();
+  }
+
+  /** Notes that gateways use this prefix. */
+  notePrefix(prefix: string): void {
+    this.queues.noteSite(prefix);
+    this.#events.notePrefix(prefix);
+    this.#path?.tasks.forEach((task) => task.wake());
   }
 
   /** Evaluates and commits a gateway's transactions. It throws as `RedisCalls.execute` does. */
@@ -73,7 +84,7 @@ export class RedisSupport implements NodeExtension {
   }
 
   /** @param discarded the writes that shorten job queues without taking a job, so that those stay stalled. */
-  batchHooks(origin: WriteOrigin, discarded: readonly BatchWrite[]): BatchHooks {
+  batchHooks(origin: WriteOrigin, firstKey: string, discarded: readonly BatchWrite[]): BatchHooks {
     const { step } = origin;
     return {
       addsWrites: step?.step === 'commit',
@@ -82,6 +93,9 @@ export class RedisSupport implements NodeExtension {
       onWritten: (endLsn) => {
         for (const { operation } of discarded) this.queues.activity.onDiscard(operation.key, endLsn);
         if (step?.step === 'commit') this.#path?.staging.noteCommitted(step.id);
+        if (firstKey.endsWith(EVENT_FLAGS_SUFFIX)) {
+          this.notePrefix(firstKey.slice(0, -EVENT_FLAGS_SUFFIX.length));
+        }
       },
     };
   }

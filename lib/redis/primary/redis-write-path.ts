@@ -1,22 +1,27 @@
 import type { ExtensionHost, WritePath, WritePathExtension } from '../../node/extension.ts';
 import type { LiveNodeOptions } from '../../node/live-options.ts';
+import type { BackgroundTask } from '../../write/background/background-task.ts';
 import type { CommitCheck } from '../../write/commit-checks.ts';
 import { CacheLeaseGranter } from './cache-leases/cache-lease-granter.ts';
 import { cacheLeaseTermsOf } from './cache-leases/cache-lease-terms.ts';
+import type { EventSettings } from './notifications/event-settings.ts';
+import { keptMarks } from './notifications/kept-marks.ts';
+import { PromptExpiry } from './notifications/prompt-expiry.ts';
 import { BoundGuard } from './queue-limits/bound-guard.ts';
 import { DiskGuard } from './queue-limits/disk-guard.ts';
 import { QuotaGuard } from './queue-limits/quota-guard.ts';
 import { StagingArea } from './staging/staging-area.ts';
 
-/** The leases, locks and commit checks that Redis support adds to the write path of a node's open data. */
+/** The leases, locks, checks and tasks that Redis support adds to the write path of a node's open data. */
 export class RedisWritePath implements WritePathExtension {
   readonly cacheLeases: CacheLeaseGranter;
   readonly staging: StagingArea;
   readonly checks: readonly CommitCheck[];
+  readonly tasks: readonly BackgroundTask[];
   readonly #boundGuard = new BoundGuard();
   readonly #quotaGuard: QuotaGuard;
 
-  constructor(host: ExtensionHost, path: WritePath) {
+  constructor(host: ExtensionHost, path: WritePath, events: EventSettings) {
     const { clock, logger, metrics } = host;
     const { engine, locks } = path;
     this.cacheLeases = new CacheLeaseGranter({
@@ -35,7 +40,8 @@ export class RedisWritePath implements WritePathExtension {
       epochId: () => engine.history.current!.id,
     });
     this.#quotaGuard = new QuotaGuard(clock);
-    this.checks = [this.staging, new DiskGuard(), this.#boundGuard, this.#quotaGuard];
+    this.tasks = [new PromptExpiry(clock, path, events)];
+    this.checks = [this.staging, keptMarks(events), new DiskGuard(), this.#boundGuard, this.#quotaGuard];
   }
 
   reconfigure({ bounds = [], quotas = [] }: LiveNodeOptions): void {

@@ -62,7 +62,8 @@ function parse(redis: RedisSupport, call: WriteCall, body: ByteRange): ParsedWri
   const role = head.headers[ROLE_HEADER];
   const isDeclared = head.headers[DECLARED_HEADER] === 'true';
   const origin = { role: isRoleField(role) ? decodeRole({ role, isDeclared }) : undefined, step };
-  const hooks = redis.batchHooks(origin, head.headers[DISCARDS_HEADER] === 'true' ? writes : []);
+  const discarded = head.headers[DISCARDS_HEADER] === 'true' ? writes : [];
+  const hooks = redis.batchHooks(origin, call.request.firstKey!, discarded);
   return (service) => service.execute(batchOf(call, body, puts ?? writes, hooks));
 }
 

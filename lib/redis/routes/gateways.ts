@@ -44,7 +44,7 @@ export function addGatewayRoutes(
     // The token of any gateway covers its database 0.
     ctx.state.grant.checkKey(`${report.prefix}0/`);
     roster.note(report, ctx.state.grant);
-    redis.queues.noteSite(report.prefix);
+    redis.notePrefix(report.prefix);
     show(ctx, {});
   });
 

@@ -19,11 +19,12 @@ import {
   lacksIpv6,
   listenAt,
 } from './listen-address.ts';
+import { DEFAULT_GATEWAY_PREFIX } from '../protocol/event-flags.ts';
 
 export const GATEWAY_DEFAULTS = {
   host: '127.0.0.1',
   port: 6379,
-  prefix: 'redis/',
+  prefix: DEFAULT_GATEWAY_PREFIX,
   timeoutMs: 15_000,
   hasNearCache: true,
 } as const;

@@ -26,6 +26,8 @@ export interface WatchRequest {
    */
   readonly start: Position | 'now' | 'initial';
   readonly hasValues: boolean;
+  /** See protocol/watch-outline.ts. */
+  readonly outlineExcept?: string | undefined;
 }
 
 export type Watch = Pick<Watcher, 'next'>;

@@ -11,7 +11,7 @@
 import type { EpochHistory } from '../../protocol/epoch-history.ts';
 import type { KeyRange, PageRange } from '../../protocol/key-range.ts';
 import { KIB } from '../../base/limits.ts';
-import type { Batch, RenewOperation } from '../../protocol/operation.ts';
+import { type Batch, KEPT_MARKS, type KeptPart, type RenewOperation } from '../../protocol/operation.ts';
 import { OperationCursor, decodeRenewal } from '../../protocol/operation-codec.ts';
 import type { Position } from '../../protocol/position.ts';
 import { Notifier } from '../../env/time/notifier.ts';
@@ -23,6 +23,7 @@ import type { KeySelection } from './key-selection.ts';
 import type { RenewedValues } from '../../storage/table/renewed-values.ts';
 import { ShiplogError } from '../../base/errors.ts';
 import { type Value, isBinary } from '../../protocol/value.ts';
+import { OUTLINE_VALUE_BYTES } from '../../protocol/watch-outline.ts';
 
 /** An event reports either a change of a key, or only a position. */
 export interface WatchEvent {
@@ -33,6 +34,7 @@ export interface WatchEvent {
   readonly isBinary?: boolean;
   readonly expiresAtMs?: number | null | undefined;
   readonly deleted?: 'request' | 'expired';
+  readonly kept?: KeptPart | undefined;
   /**
    * The log position from which a client can resume the watch after this event, without missing or repeating
    * a change. If one atomic batch causes several events, only the last has a position.
@@ -51,6 +53,7 @@ export interface WatcherOptions {
   readonly renewedValues: Pick<RenewedValues, 'get'>;
   readonly selection: KeySelection;
   readonly hasValues: boolean;
+  readonly outlineExcept?: string | undefined;
   readonly afterLsn: number;
   /** Lists the rows for `initial`. SQLite must then have applied the log through `afterLsn`. */
   readonly readPage: ReadPage | undefined;
@@ -180,7 +183,7 @@ export class Watcher implements FeedMember {
     throughLsn: number,
     piece: { readonly events: WatchEvent[]; bytes: number },
   ): boolean {
-    const { hasValues, history, timeOfDay } = this.#options;
+    const { hasValues, history, timeOfDay, outlineExcept = '' } = this.#options;
     const operation = new OperationCursor(payload);
     let last: WatchEvent | undefined;
     for (let lsn = firstLsn; lsn <= throughLsn && operation.next(); lsn += 1) {
@@ -188,7 +191,9 @@ export class Watcher implements FeedMember {
       const key = payload.toString('utf8', operation.keyStart, operation.valueStart);
       if (!this.selection.has(key)) continue;
       if (piece.bytes >= PIECE_BYTES) return false;
-      if (operation.isPut) {
+      if ((operation.isPut || operation.isRenewal) && !key.startsWith(outlineExcept)) {
+        last = this.#outlineOf(key, payload, operation);
+      } else if (operation.isPut) {
         last = {
           key,
           value: hasValues ? payload.subarray(operation.valueStart, operation.end) : undefined,
@@ -217,6 +222,16 @@ export class Watcher implements FeedMember {
     this.#afterLsn = lastLsn;
     if (last !== undefined && this.#firstLsn === undefined) last.position = history().positionOf(lastLsn);
     return true;
+  }
+
+  #outlineOf(key: string, payload: Buffer, operation: OperationCursor): WatchEvent {
+    const { isRenewal, requestId, valueStart, end } = operation;
+    const expiresAtMs = this.#options.timeOfDay.shownDeadline(operation.expiresAtMs);
+    if (isRenewal || requestId === KEPT_MARKS.value) return { key, expiresAtMs, kept: 'value' };
+    const value = payload.subarray(valueStart, Math.min(end, valueStart + OUTLINE_VALUE_BYTES));
+    const kept = requestId === KEPT_MARKS.deadline ? 'deadline' : undefined;
+    // The cut may split a character.
+    return { key, value, isBinary: true, expiresAtMs, kept };
   }
 
   #valueOf(renewal: RenewOperation, lsn: number): Value {

@@ -62,6 +62,7 @@ export class Watches implements NodeWatches {
       renewedValues: engine.table.renewedValues,
       selection: new KeySelection(request),
       hasValues,
+      outlineExcept: request.outlineExcept,
       afterLsn,
       readPage,
     });

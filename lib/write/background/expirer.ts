@@ -20,7 +20,7 @@ import { BackgroundTask, type PlannedPass } from './background-task.ts';
 export interface ExpirerOptions {
   readonly table: Pick<
     VisibleTable,
-    'writeLevel' | 'visible' | 'applied' | 'expiredKeys' | 'hasChanged' | 'nowMs'
+    'writeLevel' | 'visible' | 'applied' | 'expiredKeys' | 'hasChanged' | 'storedRow' | 'nowMs'
   >;
   readonly groupCommit: Pick<GroupCommit, 'execute'>;
   readonly clock: Clock;
@@ -45,6 +45,7 @@ const LATE_BATCHES_PER_ROUND = 4;
 export class Expirer extends BackgroundTask {
   readonly #options: ExpirerOptions;
   readonly #warning: LogOnce;
+  #isSearching = false;
 
   constructor(options: ExpirerOptions) {
     super(options.clock);
@@ -53,21 +54,45 @@ export class Expirer extends BackgroundTask {
     this.wake();
   }
 
+  /**
+   * Begins a search ahead of time, and deletes those of `candidates` that have expired, even if SQLite lacks them
+   * so far. It never rejects.
+   */
+  async runNow(candidates: readonly string[]): Promise<void> {
+    const { table } = this.#options;
+    if (table.writeLevel < WRITE_KINDS.expiry.level) return;
+    const isExpired = (key: string): boolean =>
+      (table.storedRow(key)?.expiresAtMs ?? Infinity) <= table.nowMs();
+    void this.#search();
+    await this.#delete(candidates, isExpired).catch((error: unknown) => this.#noteFailure(error));
+  }
+
   /** The first write with a TTL raises `writeLevel`, so at a lower level nothing can expire. */
   protected plan(): PlannedPass | undefined {
     if (this.#options.table.writeLevel < WRITE_KINDS.expiry.level) return undefined;
     return { pauseMs: INTERVAL_MS, meetsTicks: true, run: () => this.#run() };
   }
 
-  async #run(): Promise<void> {
+  #run(): Promise<void> {
     this.#options.onSecond();
+    return this.#search();
+  }
+
+  async #search(): Promise<void> {
+    if (this.#isSearching) return;
+    this.#isSearching = true;
     try {
       await this.#deleteExpired();
       this.#warning.end();
     } catch (error) {
-      // A later pass finds the same keys again. A failure is expected after a stop or a change of role.
-      if (!this.stopping.aborted && this.#options.isWritable()) this.#warning.note(error);
+      this.#noteFailure(error);
     }
+    this.#isSearching = false;
+  }
+
+  /** A later search finds the same keys again. A failure is expected after a stop or a change of role. */
+  #noteFailure(error: unknown): void {
+    if (!this.stopping.aborted && this.#options.isWritable()) this.#warning.note(error);
   }
 
   async #deleteExpired(): Promise<void> {
@@ -82,7 +107,11 @@ export class Expirer extends BackgroundTask {
       if (due.length === 0 || this.stopping.aborted) return;
       last = due.at(-1);
       const searchMs = clock.monotonicMs() - begunMs;
-      const deletedCount = await this.#delete(due, foundAtLsn);
+      // SQLite lags behind the log, so a key that has changed since `foundAtLsn` may no longer be expired.
+      const deletedCount = await this.#delete(
+        due.map(({ key }) => key),
+        (key) => !table.hasChanged(key, foundAtLsn),
+      );
       // Leave the write queue to clients for as long as the deletes took. The next search is part of that time.
       const deleteMs = clock.monotonicMs() - begunMs - searchMs;
       await sleep(clock, Math.max(0, deleteMs - searchMs), this.stopping);
@@ -98,11 +127,9 @@ export class Expirer extends BackgroundTask {
   }
 
   /** Returns how many keys it deleted. */
-  async #delete(due: readonly DueKey[], foundAtLsn: number): Promise<number> {
-    const { table, groupCommit, expired } = this.#options;
-    const shouldDelete = (key: string): boolean => !table.hasChanged(key, foundAtLsn);
-    // SQLite lags behind the log, so a key that has changed since `foundAtLsn` may no longer be expired.
-    const keys = due.map(({ key }) => key).filter(shouldDelete);
+  async #delete(candidates: readonly string[], shouldDelete: (key: string) => boolean): Promise<number> {
+    const { groupCommit, expired } = this.#options;
+    const keys = candidates.filter(shouldDelete);
     const batches = [];
     for (let start = 0; start < keys.length; start += KEYS_PER_BATCH) {
       const batch = keys.slice(start, start + KEYS_PER_BATCH);

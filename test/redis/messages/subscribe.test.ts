@@ -35,16 +35,6 @@ describe('a subscriber', () => {
     await Promise.all([near, far].map((rig) => rig[Symbol.asyncDispose]()));
   });
 
-  it('shows in the log if it waits for keyspace events', async () => {
-    const warnings = (): string[] =>
-      far.local.log.filter((line) => line.includes('no keyspace notifications'));
-    expect(warnings()).to.have.length(0);
-    await listener.call('psubscribe', '__key*__:*');
-    expect(warnings()).to.have.length(1);
-    expect(await far.wire.call('config', 'set', 'notify-keyspace-events', 'Ex')).to.match(/^-ERR unknown/);
-    expect(warnings()).to.have.length(2);
-  });
-
   it('costs no write and no further watch', async () => {
     for (let task = 0; task < 20; task += 1) {
       using waiter = await Listener.on(far.local.port, 'subscribe', `task${task}`);

@@ -164,13 +164,14 @@ describe('the architecture', () => {
     expect(callers.map((file) => relative(LIB, file))).to.deep.equal(['cluster/promotion/succession.ts']);
   });
 
-  it('lets the Redis gateway use only the public client, and its poll for cache leases', () => {
+  it('lets the Redis gateway use only the public client, and its own two clients', () => {
     const ofClient = IMPORTS.filter(
       ({ file, specifier }) => isIn(file, ['redis/gateway']) && specifier.includes('/client/'),
     );
     expect([...new Set(ofClient.map(({ specifier }) => specifier.split('/client/')[1]))]).to.have.members([
       'index.ts',
       'gateway-client.ts',
+      'watch-client.ts',
     ]);
   });
 

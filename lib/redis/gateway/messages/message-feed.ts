@@ -1,29 +1,23 @@
 /**
- * Receives pub/sub messages from the cluster through one watch (a change stream) that all subscribers of the
+ * Receives pub/sub messages and keyspace events through one watch, which all subscribers of the
  * gateway share. The watch starts with the first subscription, and stops a while after the last has ended.
  */
 import { messageOf } from '../../../base/errors.ts';
-import type { Client } from '../../../client/index.ts';
-import { type Clock, type Timer, deadlineAfter } from '../../../env/time/clock.ts';
-import type { Cluster } from '../store/cluster.ts';
+import { type Timer, deadlineAfter } from '../../../env/time/clock.ts';
 import { MessageWatch } from './message-watch.ts';
-import type { Subscriptions } from './subscriptions.ts';
+import type { WatchClient } from '../../client/watch-client.ts';
+import { EventFlags } from '../../protocol/event-flags.ts';
+import { type NotificationDependencies, Notifications } from './notifications.ts';
 
-export interface FeedDependencies {
-  readonly clock: Clock;
-  /** Separate from the client for reads, so that they stay on their node when the watch moves. */
-  readonly watchClient: Client;
-  readonly cluster: Cluster;
-  readonly subscriptions: Subscriptions;
-  readonly warn: (message: string) => void;
-  /** Aborts when the gateway closes. */
-  readonly closed: AbortSignal;
+export interface FeedDependencies extends NotificationDependencies {
+  readonly watchClient: WatchClient;
 }
 
 /** The watch outlives its subscribers by at least this long, because Celery subscribes for each task. */
 const IDLE_MS = 60_000;
 
 export class MessageFeed {
+  readonly notifications: Notifications;
   readonly #dependencies: FeedDependencies;
   #watch: MessageWatch | undefined;
   #starting: Promise<void> | undefined;
@@ -33,6 +27,7 @@ export class MessageFeed {
 
   constructor(dependencies: FeedDependencies) {
     this.#dependencies = dependencies;
+    this.notifications = new Notifications(dependencies);
     dependencies.closed.addEventListener('abort', () => this.#stop());
   }
 
@@ -65,6 +60,16 @@ export class MessageFeed {
     subscriptions.flush();
   }
 
+  /** Reads `notify-keyspace-events`, and the end of the log, on an up-to-date node. */
+  readEventFlags(): Promise<{ readonly flags: EventFlags; readonly position: string | undefined }> {
+    const { cluster, closed } = this.#dependencies;
+    return cluster.read(async (client) => {
+      const reader = client.at(client.position);
+      const value = await reader.getBytes(cluster.channels.eventFlagsKey, { signal: closed });
+      return { flags: EventFlags.stored(value), position: reader.position };
+    });
+  }
+
   reconnect(): void {
     this.#watch?.reconnect();
   }
@@ -72,25 +77,22 @@ export class MessageFeed {
   async #open(): Promise<void> {
     const { clock, watchClient, cluster, subscriptions, closed } = this.#dependencies;
     const { layout } = cluster.channels;
-    // A lagging node would report old messages as new, so start at an up-to-date node's position. The read
-    // serves only to learn it.
-    const after = await cluster.read(async (client) => {
-      const reader = client.at(client.position);
-      await reader.getBytes(layout.prefix, { signal: closed });
-      return reader.position;
-    });
+    // A lagging node would report old messages as new, so start at an up-to-date node's position.
+    const { flags, position: after } = await this.readEventFlags();
     closed.throwIfAborted();
     this.#watch = new MessageWatch({
       client: watchClient,
       clock,
-      selection: { prefix: layout.prefix },
+      channels: { kind: 'prefix', text: layout.prefix },
       after,
       onMessage: (key, value) => {
         const message = layout.messageIn(key, value);
         if (message !== undefined) subscriptions.deliver(message);
       },
+      onChange: (change, position) => this.notifications.noteChange(change, position),
       onLoss: (error) => this.#lose(error),
     });
+    this.notifications.use(this.#watch, flags);
     await this.#watch.started;
     this.#isRunning = true;
     this.#stopWhenIdle();
@@ -118,6 +120,7 @@ export class MessageFeed {
     this.#watch?.stop();
     this.#idleTimer?.cancel();
     this.#watch = undefined;
+    this.notifications.use(undefined);
     this.#starting = undefined;
     this.#isRunning = false;
   }

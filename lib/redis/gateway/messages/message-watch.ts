@@ -1,25 +1,23 @@
 /**
- * Streams the messages that are published under a key or prefix. Each message is delivered once and in log
- * order, also across failovers and outages.
+ * Streams the messages that are published under a key or prefix, and the changes of further keys. Each is
+ * delivered once and in log order, also across failovers and outages.
  */
+import { isDeepStrictEqual } from 'node:util';
 import { Broadcast } from '../../../base/async/broadcast.ts';
-import {
-  type Change,
-  type Client,
-  PositionCompacted,
-  PositionLost,
-  comparePositions,
-  isShiplogError,
-} from '../../../client/index.ts';
+import { PositionCompacted, PositionLost, comparePositions, isShiplogError } from '../../../client/index.ts';
 import { type Clock, sleep } from '../../../env/time/clock.ts';
+import type { OutlinedChange, WatchClient } from '../../client/watch-client.ts';
+import { type WatchedRange, covers, within } from './watch-selection.ts';
 
 export interface MessageWatchOptions {
-  readonly client: Client;
+  readonly client: WatchClient;
   readonly clock: Clock;
-  readonly selection: { readonly prefix: string } | { readonly key: string };
+  readonly channels: WatchedRange;
   /** The log position after which the watch starts. The default is the end of the serving node's log. */
   readonly after?: string | undefined;
   readonly onMessage: (key: string, value: Uint8Array) => void;
+  /** Gets the changes that are no messages, each with the position of its batch. */
+  readonly onChange?: (change: OutlinedChange, position: string) => void;
   /** Called once if the watch breaks and can't resume. If it never started, `started` rejects instead. */
   readonly onLoss: (error: unknown) => void;
 }
@@ -32,15 +30,18 @@ export class MessageWatch {
   readonly #advanced = new Broadcast();
   #stream = new AbortController();
   #position: string | undefined;
-  /** The position of the last message, or of the start. `#position` advances without messages too. */
-  #lastMessagePosition: string | undefined;
+  /** The position of the last change, or of the start. `#position` advances without changes too. */
+  #lastChangePosition: string | undefined;
+  #further: readonly WatchedRange[] = [];
+  /** The prefixes of a limited token, once a node has named them in a refusal. */
+  #tokenPrefixes: readonly string[] | undefined;
   #hasStarted = false;
   #isStopped = false;
 
   constructor(options: MessageWatchOptions) {
     this.#options = options;
     this.#position = options.after;
-    this.#lastMessagePosition = options.after;
+    this.#lastChangePosition = options.after;
     this.#started.promise.catch(() => {});
     void this.#run();
   }
@@ -63,7 +64,20 @@ export class MessageWatch {
 
   /** Reopens the stream at the current log position, so that changed URLs or a new token take effect. */
   reconnect(): void {
+    this.#tokenPrefixes = undefined;
     this.#stream.abort();
+  }
+
+  /** The keys that are watched besides the channels, as far as the token covers them. */
+  get further(): readonly WatchedRange[] {
+    return this.#further;
+  }
+
+  /** New ranges apply from the watch's current position on. */
+  set further(ranges: readonly WatchedRange[]) {
+    if (isDeepStrictEqual(ranges, this.#further)) return;
+    this.#further = ranges;
+    this.reconnect();
   }
 
   stop(): void {
@@ -80,11 +94,11 @@ export class MessageWatch {
       try {
         await this.#follow(signal);
       } catch (error) {
-        if (signal.aborted) continue;
-        if (error instanceof PositionLost && this.#position !== this.#lastMessagePosition) {
-          // A failover has discarded `#position`, but the last message's position may have survived. No
-          // message lies between the two, so none is repeated.
-          this.#position = this.#lastMessagePosition;
+        if (signal.aborted || this.#learnsPrefixesFrom(error)) continue;
+        if (error instanceof PositionLost && this.#position !== this.#lastChangePosition) {
+          // A failover has discarded `#position`, but the last change's position may have survived. No change
+          // lies between the two, so none is repeated.
+          this.#position = this.#lastChangePosition;
           continue;
         }
         if (!mayResumeAfter(error)) return this.#lose(error);
@@ -94,20 +108,32 @@ export class MessageWatch {
     }
   }
 
+  /** Returns true if the token's prefixes are news, and allow a narrower watch. */
+  #learnsPrefixesFrom(error: unknown): boolean {
+    const named = isShiplogError(error, 'prefix-required') ? error.extra['prefixes'] : undefined;
+    if (!Array.isArray(named) || isDeepStrictEqual(named, this.#tokenPrefixes)) return false;
+    this.#tokenPrefixes = named.map(String);
+    return this.#tokenPrefixes.some((text) => covers({ kind: 'prefix', text }, this.#options.channels));
+  }
+
   async #follow(signal: AbortSignal): Promise<void> {
-    const { client, selection } = this.#options;
-    const onPosition = (position: string): void => this.#advanceTo(position);
-    const batch: Change<Uint8Array>[] = [];
-    // `at(undefined)` lets a node serve the watch without having reached the client's newest position. After
-    // a move to another cluster, no node would reach it.
-    const changes = client
-      .at(undefined)
-      .watchBytes({ ...selection, after: this.#position, onPosition, signal });
-    for await (const change of changes) {
+    const { client, channels } = this.#options;
+    const ranges = [channels, ...within(this.#further, this.#tokenPrefixes ?? [''])];
+    const [key, prefix] = ['key', 'prefix'].map((wanted) =>
+      ranges.filter(({ kind }) => kind === wanted).map(({ text }) => text),
+    );
+    // An aborted stream may lack keys that are watched now, so it must not advance the position.
+    const onPosition = (position: string): void => {
+      if (!signal.aborted) this.#advanceTo(position);
+    };
+    const batch: OutlinedChange[] = [];
+    const options = { key, prefix, after: this.#position, onPosition, signal };
+    for await (const change of client.watchOutlines(options, channels.text)) {
+      if (signal.aborted) return;
       batch.push(change);
       if (change.position === undefined) continue;
-      this.#passOn(batch.splice(0));
-      this.#lastMessagePosition = change.position;
+      this.#passOn(batch.splice(0), change.position);
+      this.#lastChangePosition = change.position;
       this.#advanceTo(change.position);
     }
   }
@@ -116,18 +142,20 @@ export class MessageWatch {
    * Delivers the messages of one atomic write. A message is a put directly followed by its delete. A put
    * alone, as from an import or an undo, is not one.
    */
-  #passOn(batch: readonly Change<Uint8Array>[]): void {
-    for (const [index, { key, value }] of batch.entries()) {
+  #passOn(batch: readonly OutlinedChange[], position: string): void {
+    const { channels, onMessage, onChange } = this.#options;
+    for (const [index, change] of batch.entries()) {
+      const { key, value } = change;
       const next = batch[index + 1];
-      if (value !== undefined && next?.key === key && next.deleted === 'request') {
-        this.#options.onMessage(key, value);
-      }
+      const isPassing = value !== undefined && next?.key === key && next.deleted === 'request';
+      if (isPassing && key.startsWith(channels.text)) onMessage(key, value);
+      else onChange?.(change, position);
     }
   }
 
   #advanceTo(position: string): void {
     this.#position = position;
-    this.#lastMessagePosition ??= position;
+    this.#lastChangePosition ??= position;
     this.#hasStarted = true;
     this.#started.resolve();
     this.#advanced.fire();

@@ -23,7 +23,11 @@ const SUBSCRIPTION_BYTES = 8 * ARGUMENT_BYTES;
 /** The subscriptions of one connection. Only `Subscriptions` changes them. */
 export class Subscriber {
   readonly outlet: Outlet;
-  readonly names: Readonly<Record<SubscriptionKind, Set<Bytes>>> = { channel: new Set(), pattern: new Set() };
+  /** Each name has the log position after which its keyspace events begin, if it can match any. */
+  readonly names: Readonly<Record<SubscriptionKind, Map<Bytes, string | undefined>>> = {
+    channel: new Map(),
+    pattern: new Map(),
+  };
   readonly #session: { readonly version: RespVersion };
   #heldBytes = 0;
 
@@ -44,9 +48,10 @@ export class Subscriber {
     return this.#heldBytes;
   }
 
-  add(kind: SubscriptionKind, name: Bytes): void {
-    if (!this.names[kind].has(name)) this.#heldBytes += name.length + SUBSCRIPTION_BYTES;
-    this.names[kind].add(name);
+  add(kind: SubscriptionKind, name: Bytes, eventsAfter?: string): void {
+    if (this.names[kind].has(name)) return;
+    this.#heldBytes += name.length + SUBSCRIPTION_BYTES;
+    this.names[kind].set(name, eventsAfter);
   }
 
   delete(kind: SubscriptionKind, name: Bytes): void {

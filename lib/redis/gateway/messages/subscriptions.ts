@@ -1,4 +1,6 @@
 /** Keeps this gateway's channel and pattern subscriptions, and routes each message to its subscribers. */
+import { Broadcast } from '../../../base/async/broadcast.ts';
+import { comparePositions } from '../../../client/index.ts';
 import { Glob } from '../../evaluator/commands/glob.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
 import type { Argv } from '../../evaluator/resp/argv.ts';
@@ -16,6 +18,8 @@ export interface SubscriptionDependencies extends Omit<DeliveryDependencies, 'on
 const COMMAND_PREFIXES: Readonly<Record<SubscriptionKind, string>> = { channel: '', pattern: 'p' };
 
 export class Subscriptions {
+  /** Fires when a channel or a pattern loses its last subscriber. */
+  readonly removals = new Broadcast();
   readonly #stats: GatewayStats;
   readonly #deliveries: Deliveries;
   readonly #subscribers = new Set<Subscriber>();
@@ -76,13 +80,13 @@ export class Subscriptions {
    * Subscribes to channels or patterns, and sends each confirmation ahead of any message for it.
    * @throws ReplyError for an invalid pattern, in which case nothing is subscribed.
    */
-  subscribe(subscriber: Subscriber, kind: SubscriptionKind, names: Argv): void {
+  subscribe(subscriber: Subscriber, kind: SubscriptionKind, names: Argv, eventsAfter?: string): void {
     const globs = kind === 'pattern' ? names.map((name) => [name, new Glob(name)] as const) : [];
     for (const [name, glob] of globs) this.#globs.set(name, glob);
     this.#subscribers.add(subscriber);
     const confirmations = names.map((name) => {
       this.#byName[kind].set(name, (this.#byName[kind].get(name) ?? new Set<Subscriber>()).add(subscriber));
-      subscriber.add(kind, name);
+      subscriber.add(kind, name, eventsAfter);
       return encodePush([`${COMMAND_PREFIXES[kind]}subscribe`, name, subscriber.count], subscriber.version);
     });
     this.#deliveries.sendNow(subscriber, confirmations.join(''));
@@ -93,7 +97,7 @@ export class Subscriptions {
    * sent after any buffered messages.
    */
   unsubscribe(subscriber: Subscriber, kind: SubscriptionKind, given: Argv): void {
-    const names = given.length > 0 ? given : [...subscriber.names[kind]];
+    const names = given.length > 0 ? given : [...subscriber.names[kind].keys()];
     const confirmations = (names.length > 0 ? names : [null]).map((name) => {
       if (name !== null) this.#remove(subscriber, kind, name);
       return encodePush([`${COMMAND_PREFIXES[kind]}unsubscribe`, name, subscriber.count], subscriber.version);
@@ -104,7 +108,7 @@ export class Subscriptions {
   /** Ends all of a client's subscriptions without confirmations, and sends its buffered messages. */
   clear(subscriber: Subscriber): void {
     for (const kind of ['channel', 'pattern'] as const) {
-      for (const name of subscriber.names[kind]) this.#remove(subscriber, kind, name);
+      for (const name of subscriber.names[kind].keys()) this.#remove(subscriber, kind, name);
     }
     this.#deliveries.sendNow(subscriber, '');
   }
@@ -124,11 +128,12 @@ export class Subscriptions {
     }
   }
 
-  deliver({ channel, payload }: Message): void {
-    this.#send(this.#byName.channel.get(channel), ['message', channel, payload]);
+  /** @param position the log position of a keyspace event. Later subscriptions don't get that event. */
+  deliver({ channel, payload }: Message, position?: string): void {
+    this.#send('channel', channel, ['message', channel, payload], position);
     for (const [pattern, glob] of this.#globs) {
       if (glob.matches(channel)) {
-        this.#send(this.#byName.pattern.get(pattern), ['pmessage', pattern, channel, payload]);
+        this.#send('pattern', pattern, ['pmessage', pattern, channel, payload], position);
       }
     }
   }
@@ -138,10 +143,15 @@ export class Subscriptions {
     this.#deliveries.flush();
   }
 
-  #send(subscribers: ReadonlySet<Subscriber> | undefined, items: Bytes[]): void {
+  #send(kind: SubscriptionKind, name: Bytes, items: Bytes[], position: string | undefined): void {
+    const subscribers = this.#byName[kind].get(name);
     if (subscribers === undefined) return;
-    this.#stats.counts.deliveredMessages += subscribers.size;
-    this.#deliveries.send(subscribers, items);
+    const recipients = [...subscribers].filter(({ names }) => {
+      const after = position && names[kind].get(name);
+      return after === undefined || comparePositions(position!, after) > 0;
+    });
+    this.#stats.counts.deliveredMessages += recipients.length;
+    this.#deliveries.send(recipients, items);
   }
 
   #remove(subscriber: Subscriber, kind: SubscriptionKind, name: Bytes): void {
@@ -152,5 +162,6 @@ export class Subscriptions {
     if (subscribers.size > 0) return;
     this.#byName[kind].delete(name);
     if (kind === 'pattern') this.#globs.delete(name);
+    this.removals.fire();
   }
 }

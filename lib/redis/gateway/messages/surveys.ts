@@ -9,18 +9,19 @@ import * as v from 'valibot';
 import { Broadcast } from '../../../base/async/broadcast.ts';
 import { messageOf } from '../../../base/errors.ts';
 import { validated } from '../../../base/schema.ts';
-import { type CallOptions, type Client, isShiplogError } from '../../../client/index.ts';
+import { type CallOptions, isShiplogError } from '../../../client/index.ts';
 import { type Random, randomId } from '../../../env/random.ts';
 import { type Clock, sleep } from '../../../env/time/clock.ts';
 import type { Argv } from '../../evaluator/resp/argv.ts';
 import { passingOperations } from '../store/channels.ts';
 import type { Cluster } from '../store/cluster.ts';
 import { MessageWatch } from './message-watch.ts';
+import type { WatchClient } from '../../client/watch-client.ts';
 
 export interface SurveyDependencies {
   readonly clock: Clock;
   readonly random: Random;
-  readonly watchClient: Client;
+  readonly watchClient: WatchClient;
   readonly cluster: Cluster;
   /** Returns this gateway's answer, which is empty for an unknown question. */
   readonly answer: (question: Argv) => Argv;
@@ -127,7 +128,7 @@ export class Surveys {
     const watch = new MessageWatch({
       client: watchClient,
       clock,
-      selection: { key: cluster.channels.layout.surveyKey },
+      channels: { kind: 'key', text: cluster.channels.layout.surveyKey },
       onMessage: (_key, value) => this.#receive(value),
       onLoss: () => this.#start(RETRY_MS),
     });

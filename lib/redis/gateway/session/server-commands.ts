@@ -1,6 +1,5 @@
 /** The commands that report on the gateway and its cluster: INFO, CONFIG, COMMAND and WAIT. */
 import {
-  type Arguments,
   NO_KEYS,
   fitsArity,
   keyRangeOf,
@@ -8,22 +7,12 @@ import {
   nameOf,
   wrongArity,
 } from '../../evaluator/commands/command.ts';
-import { Glob } from '../../evaluator/commands/glob.ts';
-import { GATEWAY_LIMITS } from '../limits.ts';
 import type { Argv } from '../../evaluator/resp/argv.ts';
 import { type Reply, ReplyError } from '../../evaluator/resp/reply.ts';
+import { config } from './config.ts';
 import { info } from './info.ts';
 import { type Command, type Commands, type Session, keylessCommand, sessionCommand } from './session.ts';
-import { NO_KEYSPACE_EVENTS } from './subscriber-commands.ts';
 import { waitForReplicas } from './wait.ts';
-
-const SETTINGS = {
-  save: '',
-  appendonly: 'yes',
-  databases: String(GATEWAY_LIMITS.databaseCount),
-  maxmemory: '0',
-  'maxmemory-policy': 'noeviction',
-};
 
 export const SERVER_COMMANDS: Commands = {
   info: sessionCommand(-1, info),
@@ -31,17 +20,6 @@ export const SERVER_COMMANDS: Commands = {
   command: keylessCommand(-1, describeCommands),
   wait: sessionCommand(3, waitForReplicas),
 };
-
-/** CONFIG GET pattern [pattern ...] */
-function config(session: Session, [subcommand, ...patterns]: Arguments): Reply {
-  if (/^set$/i.test(subcommand) && patterns.some((name) => /^notify-keyspace-events$/i.test(name))) {
-    throw session.refusal(`ERR unknown subcommand 'SET' for notify-keyspace-events: ${NO_KEYSPACE_EVENTS}`);
-  }
-  if (subcommand.toUpperCase() !== 'GET') throw session.unknownSubcommand('CONFIG', subcommand);
-  const isWanted = (name: string): boolean =>
-    patterns.some((pattern) => new Glob(pattern.toLowerCase()).matches(name));
-  return { map: Object.entries(SETTINGS).filter(([name]) => isWanted(name)) };
-}
 
 /** COMMAND [COUNT | LIST | INFO [name ...] | GETKEYS command [argument ...]] */
 function describeCommands(session: Session, [subcommand = 'INFO', ...given]: Argv): Reply {

@@ -14,8 +14,6 @@ export const SUBSCRIBER_COMMANDS: Commands = {
   punsubscribe: sessionCommand(-1, (session, names) => unsubscribe(session, 'pattern', names)),
 };
 
-export const NO_KEYSPACE_EVENTS = 'Shiplog has no keyspace notifications';
-
 /** Empty, because confirmations go through the message buffer, to stay in order with the messages. */
 const CONFIRMED: Reply = { encoded: '' };
 /** How long SUBSCRIBE waits for this gateway's earlier messages to pass, so as not to receive them. */
@@ -36,20 +34,28 @@ export function checkListening(session: Session, argv: Argv): void {
 async function subscribe(session: Session, kind: SubscriptionKind, names: Argv): Promise<Reply> {
   const { context, caller, subscriber } = session;
   const { feed, subscriptions } = context;
+  const ranges = feed.notifications.rangesOf(kind, names);
+  const asksForEvents = names.some((name) => KEYSPACE_CHANNEL.test(name));
+  let start;
   try {
     do {
       await caller.wait(() => feed.start());
       await feed.untilDelivered(EARLIER_MESSAGES_MS);
+      // The watch may be seconds behind on keys that it does not cover yet. Their old events are not for this client.
+      if (asksForEvents || feed.notifications.enabled(ranges).length > 0) {
+        start = await caller.wait(() => feed.readEventFlags());
+      }
     } while (!feed.isRunning);
   } catch (error) {
     const refusal = channelRefusalOf(context, error);
     if (refusal === undefined) throw error;
     throw isFeatureProbe(['subscribe', ...names]) ? new ReplyError(refusal) : session.refusal(refusal);
   }
-  subscriptions.subscribe(subscriber, kind, names);
-  if (names.some((name) => KEYSPACE_CHANNEL.test(name))) {
+  subscriptions.subscribe(subscriber, kind, names, start?.position);
+  feed.notifications.cover(ranges);
+  if (asksForEvents && start?.flags.sends() === false) {
     context.warn(
-      `a client has subscribed to __keyspace or __keyevent, and will get no event: ${NO_KEYSPACE_EVENTS}`,
+      'a client has subscribed to keyspace notifications, which are off: CONFIG SET notify-keyspace-events KEA turns them on',
     );
   }
   return CONFIRMED;

@@ -4,15 +4,18 @@
  */
 import { type BatchCheck, type BatchOperation, comparePositions } from '../../../client/index.ts';
 import { ChannelLayout, type Message, type StoredMessage } from '../../evaluator/stored/channel-layout.ts';
+import { EVENT_FLAGS_SUFFIX } from '../../protocol/event-flags.ts';
 
 type Operation = BatchOperation<string | Uint8Array> | BatchCheck;
 
 export class Channels {
   readonly layout: ChannelLayout;
+  readonly eventFlagsKey: string;
   #publishedPosition: string | undefined;
 
   constructor(gatewayPrefix: string) {
     this.layout = new ChannelLayout(`${gatewayPrefix}channels/`);
+    this.eventFlagsKey = gatewayPrefix + EVENT_FLAGS_SUFFIX;
   }
 
   get publishedPosition(): string | undefined {

@@ -2,6 +2,8 @@
  * The numbered Redis databases. They are opened lazily, and flushes and key counts skip the unused databases.
  */
 import { type CallOptions, isShiplogError } from '../../../client/index.ts';
+import type { Bytes } from '../../evaluator/resp/reply.ts';
+import { bytesOfValue } from '../../evaluator/stored/key-layout.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import type { Cluster } from './cluster.ts';
 import { Database } from './database.ts';
@@ -12,6 +14,12 @@ import { Database } from './database.ts';
  */
 const USUAL_COUNT = 16;
 const PAGE_KEYS = 1_000;
+
+export interface RedisKey {
+  /** The number of its database. */
+  readonly index: number;
+  readonly key: Bytes;
+}
 
 export class Databases {
   readonly #cluster: Cluster;
@@ -41,6 +49,17 @@ export class Databases {
     if (index < USUAL_COUNT) return false;
     const [, folder] = /^([^/]*)\//.exec(storedKey.slice(this.get(index).layout.prefix.length)) ?? [];
     return folder !== undefined && (isDatabaseName(folder) || folder === 'cursors');
+  }
+
+  /** Returns undefined unless the stored key spells out a key of one of these databases. */
+  redisKeyOf(storedKey: string): RedisKey | undefined {
+    const slash = storedKey.indexOf('/', this.#prefix.length);
+    const name = storedKey.slice(this.#prefix.length, slash);
+    if (slash < 0 || !storedKey.startsWith(this.#prefix) || !isDatabaseName(name)) return undefined;
+    const index = Number(name);
+    const key = bytesOfValue(storedKey.slice(slash + 1));
+    const isOwn = this.get(index).layout.isOrdinary(key) && !this.mayBeNeighbours(index, storedKey);
+    return isOwn ? { index, key } : undefined;
   }
 
   /** Like `Cluster.resolveInDoubt`, for all databases. */

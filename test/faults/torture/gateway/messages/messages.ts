@@ -1,6 +1,7 @@
 /**
- * A publisher on each gateway writes one number after the other, and publishes it in the same MULTI. Each gateway has
- * a subscriber that stays through all faults. One more subscriber keeps coming and going.
+ * A publisher on each gateway writes one number after the other, with a receipt, and publishes it in the same
+ * MULTI. A subscriber hears either these messages, or the keyspace events of the receipts. Each gateway has
+ * one of either kind that stays through all faults. One more subscriber keeps coming and going.
  */
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -21,11 +22,15 @@ import {
 const MESSAGE_DATABASE = 9;
 const CHANNEL = 'numbers';
 const PATTERN = 'num*';
+const RECEIPT_CHANNELS = `__keyspace@${MESSAGE_DATABASE}__:sent:`;
+const SOURCES = ['messages', 'events'] as const;
 const PAUSE_MS_MAX = 1_000;
 const VISIT_MS_MAX = 3_000;
 /** This outlasts several faults. */
 const DELIVERY_MS_MAX = 60_000;
 const DELIVERY_POLL_INTERVAL_MS = 100;
+
+type Source = (typeof SOURCES)[number];
 
 interface Audience extends Lane {
   /** Has a connection to each gateway that has a publisher, and to that of the last release. */
@@ -41,13 +46,18 @@ export async function sendMessages(lane: Lane): Promise<void> {
   const failed: Publication[] = [];
   const subscriptions: Subscription[] = [];
   const stopped = once(stopping, 'abort');
-  const attend = async (gateway: Gateway, stay: () => Promise<unknown>): Promise<void> => {
-    subscriptions.push(await subscribe({ ...lane, readers, acknowledged }, gateway, stay));
+  const attend = async (gateway: Gateway, source: Source, stay: () => Promise<unknown>): Promise<void> => {
+    subscriptions.push(await subscribe({ ...lane, readers, acknowledged }, gateway, source, stay));
   };
+  await insist(lane, 'turn keyspace events on', () =>
+    readers[0]!.call('CONFIG', 'SET', 'notify-keyspace-events', 'KA'),
+  );
   await Promise.all([
     ...lane.connect(MESSAGE_DATABASE, gateways).map((client) => publish(lane, client, acknowledged, failed)),
-    ...gateways.map((gateway) => attend(gateway, () => stopped)),
-    lane.repeat(PAUSE_MS_MAX, () => attend(random.pick(gateways), () => sleep(random.below(VISIT_MS_MAX)))),
+    ...SOURCES.flatMap((source) => gateways.map((gateway) => attend(gateway, source, () => stopped))),
+    lane.repeat(PAUSE_MS_MAX, () =>
+      attend(random.pick(gateways), random.pick(SOURCES), () => sleep(random.below(VISIT_MS_MAX))),
+    ),
   ]);
 
   const written = [...acknowledged];
@@ -95,10 +105,11 @@ function publish(
 async function subscribe(
   audience: Audience,
   gateway: Gateway,
+  source: Source,
   stay: () => Promise<unknown>,
 ): Promise<Subscription> {
   const { random, tally, acknowledged } = audience;
-  const name = `a subscriber of gateway ${gateway.name}`;
+  const name = `a subscriber of ${source} at gateway ${gateway.name}`;
   const received: string[] = [];
   const reads: Promise<void>[] = [];
   const onMessage = (text: string): void => {
@@ -107,10 +118,16 @@ async function subscribe(
   };
   const redis = await connectOnce(gateway, MESSAGE_DATABASE);
   redis.on('message', (_channel, text) => onMessage(text));
-  redis.on('pmessage', (_pattern, _channel, text) => onMessage(text));
+  redis.on('pmessage', (_pattern, channel, text) =>
+    onMessage(text === 'set' ? channel.slice(RECEIPT_CHANNELS.length) : text),
+  );
+  const start = (): Promise<unknown> => {
+    if (source === 'events') return redis.psubscribe(`${RECEIPT_CHANNELS}*`);
+    return random.chance(0.5) ? redis.subscribe(CHANNEL) : redis.psubscribe(PATTERN);
+  };
   try {
     await insist(audience, 'subscribe', () =>
-      (random.chance(0.5) ? redis.subscribe(CHANNEL) : redis.psubscribe(PATTERN)).catch((error: Error) => {
+      start().catch((error: Error) => {
         if (!CLUSTER_FAILURE.test(error.message)) throw error;
       }),
     );
