@@ -1,4 +1,4 @@
-# The image of a Shiplog node; docs/containers.md describes it. Build it in the root of a checkout:
+# The image of a Shiplog node; docs/operate/containers.md describes it. Build it in the root of a checkout:
 #
 #   docker build -f config/docker/Dockerfile -t shiplog .
 

@@ -1,4 +1,4 @@
-# Two Shiplog nodes with automatic failover, and a witness as their arbiter; docs/containers.md describes them.
+# Two Shiplog nodes with automatic failover, and a witness as their arbiter; docs/operate/containers.md describes them.
 #
 #   cd config/docker && docker compose up --build --wait
 name: shiplog

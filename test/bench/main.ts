@@ -11,7 +11,7 @@ import { ROWS, rowsNamed, runRow } from './rows/rows.ts';
 
 const USAGE = `Usage: npm run bench -- [options]
 
-Measures the figures of docs/benchmarks.md, beside valkey-server or redis-server, and postgres if it is on the PATH.
+Measures the figures of docs/reference/benchmarks.md, beside valkey-server or redis-server, and postgres if it is on the PATH.
 
   --headline       all rows (the default)
   --rows A,B       only some of ${ROWS.map((row) => row.name).join(',')}

@@ -107,7 +107,7 @@ describe('the SVG writer', () => {
   });
 });
 
-describe('a section of docs/benchmarks.md', () => {
+describe('a section of docs/reference/benchmarks.md', () => {
   const document = '# T\n\n## A\n\nold a\n\n## B\n\nold b\n';
   it('is replaced, and the others stay', () => {
     expect(withSection(document, 'A', 'new a')).to.equal('# T\n\n## A\n\nnew a\n\n## B\n\nold b\n');

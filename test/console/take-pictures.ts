@@ -1,5 +1,5 @@
 /**
- * Renews the pictures of the console in docs/. It runs three nodes and two gateways, with the data and the load of a
+ * Renews the pictures of the console in docs/images. It runs three nodes and two gateways, with the data and the load of a
  * small shop. The pictures use the fonts of Debian's `fonts-inter` and `fonts-jetbrains-mono`.
  *
  *   npx node test/console/take-pictures.ts
@@ -15,7 +15,7 @@ import { TestCluster, pause } from '../support/cluster.ts';
 import { stepsOn } from './page-steps.ts';
 import { FIRST_ORDER, fillSite, jobsOf, numbers, visit } from './redis-site.ts';
 
-const DOCS = join(import.meta.dirname, '../../docs');
+const DOCS = join(import.meta.dirname, '../../docs/images');
 /** The page shows the URLs of the arbiter and the archive, so their directory has a plain name. */
 const DIRECTORY = '/tmp/shop';
 /** The load lasts longer than a minute, so that the queues' rates no longer include the filling of the site. */

@@ -13,7 +13,7 @@ const AFTER_WAIT_MS = LIMITS.resignationMs + LIMITS.cleanStopMs;
 describe('the time that a stopping primary gets', () => {
   for (const [file, pattern] of [
     ['config/docker/compose.yaml', /stop_grace_period: (\d+)s/],
-    ['docs/containers.md', /--stop-timeout (\d+)/],
+    ['docs/operate/containers.md', /--stop-timeout (\d+)/],
     ['config/helm/shiplog/templates/statefulset.yaml', /add \.Values\.shutdownDelaySeconds (\d+)/],
   ] as const) {
     it(`is enough in ${file} for the wait, the handover and a clean stop`, () => {

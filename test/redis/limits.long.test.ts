@@ -1,4 +1,4 @@
-/** The limits of docs/redis-commands.md, in programs that the launcher has started, and with an eye on their memory. */
+/** The limits of docs/redis/commands.md, in programs that the launcher has started, and with an eye on their memory. */
 import { expect } from 'chai';
 import { MIB } from '../../lib/base/limits.ts';
 import { type NodeProcess, TestCluster } from '../support/cluster.ts';

@@ -1,4 +1,4 @@
-# docs/kubernetes.md explains how to install and operate this chart.
+# docs/operate/kubernetes.md explains how to install and operate this chart.
 
 # The number of nodes, including the primary. With three, writes still get two copies while one pod restarts.
 replicas: 3
@@ -22,7 +22,7 @@ resources:
     cpu: 250m
     memory: 512Mi
 
-# More options of the nodes, as in docs/reference.md. A change restarts the pods one at a time.
+# More options of the nodes, as in docs/reference/commands.md. A change restarts the pods one at a time.
 config:
   # Only writes at this level or a higher one are sure to survive a failover.
   ackDefault: step
@@ -30,7 +30,7 @@ config:
 # More host names under which clients write, such as that of an Ingress. The chart adds those of its Services.
 allowedHosts: []
 
-# Bounds for caches, such as ['redis/1/=2GiB'], as in docs/eviction.md. A change restarts no pod.
+# Bounds for caches, such as ['redis/1/=2GiB'], as in docs/use/eviction.md. A change restarts no pod.
 evict: []
 
 tokens:

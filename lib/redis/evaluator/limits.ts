@@ -2,7 +2,7 @@ import { KIB, MIB } from '../../base/limits.ts';
 import { LEAF_BYTES_MAX } from '../protocol/redis-document.ts';
 
 /**
- * The limits for Redis commands, on both the gateway and the primary. docs/redis-commands.md documents them.
+ * The limits for Redis commands, on both the gateway and the primary. docs/redis/commands.md documents them.
  */
 export const COMMAND_LIMITS = {
   /** The total size of an evaluation's replies. */

@@ -1,7 +1,7 @@
 import { KIB, MIB } from '../../base/limits.ts';
 import { COMMAND_LIMITS } from '../evaluator/limits.ts';
 
-/** The limits of the gateway. docs/redis-commands.md states them. */
+/** The limits of the gateway. docs/redis/commands.md states them. */
 export const GATEWAY_LIMITS = {
   databaseCount: 1_024,
   connectionsMax: 10_000,

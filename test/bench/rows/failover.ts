@@ -21,7 +21,7 @@ async function run(rig: Rig): Promise<RowReport> {
   }
   return {
     lines: [
-      "A program keeps incrementing a counter through [Shiplog's client](client.md), while the primary goes down and the replica takes over.",
+      "A program keeps incrementing a counter through [Shiplog's client](../use/client.md), while the primary goes down and the replica takes over.",
       'The table shows how long the slowest request took. The program saw no error and no wrong count.',
       '',
       'The arbiter is a local directory in this benchmark.',

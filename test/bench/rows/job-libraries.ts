@@ -42,7 +42,7 @@ const METHOD = [
   'Three application machines each run one worker process and one sender process. All of them, and the servers, share the same cores.',
   'The jobs have an argument of 160 bytes and do nothing, and each sender waits for its enqueue. A round ends when the last job has run.',
   "A worker process runs 10 jobs at once, except for Laravel's one and Celery's two. Celery stores no results.",
-  "As [the manual advises](job-queues.md#settings), Shiplog's workers log in as `worker`, and BullMQ keeps the last 1,000 finished jobs.",
+  "As [the manual advises](../redis/job-queues.md#settings), Shiplog's workers log in as `worker`, and BullMQ keeps the last 1,000 finished jobs.",
   '',
   '- Shiplog is the pair of `shiplog init` with TLS, and a gateway for each machine. A job is on two disks before its enqueue returns.',
   `- ${PEER.name} fsyncs each write, but does not wait for its replica. So a failover can lose jobs.`,

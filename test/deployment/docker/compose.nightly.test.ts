@@ -8,7 +8,7 @@ import { Wire } from '../../redis/wire.ts';
 import { ComposeProject } from './compose-project.ts';
 
 const MEMBERS = ['node1', 'node2'];
-/** docs/containers.md gets a client's token with this command. */
+/** docs/operate/containers.md gets a client's token with this command. */
 const PRINT_TOKEN = ['sed', '-n', 's/^client-write //p', '/etc/shiplog/tokens'];
 
 describe('the services of the Compose file, as processes', () => {

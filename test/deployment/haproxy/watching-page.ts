@@ -1,10 +1,10 @@
-/** The browser example of docs/watch.md, run in a process of its own with the EventSource of Node.js. */
+/** The browser example of docs/use/watch.md, run in a process of its own with the EventSource of Node.js. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { eventually } from '../../support/cluster.ts';
 import { TestProcess } from '../../support/test-process.ts';
 
-const MANUAL = join(import.meta.dirname, '../../../docs/watch.md');
+const MANUAL = join(import.meta.dirname, '../../../docs/use/watch.md');
 const NEW_SOURCE = 'new EventSource';
 
 export class WatchingPage {

@@ -71,7 +71,7 @@ describe("the chart's templates", () => {
   });
 
   it('render the values that the manual shows', () => {
-    const manual = readFileSync(join(PROJECT, 'docs/kubernetes.md'), 'utf8');
+    const manual = readFileSync(join(PROJECT, 'docs/operate/kubernetes.md'), 'utf8');
     const manifests = render(load(/```yaml\n(image:[^`]+)```/.exec(manual)![1]!) as object);
     const config = configOfFirstPod(manifests);
     expect(config).to.include({ ackMinimum: 'step', archive: 's3://backups/shop?region=eu-west-1' });
@@ -127,7 +127,7 @@ describe("the chart's templates", () => {
   });
 
   it("name no user or group with the manual's values for OpenShift", () => {
-    const manual = readFileSync(join(PROJECT, 'docs/kubernetes.md'), 'utf8');
+    const manual = readFileSync(join(PROJECT, 'docs/operate/kubernetes.md'), 'utf8');
     const pod = podOf(render(load(/^podSecurityContext:.+/m.exec(manual)![0]) as object));
     expect(JSON.stringify(pod)).not.to.match(/"(?:runAsUser|runAsGroup|fsGroup)"/);
     expect(pod).to.have.nested.property('spec.securityContext.runAsNonRoot', true);

@@ -1,4 +1,4 @@
-/** The commands of docs/containers.md, under a Docker engine. */
+/** The commands of docs/operate/containers.md, under a Docker engine. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';

@@ -128,9 +128,9 @@ export function testInProject(machine: UserMachine): void {
     expect(stdout).to.equal('');
   }
 
-  /** Runs the examples of docs/client.md as one program, and expects the output in their `// →` comments. */
+  /** Runs the examples of docs/use/client.md as one program, and expects the output in their `// →` comments. */
   async function runManual(primary: string, replica: string): Promise<void> {
-    const page = await readFile(installed('shiplog/docs/client.md'), 'utf8');
+    const page = await readFile(installed('shiplog/docs/use/client.md'), 'utf8');
     const program = [...page.matchAll(/^```ts\n([\s\S]*?)^```$/gm)].map(([, code]) => code).join('\n');
     await writeFile(
       join(home, 'manual.mts'),

@@ -19,7 +19,7 @@ export const COMMANDS = {
 
 /** Returns the manual's `npm install`, `npm ci` and `npm pack` commands, from code blocks and inline code. */
 export function commandsOfManual(): readonly string[] {
-  const pages = globSync(['README.md', 'docs/*.md'], { cwd: ROOT });
+  const pages = globSync(['README.md', 'docs/**/*.md'], { cwd: ROOT });
   const text = pages.map((page) => readFileSync(join(ROOT, page), 'utf8')).join('\n');
   const commands = [...text.matchAll(/^ *[$#] (.+)$|`([^`\n]+)`/gm)].map(
     ([, typed, quoted]) => typed ?? quoted!,

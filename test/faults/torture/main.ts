@@ -14,7 +14,7 @@ import { ROWS } from './rows/rows.ts';
 
 const ROOT = new URL('../../../', import.meta.url);
 const FIGURES = new URL('test/faults/torture/README.md', ROOT);
-const SUMMARY = new URL('docs/reliability.md', ROOT);
+const SUMMARY = new URL('docs/reference/reliability.md', ROOT);
 const PROGRAM_PATHS = ['bin', 'lib', 'package-lock.json', ':!*.md'];
 
 const HELP = `npm run torture -- [--only ROW[,ROW]] [--rounds N] [--long|--release|--short] [--jobs N] [--seed S] [--minutes N] [--directory D] [--record]
@@ -30,7 +30,7 @@ missing and no refused one is there. Exit code 1 on any loss, 2 when it can't ru
   --jobs       clusters at once, each with a share of the rounds (default: ${JOBS_DEFAULT}, two for each processor)
   --seed       repeats the choices of an earlier run (not its timing)
   --minutes    repeats the run with the next seed, until it fails or this time is over; the last run goes to its end
-  --record     writes each row into test/faults/torture/README.md when it ends, and the sums into docs/reliability.md;
+  --record     writes each row into test/faults/torture/README.md when it ends, and the sums into docs/reference/reliability.md;
                runs of the same commit are added up
   --directory  on the disk to test (default: ${tmpdir()})
 

@@ -4,7 +4,12 @@ import { join } from 'node:path';
 import { PROJECT } from '../../deployment/package/user-machine.ts';
 import { BUCKET_ORIGIN } from './site-bucket.ts';
 
-const PAGES = ['docs/production.md', 'docs/operations.md', 'docs/incidents.md', 'docs/security.md'];
+const PAGES = [
+  'docs/operate/production.md',
+  'docs/operate/operations.md',
+  'docs/operate/incidents.md',
+  'docs/operate/security.md',
+];
 const SECTIONS = PAGES.flatMap((page) => readFileSync(join(PROJECT, page), 'utf8').split(/^#{2,} /m));
 
 /** Returns the lines that the operator types under a heading, as they stand there. */

@@ -27,7 +27,7 @@ import { type TypedLine, TypingShell } from './typing-shell.ts';
  * An example with `npm start` replaces the README's cluster by a new one, so the pages with one come last.
  */
 const PROJECT = resolve(import.meta.dirname, '../../..');
-const PAGES = ['README.md', ...globSync('docs/*.md', { cwd: PROJECT }).toSorted()].map((name) => {
+const PAGES = ['README.md', ...globSync('docs/**/*.md', { cwd: PROJECT }).toSorted()].map((name) => {
   const text = readFileSync(join(PROJECT, name), 'utf8');
   const blocks = [...text.matchAll(/^```(\w*)\n([\s\S]*?)^```$/gm)].map(([, language, code]) => ({
     language: language!,
@@ -87,7 +87,7 @@ describe('the manual', () => {
   });
 
   it('leads to files and headings that are there, as all documents beside it do', () => {
-    const documents = globSync(['*.md', 'docs/*.md', 'examples/*.md'], { cwd: PROJECT });
+    const documents = globSync(['*.md', 'docs/**/*.md', 'examples/*.md'], { cwd: PROJECT });
     const links = documents.flatMap(linksOf);
     expect(links.length).to.be.greaterThan(10);
     const broken = links.filter(({ from, path, heading }) => {

@@ -1,4 +1,4 @@
-/** The README's table of speed repeats figures that `npm run bench` writes into docs/benchmarks.md. */
+/** The README's table of speed repeats figures that `npm run bench` writes into docs/reference/benchmarks.md. */
 import { readFileSync } from 'node:fs';
 import { expect } from 'chai';
 
@@ -6,7 +6,7 @@ import { expect } from 'chai';
 type Row = Readonly<Record<string, string>>;
 
 const README = readFileSync(new URL('../../../README.md', import.meta.url), 'utf8');
-const BENCHMARKS = readFileSync(new URL('../../../docs/benchmarks.md', import.meta.url), 'utf8');
+const BENCHMARKS = readFileSync(new URL('../../../docs/reference/benchmarks.md', import.meta.url), 'utf8');
 
 /** For each load in the README, finds the measured rates of Shiplog, Valkey and PostgreSQL. */
 const SOURCES: Readonly<Record<string, (clients: string) => readonly string[]>> = {
@@ -19,7 +19,7 @@ const SOURCES: Readonly<Record<string, (clients: string) => readonly string[]>> 
 };
 
 describe("the README's table of speed", () => {
-  it('has the figures of docs/benchmarks.md, rounded to two significant digits', () => {
+  it('has the figures of docs/reference/benchmarks.md, rounded to two significant digits', () => {
     const shown = firstTable(README, 'How fast it is').map((row) => Object.values(row));
     expect(new Set(shown.map(([load]) => load))).to.deep.equal(new Set(Object.keys(SOURCES)));
     const measured = shown.map(([load, clients]) => [

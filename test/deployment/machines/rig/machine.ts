@@ -59,7 +59,7 @@ export interface InstalledPair {
   readonly pair: Pair<Machine>;
 }
 
-/** Boots two machines, the second with an old systemd, and sets them up as docs/production.md says. */
+/** Boots two machines, the second with an old systemd, and sets them up as docs/operate/production.md says. */
 export async function installPair(
   lab: Lab,
   program: string,

@@ -1,5 +1,5 @@
 /**
- * The verdict on one run: all seven checks (docs/reliability.md, "Simulation"), and that they had something
+ * The verdict on one run: all seven checks (docs/reference/reliability.md, "Simulation"), and that they had something
  * to check. A run that did not come to its end, a check without a single operation, or too few operations
  * that succeeded is a failure: it looks like peace and proves nothing.
  */

@@ -60,7 +60,7 @@ describe('withFigures', () => {
 
 describe('withSummary', () => {
   it('sums up the table in the manual, and counts only the campaigns that have run', () => {
-    const page = readFileSync(new URL('../../../../docs/reliability.md', import.meta.url), 'utf8');
+    const page = readFileSync(new URL('../../../../docs/reference/reliability.md', import.meta.url), 'utf8');
     expect(withSummary(page, DOCUMENT)).to.include(
       '\nAt commit aaaaaaa, 2 of the 2 campaigns ran 5 rounds in all, with 0 lost writes and 2 other failures.\n',
     );

@@ -1,5 +1,5 @@
 /**
- * Writes results into the table in test/faults/torture/README.md, and their sums into docs/reliability.md.
+ * Writes results into the table in test/faults/torture/README.md, and their sums into docs/reference/reliability.md.
  * The table shows one commit. Runs of that commit add up, so a long run can be made in parts, and a run that
  * passes never hides one that failed.
  */
