@@ -11,7 +11,7 @@ import { requires } from '../support/requires.ts';
 import { TestProcess } from '../support/test-process.ts';
 import { openConsole, stepsOn } from './page-steps.ts';
 
-const MANUAL = join(import.meta.dirname, '../../docs/operate/production.md');
+const MANUAL = join(import.meta.dirname, '../../docs/operate/proxies.md');
 
 describe('a node under a path of nginx', () => {
   let browser: Browser | undefined;

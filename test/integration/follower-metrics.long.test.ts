@@ -38,7 +38,7 @@ describe('the metrics of a primary', () => {
     const primary = await cluster.start('primary');
     const gone = await cluster.start('replica', { follow: primary.url });
     await eventually(() => confirms(primary));
-    // The machine was lost, and another one has its configuration: docs/operate/operations.md, "Add a machine".
+    // The machine was lost, and another one has its configuration: docs/operate/machines.md, "Add a machine".
     await gone.kill();
     const next = await cluster.start('replica', {
       follow: primary.url,

@@ -3,6 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { bundleSources } from './bundle-sources.ts';
+import { EARLY_RELEASES } from './early-releases.ts';
 
 const ROOT = resolve(import.meta.dirname, '../..');
 
@@ -12,14 +13,15 @@ export interface Release {
 }
 
 const RELEASE_HEADING = /^## (\d+\.\d+\.\d+) .*\(commit ([0-9a-f]{7,40})\)$/gm;
-/** The releases before 0.18 share one entry, which lists them in a table. */
-const RELEASE_ROW = /^\| (\d+\.\d+\.\d+) \| ([0-9a-f]{7,40}) \|/gm;
 
 /** Returns the releases, newest first. Their commits come from CHANGELOG.md, since a clone may lack tags. */
 export function releases(): readonly Release[] {
   const changelog = readFileSync(join(ROOT, 'CHANGELOG.md'), 'utf8');
-  const matches = [...changelog.matchAll(RELEASE_HEADING), ...changelog.matchAll(RELEASE_ROW)];
-  return matches.map(([, version, commit]) => ({ version: version!, commit: commit! }));
+  const listed = [...changelog.matchAll(RELEASE_HEADING)].map(([, version, commit]) => ({
+    version: version!,
+    commit: commit!,
+  }));
+  return [...listed, ...EARLY_RELEASES];
 }
 
 /** False in a shallow clone, and where the sources came without git. */

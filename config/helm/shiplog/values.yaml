@@ -22,7 +22,7 @@ resources:
     cpu: 250m
     memory: 512Mi
 
-# More options of the nodes, as in docs/reference/commands.md. A change restarts the pods one at a time.
+# More options of the nodes, as in docs/reference/options.md. A change restarts the pods one at a time.
 config:
   # Only writes at this level or a higher one are sure to survive a failover.
   ackDefault: step

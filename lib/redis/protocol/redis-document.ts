@@ -154,7 +154,7 @@ export interface RedisResults {
  */
 export type RedisReply = number | { readonly error: string } | { readonly encoded: string };
 
-/** The gateway runs a request itself if the primary declines it. docs/operate/monitoring.md explains the reasons. */
+/** The gateway runs a request itself if the primary declines it. docs/redis/metrics.md explains the reasons. */
 export const DECLINE_REASONS = [
   'closed',
   'unknown-script',

@@ -19,7 +19,7 @@ export function renderDeployed({ keys, atRest, samples, slowSamples }: DeployedR
     '',
     'Each store runs as a primary and a replica, and acknowledges a write only after both servers have fsynced it.',
     '',
-    '- Shiplog runs with access tokens and the [ack level](../start/consistency.md#ack-levels) `step`, which makes each write wait for the replica.',
+    '- Shiplog runs with access tokens and the [ack level](../use/ack-levels.md) `step`, which makes each write wait for the replica.',
     '  Its arbiter and its archive are local directories.',
     `- For ${PEER.name}, each write is a \`SET\` followed by \`WAIT 1 0\`.`,
     '- For PostgreSQL, each write is a prepared upsert, with `synchronous_commit` set to `remote_apply`.',

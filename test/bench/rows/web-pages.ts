@@ -37,7 +37,7 @@ const METHOD = [
   `${PEER.name} runs as most sites run it: in memory, with an asynchronous replica, and without TLS.`,
   'Shiplog runs as a primary and a replica, with TLS, access tokens, automatic failover and continuous backup. Both nodes fsync each write.',
   'The cache has a bound with [`,async`](../use/eviction.md#fill-a-cache-without-waiting-for-disks), so a page does not wait for the fsync of a new entry.',
-  'The gateway runs on the same machine as the pages, with and without its [near cache](../redis/gateway.md#the-near-cache).',
+  'The gateway runs on the same machine as the pages, with and without its [near cache](../redis/near-cache.md).',
   '',
   '- Most values are about 1 kB in size. The page "50 hits" reads 50 existing keys, and one of their values is 100 kB.',
   '- A "warm" page reads the same keys on every page view.',

@@ -1,4 +1,4 @@
-/** `npm run bench:sizes`: times an operator's tasks on tables of several sizes, for docs/operate/growing.md. */
+/** `npm run bench:sizes`: times an operator's tasks on tables of several sizes, for docs/reference/large-stores.md. */
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { messageOf } from '../../../lib/base/errors.ts';

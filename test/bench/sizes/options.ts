@@ -22,7 +22,7 @@ const DEFAULT_DIRECTORY = join(import.meta.dirname, '../../../data');
 export function readOptions(): SizesOptions {
   const { without, ...options } = new Command('npm run bench:sizes --')
     .description(
-      'Measures the figures of docs/operate/growing.md. It needs about 3 GB of disk for a million keys.',
+      'Measures the figures of docs/reference/large-stores.md. It needs about 3 GB of disk for a million keys.',
     )
     .option('--keys <counts>', 'the sizes of the table, with commas', parseCounts, [1_000_000, 10_000_000])
     .option(

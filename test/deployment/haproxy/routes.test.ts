@@ -35,7 +35,7 @@ describe("HAProxy's routes", () => {
   }
 
   it('are listed in the manual', () => {
-    const manual = readFileSync(join(ROOT, 'docs/operate/production.md'), 'utf8');
+    const manual = readFileSync(join(ROOT, 'docs/operate/proxies.md'), 'utf8');
     const listed = /^\| any path except (.*?) \|/m.exec(manual)![1]!;
     expect(listed.replaceAll('`', '').split(', ')).to.have.members(PASSED_PATHS);
   });

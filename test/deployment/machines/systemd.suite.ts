@@ -1,4 +1,4 @@
-/** The life of a pair as docs/operate/production.md describes it. The tests run in this order, on the same machines. */
+/** The life of a pair as the manual describes it. The tests run in this order, on the same machines. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';

@@ -128,10 +128,15 @@ export function testInProject(machine: UserMachine): void {
     expect(stdout).to.equal('');
   }
 
-  /** Runs the examples of docs/use/client.md as one program, and expects the output in their `// →` comments. */
+  /** Runs the manual's TypeScript examples as one program, and expects the output in their `// →` comments. */
   async function runManual(primary: string, replica: string): Promise<void> {
-    const page = await readFile(installed('shiplog/docs/use/client.md'), 'utf8');
-    const program = [...page.matchAll(/^```ts\n([\s\S]*?)^```$/gm)].map(([, code]) => code).join('\n');
+    const names = ['use/client', 'use/locks', 'use/embedded-replica', 'reference/client'];
+    const pages = await Promise.all(
+      names.map((name) => readFile(installed(`shiplog/docs/${name}.md`), 'utf8')),
+    );
+    const program = [...pages.join('').matchAll(/^```ts\n([\s\S]*?)^```$/gm)]
+      .map(([, code]) => code)
+      .join('\n');
     await writeFile(
       join(home, 'manual.mts'),
       program.replaceAll(/http:\/\/127\.0\.0\.1:(4455|4466)/g, (_url, port) =>

@@ -61,9 +61,9 @@ export function testRuntimes(machine: UserMachine): void {
     outputOf(node, '--input-type=module', '-e', code);
   const save = (name: string, text: string): Promise<void> => writeFile(join(home, name), text);
 
-  /** Returns the example of docs/use/client.md that contains `word`. */
+  /** Returns the example of docs/use/test-store.md that contains `word`. */
   async function exampleWith(word: string): Promise<string> {
-    const page = await readFile(join(PROJECT, 'docs/use/client.md'), 'utf8');
+    const page = await readFile(join(PROJECT, 'docs/use/test-store.md'), 'utf8');
     return [...page.matchAll(/^```js\n([\s\S]*?)^```$/gm)].find(([, code]) => code!.includes(word))![1]!;
   }
 

@@ -4,13 +4,12 @@ import { join } from 'node:path';
 import { PROJECT } from '../../deployment/package/user-machine.ts';
 import { BUCKET_ORIGIN } from './site-bucket.ts';
 
-const PAGES = [
-  'docs/operate/production.md',
-  'docs/operate/operations.md',
-  'docs/operate/incidents.md',
-  'docs/operate/security.md',
-];
-const SECTIONS = PAGES.flatMap((page) => readFileSync(join(PROJECT, page), 'utf8').split(/^#{2,} /m));
+const PAGES = ['production', 'upgrade', 'machines', 'restore', 'certificates'];
+const SECTIONS = PAGES.flatMap((name) => {
+  const page = readFileSync(join(PROJECT, `docs/operate/${name}.md`), 'utf8');
+  // After the title, a line that begins with a single # is a command for root.
+  return page.replace(/^# /, '').split(/^#{2,} /m);
+});
 
 /** Returns the lines that the operator types under a heading, as they stand there. */
 export function linesUnder(heading: string): readonly string[] {

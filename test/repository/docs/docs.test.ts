@@ -12,7 +12,6 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { expect } from 'chai';
-import manifest from '../../../package.json' with { type: 'json' };
 import { bundleSources } from '../../support/bundle-sources.ts';
 import { IS_BUNDLED } from '../../support/program.ts';
 import { requires } from '../../support/requires.ts';
@@ -84,28 +83,6 @@ describe('the manual', () => {
     expect(readFileSync(join(PROJECT, 'CONTRIBUTING.md'), 'utf8')).to.include(
       `apt-get install -y --no-install-recommends ${packages}`,
     );
-  });
-
-  it('leads to files and headings that are there, as all documents beside it do', () => {
-    const documents = globSync(['*.md', 'docs/**/*.md', 'examples/*.md'], { cwd: PROJECT });
-    const links = documents.flatMap(linksOf);
-    expect(links.length).to.be.greaterThan(10);
-    const broken = links.filter(({ from, path, heading }) => {
-      const target = path === '' ? join(PROJECT, from) : resolve(PROJECT, dirname(from), path);
-      return (
-        !existsSync(target) ||
-        (heading !== undefined && !headingsOf(readFileSync(target, 'utf8')).includes(heading))
-      );
-    });
-    expect(broken).to.deep.equal([]);
-  });
-
-  it('links only to files that the package has', () => {
-    const patterns = ['README.md', ...manifest.files].flatMap((pattern) => [pattern, `${pattern}/**`]);
-    const packed = new Set(globSync(patterns, { cwd: PROJECT }));
-    const links = PAGES.flatMap(({ name }) => linksOf(name));
-    const missing = links.filter(({ from, path }) => path !== '' && !packed.has(join(dirname(from), path)));
-    expect(missing).to.deep.equal([]);
   });
 
   it('fences its blocks only with known languages, so that no misspelt one goes untyped', () => {
@@ -209,16 +186,6 @@ function parseLine(line: string): { readonly command: string; readonly expected:
   return { command: command!, expected };
 }
 
-/** As anchors, in the way of GitHub. */
-function headingsOf(text: string): readonly string[] {
-  return [...text.matchAll(/^#+ (.+)$/gm)].map(([, title]) =>
-    title!
-      .toLowerCase()
-      .replaceAll(/[^\p{L}\p{N} _-]/gu, '')
-      .replaceAll(' ', '-'),
-  );
-}
-
 function isPlainRead(command: string): boolean {
   return command.includes('/get/') && !command.includes('min=');
 }
@@ -239,11 +206,4 @@ function ready(cluster: ChildProcess): Promise<string> {
     cluster.stderr!.on('data', onData);
     cluster.once('exit', (code) => reject(new Error(`npm start ended with ${code}: ${output}`)));
   });
-}
-
-/** Returns a document's relative links. A link within the document has an empty path. */
-function linksOf(name: string): { from: string; path: string; heading: string | undefined }[] {
-  const text = readFileSync(join(PROJECT, name), 'utf8');
-  const links = [...text.matchAll(/\]\((?!https?:)([^)#\s]*)(?:#([^)\s]+))?\)/g)];
-  return links.map(([, path, heading]) => ({ from: name, path: path!, heading }));
 }

@@ -1,6 +1,6 @@
 /**
  * What a node makes of a disk that fails it. Two things are right: it ends by itself with an exit code that
- * the docs/reference/commands.md gives for that and says why, or it goes on.
+ * docs/reference/exit-codes.md gives for that and says why, or it goes on.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 

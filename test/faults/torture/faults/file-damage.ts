@@ -33,7 +33,7 @@ interface Target {
 
 /**
  * @param isKilled what the log of a node that was killed ends with can't be told from a write that never came
- * to its end: the last group, and whatever a cut takes that the table lacked (docs/start/consistency.md, "What
+ * to its end: the last group, and whatever a cut takes that the table lacked (docs/start/guarantees.md, "What
  * nodes do not detect"). There the damage falls before that.
  * @param olderDirectory the same directory as it was earlier: its files may be put back.
  */

@@ -121,7 +121,7 @@ class DamageSurvey {
     ) {
       this.#harmless += 1;
     } else if (file.includes('store.sqlite')) {
-      // SQLite's pages have no checksums: see docs/start/consistency.md, "What nodes do not detect". Who looks
+      // SQLite's pages have no checksums: see docs/start/guarantees.md, "What nodes do not detect". Who looks
       // finds it.
       if (complaint === undefined && hasCheckedAll) throw failure('the node starts with another table');
       this.#unnoticed += 1;
