@@ -1,4 +1,5 @@
 import { writeFile } from 'node:fs/promises';
+import { setImmediate } from 'node:timers/promises';
 import { expect } from 'chai';
 import { connect } from '../../../lib/client/index.ts';
 import { EVENT_FLAGS_SUFFIX } from '../../../lib/redis/protocol/event-flags.ts';
@@ -132,6 +133,17 @@ describe('keyspace notifications', () => {
       keys.map((key) => `${key} set`).join(', '),
     );
     expect((await other.take(1))[0]).to.include('other-k7');
+  });
+
+  it('of one huge commit leave turns for other clients', async () => {
+    using listener = await listen();
+    const keys = Array.from({ length: 5_000 }, (_, index) => `k${index}`);
+    const writing = near.wire.call('mset', ...keys.flatMap((key) => [key, 'v']));
+    const delivered = (): number => far.local.gateway.figures().deliveredMessages;
+    while (delivered() === 0) await setImmediate();
+    expect(delivered()).to.be.below(keys.length);
+    await writing;
+    expect(await eventsAfter(listener)).to.equal(keys.map((key) => `${key} set`).join(', '));
   });
 
   it("close a subscriber that can't get all of them", async () => {

@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { Broadcast } from '../../../base/async/broadcast.ts';
 import { PositionCompacted, PositionLost, comparePositions, isShiplogError } from '../../../client/index.ts';
-import { type Clock, sleep } from '../../../env/time/clock.ts';
+import { type Clock, nextTurn, sleep } from '../../../env/time/clock.ts';
 import type { OutlinedChange, WatchClient } from '../../client/watch-client.ts';
 import { type WatchedRange, covers, within } from './watch-selection.ts';
 
@@ -23,6 +23,8 @@ export interface MessageWatchOptions {
 }
 
 const RETRY_MS = 250;
+/** A script's commit may have a million changes. Other clients, and the subscribers' sockets, need turns meanwhile. */
+const CHANGES_PER_TURN = 1_024;
 
 export class MessageWatch {
   readonly #options: MessageWatchOptions;
@@ -117,7 +119,7 @@ export class MessageWatch {
   }
 
   async #follow(signal: AbortSignal): Promise<void> {
-    const { client, channels } = this.#options;
+    const { client, clock, channels } = this.#options;
     const ranges = [channels, ...within(this.#further, this.#tokenPrefixes ?? [''])];
     const [key, prefix] = ['key', 'prefix'].map((wanted) =>
       ranges.filter(({ kind }) => kind === wanted).map(({ text }) => text),
@@ -129,10 +131,10 @@ export class MessageWatch {
     const batch: OutlinedChange[] = [];
     const options = { key, prefix, after: this.#position, onPosition, signal };
     for await (const change of client.watchOutlines(options, channels.text)) {
+      if (batch.push(change) % CHANGES_PER_TURN === 0) await nextTurn(clock);
       if (signal.aborted) return;
-      batch.push(change);
       if (change.position === undefined) continue;
-      this.#passOn(batch.splice(0), change.position);
+      await this.#passOn(batch.splice(0), change.position);
       this.#lastChangePosition = change.position;
       this.#advanceTo(change.position);
     }
@@ -142,9 +144,11 @@ export class MessageWatch {
    * Delivers the messages of one atomic write. A message is a put directly followed by its delete. A put
    * alone, as from an import or an undo, is not one.
    */
-  #passOn(batch: readonly OutlinedChange[], position: string): void {
-    const { channels, onMessage, onChange } = this.#options;
+  async #passOn(batch: readonly OutlinedChange[], position: string): Promise<void> {
+    const { clock, channels, onMessage, onChange } = this.#options;
     for (const [index, change] of batch.entries()) {
+      if ((index + 1) % CHANGES_PER_TURN === 0) await nextTurn(clock);
+      if (this.#isStopped) return;
       const { key, value } = change;
       const next = batch[index + 1];
       const isPassing = value !== undefined && next?.key === key && next.deleted === 'request';
