@@ -103,6 +103,7 @@ export class WriteService implements Writes {
       case 'plain-set':
         return this.#executePlainSet(write);
       case 'single':
+        if (this.#isLocal(write.durability)) return this.#executeSingleLocally(write);
         return void this.#executeSingle(write).then(write.onResult, write.onFailed);
       case 'batch':
         return void this.#executeWithReservation(write).then(write.onResult, write.onFailed);
@@ -182,6 +183,37 @@ export class WriteService implements Writes {
     }
     if (level === 'local') target.ackBoundKeeper.noteLocalWrite();
     target.locks.execute(level === 'local' ? write : new ReplicatedSet(host, level, write));
+  }
+
+  #isLocal(durability: WriteDurability): boolean {
+    return (
+      this.#host.state() === 'primary' &&
+      this.#admission.levelOf(durability) === 'local' &&
+      !this.#mayFill(durability)
+    );
+  }
+
+  /** Needs no promises, which makes a lone node's counters a few percent faster. */
+  #executeSingleLocally({ operation, condition, request, quotaName, onResult, onFailed }: SingleWrite): void {
+    try {
+      const { engine, locks, quotas, ackBoundKeeper } = this.#admission.writable([operation], request);
+      ackBoundKeeper.noteLocalWrite();
+      locks.execute({
+        kind: 'operations',
+        operations: [{ operation, condition: commitCondition(condition, operation.key, engine) }],
+        isBatch: false,
+        awaitsSync: true,
+        request,
+        quota: quotas.usageOf(quotaName),
+        onResult: (outcome) => {
+          if (outcome.outcome === 'not-counted') onFailed(notCounted(outcome.refusal));
+          else onResult(resultOf(outcome, 'local', engine));
+        },
+        onFailed,
+      });
+    } catch (error) {
+      onFailed(error);
+    }
   }
 
   async #executeSingle({
