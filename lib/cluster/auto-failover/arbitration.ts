@@ -51,7 +51,9 @@ import { AwaitedHolders } from './awaited-holders.ts';
 import { DiskWatch, type DiskWatchDependencies } from './disk-watch.ts';
 import { FailoverMonitor } from './failover-monitor.ts';
 import { Resignation } from './resignation.ts';
+import type { ReplicaFacts } from './holder-plan.ts';
 import { MemberReports } from './member-reports.ts';
+import { MissingReports } from './missing-reports.ts';
 import { failureAmong } from './obstacle-remedies.ts';
 import { switchPause } from './pause-switch.ts';
 import { Objector } from './proof/objector.ts';
@@ -107,6 +109,7 @@ export class Arbitration {
   readonly #readiness: LastingFailure;
   readonly #disk: DiskWatch;
   readonly #stall: WriteStall;
+  readonly #missingReports: MissingReports;
   readonly #stopping = new AbortController();
   readonly #saveFailure: LogOnce;
   #reportDueMs = 0;
@@ -133,6 +136,7 @@ export class Arbitration {
     this.#stall = new WriteStall(clock, () =>
       this.#isToldToStop ? Math.max(calls.allowanceMs, STOP_ALLOWANCE_MS) : calls.allowanceMs,
     );
+    this.#missingReports = new MissingReports(clock, (nodeId) => this.#askForReport(nodeId));
     const register = new LeaderRecordRegister(basics);
     this.awaited = new AwaitedHolders({
       // A primary that can't lead, or may not, is silent, so that a holder can replace it.
@@ -302,7 +306,9 @@ export class Arbitration {
     const { register } = this.#dependencies;
     this.#disk.sample();
     this.proof.sample();
-    this.#sampleStall();
+    const replicas = this.#replicas();
+    this.#sampleStall(replicas);
+    this.#missingReports.sample(replicas);
     this.#takeover.sample();
     register.refresh();
     this.#reportToPrimary();
@@ -312,11 +318,13 @@ export class Arbitration {
     this.arbiterCheck.sample();
   }
 
-  #sampleStall(): void {
-    const { facts, generation } = this.#dependencies;
-    this.#stall.sample(commitsWrites(facts.state) ? surveyReplicas(this.#dependencies) : [], () =>
-      this.#stallCause(),
-    );
+  #replicas(): readonly ReplicaFacts[] {
+    return commitsWrites(this.#dependencies.facts.state) ? surveyReplicas(this.#dependencies) : [];
+  }
+
+  #sampleStall(replicas: readonly ReplicaFacts[]): void {
+    const { generation } = this.#dependencies;
+    this.#stall.sample(replicas, () => this.#stallCause());
     if (this.#stall.reason !== undefined) generation.releaseWaiters('outcome-unknown', this.#stall.reason);
   }
 
@@ -344,6 +352,13 @@ export class Arbitration {
     }
   }
 
+  /** `Failover` already polls the members that do not stream. */
+  #askForReport(nodeId: string): void {
+    const { facts, members, failover } = this.#dependencies;
+    const member = members.all.find((each) => each.nodeId === nodeId);
+    if (member !== undefined && facts.isStreamingTo(nodeId)) void failover.peers.askStates([member.url]);
+  }
+
   /** A full disk is tried again at the next tick. Any other failure of the disk ends the node. */
   #saveInBackground(): void {
     const { file, facts } = this.#dependencies;
@@ -369,7 +384,7 @@ export class Arbitration {
   async keepRecord(): Promise<number> {
     if (await this.#keeper.keep()) {
       this.#saveInBackground();
-      this.#sampleStall();
+      this.#sampleStall(this.#replicas());
       return 0;
     }
     await this.#keeper.dropReplacedMembers();

@@ -113,8 +113,8 @@ export class FailoverMonitor {
       role: 'primary',
       replicas,
       dissenters: replicas.filter(
-        ({ hasLease, nodeId, report, neverTakesOver }) =>
-          hasLease && facts.isStreamingTo(nodeId) && report === undefined && !neverTakesOver,
+        ({ hasLease, nodeId, hasOtherArbiter, neverTakesOver }) =>
+          hasLease && facts.isStreamingTo(nodeId) && hasOtherArbiter && !neverTakesOver,
       ),
       waitReason: keeper.waitReason,
       stallReason: stall.reason,

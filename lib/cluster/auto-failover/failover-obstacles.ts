@@ -25,7 +25,7 @@ export interface UnprovenView {
 export interface PrimaryView {
   readonly role: 'primary';
   readonly replicas: readonly ReplicaFacts[];
-  /** The replicas that follow the primary, but do not announce its arbiter. */
+  /** The replicas that follow the primary, but have named another arbiter or none. */
   readonly dissenters: readonly ReplicaFacts[];
   /** Says why the primary may not make a swap that the leader record needs. */
   readonly waitReason: string | undefined;
@@ -118,7 +118,8 @@ function whyNoSuccessor({ neverTakesOver, hasLease, report }: ReplicaFacts): str
   if (neverTakesOver) return 'never takes over';
   if (report?.priority === 0) return 'has a failoverPriority of 0';
   if (!hasLease) return 'is not in step: it is down, cut off or behind';
-  return report?.mayTakeOver === false
+  if (report === undefined) return 'has not reported lately: check its load and its --arbiter';
+  return !report.mayTakeOver
     ? 'is unfit to take over: see its status'
     : 'is not yet recorded as having every acknowledged write';
 }

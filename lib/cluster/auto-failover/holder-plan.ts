@@ -15,7 +15,7 @@ export interface ReplicaFacts {
   /** True if the replica is awaited, and has every write that was acknowledged without it. */
   readonly hasCaughtUp: boolean;
   readonly hasLease: boolean;
-  /** True if the replica has no lease, and its grace is over too (see `step/holder-grace`). */
+  /** True if the replica has no lease, and its grace is over too (see `read-leases/holder-grace`). */
   readonly isGone: boolean;
   /** True if the replica has confirmed a recent grant, which proves that it has not taken over. */
   readonly isFollowing: boolean;
@@ -29,6 +29,8 @@ export interface ReplicaFacts {
   readonly neverTakesOver: boolean;
   /** True if the replica's last report, however old, said that it would take over as a holder. */
   readonly wouldTakeOver: boolean;
+  /** True if the replica's last state, however old, named another arbiter or none. */
+  readonly hasOtherArbiter: boolean;
   /** The replica's recent report, if that names the primary's arbiter. */
   readonly report: FailoverReport | undefined;
 }

@@ -24,7 +24,8 @@ export function surveyReplicas(dependencies: ReplicaSurveyDependencies): readonl
   return [...ids].map((nodeId) => {
     const follower = downstream?.followers.get(nodeId);
     const name = nameOf(nodeId, members);
-    const latest = reports.differs(nodeId) ? undefined : reports.latest(nodeId);
+    const hasOtherArbiter = reports.differs(nodeId);
+    const latest = hasOtherArbiter ? undefined : reports.latest(nodeId);
     return {
       nodeId,
       name,
@@ -39,7 +40,8 @@ export function surveyReplicas(dependencies: ReplicaSurveyDependencies): readonl
         !isPresent(nodeId) && members.all.some((member) => member.name === name && isPresent(member.nodeId)),
       neverTakesOver: follower?.neverTakesOver === true,
       wouldTakeOver: latest !== undefined && latest.mayTakeOver && latest.priority > 0,
-      report: reports.differs(nodeId) ? undefined : reports.recent(nodeId),
+      hasOtherArbiter,
+      report: hasOtherArbiter ? undefined : reports.recent(nodeId),
     };
   });
 }
