@@ -318,11 +318,7 @@ export class PeerQuestions {
   async #ask(url: string, target: string, content: unknown, timeoutMsMax: number): Promise<unknown> {
     const { clock } = this.#dependencies.environment;
     const silent = this.#silentUrls;
-    const isQuiet = url === this.#facts.upstreamUrl && this.#facts.isUpstreamQuiet();
-    const timeoutMs = Math.min(
-      timeoutMsMax,
-      silent?.has(url) === true ? SILENT_TIMEOUT_MS : isQuiet ? QUIET_TIMEOUT_MS : timeoutMsMax,
-    );
+    const timeoutMs = Math.min(timeoutMsMax, this.#shortTimeoutMs(url) ?? timeoutMsMax);
     const askedMs = clock.monotonicMs();
     try {
       return await this.#calls.ask(url, target, content, timeoutMs);
@@ -332,6 +328,15 @@ export class PeerQuestions {
       if (clock.monotonicMs() - askedMs >= timeoutMs) silent?.add(url);
       throw error;
     }
+  }
+
+  #shortTimeoutMs(url: string): number | undefined {
+    const isUpstream = url === this.#facts.upstreamUrl;
+    // A primary that still streams is only busy. If it missed the short timeout too, a switchover would turn
+    // into a failover.
+    const isStreaming = isUpstream && this.#facts.upstreamSilentMs() < QUIET_TIMEOUT_MS;
+    if (this.#silentUrls?.has(url) === true && !isStreaming) return SILENT_TIMEOUT_MS;
+    return isUpstream && this.#facts.isUpstreamQuiet() ? QUIET_TIMEOUT_MS : undefined;
   }
 
   async #askState(url: string): Promise<PeerState | undefined> {
