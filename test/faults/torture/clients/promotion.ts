@@ -8,6 +8,11 @@ const PROMOTE_TIMEOUT_MS = 60_000;
 /** In all: replicas need a moment to notice that their stream has ended. */
 const PROMOTED_TIMEOUT_MS = 30_000;
 const RETRY_MS = 100;
+/**
+ * A healthy pair rightly refuses a switchover if a large write has just put the replica too far behind, or if
+ * the primary is too busy to send its state in time. The replica then tries a failover, and gets no vote.
+ */
+const REFUSED_UNDER_LOAD = /wait until it has caught up|is the primary of epoch/;
 
 /** The last line of what a promotion says. */
 export type PromotionEnd =
@@ -117,6 +122,22 @@ export async function promoteFurthest(firstUrl: string, environment: NodeJS.Proc
       );
     }
     url = end.betterUrl ?? url;
+    await sleep(RETRY_MS);
+  }
+}
+
+/**
+ * Promotes the replica of a running primary, and retries the refusals that load causes for half a minute.
+ * @throws Error for any other refusal.
+ */
+export async function switchOverUnderLoad(url: string, environment: NodeJS.ProcessEnv): Promise<void> {
+  const deadlineMs = performance.now() + PROMOTED_TIMEOUT_MS;
+  for (;;) {
+    const end = await runPromote(url, environment);
+    if (end.type === 'promoted') return;
+    if (!REFUSED_UNDER_LOAD.test(end.message) || performance.now() > deadlineMs) {
+      throw new Error(`the switchover to ${url} was refused: ${end.code}: ${end.message}`);
+    }
     await sleep(RETRY_MS);
   }
 }

@@ -11,7 +11,7 @@ import { pathToFileURL } from 'node:url';
 
 import { startArbitratedCluster, untilHealed } from '../rig/arbitrated-cluster.ts';
 import type { Finding } from '../checks/history-check.ts';
-import { promoteFurthest } from '../clients/promotion.ts';
+import { switchOverUnderLoad } from '../clients/promotion.ts';
 import type { RoundProgress, RowContext, RowResult } from '../runner/row.ts';
 import { within } from '../rig/within.ts';
 import { GATEWAY_TIMEOUT_MS, POWER_CUT_ROUND, type TimedFault, gatewayFaults } from './faults.ts';
@@ -129,7 +129,7 @@ async function warmUp({ cluster, turns, adminTokenFile, slowness }: Premises): P
   await turns.take(async () => {
     const primary = await untilHealed(cluster);
     const replica = cluster.seats.find((seat) => seat !== primary)!;
-    await promoteFurthest(replica.url, { ...process.env, SHIPLOG_TOKEN_FILE: adminTokenFile });
+    await switchOverUnderLoad(replica.url, { ...process.env, SHIPLOG_TOKEN_FILE: adminTokenFile });
   });
   await sleep(halfMs);
 }
