@@ -1,20 +1,18 @@
 /** The limits of docs/redis/commands.md, in programs that the launcher has started, and with an eye on their memory. */
+import { join } from 'node:path';
 import { expect } from 'chai';
 import { MIB } from '../../lib/base/limits.ts';
 import { type NodeProcess, TestCluster } from '../support/cluster.ts';
+import { freePort } from '../support/free-port.ts';
 import { requires } from '../support/requires.ts';
 import { PeakMemory } from '../faults/torture/checks/process-memory.ts';
-import { type GatewayProcess, spawnGateway } from './gateway-process.ts';
+import { type GatewayProcess, startGateway } from './gateway-process.ts';
 import { Wire } from './wire.ts';
 
 const GATEWAY_GROWTH_BYTES_MAX = 600 * MIB;
 const NODE_GROWTH_BYTES_MAX = 250 * MIB;
-/** On a slow machine, a script may reach its time limit before it has added so much. */
-const ADDED =
-  /^-ERR .*nothing was written: (the commands have added more than 201326592 bytes|it ran for more than)/;
+const ADDED = /^-ERR .*nothing was written: the commands have added more than 201326592 bytes/;
 const MEMORY = /^-ERR .*nothing was written: it has used up Lua's 62 MiB of memory/;
-const TOO_SLOW = /^-ERR .*nothing was written: it ran for more than/;
-const ATTEMPTS_MAX = 5;
 
 /** Each script has the variables `text`, with a megabyte, and `i`. */
 const LOOPS: Readonly<Record<string, readonly [body: string, refusal: RegExp]>> = {
@@ -27,6 +25,25 @@ const LOOPS: Readonly<Record<string, readonly [body: string, refusal: RegExp]>> 
   'replies that it keeps': ["all[i] = redis.pcall('echo', text .. i)", MEMORY],
 };
 
+/**
+ * Filling the memory can outlast a script's second of CPU time, so the machine's speed would decide which
+ * limit ends it. This gateway runs from the sources, because a preloaded module can't reach into a bundle.
+ */
+async function spawnGatewayWithoutDeadline({ url }: NodeProcess): Promise<GatewayProcess> {
+  const port = await freePort();
+  const preload = `NODE_OPTIONS=--import=${import.meta.resolve('./without-script-deadline.ts')}`;
+  const launcher = join(import.meta.dirname, '../../bin/shiplog');
+  return startGateway(port, [
+    'env',
+    preload,
+    launcher,
+    'redis',
+    `--port=${port}`,
+    `--url=${url}`,
+    '--timeout=300s',
+  ]);
+}
+
 describe('the limits of Redis commands', () => {
   let cluster: TestCluster;
   let node: NodeProcess;
@@ -37,23 +54,15 @@ describe('the limits of Redis commands', () => {
     requires(this, 'linux');
     cluster = await TestCluster.create();
     node = await cluster.start('node');
-    gateway = await spawnGateway([node], '--timeout', '60s');
+    gateway = await spawnGatewayWithoutDeadline(node);
     wire = new Wire(gateway.port);
   });
   after(() => Promise.all([gateway?.server.kill(), cluster?.dispose()]));
 
-  /** Repeats the commands if the time limit ends them before the limit under test, as on a busy machine. */
-  async function lastReply(commands: readonly (readonly string[])[], refusal: RegExp): Promise<string> {
-    for (let attempt = 1; ; attempt += 1) {
-      const reply = (await wire.pipeline(commands)).at(-1)!.slice(0, 200);
-      if (refusal.test(reply) || !TOO_SLOW.test(reply) || attempt === ATTEMPTS_MAX) return reply;
-    }
-  }
-
   async function expectRefusal(commands: readonly (readonly string[])[], refusal: RegExp): Promise<void> {
     const gatewayMemory = PeakMemory.from(gateway.server.child.pid!);
     const nodeMemory = PeakMemory.from(node.pid);
-    const reply = await lastReply(commands, refusal);
+    const reply = (await wire.pipeline(commands)).at(-1)!.slice(0, 200);
     // Chai shortens the value in its own message, which hides the reason for the refusal.
     expect(reply, reply).to.match(refusal);
     expect(gatewayMemory.grownBytes).to.be.below(GATEWAY_GROWTH_BYTES_MAX);

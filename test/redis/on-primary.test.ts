@@ -107,7 +107,7 @@ describe('a gateway whose primary decides', () => {
     const SCRIPTS: Readonly<Record<string, readonly [script: string, reply: RegExp]>> = {
       'its steps': [`for i = 1, 3e6 do end ${APPEND}`, /^:1$/],
       'its time': [`string.find(string.rep('a', 18), string.rep('.-', 10) .. 'b') ${APPEND}`, /^:1$/],
-      'its memory': ["return string.rep('a', 1e8)", /^-ERR the script was ended/],
+      'its memory': ["return string.rep('a', 1e8)", /^-ERR the script was ended.*used up Lua's 62 MiB/],
     };
     for (const [name, [script, reply]] of Object.entries(SCRIPTS)) {
       it(`runs in the gateway after it has used up ${name} there (slow)`, async () => {
