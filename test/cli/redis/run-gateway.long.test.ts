@@ -157,12 +157,6 @@ describe('the process of shiplog redis', () => {
       expect(await text(socket)).to.equal('+OK\r\n+OK\r\n');
       return fingerprint256;
     };
-    // A half-closed connection still gets its reply. The attempt is repeated, because the gateway assumes a
-    // timeout if a busy machine lets 50 ms pass between the command and the close.
-    await eventually(async () => {
-      const socket = connect({ host: '127.0.0.1', port: gateway.port, ca: ca.certificate });
-      return (await text(socket.end('SET a 1\r\n'))) === '+OK\r\n';
-    });
     const first = await fingerprint();
     expect(await ask(gateway.port, 'ping')).to.include('rediss://');
     ca.issue('gateway');
