@@ -14,7 +14,8 @@ describe('the largest script that a gateway allows', () => {
     await using resources = new AsyncDisposableStack();
     const cluster = resources.adopt(await TestCluster.create(), (created) => created.dispose());
     const [primary, replica] = await cluster.startPair({ arbiter: `file://${cluster.directory}/arbiter` });
-    // The manual advises a longer timeout for such scripts. On a busy machine, this one outlasts the default.
+    // The manual advises a longer timeout for such scripts. This one and the DBSIZE after it each take
+    // seconds of CPU time, so the default of 15 s would test the machine's speed.
     const gateway = resources.use(await spawnGateway([primary, replica], '--timeout', '180s'));
     const wire = resources.use(new Wire(gateway.port));
     const lines = Array.from({ length: count }, (_, index) => `{"key":"redis/0/${index + 1}","value":""}\n`);

@@ -11,6 +11,8 @@ const EXCLUSIVE = new Set([
   'test/faults/torture/gateway/gateway.long.test.ts',
   // Its libraries keep their default timeouts. Beside other tests, BullMQ's trim outlasts a job's lock of 30 s.
   'test/redis/job-queues/backlog.nightly.test.ts',
+  // It expects no failover, which other tests could cause by starving the primary.
+  'test/redis/largest-script.nightly.test.ts',
 ]);
 /** These files take longest. They start first, in this order, so that the run does not end with one. */
 const LONGEST = [
