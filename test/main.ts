@@ -6,9 +6,11 @@
  * Several mocha processes run at a time, each with a batch of files. The runner prints a line when a batch
  * ends, repeats failures and skipped tests at the end, and prints the totals on the last line.
  *
- *   node test/main.ts [--static] [--regular] [--long] [--nightly] [--titles] [--times] [FILE…] [mocha option…]
+ *   node test/main.ts [--static] [--regular] [--long] [--nightly] [--titles] [--times] [PATH…] [mocha option…]
  *
- * The first four options choose what runs, and can be combined. A named file runs with its slow tests.
+ * The first four options choose what runs, and can be combined. A folder narrows the chosen suites to its
+ * own tests. A named file runs whole, with its slow tests.
+ *
  * Without `--nightly` or a named file, tests that repeat themselves do fewer rounds (support/effort.ts).
  * `--titles` prints the title and the output of each test, and `--times` lists the slow tests and files.
  */
@@ -19,6 +21,7 @@ import { type Check, formatCounts, type Result, runCheck } from './support/check
 import { QUICK_VARIABLE } from './support/effort.ts';
 import { INITIAL_HEAP_FLAGS } from './support/initial-heap.ts';
 import { launcherFor } from './support/own-network.ts';
+import { parseTestArguments } from './support/test-arguments.ts';
 import { type Batch, batchesOf, needsRealHeap, type Suite, suiteOf } from './support/test-batches.ts';
 import { countsChildren, formatTime, slowestOf, timeSince } from './support/test-times.ts';
 import { type Pace, workThrough } from './support/work-queue.ts';
@@ -27,6 +30,7 @@ const ROOT = join(import.meta.dirname, '..');
 const SLOW_TITLE = '(slow)';
 /** The parts start in this order, so that the short batches of the regular suite fill the end of a run. */
 const PARTS = ['static', 'nightly', 'long', 'regular'] as const;
+const SUITES = PARTS.filter((part) => part !== 'static');
 const OWN_OPTIONS = new Set([...PARTS, 'titles', 'times'].map((name) => `--${name}`));
 const STATIC_CHECKS: readonly Check[] = [
   // The compiler's threads would repeat much of each other's work, and the other cores are busy anyway.
@@ -39,14 +43,28 @@ const STATIC_CHECKS: readonly Check[] = [
 const BUNDLED_FILES_MIN = 10;
 
 const given = process.argv.slice(2);
-const named = given.filter((argument) => argument.endsWith('.ts'));
-const options = given.filter((argument) => !OWN_OPTIONS.has(argument) && !argument.endsWith('.ts'));
+const {
+  files: named,
+  folders,
+  options,
+  missing,
+} = parseTestArguments(given.filter((argument) => !OWN_OPTIONS.has(argument)));
+if (missing.length > 0) refuse(`no such file or folder in ${ROOT}: ${missing.join(', ')}`);
+const hasPaths = named.length > 0 || folders.length > 0;
 const isCoverage = Boolean(process.env['NODE_V8_COVERAGE']);
 const parts = chosenParts();
 const staticChecks = parts.includes('static') ? STATIC_CHECKS : [];
 // If both suites run, the long one takes all tests of a file that has slow ones, so that the file loads once.
 const runsBothSuites = parts.includes('long') && parts.includes('regular');
-const batches = parts.flatMap((part) => (part === 'static' ? [] : batchesOf(filesOf(part), part)));
+const suites = parts.filter((part) => part !== 'static');
+if (suites.length > 0) folders.forEach(requireTests);
+const batches = suites.flatMap((suite, index) => [
+  ...batchesOf(index === 0 ? named : [], suite),
+  ...batchesOf(
+    filesIn(hasPaths ? folders : ['test'], suite).filter((file) => !named.includes(file)),
+    suite,
+  ),
+]);
 // Coverage has to see the files of lib/ themselves.
 const isBundled = batches.flatMap(({ files }) => files).length >= BUNDLED_FILES_MIN && !isCoverage;
 // V8 reports less precise coverage for code from the compile cache.
@@ -97,12 +115,24 @@ process.exitCode = failed > 0 || passed === 0 ? 1 : 0;
 function chosenParts(): readonly (typeof PARTS)[number][] {
   const chosen = PARTS.filter((part) => given.includes(`--${part}`));
   if (chosen.length > 0) return chosen;
-  return isCoverage || named.length > 0 ? ['regular'] : ['static', 'regular'];
+  return isCoverage || hasPaths ? ['regular'] : ['static', 'regular'];
 }
 
-function filesOf(suite: Suite): readonly string[] {
-  if (named.length > 0) return named;
-  return globSync('test/**/*.test.ts', { cwd: ROOT, exclude: ['**/node_modules'] }).filter((file) => {
+function refuse(message: string): never {
+  console.error(message);
+  process.exit(2);
+}
+
+function requireTests(folder: string): void {
+  const present = SUITES.filter((suite) => filesIn([folder], suite).length > 0);
+  if (present.length === 0) refuse(`${folder} has no files named *.test.ts`);
+  if (present.some((suite) => suites.includes(suite))) return;
+  refuse(`${folder} has no ${suites.join(' or ')} tests: try --${present.join(' or --')}`);
+}
+
+function filesIn(searched: readonly string[], suite: Suite): readonly string[] {
+  const patterns = searched.map((folder) => join(folder, '**/*.test.ts'));
+  return globSync(patterns, { cwd: ROOT, exclude: ['**/node_modules'] }).filter((file) => {
     if (suiteOf(file) !== 'regular') return suiteOf(file) === suite;
     if (suite === 'regular') return !(runsBothSuites && hasSlowTests(file));
     return suite === 'long' && hasSlowTests(file);
@@ -137,7 +167,7 @@ function printList(heading: string, lines: readonly string[]): void {
 
 function mochaOn({ suite, files }: Batch): Check {
   const isWhole =
-    named.length > 0 ||
+    files.every((file) => named.includes(file)) ||
     runsBothSuites ||
     files.every((file) => suiteOf(file) !== 'regular') ||
     options.some((option) => /^(-[fg]|--f?grep)/.test(option));

@@ -4,7 +4,7 @@
  * a developer's own cluster may listen.
  */
 import { spawnSync } from 'node:child_process';
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 
 const LAUNCHER = ['unshare', '--net', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh'] as const;
 
@@ -19,7 +19,6 @@ function typesManual(path: string): boolean {
   return path.endsWith('test/repository/docs/docs.test.ts');
 }
 
-/** A missing file is left for mocha to report. */
 function usesBrowser(path: string): boolean {
-  return existsSync(path) && /requires\(.*'chromium-headless-shell'/.test(readFileSync(path, 'utf8'));
+  return /requires\(.*'chromium-headless-shell'/.test(readFileSync(path, 'utf8'));
 }
