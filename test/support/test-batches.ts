@@ -36,6 +36,11 @@ const WITH_NODES = /^test\/(client\/|redis\/(?!(evaluator|gateway|primary|protoc
 /** These tests spend their time in other processes. As small batches, they fill the end of the run. */
 const WITH_PROCESSES = /^test\/(cli|tools|integration)\//;
 const FILES_PER_SMALL_BATCH = 8;
+/**
+ * The simulation limits the buffers of its whole process, so its tests share that with no others. A memory
+ * cluster that a test leaves running is never collected: Node.js retains the listeners of `AbortSignal.any`.
+ */
+const SIMULATION = /^test\/faults\/simulation\//;
 
 export type Suite = keyof typeof FILES_PER_BATCH;
 
@@ -54,13 +59,14 @@ export function batchesOf(files: readonly string[], suite: Suite): readonly Batc
     }));
   const longest = LONGEST.filter((file) => files.includes(file));
   const others = files.filter((file) => !longest.includes(file));
-  const { exclusive, idle, single, withNodes, shared, small } = Object.groupBy(others, kindOf);
+  const { exclusive, idle, single, withNodes, simulation, shared, small } = Object.groupBy(others, kindOf);
   return [
     ...inBatchesOf(1, exclusive, 'exclusive'),
     ...inBatchesOf(1, idle, 'idle'),
     ...inBatchesOf(1, longest),
     ...inBatchesOf(1, single),
     ...inBatchesOf(FILES_PER_BATCH[suite], withNodes),
+    ...inBatchesOf(FILES_PER_BATCH[suite], simulation),
     ...inBatchesOf(FILES_PER_BATCH[suite], shared),
     ...inBatchesOf(FILES_PER_SMALL_BATCH, small),
   ];
@@ -76,10 +82,13 @@ export function needsRealHeap(file: string): boolean {
   return WITH_REAL_HEAP.test(file);
 }
 
-function kindOf(file: string): 'exclusive' | 'idle' | 'single' | 'withNodes' | 'shared' | 'small' {
+function kindOf(
+  file: string,
+): 'exclusive' | 'idle' | 'single' | 'withNodes' | 'simulation' | 'shared' | 'small' {
   if (EXCLUSIVE.has(file)) return 'exclusive';
   if (MOSTLY_IDLE.test(file)) return 'idle';
   if (suiteOf(file) !== 'regular') return 'single';
   if (WITH_NODES.test(file)) return 'withNodes';
+  if (SIMULATION.test(file)) return 'simulation';
   return WITH_PROCESSES.test(file) ? 'small' : 'shared';
 }
