@@ -1,12 +1,17 @@
-/** A load by Shiplog's own generator, in a process of its own. */
+/** A load by wrk or by Shiplog's own generator, in a process of its own. */
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { LoadFigures } from '../../lib/tools/load-generator/load-figures.ts';
+import { HttpProtocol } from '../../lib/tools/load-generator/http-protocol.ts';
 import type { LoadPlan } from '../../lib/tools/load-generator/load-generator.ts';
+import { KEY_PREFIX, type Protocol, keyAt } from '../../lib/tools/load-generator/protocol.ts';
 import { BenchProcess, GENERATOR_CORE } from './bench-process.ts';
+import { etcdProtocol, webdisProtocol } from './deployed/http-protocols.ts';
+import { PostgresProtocol } from './deployed/postgres-protocol.ts';
+import { RespProtocol } from './resp-protocol.ts';
 
 export interface GeneratedLoad {
   readonly url: string;
-  readonly protocol: 'http' | 'resp' | 'postgres';
+  readonly protocol: 'http' | 'etcd' | 'webdis' | 'resp' | 'postgres';
   readonly tokenFile?: string;
   readonly caFile?: string;
   /** `fill` writes each key once; `mostly-get` writes a tenth. */
@@ -19,22 +24,47 @@ export interface GeneratedLoad {
 }
 
 export interface GeneratedFigures {
-  readonly load: LoadFigures;
+  readonly answered: number;
+  readonly rate: number;
+  readonly p50Ms: number;
+  readonly p99Ms: number;
   /** Of the generator's core: near 1, it is the generator that is measured. */
   readonly cpuShare: number;
 }
 
 /** @throws Error if any request failed or found nothing: figures with those in them mean nothing. */
-export async function generateLoad(load: GeneratedLoad): Promise<GeneratedFigures> {
+export function generateLoad(load: GeneratedLoad): Promise<GeneratedFigures> {
+  if (load.what === 'get' && ['http', 'etcd', 'webdis'].includes(load.protocol)) return readWithWrk(load);
   const command = [process.execPath, join(import.meta.dirname, 'load-process.ts'), JSON.stringify(load)];
-  const child = new BenchProcess(command, GENERATOR_CORE);
-  const figures = await child.result<GeneratedFigures>();
-  const { answered, failed, missing, errors, gaveUp } = figures.load;
-  if (failed + missing > 0 || answered === 0 || gaveUp !== null) {
-    throw new Error(
-      `${load.what} on ${load.url}: ${answered} answered, ${missing} found no key, ${failed} failed: ` +
-        JSON.stringify(errors),
-    );
+  return new BenchProcess(command, GENERATOR_CORE).result();
+}
+
+export function protocolOf({ url, protocol, valueBytes, tokenFile, replicas = 0 }: GeneratedLoad): Protocol {
+  const accessToken = tokenFile && readFileSync(tokenFile, 'utf8').trim().split(/\s/).at(-1);
+  const protocols = {
+    http: () => new HttpProtocol({ url, valueBytes, accessToken, ...(replicas > 0 && { ack: replicas }) }),
+    etcd: () => etcdProtocol(valueBytes),
+    webdis: () => webdisProtocol(valueBytes),
+    resp: () => new RespProtocol(valueBytes, replicas),
+    postgres: () => new PostgresProtocol(valueBytes),
+  };
+  return protocols[protocol]();
+}
+
+async function readWithWrk(load: GeneratedLoad): Promise<GeneratedFigures> {
+  const { url, keys, plan } = load;
+  const { bytes, digitsAt } = protocolOf(load).template('get');
+  const head = bytes.toString('latin1', 0, digitsAt);
+  const tail = bytes.toString('latin1', digitsAt + keyAt(0).length - KEY_PREFIX.length);
+  const command = [
+    ...['wrk', '--threads', '1', '--connections', String(plan.connections), '--timeout', '60'],
+    ...['--duration', String(Math.ceil(plan.durationMs! / 1_000))],
+    ...['--script', join(import.meta.dirname, 'wrk.lua'), url, '--', head, tail, String(keys)],
+  ];
+  const wrk = new BenchProcess(command, GENERATOR_CORE);
+  const { failed, ...figures } = await wrk.result<GeneratedFigures & { failed: number }>();
+  if (failed > 0 || figures.answered === 0) {
+    throw new Error(`get on ${url}: ${figures.answered} answered, ${failed} failed`);
   }
   return figures;
 }

@@ -3,6 +3,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { messageOf } from '../../lib/base/errors.ts';
+import { isOnPath } from './bench-process.ts';
 import { describeMachine } from './machine.ts';
 import { DOCS_DIRECTORY, saveSection } from './pages.ts';
 import { missingPeer } from './peer.ts';
@@ -11,11 +12,12 @@ import { ROWS, rowsNamed, runRow } from './rows/rows.ts';
 
 const USAGE = `Usage: npm run bench -- [options]
 
-Measures the figures of docs/reference/benchmarks.md, beside valkey-server or redis-server, and postgres if it is on the PATH.
+Measures the figures of docs/reference/benchmarks.md, beside valkey-server or redis-server,
+and etcd, webdis and postgres if they are on the PATH. HTTP reads need wrk.
 
   --headline       all rows (the default)
   --rows A,B       only some of ${ROWS.map((row) => row.name).join(',')}
-  --save           write the figures and the chart into docs/; with --rows, each section names its release
+  --save           write the figures and the chart into docs/; with --rows, each section names its release and machine
   --runs N         rounds that count (3)
   --seconds N      length of a load in a round (5)
   --duration N     seconds of a sustained load (60)
@@ -77,6 +79,7 @@ function readPlan(): Plan | undefined {
   };
   const missing = missingPeer();
   if (missing !== undefined) throw new Error(missing);
+  if (!isOnPath('wrk')) throw new Error('HTTP reads need wrk on the PATH: apt-get install wrk');
   return { rows, options, saves: values.save };
 }
 
@@ -97,13 +100,19 @@ async function measure({ rows, options, saves }: Plan): Promise<void> {
   const savesPart = saves && rows.length < ROWS.length;
   if (!savesPart) {
     publish('Release and hardware', [
+      'These apply to each section that does not name its own.',
+      '',
       `- The release is ${release}. Each short benchmark ran for ${options.runs} rounds of ${options.seconds} s.`,
       `- The machine: ${description}.`,
     ]);
   }
+  const origin = [
+    `These figures are from ${release}, with \`--runs ${options.runs} --seconds ${options.seconds} --duration ${options.durationS}\`.`,
+    `The machine: ${description}.`,
+  ];
   for (const row of rows) {
     const { lines, plots = {} } = await runRow(row, options);
-    publish(row.heading, savesPart ? [...lines, '', `These figures are from ${release}.`] : lines);
+    publish(row.heading, savesPart ? [...origin, '', ...lines] : lines);
     for (const [name, svg] of Object.entries(plots)) {
       const path = join(saves ? DOCS_DIRECTORY : options.directory, name);
       writeFileSync(path, svg);

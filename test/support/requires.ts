@@ -59,6 +59,8 @@ const packageOf = {
   'systemd-sysusers': 'systemd',
   traefik: undefined,
   'valkey-server': undefined,
+  webdis: 'webdis',
+  wrk: 'wrk',
   zsh: 'zsh',
 } as const;
 

@@ -5,8 +5,11 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { chmodSync, mkdtempSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { KEY_PREFIX } from '../../../lib/tools/load-generator/protocol.ts';
 import { freePort } from '../../support/free-port.ts';
-import type { GeneratedLoad } from '../generated-load.ts';
+import { type IssuedCertificate, TestCa } from '../../support/test-ca.ts';
+import type { BenchProcess } from '../bench-process.ts';
+import { type GeneratedLoad, generateLoad } from '../generated-load.ts';
 import { PEER_READY, peerCommand, storeLabel } from '../peer.ts';
 import { type Rig, until } from '../rows/rig.ts';
 import { NODE_NAMES, type Scheme, initPair, nodeUrl, serveCommand } from './pair-folder.ts';
@@ -18,6 +21,10 @@ export interface Pair {
   readonly label: string;
   readonly pids: readonly number[];
   readonly target: Pick<GeneratedLoad, 'url' | 'protocol' | 'replicas' | 'tokenFile' | 'caFile'>;
+  /** Shiplog applies writes to SQLite after it has answered them. */
+  readonly appliesLater?: boolean;
+  /** Writes each key once, in bulk. */
+  readonly fill?: (keys: number, valueBytes: number) => Promise<void>;
 }
 
 export async function startShiplogPair(
@@ -54,8 +61,9 @@ export async function startShiplogPair(
   ];
   await untilPrints(status, /"isPossible": ?true/);
   return {
-    label: scheme === 'https' ? 'Shiplog with TLS' : 'Shiplog',
+    label: 'Shiplog',
     pids,
+    appliesLater: true,
     replicaUrl: nodeUrl(folder, 'b', scheme),
     // With `ack=1` a write fails if the replica has dropped out, so no figure counts a single copy.
     target: { url, protocol: 'http', replicas: 1, tokenFile: `${folder}/client/write.token`, caFile },
@@ -67,21 +75,56 @@ export async function startGateway(rig: Rig, { target, pids }: Pair): Promise<Pa
   const trust = target.url.startsWith('https:') ? ['--ca-file', target.caFile!] : [];
   const gateway = rig.start([...command, ...trust], undefined);
   const url = (await gateway.readyUrl()).replace('redis:', 'http:');
-  return { label: 'gateway', pids: [...pids, gateway.pid], target: { url, protocol: 'resp' } };
+  return {
+    label: 'gateway',
+    pids: [...pids, gateway.pid],
+    appliesLater: true,
+    target: { url, protocol: 'resp' },
+  };
 }
 
-export async function startPeerPair(rig: Rig, launcher: readonly string[] = []): Promise<Pair> {
+export async function startPeerPair(
+  rig: Rig,
+  launcher: readonly string[] = [],
+  scheme: Scheme = 'http',
+): Promise<Pair> {
+  const tls = scheme === 'https' ? issueCertificate(rig) : undefined;
+  const start = (port: number, primaryPort?: number): BenchProcess => {
+    const command = [
+      ...peerCommand(rig.newPath('peer'), port, primaryPort),
+      '--repl-diskless-sync-delay',
+      '0',
+    ];
+    if (tls !== undefined) {
+      command.push('--port', '0', '--tls-port', String(port), '--tls-replication', 'yes');
+      command.push('--tls-cert-file', tls.certFile, '--tls-key-file', tls.keyFile);
+      command.push('--tls-ca-cert-file', tls.caFile, '--tls-auth-clients', 'no');
+    }
+    return rig.start([...launcher, ...command], undefined);
+  };
   const port = await freePort();
-  const command = [...peerCommand(rig.newPath('peer'), port), '--repl-diskless-sync-delay', '0'];
-  const primary = rig.start([...launcher, ...command], undefined);
+  const primary = start(port);
   await primary.said(PEER_READY);
-  const replicaCommand = peerCommand(rig.newPath('peer'), await freePort(), port);
-  const replica = rig.start([...launcher, ...replicaCommand], undefined);
+  const replica = start(await freePort(), port);
   await replica.said(/Finished with success/i);
+  const target = {
+    url: `${scheme}://127.0.0.1:${port}`,
+    protocol: 'resp',
+    ...(tls && { caFile: tls.caFile }),
+  } as const;
   return {
     label: storeLabel('peer'),
     pids: [primary.pid, replica.pid],
-    target: { url: `http://127.0.0.1:${port}`, protocol: 'resp', replicas: 1 },
+    target: { ...target, replicas: 1 },
+    async fill(keys, valueBytes) {
+      await generateLoad({
+        ...target,
+        what: 'fill',
+        keys,
+        valueBytes,
+        plan: { connections: 8, pipeline: 64 },
+      });
+    },
   };
 }
 
@@ -111,7 +154,29 @@ export async function startPostgresPair(rig: Rig, launcher: readonly string[] = 
     label: `PostgreSQL ${readFileSync(join(folder, 'primary/PG_VERSION'), 'utf8').trim()}`,
     pids: [primaryPid, standbyPid],
     target: { url: `http://127.0.0.1:${port}`, protocol: 'postgres' },
+    async fill(keys, valueBytes) {
+      const row = `'${KEY_PREFIX}' || lpad(n::text, 8, '0'), repeat('v', ${valueBytes})`;
+      const insert = `INSERT INTO kv SELECT ${row} FROM generate_series(0, ${keys - 1}) n`;
+      run('psql', login, `--command=${insert}`);
+      run('psql', login, '--command=VACUUM ANALYZE kv');
+    },
   };
+}
+
+export function issueCertificate(rig: Rig): IssuedCertificate & { readonly caFile: string } {
+  const ca = new TestCa(mkdtempSync(join(rig.directory, 'tls-')));
+  return { ...ca.issue('server'), caFile: ca.certFile };
+}
+
+/** Repeats the command until its output matches, and returns that output. */
+export async function untilPrints([program, ...args]: readonly string[], pattern: RegExp): Promise<string> {
+  let output = '';
+  const prints = async (): Promise<boolean> => {
+    output = spawnSync(program!, args, { encoding: 'utf8' }).stdout;
+    return pattern.test(output);
+  };
+  await until(prints, POLL_MS, `${program} does not print ${pattern}`);
+  return output;
 }
 
 /** A newer pg_basebackup writes settings with which the standby never connects, and the first write hangs. */
@@ -122,10 +187,4 @@ function assertOnePostgresVersion(): void {
   if (server !== backup) {
     throw new Error(`the PATH has postgres ${server} and pg_basebackup ${backup}, expected the same version`);
   }
-}
-
-function untilPrints([program, ...args]: readonly string[], pattern: RegExp): Promise<void> {
-  const prints = async (): Promise<boolean> =>
-    pattern.test(spawnSync(program!, args, { encoding: 'utf8' }).stdout);
-  return until(prints, POLL_MS, `${program} does not print ${pattern}`);
 }

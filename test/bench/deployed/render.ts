@@ -1,6 +1,6 @@
 import { MIB } from '../../../lib/base/limits.ts';
 import { ms, table, whole, withRange } from '../markdown.ts';
-import { PEER, storeLabel } from '../peer.ts';
+import { storeLabel } from '../peer.ts';
 import { median } from '../statistics.ts';
 import { type Chart, renderCharts } from '../svg-chart.ts';
 import { type DeployedResult, type Load, type Sample, VALUE_BYTES, WRITER_LOADS } from './measure.ts';
@@ -8,7 +8,13 @@ import { SYNC_DELAY_MS } from './slow-sync.ts';
 
 export const CHART_FILE = 'two-disks.svg';
 
-export function renderDeployed({ keys, atRest, samples, slowSamples }: DeployedResult): readonly string[] {
+export function renderDeployed({
+  keys,
+  atRest,
+  samples,
+  tlsSamples,
+  slowSamples,
+}: DeployedResult): readonly string[] {
   const idleRows = atRest.map(({ label, coreShare, bytes }) => [
     label,
     `${(100 * coreShare).toFixed(1)} %`,
@@ -17,19 +23,18 @@ export function renderDeployed({ keys, atRest, samples, slowSamples }: DeployedR
   return [
     `![Writes a second by the number of writers](${CHART_FILE})`,
     '',
-    'Each store runs as a primary and a replica, and acknowledges a write only after both servers have fsynced it.',
-    '',
-    '- Shiplog runs with access tokens and the [ack level](../use/ack-levels.md) `step`, which makes each write wait for the replica.',
-    '  Its arbiter and its archive are local directories.',
-    `- For ${PEER.name}, each write is a \`SET\` followed by \`WAIT 1 0\`.`,
-    '- For PostgreSQL, each write is a prepared upsert, with `synchronous_commit` set to `remote_apply`.',
-    '',
-    `Each store holds ${whole(keys)} keys, all with the same value of ${VALUE_BYTES} bytes. The servers and the load generator share the same cores and one disk.`,
+    `[The stores](#the-stores) run without TLS. Each holds ${whole(keys)} keys, all with the same value of ${VALUE_BYTES} bytes.`,
     'In the rows "a tenth writes", 10 % of the requests are writes, and the others are reads.',
     '',
     ...samplesTable(samples, storeLabel('peer')),
     '',
-    ...table(['at rest, both servers empty', 'of one core', 'memory (PSS)'], idleRows),
+    ...table(['at rest, all servers empty', 'of one core', 'memory (PSS)'], idleRows),
+    '',
+    '### With TLS',
+    '',
+    'Both clients and replication use TLS, as after `shiplog init`. Webdis serves no HTTPS, and the load generator has no TLS for PostgreSQL.',
+    '',
+    ...samplesTable(tlsSamples, storeLabel('peer')),
     ...(slowSamples.length > 0 ? renderSlowSyncs(slowSamples) : []),
   ];
 }
@@ -41,6 +46,7 @@ function renderSlowSyncs(samples: readonly Sample[]): readonly string[] {
     '',
     'To imitate a network volume, all servers preload a library, `test/bench/deployed/slow-sync.c`.',
     `The library sleeps ${SYNC_DELAY_MS} ms before each \`fsync\`, \`fdatasync\` and \`O_DSYNC\` write.`,
+    'No store uses TLS. etcd is missing, because Go makes its system calls without the C library.',
     '',
     ...samplesTable(samples, storeLabel('peer')),
   ];
@@ -60,9 +66,10 @@ export function samplesTable(samples: readonly Sample[], baseLabel: string): rea
       ms(median(group.map(({ p50Ms }) => p50Ms))),
       ms(median(group.map(({ p99Ms }) => p99Ms))),
       `${whole(median(group.map(({ cpuUs }) => cpuUs)))} µs`,
+      `${whole(100 * median(group.map(({ cpuShare }) => cpuShare)))} %`,
     ];
   });
-  return table(['', 'requests/s', `× ${baseLabel}`, 'p50', 'p99', 'CPU time per request'], rows);
+  return table(['', 'requests/s', `× ${baseLabel}`, 'p50', 'p99', 'CPU time per request', 'generator'], rows);
 }
 
 export function deployedChart({ samples, slowSamples }: DeployedResult): string {
@@ -74,10 +81,11 @@ export function deployedChart({ samples, slowSamples }: DeployedResult): string 
 }
 
 function writersChart(disk: string, samples: readonly Sample[]): Chart {
-  const labels = new Set(samples.map(({ label }) => label));
+  // Both charts show the stores that run on both disks.
+  const labels = new Set(samples.map(({ label }) => label).filter((label) => !/^(gateway|etcd)/.test(label)));
   return {
-    title: `Writes that are synced on two servers: ${disk}`,
-    note: `Values of ${VALUE_BYTES} bytes. Both servers and the load generator share one machine.`,
+    title: `Writes without TLS: ${disk}`,
+    note: `Values of ${VALUE_BYTES} bytes. The servers and the load generator share one machine.`,
     x: { label: 'writers', scale: 'log', ticks: WRITER_LOADS.map(({ connections }) => connections) },
     y: { label: 'writes/s', scale: 'log' },
     series: [...labels].map((label) => ({

@@ -1,4 +1,4 @@
-/** The recommended set-up, beside other stores that sync each write on two servers. */
+/** The recommended set-up, beside other replicated stores. */
 import { measureDeployed } from '../deployed/measure.ts';
 import { CHART_FILE, deployedChart, renderDeployed } from '../deployed/render.ts';
 import type { Row } from './row.ts';

@@ -39,12 +39,12 @@ const MACHINE_COUNT = 3;
 const WARM_UP_S = 10;
 
 const METHOD = [
-  'Three application machines each run one worker process and one sender process. All of them, and the servers, share the same cores.',
+  'Three application machines each run one worker process and one sender process. All of them, and the servers, share the same cores. No store uses TLS.',
   'The jobs have an argument of 160 bytes and do nothing, and each sender waits for its enqueue. A round ends when the last job has run.',
   "A worker process runs 10 jobs at once, except for Laravel's one and Celery's two. Celery stores no results.",
   "As [the manual advises](../redis/job-queues.md#settings), Shiplog's workers log in as `worker`, and BullMQ keeps the last 1,000 finished jobs.",
   '',
-  '- Shiplog is the pair of `shiplog init` with TLS, and a gateway for each machine. A job is on two disks before its enqueue returns.',
+  '- Shiplog has a gateway for each machine. A job is on two disks before its enqueue returns.',
   `- ${PEER.name} fsyncs each write, but does not wait for its replica. So a failover can lose jobs.`,
   '- PostgreSQL waits for its synchronous standby, which promises what Shiplog does. Only BullMQ can use it in place of Redis.',
   '  There, BullMQ removes each finished job at once, which is less work. Keeping the last 1,000 makes jobs fail with deadlocks.',
@@ -66,7 +66,7 @@ async function run(rig: Rig): Promise<RowReport> {
 
 /** Starts the stores, and returns the table of all libraries. */
 async function measureAll(rig: Rig, slowSyncLauncher?: readonly string[]): Promise<readonly string[]> {
-  const pair = await startShiplogPair(rig, 'https', slowSyncLauncher);
+  const pair = await startShiplogPair(rig, 'http', slowSyncLauncher);
   const peer = await startPeerPair(rig, slowSyncLauncher);
   const postgres = isOnPath('postgres') ? await startPostgresPair(rig, slowSyncLauncher) : undefined;
   if (slowSyncLauncher !== undefined) {

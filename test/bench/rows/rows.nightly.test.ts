@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { MIB } from '../../../lib/base/limits.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { requires, skipNaming } from '../../support/requires.ts';
+import { generateLoad } from '../generated-load.ts';
 import { BENCHMARKS_PAGE } from '../pages.ts';
 import { PEER } from '../peer.ts';
 import { cpuSeconds, memoryOf } from '../process-figures.ts';
@@ -20,11 +21,22 @@ import { measureAcrossNetwork } from './web-pages.ts';
 
 /** The lines that each row's report must have, with single spaces. */
 const EXPECTED: Readonly<Record<string, readonly RegExp[]>> = {
-  pair: ['Shiplog with TLS', PEER.name, 'PostgreSQL'].map(
-    (store) => new RegExp(`64 writers: ${store}.*On a slower disk.*64 writers: ${store}.*sync delayed`, 's'),
+  pair: [
+    ...['Shiplog', 'Webdis', PEER.name, 'PostgreSQL'].map(
+      (store) =>
+        new RegExp(`64 writers: ${store}.*On a slower disk.*64 writers: ${store}.*sync delayed`, 's'),
+    ),
+    ...['Shiplog', 'etcd', PEER.name].map(
+      (store) => new RegExp(`64 readers: ${store}.*With TLS.*64 readers: ${store}`, 's'),
+    ),
+    /1 reader: gateway \| [1-9]/,
+    /1 writer: PostgreSQL/,
+  ],
+  'large-store': ['Shiplog', 'etcd', 'Webdis', PEER.name, 'PostgreSQL'].map(
+    (store) => new RegExp(`500 values.*64 readers: ${store}.*64 writers: ${store}`, 's'),
   ),
   failover: [/stopped cleanly \| \d/, /killed \| \d/, /frozen \| [1-9]/],
-  'redis-gateway': [/a lone GET: gateway \| [1-9]/, /a lone SET: PostgreSQL/, /\d calls\/s/],
+  'redis-gateway': [/\d calls\/s/],
   'shared-key': [/HINCRBY \| 12 \| [1-9]/, /`update` \| 3 \| [1-9]/],
   collections: [/HGETALL \| [1-9][\d,]* \| \d/, /HSET \| [1-9][\d,]* \| \d/, /members makes [1-9]/],
   'large-collections': [/250 \| \d.* ms \| \d.* [1-9][\d.]* kB/, /had [1-9]\d* MiB/],
@@ -80,6 +92,7 @@ describe('npm run bench', () => {
   for (const [name, patterns] of Object.entries(EXPECTED)) {
     it(`measures the row ${name}`, async function () {
       requires(this, 'redis-server', 'postgres', 'openssl', 'gcc', 'sidekiq', 'php', 'celery');
+      requires(this, 'etcd', 'webdis', 'wrk', 'curl');
       expectReport(await runRow(rowsNamed(name)[0]!, options), patterns);
     });
   }
@@ -122,6 +135,16 @@ describe('npm run bench', () => {
       const overwrites = { ...load, writesMax: 80, overwriteKeys: 40 };
       expect(await writeSessions(rig, overwrites)).to.include({ written: 80, refused: 0 });
       expect(await keyCount()).to.equal(40);
+    });
+  });
+
+  it('refuses the figures of wrk if reads find no key', async function () {
+    requires(this, 'wrk');
+    await withRig(async (rig) => {
+      const { url } = await rig.serveStore('shiplog');
+      const plan = { connections: 1, pipeline: 1, durationMs: 1_000 };
+      const reading = generateLoad({ url, protocol: 'http', what: 'get', keys: 1, valueBytes: 1, plan });
+      expect((await rejectionOf(reading)).message).to.match(/ (\d+) answered, \1 failed/);
     });
   });
 

@@ -5,6 +5,7 @@ import { deployedPair } from './deployed-pair.ts';
 import { failover } from './failover.ts';
 import { jobLibraries } from './job-libraries.ts';
 import { largeCollections } from './large-collections.ts';
+import { largeStore } from './large-store.ts';
 import { largeTable } from './large-table.ts';
 import { largeWork } from './large-work.ts';
 import { longQueues } from './long-queues.ts';
@@ -22,6 +23,7 @@ import { webPages } from './web-pages.ts';
 export const ROWS: readonly Row[] = [
   webPages,
   deployedPair,
+  largeStore,
   failover,
   redisGateway,
   sharedKey,

@@ -15,7 +15,12 @@ async function run(rig: Rig): Promise<RowReport> {
   for (const store of STORES) {
     const { process, url } = await rig.serveStore(store);
     const protocol = store === 'peer' ? 'resp' : 'http';
-    servers.push({ label: storeLabel(store), pids: [process.pid], target: { url, protocol } });
+    servers.push({
+      label: storeLabel(store),
+      pids: [process.pid],
+      appliesLater: store === 'shiplog',
+      target: { url, protocol },
+    });
   }
   const loads: Load[] = [
     { name: 'GET', what: 'get', connections },

@@ -8,19 +8,29 @@ type Row = Readonly<Record<string, string>>;
 const README = readFileSync(new URL('../../../README.md', import.meta.url), 'utf8');
 const BENCHMARKS = readFileSync(new URL('../../../docs/reference/benchmarks.md', import.meta.url), 'utf8');
 
-/** For each load in the README, finds the measured rates of Shiplog, Valkey and PostgreSQL. */
-const SOURCES: Readonly<Record<string, (clients: string) => readonly string[]>> = {
-  'HTTPS reads': (clients) => commandRates('GET', clients, 'HTTPS'),
-  'HTTPS writes, quick disk': (clients) => writeRates('A pair as it is deployed', clients),
-  'HTTPS writes, slow disk': (clients) => writeRates('On a slower disk', clients),
-  'gateway GET': (clients) => commandRates('GET', clients, 'gateway'),
-  'gateway SET': (clients) => commandRates('SET', clients, 'gateway'),
+const PAIR = 'A pair as it is deployed';
+const STORES = ['Shiplog', 'gateway', 'etcd', 'Webdis', 'Valkey', 'PostgreSQL'];
+
+/** The rates in the order of `STORES`. A store that was not measured has none. */
+type Rates = readonly (string | undefined)[];
+
+/** For each load in the README, finds the measured rates. */
+const SOURCES: Readonly<Record<string, (clients: string) => Rates>> = {
+  reads: (clients) => requestRates(PAIR, clients, 'reader'),
+  'reads, TLS': (clients) => requestRates('With TLS', clients, 'reader'),
+  'reads, a million keys': (clients) => requestRates('A large store', clients, 'reader'),
+  writes: (clients) => requestRates(PAIR, clients, 'writer'),
+  'writes, TLS': (clients) => requestRates('With TLS', clients, 'writer'),
+  'writes, a million keys': (clients) => requestRates('A large store', clients, 'writer'),
+  'writes, slow disk': (clients) => requestRates('On a slower disk', clients, 'writer'),
   'BullMQ jobs': (clients) => jobRates('BullMQ', clients),
 };
 
 describe("the README's table of speed", () => {
   it('has the figures of docs/reference/benchmarks.md, rounded to two significant digits', () => {
-    const shown = firstTable(README, 'How fast it is').map((row) => Object.values(row));
+    const rows = firstTable(README, 'How fast it is');
+    expect(Object.keys(rows[0]!).slice(2)).to.deep.equal(STORES);
+    const shown = rows.map((row) => Object.values(row));
     expect(new Set(shown.map(([load]) => load))).to.deep.equal(new Set(Object.keys(SOURCES)));
     const measured = shown.map(([load, clients]) => [
       load!,
@@ -31,29 +41,16 @@ describe("the README's table of speed", () => {
   });
 });
 
-function commandRates(command: string, clients: string, shiplogLabel: string): readonly string[] {
-  const load = clients === '1' ? `a lone ${command}` : `${command} on ${clients} connections`;
-  return requestRates('Redis gateway', load, shiplogLabel);
-}
-
-function writeRates(heading: string, clients: string): readonly string[] {
-  return requestRates(heading, clients === '1' ? '1 writer' : `${clients} writers`, 'Shiplog with TLS');
-}
-
-function requestRates(heading: string, load: string, shiplogLabel: string): readonly string[] {
+function requestRates(heading: string, clients: string, role: 'reader' | 'writer'): Rates {
   const rows = firstTable(BENCHMARKS, heading);
-  return [shiplogLabel, 'Valkey', 'PostgreSQL'].map((store) => {
-    const row = rows.find((each) => each['']!.startsWith(`${load}: ${store}`));
-    return row?.['requests/s'] ?? expect.fail(`"${heading}" has no rate for "${load}: ${store}"`);
-  });
+  const load = `${clients} ${role}${clients === '1' ? '' : 's'}`;
+  return STORES.map((store) => rows.find((row) => row['']!.startsWith(`${load}: ${store}`))?.['requests/s']);
 }
 
-function jobRates(library: string, senders: string): readonly string[] {
+function jobRates(library: string, senders: string): Rates {
   const rows = firstTable(BENCHMARKS, 'Job libraries');
   const row = rows.find((each) => each['library'] === library && each['senders'] === senders);
-  return ['jobs/s', 'Valkey', 'PostgreSQL'].map(
-    (column) => row?.[column] ?? expect.fail(`${library} with ${senders} senders has no "${column}"`),
-  );
+  return STORES.map((store) => row?.[store === 'gateway' ? 'jobs/s' : store]);
 }
 
 function firstTable(document: string, heading: string): readonly Row[] {
@@ -67,7 +64,8 @@ function cellsOf(line: string): readonly string[] {
   return line.split(/ *\| */).slice(1, -1);
 }
 
-function rounded(figure: string): string {
+function rounded(figure: string | undefined): string {
+  if (figure === undefined) return '–';
   return Number(figure.replaceAll(',', '')).toLocaleString('en-US', { maximumSignificantDigits: 2 });
 }
 
