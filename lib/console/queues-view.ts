@@ -8,7 +8,7 @@ import {
   backlogOf,
   byUrgency,
   isStuck,
-} from '../redis/protocol/queues-document.ts';
+} from '../protocol/queues-document.ts';
 import type { Access } from './access.ts';
 import { addressOfKey } from './address.ts';
 import { digits } from './formats.ts';

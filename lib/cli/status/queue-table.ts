@@ -1,12 +1,7 @@
 /** Shows the primary's job queues below the status of the nodes. */
 import { counted } from '../../base/counted.ts';
 import { readableDuration } from '../../base/readable-units.ts';
-import {
-  QUEUE_PATTERN_LENGTH_MAX,
-  type Queue,
-  type Stall,
-  isStuck,
-} from '../../redis/protocol/queues-document.ts';
+import { QUEUE_PATTERN_LENGTH_MAX, type Queue, type Stall, isStuck } from '../../protocol/queues-document.ts';
 import type { NodeAnswer } from './status-survey.ts';
 
 export const QUEUE_HEADING = [

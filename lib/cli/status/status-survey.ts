@@ -6,7 +6,7 @@ import { type ErrorCode, isShiplogError, messageOf } from '../../base/errors.ts'
 import { takesWrites } from '../../client/admin/find-primary.ts';
 import type { StatusDocument } from '../../client/admin/status-document.ts';
 import type { ShiplogClient } from '../../client/admin/shiplog-client.ts';
-import type { Queue } from '../../redis/protocol/queues-document.ts';
+import type { Queue } from '../../protocol/queues-document.ts';
 
 export interface NodeAnswer {
   readonly url: string;

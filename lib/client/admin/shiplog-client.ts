@@ -9,7 +9,7 @@ import type { AckLevel } from '../../protocol/ack-level.ts';
 import type { FailoverPauseOutcome } from '../../protocol/failover-document.ts';
 import type { PromoteEvent, PromoteOptions } from '../../protocol/promotion-document.ts';
 import type { UsageDocument, UsageRequest } from '../../protocol/usage-document.ts';
-import type { QueuesDocument } from '../../redis/protocol/queues-document.ts';
+import type { QueuesDocument } from '../../protocol/queues-document.ts';
 import type { TrafficDocument } from '../../protocol/traffic-document.ts';
 import type {
   BatchCheck,

@@ -7,7 +7,7 @@
 import { GIB, LIMITS, MIB } from '../../base/limits.ts';
 import { strongerAck } from '../../protocol/ack-level.ts';
 import { isLoopback } from '../../protocol/node-url.ts';
-import { QUEUE_PATTERN_LENGTH_MAX, STUCK_AFTER_MS } from '../../redis/protocol/queues-document.ts';
+import { QUEUE_PATTERN_LENGTH_MAX, STUCK_AFTER_MS } from '../../protocol/queues-document.ts';
 import { evictionBounds } from './eviction-option.ts';
 import {
   type OptionType,

@@ -1,7 +1,7 @@
 import { LIMITS } from '../../base/limits.ts';
 import { countMembers, markedTypeOf } from '../../protocol/collection-mark.ts';
 import { boundsOf } from '../../protocol/key-range.ts';
-import type { Queue, QueueType, QueuesDocument } from '../protocol/queues-document.ts';
+import type { Queue, QueueType, QueuesDocument } from '../../protocol/queues-document.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
 import type { Engine } from '../../storage/engine.ts';
 import type { ListedKey } from '../../storage/table/store.ts';

@@ -3,7 +3,7 @@
  * clients are blocked on it. It sees the Redis commands that this node evaluates as the primary.
  */
 import type { Clock } from '../../env/time/clock.ts';
-import type { MemberFlow, QueueTraffic, QueueType } from '../protocol/queues-document.ts';
+import type { MemberFlow, QueueTraffic, QueueType } from '../../protocol/queues-document.ts';
 
 /** How many elements one transaction has added to and removed from a list, sorted set or stream. */
 export interface KeyFlow extends MemberFlow {

@@ -9,7 +9,7 @@
 import { typeMarkOf } from '../../protocol/collection-mark.ts';
 import { OperationCursor } from '../../protocol/operation-codec.ts';
 import type { Batch } from '../../protocol/operation.ts';
-import type { QueueType, QueuesDocument } from '../protocol/queues-document.ts';
+import type { QueueType, QueuesDocument } from '../../protocol/queues-document.ts';
 import type { Clock, Timer } from '../../env/time/clock.ts';
 import type { Engine } from '../../storage/engine.ts';
 import { KnownQueues, type NamedQueue, type QueueTest } from './known-queues.ts';

@@ -1,5 +1,5 @@
 /** Decides by its name and type whether a Redis key is a job queue. */
-import type { QueueType } from '../protocol/queues-document.ts';
+import type { QueueType } from '../../protocol/queues-document.ts';
 import type { NamedQueue } from './known-queues.ts';
 
 interface Rule {

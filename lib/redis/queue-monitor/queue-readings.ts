@@ -1,7 +1,7 @@
 /** Names the figures of job queues for Prometheus. */
 import { type MetricReading, secondsOf } from '../../env/observe/metric-reading.ts';
 import type { Clock } from '../../env/time/clock.ts';
-import type { Queue, QueueGroup } from '../protocol/queues-document.ts';
+import type { Queue, QueueGroup } from '../../protocol/queues-document.ts';
 
 /**
  * Within an hour, this many different names of each kind get series. A site may have a list for each of its users, and

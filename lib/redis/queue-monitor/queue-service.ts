@@ -13,7 +13,7 @@ import {
   STUCK_AFTER_MS,
   type Stall,
   byUrgency,
-} from '../protocol/queues-document.ts';
+} from '../../protocol/queues-document.ts';
 import type { EngineSource } from '../../services/engine-source.ts';
 import { type NamedQueue, QUEUES_MAX } from './known-queues.ts';
 import { QueueActivity } from './queue-activity.ts';

@@ -11,7 +11,7 @@ import type { Clock } from '../../env/time/clock.ts';
 import { countMembers, groupsBehindIn } from '../../protocol/collection-mark.ts';
 import { OperationCursor } from '../../protocol/operation-codec.ts';
 import type { Batch } from '../../protocol/operation.ts';
-import type { QueueType } from '../protocol/queues-document.ts';
+import type { QueueType } from '../../protocol/queues-document.ts';
 import type { Engine } from '../../storage/engine.ts';
 import type { NamedQueue, QueueTest } from './known-queues.ts';
 import { queueTypeIn } from './queue-census.ts';

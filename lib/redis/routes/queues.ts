@@ -1,4 +1,4 @@
-/** `GET /queues` describes job queues to the console and `shiplog status`: see redis/protocol/queues-document.ts. */
+/** `GET /queues` describes job queues to the console and `shiplog status`: see protocol/queues-document.ts. */
 import type { Router } from '@koa/router';
 
 import { DATA_HEADERS } from '../../http/answer/data-answer.ts';

@@ -2,7 +2,7 @@ import { writeFileSync } from 'node:fs';
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
-import { type Queue, type QueuesDocument, isStuck } from '../../../lib/redis/protocol/queues-document.ts';
+import { type Queue, type QueuesDocument, isStuck } from '../../../lib/protocol/queues-document.ts';
 import { type NodeProcess, TestCluster, eventually } from '../../support/cluster.ts';
 import { LAUNCHER } from '../../support/program.ts';
 import { type GatewayProcess, spawnGateway } from '../gateway-process.ts';

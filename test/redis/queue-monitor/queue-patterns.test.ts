@@ -1,6 +1,6 @@
 import { expect } from 'chai';
 import { QueuePatterns } from '../../../lib/redis/queue-monitor/queue-patterns.ts';
-import type { QueueType } from '../../../lib/redis/protocol/queues-document.ts';
+import type { QueueType } from '../../../lib/protocol/queues-document.ts';
 
 describe('the patterns of job queues', () => {
   const standard = new QueuePatterns([]);

@@ -1,7 +1,7 @@
 import { expect } from 'chai';
 import { renderReadings } from '../../../lib/env/observe/metric-reading.ts';
 import { QueueReadings } from '../../../lib/redis/queue-monitor/queue-readings.ts';
-import type { Queue } from '../../../lib/redis/protocol/queues-document.ts';
+import type { Queue } from '../../../lib/protocol/queues-document.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
 describe('the series of job queues', () => {

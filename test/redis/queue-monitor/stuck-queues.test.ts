@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { expect } from 'chai';
-import { type Queue, type QueuesDocument, isStuck } from '../../../lib/redis/protocol/queues-document.ts';
+import { type Queue, type QueuesDocument, isStuck } from '../../../lib/protocol/queues-document.ts';
 import { documentOf } from '../primary/commands/redis-request.ts';
 import { type NodeProcess, TestCluster, eventually } from '../../support/cluster.ts';
 import { LAUNCHER } from '../../support/program.ts';

@@ -104,8 +104,6 @@ const BANNED_CALLS: readonly { readonly pattern: RegExp; readonly except: readon
 /** The files outside the command line and the console that import lib/redis, and why. */
 const REDIS_IMPORTERS = {
   'daemon/start-served-node.ts': 'assembles a node',
-  'daemon/config/schema.ts': "lists all of a node's options, with the queue monitor's default and limit",
-  'client/admin/shiplog-client.ts': 'fetches /queues for `shiplog status`, and needs only its type',
 };
 
 describe('the architecture', () => {

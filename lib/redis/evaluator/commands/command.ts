@@ -1,5 +1,5 @@
 /** The types that define a Redis command, and the parsers for common arguments. */
-import type { QueueType } from '../../protocol/queues-document.ts';
+import type { QueueType } from '../../../protocol/queues-document.ts';
 import type { Argv } from '../resp/argv.ts';
 import { type Bytes, type Reply, ReplyError } from '../resp/reply.ts';
 import type { View } from '../view/view.ts';

@@ -2,7 +2,7 @@
  * Counts the members that one transaction adds to and removes from each list, sorted set and stream, for
  * queue metrics.
  */
-import type { MemberFlow, QueueType } from '../../protocol/queues-document.ts';
+import type { MemberFlow, QueueType } from '../../../protocol/queues-document.ts';
 import type { Dequeue } from '../../protocol/redis-document.ts';
 import type { Bytes } from '../resp/reply.ts';
 

@@ -1,5 +1,5 @@
 import { expect } from 'chai';
-import { isStuck } from '../../../lib/redis/protocol/queues-document.ts';
+import { isStuck } from '../../lib/protocol/queues-document.ts';
 
 describe('isStuck, for a primary of release 0.34', () => {
   it('passes a queue that has lost jobs to pops which the primary has not counted', () => {
