@@ -363,6 +363,7 @@ describe('the wait queue of blocked commands', () => {
       await sender.call('rpush', 'jobs', 'a');
       expect(await reply).to.equal('*2 $4 jobs $1 a');
       expect(rig.local.log.join()).to.include('have lost their registrations');
+      expect(rig.local.gateway.figures().lostElements).to.equal(1);
     });
   });
 

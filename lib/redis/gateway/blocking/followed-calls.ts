@@ -127,7 +127,10 @@ export class FollowedCalls {
     }
   }
 
-  /** Awaits the `first` attempt to put an element back, and retries `argv` if it fails. */
+  /**
+   * Awaits the `first` attempt to put an element back, and retries `argv` if it fails. Only the gateway's
+   * stop bounds the retries, because giving up loses a job.
+   */
   async #return(first: FollowedCall, argv: Argv, database: Database): Promise<void> {
     const { clock, stats, warn } = this.#dependencies;
     for (let call = first; ; call = this.start({ commands: [argv] }, database)) {

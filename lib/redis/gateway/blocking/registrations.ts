@@ -300,6 +300,7 @@ export class Registrations {
       ? this.#loneFailureCount + 1
       : 0;
     if (this.#loneFailureCount < LONE_FAILURES_MAX) return;
+    this.#dependencies.stats.counts.lostElements += this.#registrations.size;
     this.#dependencies.warn(
       `blocked commands have lost their registrations, and maybe an element each: ${messageOf(error)}`,
     );
