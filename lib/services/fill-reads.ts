@@ -103,8 +103,8 @@ export class FillReads implements ShownFills {
     } catch (error) {
       if (!(error instanceof TransportError || isShiplogError(error))) throw error;
       // The fills of a primary that is gone may be lost anyway, so the read goes on without them. But a primary
-      // that still keeps this replica in step is only slow, and its fills will appear.
-      if (isOverdue(error) && this.#host.isInStep()) {
+      // that still keeps this replica in step is alive, and its fills will appear.
+      if (this.#host.isInStep() && !lacksRoute(error)) {
         throw expectedError(
           'not-in-step',
           'the primary may be syncing a new entry that this read has to show',
@@ -114,7 +114,9 @@ export class FillReads implements ShownFills {
   }
 }
 
-/** Returns true if the primary's answer or its log has not come, although the primary may have got the request. */
-function isOverdue(error: TransportError | ShiplogError): boolean {
-  return error instanceof TransportError ? error.mayHaveArrived : error.code === 'position-not-reached';
+/** Returns true if an older primary or a proxy rejects the request itself, so that no retry would succeed. */
+function lacksRoute(error: TransportError | ShiplogError): boolean {
+  if (error instanceof TransportError) return false;
+  const status = Number(error.extra?.['status'] ?? error.status);
+  return status >= 400 && status < 500;
 }

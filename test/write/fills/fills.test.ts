@@ -1,5 +1,7 @@
 import { expect } from 'chai';
+import { bodyOf } from '../../../lib/env/network/transport.ts';
 import { type BatchWrite, type WriteDurability, executeBatch } from '../../../lib/services/write-api.ts';
+import { FILLS_PATH } from '../../../lib/services/fill-reads.ts';
 import { sleep } from '../../../lib/env/time/clock.ts';
 import type { LiveNodeOptions } from '../../../lib/node/live-options.ts';
 import { pageIdOf } from '../../../lib/protocol/page-walk.ts';
@@ -11,6 +13,7 @@ import { promote } from '../../cluster/promotion/three-nodes.ts';
 import { executeSingle } from '../../support/execute.ts';
 import type { Machine } from '../../support/memory-cluster.ts';
 import { at, del, put } from '../../services/past/undo-pair.ts';
+import type { Fault } from '../../support/memory-transport.ts';
 
 const LIVE = {
   readyLagMs: 5_000,
@@ -192,6 +195,35 @@ describe('fills', () => {
     await read();
     expect(valueAt(replica, 'cache/a')).to.equal('v');
   });
+
+  const BROKEN_CALLS: Readonly<Record<string, Fault>> = {
+    'is refused a connection': { refuse: true },
+    'arrives damaged': { requestBody: { flipByte: 12 } },
+    'gets a damaged answer': { responseBody: { flipByte: 12 } },
+  };
+  for (const [name, fault] of Object.entries(BROKEN_CALLS)) {
+    it(`are not reported as missing by a replica whose request to a live primary ${name}`, async () => {
+      cluster.network.faultOf = ({ target }) => (target === FILLS_PATH ? fault : undefined);
+      expect(await send(entry('cache/a'))).to.include({ ack: 'memory' });
+      const read = cluster.clock.until(replica.node.fills.untilShown({ keys: ['cache/a'] }, true)!);
+      expect(await read.catch(({ code }: { code: string }) => code)).to.equal('not-in-step');
+    });
+  }
+
+  for (const [status, outcome] of [
+    [404, undefined],
+    [503, 'not-in-step'],
+  ] as const) {
+    it(`make a replica ${outcome ? 'refuse' : 'serve'} a read if a proxy answers its request with ${status}`, async () => {
+      const handler = cluster.handlerOf(primary.node);
+      cluster.network.lead(replica.url, primary.url, 'http://proxy');
+      cluster.network.listen('http://proxy', async (request) =>
+        request.target === FILLS_PATH ? { status, headers: {}, body: bodyOf() } : handler(request),
+      );
+      const read = cluster.clock.until(replica.node.fills.untilShown({ keys: ['cache/a'] }, true)!);
+      expect(await read.catch(({ code }: { code: string }) => code)).to.equal(outcome);
+    });
+  }
 
   it("let a replica answer from its own table once the primary's process is gone", async () => {
     primary.kill();
