@@ -106,7 +106,6 @@ describe('a gateway whose primary decides', () => {
   describe('a script beyond the limits of the primary', () => {
     const SCRIPTS: Readonly<Record<string, readonly [script: string, reply: RegExp]>> = {
       'its steps': [`for i = 1, 3e6 do end ${APPEND}`, /^:1$/],
-      'its time': [`string.find(string.rep('a', 18), string.rep('.-', 10) .. 'b') ${APPEND}`, /^:1$/],
       'its memory': ["return string.rep('a', 1e8)", /^-ERR the script was ended.*used up Lua's 62 MiB/],
     };
     for (const [name, [script, reply]] of Object.entries(SCRIPTS)) {
@@ -117,6 +116,18 @@ describe('a gateway whose primary decides', () => {
         expect(await rig.wire.call('eval', APPEND, '1', 'other')).to.equal(':1');
       });
     }
+
+    it('runs in the gateway after it has used up its time there (slow)', async () => {
+      const declined = (): Promise<number> => metric('declined_total{reason="script-limit"}');
+      const declinedBefore = await declined();
+      // Each further letter makes the search half as long again, until it is too long on any machine.
+      for (let length = 16; (await declined()) === declinedBefore; length += 1) {
+        const script = `string.find(string.rep('a', ${length}), string.rep('.-', 10) .. 'b') ${APPEND}`;
+        expect(await rig.wire.call('eval', script, '1', `k${length}`)).to.equal(':1');
+      }
+      expect(await declined()).to.equal(declinedBefore + 1);
+      expect(await rig.wire.call('eval', APPEND, '1', 'other')).to.equal(':1');
+    });
 
     it('is like commands that write much', async () => {
       const declinedBefore = await metric('declined_total{reason="too-large"}');
