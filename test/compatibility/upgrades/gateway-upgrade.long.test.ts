@@ -1,7 +1,8 @@
 import { expect } from 'chai';
 import { Wire } from '../../redis/wire.ts';
 import type { Release } from '../../support/previous-version.ts';
-import { type Application, describeUpgrade } from './rolling-upgrade.ts';
+import type { Application } from './mixed-site.ts';
+import { describeUpgrade } from './rolling-upgrade.ts';
 
 /** Its gateways decide all writes themselves, and its nodes run no Redis commands. */
 const EARLIER: Release = { version: '0.32.0', commit: '5b2aa2ba' };

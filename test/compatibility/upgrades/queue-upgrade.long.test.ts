@@ -4,7 +4,8 @@ import { Redis } from 'ioredis';
 import { eventually, pause } from '../../support/cluster.ts';
 import { effort } from '../../support/effort.ts';
 import { type Release, releases } from '../../support/previous-version.ts';
-import { type Application, describeUpgrade } from './rolling-upgrade.ts';
+import type { Application } from './mixed-site.ts';
+import { describeUpgrade } from './rolling-upgrade.ts';
 
 /** Its blocked commands wait in the gateways, and its lists have larger pages. */
 const FIRST_WITH_QUEUES: Release = { version: '0.33.0', commit: '13bfbd07' };
