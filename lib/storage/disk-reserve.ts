@@ -14,7 +14,9 @@ import type { Store } from './table/store.ts';
 import type { VisibleTable } from './table/visible-table.ts';
 
 export interface DiskReserveOptions {
-  readonly store: Pick<Store, 'freeBytes' | 'sizeBytes' | 'growthBytes'>;
+  readonly store: Pick<Store, 'freeBytes' | 'sizeBytes' | 'growthBytes'> & {
+    readonly applied: { readonly lsn: number };
+  };
   readonly table: Pick<VisibleTable, 'unappliedBytes'>;
   /** Asks the file system how many bytes are free now. */
   readonly freeBytes: () => Promise<number>;
@@ -65,20 +67,27 @@ const COPIES = 3;
 const WAL_BYTES_PER_DELETE = 8 * KIB;
 /** Fewer pending bytes are not worth a wait for the store. */
 const AWAITED_BYTES_MIN = MIB / 4;
+/**
+ * The store measures the free space only after a transaction, so its figure is old on an idle node, and other
+ * programs may have used the space since. With this many pending bytes, the reserve measures it again.
+ */
+const BURST_BYTES = MIB;
 
 export class DiskReserve {
   readonly #options: DiskReserveOptions;
+  /** The free space during the last burst. It is valid until the store's next transaction. */
+  #lastCheck: { readonly appliedLsn: number; readonly freeBytes: number } | undefined;
 
   constructor(options: DiskReserveOptions) {
     this.#options = options;
   }
 
-  /** Returns undefined if the disk is known to have room. Otherwise the free space is measured again. */
-  shortage(): Promise<DiskShortage> | undefined {
-    const spareBytes = this.#leftOf(this.#options.store.freeBytes) - BASE_BYTES - APPROACH_BYTES;
-    const isAmple =
-      spareBytes >= LIMITS.retentionBytesMin || spareBytes >= this.#missingLogBytes(this.#logShareBytes());
-    return isAmple ? undefined : this.#measure();
+  /** The result is undefined if the disk has ample room. It is a promise if the free space must be measured. */
+  shortage(): Promise<DiskShortage | undefined> | undefined {
+    const { store, table } = this.#options;
+    if (!this.#isAmple(store.freeBytes)) return this.#measure();
+    if (this.#lastCheck?.appliedLsn === store.applied.lsn) return this.#shortageAt(this.#lastCheck.freeBytes);
+    return table.unappliedBytes < BURST_BYTES ? undefined : this.#checkBurst();
   }
 
   /**
@@ -95,6 +104,23 @@ export class DiskReserve {
     const { store } = this.#options;
     const changedBytes = Math.min(store.sizeBytes(), operationCount * WAL_BYTES_PER_DELETE);
     return operationCount === 0 || this.#leftOf(store.freeBytes) >= bytes + changedBytes;
+  }
+
+  async #checkBurst(): Promise<DiskShortage | undefined> {
+    const { store, freeBytes } = this.#options;
+    this.#lastCheck = { appliedLsn: store.applied.lsn, freeBytes: await freeBytes() };
+    return this.#shortageAt(this.#lastCheck.freeBytes);
+  }
+
+  #shortageAt(freeBytes: number): Promise<DiskShortage> | undefined {
+    return this.#isAmple(freeBytes) ? undefined : this.#measure();
+  }
+
+  #isAmple(freeBytes: number): boolean {
+    const spareBytes = this.#leftOf(freeBytes) - BASE_BYTES - APPROACH_BYTES;
+    return (
+      spareBytes >= LIMITS.retentionBytesMin || spareBytes >= this.#missingLogBytes(this.#logShareBytes())
+    );
   }
 
   async #measure(): Promise<DiskShortage> {

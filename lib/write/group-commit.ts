@@ -41,8 +41,8 @@ export interface GroupCommitOptions extends WriteGroupOptions {
   /** Returns the epoch in which this node may write now, or undefined if it is not the primary. */
   readonly writableEpoch: () => EpochRef | undefined;
   readonly queueBytesMax: () => number;
-  /** Returns undefined if the disk clearly has room. Otherwise it measures the free space. */
-  readonly diskShortage?: () => Promise<DiskShortage> | undefined;
+  /** The result is undefined if the disk has ample room. It is a promise if the free space must be measured. */
+  readonly diskShortage?: () => Promise<DiskShortage | undefined> | undefined;
 }
 
 /** Under load, this many turns of the event loop take less than a millisecond. */

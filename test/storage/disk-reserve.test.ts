@@ -22,8 +22,9 @@ function roomUnderTest(state: {
   } = state;
   const asked = { disk: 0, log: 0 };
   const table = { unappliedBytes };
+  const applied = { lsn: 1 };
   const room = new DiskReserve({
-    store: { freeBytes, sizeBytes: () => tableBytes, growthBytes: () => growthBytes },
+    store: { applied, freeBytes, sizeBytes: () => tableBytes, growthBytes: () => growthBytes },
     table,
     shortenedLogBytes: () => shortenedLogBytes,
     retentionBytesMin: 256 * MIB,
@@ -37,7 +38,7 @@ function roomUnderTest(state: {
     onRefused: () => void (asked.log += 1),
   });
   const refusal = async (): Promise<Error | undefined> => (await room.shortage())?.refusal;
-  return { room, refusal, asked };
+  return { room, refusal, asked, table, applied };
 }
 
 describe('DiskReserve', () => {
@@ -59,6 +60,25 @@ describe('DiskReserve', () => {
     expect(await roomUnderTest({ freeBytes: 100 * MIB, unappliedBytes: 20 * MIB }).refusal()).to.equal(
       undefined,
     );
+  });
+
+  it("refuses a burst if another program has used the space since the store's last transaction", async () => {
+    const { refusal } = roomUnderTest({ freeBytes: GIB, freeNowBytes: 18 * MIB, unappliedBytes: MIB });
+    expect(await refusal()).to.include({ code: 'disk-full' });
+  });
+
+  it('counts the rest of a burst against the space that it has measured', async () => {
+    const { refusal, table } = roomUnderTest({ freeBytes: GIB, freeNowBytes: 48 * MIB, unappliedBytes: MIB });
+    expect(await refusal()).to.equal(undefined);
+    table.unappliedBytes = 11 * MIB;
+    expect(await refusal()).to.include({ code: 'disk-full' });
+  });
+
+  it('asks a disk with room only once for each transaction of the store, and finds no shortage', async () => {
+    const { room, asked, applied } = roomUnderTest({ freeBytes: GIB, unappliedBytes: MIB });
+    expect([await room.shortage(), room.shortage(), asked.disk]).to.deep.equal([undefined, undefined, 1]);
+    applied.lsn += 1;
+    expect([await room.shortage(), room.shortage(), asked.disk]).to.deep.equal([undefined, undefined, 2]);
   });
 
   it('counts what the next checkpoint adds to the file of the table', async () => {
