@@ -13,6 +13,8 @@ const EXCLUSIVE = new Set([
   'test/redis/job-queues/backlog.nightly.test.ts',
   // It expects no failover, which other tests could cause by starving the primary.
   'test/redis/largest-script.nightly.test.ts',
+  // wrk measures for a fixed time. Beside other tests, its TLS handshakes can take all of that time.
+  'test/bench/rows/rows.nightly.test.ts',
 ]);
 /** These files take longest. They start first, in this order, so that the run does not end with one. */
 const LONGEST = [
@@ -22,7 +24,6 @@ const LONGEST = [
   'test/faults/simulation/mutants/mutants.nightly.test.ts',
   'test/console/console.long.test.ts',
   'test/cluster/promotion/any-step.long.test.ts',
-  'test/bench/rows/rows.nightly.test.ts',
   'test/faults/simulation/campaign.long.test.ts',
   'test/faults/torture/checks/instrument.nightly.test.ts',
   'test/http/connection/differential.nightly.test.ts',
