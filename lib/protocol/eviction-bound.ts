@@ -1,5 +1,6 @@
 /** The bounds of the option `evict`, and their use as `GET /status` shows it. */
 import { readableBytes } from '../base/readable-units.ts';
+import { isGatewaySetting } from './gateway-setting.ts';
 import { LOCK_PREFIX } from './lock-prefix.ts';
 
 export interface EvictionBound {
@@ -31,7 +32,8 @@ export function isEvictable(
   key: string,
   ttlMs: number | undefined,
 ): boolean {
-  return !key.startsWith(LOCK_PREFIX) && (ttlMs === undefined ? evictsAll : ttlMs > sparedTtlMs);
+  if (key.startsWith(LOCK_PREFIX) || isGatewaySetting(key)) return false;
+  return ttlMs === undefined ? evictsAll : ttlMs > sparedTtlMs;
 }
 
 export interface BoundStatus extends EvictionBound {

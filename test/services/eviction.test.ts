@@ -3,6 +3,7 @@ import { ShiplogError } from '../../lib/base/errors.ts';
 import { remarksOnChecks } from '../../lib/cli/status/check-remarks.ts';
 import { SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
 import type { LiveNodeOptions } from '../../lib/node/live-options.ts';
+import { EVENT_FLAGS_SUFFIX } from '../../lib/protocol/gateway-setting.ts';
 import type { Check } from '../../lib/protocol/check-document.ts';
 import { typeMarkOf } from '../../lib/protocol/collection-mark.ts';
 import { pageIdOf } from '../../lib/protocol/page-walk.ts';
@@ -74,6 +75,14 @@ describe('eviction', () => {
     await fill(30);
     await bind('k/=2KiB,all');
     expect(present(['k/list', 'k/stream', 'k/set', 'k/timed'])).to.deep.equal(['k/list', 'k/stream']);
+  });
+
+  it("spares the Redis gateways' setting, under any prefix", async () => {
+    const settings = ['k/', 'k/app/'].map((prefix) => prefix + EVENT_FLAGS_SUFFIX);
+    await pair.write(...settings.map((key) => put(key, 'Ex')));
+    await fill(30);
+    await bind('k/=2KiB,all');
+    expect(present([...settings, 'k/99'])).to.deep.equal(settings);
   });
 
   it('takes the oldest writes down to 95 %, once, and nothing outside the prefix', async () => {

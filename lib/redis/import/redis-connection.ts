@@ -26,6 +26,7 @@ export type RedisCommand =
   | readonly ['MEMORY', 'USAGE', key: Buffer, 'SAMPLES', '0']
   | readonly ['DBSIZE']
   | readonly ['HELLO', '2']
+  | readonly ['CONFIG', 'GET', 'notify-keyspace-events']
   | readonly ['INFO', 'keyspace' | 'memory' | 'replication']
   | readonly ['CLUSTER', 'SLOTS' | 'NODES']
   | readonly ['CLIENT', 'NO-TOUCH', 'ON'];

@@ -3,6 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { counted } from '../../base/counted.ts';
 import { serverNameOf } from '../../env/network/tls-client.ts';
 import type { TlsCredentials } from '../../env/network/tls-credentials.ts';
+import { EventFlags } from '../protocol/event-flags.ts';
 import { type RedisAddress, type RedisServer, nameOf } from './redis-address.ts';
 import { RedisConnection, RedisError } from './redis-connection.ts';
 import { readRole } from './redis-role.ts';
@@ -96,6 +97,7 @@ export class RedisSource {
     server: RedisServer,
   ): AsyncGenerator<readonly RedisEntry[], void> {
     await this.#noteEviction(connection, server);
+    await this.#noteEventSetting(connection, server);
     if (this.#options.collections !== undefined) await this.#noteFieldDeadlines(connection, server);
     yield* new RedisScan(connection, this.#options).groups();
   }
@@ -109,6 +111,16 @@ export class RedisSource {
     this.#options.notices.add(
       'the source evicts keys, so give the nodes a bound with --evict, or cached values will fill the disk',
       `${nameOf(server)} has maxmemory-policy ${policy}`,
+    );
+  }
+
+  async #noteEventSetting(connection: RedisConnection, server: RedisServer): Promise<void> {
+    const reply = await connection.tryCall(['CONFIG', 'GET', 'notify-keyspace-events']);
+    const flags = EventFlags.stored(Array.isArray(reply) && Buffer.isBuffer(reply[1]) ? reply[1] : undefined);
+    if (!flags.has('K') && !flags.has('E')) return;
+    this.#options.notices.add(
+      `settings are not copied, so to get keyspace notifications, send a gateway CONFIG SET notify-keyspace-events ${String(flags)}`,
+      `${nameOf(server)} has them on`,
     );
   }
 

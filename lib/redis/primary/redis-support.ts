@@ -10,7 +10,7 @@ import { commitCondition } from '../../services/write-results.ts';
 import type { CollectionResult } from '../collections/collection-read.ts';
 import type { CacheLeaseAnswer, CacheLeasePoll } from '../protocol/cache-lease-document.ts';
 import type { CollectionRequest } from '../protocol/collection-document.ts';
-import { EVENT_FLAGS_SUFFIX } from '../protocol/event-flags.ts';
+import { EVENT_FLAGS_SUFFIX } from '../../protocol/gateway-setting.ts';
 import type { StagingAnswer, StagingStep } from '../protocol/staging-document.ts';
 import { QueueService } from '../queue-monitor/queue-service.ts';
 import type { RedisCalls } from './commands/redis-calls.ts';

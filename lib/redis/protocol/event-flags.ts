@@ -4,8 +4,6 @@
  */
 
 export const DEFAULT_GATEWAY_PREFIX = 'redis/';
-/** The setting's key follows the gateway's prefix. No client's channel maps to it. */
-export const EVENT_FLAGS_SUFFIX = 'channels/~shiplog-long/notify-keyspace-events';
 
 /** The classes of events for which `A` stands, in the order of CONFIG GET. */
 const ALL_CLASSES = 'g$lshzxetd';

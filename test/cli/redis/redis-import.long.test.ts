@@ -82,7 +82,8 @@ describe('shiplog import redis://…', () => {
     await redis.client.config('RESETSTAT');
     expect((await runImport([redis.url])).code).to.equal(0);
     const commands = [...(await redis.client.info('commandstats')).matchAll(/^cmdstat_([^:]+):/gm)];
-    const ofImport = 'client|no-touch cluster|slots hello dbsize info scan type strlen get pexpiretime';
+    const ofImport =
+      'client|no-touch cluster|slots hello dbsize info config|get scan type strlen get pexpiretime';
     expect(commands.map(([, name]) => name)).to.include('get');
     expect([...ofImport.split(' '), 'config|resetstat']).to.include.members(commands.map(([, name]) => name));
   });
@@ -310,6 +311,13 @@ describe('shiplog import redis://…', () => {
     const { code, stderr } = await runImport([cache.url]);
     expect(code).to.equal(0);
     expect(stderr).to.match(/the source evicts keys.*maxmemory-policy allkeys-lru/);
+  });
+
+  it('warns of a source that has keyspace notifications on', async () => {
+    await using source = await RedisServer.start([]);
+    expect((await runImport([source.url])).stderr).not.to.include('notify-keyspace-events');
+    await source.client.config('SET', 'notify-keyspace-events', 'Ex');
+    expect((await runImport([source.url])).stderr).to.include('CONFIG SET notify-keyspace-events xE');
   });
 
   it('escapes a string that looks like a collection', async () => {

@@ -4,7 +4,7 @@
  */
 import { type BatchCheck, type BatchOperation, comparePositions } from '../../../client/index.ts';
 import { ChannelLayout, type Message, type StoredMessage } from '../../evaluator/stored/channel-layout.ts';
-import { EVENT_FLAGS_SUFFIX } from '../../protocol/event-flags.ts';
+import { EVENT_FLAGS_SUFFIX } from '../../../protocol/gateway-setting.ts';
 
 type Operation = BatchOperation<string | Uint8Array> | BatchCheck;
 

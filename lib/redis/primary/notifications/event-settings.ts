@@ -1,7 +1,8 @@
 /** Tells the primary which gateway prefixes have keyspace notifications on. The others cost it nothing. */
 import { isShiplogError } from '../../../base/errors.ts';
 import type { ExtensionHost } from '../../../node/extension.ts';
-import { DEFAULT_GATEWAY_PREFIX, EVENT_FLAGS_SUFFIX, EventFlags } from '../../protocol/event-flags.ts';
+import { EVENT_FLAGS_SUFFIX } from '../../../protocol/gateway-setting.ts';
+import { DEFAULT_GATEWAY_PREFIX, EventFlags } from '../../protocol/event-flags.ts';
 
 interface Notifying {
   readonly prefixes: readonly string[];
