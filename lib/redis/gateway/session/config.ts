@@ -10,12 +10,20 @@ import { channelRefusalOf } from './publishing.ts';
 import type { Session } from './session.ts';
 
 const EVENTS = 'notify-keyspace-events';
+/** Monitors look their settings up in the reply, and fail if one is missing. Each value is true of a gateway. */
 const SETTINGS = {
   save: '',
   appendonly: 'yes',
   databases: String(GATEWAY_LIMITS.databaseCount),
   maxmemory: '0',
   'maxmemory-policy': 'noeviction',
+  maxclients: String(GATEWAY_LIMITS.connectionsMax),
+  timeout: '0',
+  'cluster-enabled': 'no',
+  'slowlog-max-len': '0',
+  'slowlog-log-slower-than': '-1',
+  'latency-monitor-threshold': '0',
+  'latency-tracking': 'no',
 };
 
 export function config(session: Session, [subcommand, ...args]: Arguments): Promise<Reply> {
