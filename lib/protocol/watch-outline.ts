@@ -5,7 +5,8 @@
 
 /**
  * Names a percent-encoded prefix. Outside it, the watch sends only the beginning of a value, and adds the field
- * `kept` if the log says which part of the row a put has kept.
+ * `kept` if the log says which part of the row a put has kept. It also sends a position as soon as it has
+ * read the old log.
  */
 export const OUTLINE_HEADER = 'shiplog-outline-except';
 /** This holds the mark of a collection's type. */

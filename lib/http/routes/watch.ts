@@ -131,7 +131,7 @@ class WatchAnswer {
         this.#isOver = true;
         return text + format.problem(problemOf(binaryValue(event.key!)).body);
       }
-      text += watchLine(format, event, doubt);
+      text += watchLine(format, event, event.isCaughtUp ? undefined : doubt);
       if (hasChanges) this.#changeCount += 1;
       this.#isOver = event.position !== undefined && (isQuiet || this.#changeCount >= asked.limit);
       if (this.#isOver) break;

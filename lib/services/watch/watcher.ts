@@ -35,6 +35,8 @@ export interface WatchEvent {
   readonly expiresAtMs?: number | null | undefined;
   readonly deleted?: 'request' | 'expired';
   readonly kept?: KeptPart | undefined;
+  /** True for a position that ends the reading of old log, and so is no heartbeat. */
+  readonly isCaughtUp?: true;
   /**
    * The log position from which a client can resume the watch after this event, without missing or repeating
    * a change. If one atomic batch causes several events, only the last has a position.
@@ -98,7 +100,7 @@ export class Watcher implements FeedMember {
    * @throws the error given to `fail`, if `fail` has been called.
    */
   async next(timeoutMs: number): Promise<readonly WatchEvent[]> {
-    const { feed, clock } = this.#options;
+    const { feed, clock, history, outlineExcept } = this.#options;
     for (const endMs = clock.monotonicMs() + timeoutMs; ;) {
       if (this.#failure !== undefined) throw this.#failure;
       const events: WatchEvent[] = [];
@@ -115,6 +117,11 @@ export class Watcher implements FeedMember {
         else return this.#positionAlone(this.#afterLsn);
       } else if (this.#afterLsn < this.#dueLsn) {
         await this.#read(events, this.#dueLsn);
+        // A gateway may replace its watch more often than heartbeats come. Without this position, each new
+        // watch would read the log from the same old one.
+        if (events.length === 0 && this.#afterLsn >= this.#dueLsn && outlineExcept !== undefined) {
+          return [{ position: history().positionOf(this.#afterLsn), isCaughtUp: true }];
+        }
         if (events.length === 0 && clock.monotonicMs() >= endMs) return this.#positionAlone(this.#afterLsn);
       } else if (
         !(await this.#notifier.next(endMs - clock.monotonicMs())) &&

@@ -1,8 +1,9 @@
+import { hash } from 'node:crypto';
 import { writeFile } from 'node:fs/promises';
 import { setImmediate } from 'node:timers/promises';
 import { expect } from 'chai';
 import { connect } from '../../../lib/client/index.ts';
-import { EVENT_FLAGS_SUFFIX } from '../../../lib/redis/protocol/event-flags.ts';
+import { EVENT_FLAGS_SUFFIX } from '../../../lib/protocol/gateway-setting.ts';
 import { type NodeProcess, TestCluster, eventually } from '../../support/cluster.ts';
 import { problem } from '../faulty-link.ts';
 import { GatewayRig } from '../gateway-rig.ts';
@@ -43,6 +44,12 @@ describe('keyspace notifications', () => {
     return new URLSearchParams(target.split('?')[1]).getAll('prefix').join(' ').replaceAll(near.prefix, '');
   }
 
+  it('have a setting beside those that monitors look up', async () => {
+    for (const name of ['slowlog-max-len', 'slowlog-log-slower-than', 'maxclients', 'timeout']) {
+      expect(await far.wire.call('config', 'get', name)).to.match(new RegExp(`${name} \\$\\d+ -?\\d+`));
+    }
+  });
+
   it('follow a setting that all gateways share', async () => {
     using listener = await listen('__key*__:*');
     expect(await far.wire.call('config', 'get', 'notify*')).to.include('$3 AKE');
@@ -67,6 +74,71 @@ describe('keyspace notifications', () => {
     using listener = await listen();
     expect([await eventsAfter(listener, 'set a 1'), watchedPrefixes()]).to.deep.equal(['', 'channels/']);
     expect(far.local.log.join()).to.include('which are off');
+  });
+
+  for (const [flags, command, warning] of [
+    ['KEA', 'subscribe __keyevent@0__:lpush', 'lpush, which never fires: subscribe to rpush'],
+    ['KEA', 'psubscribe __keyevent@*:hdel', 'hdel, which never fires: subscribe to hset'],
+    ['KEA', 'psubscribe __keyevent@0__:zpop*', 'zpopmin, which never fires: subscribe to zadd'],
+    ['KEA', 'subscribe __keyevent@0__:expird __keyevent@0__:*', 'never fires: the events are set, del'],
+    ['Eg', 'subscribe __keyevent@0__:expired', 'lacks the letter x'],
+    ['KA', 'subscribe __keyevent@0__:expired', 'lacks the letter E'],
+    ['EA', 'psubscribe __keyspace@0__:*', 'lacks the letter K'],
+  ] as const) {
+    it(`are logged once as missing for ${command} under ${flags}`, async () => {
+      await near.wire.call('config', 'set', SETTING, flags);
+      for (const wire of [far.connect(), far.connect()]) await wire.call(...command.split(' '));
+      const warnings = far.local.log.filter((line) => line.includes('has subscribed'));
+      expect(warnings).to.have.length(1);
+      expect(warnings[0]).to.include(warning);
+    });
+  }
+
+  it('are not logged as missing if a pattern matches some', async () => {
+    const patterns = ['__key*__:*', '__keyevent@0__:?push', '__keyevent@*', `${KEYSPACE}lpush`];
+    using _listener = await Listener.onEvents(far.local.port, ...patterns);
+    expect(far.local.log.join()).not.to.include('has subscribed');
+  });
+
+  it('have a setting of which an undo warns, if it changes it', async () => {
+    const client = connect(node.url);
+    const { position } = await client.set(`${near.prefix}0/k`, 'v');
+    const undo = async (): Promise<string> => {
+      const target = `/undo?prefix=${near.prefix}&to=${position}`;
+      return (await fetch(node.url + target, { method: 'POST' })).text();
+    };
+    await near.wire.call('config', 'set', SETTING, 'Ex');
+    expect(await undo()).to.include(String.raw`${SETTING} from \"xE\" to \"AKE\"`);
+    expect(await undo()).not.to.include('warnings');
+  });
+
+  it("don't wait, nor do messages, while the watch for another subscription connects", async () => {
+    using listener = await listen(`${KEYSPACE}a*`);
+    far.link.holds = /^GET \/watch/;
+    const waiter = far.connect();
+    let isConfirmed = false;
+    const subscribing = waiter.call('subscribe', `${KEYSPACE}b`).then(() => (isConfirmed = true));
+    await far.link.untilHolding();
+    expect([await eventsAfter(listener, 'set a1 v'), isConfirmed]).to.deep.equal(['a1 set', false]);
+    await far.link.deliver();
+    await subscribing;
+    expect(await eventsAfter(listener, 'set b v', 'set a2 v')).to.equal('a2 set');
+    expect((await waiter.take(1))[0]).to.include(`${KEYSPACE}b`);
+  });
+
+  it('need few watches for many short subscriptions', async () => {
+    using listener = await listen(`${KEYSPACE}config:*`);
+    const waiter = far.connect();
+    const before = far.countRequests(/^GET \/watch/);
+    for (let index = 0; index < 100; index += 1) {
+      await waiter.call('subscribe', `${KEYSPACE}result:${hash('md5', String(index))}`);
+      await waiter.call('unsubscribe');
+    }
+    expect(far.countRequests(/^GET \/watch/) - before).to.be.below(30);
+    expect(watchedPrefixes()).to.equal('channels/ 0/config: 0/result:');
+    await far.clock.advance(1_000);
+    await eventually(() => watchedPrefixes() === 'channels/ 0/config:');
+    expect(await eventsAfter(listener, 'set config:a v')).to.equal('config:a set');
   });
 
   it('tell of HTTP writes, imports and undos', async () => {

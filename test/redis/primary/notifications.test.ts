@@ -1,13 +1,17 @@
 /** What the primary does for keyspace notifications, on a fake clock. */
 import { expect } from 'chai';
+import { LIMITS } from '../../../lib/base/limits.ts';
 import { KEPT_MARKS } from '../../../lib/protocol/operation.ts';
 import { OperationCursor } from '../../../lib/protocol/operation-codec.ts';
 import type { RequestedOperation } from '../../../lib/protocol/requested-operation.ts';
-import { EVENT_FLAGS_SUFFIX } from '../../../lib/redis/protocol/event-flags.ts';
+import { EVENT_FLAGS_SUFFIX } from '../../../lib/protocol/gateway-setting.ts';
+import { executeBatch } from '../../../lib/services/write-api.ts';
 import { ArbitratedCluster } from '../../cluster/auto-failover/arbitrated-cluster.ts';
 import { engineOf } from '../../services/past/undo-pair.ts';
 import { executeSingle } from '../../support/execute.ts';
 import type { Machine } from '../../support/memory-cluster.ts';
+
+const FILLER_COUNT = 8;
 
 describe('a primary that has taken over', () => {
   let cluster: ArbitratedCluster;
@@ -46,9 +50,45 @@ describe('a primary that has taken over', () => {
     expect(await marksOf('other/0/k')).to.deep.equal([undefined, undefined, undefined]);
   });
 
+  it('marks nothing in a batch that the marks would push over its size limit', async () => {
+    await start('KEA');
+    await setFor('redis/0/k', 60_000);
+    const sizes: number[] = [];
+    engineOf(primary).committer.onCommitted(([batch]) => sizes.push(batch!.payload.length));
+    const commit = (fillerBytes: number): Promise<unknown> => {
+      const operations: RequestedOperation[] = [
+        { kind: 'touch', key: 'redis/0/k', expiry: { ttlMs: 90_000 + fillerBytes } },
+      ];
+      for (let left = fillerBytes, index = 0; index < FILLER_COUNT; index += 1) {
+        const bytes = Math.ceil(left / (FILLER_COUNT - index));
+        operations.push({ kind: 'put', key: `filler${index}`, value: 'v'.repeat(bytes) });
+        left -= bytes;
+      }
+      const batch = operations.map((operation) => ({ operation, condition: {} }));
+      return cluster.clock.until(executeBatch(primary.node.writes, batch, {}));
+    };
+    await commit(0);
+    await commit(LIMITS.batchBytesMax - sizes[0]! + 1);
+    expect(sizes[1]).to.be.within(LIMITS.batchBytesMax - 32, LIMITS.batchBytesMax);
+  });
+
   it('marks nothing while they are off', async () => {
     await start('A');
     expect(await marksOf('redis/0/k')).to.deep.equal([undefined, undefined, undefined]);
+  });
+
+  it("tells a gateway's new watch how far it has read in vain, without waiting for a heartbeat", async () => {
+    await start('KEA');
+    const engine = engineOf(primary);
+    const after = engine.history.positionOf(engine.visibleLsn);
+    await setFor('other', 60_000);
+    const request = { prefixes: ['redis/'], keys: [], start: after, hasValues: true, outlineExcept: 'x' };
+    const stop = new AbortController();
+    const watch = await cluster.clock.until(primary.node.watches.open(request, stop.signal));
+    await cluster.clock.until(watch.next(5_000));
+    const events = await cluster.clock.until(watch.next(5_000));
+    stop.abort();
+    expect(events).to.deep.equal([{ position: { ...after, lsn: after.lsn + 1 }, isCaughtUp: true }]);
   });
 
   it('deletes an expired key within about 100 ms, whatever its TTL was', async () => {

@@ -8,7 +8,7 @@ import type { EventFlags } from '../../protocol/event-flags.ts';
 import type { RedisKey } from '../store/databases.ts';
 
 /** The letter of each event's class in `notify-keyspace-events`. */
-const CLASSES = {
+export const CLASSES = {
   set: '$',
   del: 'g',
   expire: 'g',
@@ -21,7 +21,7 @@ const CLASSES = {
   xadd: 't',
 } as const;
 
-type EventName = keyof typeof CLASSES;
+export type EventName = keyof typeof CLASSES;
 
 /** The log does not say which command has changed a value, so each type has one event. */
 const COLLECTION_EVENTS: Readonly<Record<MarkedType, EventName>> = {

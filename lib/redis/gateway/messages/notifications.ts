@@ -14,7 +14,7 @@ import { notificationsOf } from './keyspace-events.ts';
 import type { MessageWatch } from './message-watch.ts';
 import type { SubscriptionKind } from './subscriber.ts';
 import type { Subscriptions } from './subscriptions.ts';
-import { type EventRange, covers, eventRangesOf, fitted } from './watch-selection.ts';
+import { type EventRange, type WatchedRange, coversAll, eventRangesOf, fitted } from './watch-selection.ts';
 
 export interface NotificationDependencies {
   readonly clock: Clock;
@@ -27,20 +27,26 @@ export interface NotificationDependencies {
   readonly closed: AbortSignal;
 }
 
-/** Each change reopens the watch, so the ends of many subscriptions share one. */
+/** Each change opens a stream, so the watch narrows only after this long without a new subscription. */
 const NARROW_AFTER_MS = 1_000;
+/** More recent ranges are shortened to their common prefixes, which the next subscriptions are likely to share. */
+const RECENT_RANGES_MAX = 10;
 
 export class Notifications {
   readonly #dependencies: NotificationDependencies;
   #watch: MessageWatch | undefined;
   #flags = EventFlags.NONE;
   #narrowing: Timer | undefined;
+  /** The ranges of the subscriptions that are about to begin. */
+  readonly #expected = new Set<readonly EventRange[]>();
+  /** The ranges that were added since the watch has last narrowed. */
+  #recent: readonly WatchedRange[] = [];
 
   constructor(dependencies: NotificationDependencies) {
     this.#dependencies = dependencies;
     dependencies.subscriptions.removals.listen(() => {
       if (this.#watch === undefined || this.#watch.further.length === 0) return;
-      this.#narrowing ??= dependencies.clock.setTimer(NARROW_AFTER_MS, () => this.#select());
+      if (this.#narrowing === undefined) this.#narrowLater();
     });
   }
 
@@ -48,7 +54,9 @@ export class Notifications {
   use(watch: MessageWatch | undefined, flags = EventFlags.NONE): void {
     this.#watch = watch;
     this.#flags = flags;
-    this.#select();
+    this.#narrow();
+    // Existing subscriptions get events from the very next write.
+    if (watch?.covers(watch.further) === false) watch.reconnect();
   }
 
   rangesOf(kind: SubscriptionKind, names: Argv): readonly EventRange[] {
@@ -60,11 +68,29 @@ export class Notifications {
     return this.#flags.sends() ? ranges.filter(({ flag }) => this.#flags.has(flag)) : [];
   }
 
-  /** Extends the watch. Call it in the same turn as the new subscriptions begin. */
-  cover(ranges: readonly EventRange[]): void {
-    const isCovered = (range: EventRange): boolean =>
-      this.#watch!.further.some((each) => covers(each, range));
-    if (!this.enabled(ranges).every(isCovered)) this.#select();
+  /** Extends the watch for a subscription, and keeps it so at least until the returned function is called. */
+  expect(ranges: readonly EventRange[]): () => void {
+    this.#expected.add(ranges);
+    const enabled = this.enabled(ranges);
+    if (enabled.length > 0) this.#narrowLater();
+    if (this.#watch !== undefined && !coversAll(this.#watch.further, enabled)) {
+      this.#recent = fitted([...this.#recent, ...enabled], RECENT_RANGES_MAX);
+      this.#select();
+    }
+    return () => {
+      this.#expected.delete(ranges);
+      if (this.enabled(ranges).length > 0) this.#narrowLater();
+    };
+  }
+
+  /** A subscription may begin only in a turn in which this returns true. */
+  covers(ranges: readonly EventRange[]): boolean {
+    return this.#watch?.covers(this.enabled(ranges)) === true;
+  }
+
+  /** Also resolves if the watch stops. */
+  async untilCovering(ranges: readonly EventRange[], signal?: AbortSignal): Promise<void> {
+    await this.#watch?.until(() => this.covers(ranges), signal);
   }
 
   noteChange(change: OutlinedChange, position: string): void {
@@ -75,7 +101,7 @@ export class Notifications {
     for (const message of notificationsOf(change, key, this.#flags)) subscriptions.deliver(message, position);
   }
 
-  /** A client sets the flags only at its start. So if the setting is deleted or evicted, it is stored again. */
+  /** A client sets the flags only at its start. So if the setting is deleted, it is stored again. */
   #noteSetting({ key, value }: OutlinedChange): void {
     const { cluster, closed, warn } = this.#dependencies;
     if (value !== undefined) return this.use(this.#watch, EventFlags.stored(value));
@@ -89,13 +115,23 @@ export class Notifications {
       });
   }
 
-  #select(): void {
-    const { subscriptions } = this.#dependencies;
+  #narrowLater(): void {
+    this.#narrowing?.cancel();
+    this.#narrowing = this.#dependencies.clock.setTimer(NARROW_AFTER_MS, () => this.#narrow());
+  }
+
+  #narrow(): void {
     this.#narrowing?.cancel();
     this.#narrowing = undefined;
+    this.#recent = [];
+    this.#select();
+  }
+
+  #select(): void {
+    const { subscriptions } = this.#dependencies;
     if (this.#watch === undefined) return;
     const kinds = ['channel', 'pattern'] as const;
     const ranges = kinds.flatMap((kind) => this.rangesOf(kind, subscriptions.namesOf(kind)));
-    this.#watch.further = fitted(this.enabled(ranges));
+    this.#watch.further = fitted([...this.enabled(ranges.concat(...this.#expected)), ...this.#recent]);
   }
 }

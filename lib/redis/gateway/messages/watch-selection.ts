@@ -50,11 +50,15 @@ export function covers(outer: WatchedRange, inner: WatchedRange): boolean {
   return inner.kind === 'key' && inner.text === outer.text;
 }
 
+export function coversAll(outer: readonly WatchedRange[], inner: readonly WatchedRange[]): boolean {
+  return inner.every((range) => outer.some((each) => covers(each, range)));
+}
+
 /** Returns few enough ranges for one watch, sorted, by shortening the given ones as far as needed. */
-export function fitted(ranges: readonly WatchedRange[]): readonly WatchedRange[] {
+export function fitted(ranges: readonly WatchedRange[], countMax = RANGES_MAX): readonly WatchedRange[] {
   let fewer = withoutNested(ranges);
   let length = fewer.reduce((max, { text }) => Math.max(max, text.length), 0);
-  while (length > 1 && (fewer.length > RANGES_MAX || urlBytesOf(fewer) > URL_BYTES_MAX)) {
+  while (length > 1 && (fewer.length > countMax || urlBytesOf(fewer) > URL_BYTES_MAX)) {
     const lengthMax = (length -= Math.ceil(length / 16));
     fewer = withoutNested(fewer.map((range) => shortened(range, lengthMax)));
   }

@@ -3,6 +3,7 @@ import { nameOf } from '../../evaluator/commands/command.ts';
 import { isFeatureProbe } from '../../evaluator/commands/unsupported.ts';
 import { type Reply, ReplyError } from '../../evaluator/resp/reply.ts';
 import type { Argv } from '../../evaluator/resp/argv.ts';
+import { silenceWarnings } from '../messages/silent-subscriptions.ts';
 import type { SubscriptionKind } from '../messages/subscriber.ts';
 import { channelRefusalOf } from './publishing.ts';
 import { type Commands, type Session, sessionCommand } from './session.ts';
@@ -34,29 +35,31 @@ export function checkListening(session: Session, argv: Argv): void {
 async function subscribe(session: Session, kind: SubscriptionKind, names: Argv): Promise<Reply> {
   const { context, caller, subscriber } = session;
   const { feed, subscriptions } = context;
-  const ranges = feed.notifications.rangesOf(kind, names);
+  const { notifications } = feed;
+  const ranges = notifications.rangesOf(kind, names);
   const asksForEvents = names.some((name) => KEYSPACE_CHANNEL.test(name));
+  const release = notifications.expect(ranges);
   let start;
   try {
     do {
       await caller.wait(() => feed.start());
       await feed.untilDelivered(EARLIER_MESSAGES_MS);
       // The watch may be seconds behind on keys that it does not cover yet. Their old events are not for this client.
-      if (asksForEvents || feed.notifications.enabled(ranges).length > 0) {
+      if (asksForEvents || notifications.enabled(ranges).length > 0) {
         start = await caller.wait(() => feed.readEventFlags());
+        await caller.call('read', ({ signal }) => notifications.untilCovering(ranges, signal));
       }
-    } while (!feed.isRunning);
+    } while (!feed.isRunning || !notifications.covers(ranges));
   } catch (error) {
     const refusal = channelRefusalOf(context, error);
     if (refusal === undefined) throw error;
     throw isFeatureProbe(['subscribe', ...names]) ? new ReplyError(refusal) : session.refusal(refusal);
+  } finally {
+    release();
   }
   subscriptions.subscribe(subscriber, kind, names, start?.position);
-  feed.notifications.cover(ranges);
-  if (asksForEvents && start?.flags.sends() === false) {
-    context.warn(
-      'a client has subscribed to keyspace notifications, which are off: CONFIG SET notify-keyspace-events KEA turns them on',
-    );
+  if (asksForEvents && start !== undefined) {
+    for (const warning of silenceWarnings(kind, names, start.flags)) context.warn(warning);
   }
   return CONFIRMED;
 }
