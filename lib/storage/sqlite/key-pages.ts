@@ -39,16 +39,15 @@ const EXPIRED = 'expires_at_ms <= ?';
 const IN_DUE_BUCKETS =
   '(SELECT ? AS now) CROSS JOIN kv INDEXED BY kv_by_expiry_bucket ' +
   `WHERE expires_at_ms IS NOT NULL AND ${EXPIRY_BUCKET} <= now / ${EXPIRY_BUCKET_MS}`;
-const EXPIRED_IN_BUCKETS = `${IN_DUE_BUCKETS} AND expires_at_ms <= now`;
 
 /**
- * The ways to leave out expired keys. Usually few keys are expired, so finding them all in the expiry
- * index is cheaper than reading each listed row. After an outage or a restore, millions may be expired. A page,
- * or the count of a small range, then reads its own rows.
+ * The ways to leave out expired keys. Usually few keys are expired or about to, so finding them all in the expiry
+ * index is cheaper than reading each listed row. If there are many, a listing reads its own rows, so that keys
+ * outside its range cost it little.
  */
 const UNEXPIRED = {
   'by-index': `key NOT IN (SELECT key FROM kv WHERE ${EXPIRED})`,
-  'by-buckets': `rowid NOT IN (SELECT kv.rowid FROM ${EXPIRED_IN_BUCKETS})`,
+  'by-buckets': `rowid NOT IN (SELECT kv.rowid FROM ${IN_DUE_BUCKETS} AND expires_at_ms <= now)`,
   'by-row': `(${EXPIRED}) IS NOT TRUE`,
 } as const;
 type ExpiryCheck = keyof typeof UNEXPIRED;
@@ -62,10 +61,9 @@ const SOURCES = {
   lookalikes: `${MARKED_KEYS} ${IS_PAGE} = 0 AND`,
 } as const;
 
-const FEW_EXPIRED_KEYS_MAX = 10_000;
-const SMALL_RANGE_KEYS_MAX = 1_000;
 /** Reading a row, which may be on the disk, costs about as much as scanning this many index entries. */
-const ENTRIES_PER_ROW = 50;
+const ENTRIES_PER_ROW = 20;
+const FIRST_PROBE_ROWS = 1_000;
 
 export function readKeyPage(database: Database, request: KeyPageRequest): SentKeyPage {
   return inOneState(database, () => {
@@ -80,7 +78,7 @@ export function countKeys(
   range: ListedRange,
 ): { readonly lsn: number; readonly count: number } {
   return inOneState(database, () => {
-    const isByRow = isIndexCostly(database, range, SMALL_RANGE_KEYS_MAX) && isSmallRange(database, range);
+    const isByRow = affordableIndexScans(database, range, Infinity) === 0;
     const condition = conditionOf(range, isByRow ? 'by-row' : indexCheckOf(database));
     const countIn = (source: string): number =>
       database
@@ -119,25 +117,29 @@ function indexCheckOf(database: Database): ExpiryCheck {
   return hasExpiryBuckets(database) ? 'by-buckets' : 'by-index';
 }
 
-/** Returns true if finding all expired keys costs more than reading `rowCount` rows. */
-function isIndexCostly(database: Database, { nowMs }: ListedRange, rowCount: number): boolean {
-  if (nowMs === undefined) return false;
-  if (!hasExpiryBuckets(database)) {
-    return hasMoreThan(database, FEW_EXPIRED_KEYS_MAX, `kv WHERE ${EXPIRED}`, [nowMs]);
+/**
+ * Returns how many searches for expired keys in the expiry index cost as much as reading the range's rows, up to
+ * `rowCountMax` of them. It counts rows and index entries only as far as the smaller of the two requires.
+ */
+function affordableIndexScans(database: Database, range: ListedRange, rowCountMax: number): number {
+  const { bounds, nowMs } = range;
+  if (nowMs === undefined) return Infinity;
+  const entries = hasExpiryBuckets(database) ? IN_DUE_BUCKETS : `kv WHERE ${EXPIRED}`;
+  if (countUpTo(database, 1, entries, [nowMs]) === 0) return Infinity;
+  for (let probe = FIRST_PROBE_ROWS; ; probe *= 8) {
+    const rows = `kv WHERE ${WITHIN_BOUNDS}`;
+    const rowCount = countUpTo(database, Math.min(probe, rowCountMax), rows, [bounds.low, bounds.high]);
+    const budget = ENTRIES_PER_ROW * rowCount;
+    const scanCount = Math.floor(budget / countUpTo(database, budget + 1, entries, [nowMs]));
+    if (scanCount > 0 || rowCount < probe) return scanCount;
   }
-  return (
-    hasMoreThan(database, ENTRIES_PER_ROW * rowCount, IN_DUE_BUCKETS, [nowMs]) ||
-    hasMoreThan(database, FEW_EXPIRED_KEYS_MAX, EXPIRED_IN_BUCKETS, [nowMs])
-  );
 }
 
-function isSmallRange(database: Database, { bounds: { low, high } }: ListedRange): boolean {
-  return !hasMoreThan(database, SMALL_RANGE_KEYS_MAX, `kv WHERE ${WITHIN_BOUNDS}`, [low, high]);
-}
-
-function hasMoreThan(database: Database, count: number, rows: string, parameters: unknown[]): boolean {
-  const sql = `SELECT 1 FROM ${rows} LIMIT 1 OFFSET ?`;
-  return statementOf(database, sql).get(...parameters, count) !== undefined;
+function countUpTo(database: Database, countMax: number, rows: string, parameters: unknown[]): number {
+  const sql = `SELECT count(*) FROM (SELECT 1 FROM ${rows} LIMIT ?)`;
+  return statementOf<number>(database, sql)
+    .pluck()
+    .get(...parameters, countMax)!;
 }
 
 function parametersOf({
@@ -187,18 +189,24 @@ class PageBuilder {
     }
     const skipsPages = pages === 'hidden' && hasPages;
     const source = pages === 'only' ? SOURCES.pages : SOURCES.all;
-    const expiryCheck = isIndexCostly(this.#database, this.#request, limit)
-      ? 'by-row'
-      : indexCheckOf(this.#database);
-    const statement = statementOf(
-      this.#database,
-      `SELECT ${COLUMNS[detail]} FROM ${source} ${conditionOf(this.#request, expiryCheck)} ORDER BY ` +
-        `key${isReverse ? ' DESC' : ''} LIMIT ?`,
+    // Any detail but the key comes from the row, which has the expiry time too.
+    let indexScans = detail === 'key' ? affordableIndexScans(this.#database, this.#request, limit) : 0;
+    const [byIndex, byRow] = [indexCheckOf(this.#database), 'by-row' as const].map((check) =>
+      statementOf(
+        this.#database,
+        `SELECT ${COLUMNS[detail]} FROM ${source} ${conditionOf(this.#request, check)} ORDER BY ` +
+          `key${isReverse ? ' DESC' : ''} LIMIT ?`,
+      ),
     );
+    // Each jump runs the query anew, and so repeats its search of the expiry index.
+    const nextStatement = (): Statement<unknown[], SelectedRow> =>
+      (indexScans -= 1) >= 0 ? byIndex! : byRow!;
     if (delimiter === undefined && (detail === 'key' || detail === 'position') && !skipsPages) {
       // Without a delimiter or values, only `limit` decides where the page ends. So fetch all its rows in one
       // call, which is faster than iterating. Ask for one extra row to learn whether more follow.
-      const rows = statement.pluck(detail === 'key').all(...parametersOf(this.#request), limit + 1);
+      const rows = nextStatement()
+        .pluck(detail === 'key')
+        .all(...parametersOf(this.#request), limit + 1);
       this.isLast = rows.length <= limit;
       this.entries = rows.slice(0, limit);
       return;
@@ -206,7 +214,7 @@ class PageBuilder {
     for (;;) {
       let folded: string | undefined;
       let pageKey: string | undefined;
-      for (const row of statement
+      for (const row of nextStatement()
         .pluck(false)
         .iterate(...parametersOf({ ...this.#request, bounds: this.#bounds }), NO_LIMIT)) {
         if (skipsPages && isPageKey(row.key)) {
@@ -287,15 +295,15 @@ function summarized({ bytes, marked, ...entry }: SelectedRow): ListedKey {
 }
 
 const NO_LIMIT = -1;
-const statements = new WeakMap<Database, Map<string, Statement<unknown[], SelectedRow>>>();
+const statements = new WeakMap<Database, Map<string, Statement>>();
 
 /** Returns a prepared statement, cached for each database. Only a few different SQL texts exist. */
-function statementOf(database: Database, sql: string): Statement<unknown[], SelectedRow> {
-  const known = statements.get(database) ?? new Map<string, Statement<unknown[], SelectedRow>>();
+function statementOf<Row = SelectedRow>(database: Database, sql: string): Statement<unknown[], Row> {
+  const known = statements.get(database) ?? new Map<string, Statement>();
   statements.set(database, known);
-  const statement = known.get(sql) ?? database.prepare<unknown[], SelectedRow>(sql);
+  const statement = known.get(sql) ?? database.prepare(sql);
   known.set(sql, statement);
-  return statement;
+  return statement as Statement<unknown[], Row>;
 }
 
 /**

@@ -1,9 +1,15 @@
 import SqliteDatabase, { type Database } from 'better-sqlite3';
 import { expect } from 'chai';
 import { boundsOf } from '../../../lib/protocol/key-range.ts';
+import { pageKeyOf } from '../../../lib/protocol/pages.ts';
 import { countKeys, readKeyPage } from '../../../lib/storage/sqlite/key-pages.ts';
-import { allowDeadlines, allowGatedFormats, createSchema } from '../../../lib/storage/sqlite/schema.ts';
-import type { ListedRange } from '../../../lib/storage/table/store.ts';
+import {
+  allowDeadlines,
+  allowGatedFormats,
+  allowPages,
+  createSchema,
+} from '../../../lib/storage/sqlite/schema.ts';
+import type { KeyPageRequest, ListedRange } from '../../../lib/storage/table/store.ts';
 import { TEST_CLUSTER_ID } from './store-suite.ts';
 
 const NOW_MS = 1_000;
@@ -16,6 +22,7 @@ describe('listing keys in a table with the index of expiry buckets', () => {
     const database = new SqliteDatabase(':memory:', { verbose: (sql) => queries.push(String(sql)) });
     createSchema(database, TEST_CLUSTER_ID);
     allowGatedFormats(database, 13);
+    database.exec("INSERT INTO kv(key, value, lsn, expires_at_ms) VALUES ('expired', '', 0, 1)");
     queries.length = 0;
     const range = { bounds: boundsOf({}), nowMs: NOW_MS };
     countKeys(database, range);
@@ -91,4 +98,73 @@ describe('listing keys while many expired keys wait for their deletion', () => {
     expect(list('large/')).to.deep.equal(['large/later', 'large/never']);
     expect(countKeys(database, rangeOf('large/')).count).to.equal(2);
   });
+});
+
+describe('listing keys beside many that expire soon', () => {
+  const FOLDER_COUNT = 200;
+  let database: Database;
+  let indexScanCount: number;
+
+  function create(writeLevel: number, expiringCount: number, expiresAtMs: number): void {
+    database = new SqliteDatabase(':memory:', {
+      verbose: (sql) => (indexScanCount += Number(String(sql).includes('NOT IN'))),
+    });
+    createSchema(database, TEST_CLUSTER_ID);
+    allowGatedFormats(database, writeLevel);
+    allowDeadlines(database);
+    allowPages(database);
+    const insert = database.prepare("INSERT INTO kv(key, value, lsn, expires_at_ms) VALUES (?, '', 0, ?)");
+    for (let index = 0; index < expiringCount; index += 1) insert.run(`session/${index}`, expiresAtMs);
+    for (let index = 0; index < FOLDER_COUNT; index += 1) {
+      const expiry = index % 2 === 0 ? null : NOW_MS;
+      insert.run(`user/${index}/name`, expiry);
+      insert.run(`hash/${index}`, expiry);
+      insert.run(pageKeyOf(`hash/${index}`, '0'.repeat(32)), null);
+    }
+    indexScanCount = 0;
+  }
+
+  afterEach(() => database.close());
+
+  function expectHalfListed(prefix: string, more: Partial<KeyPageRequest>): void {
+    const page = {
+      limit: 1_000,
+      detail: 'key',
+      isReverse: false,
+      delimiter: undefined,
+      bytesMax: 0,
+    } as const;
+    const { entries } = readKeyPage(database, {
+      bounds: boundsOf({ prefix }),
+      nowMs: NOW_MS,
+      prefix,
+      ...page,
+      ...more,
+    });
+    const numbers = entries.map((entry) =>
+      Number((typeof entry === 'string' ? entry : entry.key).split('/')[1]),
+    );
+    expect(numbers).to.have.members(Array.from({ length: FOLDER_COUNT / 2 }, (_, index) => 2 * index));
+  }
+
+  for (const [index, writeLevel, expiresAtMs] of [
+    ['buckets', 13, NOW_MS + 1],
+    ['times', 8, NOW_MS],
+  ] as const) {
+    it(`does not search the index of expiry ${index} for each folder or large collection`, () => {
+      create(writeLevel, 2_000, expiresAtMs);
+      expectHalfListed('user/', { delimiter: '/' });
+      expectHalfListed('hash/', { pages: 'hidden' });
+      expect(indexScanCount).to.be.within(2, 5);
+    });
+
+    it(`does not search the index of expiry ${index} for a much smaller range`, () => {
+      create(writeLevel, 9_000, expiresAtMs);
+      expectHalfListed('user/', {});
+      expect(countKeys(database, { bounds: boundsOf({ prefix: 'user/' }), nowMs: NOW_MS }).count).to.equal(
+        FOLDER_COUNT / 2,
+      );
+      expect(indexScanCount).to.equal(0);
+    });
+  }
 });
