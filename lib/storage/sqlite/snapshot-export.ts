@@ -3,6 +3,7 @@
  *
  * `VACUUM INTO` makes a compact copy, but reads each index in key order, which in a large file is a random
  * order. So the snapshot of a large table is a copy of its pages, from which the deleted data is then erased.
+ * If those pages prove to be largely empty, as after values have shrunk, the table is vacuumed after all.
  */
 import SqliteDatabase, { type Database } from 'better-sqlite3';
 import { createHash } from 'node:crypto';
@@ -30,6 +31,8 @@ const INCREMENTAL = 2;
 /** These two bytes of a file's header are 2 in WAL mode, and 1 otherwise. */
 const JOURNAL_MODE_OFFSET = 18;
 const FILE_MODE = 0o644;
+/** Random inserts leave up to a third of a B-tree empty, which is no reason for the slow vacuum. */
+const SLACK_SHARE_MAX = 0.4;
 
 /** Writes a snapshot to `path`, which need not be durable, and describes it. On failure the file is removed. */
 export async function exportSnapshot(database: Database, path: string): Promise<ExportResult> {
@@ -55,8 +58,8 @@ function pageCountOf(database: Database): number {
 }
 
 /**
- * Returns false, and leaves an empty file, if the copy fails or may be damaged. A vacuum then does without the
- * damaged part or with less space, or else reports the error.
+ * Returns false, and leaves an empty file, if the copy fails, is largely empty or may be damaged. A vacuum then does
+ * without the damaged part or with less space, or else reports the error.
  */
 async function copyPages(database: Database, path: string): Promise<boolean> {
   // The file must stay the same one, because `flushingCopy` holds it open. A failed backup removes a new file.
@@ -66,7 +69,9 @@ async function copyPages(database: Database, path: string): Promise<boolean> {
     await backUp(database, path);
     leaveWalMode(path);
     removeSurplus(path);
-    if (scanFile(path, { comparesIndexes: false, erasesUnused: true })) return true;
+    if (scanFile(path, { comparesIndexes: false, erasesUnused: true, slackShareMax: SLACK_SHARE_MAX })) {
+      return true;
+    }
   } catch (error) {
     if (!(error instanceof SqliteDatabase.SqliteError)) throw error;
   }

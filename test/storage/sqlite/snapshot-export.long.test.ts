@@ -1,9 +1,10 @@
-import { mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import SqliteDatabase, { type Database } from 'better-sqlite3';
 import { expect } from 'chai';
 import { messageOf } from '../../../lib/base/errors.ts';
+import { MIB } from '../../../lib/base/limits.ts';
 import { SILENT_LOGGER } from '../../../lib/env/observe/logger.ts';
 import { RealDisk } from '../../../lib/env/disk/real-disk.ts';
 import { RealRandom } from '../../../lib/env/real-random.ts';
@@ -96,6 +97,34 @@ describe('the snapshot of a large table', function () {
     await exportCopy();
     expectSoundCopy();
     expect(isVacuumed()).to.equal(false);
+  });
+
+  it('is as small as its data after the values have shrunk in place', async () => {
+    inDatabase(path, (database) => {
+      database.exec('DELETE FROM kv');
+      database.exec(`WITH RECURSIVE job(id) AS (SELECT 1 UNION ALL SELECT id + 1 FROM job WHERE id < 20000)
+        INSERT INTO kv SELECT 'job/' || id, printf('%.1900c', 'v'), 1, NULL, NULL FROM job`);
+      database.exec("UPDATE kv SET value = 'done'");
+    });
+    expect(statSync(path).size).to.be.above(SCANNED_BYTES_MIN);
+    await exportCopy();
+    expectSoundCopy();
+    expect(statSync(copy).size).to.be.below(3 * MIB);
+  });
+
+  it('is a copy of its pages if its rows are too large to share them', async () => {
+    inDatabase(path, (database) => {
+      database.exec('DELETE FROM kv');
+      database.exec(`WITH RECURSIVE job(id) AS (SELECT 1 UNION ALL SELECT id + 1 FROM job WHERE id < 10000)
+        INSERT INTO kv SELECT 'job/' || id, printf('%.2050c', 'v'), 1, NULL, NULL FROM job`);
+    });
+    await exportCopy();
+    const placesOf = (file: string): unknown =>
+      inDatabase(file, (database) =>
+        database.prepare("SELECT sum(pageno) FROM dbstat WHERE name = 'kv'").get(),
+      );
+    inDatabase(path, (database) => database.exec('DELETE FROM renewed'));
+    expect(placesOf(copy)).to.deep.equal(placesOf(path));
   });
 
   it('is vacuumed if the table has damage that a vacuum leaves behind', async () => {

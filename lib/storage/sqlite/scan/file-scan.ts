@@ -30,6 +30,8 @@ export interface ScanOptions {
   readonly comparesIndexes: boolean;
   /** Overwrites all unused bytes with zeros, because they may hold deleted data. */
   readonly erasesUnused?: boolean;
+  /** Gives up at a file that a vacuum would shrink by more than this share. */
+  readonly slackShareMax?: number;
 }
 
 /** SQLite reads a smaller file in less time than the scan takes to warm up. */
@@ -59,14 +61,15 @@ const UTF8 = 1;
  * Returns true if the file is a sound Shiplog database, and false if SQLite must judge it. This process must
  * have no connection to the file: see sqlite-connection.ts.
  */
-export function scanFile(path: string, { comparesIndexes, erasesUnused = false }: ScanOptions): boolean {
+export function scanFile(path: string, options: ScanOptions): boolean {
+  const { comparesIndexes, erasesUnused = false, slackShareMax = 1 } = options;
   let descriptor: number | undefined;
   try {
     // The scan would not see the pages in SQLite's WAL.
     ensure((statSync(`${path}-wal`, { throwIfNoEntry: false })?.size ?? 0) === 0);
     const trees = treesOf(path, comparesIndexes);
     descriptor = openSync(path, erasesUnused ? 'r+' : 'r');
-    new FileScan(new PageFile(descriptor), trees, erasesUnused).run();
+    new FileScan(new PageFile(descriptor), trees, { erasesUnused, slackShareMax }).run();
     return true;
   } catch (error) {
     const isAboutContent =
@@ -118,9 +121,16 @@ class FileScan {
   /** One bit for each page. */
   readonly #referenced: Uint8Array;
   #referenceCount = 0;
+  /** The scan gives up once the pages' slack exceeds this. */
+  #slackBytesLeft: number;
   readonly #records = [new RecordReader(), new RecordReader()] as const;
 
-  constructor(file: PageFile, trees: ReadonlyMap<number, Tree>, erasesUnused: boolean) {
+  constructor(
+    file: PageFile,
+    trees: ReadonlyMap<number, Tree>,
+    { erasesUnused, slackShareMax }: Required<Omit<ScanOptions, 'comparesIndexes'>>,
+  ) {
+    this.#slackBytesLeft = slackShareMax * file.pageCount * PAGE_BYTES;
     this.#file = file;
     this.#trees = trees;
     this.#erasesUnused = erasesUnused;
@@ -161,6 +171,8 @@ class FileScan {
     const { tree, depth } = place;
     ensure(page.isTable === tree.isTable && (page.cellCount > 0 || (page.isLeaf && depth === 0)));
     const unused = page.checkLayout();
+    this.#slackBytesLeft -= slackBytesOf(unused, page.cellCount);
+    ensure(this.#slackBytesLeft >= 0);
     if (page.isLeaf) {
       ensure((this.#leafDepths.get(tree) ?? depth) === depth);
       this.#leafDepths.set(tree, depth);
@@ -290,4 +302,11 @@ class FileScan {
 function rowIdOf({ page, cell }: Divider): number {
   page.goTo(cell);
   return page.rowId;
+}
+
+/** Returns the unused bytes of a page that more cells of its average size could fill. */
+function slackBytesOf(unused: readonly number[], cellCount: number): number {
+  let unusedBytes = 0;
+  for (let at = 0; at < unused.length; at += 2) unusedBytes += unused[at + 1]! - unused[at]!;
+  return cellCount === 0 ? 0 : unusedBytes - (unusedBytes % ((PAGE_BYTES - unusedBytes) / cellCount));
 }
