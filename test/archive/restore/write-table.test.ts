@@ -141,6 +141,13 @@ describe('a table that is restored from a sorted log', () => {
     );
   });
 
+  it('is given up while the disk still has room for other programs', async () => {
+    const work = await workOf(await logAfterEmptySnapshot([put('a', 'v'.repeat(100_000))]));
+    sandbox.stub(disk, 'freeBytes').resolves(150_000);
+    expect(await writeBySorting(work, 1).catch((error: unknown) => error)).to.be.instanceOf(DiskFullError);
+    expect(readdirSync(directory)).to.deep.equal([]);
+  });
+
   it('gets the format of an upgrade in the log', async () => {
     const work = await workOf(
       await logAfterEmptySnapshot([put('a', '1', 5), { ...answer(1), ...upgradeRequest('1'.repeat(32)) }]),

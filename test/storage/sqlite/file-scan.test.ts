@@ -6,6 +6,7 @@ import { expect } from 'chai';
 import * as fc from 'fast-check';
 import { LIMITS } from '../../../lib/base/limits.ts';
 import { scanFile } from '../../../lib/storage/sqlite/scan/file-scan.ts';
+import { ROLE } from '../../../lib/storage/sqlite/scan/page-file.ts';
 import { effort } from '../../support/effort.ts';
 import { DELETED, createWornTable } from './worn-table.ts';
 
@@ -120,6 +121,19 @@ for (const hasExpiryBuckets of [false, true]) {
         });
         expect(passes(true), name).to.equal(false);
       }
+    });
+
+    it('notices a page that nothing references', () => {
+      // The page is added as the end of an overflow chain. The scan reads such a page only through its row.
+      const number = sound.length / PAGE_BYTES + 1;
+      const file = Buffer.concat([sound, Buffer.alloc(PAGE_BYTES)]);
+      file.writeUInt32BE(number, 28);
+      const pointer = pageOf(file, 2).subarray(5 * (number - 3));
+      pointer.writeUInt8(ROLE.laterOverflow);
+      pointer.writeUInt32BE(3, 1);
+      writeFileSync(path, file);
+      expect(verdictOf('quick_check')).to.include('never used');
+      expect(passes(false)).to.equal(false);
     });
 
     it('notices two rows with one key, although the index has both', () => {

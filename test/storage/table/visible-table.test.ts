@@ -3,10 +3,12 @@ import * as fc from 'fast-check';
 import { restore, stub } from 'sinon';
 import { DiskFullError, ShiplogError } from '../../../lib/base/errors.ts';
 import { LIMITS, MIB } from '../../../lib/base/limits.ts';
+import { INDEXED_OPERATIONS_MIN } from '../../../lib/storage/table/indexed-frame.ts';
 import { rejectionOf } from '../../env/rejection.ts';
 import { row } from '../../support/log-writer.ts';
 import { MemoryStore, digestOf } from '../../support/memory-store.ts';
 import { CommitUnderTest, Gate, watch, absentAt, writtenAt } from '../../write/commit-under-test.ts';
+import { frame } from '../wal/wal-under-test.ts';
 
 describe('VisibleTable', () => {
   afterEach(() => restore());
@@ -28,6 +30,20 @@ describe('VisibleTable', () => {
     expect(test.table.unappliedBytes).to.equal(0);
     expect(test.gate.store.get('key')).to.deep.equal(row('b', 5));
     expect(test.table.get('gone')).to.equal(undefined);
+  });
+
+  it('knows that a missing key may have come and gone in a batch with very many operations', async () => {
+    const test = await CommitUnderTest.create();
+    const beforeLsn = test.table.visible.lsn;
+    await test.clock.until(test.put('key', 'v'));
+    const deletes = Array.from(
+      { length: INDEXED_OPERATIONS_MIN },
+      (_, index) => ({ kind: 'delete', key: index === 0 ? 'key' : `other ${index}` }) as const,
+    );
+    await test.clock.until(test.committer.commit([frame(deletes, test.wal.history.current)]));
+    await test.clock.until(test.table.appliedThrough(test.table.visible.lsn));
+    expect(test.table.get('key')).to.equal(undefined);
+    expect(test.table.absentSinceLsn('key')).to.be.above(beforeLsn);
   });
 
   it('keeps a row that was read in reach of its bytes, as it is visible now, and that there is none', async () => {

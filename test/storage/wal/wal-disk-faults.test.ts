@@ -88,7 +88,9 @@ describe('a disk that fails under the log', () => {
           const { end } = log;
           box.armed = true;
           const outcome = await log.append([frame([put('rotates', 'v')])]).catch((error: unknown) => error);
-          if (Array.isArray(outcome)) continue;
+          // Each step comes at least once, but not all come three times.
+          if (nth > 1 && box.left > 0) continue;
+          expect(box.left, `${step} ${nth} has failed`).to.be.at.most(0);
           expect(isShiplogError(outcome, 'log-poisoned'), `${step} ${nth}: ${String(outcome)}`).to.be.true;
           expect(await rejectionOf(log.append([frame([put('k', 'v')])]))).to.include({
             code: 'log-poisoned',
