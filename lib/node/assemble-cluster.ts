@@ -261,13 +261,7 @@ export function assembleCluster(options: AssemblyOptions): ClusterComponents {
     earlyMark,
     claims: () => arbitration?.claims,
     onPeerState: (peer) => arbitration?.notePeer(peer),
-    // Keys expire by the cluster time, a clock that all nodes share. If this node does not know that time
-    // yet, take it from a peer. This machine's own clock may have been changed while the node was down.
-    onPeerTime: (timeMs) => {
-      if (time.isKnown) return;
-      time.syncTo(timeMs);
-      time.ofDay.follow();
-    },
+    onPeerTime: (timeMs, roundTripMs) => time.notePeer(timeMs, roundTripMs),
   });
   const upstreamEvents: UpstreamEvents = new UpstreamEvents({
     node,

@@ -52,7 +52,7 @@ export interface PeerQuestionsDependencies {
   /**
    * Is called with each peer's reading of the cluster's shared clock. That clock decides when keys expire.
    */
-  readonly onPeerTime: (timeMs: number) => void;
+  readonly onPeerTime: (timeMs: number, roundTripMs: number) => void;
   /** Is called with each state that another node has sent or answered. */
   readonly onPeerState: (peer: PeerState) => void;
 }
@@ -286,9 +286,6 @@ export class PeerQuestions {
         )),
       );
     }
-    for (const [, state] of answers) {
-      if (state.timeMs !== undefined && !isHere(['', state])) this.#dependencies.onPeerTime(state.timeMs);
-    }
     const urlsHere = new Set([own.url, ...answers.filter(isHere).map(([url]) => url)]);
     return answers
       .filter((answer) => !isHere(answer))
@@ -340,11 +337,17 @@ export class PeerQuestions {
   }
 
   async #askState(url: string): Promise<PeerState | undefined> {
+    const { clock } = this.#dependencies.environment;
     try {
       const own = encodePeerState(this.#facts.peerState());
+      const askedMs = clock.monotonicMs();
       const answer = await this.#ask(url, '/peer/state', own, STATE_TIMEOUT_MS);
       this.#refusingUrls.delete(url);
-      return parsePeerState(answer);
+      const state = parsePeerState(answer);
+      if (state.timeMs !== undefined) {
+        this.#dependencies.onPeerTime(state.timeMs, clock.monotonicMs() - askedMs);
+      }
+      return state;
     } catch (error) {
       // The set needs a bound, because peers can name any number of URLs.
       if (this.#refusingUrls.size >= LIMITS.membersMax) this.#refusingUrls.clear();

@@ -49,8 +49,8 @@ export class ClusterTime {
    * heartbeats the value shrinks, because the replica runs its clock slower.
    */
   #aheadMs = 0;
-  /** Whether this node knows cluster time. It learns the time from a primary, or by becoming the primary. */
-  #isKnown = false;
+  /** Where the time comes from. A node that has led counts as having it from the primary. */
+  #source: 'own-clock' | 'peer' | 'primary' = 'own-clock';
   /**
    * After the machine wakes from sleep, old heartbeats may still be waiting in a socket. So no heartbeat may
    * set the clock back until this monotonic time.
@@ -72,11 +72,11 @@ export class ClusterTime {
   }
 
   /**
-   * Whether this node knows cluster time. Until the node has heard from a primary or has become the primary,
+   * Whether this node knows cluster time. Until the node has heard it from another node or has become the primary,
    * it only guesses the time from its own clock.
    */
   get isKnown(): boolean {
-    return this.#isKnown;
+    return this.#source !== 'own-clock';
   }
 
   /** How far this node's wall clock is ahead of cluster time. */
@@ -84,15 +84,30 @@ export class ClusterTime {
     return this.#options.clock.wallMs() - this.nowMs();
   }
 
-  /** Adjusts this clock to the cluster time that another node has just sent. */
+  /**
+   * Checks this node's guess against the time in a peer's reply, unless it knows better. The machine's clock may
+   * have been changed while the node was down.
+   *
+   * The reply may be as old as the whole request, so a guess within that span stays. Otherwise a restarted primary
+   * would fall behind the replicas that have its time already, and they would hide keys too early.
+   */
+  notePeer(peerMs: number, roundTripMs: number): void {
+    this.#advance();
+    if (this.isKnown) return;
+    this.#source = 'peer';
+    if (this.#ms < peerMs || this.#ms > peerMs + roundTripMs) this.#ms = peerMs;
+    this.ofDay.follow();
+  }
+
+  /** Adjusts this clock to the time in a heartbeat that has just arrived. */
   syncTo(primaryMs: number): void {
     this.#advance();
-    const isOwnGuess = !this.#isKnown;
+    const isOwnGuess = this.#source !== 'primary';
     // Just after the machine wakes from sleep, it may read an old heartbeat that waited in a socket. Do not
     // let such a heartbeat set the clock back, which would revive expired keys.
     const isWaking = this.#atMs < this.#wakingUntilMs;
     if (!isOwnGuess && isWaking && primaryMs < this.#ms) return;
-    this.#isKnown = true;
+    this.#source = 'primary';
     this.#aheadMs = Math.max(0, this.#ms - primaryMs);
     // If this node's clock is only a little ahead of the time in the heartbeat, the heartbeat may just be
     // late. So do not set the clock back. Instead, `#advance` slows the clock down until the gap has closed.
@@ -129,7 +144,7 @@ export class ClusterTime {
     this.#atMs = atMs;
     this.#ms += elapsedMs;
     if (leads()) {
-      this.#isKnown = true;
+      this.#source = 'primary';
       this.#aheadMs = 0;
       const missingMs = wallMs - this.#ms;
       // The wall clock has a resolution of one millisecond, so ignore smaller differences.
