@@ -3,7 +3,13 @@ import { ShiplogError } from '../base/errors.ts';
 import type { Position } from '../protocol/position.ts';
 import { type TransportRequest, type TransportResponse, bodyOf } from '../env/network/transport.ts';
 import type { Clock } from '../env/time/clock.ts';
-import { type SnapshotService, takesRecentFile } from '../storage/snapshot/snapshot-service.ts';
+import {
+  type SnapshotService,
+  prefersUndigested,
+  takesRecentFile,
+} from '../storage/snapshot/snapshot-service.ts';
+import { readSnapshotHeaders } from '../storage/snapshot/snapshot-headers.ts';
+import { writeLevelIn } from '../cluster/membership/known-writes.ts';
 import { SUCCEED_ROUTE } from '../cluster/auto-failover/resignation.ts';
 import type { ExecuteWrite } from '../cluster/forwarding/forwarded-write.ts';
 import { ROWS_PATH, SharedRowsRoute } from '../cluster/bootstrap/shared-rows.ts';
@@ -43,10 +49,18 @@ export class PeerService implements PeerApi {
 
   async serveSnapshot(request: TransportRequest, min?: Position): Promise<TransportResponse> {
     const { table } = this.#dependencies.readGate.readableEngine();
+    // Backups name a position, or wait for the file's digest.
+    const isJoin = min === undefined && prefersUndigested(request);
+    const writeLevel = writeLevelIn(request.headers);
+    const sender = this.#dependencies.generation.downstream?.sender;
+    if (isJoin || writeLevel !== undefined) sender?.admitToSnapshot(writeLevel);
     const response = await this.#dependencies.snapshots.serve(
       request,
       min?.lsn ?? (takesRecentFile(request) ? undefined : table.visible.lsn),
     );
+    if (isJoin && writeLevel === undefined && response.status === 200) {
+      sender?.outdatedFollowers.noteSnapshot(readSnapshotHeaders(response.headers, 0).lsn);
+    }
     this.#dependencies.generation.current?.archiving?.noteSnapshotServed();
     return response;
   }

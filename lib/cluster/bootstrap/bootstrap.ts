@@ -13,6 +13,7 @@ import { ShiplogError, isFailedAssertion, isShiplogError, messageOf } from '../.
 import { formatPosition } from '../../protocol/position.ts';
 import { sleep } from '../../env/time/clock.ts';
 import { LogOnce } from '../../env/observe/log-once.ts';
+import { OWN_LEVEL_HEADERS } from '../membership/known-writes.ts';
 import type { HeartbeatFrame } from '../replication/stream-protocol.ts';
 import { SnapshotDownload } from '../../storage/snapshot/snapshot-download.ts';
 import type { SnapshotDescription } from '../../storage/snapshot/snapshot-headers.ts';
@@ -54,6 +55,8 @@ export interface OwnData {
 }
 
 const RETRY_MS = 1_000;
+/** Each snapshot that was downloaded in vain doubles the pause, up to this. */
+const RETRY_MS_MAX = 5 * 60_000;
 
 export class Bootstrap {
   readonly #options: BootstrapOptions;
@@ -62,6 +65,7 @@ export class Bootstrap {
   #stored: StoredStream | undefined;
   #running: Promise<unknown> = Promise.resolve();
   #failure: SnapshotFailure | undefined;
+  #downloadCount = 0;
   readonly #failureLog: LogOnce;
 
   constructor(options: BootstrapOptions) {
@@ -97,6 +101,7 @@ export class Bootstrap {
   async #tryUntilDone(): Promise<Current | undefined> {
     const { environment } = this.#options.node;
     while (!this.#stopping.signal.aborted) {
+      const countBefore = this.#downloadCount;
       try {
         return await this.#attempt();
       } catch (error) {
@@ -106,9 +111,10 @@ export class Bootstrap {
         // Record the failure, unless it is a timeout. Before a download times out, it has already reported
         // why each of its attempts failed, and that reason is more useful.
         if (!isShiplogError(error, 'timeout')) this.#noteFailure(messageOf(error), error);
+        const doublings = this.#downloadCount > countBefore ? countBefore : 0;
         await sleep(
           environment.clock,
-          RETRY_MS * (0.5 + environment.random.uniform()),
+          Math.min(RETRY_MS * 2 ** doublings, RETRY_MS_MAX) * (0.5 + environment.random.uniform()),
           this.#stopping.signal,
         ).catch(() => {});
       }
@@ -131,6 +137,7 @@ export class Bootstrap {
     const { own } = this.#options;
     this.#download = new SnapshotDownload({
       baseUrl: upstreamUrl,
+      headers: OWN_LEVEL_HEADERS,
       // Ask for a snapshot that reaches at least `salvagedAfterLsn`, the LSN up to which this node must keep
       // its operations. Installing an older snapshot would lose some of them.
       ...(own?.salvagedAfterLsn != null && {
@@ -151,6 +158,7 @@ export class Bootstrap {
     const verifier = node.stores.newVerifier();
     try {
       const description = await this.#download.run();
+      this.#downloadCount += 1;
       logger.info('the snapshot is complete', { lsn: description.lsn, bytes: description.sizeBytes });
       const applied = await verifier.verify(generation.databasePath, description);
       this.#refuseForeign(applied, upstreamUrl);

@@ -113,7 +113,7 @@ export class LogSender implements LogRetainer {
     const query = parseWalRequest(request);
     refuseOtherHistory(query, this.#options);
     if (query.node !== undefined) {
-      this.#refuseOutdated(query.node);
+      this.#refuseOutdated(query.node, query.afterLsn);
       refuseImposter(query, query.node.nodeId, nodeId);
       this.#admit(query.node.nodeId);
     }
@@ -188,15 +188,26 @@ export class LogSender implements LogRetainer {
     for (const stream of this.#streams.values()) stream.dropping.abort(new Error('this node is stopping'));
   }
 
+  /**
+   * Keeps a joining node from downloading a snapshot that its release can't read.
+   * @param writeLevel is undefined if the request states none.
+   * @throws ShiplogError `outdated-member`.
+   */
+  admitToSnapshot(writeLevel: number | undefined): void {
+    if (writeLevel !== undefined) return this.#options.knownWrites.refuseOutdated(writeLevel);
+    const follower = this.outdatedFollowers.pausedFollower();
+    if (follower !== undefined) this.#refuseOutdated(follower);
+  }
+
   #refuseWhenClosed(): void {
     if (this.#isClosed) throw new ShiplogError('stopping', 'this node is stopping');
   }
 
-  #refuseOutdated(node: FollowerIdentity): void {
+  #refuseOutdated(node: FollowerIdentity, afterLsn?: number): void {
     try {
       this.#options.knownWrites.refuseOutdated(node.writeLevel);
     } catch (error) {
-      this.outdatedFollowers.add(node);
+      this.outdatedFollowers.add(node, afterLsn);
       throw error;
     }
     this.outdatedFollowers.forget(node.nodeId);

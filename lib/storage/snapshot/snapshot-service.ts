@@ -447,7 +447,7 @@ function usedMs(file: ServedFile): number {
   return Math.max(file.lastUsedMs, ...[...file.readers].map((reader) => reader.lastPulledMs));
 }
 
-function prefersUndigested({ headers }: TransportRequest): boolean {
+export function prefersUndigested({ headers }: TransportRequest): boolean {
   return (headers['prefer'] ?? '').split(/[,;\s]+/).includes(UNDIGESTED);
 }
 
