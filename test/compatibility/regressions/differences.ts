@@ -1,5 +1,6 @@
 /** Compares what the workloads observed on two releases. A lower cost is no difference. */
 import type { Observation } from './observe.ts';
+import type { TableCosts } from './table-costs.ts';
 
 export interface Difference {
   /** Says what differs. It has no measured figure, so it is the same in every run. */
@@ -16,6 +17,10 @@ export interface IntendedDifference {
 const LOGGED_BYTES_FACTOR = 1.1;
 /** The primary may log a record of its own during a call, even during a read. */
 const LOGGED_BYTES_SLACK = 64;
+/** Processor time varies with the machine's load, so only a change of magnitude counts. */
+const LISTING_FACTOR = 4;
+const LISTING_SLACK_MS = 100;
+const SNAPSHOT_FACTOR = 1.1;
 
 export function differencesBetween(
   earlier: readonly Observation[],
@@ -30,6 +35,19 @@ export function differencesBetween(
       .flatMap((compare) => compare(before, after) ?? [])
       .map(({ name, detail }) => ({ name: `${subject}: ${name}`, detail }));
   });
+}
+
+export function tableDifferences(was: TableCosts, is: TableCosts): readonly Difference[] {
+  const differences = [];
+  if (is.listingMs > LISTING_FACTOR * was.listingMs + LISTING_SLACK_MS) {
+    const detail = `${was.listingMs} ms became ${is.listingMs}`;
+    differences.push({ name: 'table / list folders beside expiring keys: more processor time', detail });
+  }
+  if (is.snapshotBytes > SNAPSHOT_FACTOR * was.snapshotBytes) {
+    const detail = `${was.snapshotBytes} bytes became ${is.snapshotBytes}`;
+    differences.push({ name: 'table / snapshot after overwrites: larger', detail });
+  }
+  return differences;
 }
 
 /** Returns a line for each difference that is not intended, and for each intended one that is missing. */

@@ -5,15 +5,21 @@ import { expect } from 'chai';
 import { type Release, checkOut, isInHistory, releases } from '../../support/previous-version.ts';
 import { LAUNCHER } from '../../support/program.ts';
 import { skipNaming } from '../../support/requires.ts';
-import { type Difference, differencesBetween, mismatches } from './differences.ts';
+import { type Difference, differencesBetween, mismatches, tableDifferences } from './differences.ts';
 import { INTENDED_DIFFERENCES, INTENDED_SINCE } from './intended-differences.ts';
 import { type Observation, observe } from './observe.ts';
+import { type TableCosts, measureTable } from './table-costs.ts';
 
 const CHECKOUT = 'this checkout';
 type Build = Release | typeof CHECKOUT;
 
+interface Run {
+  readonly calls: readonly Observation[];
+  readonly table: TableCosts;
+}
+
 /** Two comparisons with the same release share one run. */
-const runs = new Map<string, Promise<readonly Observation[]>>();
+const runs = new Map<string, Promise<Run>>();
 
 describe('ordinary workloads', () => {
   const previous = releases()[0]!;
@@ -45,6 +51,18 @@ describe('ordinary workloads', () => {
         'healthy / small rankings / read many timelines: more requests',
       ]);
     });
+
+    it('reveal two known regressions between 1.0.0 and 1.1.0', async function () {
+      const found = await compare(
+        this,
+        { version: '1.0.0', commit: 'd26fed80' },
+        { version: '1.1.0', commit: '9de5484b' },
+      );
+      expect(found.map(({ name }) => name)).to.include.members([
+        'table / list folders beside expiring keys: more processor time',
+        'table / snapshot after overwrites: larger',
+      ]);
+    });
   }
 });
 
@@ -71,19 +89,21 @@ async function compare(context: Mocha.Context, earlier: Build, later: Build): Pr
   const [before, after] = [runOnce(earlier), runOnce(later)];
   // If one run fails, the other must still end its processes before the test ends.
   await Promise.allSettled([before, after]);
-  return differencesBetween(await before, await after);
+  const [was, is] = [await before, await after];
+  return [...differencesBetween(was.calls, is.calls), ...tableDifferences(was.table, is.table)];
 }
 
-function runOnce(build: Build): Promise<readonly Observation[]> {
+function runOnce(build: Build): Promise<Run> {
   const name = nameOf(build);
   if (!runs.has(name)) runs.set(name, run(build));
   return runs.get(name)!;
 }
 
-async function run(build: Build): Promise<readonly Observation[]> {
+async function run(build: Build): Promise<Run> {
   using directory = mkdtempDisposableSync(join(tmpdir(), 'shiplog-release-'));
   try {
-    return await observe(build === CHECKOUT ? LAUNCHER : checkOut(build, directory.path));
+    const program = build === CHECKOUT ? LAUNCHER : checkOut(build, directory.path);
+    return { calls: await observe(program), table: await measureTable(program) };
   } catch (error) {
     throw new Error(`the workloads did not finish on ${nameOf(build)}: ${String(error)}`, { cause: error });
   }
