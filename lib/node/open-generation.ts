@@ -38,6 +38,7 @@ import { Renewer } from '../write/renewer.ts';
 import { WRITE_KINDS } from '../protocol/write-level.ts';
 import { type GatedFormat, judgeFormats } from '../protocol/format-gate.ts';
 import type { WritePath, WritePathExtension } from './extension.ts';
+import { FormatCheck } from './checks/format-check.ts';
 
 export interface OpenGenerationOptions {
   readonly node: NodeOptions;
@@ -103,6 +104,7 @@ export class OpenGeneration {
   /** This is undefined if the node has no archive. */
   readonly archiving: Archiving | undefined;
   readonly #options: OpenGenerationOptions;
+  readonly #formatCheck: FormatCheck;
   readonly #backgroundTasks: readonly BackgroundTask[];
   #downstream: Downstream | undefined;
 
@@ -168,6 +170,7 @@ export class OpenGeneration {
       random: environment.random,
       admit: () => this.#admitFormat('expiryBuckets'),
     });
+    this.#formatCheck = new FormatCheck({ ...dependencies, starter: formatStarter });
     this.extension = options.extendWritePath({ locks: this.locks, groupCommit, engine, expirer, isWritable });
     checks.push(pageCheck(this.pageKeeper), ...(this.extension?.checks ?? []), SPACE_CHECK);
     const ownTasks = [expirer, sweeper, this.evictor, meters, formatStarter];
@@ -201,6 +204,7 @@ export class OpenGeneration {
     });
     const opened = new OpenGeneration(options, engine);
     noteApplied = () => {
+      opened.#formatCheck.noteApplied();
       for (const task of opened.#backgroundTasks) task.wake();
     };
     logNeeds = () => opened.#logNeeds;
@@ -221,7 +225,7 @@ export class OpenGeneration {
   }
 
   checks(): readonly Check[] {
-    return [...this.#archiveChecks(), ...this.#evictionChecks()];
+    return [...this.#archiveChecks(), ...this.#evictionChecks(), ...this.#formatCheck.checks()];
   }
 
   dropFollowers(reason: string): void {

@@ -1,6 +1,7 @@
 import { expect } from 'chai';
-import { stub } from 'sinon';
+import { spy, stub } from 'sinon';
 import { EpochChanges } from '../../lib/cluster/promotion/epoch-changes.ts';
+import { SILENT_LOGGER } from '../../lib/env/observe/logger.ts';
 import { randomId } from '../../lib/env/random.ts';
 import { promote } from '../cluster/promotion/three-nodes.ts';
 import { engineOf } from '../services/past/undo-pair.ts';
@@ -120,6 +121,21 @@ describe('a cluster that an earlier release has founded', () => {
     await d.stop();
     await cluster.clock.advance(60_000);
     for (const each of [a, b]) expect(checkOf(each, 'log-format')).to.include({ verdict: 'ok' });
+  });
+
+  it('logs the formats as they begin, on every node', async () => {
+    const b = cluster.machine('b', { follow: a.url });
+    const info = spy();
+    b.logger = { ...SILENT_LOGGER, info };
+    await b.start();
+    await finish(a);
+    await cluster.clock.advance(10_000);
+    expect(info.args.filter(([message]) => String(message).startsWith('a format has begun'))).to.deep.equal([
+      [
+        "a format has begun, which earlier releases can't read",
+        { formats: 'renewals, pages, expiryBuckets' },
+      ],
+    ]);
   });
 
   it("ends a replica within a program that can't read the log", async () => {

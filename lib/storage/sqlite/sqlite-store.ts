@@ -197,6 +197,7 @@ export class SqliteStore implements Store {
   readonly #longReads = new Set<StoreThread>();
   readonly #readerWatch = new ReaderWatch();
   #isWriteLocked = false;
+  #indexFailure: string | undefined;
   #applied: AppliedState;
   #rollingDigest: DigestPoint | undefined;
   #prefixSizes: PrefixSizes = new Map();
@@ -282,6 +283,10 @@ export class SqliteStore implements Store {
   get foreignLock(): ForeignLock | undefined {
     if (this.#isWriteLocked) return 'write';
     return this.#readerWatch.hasForeignReader ? 'read' : undefined;
+  }
+
+  get indexFailure(): string | undefined {
+    return this.#indexFailure;
   }
 
   get rollingDigest(): DigestPoint | undefined {
@@ -385,6 +390,7 @@ export class SqliteStore implements Store {
     const result = await this.#writer.call('apply', request);
     this.#prefixSizes = result.prefixSizes;
     this.#hasHadPages = result.hasHadPages;
+    this.#indexFailure = result.indexFailure;
     return result;
   }
 

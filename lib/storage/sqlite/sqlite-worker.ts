@@ -18,6 +18,7 @@ import { readKeysOfRows, readRowIds } from './row-order.ts';
 import { readEvictionSlice } from './eviction-scan.ts';
 import { readBucketSlice, readDueRows } from './expiry-reads.ts';
 import { DEFAULT_IDEMPOTENCY_BOUNDS } from './idempotency-table.ts';
+import { IndexRebuild } from './index-rebuild.ts';
 import { countKeys, readKeyPage, readUsageSlice } from './key-pages.ts';
 import { KEYED_ROW_FIELDS, type RowTuple } from './row-columns.ts';
 import { readRowUsageSlice } from './row-usage-scan.ts';
@@ -74,8 +75,6 @@ const PAGE_LENGTH_MAX = 1024 * 1024;
 const NICENESS = 10;
 
 const COUNTED_ROWS_PER_OPERATION = 4;
-/** Rebuilding an index leaves this much space to the log. */
-const REBUILD_MARGIN_BYTES = 128 * 1024 * 1024;
 
 const port = parentPort;
 assert(port !== null, 'sqlite-worker.ts runs as a worker thread only');
@@ -85,7 +84,10 @@ class SqliteWorker {
   #writer: SqliteWriter | undefined;
   readonly #meters = new PrefixMeters();
   #queue = Promise.resolve();
-  #mayRebuildIndex = true;
+  readonly #indexRebuild = new IndexRebuild({
+    build: () => this.#writerOrThrow().indexExpiryBuckets(),
+    monotonicMs: () => performance.now(),
+  });
 
   readonly calls: {
     readonly [Name in StoreCallName]: (
@@ -180,8 +182,14 @@ class SqliteWorker {
     const { result: digest, writtenBytes } = measureWalGrowth(database, () =>
       this.#writerOrThrow().apply(request),
     );
-    this.#rebuildIndexIfDue(database);
+    const indexFailure = lacksExpiryBuckets(database)
+      ? this.#indexRebuild.advance({
+          tableBytes: tableBytesOf(database),
+          freeBytes: freeBytesAfterCheckpoint(database),
+        })
+      : undefined;
     return {
+      indexFailure,
       deadlines: hasExpiryBuckets(database) ? Float64Array.from(this.#writerOrThrow().deadlines) : undefined,
       digest,
       writtenBytes,
@@ -189,13 +197,6 @@ class SqliteWorker {
       prefixSizes: this.#meters.sizes,
       freeBytes: freeBytesAfterCheckpoint(database),
     };
-  }
-
-  /** The rebuild waits for enough free space. If it still runs out, the next attempt comes after a restart. */
-  #rebuildIndexIfDue(database: Database): void {
-    if (!this.#mayRebuildIndex || !lacksExpiryBuckets(database)) return;
-    if (freeBytesAfterCheckpoint(database) < tableBytesOf(database) / 4 + REBUILD_MARGIN_BYTES) return;
-    this.#mayRebuildIndex = this.#writerOrThrow().indexExpiryBuckets();
   }
 
   #meterPrefixes(prefixes: readonly string[]): PrefixSizes {

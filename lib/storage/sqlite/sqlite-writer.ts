@@ -1,7 +1,7 @@
 /** The one place that changes rows. Runs in the store's writer thread. */
 import type { Database, Statement } from 'better-sqlite3';
 import type { LogPoint } from '../../protocol/epoch-history.ts';
-import { assert } from '../../base/errors.ts';
+import { assert, messageOf } from '../../base/errors.ts';
 import { OperationCursor } from '../../protocol/operation-codec.ts';
 import { type KeyedRow, digestOfRow } from '../../protocol/row.ts';
 import { SHORT_TEXT_BYTES_MAX } from '../../base/text-hash.ts';
@@ -146,9 +146,9 @@ export class SqliteWriter {
 
   /**
    * Builds the index of expiry buckets in one transaction, so a crash leaves either index complete.
-   * @returns false if it lacked disk space, a temporary file or the write lock. The table then keeps its old index.
+   * @returns SQLite's message if it lacked space, a temporary file or the write lock. The table then keeps its old index.
    */
-  indexExpiryBuckets(): boolean {
+  indexExpiryBuckets(): string | undefined {
     const database = this.#database;
     // The old index frees more pages than the new one needs. Moving them all in this commit would hold up later writes.
     this.#owesSpace ||= givesSpaceBack(database);
@@ -157,11 +157,11 @@ export class SqliteWriter {
     try {
       if (this.#owesSpace) database.pragma('auto_vacuum = INCREMENTAL');
       database.transaction(() => indexExpiryBuckets(database)).immediate();
-      return true;
+      return undefined;
     } catch (error) {
       const isPassing = /^SQLITE_(BUSY|CANTOPEN|IOERR_GETTEMPPATH)/.test(sqliteCodeOf(error, database.name));
       if (!isPassing && !this.#isFullDisk(error)) throw error;
-      return false;
+      return messageOf(error);
     } finally {
       database.pragma('temp_store = MEMORY');
     }

@@ -164,6 +164,7 @@ export interface EmptyWalRequest {
 }
 
 export interface ApplyResult {
+  readonly indexFailure: string | undefined;
   /** `SqliteWriter.deadlines`, or undefined unless the table has the index of expiry buckets. */
   readonly deadlines: Float64Array | undefined;
   readonly hasHadPages: boolean;

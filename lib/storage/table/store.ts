@@ -233,6 +233,9 @@ export interface Store {
    */
   readonly foreignLock?: ForeignLock | undefined;
 
+  /** Why the table lacks the index of expiry times that its format calls for. A later `apply` tries again. */
+  readonly indexFailure?: string | undefined;
+
   /**
    * Writes a consistent copy of the table to `path`, which must not exist. The copy includes at least
    * everything applied so far; the result gives its exact position. The file need not be durable: only this

@@ -5,6 +5,8 @@
  * still open it. At this size, building the new index takes a fraction of a second.
  */
 import { MIB } from '../../base/limits.ts';
+import { LogOnce } from '../../env/observe/log-once.ts';
+import type { Logger } from '../../env/observe/logger.ts';
 import { type Random, randomId } from '../../env/random.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import { upgradeRequest } from '../../protocol/format-gate.ts';
@@ -20,28 +22,42 @@ export interface FormatStarterOptions {
   readonly groupCommit: Pick<GroupCommit, 'execute'>;
   readonly clock: Clock;
   readonly random: Random;
+  readonly logger: Logger;
   readonly isWritable: () => boolean;
   /** Returns true if the cluster may begin the format. From then on, it refuses followers that don't know it. */
   readonly admit: () => boolean;
 }
 
 const TABLE_BYTES_MIN = 16 * MIB;
-const PAUSE_MS = 100;
+const PAUSE_MS_MIN = 100;
+const PAUSE_MS_MAX = 60_000;
 
 export class FormatStarter extends BackgroundTask {
   readonly #options: FormatStarterOptions;
+  readonly #failureLog: LogOnce;
+  #pauseMs = PAUSE_MS_MIN;
 
   constructor(options: FormatStarterOptions) {
     super(options.clock);
     this.#options = options;
+    this.#failureLog = new LogOnce(options.logger, "can't begin the format expiryBuckets; trying again");
+  }
+
+  /** Why the last attempt has failed, as long as another one is planned. */
+  get failure(): string | undefined {
+    return this.#failureLog.reason;
   }
 
   protected plan(): PlannedPass | undefined {
     const { table, store, isWritable, admit } = this.#options;
     const isWanted =
       table.writeLevel >= WRITE_KINDS.expiry.level && table.writeLevel < WRITE_KINDS.expiryBuckets.level;
-    if (!isWanted || !isWritable() || store.sizeBytes() < TABLE_BYTES_MIN || !admit()) return undefined;
-    return { pauseMs: PAUSE_MS, meetsTicks: false, run: () => this.#logUpgradeRecord() };
+    if (isWanted && isWritable() && store.sizeBytes() >= TABLE_BYTES_MIN && admit()) {
+      return { pauseMs: this.#pauseMs, meetsTicks: false, run: () => this.#logUpgradeRecord() };
+    }
+    this.#failureLog.end();
+    this.#pauseMs = PAUSE_MS_MIN;
+    return undefined;
   }
 
   /** After a failure, the write level is still low, so the next pass tries again. */
@@ -55,7 +71,11 @@ export class FormatStarter extends BackgroundTask {
         isBatch: true,
         awaitsSync: true,
         onResult: () => resolve(),
-        onFailed: () => resolve(),
+        onFailed: (error) => {
+          this.#failureLog.note(error);
+          this.#pauseMs = Math.min(2 * this.#pauseMs, PAUSE_MS_MAX);
+          resolve();
+        },
       });
     });
   }
