@@ -1,5 +1,6 @@
 /** Describes the archive in a few sentences. Only a primary reports on its archive. */
 import type { ArchiveStatus } from '../protocol/archive-document.ts';
+import { localTime } from './formats.ts';
 
 export interface ArchiveNote {
   readonly text: string;
@@ -31,7 +32,7 @@ function reachOf({ isListed, position, restorableSince, ageMs }: ArchiveStatus):
   }
   if (restorableSince === null) return 'It has no complete snapshot yet.';
   const end = ageMs === 0 ? 'now' : `${readableAge(ageMs)} ago`;
-  return `It reaches from ${new Date(restorableSince).toLocaleString()} to ${end}.`;
+  return `It reaches from ${localTime(restorableSince)} to ${end}.`;
 }
 
 function readableAge(ageMs: number): string {

@@ -10,7 +10,7 @@ import { isPageKey, splitPageKey } from '../protocol/pages.ts';
 import type { Access } from './access.ts';
 import { type PageCopy, copyPages } from './collection-pages.ts';
 import { CollectionView } from './collection-view.ts';
-import { amount } from './formats.ts';
+import { amount, localTime } from './formats.ts';
 import { ask, byId, download, hasPassed, say, timeLeft, visible } from './page.ts';
 import { type StoredValue, hasPages, isMarked, sizeOf } from './stored-value.ts';
 import { ValueField } from './value-field.ts';
@@ -388,5 +388,5 @@ function locked(reason: string): Display {
 
 function deadlineOf(expires: string | undefined): string {
   if (expires === undefined) return 'does not expire';
-  return `${hasPassed(expires) ? 'expired' : 'expires'} ${new Date(expires).toLocaleString()}`;
+  return `${hasPassed(expires) ? 'expired' : 'expires'} ${localTime(expires)}`;
 }

@@ -21,7 +21,7 @@ describe("the console's note on the archive", () => {
 
   it('names the archive and the times that it covers', () => {
     expect(archiveNoteOf(COMPLETE)).to.deep.equal({
-      text: `Archive: s3://backups/shop\nIt reaches from ${new Date(SINCE).toLocaleString()} to now.`,
+      text: `Archive: s3://backups/shop\nIt reaches from ${new Date(SINCE).toLocaleString('sv')} to now.`,
       tone: 'good',
     });
   });

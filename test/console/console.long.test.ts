@@ -247,7 +247,7 @@ describe('the console', () => {
     await field('Expires in').fill('2.5h');
     await save();
     const { expires } = (await db.entry('deadline'))!;
-    await sees(`expires ${await page.evaluate<string>(`new Date('${expires}').toLocaleString()`)}`);
+    await sees(`expires ${await page.evaluate<string>(`new Date('${expires}').toLocaleString('sv')`)}`);
     await entries()
       .getByText(/^2h \d+m$/)
       .waitFor();

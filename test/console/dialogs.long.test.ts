@@ -211,7 +211,7 @@ describe("the console's dialogs", () => {
       `bill/${HOSTILE_AS_TEXT} to bring back now no key then ${HOSTILE_AS_TEXT}`,
     );
     await expectAccessibleInBothLooks();
-    await field('Keep writes after').clear();
+    await field('Undo writes until').clear();
     expect(await button('Change 3 keys').isVisible()).to.equal(false);
     await click('Preview');
     await sees('3 to bring back');
