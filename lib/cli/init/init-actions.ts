@@ -144,15 +144,15 @@ export async function addMachines(
   const cluster = { ...before, nodes: [...before.nodes, ...added] };
   checkPlaceOfWitness(cluster);
   checkListenAddress(options.listenAddress, added);
-  await (await ClusterFolder.open(context, options)).add(before, cluster);
+  const updated = await (await ClusterFolder.open(context, options)).add(before, cluster);
 
   for (const { name } of added) terminal.success(`wrote ${join(directory, name)}`);
   terminal.note(
     `New nodes get the tokens in ${join(directory, 'shared/tokens')}, which must be the cluster's.`,
   );
-  const hasNewPeers = cluster.isFounded === true;
-  if (!hasNewPeers) {
-    terminal.note('Add the new URLs to `peers` on the other nodes. They need no restart for that.');
+  for (const node of before.nodes) {
+    if (updated.includes(node)) terminal.success(`added the new peers to ${join(directory, node.name)}`);
+    else terminal.warn(`${node.name} has no folder here. Add the new URLs to \`peers\` on its machine.`);
   }
   const isNetworkSame = allowsSameNetworks(before, cluster);
   if (!isNetworkSame) {
@@ -161,7 +161,7 @@ export async function addMachines(
     );
   }
   warnOfPublicNames(context, cluster);
-  const changed = hasNewPeers ? cluster.nodes : added;
+  const changed = [...updated, ...added];
   suggestInstalling(context, directory, cluster, isNetworkSame ? changed : [...machinesOf(before), ...added]);
 }
 

@@ -88,10 +88,11 @@ export class ClusterFolder {
   }
 
   /**
-   * Writes the folders of the nodes that are new in `cluster`.
+   * Writes the folders of the nodes that are new in `cluster`, and the others' `peers`.
+   * @returns the other nodes, except those whose folders are gone.
    * @throws ShiplogError `bad-flag` if one of them exists.
    */
-  async add(before: ClusterDescription, cluster: ClusterDescription): Promise<void> {
+  async add(before: ClusterDescription, cluster: ClusterDescription): Promise<readonly Machine[]> {
     const added = cluster.nodes.filter((node) => !before.nodes.includes(node));
     const { disk } = this.#context.environment;
     for (const { name } of added) {
@@ -103,9 +104,10 @@ export class ClusterFolder {
       }
     }
     const shared = await this.#readSharedFiles(cluster);
-    if (cluster.isFounded === true) await rewritePeers(this.#editor, before, cluster);
+    const updated = await rewritePeers(this.#editor, before, cluster);
     for (const machine of added) await this.#createMachine(cluster, machine, shared);
     await this.#editor.listMachines(cluster);
+    return updated;
   }
 
   /**

@@ -96,6 +96,10 @@ export class FolderEditor {
     }
   }
 
+  hasConfiguration({ name }: Machine): Promise<boolean> {
+    return this.#disk.exists(this.path(name, `${name}.json`));
+  }
+
   async readConfiguration({ name }: Machine): Promise<Readonly<Record<string, unknown>>> {
     const path = this.path(name, `${name}.json`);
     const { options, problems } = parseOptions(path, await readFile(path, 'utf8'));

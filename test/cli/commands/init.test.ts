@@ -394,15 +394,35 @@ describe('shiplog init', () => {
       before = folder.files();
     });
 
-    it('adds a machine with the same CA, tokens and bucket, and leaves the others alone', async () => {
+    it('adds a machine with the same CA, tokens and bucket, and gives the others only their new peers', async () => {
       const { stdout } = await folder.init('--add', '10.0.0.3');
-      expect(changedSince(before)).to.have.members(['cluster.json', 'client/urls', 'client/redis.env']);
+      expect(changedSince(before)).to.have.members([
+        'cluster.json',
+        'client/urls',
+        'client/redis.env',
+        'node1/node1.json',
+        'node2/node2.json',
+      ]);
+      const peers = [1, 2, 3].map((host) => `https://10.0.0.${host}:4455`);
+      for (const name of ['node1', 'node2']) {
+        expect(folder.configuration(name)).to.deep.equal({
+          ...(JSON.parse(before[`${name}/${name}.json`]!) as object),
+          peers,
+        });
+      }
       for (const name of ['ca.pem', 'tokens', 'aws-credentials']) {
         expect(folder.read(`node3/${name}`)).to.equal(before[`node1/${name}`]);
       }
       expect(folder.configuration('node3')['firstPrimary']).to.equal('https://10.0.0.1:4455');
       await expectValid('node3');
-      expect(stdout.match(/\w+(?=\/install.sh)/g)).to.deep.equal(['node3']);
+      expect(stdout.match(/\w+(?=\/install.sh)/g)).to.deep.equal(['node1', 'node2', 'node3']);
+    });
+
+    it('adds a machine although the folder of another is gone, and says what that one lacks', async () => {
+      rmSync(folder.path('node2'), { recursive: true });
+      const { stdout, stderr } = await folder.init('add', '10.0.0.3');
+      expect(stderr).to.include('node2 has no folder here');
+      expect(stdout.match(/\w+(?=\/install.sh)/g)).to.deep.equal(['node1', 'node3']);
     });
 
     it("gives a new machine no stray file from shared/, and adds none without the bucket's key", async () => {

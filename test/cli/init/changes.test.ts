@@ -103,6 +103,13 @@ describe("shiplog init, when it changes a cluster's folder (slow)", () => {
     expect(folder.read('node1/tokens')).to.include(byHand).and.include(folder.read('client/read.token'));
   });
 
+  it('lets a single node still create the cluster after it has got a peer', async () => {
+    await folder.init('10.0.0.1');
+    await folder.init('add', '10.0.0.2');
+    const peers = ['https://10.0.0.1:4455', 'https://10.0.0.2:4455'];
+    expect(folder.configuration('node1')).to.deep.include({ peers, firstPrimary: peers[0] });
+  });
+
   it('gives a new package to all machines, also to later ones and to applications', async () => {
     await folder.init('10.0.0.1', '--witness', '10.0.0.9');
     const file = fakePackage(folder.scratch, '2.0.0');
