@@ -390,6 +390,7 @@ paths:
             Link:
               description: The URL of the next page, with `rel="next"`. The last page has no such header.
               schema: { type: string }
+            Shiplog-Warning: { $ref: '#/components/headers/Warning' }
           content:
             application/json: { schema: { $ref: '#/components/schemas/KeyPage' } }
             text/plain: { schema: { type: string } }
@@ -445,6 +446,7 @@ paths:
           description: The largest folders and the ten largest keys, largest first.
           headers:
             Shiplog-Step: { $ref: '#/components/headers/Step' }
+            Shiplog-Warning: { $ref: '#/components/headers/Warning' }
           content:
             application/json: { schema: { $ref: '#/components/schemas/UsageReport' } }
         4XX: { $ref: '#/components/responses/Refused' }
@@ -468,6 +470,7 @@ paths:
           headers:
             Shiplog-Position: { $ref: '#/components/headers/Position' }
             Shiplog-Step: { $ref: '#/components/headers/Step' }
+            Shiplog-Warning: { $ref: '#/components/headers/Warning' }
           content:
             application/x-ndjson: { schema: { $ref: '#/components/schemas/ExportLine' } }
         4XX: { $ref: '#/components/responses/Refused' }
@@ -649,6 +652,7 @@ paths:
             Shiplog-Heartbeat:
               description: The seconds between two heartbeats. Only a node with an arbiter sends it; others take 5 s.
               schema: { type: integer }
+            Shiplog-Warning: { $ref: '#/components/headers/Warning' }
           content:
             application/x-ndjson: { schema: { $ref: '#/components/schemas/WatchLine' } }
             text/event-stream: { schema: { type: string } }
@@ -684,6 +688,7 @@ paths:
           headers:
             Shiplog-Position: { $ref: '#/components/headers/Position' }
             Shiplog-Step: { $ref: '#/components/headers/Step' }
+            Shiplog-Warning: { $ref: '#/components/headers/Warning' }
           content:
             application/x-ndjson: { schema: { $ref: '#/components/schemas/HistoryLine' } }
         '406': { $ref: '#/components/responses/BinaryValue' }

@@ -6,7 +6,7 @@
  * - `answers` turns errors into JSON error responses, and closes the connection if a body is left unread.
  * - `admission` checks the URL, the Host and Expect headers, the client certificate, the access token and
  *   its prefixes, and the origin of a write.
- * - `strayInputCheck` refuses a change that has a parameter in the wrong place or spelling.
+ * - `strayInputCheck` refuses or warns about a parameter in the wrong place or spelling.
  * - The router runs the matching route. If there is none, `unrouted` responds with 404 or 405.
  */
 import { createRequire } from 'node:module';

@@ -205,7 +205,7 @@ export interface Start {
   readonly index: number;
   readonly call: DataCall;
   readonly method: string;
-  /** Undefined if the route changes nothing, or is internal. */
+  /** Undefined if the route needs no check for stray input. */
   readonly parameters: RouteParameters | undefined;
   readonly takesKey: boolean;
   readonly takesBody: boolean;

@@ -1,5 +1,5 @@
 /**
- * Refuses or warns about input that a changing route would ignore (see request/stray-input.ts). The fast path leaves
+ * Refuses or warns about input that a route would ignore (see request/stray-input.ts). The fast path leaves
  * such requests to Koa, so all of them pass this check. A replica checks before it forwards.
  */
 import { ShiplogError } from '../../base/errors.ts';
@@ -13,9 +13,14 @@ import { SEARCHED_BYTES, strayInputIn } from '../request/stray-input.ts';
 
 export function strayInputCheck(options: RouteOptions): HttpMiddleware {
   return async (ctx, next) => {
-    const body = parametersOf(ctx)?.body;
-    if (body === 'ignored') checkStrayInput(ctx, options, await beginningOfBody(ctx, options));
-    if (body === 'parsed') checkStrayInput(ctx, options);
+    const route = parametersOf(ctx);
+    if (route !== undefined && route.body !== 'options') {
+      checkStrayInput(
+        ctx,
+        options,
+        route.body === 'parsed' ? undefined : await beginningOfBody(ctx, options),
+      );
+    }
     await next();
   };
 }

@@ -1,16 +1,16 @@
 /**
- * Finds input that a changing route would ignore, and decides what happens to the request:
- * - One of the route's parameters in the wrong place or spelling refuses it, because the route would do something
- *   other than the caller wants. So does a dry run on a route that has none.
- * - Any other input only causes a warning, because working programs may send it.
+ * Finds input that a route would ignore, and decides what happens to the request. It is refused only if the route
+ * would otherwise change data against the caller's plain wish. Any other input causes a warning, because working
+ * programs may send it.
  */
 import type { IncomingHttpHeaders } from 'node:http';
 
+import { isOff } from '../../base/is-off.ts';
 import { KIB } from '../../base/limits.ts';
 import type { ByteRange } from '../../protocol/operation-codec.ts';
-import { type Field, LIKE_JSON, fieldsIn } from './body-fields.ts';
+import { type Field, LIKE_JSON, fieldsIn, outerFieldsIn } from './body-fields.ts';
 import { quoted } from './query.ts';
-import { ROUTE_PARAMETERS, type RouteParameters } from './route-parameters.ts';
+import { ROUTE_PARAMETERS, type RouteParameters, parsesBody } from './route-parameters.ts';
 
 export interface RequestInput {
   /** The query string with its question mark, still encoded, or an empty string. */
@@ -42,16 +42,23 @@ const SYNONYMS = new Map([
   ['minposition', 'min'],
   ['ifabsent', 'ifnonematch'],
 ]);
-const DEFAULTS = new Map([
-  [DRY_RUN, 'false'],
-  ['force', 'false'],
-  ['progress', 'true'],
-  ['ttl', 'never'],
-  ['skip', '0'],
-  ['by', '1'],
+const isOn = (value: string): boolean => !isOff(value);
+const isGiven = (value: string): boolean => value !== '';
+const isLifetime = (value: string): boolean => isOn(value) && !['', 'never', '-1'].includes(value);
+/** Has the stem of each parameter that decides what changes, and tells which of its values ask for something. */
+const DECISIVE = new Map<string, (value: string) => boolean>([
+  ...[DRY_RUN, 'count', 'ifnonematch'].map((stem) => [stem, isOn] as const),
+  ...['ifmatch', 'ifabsentsince', 'max', 'expectkind'].map((stem) => [stem, isGiven] as const),
+  ...['prefix', 'from', 'before', 'after', 'limit', 'key', 'to', 'until'].map(
+    (stem) => [stem, isGiven] as const,
+  ),
+  ['ttl', isLifetime],
+  ['window', isLifetime],
+  ['by', (value) => isGiven(value) && value !== '1'],
+  ['skip', (value) => isGiven(value) && value !== '0'],
 ]);
 /** HTTP libraries and proxies send these headers for their own purposes, so they prove no mistake. */
-const FOREIGN_HEADER = /^(?:from|timeout|x-(?:from|to|id|key|node|prefix|timeout(?:-ms)?))$/;
+const FOREIGN_HEADER = /^(?:from|x-(?:from|to|key|prefix))$/;
 /** A client may expect these headers to affect any write. */
 const NOTABLE_HEADER = /^(?:if-(?:match|none-match|unmodified-since)|shiplog-(?:turn|expires|position))$/;
 
@@ -69,20 +76,32 @@ export function strayInputIn(route: RouteParameters, input: RequestInput): Stray
   for (const [place, [name, value]] of unreadFieldsIn(route, input)) {
     const stem = stemOf(name);
     const meant = BY_STEM.get(route)!.get(stem);
+    const isLacking =
+      stem === DRY_RUN ? !route.isRead : place === 'body' && route.lacks?.includes(stem) === true;
+    const isParameter = meant !== undefined || isLacking;
     const isForeign = place === 'header' && FOREIGN_HEADER.test(name);
-    const isParameter = meant !== undefined || stem === DRY_RUN;
-    if (isParameter && !isForeign && value !== (givenValue(meant, input) ?? DEFAULTS.get(stem))) {
+    if (isParameter && !isForeign && defiesWish(route, input, stem, value)) {
       const given = place === 'header' ? 'the request has the header' : `the ${place} has`;
-      const advice = meant === undefined ? 'but this route has no dry run' : `expected ${describe(meant)}`;
-      return { isRefused: true, message: `${given} ${quoted(name)}, ${advice}; nothing was changed` };
+      const outcome = route.isRead ? '' : '; nothing was changed';
+      return { isRefused: true, message: `${given} ${quoted(name)}, ${adviceFor(stem, meant)}${outcome}` };
     }
     if (place === 'query') warning ??= 'this route ignores a parameter of the query';
     else if (place === 'header' && (isParameter || NOTABLE_HEADER.test(name))) {
-      warning ??= `this route ignores the header ${name}`;
+      warning ??= `this route ignores the header ${name}${meant ? `, ${adviceFor(stem, meant)}` : ''}`;
     }
   }
-  if (route.body === 'ignored' && input.body) warning ??= 'this route ignores the body';
+  if (!parsesBody(route) && input.body) warning ??= 'this route ignores the body';
   return warning === undefined ? undefined : { isRefused: false, message: warning };
+}
+
+/** Returns true if the route, by ignoring this value of a parameter, would do what the caller has ruled out. */
+function defiesWish(route: RouteParameters, input: RequestInput, stem: string, value: string): boolean {
+  if (DECISIVE.get(stem)?.(value) !== true) return false;
+  const parameters = BY_STEM.get(route)!;
+  if (givenValue(parameters.get(DRY_RUN), input) === 'true') return false;
+  const given = givenValue(parameters.get(stem), input);
+  // Two TTLs may be one duration in different units.
+  return stem === 'ttl' ? given === undefined : given !== value;
 }
 
 /**
@@ -112,11 +131,12 @@ function* unreadFieldsIn(
       if (!route.query.includes(field[0])) yield ['query', field];
     }
   }
-  for (const name in headers) {
+  for (const name in route.isRead ? {} : headers) {
     if (USUAL_HEADERS.has(name) || route.headers.some((own) => own.toLowerCase() === name)) continue;
     yield ['header', [name, String(headers[name])]];
   }
-  if (route.body === 'ignored') for (const field of fieldsIn(body)) yield ['body', field];
+  if (parsesBody(route)) return;
+  for (const field of route.body === 'document' ? outerFieldsIn(body) : fieldsIn(body)) yield ['body', field];
 }
 
 /** These headers are never stray. Skipping them saves time when the fast path meets a new request head. */
@@ -155,7 +175,9 @@ function givenValue(parameter: Parameter | undefined, { search, headers, body = 
   return new Map(place === 'query' ? new URLSearchParams(search) : fieldsIn(body)).get(name);
 }
 
-function describe({ place, name }: Parameter): string {
-  if (place === 'header') return `the header ${name}`;
-  return `${name} in the ${place === 'query' ? 'query' : 'JSON body'}`;
+function adviceFor(stem: string, meant: Parameter | undefined): string {
+  if (meant === undefined) return `but this route has no ${stem === DRY_RUN ? 'dry run' : stem}`;
+  const { place, name } = meant;
+  if (place === 'header') return `expected the header ${name}`;
+  return `expected ${name} in the ${place === 'query' ? 'query' : 'JSON body'}`;
 }

@@ -50,7 +50,16 @@ const ROUTES: Readonly<Record<string, Route>> = {
     valid: { body: '{"operations":[{"incr":"k/1"}]}' },
     query: WRITE,
     headers: { ...ONCE, 'Shiplog-Fill': true, 'Shiplog-Turn': '50ms' },
-    fields: { ttl: '30s', by: 5, max: 1, window: '1s', ifMatch: '*', ifAbsent: true },
+    fields: {
+      ttl: '30s',
+      by: 5,
+      max: 1,
+      window: '1s',
+      ifMatch: '*',
+      ifAbsent: true,
+      ifAbsentSince: POSITION,
+      force: true,
+    },
   },
   'DELETE /keys': {
     valid: { query: { prefix: 'k/' } },
@@ -91,7 +100,9 @@ const ROUTES: Readonly<Record<string, Route>> = {
 /** `/mget` only reads. Only Shiplog's own programs call the others. */
 const EXEMPT = /^GET | \/(mget|redis|borrow|gateways|peer\/)$/;
 /** Other software sends these headers for its own purposes, so they cause a warning and no refusal. */
-const FOREIGN_HEADER = /^(from|timeout|x-(from|to|id|key|node|prefix|timeout))$/i;
+const FOREIGN_HEADER = /^(from|x-(from|to|key|prefix))$/i;
+/** Without one of these, a route would change data against the caller's wish. */
+const DECISIVE = /^(dry-?run|if.*|max|expectKind|ttl|window|by|skip|prefix|from|before|key|to|until)$/i;
 const FORM = { 'Content-Type': 'application/x-www-form-urlencoded' };
 
 function spellingsOf(name: string): ReadonlySet<string> {
@@ -100,26 +111,46 @@ function spellingsOf(name: string): ReadonlySet<string> {
   return new Set([name, words.join('-'), words.join('_'), camel, name.toUpperCase()]);
 }
 
+interface Mistake extends Request {
+  readonly isRefused: boolean;
+}
+
 /** Yields the valid request with one more parameter, in each place and spelling but the right one. */
-function* mistakesOf(route: Route): Generator<Request & { readonly header?: string }> {
+function* mistakesOf(routeName: string, route: Route): Generator<Mistake> {
   const { valid, query = {}, headers = {}, fields = {} } = route;
+  // Routes refuse whatever they don't know in a query or a body that they parse.
+  const parsesQuery = !/promote|rejoin/.test(routeName);
+  const parsesBody = /touch|incr|batch|import|promote/.test(routeName);
   const headerNames = Object.keys(headers).map((name) => name.toLowerCase());
   for (const [parameter, value] of Object.entries({ 'dry-run': true, ...query, ...headers, ...fields })) {
+    const isDecisive =
+      DECISIVE.test(parameter) && !(parameter === 'ttl' && valid.query?.['ttl'] !== undefined);
     for (const name of spellingsOf(parameter)) {
-      if (!(name in query)) yield { ...valid, query: { ...valid.query, [name]: value } };
+      if (!(name in query)) {
+        yield { ...valid, query: { ...valid.query, [name]: value }, isRefused: isDecisive || parsesQuery };
+      }
       for (const header of name === parameter
         ? [name, `X-${name}`, name.replace(/^(Shiplog-)?/, 'X-Shiplog-')]
         : [name]) {
         if (!headerNames.includes(header.toLowerCase())) {
-          yield { ...valid, headers: { [header]: value }, header };
+          yield {
+            ...valid,
+            headers: { [header]: value },
+            isRefused: isDecisive && !FOREIGN_HEADER.test(header),
+          };
         }
       }
       // The body of a `/set` is its value.
       if (route === SET) continue;
+      const isRefused = isDecisive || parsesBody;
       if (!(name in fields)) {
-        yield { ...valid, body: JSON.stringify({ ...JSON.parse(valid.body ?? '{}'), [name]: value }) };
+        yield {
+          ...valid,
+          body: JSON.stringify({ ...JSON.parse(valid.body ?? '{}'), [name]: value }),
+          isRefused,
+        };
       }
-      yield { ...valid, headers: FORM, body: `${name}=${value}` };
+      yield { ...valid, headers: FORM, body: `${name}=${value}`, isRefused };
     }
   }
 }
@@ -194,16 +225,15 @@ describe('a parameter in the wrong place or spelling', () => {
   });
 
   for (const [name, route] of Object.entries(ROUTES)) {
-    it(`changes nothing at ${name}`, async () => {
-      const mistakes = [...mistakesOf(route)];
-      const foreign = mistakes.filter(({ header = '' }) => FOREIGN_HEADER.test(header));
-      for (const request of mistakes) if (!foreign.includes(request)) await expectRefusal(name, request);
+    it(`is refused at ${name} if it decides what changes, and else causes a warning`, async () => {
+      const mistakes = [...mistakesOf(name, route)];
+      for (const request of mistakes) if (request.isRefused) await expectRefusal(name, request);
 
       const before = changes();
       const { status, headers } = await send(name, route.valid);
       expect([status, headers['shiplog-warning'], warnings]).to.deep.equal([200, undefined, []]);
       expect(changes()).to.be.above(before);
-      for (const request of foreign) {
+      for (const request of mistakes.filter(({ isRefused }) => !isRefused)) {
         await server.memory.put('k/1', '1');
         await expectWarning(name, request);
       }
@@ -263,6 +293,85 @@ describe('a parameter in the wrong place or spelling', () => {
     await expectWarning('POST /undo', { ...ROUTES['POST /undo']!.valid, body: '{"dryRun":false}' });
     await expectWarning('POST /promote', { query: { 'dry-run': true }, body: '{"dryRun":true}' });
     await expectWarning('POST /incr/', { headers: { 'Idempotency-Key': 'a', 'X-Idempotency-Key': 'a' } });
+  });
+
+  it('causes only a warning if it is empty or off, or if the request is a dry run', async () => {
+    for (const body of [
+      'dry_run=False',
+      'dry_run=0',
+      'count=no',
+      'before=',
+      '{"all":false,"before":"","dryRun":[]}',
+    ]) {
+      await expectWarning('DELETE /keys', { query: { prefix: 'k/2' }, body });
+    }
+    await expectWarning('POST /rejoin', { query: { dry_run: 'False' } });
+    for (const headers of [{ TTL: 0 }, { 'X-Dry-Run': 'Off' }, { 'If-Absent': 'False' }]) {
+      await expectWarning('POST /set/', { headers, body: 'text' });
+    }
+    await expectWarning('POST /undo', {
+      query: { prefix: 'k/', to: POSITION, 'dry-run': true },
+      body: 'before=k/2',
+    });
+  });
+
+  it('is named in the warning, with the right spelling', async () => {
+    const { headers } = await send('POST /set/', { headers: { 'X-Idempotency-Key': 'a' }, body: 'text' });
+    expect(headers['shiplog-warning']).to.equal(
+      'this route ignores the header x-idempotency-key, expected the header Idempotency-Key',
+    );
+  });
+
+  it('is not suspected inside the document that a client sends to delete it', async () => {
+    const nested = {
+      timeout: 30,
+      job: { dryRun: true },
+      rules: [{ ifMatch: '*' }],
+      link: '/a?b=}&dry-run=1',
+    };
+    for (const document of [nested, { ...nested, note: 'x, dryRun: true, '.repeat(2_000) }]) {
+      await server.memory.put('k/1', '1');
+      await expectRefusal('DELETE /del/', { body: JSON.stringify({ first: {}, dryRun: true, ...document }) });
+      await expectWarning('DELETE /del/', { body: JSON.stringify(document) });
+      expect(server.memory.get('k/1')).to.equal(undefined);
+    }
+  });
+
+  it('is refused if it would narrow a listing, and stands in the body of a change of many keys', async () => {
+    for (const route of ['DELETE /keys', 'POST /undo']) {
+      for (const body of ['after=k/1', '{"limit":1}', 'count=true']) {
+        await expectRefusal(route, { ...ROUTES[route]!.valid, body });
+      }
+    }
+    const counted = await send('DELETE /keys', { query: { prefix: 'k/' }, headers: { 'X-Count': 3 } });
+    expect(counted.status).to.equal(200);
+  });
+
+  describe('in the body of a read', () => {
+    for (const [route, bodies] of Object.entries({
+      'GET /keys': ['prefix=k%2F2', '{"prefix":"k/2"}', 'from=k/2', 'before=k/2', 'after=k/1', 'limit=1'],
+      'GET /export': ['prefix=k/2', 'before=k/2'],
+      'GET /watch': ['prefix=k/2', 'key=k/2', `after=${POSITION}`],
+    })) {
+      it(`is refused at ${route} if it selects keys`, async () => {
+        for (const body of bodies) await expectRefusal(route, { body });
+      });
+    }
+
+    it('otherwise causes a warning', async () => {
+      await expectWarning('GET /keys', { body: '{"values":true,"dryRun":true,"prefix":""}' });
+      await expectWarning('GET /keys', { query: { prefix: 'k/' }, body: 'prefix=k/' });
+      await expectWarning('GET /export', { body: '{}' });
+      await expectWarning('GET /usage', { body: 'prefix=k/' });
+      await expectWarning('GET /watch', { query: { initial: true, limit: 1 }, body: '{}' });
+    });
+
+    it('is not suspected in its headers', async () => {
+      const { status, headers } = await send('GET /keys', {
+        headers: { Prefix: 'a', 'X-Dry-Run': true, 'If-Match': '*' },
+      });
+      expect([status, headers['shiplog-warning']]).to.deep.equal([200, undefined]);
+    });
   });
 
   it('differs from other ignored input, which causes a warning', async () => {
