@@ -15,7 +15,7 @@ import { ShiplogStore } from '../../lib/client/adapters/session.ts';
 import { DRIVER, KEYV, LEVEL, SESSION_STORE } from '../../lib/client/adapters/signatures.ts';
 import shiplogDriver from '../../lib/client/adapters/unstorage.ts';
 import { CLIENT, JSON_VIEW, SINGLE_NODE } from '../../lib/client/calls/signatures.ts';
-import { ShiplogClient, connect, openAccess } from '../../lib/client/node-index.ts';
+import { ImportUpload, ShiplogClient, connect, openAccess } from '../../lib/client/node-index.ts';
 import { Replica } from '../../lib/embedded/replica.ts';
 import { type NodeProcess, TestCluster } from '../support/cluster.ts';
 import { warningsOf } from './warnings-of.ts';
@@ -274,6 +274,24 @@ describe('wrong arguments', () => {
       expect(found).to.deep.equal([]);
     });
 
+    it(`that ask for a dry run stop each changing method of ${title}`, async () => {
+      const found: string[] = [];
+      for (const [method, [sample, ...meanings]] of Object.entries(samples)) {
+        if (!meanings.includes('condition') && !/^(clear|deleteKeys|lock|\w+Failover)$/.test(method)) {
+          continue;
+        }
+        const takesRange = method === 'deleteKeys' || (method === 'clear' && title === 'Client');
+        const right = takesRange ? [{ prefix: 'k' }] : sample;
+        for (const slip of named('dryRun dry_run DRY-RUN', true)) {
+          for (const gap of [[], [undefined], [undefined, undefined]]) {
+            const given = [...right, ...gap, slip];
+            if (await loses('condition', open, method, given)) found.push(method + shown(given));
+          }
+        }
+      }
+      expect(found).to.deep.equal([]);
+    });
+
     it(`make no other method of ${title} write or list (slow)`, async () => {
       const found: string[] = [];
       for (const [method, [right, meaning]] of Object.entries(samples)) {
@@ -317,6 +335,22 @@ describe('wrong arguments', () => {
       operation: await losesSilently('lifetime', level, 'batch', [[{ type: 'put', ...entry, ttl: '7h' }]]),
       limit: await loses('selection', level, 'clear', [{ limit: '0' }]),
     }).to.deep.equal({ ttl: false, expiresIn: false, operation: false, limit: false });
+  });
+
+  it('that ask for a dry run stop a chained batch of Level, and an upload', async () => {
+    const level = new ShiplogLevel(url);
+    await level.open();
+    expect(await loses('condition', () => level.batch().put('k', 'v'), 'write', [{ dryRun: true }])).to.equal(
+      false,
+    );
+    expect(() => new ImportUpload({ dryRun: true } as never)).to.throw(/has no dry run/);
+  });
+
+  it('that turn a dry run off stop nothing', async () => {
+    for (const dryRun of [false, 0, 'false']) {
+      expect(await loses('condition', () => connect(url), 'set', ['k', 'v', { dryRun }])).to.equal(true);
+      expect(warnings).to.deep.equal([]);
+    }
   });
 
   it('do not empty a sublevel of Level', async () => {

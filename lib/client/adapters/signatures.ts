@@ -7,6 +7,7 @@ import {
   ARRAY,
   FUNCTION,
   type Kind,
+  NO_DRY_RUN,
   STRING,
   type Signature,
   TEXT,
@@ -22,6 +23,7 @@ type Table = Readonly<Record<string, Signature>>;
 const TTL_OF_KEYV = preferred('none', "KeyvShiplog ignores it: give it to Keyv's constructor", (ttl) => !ttl);
 const CALLBACK = optional(FUNCTION);
 const WRITING = ['lifetime', 'condition'] as const;
+const DELETING = ['selection', 'condition'] as const;
 const CONSTRUCTOR = { takes: CONNECT.takes, hazards: ['lifetime', 'scope'] } as const;
 const ADAPTER = { prefix: TEXT, ...CONNECT.options };
 const CACHE = { ...ADAPTER, writeWait: ANY, onError: ANY };
@@ -51,10 +53,10 @@ export const KEYV = {
   getMany: { takes: { keys: ARRAY } },
   has: { takes: { key: ANY } },
   hasMany: { takes: { keys: ARRAY } },
-  set: { takes: { key: ANY, value: ANY, ttl: ANY }, hazards: WRITING },
+  set: { takes: { key: ANY, value: ANY, ttl: NO_DRY_RUN }, hazards: WRITING },
   setMany: { takes: { entries: arrayOf(KEYV_ENTRY) }, hazards: WRITING },
   delete: { takes: { key: ANY }, hazards: ['condition'] },
-  clear: { hazards: ['selection'], refuses: ['prefix', 'match', 'pattern'] },
+  clear: { hazards: DELETING, refuses: ['prefix', 'match', 'pattern'] },
   iterator: { takes: { namespace: optional(TEXT) }, hazards: ['selection'], throws: true },
 } as const satisfies Table;
 
@@ -72,7 +74,7 @@ export const SESSION_STORE = {
   destroy: { takes: { id: ANY, callback: CALLBACK }, hazards: ['condition'], throws: true },
   all: ALL_SESSIONS,
   length: ALL_SESSIONS,
-  clear: ALL_SESSIONS,
+  clear: { ...ALL_SESSIONS, hazards: DELETING },
 } as const satisfies Table;
 
 const FOLDER = {
@@ -93,7 +95,7 @@ export const DRIVER = {
     hazards: ['condition'],
   },
   getKeys: FOLDER,
-  clear: { ...FOLDER, options: {} },
+  clear: { ...FOLDER, options: {}, hazards: DELETING },
   watch: { takes: { listener: FUNCTION }, hazards: ['selection'] },
   getInstance: { throws: true },
   dispose: { throws: true },
@@ -128,10 +130,10 @@ export const LEVEL = {
   del: { ...LEVEL_WRITE, takes: { key: ANY }, hazards: ['condition'] },
   batch: { ...LEVEL_WRITE, takes: { operations: ANY } },
   // The operations of a chained batch, with their options, pass only this method.
-  _batch: { takes: { operations: arrayOf(LEVEL_OPERATION) } },
+  _batch: { takes: { operations: arrayOf(LEVEL_OPERATION), options: NO_DRY_RUN } },
   clear: {
     options: { ...LEVEL_RANGE, ...ENCODINGS, limit: DELETION_LIMIT },
-    hazards: ['selection', 'condition'],
+    hazards: DELETING,
   },
   iterator: LEVEL_ITERATION,
   keys: LEVEL_ITERATION,

@@ -47,10 +47,7 @@ export async function findPrimary(
   return { start, answers: answers.map(({ status }) => status), primary: primaries[0] };
 }
 
-/**
- * Returns whether the node is a primary that takes writes. The role alone does not tell: a primary that is
- * fenced (taken out of service) keeps its role.
- */
+/** Returns whether the node is a primary that takes writes. A primary that is fenced reports the role `replica`. */
 export function takesWrites(status: StatusDocument): boolean {
   return status.role === 'primary' && (status.state === 'primary' || status.state === 'handing-over');
 }

@@ -5,6 +5,7 @@ import { isErrorCode, isShiplogError, ShiplogError } from '../../base/errors.ts'
 import type { AckLevel } from '../../protocol/ack-level.ts';
 import { type Clock, sleep } from '../../env/time/clock.ts';
 import { type Transport, TransportError } from '../../env/network/transport.ts';
+import { NO_DRY_RUN } from '../calls/arguments.ts';
 import { httpStatusOf, parseJson, protocolError } from '../errors.ts';
 import { Exchange, type ExchangeOptions } from '../request/exchange.ts';
 import { jsonLines } from '../request/json-lines.ts';
@@ -68,6 +69,7 @@ export class ImportUpload {
   #sourceError: Error | undefined;
 
   constructor(options: ImportUploadOptions) {
+    NO_DRY_RUN(options, 'an option of ImportUpload');
     this.#options = options;
     this.#url = options.url;
     this.#account = { lines: options.skip, position: null, isExact: true };

@@ -11,7 +11,14 @@ import { CodedError } from '../../base/coded-error.ts';
 import { rejected } from '../errors.ts';
 import { warnOnce } from '../warnings.ts';
 import { isBytes } from './bytes.ts';
-import { type Hazard, adviceFor, isMisplaced, misspeltOptionOf } from './hazards.ts';
+import {
+  type Hazard,
+  adviceFor,
+  asksForDryRun,
+  isDryRunName,
+  isMisplaced,
+  misspeltOptionOf,
+} from './hazards.ts';
 
 /** Throws a ShiplogError if `value` is not of this kind. `name` is the name of the parameter or the option. */
 export type Kind = (value: unknown, name: string) => void;
@@ -65,6 +72,7 @@ export function checkOf(method: string, signature: Signature): (given: unknown[]
   const kinds = Object.values(signature.takes ?? {});
   const optionsIndex = names.length;
   const checksSurplus = signature.hazards !== undefined;
+  const isChange = signature.hazards?.includes('condition') === true;
   return (given) => {
     if (optionsIndex <= 2 && isCallOfLoop(given)) given.length = Math.max(1, optionsIndex);
     for (let index = 0; index < kinds.length; index += 1) kinds[index]!(given[index], names[index]!);
@@ -72,6 +80,7 @@ export function checkOf(method: string, signature: Signature): (given: unknown[]
     given[optionsIndex] = checkedOptions(method, signature, given[optionsIndex]);
     if (!checksSurplus) return;
     for (let index = optionsIndex + 1; index < given.length; index += 1) {
+      if (isChange) NO_DRY_RUN(given[index], `argument ${index + 1} of ${method}`);
       if (given[index] != null) warnOnce(`${method} takes no argument ${index + 1}, and ignores it`);
     }
   };
@@ -100,6 +109,9 @@ function checkedOptions(method: string, signature: Signature, given: unknown): o
 
 function checkUnknownOption(method: string, signature: Signature, given: Fields, name: string): void {
   const { options = {}, hazards = [], refuses = [] } = signature;
+  if (isDryRunName(name) && hazards.includes('condition') && !('isDryRun' in options)) {
+    return NO_DRY_RUN(given, `an option of ${method}`);
+  }
   const finding = `${method} has no option ${name}`;
   const advice = adviceFor(name, Object.keys(options), hazards);
   if (advice === undefined) return warnOnce(`${finding}, and ignores it`, name);
@@ -138,6 +150,14 @@ export function objectKindOf(signature: Signature): Kind {
 
 /** The node, or the code that uses such a value, refuses a wrong one. */
 export const ANY: Kind = () => {};
+export const NO_DRY_RUN: Kind = (value, name) => {
+  if (asksForDryRun(value)) {
+    throw new CodedError(
+      'bad-request',
+      `${name} asks for a dry run, but this call has no dry run; nothing was changed`,
+    );
+  }
+};
 export const STRING = kind('a string', (value) => typeof value === 'string');
 export const ARRAY = kind('an array', Array.isArray);
 export const FUNCTION = kind('a function', (value) => typeof value === 'function');

@@ -2,9 +2,13 @@
  * Recognizes the unknown options and stray arguments that may cost data. If the caller meant them for Shiplog, a key
  * would never expire, a write would overwrite what it should spare, or a call would cover more keys than were meant.
  */
+import { isOff } from '../../base/is-off.ts';
 import { parsePosition } from '../../protocol/position.ts';
 
-/** A `scope` is the prefix of all keys of a client or an adapter. A `selection` names the keys of one call. */
+/**
+ * A `scope` is the prefix of all keys of a client or an adapter. A `selection` names the keys of one call. Every
+ * method that changes something has the hazard `condition`, which includes a dry run.
+ */
 export type Hazard = 'lifetime' | 'condition' | 'selection' | 'scope';
 
 interface Vocabulary {
@@ -95,6 +99,17 @@ export function misspeltOptionOf(name: string, hazards: readonly Hazard[]): stri
 export function isMisplaced(value: unknown, hazards: readonly Hazard[]): boolean {
   if (hazards.includes('selection')) return selectsSomeKeys(value);
   return hazards.includes('condition') && typeof value === 'string' && parsePosition(value) !== undefined;
+}
+
+export function isDryRunName(name: string): boolean {
+  return /^(?:is[_-]?)?dry[_-]?run$/i.test(name);
+}
+
+export function asksForDryRun(options: unknown): boolean {
+  if (typeof options !== 'object' || options === null) return false;
+  return Object.entries(options).some(
+    ([name, value]) => isDryRunName(name) && Boolean(value) && !(typeof value === 'string' && isOff(value)),
+  );
 }
 
 function selectsSomeKeys(value: unknown): boolean {

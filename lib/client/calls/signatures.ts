@@ -6,6 +6,7 @@ import {
   FUNCTION,
   KEY,
   type Kind,
+  NO_DRY_RUN,
   STRING,
   type Signature,
   TEXT,
@@ -34,8 +35,6 @@ const KEYS_OR_PREFIX = kind(
   'an array of keys or { prefix }',
   (value) => Array.isArray(value) || typeof (value as { prefix?: unknown } | null)?.prefix === 'string',
 );
-const OFF = kind('none: this call has no dry run', (value) => !value);
-const NO_DRY_RUN = { dryRun: OFF, isDryRun: OFF };
 
 /** The client has long refused these names, so no working program passes them. */
 const FOREIGN_LIFETIMES = ['ex', 'px', 'exat', 'pxat', 'keepttl', 'expiration', 'expirationttl', 'expirein'];
@@ -101,7 +100,7 @@ export const CLIENT = {
   // A program may count with the options of its listing, to get the total of all pages.
   count: { ...LISTING, options: { ...RANGE, limit: ANY, reverse: ANY, min: ANY, ...CALL } },
   clear: {
-    options: { ...RANGE, all: ANY, ...NO_DRY_RUN, reverse: ANY, ...CALL },
+    options: { ...RANGE, all: ANY, reverse: ANY, ...CALL },
     hazards: ['selection', 'condition'],
   },
   watch: WATCHING,
@@ -130,7 +129,7 @@ const PROMOTION = objectKindOf({
   hazards: ['condition'],
 });
 
-const IRREVERSIBLE = { options: NO_DRY_RUN, hazards: ['condition'] } as const;
+const OPERATION = { hazards: ['condition'] } as const;
 
 /** This table describes `ShiplogClient`. */
 export const SINGLE_NODE = {
@@ -146,17 +145,17 @@ export const SINGLE_NODE = {
   usage: { options: { prefix: PREFIX, delimiter: TEXT, limit: COUNT }, hazards: ['selection'] },
   deleteKeys: {
     takes: { range: objectKindOf(CLIENT.clear) },
-    options: { ack: ANY, ...NO_DRY_RUN },
+    options: { ack: ANY },
     hazards: ['selection', 'condition'],
     throws: true,
   },
-  promote: { takes: { options: PROMOTION, signal: ANY }, throws: true },
+  promote: { takes: { options: PROMOTION, signal: NO_DRY_RUN }, hazards: ['condition'], throws: true },
   digest: { takes: { atLsn: COUNT } },
-  forget: { takes: { node: TEXT }, ...IRREVERSIBLE },
-  rejoin: IRREVERSIBLE,
-  finishUpgrade: IRREVERSIBLE,
-  pauseFailover: { hazards: ['lifetime'] },
-  resumeFailover: {},
+  forget: { takes: { node: TEXT }, ...OPERATION },
+  rejoin: OPERATION,
+  finishUpgrade: OPERATION,
+  pauseFailover: { hazards: ['lifetime', 'condition'] },
+  resumeFailover: OPERATION,
   primaryPosition: {},
   traffic: {},
   queues: {},
