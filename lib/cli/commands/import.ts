@@ -7,7 +7,13 @@ import type { Disk } from '../../env/disk/disk.ts';
 import { COMMAND_LIMITS } from '../../redis/evaluator/limits.ts';
 import { formatSize } from '../../daemon/config/option-types.ts';
 import type { CommandContext } from '../command-context.ts';
-import { parseLifetime, parseSyncedAck, parseText, withNodeOptions } from '../arguments/common-options.ts';
+import {
+  parseLifetime,
+  parseMin,
+  parseSyncedAck,
+  parseText,
+  withNodeOptions,
+} from '../arguments/common-options.ts';
 import { directoryParser } from '../arguments/directory-argument.ts';
 import {
   REDIS_CA_OPTION,
@@ -69,6 +75,11 @@ export function addImportCommand(program: Command, context: CommandContext): voi
       'skip this many lines or records at the start, to resume an interrupted import',
       parseSkip,
       0,
+    )
+    .option(
+      '--undo-to <position>',
+      'position before the first attempt of a resumed import, so that the printed undo covers all attempts',
+      parseMin,
     )
     .option('--sort', 'import in key order, which is faster for a large input (Redis keys are always sorted)')
     .option(
@@ -189,8 +200,10 @@ async function importFile(context: CommandContext, file: string, options: Import
   const source = new ImportSource({ bytes, file, format, choices: options, skip });
   const directory = scratchDirectoryOf(context.variables, options);
   using sorted = sort ? new SortedLines({ directory, skip, onSorted, onProgress }) : undefined;
-  const chunks = sorted?.chunks(source.lines()) ?? noticeSlowdown(source.lines(), clock, onSlowdown);
-  const { upload, showRemarks } = createUpload(context, options, chunks);
+  const { upload, showRemarks, undoTo } = createUpload(context, options, {
+    lines: source.lines(),
+    arrange: (lines) => sorted?.chunks(lines) ?? noticeSlowdown(lines, clock, onSlowdown),
+  });
   const uploaded = await upload.run().finally(() => {
     bar.stop();
     // Close standard input, or an open pipe would keep the process alive.
@@ -223,7 +236,7 @@ async function importFile(context: CommandContext, file: string, options: Import
     });
   }
   const isOfSource = error === upload.sourceError || error === sorted?.inputError;
-  const step = nextStep({ error, isOfSource, account, unit }, file, options);
+  const step = nextStep({ error, isOfSource, account, unit }, file, { ...options, undoTo: undoTo() });
   const stored =
     sorted === undefined || account.isExact
       ? describeAccount(account, unit)
@@ -308,6 +321,7 @@ function commandFor(file: string, options: ImportOptions, skip: number): string 
     ack,
     url,
     ...flagsOf(options),
+    'undo-to': options.undoTo,
   });
 }
 

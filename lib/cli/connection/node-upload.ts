@@ -18,20 +18,33 @@ export interface UploadOptions extends ClientFiles {
   readonly skip: number;
   /** If true, the skipped lines are not among the uploaded ones. */
   readonly sort?: boolean;
+  /** The position before the first attempt of a resumed import. */
+  readonly undoTo?: string | undefined;
   readonly json?: boolean;
+}
+
+export interface UploadSource {
+  /** All lines of the input, also the skipped ones, which an earlier attempt may have imported. */
+  readonly lines: AsyncIterable<Uint8Array>;
+  /** Turns `lines` into those that the node gets. */
+  readonly arrange?: (lines: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>;
+  /** The prefix of all keys that an earlier attempt can have imported, if `lines` may lack some of them. */
+  readonly earlierPrefix?: string;
 }
 
 export interface NodeUpload {
   readonly upload: ImportUpload;
   /** After a finished upload, warns of bounds that it exceeds, and prints the command that takes it back. */
   readonly showRemarks: () => void;
+  /** Returns the position before the import's first write, or undefined if no attempt has written anything. */
+  readonly undoTo: () => string | undefined;
 }
 
 /** Prepares the upload of `lines`. From now on, a signal aborts the upload, and a second one ends the process. */
 export function createUpload(
   context: CommandContext,
   options: UploadOptions,
-  lines: AsyncIterable<Uint8Array>,
+  { lines, arrange = (same) => same, earlierPrefix }: UploadSource,
 ): NodeUpload {
   const { url, ack, json } = options;
   const skip = options.sort === true ? 0 : options.skip;
@@ -40,26 +53,35 @@ export function createUpload(
   const { stop, stopNow } = context.takeSignals();
   void stop.then((signal) => leave.abort(new Error(`ended by ${signal}`)));
   void stopNow.then(() => context.exitNow('outcomeUnknown'));
-  const imported = new ImportedKeys();
+  const imported = new ImportedKeys(options.undoTo === undefined ? undefined : earlierPrefix);
   const bounded = new BoundedImports();
-  const measured = bounded.measuring(lines, () => boundsOf(context, url));
+  const arranged = arrange(json === true ? lines : imported.noting(lines));
   const upload = new ImportUpload({
     ...connectionOf(context, url),
     id: randomId(random),
     skip,
     ...(ack !== undefined && { ack }),
-    lines: json === true ? measured : imported.noting(measured),
+    lines: bounded.measuring(arranged, () => boundsOf(context, url)),
     leave: leave.signal,
   });
+  const undoTo = (): string | undefined => {
+    const { lines: doneCount, isExact, uncertainThroughLine } = upload.account;
+    const mayHaveWritten = doneCount > skip || !isExact || uncertainThroughLine !== undefined;
+    return options.undoTo ?? (mayHaveWritten ? upload.positionBefore : undefined);
+  };
   const showRemarks = (): void => {
     for (const warning of bounded.warnings) context.terminal.warn(warning);
     const { range: keys } = imported;
-    const { positionBefore: to, account } = upload;
-    if (keys === undefined || to === undefined || account.position === null || account.lines <= skip) return;
-    const command = undoCommand({ keys, to, until: account.position }, options);
-    context.terminal.note(`To take ${options.skip === 0 ? 'it' : 'this part'} back: ${command}`);
+    const [to, until] = [undoTo(), upload.account.position];
+    if (keys === undefined || to === undefined || until === null) return;
+    const isResumed = options.undoTo !== undefined;
+    const part = isResumed || options.skip === 0 ? 'it' : 'this part';
+    context.terminal.note(`To take ${part} back: ${undoCommand({ keys, to, until }, options)}`);
+    if (isResumed) {
+      context.terminal.note('That also reverts what other clients wrote to those keys between the attempts.');
+    }
   };
-  return { upload, showRemarks };
+  return { upload, showRemarks, undoTo };
 }
 
 /** The bounds only serve a warning. If the node can't be asked, the upload itself reports why. */

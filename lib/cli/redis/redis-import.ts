@@ -37,6 +37,7 @@ interface RedisImportEnd extends ImportEnd {
   /** The number of keys that the cluster is known to have stored. */
   readonly keys: number;
   readonly leftOut: number;
+  readonly undoTo: string | undefined;
 }
 
 const ALL_KEYS = '*';
@@ -72,7 +73,10 @@ export async function importRedis(
     const totalCount = pattern === ALL_KEYS ? source.keyCount : undefined;
     activity.show(describeProgress(listedCount, lines.keyCount + notices.leftOutCount, totalCount));
   };
-  const { upload, showRemarks } = createUpload(context, options, lines.chunks(source.groups(), showProgress));
+  const { upload, showRemarks, undoTo } = createUpload(context, options, {
+    lines: lines.chunks(source.groups(), showProgress),
+    earlierPrefix: addedPrefix + (options.prefix ?? options.match?.split(/[*?[\\]/)[0] ?? ''),
+  });
   const end = await upload
     .run()
     .catch(endBeforeFirstKey)
@@ -81,7 +85,8 @@ export async function importRedis(
       activity.stop();
     });
   for (const notice of notices.lines) terminal.warn(notice);
-  report(context, options, { ...end, keys: lines.keysIn(end.account.lines), leftOut: notices.leftOutCount });
+  const keys = lines.keysIn(end.account.lines);
+  report(context, options, { ...end, keys, leftOut: notices.leftOutCount, undoTo: undoTo() });
   if (end.error === undefined) showRemarks();
 }
 
@@ -138,7 +143,7 @@ function endBeforeFirstKey(error: unknown): ImportEnd {
 
 function report(context: CommandContext, { json }: RedisImportOptions, end: RedisImportEnd): void {
   const { terminal } = context;
-  const { account, error, keys, leftOut } = end;
+  const { account, error, keys, leftOut, undoTo } = end;
   const result = { keys, position: account.position, leftOut };
   const stored = `${counted(keys, 'key')} ${keys === 1 ? 'is' : 'are'} in the cluster`;
   if (error === undefined) {
@@ -152,7 +157,8 @@ function report(context: CommandContext, { json }: RedisImportOptions, end: Redi
   if (json === true) terminal.json({ ...result, code: codeOf(error), message });
   const isExact = account.isExact && account.uncertainThroughLine === undefined;
   terminal.fail(message);
-  const incomplete = `the import is incomplete: ${isExact ? '' : 'at least '}${stored}; run it again`;
+  const flag = undoTo === undefined ? '' : ` with --undo-to ${undoTo}`;
+  const incomplete = `the import is incomplete: ${isExact ? '' : 'at least '}${stored}; run it again${flag}`;
   terminal.fail(keys === 0 && isExact ? 'no key was imported' : incomplete);
   context.exitWith(error instanceof RedisError ? error.exitReason : exitOf(error, account));
 }

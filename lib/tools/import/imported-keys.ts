@@ -12,6 +12,11 @@ export class ImportedKeys {
   /** A line that begins with these bytes has a key with the prefix, and need not be parsed. */
   #lineStart: Buffer | undefined;
 
+  /** @param earlierPrefix covers the keys of earlier attempts that may not pass again. */
+  constructor(earlierPrefix?: string) {
+    this.#prefix = earlierPrefix;
+  }
+
   /** The keys that an undo has to cover, or undefined if no key has passed. */
   get range(): UndoKeys | undefined {
     if (this.#prefix === undefined) return undefined;

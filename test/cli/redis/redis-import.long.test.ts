@@ -257,6 +257,22 @@ describe('shiplog import redis://…', () => {
     expect(differences(await storedRows(), rows)).to.deep.equal([]);
   });
 
+  it('prints an undo that covers a failed attempt, also its keys that Redis no longer has', async () => {
+    await using replica = await RedisServer.start();
+    await replica.client.set('user:gone', 'old');
+    await replica.client.replicaof('127.0.0.1', await freePort());
+    const before = (await node.status()).positions.visible;
+    const flags = ['--match', 'user:*', '--add-prefix', 'old/'];
+    const failed = await runImport([replica.url, ...flags]);
+    expect(failed.stderr).to.include(`run it again with --undo-to ${before}`);
+
+    await redis.client.set('user:new', 'v');
+    const { stderr } = await runImport([redis.url, ...flags, '--undo-to', before]);
+    expect(stderr).to.include(`--prefix old/user: --to ${before} `);
+    await shiplog([.../To take it back: shiplog (.*)/.exec(stderr)![1]!.split(' '), '--yes']);
+    expect(await storedKeys()).to.deep.equal([]);
+  });
+
   it('says that it has read a replica', async () => {
     await using primary = await RedisServer.start(['--repl-diskless-sync-delay', '0']);
     await using replica = await RedisServer.start(['--replicaof', '127.0.0.1', String(primary.port)]);

@@ -123,6 +123,48 @@ describe('shiplog import --sort', () => {
     expect(stderr).to.include('go on with: shiplog import - --sort --skip 1');
   });
 
+  for (const [first, second] of [
+    [[], []],
+    [[], ['--sort']],
+    [['--sort'], []],
+  ] as const) {
+    it(`prints an undo of all attempts, after [${first.join()}] was resumed with [${second.join()}]`, async () => {
+      const before = (await node.status()).positions.visible;
+      const input = linesOf(rowsOf('abc').map(({ key, value }) => ({ key: `item/${key}`, value })));
+      // The node stores one more line in each attempt, which then fails.
+      let flags: readonly string[] = [...first];
+      for (const lines of [1, 2]) {
+        const position = (await node.status()).positions.visible;
+        const failed = { type: 'failed', code: 'stopping', message: 'stopping', lines, position };
+        const fake = await startFakeNode((_, response) =>
+          response.setHeader('Shiplog-Position', position).end(`${JSON.stringify(failed)}\n`),
+        );
+        await using _ = { [Symbol.asyncDispose]: () => fake.close() };
+        const { stderr } = await run(input, flags, contextFor(fake.url));
+        await node.set(`item/${'abc'[lines - 1]}`, '1');
+        flags = /go on with: shiplog import - (.*)/.exec(stderr)![1]!.split(' ');
+        flags = flags.filter((flag, index) => flag !== '--url' && flags[index - 1] !== '--url');
+      }
+      const { stderr } = await run(input, [...flags, ...second]);
+      const after = (await node.status()).positions.visible;
+      expect(stderr).to.include(
+        `To take it back: shiplog undo --prefix item/ --to ${before} --until ${after}`,
+      );
+      await node.request('POST', `/undo?prefix=item/&to=${before}&until=${after}`);
+      expect(await exportedKeys()).to.deep.equal([]);
+    });
+  }
+
+  it('prints the undo of earlier attempts that have left nothing to import', async () => {
+    const before = (await node.status()).positions.visible;
+    await node.set('a', '1');
+    const after = (await node.status()).positions.visible;
+    for (const sort of [[], ['--sort']]) {
+      const { stderr } = await run(linesOf(rowsOf('a')), [...sort, '--skip', '1', '--undo-to', before]);
+      expect(stderr).to.include(`To take it back: shiplog undo --prefix a --to ${before} --until ${after}`);
+    }
+  });
+
   it('imports nothing if a signal comes before the end of the input', async () => {
     const context = contextFor(node.url);
     context.stdin.write(linesOf(rowsOf('ba')));
