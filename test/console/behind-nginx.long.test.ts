@@ -1,8 +1,9 @@
-/** Runs Debian's nginx with the `location` block of the manual. */
+/** Runs Debian's nginx with the `upstream` and `location` blocks of the manual. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect } from 'chai';
 import type { Browser } from 'playwright-core';
+import { LIMITS } from '../../lib/base/limits.ts';
 import { connect } from '../../lib/client/index.ts';
 import { launchChromium } from '../support/chromium.ts';
 import { type NodeProcess, TestCluster, eventually } from '../support/cluster.ts';
@@ -27,7 +28,9 @@ describe('a node under a path of nginx', () => {
     node = await cluster.start('primary');
     const port = await freePort();
     url = `http://127.0.0.1:${port}/kv`;
-    const location = /^```nginx\n([^`]*)/m.exec(readFileSync(MANUAL, 'utf8'))![1]!;
+    const [, upstream = '', location] = /^```nginx\n(upstream[^}]*\})?([^`]*)/m.exec(
+      readFileSync(MANUAL, 'utf8'),
+    )!;
     const folders = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
       (use) => `${use}_temp_path ${use};`,
     );
@@ -36,7 +39,8 @@ describe('a node under a path of nginx', () => {
       `daemon off; master_process off; pid nginx.pid; events {}
       http {
         access_log off; ${folders.join(' ')}
-        server { listen 127.0.0.1:${port}; ${location.replace('http://127.0.0.1:4455', node.url)} }
+        ${upstream.replace('127.0.0.1:4455', `localhost:${new URL(node.url).port}`)}
+        server { listen 127.0.0.1:${port}; ${location} }
       }`,
     );
     nginx = new TestProcess(['nginx', '-e', 'stderr', '-p', cluster.directory, '-c', 'nginx.conf'], {
@@ -79,6 +83,12 @@ describe('a node under a path of nginx', () => {
     }
     const db = connect(node.url);
     expect(await Promise.all(keys.map((key) => db.get(key)))).to.deep.equal(keys);
+  });
+
+  it('takes the largest value', async () => {
+    const body = 'x'.repeat(LIMITS.valueBytesMax);
+    expect((await fetch(`${url}/set/large`, { method: 'POST', body })).status).to.equal(200);
+    expect(await (await fetch(`${url}/get/large`)).text()).to.have.length(body.length);
   });
 
   it('links to the next page of keys', async () => {
