@@ -79,6 +79,7 @@ describe('a cluster that shiplog init has made', function () {
     await typeAndInstall(linesUnder('Add a machine'));
     await eventually(async () => (await statusOf(SECOND)).failover?.record?.holders.length === 3);
     await expectAllWritesOn(THIRD);
+    expect(await site.type(`ssh root@${FIRST} cat /etc/shiplog/node1.json`)).to.include(THIRD);
   });
 
   it('serves a renewed certificate without a restart', async () => {

@@ -10,8 +10,7 @@ import { jsonText } from './private-files.ts';
  * inherits `firstPrimary`: with its disk unmounted, and only new machines or none as its peers, it would start an
  * empty cluster. `peers` is never empty, because that has the same effect.
  *
- * Before that, a node works with its old `peers` too. So a node whose folder is gone is left out, and install.sh keeps
- * a file that the operator has edited on the machine.
+ * Before that, a node works with its old `peers` too. So a node whose folder is gone is left out.
  */
 export async function rewritePeers(
   editor: FolderEditor,
@@ -39,12 +38,7 @@ export async function rewritePeers(
         : // With peers, a single node that is not installed yet needs this option to create the cluster.
           isAlone && { firstPrimary: urlOfMachine(cluster.nodes[0]!) }),
     };
-    await editor.change(
-      node,
-      `${node.name}.json`,
-      jsonText(configuration),
-      isFounded ? 'required' : 'optional',
-    );
+    await editor.change(node, `${node.name}.json`, jsonText(configuration));
   }
   return [...configurations.keys()];
 }
