@@ -93,6 +93,13 @@ shutdownDelaySeconds: 5
 # Before Kubernetes 1.34 the readiness probe makes the pause, so every start of a pod takes this long.
 minReadySeconds: 30
 
+# These two probes take periodSeconds, timeoutSeconds and failureThreshold. Lengthen them on slow machines.
+# By default, Kubernetes restarts a node that has not responded for a minute (10, 5 and 6).
+livenessProbe: {}
+# By default, a pod leaves the Service after 6 s (2, 2 and 3). Keep that time above config.failoverAfterMs, or
+# the Service has no pod during a failover.
+readinessProbe: {}
+
 # "required" gives each pod a machine of its own, and leaves a pod pending if there is none.
 # "preferred" lets pods share a machine then.
 antiAffinity: preferred

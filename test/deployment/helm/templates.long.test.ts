@@ -119,6 +119,15 @@ describe("the chart's templates", () => {
     expect(podOf(render({ serviceAccount: null }))).to.deep.equal(podOf(render()));
   });
 
+  it('take the timing of a probe from the values, and keep the rest of it', () => {
+    const container = containerOf(render({ readinessProbe: { failureThreshold: 9 }, livenessProbe: null }));
+    expect(container).to.nested.include({
+      'readinessProbe.failureThreshold': 9,
+      'readinessProbe.periodSeconds': 2,
+      'livenessProbe.failureThreshold': 6,
+    });
+  });
+
   it('delay readiness only where Kubernetes makes no pause between pods', () => {
     const containerOn = (version: string): Container =>
       containerOf(render({ minReadySeconds: 40 }, 'shop', version));

@@ -64,9 +64,9 @@ spec:
           # The probe avoids /healthz, which fails while a node fetches a snapshot. A restart would not help that node.
           livenessProbe:
             httpGet: { path: /livez, port: http, scheme: {{ $probeScheme }} }
-            periodSeconds: 10
-            timeoutSeconds: 5
-            failureThreshold: 6
+            periodSeconds: {{ (.Values.livenessProbe).periodSeconds | default 10 }}
+            timeoutSeconds: {{ (.Values.livenessProbe).timeoutSeconds | default 5 }}
+            failureThreshold: {{ (.Values.livenessProbe).failureThreshold | default 6 }}
           # A node in step has every acknowledged write, so an upgrade or a drain may go on to the next pod.
           # The threshold outlasts a failover, so that the Service keeps the replicas meanwhile.
           readinessProbe:
@@ -75,9 +75,9 @@ spec:
             # This Kubernetes ignores minReadySeconds when it replaces Parallel pods, so the probe makes the pause.
             initialDelaySeconds: {{ .Values.minReadySeconds }}
             {{- end }}
-            periodSeconds: 2
-            timeoutSeconds: 2
-            failureThreshold: 3
+            periodSeconds: {{ (.Values.readinessProbe).periodSeconds | default 2 }}
+            timeoutSeconds: {{ (.Values.readinessProbe).timeoutSeconds | default 2 }}
+            failureThreshold: {{ (.Values.readinessProbe).failureThreshold | default 3 }}
           {{- with .Values.shutdownDelaySeconds }}
           lifecycle:
             preStop:
