@@ -1,4 +1,4 @@
-# Emulated machines are too slow for each change, so the tests under systemd and Docker run every night.
+# Emulated machines are too slow for each change, so the tests under systemd, Docker and Kubernetes run every night.
 name: Machines
 
 on:
@@ -12,7 +12,7 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 150
+    timeout-minutes: 180
     container:
       image: node:24-bookworm
       # The tests create namespaces and tap devices.
@@ -28,10 +28,10 @@ jobs:
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
-      - name: Install the emulator and MinIO
+      - name: Install the emulator, Buildah, etcd and MinIO
         run: |
           apt-get update
-          apt-get install -y --no-install-recommends qemu-system-x86 qemu-utils mmdebstrap e2fsprogs iproute2 openssh-client
+          apt-get install -y --no-install-recommends qemu-system-x86 qemu-utils mmdebstrap e2fsprogs iproute2 openssh-client buildah etcd-server
           micromamba create -q -y -p /opt/minio -c conda-forge minio-server
           ln -s /opt/minio/bin/minio /usr/local/bin
       - run: npm run test:machines

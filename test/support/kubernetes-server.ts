@@ -14,6 +14,10 @@ import { freePort } from './free-port.ts';
 import { ServerProcess, type ServerProcessOptions } from './server-process.ts';
 import { TestCa } from './test-ca.ts';
 
+export const SERVICE_NETWORK = '10.96.0.0/24';
+
+/** The Service `kubernetes` gets the first address. */
+const API_SERVICE_ADDRESS = '10.96.0.1';
 const ADMIN_TOKEN = 'test-admin-token';
 
 export interface KubernetesServerOptions {
@@ -21,6 +25,8 @@ export interface KubernetesServerOptions {
   readonly host?: string;
   /** A prefix for the servers' commands, such as one that enters a network namespace. */
   readonly launcher?: readonly string[];
+  /** More flags for the API server. They override the usual ones. */
+  readonly flags?: readonly string[];
   /** See `ServerProcessOptions`. */
   readonly onSpawn?: ServerProcessOptions['onSpawn'];
 }
@@ -49,10 +55,12 @@ export class KubernetesServer {
   }
 
   static async start(options: KubernetesServerOptions = {}): Promise<KubernetesServer> {
-    const { host = '127.0.0.1', launcher = [], onSpawn } = options;
+    const { host = '127.0.0.1', launcher = [], flags = [], onSpawn } = options;
     const directory = await mkdtemp(join(tmpdir(), 'shiplog-kubernetes-'));
     const ca = new TestCa(directory);
-    const { certFile, keyFile } = ca.issue('api-server', { altNames: `IP:${host}` });
+    const { certFile, keyFile } = ca.issue('api-server', {
+      altNames: `IP:${host},IP:${API_SERVICE_ADDRESS}`,
+    });
     await writeFile(`${directory}/tokens.csv`, `${ADMIN_TOKEN},admin,admin,system:masters\n`);
     const port = await freePort();
     const etcd = await EtcdServer.start({ launcher, onSpawn });
@@ -68,7 +76,7 @@ export class KubernetesServer {
           `--advertise-address=${host}`,
           `--secure-port=${port}`,
           '--endpoint-reconciler-type=none',
-          '--service-cluster-ip-range=10.0.0.0/24',
+          `--service-cluster-ip-range=${SERVICE_NETWORK}`,
           `--tls-cert-file=${certFile}`,
           `--tls-private-key-file=${keyFile}`,
           `--token-auth-file=${directory}/tokens.csv`,
@@ -79,6 +87,7 @@ export class KubernetesServer {
           // Without these parts, the server starts sooner.
           '--enable-priority-and-fairness=false',
           '--watch-cache=false',
+          ...flags,
         ],
         onSpawn,
         isReady: async () => (await server.request('GET', '/api/v1/namespaces/default')) !== undefined,

@@ -11,6 +11,7 @@ import Mocha from 'mocha';
 const packageOf = {
   actionlint: undefined,
   bash: 'bash',
+  buildah: 'buildah',
   celery: undefined,
   'chromium-headless-shell': 'chromium-headless-shell',
   chrt: 'util-linux',

@@ -23,11 +23,14 @@ echo 'deb [trusted=yes] file:/packages ./' >system/etc/apt/sources.list
 npm install --global --prefix "$PWD/system/usr/local" npm@11
 install "$checkout/node_modules/.bin/node" system/usr/local/bin
 
-# An installation fills npm's cache in the image.
-mkdir project
+# An installation fills npm's cache in the image, for this checkout and for the release at the commit $1.
+mkdir project release
 cp "$checkout/package.json" "$checkout/package-lock.json" project
-npm ci --prefix "$PWD/project" --cache "$PWD/system/root/.npm" --ignore-scripts --omit=dev --no-audit
+git -C "$checkout" archive "$1" package.json package-lock.json | tar --extract --directory release
+for directory in project release; do
+  npm ci --prefix "$PWD/$directory" --cache "$PWD/system/root/.npm" --ignore-scripts --omit=dev --no-audit
+done
 echo offline=true >system/root/.npmrc
 
 tar --create --file base.tar --directory system .
-rm -r system project
+rm -r system project release

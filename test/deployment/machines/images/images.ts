@@ -4,6 +4,7 @@ import { createHash } from 'node:crypto';
 import { existsSync, globSync, mkdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import manifest from '../../../../package.json' with { type: 'json' };
 import { releases } from '../../../support/previous-version.ts';
 
 const CACHE = join(import.meta.dirname, '../../../../node_modules/.cache/machines');
@@ -15,12 +16,33 @@ export function guestImage(): Promise<string> {
 
 /** Returns the directory that container-base.sh has filled. */
 export function containerBase(): Promise<string> {
-  return built('container-base', { inputs: ['../../../../package-lock.json'] });
+  return built('container-base', {
+    inputs: ['../../../../package-lock.json'],
+    args: [releases()[0]!.commit],
+  });
 }
 
 /** Returns the directory that release.sh has filled. */
 export function previousRelease(): Promise<string> {
   return built('release', { args: [releases()[0]!.commit] });
+}
+
+/** Returns the directory that kubernetes.sh has filled. */
+export function kubernetesPrograms(): Promise<string> {
+  return built('kubernetes', {});
+}
+
+/** The checkout may still have the version of the previous release, so its image needs another tag. */
+export const CHECKOUT_TAG = `${manifest.version}-checkout`;
+
+/** Returns the directory that kubernetes-disk.sh has filled. */
+export async function kubernetesDisk(): Promise<string> {
+  const { commit, version } = releases()[0]!;
+  const images = [version, CHECKOUT_TAG].map((tag) => `registry.example.com/shiplog:${tag}`);
+  return built('kubernetes-disk', {
+    inputs: ['../../../../{bin,lib,config/docker}/**'],
+    args: [await containerBase(), await kubernetesPrograms(), commit, ...images],
+  });
 }
 
 interface Recipe {

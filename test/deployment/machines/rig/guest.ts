@@ -7,6 +7,8 @@ export interface GuestOptions {
   readonly systemd?: 247 | 252;
   readonly processors?: number;
   readonly memoryMib?: number;
+  /** The disk for /var/lib/shiplog starts as a copy of this image, instead of empty. */
+  readonly dataImage?: string;
   /** The guest can read this file as /dev/vdc. */
   readonly extraDisk?: string;
 }
@@ -46,10 +48,11 @@ export class Guest {
 
   /** Makes the disks, and a port on the switch that is named after the address. */
   async create(): Promise<void> {
-    const { systemd = 252 } = this.#options;
+    const { systemd = 252, dataImage } = this.#options;
+    const data = this.#file('data');
     await this.#lan.type(`set -e
       qemu-img create -f qcow2 -F raw -b '${this.#image}/systemd-${systemd}.img' '${this.#file('system')}'
-      mkfs.ext4 -q '${this.#file('data')}' 8G
+      ${dataImage === undefined ? `mkfs.ext4 -q '${data}' 8G` : `cp '${dataImage}' '${data}'`}
       ip tuntap add ${this.address} mode tap
       ip link set ${this.address} up master ${BRIDGE}`);
   }

@@ -50,9 +50,7 @@ export class Pair<Node> {
     await this.untilReady();
     await writer.untilMoreWrites();
     await this.expectAllWrites();
-    console.log(
-      `      ${writer.acknowledged} writes; the longest took ${writer.longestWriteMs.toFixed(0)} ms`,
-    );
+    console.log(`      ${writer.summary}`);
   }
 
   /** Waits until both nodes say that automatic failover is ready. */

@@ -6,17 +6,21 @@ import { Writer } from './writer.ts';
 
 const GATEWAY_PORT = 6379;
 
-/** Runs `action` while a Redis client increments a counter through the guest's gateway. Each must count once. */
-export async function whileCounting(guest: Guest, action: (writer: Writer) => Promise<void>): Promise<void> {
+/** Runs `action` while a Redis client increments a counter through the host's gateway. Each must count once. */
+export async function whileCounting(
+  host: Pick<Guest, 'forward'>,
+  action: (writer: Writer) => Promise<void>,
+  intervalMs?: number,
+): Promise<void> {
   await using resources = new AsyncDisposableStack();
-  resources.use(await guest.forward(GATEWAY_PORT));
+  resources.use(await host.forward(GATEWAY_PORT));
   const redis = resources.adopt(new Redis(GATEWAY_PORT, '127.0.0.1'), (client) => client.disconnect());
   const key = randomUUID();
   let count = 0;
   await using writer = new Writer(async () => {
     count += 1;
     expect(await redis.incr(key)).to.equal(count);
-  });
+  }, intervalMs);
   await writer.untilMoreWrites();
   await action(writer);
   await writer.untilMoreWrites();

@@ -12,10 +12,14 @@ export class Writer implements AsyncDisposable {
   #isStopping = false;
   #failure: Error | undefined;
 
-  constructor(write: () => Promise<void>) {
-    this.#running = this.#repeat(write).catch((cause: unknown) => {
+  constructor(write: () => Promise<void>, intervalMs = INTERVAL_MS) {
+    this.#running = this.#repeat(write, intervalMs).catch((cause: unknown) => {
       this.#failure = new Error(`a write failed: ${String(cause)}`, { cause });
     });
+  }
+
+  get summary(): string {
+    return `${this.acknowledged} writes; the longest took ${this.longestWriteMs.toFixed(0)} ms`;
   }
 
   /** Resolves when writes that began after this call were acknowledged. Rejects if any write has failed. */
@@ -30,13 +34,13 @@ export class Writer implements AsyncDisposable {
     await this.#running;
   }
 
-  async #repeat(write: () => Promise<void>): Promise<void> {
+  async #repeat(write: () => Promise<void>, intervalMs: number): Promise<void> {
     while (!this.#isStopping) {
       const startMs = performance.now();
       await write();
       this.acknowledged += 1;
       this.longestWriteMs = Math.max(this.longestWriteMs, performance.now() - startMs);
-      await setTimeout(INTERVAL_MS);
+      await setTimeout(intervalMs);
     }
   }
 }
