@@ -69,5 +69,5 @@ async function load(node: NodeProcess, count: number, lineOf: (id: number) => ob
 
 async function processorMs(node: NodeProcess): Promise<number> {
   const { body } = await node.request('GET', '/metrics');
-  return 1_000 * Number(/^process_cpu_seconds_total (.+)$/m.exec(body)![1]);
+  return 1_000 * Number(/^shiplog_process_cpu_seconds_total (.+)$/m.exec(body)![1]);
 }
