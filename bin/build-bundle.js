@@ -1,23 +1,21 @@
 // @ts-check
 /**
  * Writes shiplog-VERSION-linux-ARCH.tar.gz, which runs wherever it is unpacked, and prints its path.
- * Node.js and the dependencies are copied from the checkout, where `bin/setup` has installed the lock file.
+ *
+ * Any system can build it for either processor. The dependencies are copied from the checkout, where `bin/setup` has
+ * installed the lock file. The only binary among them is SQLite's, whose package has one for each platform.
  */
-import { execFileSync, spawn } from 'node:child_process';
-import { once } from 'node:events';
+import { execFileSync } from 'node:child_process';
 import fs from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join, resolve } from 'node:path';
-import { pipeline } from 'node:stream/promises';
-import { createGzip } from 'node:zlib';
-import { program } from 'commander';
+import { Option, program } from 'commander';
+import { create as createTar } from 'tar';
 import { messageOf } from '../lib/base/errors.ts';
 import lock from '../package-lock.json' with { type: 'json' };
 import manifest from '../package.json' with { type: 'json' };
 
 const ROOT = resolve(import.meta.dirname, '..');
-const PLATFORM = `linux-${process.arch}`;
-const NAME = `shiplog-${manifest.version}-${PLATFORM}`;
 
 /**
  * These packages are published without the licence that their repository has.
@@ -31,16 +29,20 @@ const MISSING_LICENSES = {
 
 const options = program
   .name('npm run bundle --')
+  .addOption(
+    new Option('--arch <processor>', "the server's processor").choices(['x64', 'arm64']).default(process.arch),
+  )
   .option('--out <directory>', 'where to write the archive', '.')
   .option('--no-compression', 'write a larger archive in less time')
   .parse()
   .opts();
-if (process.platform !== 'linux') program.error('shiplog: a bundle can only be built on Linux');
+const platform = `linux-${options.arch}`;
+const name = `shiplog-${manifest.version}-${platform}`;
 
 const staging = fs.mkdtempSync(join(tmpdir(), 'shiplog-bundle-'));
 try {
-  const bundle = join(staging, NAME);
-  const archive = resolve(options.out, `${NAME}.tar.gz`);
+  const bundle = join(staging, name);
+  const archive = resolve(options.out, `${name}.tar.gz`);
   fs.mkdirSync(options.out, { recursive: true });
   addDependencies(bundle);
   addNode(bundle);
@@ -70,7 +72,7 @@ function addDependencies(bundle) {
  * @param {string} path the folder of a package in the bundle.
  */
 function ensureLicense(bundle, path) {
-  if (fs.readdirSync(join(bundle, path)).some((name) => /^(licen[cs]e|copying)/i.test(name))) return;
+  if (fs.readdirSync(join(bundle, path)).some((file) => /^(licen[cs]e|copying)/i.test(file))) return;
   const source = MISSING_LICENSES[path];
   if (source === undefined) {
     throw new Error(`${path} has no licence file: add one to MISSING_LICENSES in bin/build-bundle.js`);
@@ -84,7 +86,7 @@ function ensureLicense(bundle, path) {
  * @param {string} path
  */
 function isNeeded(path) {
-  if (dirname(path).endsWith('/better-sqlite3/prebuilds')) return basename(path) === `${PLATFORM}.node`;
+  if (dirname(path).endsWith('/better-sqlite3/prebuilds')) return basename(path) === `${platform}.node`;
   return !/\/(node_modules|better-sqlite3\/(deps|src))$/.test(path);
 }
 
@@ -93,13 +95,8 @@ function isNeeded(path) {
  * @param {string} bundle
  */
 function addNode(bundle) {
-  const source = `node_modules/node/node_modules/node-${PLATFORM}`;
-  requireVersion(source, lock.packages['node_modules/node'].version);
-  for (const file of ['bin/node', 'LICENSE']) {
-    fs.cpSync(join(ROOT, source, file), join(bundle, 'node_modules/node', file));
-  }
-  fs.mkdirSync(join(bundle, 'node_modules/.bin'));
-  fs.symlinkSync('../node/bin/node', join(bundle, 'node_modules/.bin/node'));
+  const args = [join(ROOT, 'bin/fetch-node.js'), join(bundle, 'node_modules'), platform];
+  execFileSync(process.execPath, args, { stdio: 'inherit' });
 }
 
 /**
@@ -109,7 +106,7 @@ function addNode(bundle) {
 function requireVersion(path, expected) {
   const file = join(ROOT, path, 'package.json');
   const found = fs.existsSync(file) ? JSON.parse(fs.readFileSync(file, 'utf8')).version : 'missing';
-  if (found.replace(/^v/, '') === expected) return;
+  if (found === expected) return;
   throw new Error(`${path} is ${found}, but the lock file has ${expected}: run 'npm ci'`);
 }
 
@@ -130,17 +127,24 @@ function addProgram(bundle) {
  * @param {string} archive
  */
 async function writeArchive(bundle, archive) {
-  // When root unpacks an archive, tar restores owners and modes. So they must not depend on the builder.
-  const access = ['--owner=root:0', '--group=root:0', '--mode=u=rwX,go=rX,a-s'];
-  const tar = spawn('tar', ['-cf', '-', '--sort=name', ...access, '-C', dirname(bundle), basename(bundle)], {
-    stdio: ['ignore', 'pipe', 'inherit'],
-  });
-  const gzip = createGzip(options.compression ? {} : { level: 0 });
   const partial = `${archive}.partial`;
   try {
-    const writing = pipeline(tar.stdout, gzip, fs.createWriteStream(partial));
-    const [[code, signal]] = await Promise.all([once(tar, 'close'), writing]);
-    if (code !== 0) throw new Error(`tar ended with ${signal ?? `exit code ${code}`}`);
+    // The system's tar won't do: that of macOS lacks GNU's options, and adds entries for extended attributes.
+    await createTar(
+      {
+        file: partial,
+        cwd: dirname(bundle),
+        gzip: options.compression || { level: 0 },
+        strict: true,
+        // When root unpacks an archive, tar restores owners and modes. So they must not depend on the builder.
+        portable: true,
+        filter: (_, stats) => {
+          stats.mode = (stats.mode & ~0o7777) | (stats.mode & 0o100 ? 0o755 : 0o644);
+          return true;
+        },
+      },
+      [basename(bundle)],
+    );
     fs.renameSync(partial, archive);
   } finally {
     fs.rmSync(partial, { force: true });

@@ -35,7 +35,14 @@ describe('a checkout', () => {
       for (const name of ['setup', 'shiplog', 'promote']) {
         fs.cpSync(join(ROOT, 'bin', name), join(directory, 'bin', name));
       }
-      for (const path of ['package-lock.json', 'lib/cli/main.ts', 'node_modules/.bin/mocha']) write(path, '');
+      for (const path of [
+        'package-lock.json',
+        'bin/node-releases.json',
+        'lib/cli/main.ts',
+        'node_modules/.bin/mocha',
+      ]) {
+        write(path, '');
+      }
       write('node_modules/better-sqlite3/package.json', '');
       write(OWN_NODE, '#!/lib/no-such-loader\n');
       fs.symlinkSync('../node/bin/node', join(directory, 'node_modules/.bin/node'));

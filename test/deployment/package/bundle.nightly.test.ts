@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect } from 'chai';
 import { Redis } from 'ioredis';
+import releases from '../../../bin/node-releases.json' with { type: 'json' };
 import packageJson from '../../../package.json' with { type: 'json' };
 import { freePort } from '../../support/free-port.ts';
 import { BUNDLE_NAME, bundleArchive, unpackBundle } from '../../support/release-bundle.ts';
@@ -45,15 +46,15 @@ describe('the bundle', function () {
     }
   });
 
-  it('holds the production dependencies, and of the others only Node.js', () => {
+  it('holds the production dependencies, and no others', () => {
     const isHeld = (name: string): boolean => listing.some((line) => line.endsWith(`/node_modules/${name}/`));
     expect(Object.keys(packageJson.dependencies).filter((name) => !isHeld(name))).to.deep.equal([]);
-    expect(Object.keys(packageJson.devDependencies).filter(isHeld)).to.deep.equal(['node']);
+    expect(Object.keys(packageJson.devDependencies).filter(isHeld)).to.deep.equal([]);
   });
 
   it("has the checkout's version of Node.js, with its licence", async () => {
     const { stdout } = await run(join(bundle, 'node_modules/.bin/node'), ['--version']);
-    expect(stdout).to.equal(`v${packageJson.devDependencies.node}\n`);
+    expect(stdout).to.equal(`v${releases[`linux-${process.arch as 'x64' | 'arm64'}`].version}\n`);
     expect(await readFile(join(bundle, 'node_modules/node/LICENSE'), 'utf8')).to.contain(
       'Node.js is licensed',
     );

@@ -34,7 +34,7 @@ function scriptsIn({ packages }: LockFile): readonly string[] {
 describe('dependencies', () => {
   it('bring scripts for their installation only where package.json names them, and says whether they may run', () => {
     expect(Object.keys(allowScripts)).to.include.members(scriptsIn(lock));
-    expect(Object.keys(allowScripts).filter((name) => allowScripts[name] === true)).to.deep.equal(['node']);
+    expect(Object.keys(allowScripts).filter((name) => allowScripts[name] === true)).to.deep.equal([]);
   });
 
   it('that bring such a script along, at any depth, are found', () => {
