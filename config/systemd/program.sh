@@ -71,7 +71,8 @@ choose_program() {
     return
   fi
   need tar gzip
-  directory=$releases/$(sha256sum shiplog.tgz | cut -c 1-16)
+  choose_package
+  directory=$releases/$(sha256sum $package | cut -c 1-16)
   if [ "$(readlink $home)" = "$directory" ] && [ -e $program ]; then return; fi
 
   unpack_package
@@ -89,20 +90,36 @@ choose_program() {
   as_unit "$program" --version >/dev/null || fail "Shiplog $version does not run on this machine"
 }
 
+# Sets $package. The folders of a cluster with both processors have a bundle for each. A second bundle of another
+# version is left over from an earlier copy of the folder.
+choose_package() {
+  architecture=$(uname -m | sed 's/x86_64/x64/; s/aarch64/arm64/')
+  package=shiplog.tgz
+  [ -e second-bundle.tgz ] || return 0
+  top=$(top_folder shiplog.tgz)
+  if [ "${top##*-}" != "$architecture" ] && [ "$(top_folder second-bundle.tgz)" = "${top%-*}-$architecture" ]; then
+    package=second-bundle.tgz
+  fi
+}
+
+top_folder() {
+  tar -tzf "$1" 2>/dev/null | sed 's|^\./||; s|/.*||; q'
+}
+
 unpack_package() {
   mkdir "$stage/package"
-  tar -xzf shiplog.tgz -C "$stage/package" --no-same-owner --no-same-permissions ||
-    fail "shiplog.tgz is damaged, or /opt is full: copy the folder again, or make room"
+  tar -xzf $package -C "$stage/package" --no-same-owner --no-same-permissions ||
+    fail "$package is damaged, or /opt is full: copy the folder again, or make room"
   set -- "$stage"/package/*
   unpacked=$1
-  [ $# = 1 ] && [ -e "$1/bin/shiplog" ] && [ -e "$1/package.json" ] || fail "shiplog.tgz is no package of Shiplog"
+  [ $# = 1 ] && [ -e "$1/bin/shiplog" ] && [ -e "$1/package.json" ] || fail "$package is no package of Shiplog"
   version=$(sed -n 's/^  "version": "\(.*\)".*/\1/p' "$1/package.json")
 }
 
 stage_bundle() {
-  architecture=$(uname -m | sed 's/x86_64/x64/; s/aarch64/arm64/; s/ppc64le/ppc64/')
   [ "${unpacked##*-}" = "$architecture" ] ||
-    fail "the bundle is for ${unpacked##*-}, but this machine is $architecture: make the bundle on such a machine"
+    fail "the bundle is for ${unpacked##*-}, but this machine is $architecture: run 'npm run bundle -- --arch $architecture'," \
+      "and give 'shiplog init upgrade' a bundle for each processor of the cluster"
   mv "$unpacked" "$stage/release"
 }
 

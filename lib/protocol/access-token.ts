@@ -39,3 +39,9 @@ export function labelOf({ name, scope }: AccessToken): string {
 export function isScope(text: unknown): text is Scope {
   return (SCOPES as readonly unknown[]).includes(text);
 }
+
+/**
+ * A certificate names a scope by one of these prefixes. Releases before 1.2 know only the URN. But LibreSSL 3.3, which
+ * macOS ships, rejects a certificate that has a URI without a host.
+ */
+export const SCOPE_URIS = { url: 'shiplog://scope/', urn: 'urn:shiplog:scope:' } as const;

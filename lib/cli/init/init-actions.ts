@@ -21,8 +21,8 @@ import {
 } from '../../tools/installer/machine.ts';
 import { adminCommand, suggestInstallingAll, suggestInstalling } from './next-commands.ts';
 import { type RestoreFlags, bucketFlagsOf, orderRestore, ownUrlsOf } from './order-restore.ts';
-import { readPackage } from '../../tools/installer/package-file.ts';
-import { type FileFlags, SHARED_FILES, collectSharedFiles } from '../../tools/installer/shared-files.ts';
+import { readPackages } from '../../tools/installer/package-file.ts';
+import { type FileFlags, collectSharedFiles } from '../../tools/installer/shared-files.ts';
 import { type StoreFlags, isBucketUrl, storeUrlsFrom } from '../../tools/installer/store-urls.ts';
 
 export interface NewClusterFlags extends StoreFlags, FileFlags {
@@ -50,6 +50,7 @@ export async function setUpCluster(
     aliases: flags.alias ?? [],
     networks: flags.allow ?? [],
     evict: flags.evict,
+    scopeForm: 'url' as const,
   };
   checkPlaceOfWitness(cluster);
   checkListenAddress(options.listenAddress, machinesOf(cluster));
@@ -129,6 +130,7 @@ function describeRestored(
     aliases: flags.alias ?? before.aliases,
     networks: flags.allow ?? before.networks,
     evict: flags.evict ?? before.evict,
+    scopeForm: before.scopeForm,
   };
 }
 
@@ -197,19 +199,22 @@ export async function renewCertificates(
 export async function replacePackage(
   context: CommandContext,
   options: FolderOptions,
-  file: string,
+  packages: readonly string[],
 ): Promise<void> {
   const { terminal, environment } = context;
   const cluster = await readDescription(environment.disk, options.directory);
   const machines = machinesOf(cluster);
   const editor = new FolderEditor(environment.disk, options);
   await editor.checkComplete(machines);
-  const files = { [SHARED_FILES.package]: await readPackage(environment.disk, file) };
+  const files = await readPackages(environment.disk, packages);
+  if (await editor.dropOutdatedBundle(cluster, files)) {
+    terminal.warn('The folders had bundles for two processors. If the machines still differ, name both.');
+  }
   for (const { name } of machines) await editor.update(name, { ...(await editor.systemdFiles()), ...files });
   await editor.update('client', { ...(await editor.clientFiles(cluster)), ...files });
   await editor.update('shared', files);
 
-  terminal.success(`put ${file} into the folders of ${options.directory}`);
+  terminal.success(`put ${packages.join(' and ')} into the folders of ${options.directory}`);
   terminal.note('Install one machine after the other, in any order.');
   suggestInstalling(context, options.directory, cluster, machines.toReversed());
   const finish = adminCommand(options.directory, [

@@ -118,8 +118,9 @@ export function newClusterOptions(): readonly Option[] {
     arbiterFile('--arbiter-key-file <file>', 'private key for --arbiter-cert-file'),
     new Option(
       '--package <file>',
-      'Shiplog package to install on the machines, from `npm run bundle` or `npm pack`',
-    ),
+      'Shiplog package to install on the machines, from `npm run bundle` or `npm pack`; ' +
+        'repeat it with a bundle for each processor',
+    ).argParser(addFile),
     aliasOption(),
     new Option(
       '--allow <network>',
@@ -144,6 +145,10 @@ function addAlias(text: string, earlier: readonly string[] = []): readonly strin
   const host = parseHost(text);
   if (host === undefined) throw new InvalidArgumentError('Expected a name or an address, without a port.');
   return [...earlier, host];
+}
+
+function addFile(path: string, earlier: readonly string[] = []): readonly string[] {
+  return [...earlier, path];
 }
 
 function addPrefix(text: string, earlier: readonly string[] = []): readonly string[] {

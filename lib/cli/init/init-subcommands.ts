@@ -71,14 +71,14 @@ export function machineSubcommands(context: CommandContext, folderOf: FolderOf):
     },
     {
       name: 'upgrade',
-      argument: '<package>',
+      argument: '<packages...>',
       summary: 'prepare an upgrade',
       description:
         "Copies a new Shiplog package, from `npm run bundle` or `npm pack`, into every machine's " +
-        'directory.',
+        'directory. If the machines have different processors, name a bundle for each.',
       example: 'upgrade shiplog-VERSION-linux-x64.tar.gz',
       options: [],
-      run: ([file], flags) => replacePackage(context, folderOf(flags), file!),
+      run: (packages, flags) => replacePackage(context, folderOf(flags), packages),
     },
     {
       name: 'restore',

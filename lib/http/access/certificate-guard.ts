@@ -2,17 +2,15 @@
  * Limits a connection to the scopes that its client certificate lists. A certificate grants nothing by
  * itself: the request still needs a token.
  *
- * Each scope is a URI (see `SCOPE_URI`) among the certificate's subject alternative names. We do not use the
+ * Each scope is a URI (see `SCOPE_URIS`) among the certificate's subject alternative names. We do not use the
  * common name or the organizational unit, because other CAs fill in those fields for other purposes.
  */
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 
-import { SCOPES, type Scope, covers } from '../../protocol/access-token.ts';
+import { SCOPES, SCOPE_URIS, type Scope, covers } from '../../protocol/access-token.ts';
 import { ShiplogError } from '../../base/errors.ts';
 import type { Clock } from '../../env/time/clock.ts';
-
-const SCOPE_URI = 'URI:urn:shiplog:scope:';
 
 export class CertificateGuard {
   /** Caches each connection's scopes, so that its certificate is parsed only once. */
@@ -60,7 +58,9 @@ function scopesIn(socket: Socket, nowMs: number): readonly Scope[] {
   // the quoted text before splitting, so that part of a name cannot pass for a scope URI. Real scope URIs
   // never need quotes.
   const uris = names.replaceAll(/"(?:[^"\\]|\\.)*"/g, '').split(', ');
-  return SCOPES.filter((scope) => uris.includes(SCOPE_URI + scope));
+  return SCOPES.filter((scope) =>
+    Object.values(SCOPE_URIS).some((prefix) => uris.includes(`URI:${prefix}${scope}`)),
+  );
 }
 
 function describe(scopes: readonly Scope[]): string {

@@ -5,7 +5,6 @@ import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { ShiplogError } from '../../base/errors.ts';
 import { isMissing } from '../../env/system-error.ts';
-import type { Scope } from '../../protocol/access-token.ts';
 import { readTls } from '../../daemon/config/tls-files.ts';
 import type { InstallerContext } from './installer-context.ts';
 import { isAddress } from './machine.ts';
@@ -16,8 +15,8 @@ export interface CertificateRequest {
   readonly keyFile: string;
   /** The certificate is valid for these DNS names and IP addresses. */
   readonly hosts: readonly string[];
-  /** A node with a `clientCaFile` allows these scopes to the holder of the certificate. */
-  readonly scopes: readonly Scope[];
+  /** A node with a `clientCaFile` allows the scopes that these name to the holder of the certificate. */
+  readonly scopeUris: readonly string[];
   readonly days: number;
 }
 
@@ -26,7 +25,10 @@ const DAY_MS = 86_400_000;
 /** Certificates are dated back, so that a machine whose clock is behind accepts them at once. */
 const BACKDATE_MS = DAY_MS;
 
-/** `openssl ca` can set the start of a certificate, which `openssl x509` can't before version 3.4. */
+/**
+ * `openssl ca` can set the start of a certificate, which `openssl x509` can't before version 3.4. On macOS, the
+ * program is LibreSSL, which lacks `rand_serial`.
+ */
 const OPENSSL_CONFIG = `[req]
 distinguished_name = subject
 [subject]
@@ -35,7 +37,7 @@ default_ca = authority
 [authority]
 database = index
 new_certs_dir = .
-rand_serial = yes
+serial = serial
 default_md = sha256
 policy = policy
 x509_extensions = extensions
@@ -90,7 +92,7 @@ export class CertificateAuthority {
    * Returns a certificate in PEM, for use as a server and as a client. It ends no later than the CA's own.
    * @throws ShiplogError `bad-config` if the CA has expired, or openssl is missing or fails.
    */
-  async issue({ name, keyFile, hosts, scopes, days }: CertificateRequest): Promise<string> {
+  async issue({ name, keyFile, hosts, scopeUris, days }: CertificateRequest): Promise<string> {
     const caFile = join(this.#directory, 'ca.pem');
     const nowMs = this.#context.environment.clock.wallMs();
     const caEnd = new X509Certificate(this.certificate).validToDate;
@@ -99,7 +101,7 @@ export class CertificateAuthority {
     }
     const altNames = [
       ...hosts.map((host) => `${isAddress(host) ? 'IP' : 'DNS'}:${host}`),
-      ...scopes.map((scope) => `URI:urn:shiplog:scope:${scope}`),
+      ...scopeUris.map((uri) => `URI:${uri}`),
     ];
     return sign(this.#context, this.#directory, {
       name,
@@ -132,9 +134,16 @@ interface Signing {
 }
 
 function sign(context: InstallerContext, caDirectory: string, signing: Signing): Promise<string> {
-  const startMs = context.environment.clock.wallMs() - BACKDATE_MS;
+  const { clock, random } = context.environment;
+  const startMs = clock.wallMs() - BACKDATE_MS;
+  // The first byte keeps the number positive, and its length fixed.
+  const serial = `40${random.bytes(16).toString('hex')}\n`;
   return withScratchFolder(join(caDirectory, 'openssl'), async (scratch) => {
-    await createFiles(scratch, { config: `${OPENSSL_CONFIG}${signing.extensions.join('\n')}\n`, index: '' });
+    await createFiles(scratch, {
+      config: `${OPENSSL_CONFIG}${signing.extensions.join('\n')}\n`,
+      index: '',
+      serial,
+    });
     await openssl(context, scratch, [
       ['req', '-new', '-config', 'config', '-out', 'request'],
       ['-key', resolve(signing.keyFile), '-subj', `/CN=${signing.name}`],

@@ -21,6 +21,8 @@ export interface ClusterDescription {
   readonly networks: readonly string[];
   /** Each node gets this as its option `evict`. */
   readonly evict?: readonly string[] | undefined;
+  /** How certificates name their scopes. An older folder keeps URNs, because its nodes may know nothing else. */
+  readonly scopeForm?: 'url' | 'urn' | undefined;
 }
 
 export const DESCRIPTION_FILE = 'cluster.json';
@@ -39,6 +41,7 @@ const DESCRIPTION = v.object({
   aliases: v.array(HOST),
   networks: v.array(v.string()),
   evict: v.optional(v.array(v.string())),
+  scopeForm: v.optional(v.picklist(['url', 'urn'])),
 });
 
 /** @throws ShiplogError `bad-config` if the folder has no valid description. */

@@ -15,7 +15,7 @@ import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import type { RestoreOrder } from '../../archive/restore/restore-order.ts';
 import { ShiplogError } from '../../base/errors.ts';
-import { type AccessToken, SCOPES, type Scope } from '../../protocol/access-token.ts';
+import { type AccessToken, SCOPES, SCOPE_URIS, type Scope } from '../../protocol/access-token.ts';
 import { parseOptions } from '../../daemon/config/parse-options.ts';
 import { formatToken, newToken, readTokens } from '../../daemon/config/token-file.ts';
 import type { InstallerContext } from './installer-context.ts';
@@ -24,6 +24,7 @@ import { type ClusterDescription, DESCRIPTION_FILE, machinesOf } from './cluster
 import { DROP_IN_FILE, FolderEditor, type FolderPlace } from './folder-editor.ts';
 import { type MachineFacts, configurationOf, dropInOf, isWitness } from './machine-settings.ts';
 import { type Machine, isAddress } from './machine.ts';
+import { packagesIn } from './package-file.ts';
 import { type Files, createFiles, createFolder, jsonText, readFiles, replaceFiles } from './private-files.ts';
 import { rewritePeers } from './rewrite-peers.ts';
 import { SHARED_FILES } from './shared-files.ts';
@@ -116,6 +117,7 @@ export class ClusterFolder {
    */
   async rewrite(before: ClusterDescription, cluster: ClusterDescription, userFiles: Files): Promise<void> {
     if (cluster.witness !== undefined) await this.checkRenewable(cluster.witness);
+    await this.#editor.dropOutdatedBundle(cluster, userFiles);
     await replaceFiles(this.#path('shared'), userFiles);
     const shared = await this.#readSharedFiles(cluster);
     for (const machine of machinesOf(cluster)) {
@@ -126,7 +128,7 @@ export class ClusterFolder {
       }
       const facts = { cluster, machine, sharedNames: Object.keys(shared) };
       await replaceFiles(this.#path(name), {
-        ...(isWitness(facts) ? packageIn(userFiles) : userFiles),
+        ...(isWitness(facts) ? packagesIn(userFiles) : userFiles),
         [DROP_IN_FILE]: dropInOf(facts),
         [`${name}.json`]: jsonText(await this.#mergedConfiguration(before, facts)),
       });
@@ -134,7 +136,7 @@ export class ClusterFolder {
     }
     await this.#editor.update('client', {
       ...(await this.#editor.clientFiles(cluster)),
-      ...packageIn(userFiles),
+      ...packagesIn(userFiles),
     });
     await replaceFiles(this.#path(), { [DESCRIPTION_FILE]: jsonText(cluster) });
   }
@@ -220,7 +222,7 @@ export class ClusterFolder {
       'write.token': secretOf(tokens, 'client-write'),
       'read.token': secretOf(tokens, 'client-read'),
       ...(await this.#editor.clientFiles(cluster)),
-      ...packageIn(userFiles),
+      ...packagesIn(userFiles),
     });
     const nodeFiles = { ...shared, ...(await this.#createWitness(cluster, userFiles)) };
     await createFiles(this.#path('shared'), nodeFiles);
@@ -236,7 +238,7 @@ export class ClusterFolder {
     const tokens = this.#newTokens();
     await this.#createMachine(cluster, cluster.witness, {
       [SHARED_FILES.tokens]: tokenFileOf(tokens),
-      ...packageIn(userFiles),
+      ...packagesIn(userFiles),
     });
     return { [SHARED_FILES.arbiterCredentials]: secretOf(tokens, 'client-write') };
   }
@@ -286,10 +288,12 @@ export class ClusterFolder {
   #certify(facts: Pick<MachineFacts, 'cluster' | 'machine'>, keyFile: string): Promise<string> {
     const { name, host } = facts.machine;
     const request = { name, keyFile, days: this.#options.days };
-    if (isWitness(facts)) return this.#authority.issue({ ...request, hosts: [host], scopes: [] });
+    if (isWitness(facts)) return this.#authority.issue({ ...request, hosts: [host], scopeUris: [] });
     // HAProxy compares no IP addresses, so each certificate also has the node's name as a DNS name.
     const hosts = [host, name, ...facts.cluster.aliases];
-    return this.#authority.issue({ ...request, hosts, scopes: ['replication', 'client-write'] });
+    const prefix = SCOPE_URIS[facts.cluster.scopeForm ?? 'urn'];
+    const scopeUris = ['replication', 'client-write'].map((scope) => prefix + scope);
+    return this.#authority.issue({ ...request, hosts, scopeUris });
   }
 
   #newTokens(): readonly AccessToken[] {
@@ -299,11 +303,6 @@ export class ClusterFolder {
   #path(...names: readonly string[]): string {
     return this.#editor.path(...names);
   }
-}
-
-function packageIn(files: Files): Files {
-  const packageFile = files[SHARED_FILES.package];
-  return packageFile === undefined ? {} : { [SHARED_FILES.package]: packageFile };
 }
 
 function tokenFileOf(tokens: readonly AccessToken[]): string {

@@ -14,6 +14,7 @@ import { parseOptions } from '../../daemon/config/parse-options.ts';
 import { type ClusterDescription, DESCRIPTION_FILE, machinesOf } from './cluster-description.ts';
 import { dropInOf } from './machine-settings.ts';
 import { type Machine, urlOfMachine } from './machine.ts';
+import { PACKAGE_FILES } from './package-file.ts';
 import { type Files, createFiles, jsonText, readFiles, removePath, replaceFiles } from './private-files.ts';
 
 export interface FolderPlace {
@@ -67,6 +68,20 @@ export class FolderEditor {
   async update(folder: string, files: Files): Promise<void> {
     const path = this.path(folder);
     if (await this.#disk.exists(path)) await replaceFiles(path, files);
+  }
+
+  /**
+   * Removes the second bundle from all folders, if `files` have a new package without one.
+   * @returns true if there was one.
+   */
+  async dropOutdatedBundle(cluster: ClusterDescription, files: Files): Promise<boolean> {
+    const { package: first, secondBundle } = PACKAGE_FILES;
+    if (!(first in files) || secondBundle in files) return false;
+    const hadOne = await this.#disk.exists(this.path('shared', secondBundle));
+    for (const folder of [...machinesOf(cluster).map(({ name }) => name), 'client', 'shared']) {
+      await removePath(this.path(folder, secondBundle));
+    }
+    return hadOne;
   }
 
   /** Changes a machine's file. The scripts are renewed, because those of earlier releases would keep the old file. */

@@ -1,21 +1,56 @@
+/** The program that the machines' folders hold. */
 import { createGunzip } from 'node:zlib';
 import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { GIB } from '../../base/limits.ts';
 import type { Disk } from '../../env/disk/disk.ts';
+import type { Files } from './private-files.ts';
+
+/** `config/systemd/program.sh` takes the second if the first is a bundle for the other processor. */
+export const PACKAGE_FILES = { package: 'shiplog.tgz', secondBundle: 'second-bundle.tgz' } as const;
 
 const GZIP_MAGIC = '1f8b';
 /** A tar file begins with the path of its first entry. */
-const TOP_FOLDER = /^(\.\/)?(package|shiplog-[^/]+-linux-\w+)\//;
+const TOP_FOLDER = /^(?:\.\/)?(?:package|shiplog-(?<version>[^/]+)-linux-(?<processor>\w+))\//;
 const PATH_BYTES = 100;
 
+interface Package {
+  readonly file: string;
+  readonly content: Uint8Array;
+  /** npm's tarball has neither. */
+  readonly version?: string;
+  readonly processor?: string;
+}
+
 /**
- * Reads the bundle or npm's tarball.
- * @throws ShiplogError `bad-config` if the file is neither, or is damaged.
+ * Reads npm's tarball, or a bundle for each processor. The last file counts, and the last bundle for another processor.
+ * @throws ShiplogError `bad-config` if a file is no package or is damaged, or if the bundles' versions differ.
  */
-export async function readPackage(disk: Disk, file: string): Promise<Uint8Array> {
+export async function readPackages(disk: Disk, files: readonly string[]): Promise<Files> {
+  const packages = await Promise.all(files.map((file) => readPackage(disk, file)));
+  const last = packages.at(-1);
+  if (last === undefined) return {};
+  const other = packages.findLast(({ processor }) => processor !== undefined && processor !== last.processor);
+  if (other === undefined || last.processor === undefined) return { [PACKAGE_FILES.package]: last.content };
+  if (other.version !== last.version) {
+    throw new ShiplogError(
+      'bad-config',
+      `${other.file} has version ${other.version}, but ${last.file} has ${last.version}: build both from one checkout`,
+    );
+  }
+  return { [PACKAGE_FILES.package]: last.content, [PACKAGE_FILES.secondBundle]: other.content };
+}
+
+/** Returns the packages among the files of a folder. */
+export function packagesIn(files: Files): Files {
+  const names: readonly string[] = Object.values(PACKAGE_FILES);
+  return Object.fromEntries(Object.entries(files).filter(([name]) => names.includes(name)));
+}
+
+async function readPackage(disk: Disk, file: string): Promise<Package> {
   const content = await disk.readAll(file, GIB);
   const isGzip = content.toString('hex', 0, 2) === GZIP_MAGIC && content.length <= GIB;
-  if (isGzip && TOP_FOLDER.test(await firstPathIn(file, content))) return content;
+  const match = isGzip ? TOP_FOLDER.exec(await firstPathIn(file, content)) : null;
+  if (match !== null) return { file, content, ...match.groups };
   throw new ShiplogError(
     'bad-config',
     `${file} is no package, expected the file that \`npm run bundle\` or \`npm pack\` writes`,

@@ -7,7 +7,7 @@ import { formatSetting } from '../../s3/aws-profile.ts';
 import { findS3Credentials } from '../../s3/s3-credentials.ts';
 import { certificatesIn, readTls } from '../../daemon/config/tls-files.ts';
 import type { InstallerContext } from './installer-context.ts';
-import { readPackage } from './package-file.ts';
+import { PACKAGE_FILES, readPackages } from './package-file.ts';
 import type { Files } from './private-files.ts';
 import { type StoreUrls, isBucketUrl, needsBucketKey } from './store-urls.ts';
 
@@ -18,7 +18,7 @@ export interface FileFlags {
   readonly arbiterCaFile?: string;
   readonly arbiterCertFile?: string;
   readonly arbiterKeyFile?: string;
-  readonly package?: string;
+  readonly package?: readonly string[];
 }
 
 /** The files have these names in the folders, and `config/systemd/install.sh` knows them, too. */
@@ -30,7 +30,7 @@ export const SHARED_FILES = {
   arbiterCa: 'arbiter-ca.pem',
   arbiterCertificate: 'arbiter.client.pem',
   arbiterKey: 'arbiter.client.key',
-  package: 'shiplog.tgz',
+  ...PACKAGE_FILES,
 } as const;
 
 /**
@@ -46,9 +46,7 @@ export async function collectSharedFiles(
   return {
     ...(await bucketFiles(context, flags, stores, flags.restore !== undefined)),
     ...(await arbiterFiles(context, flags, stores)),
-    ...(flags.package !== undefined && {
-      [SHARED_FILES.package]: await readPackage(context.environment.disk, flags.package),
-    }),
+    ...(await readPackages(context.environment.disk, flags.package ?? [])),
   };
 }
 

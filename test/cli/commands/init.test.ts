@@ -447,6 +447,13 @@ describe('shiplog init', () => {
       await expectValid('node1');
     });
 
+    it("keeps the scopes' URNs in the folder of an earlier release, whose nodes know no other form", async () => {
+      const { scopeForm: _, ...earlier } = JSON.parse(before['cluster.json']!) as Record<string, unknown>;
+      writeFileSync(folder.path('cluster.json'), JSON.stringify(earlier));
+      await folder.init('--renew');
+      expect(certificateOf('node1').subjectAltName).to.include('URI:urn:shiplog:scope:replication');
+    });
+
     it('makes a new key for a named machine whose key was deleted', async () => {
       rmSync(folder.path('node2/node2.key'));
       expect((await folder.init('--renew', 'node2')).stderr).to.include('--replace');

@@ -110,6 +110,28 @@ describe("shiplog init, when it changes a cluster's folder (slow)", () => {
     expect(folder.configuration('node1')).to.deep.include({ peers, firstPrimary: peers[0] });
   });
 
+  it('keeps a bundle for each processor, until an upgrade names only one', async () => {
+    const bundle = (version: string, processor: string): string =>
+      fakePackage(folder.scratch, version, { top: `shiplog-${version}-linux-${processor}` });
+    const [x64, arm64] = [bundle('1.0.0', 'x64'), bundle('1.0.0', 'arm64')];
+    const secondBundles = (): string[] =>
+      Object.keys(folder.files()).filter((path) => path.endsWith('second-bundle.tgz'));
+    await folder.init('10.0.0.1', '--witness', '10.0.0.9', '--package', x64, '--package', arm64);
+    await folder.init('add', '10.0.0.2');
+    for (const name of ['node1', 'node2', 'witness', 'client']) {
+      expect(readFileSync(folder.path(`${name}/shiplog.tgz`))).to.deep.equal(readFileSync(arm64));
+      expect(readFileSync(folder.path(`${name}/second-bundle.tgz`))).to.deep.equal(readFileSync(x64));
+    }
+
+    const newer = bundle('2.0.0', 'x64');
+    expect((await rejectionOf(folder.init('upgrade', arm64, newer))).message).to.include(
+      'build both from one checkout',
+    );
+    expect(secondBundles()).to.have.length(5);
+    expect((await folder.init('upgrade', newer)).stderr).to.include('bundles for two processors');
+    expect(secondBundles()).to.deep.equal([]);
+  });
+
   it('gives a new package to all machines, also to later ones and to applications', async () => {
     await folder.init('10.0.0.1', '--witness', '10.0.0.9');
     const file = fakePackage(folder.scratch, '2.0.0');

@@ -265,7 +265,11 @@ describe('the install scripts', () => {
     }
 
     for (const [title, parts, expected] of [
-      ['is for another architecture', { top: 'shiplog-1.0.0-linux-mips' }, 'the bundle is for mips'],
+      [
+        'is for another architecture',
+        { top: 'shiplog-1.0.0-linux-mips' },
+        `the bundle is for mips, but this machine is ${process.arch}: run 'npm run bundle -- --arch ${process.arch}'`,
+      ],
       ['needs a newer Node.js', { top: 'package' }, 'needs Node.js 999.0.0 or newer'],
       ['does not run', { script: 'exit 1' }, 'does not run on this machine'],
       [
@@ -279,6 +283,26 @@ describe('the install scripts', () => {
         expectRefusal(expected);
       });
     }
+
+    it('installs the bundle for its own processor, whichever of the two that is', async () => {
+      for (const version of ['1.0.0', '1.0.1']) {
+        const bundles = [{}, { top: `shiplog-${version}-linux-mips`, script: 'exit 1' }].map((parts) =>
+          fakePackage(folder.scratch, version, parts),
+        );
+        await folder.init('upgrade', ...(version === '1.0.0' ? bundles : bundles.toReversed()));
+        expect(install('0').status).to.equal(0);
+        expect(installedManifest()).to.include(version);
+      }
+    });
+
+    it('takes no second bundle that an earlier copy of the folder has left', async () => {
+      await give('2.0.0', { top: 'shiplog-2.0.0-linux-mips' });
+      writeFileSync(
+        folder.path('node1/second-bundle.tgz'),
+        readFileSync(fakePackage(folder.scratch, '1.0.0')),
+      );
+      expectRefusal('the bundle is for mips');
+    });
 
     it('changes nothing if the package was cut short', async () => {
       await give('1.0.0');

@@ -199,6 +199,7 @@ describe('a node that speaks HTTPS', () => {
       for (const [shown, status] of [
         [{}, 403],
         [shownBy('reader', { altNames: 'URI:urn:shiplog:scope:client-read' }), 404],
+        [shownBy('reader', { altNames: 'URI:shiplog://scope/client-read' }), 404],
       ] as const) {
         const first = await open(shown);
         const session = new Promise<Buffer>((resolve) => first.socket.once('session', resolve));
