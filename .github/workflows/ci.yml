@@ -1,5 +1,5 @@
 # All checks are in .ci/run, and the job `test` provides the machine that the script expects. Every night, and when
-# started by hand, it adds the nightly suite. The job `macos` runs `npm test` as on a laptop.
+# started by hand, it adds the nightly suite. The job `macos` runs `npm test` as on a laptop, and `arm` as on a server.
 name: CI
 
 on:
@@ -53,3 +53,18 @@ jobs:
           node-version: 24
       # Tests that need Linux or a missing program are skipped here, and listed at the end.
       - run: npm test
+
+  arm:
+    runs-on: ubuntu-24.04-arm
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@v7
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 24
+      # Without CI, the tests that need root or a missing program are skipped, and listed at the end.
+      - run: env -u CI npm test
+      - run: npm test -- test/deployment/package/bundle.nightly.test.ts
