@@ -49,6 +49,8 @@ export interface Catalog extends CatalogSource {
   readonly problems: readonly Problem[];
   /** Epochs off the line whose number is not below the line's latest. The line may not be the final one. */
   readonly rivalEpochs: readonly EpochRef[];
+  /** True if the catalog is empty only because the cluster's key is missing. */
+  readonly needsKey?: boolean;
   readonly sizeBytes: number;
 }
 

@@ -51,8 +51,9 @@ export async function turnIfLarge(clock: Clock, objects: readonly ArchiveObject[
 }
 
 /**
- * Loads the catalogs of all clusters in a store, or of those whose id begins with `cluster`. One damaged
- * cluster does not keep the others from being listed.
+ * Loads the catalogs of all clusters in a store, or of those whose id begins with `cluster`. A cluster that
+ * is damaged or needs another key does not keep the others from being listed.
+ * @throws ShiplogError `archive-key-needed` if all need another key.
  * @throws ShiplogError `archive-damaged` if the history of the only cluster can't be read; the store's errors.
  */
 export async function loadCatalogs(
@@ -63,15 +64,19 @@ export async function loadCatalogs(
   const objects = parseListing(listing).filter(({ clusterId }) => clusterId.startsWith(cluster));
   const catalogs: Catalog[] = [];
   const clusterIds = new Set(objects.map((object) => object.clusterId));
+  const keyErrors: Error[] = [];
   for (const clusterId of clusterIds) {
     const ownObjects = objects.filter((object) => object.clusterId === clusterId);
     try {
       catalogs.push(await catalogOf(store, clusterId, ownObjects, { signal }));
     } catch (error) {
-      if (clusterIds.size === 1 || !isShiplogError(error, 'archive-damaged')) throw error;
-      catalogs.push(unreadableCatalog(clusterId, ownObjects, error));
+      const needsKey = isShiplogError(error, 'archive-key-needed');
+      if (!needsKey && (clusterIds.size === 1 || !isShiplogError(error, 'archive-damaged'))) throw error;
+      if (needsKey) keyErrors.push(error);
+      catalogs.push({ ...unreadableCatalog(clusterId, ownObjects, error), needsKey });
     }
   }
+  if (keyErrors.length > 0 && keyErrors.length === clusterIds.size) throw keyErrors[0]!;
   return catalogs;
 }
 

@@ -1,13 +1,13 @@
 /** The place that holds an archive: a directory or a bucket. */
 import { isShiplogError } from '../base/errors.ts';
+import type { KeyFile } from './encryption/key-file.ts';
+import type { KeyUsage, StoredObject } from './encryption/key-usage.ts';
+import type { ListedObject } from './listed-object.ts';
 
 /** The largest object that a store has to take. A single frame of the log can have 25 MiB. */
 export const OBJECT_BYTES_MAX = 64 * 1024 * 1024;
 
-export interface ListedObject {
-  readonly name: string;
-  readonly sizeBytes: number;
-}
+export type { ListedObject };
 
 /**
  * Stores whole objects under names. A name is a relative path of letters, digits and `-_./`.
@@ -38,6 +38,16 @@ export interface ObjectStore {
   requireFolder?(prefix: string, rootMark: string | undefined): void;
   /** Identifies the directory in which the required folder was last seen. */
   readonly rootMark?: string | undefined;
+  /** Only a store that encrypts has this. */
+  readonly encryption?: Encryption | undefined;
+}
+
+export interface Encryption {
+  readonly keyFile: KeyFile;
+  /** Returns what the last listing of a cluster has shown. It lists the cluster if the keys have changed since. */
+  usage(clusterId: string, signal: AbortSignal): Promise<KeyUsage>;
+  /** Removes one of `KeyUsage.outdated`, and leaves its copy under the first key. */
+  deleteOutdated(object: StoredObject, signal: AbortSignal): Promise<void>;
 }
 
 /** Reads an object as `get` does. An error that is the object's fault, not the store's, is returned. */

@@ -145,6 +145,7 @@ export const ERROR_KINDS = {
     title: 'An object of the archive is missing or damaged',
     retryable: false,
   },
+  'archive-key-needed': { status: 502, title: 'The archive needs a key that is not here', retryable: false },
   // The errors below are failures of the node itself. A client sees their code, but never their message.
   'log-damaged': { status: 500, title: 'The log is damaged', retryable: false },
   'log-poisoned': {

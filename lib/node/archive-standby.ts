@@ -15,19 +15,15 @@ import type { HeartbeatFrame } from '../cluster/replication/stream-protocol.ts';
 import { LogOnce } from '../env/observe/log-once.ts';
 import type { ArchiveAnnouncement } from '../protocol/archive-document.ts';
 import { type Check, triedCheck } from '../protocol/check-document.ts';
-import type { DataDirectory } from '../storage/directory/data-directory.ts';
-import type { ArchiveFacts } from '../storage/directory/identity.ts';
+import { ArchiveKeyGuard, type ArchiveKeyGuardOptions } from './archive-key-guard.ts';
 
 const CHECK_NAME = 'archive-access';
 const SAME_ARCHIVE = 'give every node the same archive; a directory has to be shared among their machines';
 const FILL_RETRY_MS = 10_000;
 
-export interface ArchiveStandbyOptions {
+export interface ArchiveStandbyOptions extends Omit<ArchiveKeyGuardOptions, 'store' | 'place'> {
   readonly archive: ArchiveOptions;
   readonly source: ArchiveSource;
-  readonly directory: Pick<DataDirectory, 'identity'>;
-  /** Saves these facts of the node's identity in the background. */
-  readonly saveArchivedIn: (facts: ArchiveFacts) => void;
   /**
    * Returns true while the arbiter has yet to store its record under the archive's own name. That record may
    * hide the archive from listings, so an earlier probe would prove nothing.
@@ -42,6 +38,7 @@ export function missingArchiveCheck({ url }: ArchiveAnnouncement): Check {
 }
 
 export class ArchiveStandby {
+  readonly keys: ArchiveKeyGuard;
   readonly #options: ArchiveStandbyOptions;
   readonly #closing = new AbortController();
   readonly #repeatedProbe: RepeatedProbe;
@@ -65,11 +62,12 @@ export class ArchiveStandby {
     });
     this.#fillFailure = new LogOnce(source.logger, 'can not close a gap in the archive; trying again');
     this.#place = `${source.clusterId} ${archive.store.url}`;
+    this.keys = new ArchiveKeyGuard({ ...options, store: archive.store, place: this.#place });
     if (directory.identity.archivedIn === this.#place) this.#remember();
   }
 
   check(): Check {
-    return this.#repeatedProbe.check();
+    return this.keys.failure ? triedCheck(CHECK_NAME, this.keys.failure) : this.#repeatedProbe.check();
   }
 
   /** Call it repeatedly while this node is a primary that stores objects in the archive. */
@@ -82,6 +80,8 @@ export class ArchiveStandby {
   noteHeartbeat({ epoch, archive: announced }: HeartbeatFrame): void {
     const { archive, source } = this.#options;
     if (this.#closing.signal.aborted || epoch.id !== source.wal.history.current?.id) return;
+    void this.keys.compareWith(announced);
+    if (this.keys.failure !== undefined) return this.#repeatedProbe.hurry();
     // A primary of an earlier release announces nothing, but it has stored the object of its epoch.
     const name = announced === undefined ? epochName(source.clusterId, epoch) : announced.storedName;
     if (name === undefined || parseObject({ name, sizeBytes: 0 })?.clusterId !== source.clusterId) return;
@@ -89,7 +89,9 @@ export class ArchiveStandby {
     if (announced?.url !== this.#primaryUrl) this.#repeatedProbe.hurry();
     this.#primaryUrl = announced?.url;
     this.#repeatedProbe.startIfDue(() => this.#probeIfShared(name));
-    if (announced?.gapBeforeLsn !== undefined) this.#fillIfDue(announced.gapBeforeLsn);
+    // While encryption is being turned on, a primary without a key could not read this node's objects.
+    const writesAlike = (announced?.keyIds === undefined) === (archive.store.encryption === undefined);
+    if (announced?.gapBeforeLsn !== undefined && writesAlike) this.#fillIfDue(announced.gapBeforeLsn);
   }
 
   /** Resolves when the node's log is no longer read. */

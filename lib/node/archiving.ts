@@ -61,7 +61,8 @@ export class Archiving implements LogRetainer {
 
   announcement(): ArchiveAnnouncement {
     if (this.#archiver?.isRunning === true) return this.#archiver.announcement();
-    return { url: this.#options.archive.store.url };
+    const { url, encryption } = this.#options.archive.store;
+    return { url, ...(encryption && { keyIds: [] }) };
   }
 
   noteHeartbeat(heartbeat: HeartbeatFrame): void {
@@ -129,6 +130,7 @@ export class Archiving implements LogRetainer {
       source,
       epoch,
       onArchiving: () => this.#standby.noteArchiving(),
+      admitUploads: () => this.#standby.keys.admitUploads(),
     });
   }
 

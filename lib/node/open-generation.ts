@@ -297,7 +297,12 @@ export class OpenGeneration {
       ackBound: () => (node.arbiter === undefined ? undefined : this.engine.ackBound.current),
       onFailed: engine.onFailed,
       onSweep: () => this.#compareClocks(),
-      visibleWriteLevel: () => Math.max(this.engine.table.writeLevel, this.engine.wal.writeLevel),
+      visibleWriteLevel: () =>
+        Math.max(
+          this.engine.table.writeLevel,
+          this.engine.wal.writeLevel,
+          directory.identity.encryptedIn === undefined ? 0 : WRITE_KINDS.encryptedArchive.level,
+        ),
       untilVisible: (lsn, signal) => this.engine.table.visible.reached(lsn, signal),
       // Read the role from node.json, not from the in-memory role state. A promotion updates node.json first,
       // and then enrolls the followers as members. The enrollment must already see this node as the primary.
@@ -336,6 +341,7 @@ export class OpenGeneration {
       archive,
       directory,
       saveArchivedIn,
+      admitEncryption: () => this.#downstream?.knownWrites.admit('encryptedArchive'),
       awaitsRecord: () => sharesName && !hasRecord(),
       isToldWhatToKeep: () => this.#primaryNeededAfterLsn !== undefined,
       source: {

@@ -26,6 +26,24 @@ export interface ArchiveStatus {
   readonly sizeBytes: number;
   /** Why the latest upload or clean-up failed, or null if it succeeded. */
   readonly error: string | null;
+  /** This is present if the primary encrypts the archive, once it has listed it. */
+  readonly encryption?: EncryptionStatus;
+}
+
+/** In place of a key's id, this stands for objects that are not encrypted. It is also a line of a key file. */
+export const PLAIN = 'plain';
+
+export interface EncryptionStatus {
+  /** The id of the key that encrypts. */
+  readonly keyId: string;
+  /** The other keys in the primary's key file. The id `plain` stands for the permission to read plain objects. */
+  readonly oldKeys: readonly {
+    readonly id: string;
+    readonly objectCount: number;
+    readonly isNeeded: boolean;
+  }[];
+  /** How many objects are ignored, because their names are forged or they are plain. */
+  readonly rejectedCount: number;
 }
 
 /** What a primary's heartbeats tell the replicas about its archive. */
@@ -35,4 +53,6 @@ export interface ArchiveAnnouncement {
   readonly storedName?: string | undefined;
   /** If the archive has a gap, this is the LSN of a snapshot after that gap. */
   readonly gapBeforeLsn?: number | undefined;
+  /** If the primary encrypts, these are the ids of the keys that the archive needs, as far as it knows them. */
+  readonly keyIds?: readonly string[] | undefined;
 }

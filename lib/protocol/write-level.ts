@@ -52,6 +52,8 @@ export const WRITE_KINDS = {
   recentDeletes: { level: 12, what: 'WATCH on missing keys' },
   /** A table that indexes its expiry times by bucket. Only the upgrade record is logged. */
   expiryBuckets: { level: 13, what: 'expiry times indexed by bucket' },
+  /** An older release would archive in plain text as the primary. Nothing is logged: see node/archive-key-guard.ts. */
+  encryptedArchive: { level: 14, what: 'an encrypted archive' },
 } as const satisfies Readonly<Record<string, { readonly level: number; readonly what: string }>>;
 
 export type WriteKind = keyof typeof WRITE_KINDS;

@@ -2,6 +2,10 @@
  * Whole nodes in one process on fake time, disk and network: what the product runs, but for SQLite,
  * HTTP and the operating system.
  */
+import { EncryptingStore } from '../../lib/archive/encryption/encrypting-store.ts';
+import { KeyFile } from '../../lib/archive/encryption/key-file.ts';
+import type { ObjectStore } from '../../lib/archive/object-store.ts';
+import type { Clock } from '../../lib/env/time/clock.ts';
 import type { ArchiveOptions } from '../../lib/archive/archive-options.ts';
 import { ShiplogError } from '../../lib/base/errors.ts';
 import { formatPosition } from '../../lib/protocol/position.ts';
@@ -105,6 +109,8 @@ export class Machine {
   usesArbiter = false;
   /** If set, the node archives to the cluster's object store: by default every second, and for a week. */
   archive: Partial<ArchiveOptions> | undefined;
+  /** If set, the node encrypts its archive. A test may change the text of this key file at any time. */
+  archiveKeys: string | undefined;
   /** How far this machine's wall clock is ahead of the true time. */
   clockErrorMs = 0;
   /** A start waits for this after it has opened the port, and before the node takes up its role. */
@@ -124,6 +130,15 @@ export class Machine {
 
   #newStores(): MemoryStores {
     return new MemoryStores(() => this.disk, this.#cluster.clock);
+  }
+
+  #archiveStore(clock: Clock): ObjectStore {
+    const file = { path: 'archive-keys', read: () => Promise.resolve(this.archiveKeys!) };
+    const keyFile = this.archiveKeys === undefined ? undefined : new KeyFile(file, clock);
+    return new EncryptingStore(this.#cluster.objectStore.connect(this.name, clock), keyFile, {
+      clock,
+      random: this.random,
+    });
   }
 
   get node(): Node {
@@ -181,7 +196,7 @@ export class Machine {
       ...(this.usesArbiter && { arbiter: this.#cluster.arbiter.connect(this.name, clock) }),
       ...(this.archive && {
         archive: {
-          store: this.#cluster.objectStore.connect(this.name, clock),
+          store: this.#archiveStore(clock),
           intervalMs: 1_000,
           retentionMs: 7 * 24 * 3_600_000,
           sizeBytesMax: undefined,

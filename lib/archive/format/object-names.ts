@@ -6,7 +6,7 @@
 import { hex32 } from '../../base/integers.ts';
 import type { ClockCorrection } from '../../protocol/clock-correction.ts';
 import type { EpochRef } from '../../protocol/epoch-history.ts';
-import type { ListedObject } from '../object-store.ts';
+import type { ListedObject } from '../listed-object.ts';
 
 /** Identifies a run of whole frames of one epoch. */
 export interface LogRef {

@@ -2,11 +2,12 @@
  * Archives the log and the table while this node is the primary of one epoch. No write ever waits for it: it
  * reads what is already durable, and a failure only shows in `status`.
  *
- * A timer starts four kinds of work, which run side by side:
+ * A timer starts five kinds of work, which run side by side:
  * - a round in each interval: `ArchiveSurvey` if it is due, then `LogUploader` or else `MarkWriter`
  * - a snapshot now and then (`SnapshotScheduler`)
  * - an audit of what has been stored (`ArchiveAudit`)
  * - `Retention`, which schedules itself
+ * - `Reencryption`, if the archive has objects of an older key
  */
 import { unlessAborted } from '../../base/async/unless-aborted.ts';
 import { isShiplogError } from '../../base/errors.ts';
@@ -34,6 +35,7 @@ import type { ArchiveTerm } from './archive-term.ts';
 import { CorrectionWriter } from './correction-writer.ts';
 import { LogUploader } from './log-uploader.ts';
 import { MarkWriter } from './mark-writer.ts';
+import { Reencryption } from './reencryption.ts';
 import { SnapshotScheduler } from './snapshot-scheduler.ts';
 
 const TICK_MS_MAX = 1_000;
@@ -53,6 +55,8 @@ export interface ArchiverOptions {
   readonly epoch: Epoch;
   /** Is called about once a second while this node may store objects. */
   readonly onArchiving: () => void;
+  /** Is awaited before the epoch's object is stored, which comes before all others. It throws to forbid uploads. */
+  readonly admitUploads: () => Promise<void>;
 }
 
 export class Archiver {
@@ -67,6 +71,7 @@ export class Archiver {
   readonly #marks: MarkWriter;
   readonly #snapshots: SnapshotScheduler;
   readonly #retention: Retention;
+  readonly #reencryption: Reencryption | undefined;
   readonly #failure: LogOnce;
   readonly #retryMs: number;
   readonly #onArchiving: () => void;
@@ -82,7 +87,7 @@ export class Archiver {
   #lastStoredMs = -Infinity;
 
   /** Starts archiving. */
-  constructor({ archive, source, epoch, onArchiving }: ArchiverOptions) {
+  constructor({ archive, source, epoch, onArchiving, admitUploads }: ArchiverOptions) {
     const { clusterId, logger, environment } = source;
     const { signal } = this.#ending;
     const epochObject = encodeEpochObject(clusterId, source.wal.history);
@@ -103,6 +108,7 @@ export class Archiver {
         if (kind === 'mark' || kind === 'manifest') this.#storedName = name;
       },
       putEpoch: async () => {
+        await admitUploads();
         await archive.store.put(epochObject.name, epochObject.body, signal);
         this.#storedName ??= epochObject.name;
       },
@@ -117,6 +123,7 @@ export class Archiver {
     this.#log = new LogUploader(term);
     this.#corrections = new CorrectionWriter(this.#term);
     this.#marks = new MarkWriter(term);
+    this.#reencryption = archive.store.encryption && new Reencryption(term, archive.store.encryption);
     this.#snapshots = new SnapshotScheduler({
       term,
       log: this.#log,
@@ -166,6 +173,7 @@ export class Archiver {
     const { wal, environment } = source;
     const { restorableLsn } = progress;
     const isComplete = restorableLsn === wal.end.lsn;
+    const encryption = this.#reencryption?.status();
     return {
       url: archive.store.url,
       isListed: progress.catalog !== undefined,
@@ -176,11 +184,14 @@ export class Archiver {
       gapCount: progress.gapCount,
       sizeBytes: this.#retention.sizeBytes,
       error: this.#error ?? this.#audit.loss ?? null,
+      ...(encryption && { encryption }),
     };
   }
 
   get #error(): string | null {
-    return this.#failure.reason ?? this.#snapshots.error ?? this.#retention.error;
+    return (
+      this.#failure.reason ?? this.#snapshots.error ?? this.#reencryption?.error ?? this.#retention.error
+    );
   }
 
   checks(): readonly Check[] {
@@ -209,7 +220,12 @@ export class Archiver {
   announcement(): ArchiveAnnouncement {
     const { archive, progress } = this.#term;
     const gapBeforeLsn = progress.gapCount > 0 ? progress.run?.base?.lsn : undefined;
-    return { url: archive.store.url, storedName: this.#storedName, gapBeforeLsn };
+    return {
+      url: archive.store.url,
+      storedName: this.#storedName,
+      gapBeforeLsn,
+      keyIds: this.#reencryption?.neededKeyIds,
+    };
   }
 
   /**
@@ -287,6 +303,7 @@ export class Archiver {
     if (!this.isRunning || this.#term.isFinishing() || this.#survey.isDue || this.isContested) return;
     this.#onArchiving();
     this.#audit.startIfDue();
+    this.#reencryption?.startIfDue();
   }
 
   /** Starts a round now if that is possible, and otherwise at a later tick. */

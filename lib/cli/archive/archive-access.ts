@@ -17,6 +17,15 @@ export const CLUSTER_OPTION = [
   'id of the cluster, if the archive holds several; the first characters of the id are enough',
 ] as const;
 
+export const KEY_FILE_OPTION = [
+  '--archive-key-file <file>',
+  'file with the keys of an encrypted archive (default: SHIPLOG_ARCHIVE_KEY_FILE)',
+] as const;
+
+export interface KeyFileFlag {
+  readonly archiveKeyFile?: string | undefined;
+}
+
 /** Parses the location of an archive. A text that is no URL is a directory. */
 export function parseArchive(text: string): string {
   if (text === '') {
@@ -31,10 +40,10 @@ export function parseArchive(text: string): string {
  */
 export async function withArchive(
   context: CommandContext,
-  url: string,
+  { url, archiveKeyFile }: KeyFileFlag & { readonly url: string },
   work: (store: ObjectStore, signal: AbortSignal) => Promise<void>,
 ): Promise<void> {
-  const archive = await openArchiveStore(url, context);
+  const archive = await openArchiveStore(url, { ...context, keyFile: archiveKeyFile });
   const interruption = new AbortController();
   const { stop, stopNow } = context.takeSignals(['SIGHUP']);
   void stop.then(() => interruption.abort(new Error('interrupted')));

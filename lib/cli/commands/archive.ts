@@ -9,7 +9,14 @@ import type { ObjectStore } from '../../archive/object-store.ts';
 import type { ArchiveVerification } from '../../archive/restore/verify-archive.ts';
 import { counted } from '../../base/counted.ts';
 import { ShiplogError, messageOf } from '../../base/errors.ts';
-import { ARCHIVE_HELP, CLUSTER_OPTION, parseArchive, withArchive } from '../archive/archive-access.ts';
+import {
+  ARCHIVE_HELP,
+  CLUSTER_OPTION,
+  KEY_FILE_OPTION,
+  type KeyFileFlag,
+  parseArchive,
+  withArchive,
+} from '../archive/archive-access.ts';
 import {
   type CatalogSummary,
   RANGES_HEADING,
@@ -27,7 +34,7 @@ import { directoryParser } from '../arguments/directory-argument.ts';
 import { ABANDONED_AFTER_MS, hasEnded, removeLeftovers } from '../../tools/leftovers.ts';
 import type { Terminal } from '../terminal/terminal.ts';
 
-interface ListFlags {
+interface ListFlags extends KeyFileFlag {
   readonly cluster?: string;
   readonly json?: boolean;
 }
@@ -60,6 +67,7 @@ function addList(archive: Command, context: CommandContext): void {
     )
     .argument(...ARCHIVE_ARGUMENT)
     .option(...CLUSTER_OPTION)
+    .option(...KEY_FILE_OPTION)
     .option(...JSON_OPTION)
     .addHelpText(
       'after',
@@ -70,8 +78,8 @@ Examples:
   $ shiplog archive list data/archive
   $ shiplog archive list file:///backup/shiplog --json | jq -r '.clusters[].ranges[-1].through.time'`,
     )
-    .action((url: string, { cluster, json }: ListFlags) =>
-      withArchive(context, url, async (store, signal) => {
+    .action((url: string, { cluster, archiveKeyFile, json }: ListFlags) =>
+      withArchive(context, { url, archiveKeyFile }, async (store, signal) => {
         const clusters: (CatalogSummary & KeyCount)[] = [];
         for (const catalog of await catalogsIn(store, cluster, signal)) {
           clusters.push({ ...summarize(catalog), ...(await countKeys({ store, catalog, signal })) });
@@ -103,6 +111,7 @@ function addVerify(archive: Command, context: CommandContext): void {
     )
     .argument(...ARCHIVE_ARGUMENT)
     .option(...CLUSTER_OPTION)
+    .option(...KEY_FILE_OPTION)
     .option(
       '--scratch-dir <dir>',
       'directory for the temporary table; it needs space for all the data (default: TMPDIR, else /tmp)',
@@ -118,21 +127,24 @@ Examples:
   $ shiplog archive verify data/archive
   $ shiplog archive verify file:///backup/shiplog --scratch-dir /var/tmp
 
-Exit code 5: an object is missing or damaged, the archive has a gap, or it can restore nothing.`,
+Exit code 5: an object is missing or damaged, the archive has a gap, or it can restore nothing.
+Exit code 10: the archive needs another key.`,
     )
-    .action((url: string, { cluster, scratchDir = tmpdir(), json }: VerifyFlags) =>
-      withArchive(context, url, async (store, signal) => {
+    .action((url: string, { cluster, archiveKeyFile, scratchDir = tmpdir(), json }: VerifyFlags) =>
+      withArchive(context, { url, archiveKeyFile }, async (store, signal) => {
         const { terminal } = context;
         const clusters: (CatalogSummary & ArchiveVerification)[] = [];
+        let isDamaged = false;
         for (const catalog of await catalogsIn(store, cluster, signal)) {
           const verification = await verify(context, { store, catalog, signal, scratchDir });
           const result = { ...summarize(catalog), ...verification };
           clusters.push(result);
+          isDamaged ||= catalog.needsKey !== true && faultsOf(result).length > 0;
           if (json !== true) showVerification(terminal, result);
         }
         const isSound = clusters.every((result) => faultsOf(result).length === 0);
         if (json === true) terminal.json({ url: store.url, isSound, clusters });
-        if (!isSound) context.exitWith('notEqual');
+        if (!isSound) context.exitWith(isDamaged ? 'notEqual' : 'archiveKeyNeeded');
       }),
     );
 }

@@ -1,4 +1,5 @@
 import type { Command } from 'commander';
+import { readKeyFile } from '../../archive/encryption/key-file.ts';
 import { openConfiguredArbiter } from '../../daemon/arbiter/configured-arbiter.ts';
 import { readConfigFile } from '../../daemon/config/config-file.ts';
 import { IGNORED_VARIABLES_MESSAGE, loadConfig } from '../../daemon/config/load.ts';
@@ -50,6 +51,10 @@ Exit code 78: the configuration is invalid, or other nodes would reject this nod
       // Opening the arbiter checks its credentials and certificates, and sends no request.
       const arbiter = await openConfiguredArbiter(values, context.environment, context.variables);
       await arbiter?.close();
+      // A node starts without its archive's key, but archives nothing.
+      if (values.archiveKeyFile !== undefined) {
+        await readKeyFile(context.environment.disk, values.archiveKeyFile);
+      }
       const { identity } = tls;
       const refusal =
         identity === undefined

@@ -14,7 +14,14 @@ import { printable } from '../../env/observe/printable.ts';
 import type { Moment } from '../../protocol/moment.ts';
 import { formatPosition } from '../../protocol/position.ts';
 import { RESTORE_MARK_FILE } from '../../storage/directory/data-directory.ts';
-import { ARCHIVE_HELP, CLUSTER_OPTION, parseArchive, withArchive } from '../archive/archive-access.ts';
+import {
+  ARCHIVE_HELP,
+  CLUSTER_OPTION,
+  KEY_FILE_OPTION,
+  type KeyFileFlag,
+  parseArchive,
+  withArchive,
+} from '../archive/archive-access.ts';
 import { rivalryOf, summarize } from '../archive/catalog-summary.ts';
 import { JSON_OPTION } from '../arguments/common-options.ts';
 import {
@@ -30,7 +37,7 @@ import { withDirectoryOwner } from '../files/directory-owner.ts';
 import { commandLine } from '../../tools/command-line.ts';
 import { localTime } from '../terminal/local-time.ts';
 
-interface RestoreFlags {
+interface RestoreFlags extends KeyFileFlag {
   readonly from: string;
   readonly at?: MomentArgument;
   readonly cluster?: string;
@@ -69,6 +76,7 @@ export function addRestoreCommand(program: Command, context: CommandContext): vo
     .requiredOption('--from <archive>', "the archive's directory or URL", parseArchive)
     .option('--at <moment>', "the moment to restore (default: the archive's last write)", momentParser(clock))
     .option(...CLUSTER_OPTION)
+    .option(...KEY_FILE_OPTION)
     .option('--dry-run', 'show what would be restored, and write nothing')
     .option(...JSON_OPTION)
     .addHelpText(
@@ -85,10 +93,10 @@ Examples:
 
 "ago" is measured on this machine's clock. \`shiplog archive list\` shows the times that can be restored.`,
     )
-    .action((path: string, { from, at, cluster, dryRun, json }: RestoreFlags) => {
+    .action((path: string, { from, at, cluster, archiveKeyFile, dryRun, json }: RestoreFlags) => {
       const moment = at === undefined ? undefined : momentAt(at, clock.wallMs());
       showMoment(context, '--at', moment);
-      return withArchive(context, from, async (store, signal) => {
+      return withArchive(context, { url: from, archiveKeyFile }, async (store, signal) => {
         try {
           const catalog = await findCatalog(store, { cluster, moment, signal });
           const rivalry = rivalryOf(summarize(catalog));
@@ -97,7 +105,9 @@ Examples:
           await (dryRun === true ? showPlan(context, request) : restore(context, request));
         } catch (error) {
           if (!isShiplogError(error, 'not-archived')) throw error;
-          const list = commandLine(['shiplog', 'archive', 'list', store.url], {});
+          const list = commandLine(['shiplog', 'archive', 'list', store.url], {
+            'archive-key-file': archiveKeyFile,
+          });
           const ofMoment = at === undefined ? '' : ' and --at; without --at, you get the last archived write';
           const advice = `Check --from${ofMoment}. To see what can be restored: ${list}`;
           throw new ShiplogError(error.code, `${error.message}\n${advice}`, { cause: error });

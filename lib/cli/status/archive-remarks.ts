@@ -1,7 +1,7 @@
 /** Says how far back the archive reaches, and warns if it falls behind or has gaps. */
 import { counted } from '../../base/counted.ts';
 import { takesWrites } from '../../client/admin/find-primary.ts';
-import type { ArchiveStatus } from '../../protocol/archive-document.ts';
+import { type ArchiveStatus, type EncryptionStatus, PLAIN } from '../../protocol/archive-document.ts';
 import { commandLine } from '../../tools/command-line.ts';
 import { localTime } from '../terminal/local-time.ts';
 import { readableBytes, readableDuration } from '../../base/readable-units.ts';
@@ -27,16 +27,31 @@ export function remarksOnArchive(answers: readonly NodeAnswer[]): readonly strin
         commandLine(['shiplog', 'archive', 'list', url], {}),
     );
   }
-  return remarks;
+  return archive.encryption === undefined ? remarks : [...remarks, ...remarksOnKeys(archive.encryption)];
+}
+
+function remarksOnKeys({ keyId, oldKeys, rejectedCount }: EncryptionStatus): readonly string[] {
+  const remarks = oldKeys.map(({ id, objectCount, isNeeded }) => {
+    const entry = id === PLAIN ? `the line "${PLAIN}"` : `the key ${id}`;
+    return isNeeded
+      ? `the archive still needs ${entry}: ${counted(objectCount, 'object')} to encrypt with the key ${keyId}`
+      : `the archive no longer needs ${entry}: remove it from the key file, as \`shiplog init retire-archive-keys\` does`;
+  });
+  if (rejectedCount === 0) return remarks;
+  return [
+    ...remarks,
+    `the archive ignores ${counted(rejectedCount, 'object')} in plain text or with a forged name: find out who writes to it`,
+  ];
 }
 
 /** Returns a line about an archive that works, or undefined if there is no such archive. */
 export function archiveSummary(answers: readonly NodeAnswer[]): string | undefined {
   const archive = archiveOf(answers);
   if (archive === undefined || archive.error !== null || archive.restorableSince === null) return undefined;
-  const { url, restorableSince, ageMs, sizeBytes } = archive;
+  const { url, restorableSince, ageMs, sizeBytes, encryption } = archive;
+  const key = encryption === undefined ? '' : `, encrypted with the key ${encryption.keyId}`;
   const end = ageMs === 0 ? 'now' : `${readableDuration(ageMs)} ago`;
-  return `the archive covers the time from ${localTime(restorableSince)} to ${end}: ${readableBytes(sizeBytes)} in ${url}`;
+  return `the archive covers the time from ${localTime(restorableSince)} to ${end}: ${readableBytes(sizeBytes)} in ${url}${key}`;
 }
 
 function archiveOf(answers: readonly NodeAnswer[]): ArchiveStatus | undefined {

@@ -153,6 +153,7 @@ const ARCHIVE = v.object({
   url: ARCHIVE_TEXT,
   storedName: v.exactOptional(ARCHIVE_TEXT),
   gapBeforeLsn: v.exactOptional(INTEGER),
+  keyIds: v.exactOptional(v.array(ARCHIVE_TEXT)),
 });
 
 type PayloadOf<Kind extends ControlKind> = Omit<Extract<ControlFrame, { kind: Kind }>, 'kind'>;

@@ -36,6 +36,7 @@ export async function openConfiguredArchive(
     environment,
     variables,
     ...sharedFiles,
+    keyFile: config.archiveKeyFile,
     onVersioning: () => logger?.warn(VERSIONING_WARNING),
   });
   return {

@@ -1,4 +1,7 @@
 /** Opens the store that an archive's URL names, for a node or for a command. */
+import { EncryptingStore } from '../../archive/encryption/encrypting-store.ts';
+import { KeyFile } from '../../archive/encryption/key-file.ts';
+import { CredentialFile } from '../../env/disk/credential-file.ts';
 import type { ObjectStore } from '../../archive/object-store.ts';
 import { parseArchiveUrl } from '../../archive/stores/archive-location.ts';
 import { BucketObjectStore } from '../../archive/stores/bucket-object-store.ts';
@@ -18,6 +21,8 @@ export interface OpenArchiveOptions {
   readonly credentialsFile?: string | undefined;
   /** The file with CAs to trust for a bucket. It takes precedence over `AWS_CA_BUNDLE`. */
   readonly caFile?: string | undefined;
+  /** The file with the archive's keys. It takes precedence over `SHIPLOG_ARCHIVE_KEY_FILE`. */
+  readonly keyFile?: string | undefined;
   /** A bucket calls this once if it turns out to keep the objects that were deleted. */
   readonly onVersioning?: (() => void) | undefined;
 }
@@ -42,6 +47,17 @@ export async function openArchiveStore(
   url: string,
   options: OpenArchiveOptions,
 ): Promise<OpenedArchiveStore> {
+  const { environment, variables } = options;
+  const opened = await openLocation(url, options);
+  const path = options.keyFile ?? variable(variables, 'SHIPLOG_ARCHIVE_KEY_FILE');
+  const keyFile =
+    path === undefined
+      ? undefined
+      : new KeyFile(new CredentialFile(environment.disk, path), environment.clock);
+  return { ...opened, store: new EncryptingStore(opened.store, keyFile, environment) };
+}
+
+async function openLocation(url: string, options: OpenArchiveOptions): Promise<OpenedArchiveStore> {
   const { environment, variables, credentialsFile, onVersioning } = options;
   const location = parseArchiveUrl(url);
   if (typeof location === 'string') {

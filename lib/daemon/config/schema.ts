@@ -309,6 +309,12 @@ export const OPTIONS = {
       'file:///DIRECTORY, s3://BUCKET/PREFIX?region=… or s3://BUCKET/PREFIX?endpoint=… (default: ' +
       'no archive)',
   }),
+  archiveKeyFile: optional({
+    type: filePath,
+    group: 'archive',
+    description:
+      'file with the keys that encrypt the archive; a change of its content needs no reload (default: no encryption)',
+  }),
   archiveIntervalMs: option({
     type: duration(100, 3_600_000),
     fallback: 10_000,
@@ -522,6 +528,9 @@ export function contradictions(config: Config): readonly (readonly [OptionName, 
     ]);
   }
   found.push(...firstPrimaryContradictions(config), ...arbiterContradictions(config));
+  if (config.archiveKeyFile !== undefined && config.archive === undefined) {
+    found.push(['archiveKeyFile', 'it needs the option archive: set that, or remove it']);
+  }
   if (config.restore !== undefined && (config.archive === undefined || config.newCluster)) {
     found.push([
       'restore',

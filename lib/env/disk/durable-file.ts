@@ -117,7 +117,12 @@ export async function writeDurableJson(
  * Reads a durable JSON file, or returns undefined if it does not exist.
  * @throws ShiplogError `data-directory-invalid` if the file is damaged or has a newer format.
  */
-export async function readDurableJson(disk: Disk, directory: string, name: string): Promise<unknown> {
+export async function readDurableJson(
+  disk: Disk,
+  directory: string,
+  name: string,
+  formatMax = FORMAT,
+): Promise<unknown> {
   const path = `${directory}/${name}`;
   if (!(await disk.exists(path))) return undefined;
   const content = (await readWhole(disk, path)).toString('utf8');
@@ -133,10 +138,10 @@ export async function readDurableJson(disk: Disk, directory: string, name: strin
   // Treat a file without a format number as format 1. Up to release 0.2, members.json and promises.json had
   // no format number.
   const { format = FORMAT } = value;
-  if (format !== FORMAT) {
+  if (format !== FORMAT && format !== formatMax) {
     throw new ShiplogError(
       'data-directory-invalid',
-      `${path} has format ${String(format)}, this program reads ${FORMAT}: it needs a newer Shiplog`,
+      `${path} has format ${String(format)}, this program reads ${formatMax}: it needs a newer Shiplog`,
     );
   }
   return value;

@@ -38,7 +38,7 @@ export interface LogPiece extends LogSpan {
   readonly wallMs: number;
 }
 
-/** Every call can throw a ShiplogError with the code `archive-damaged` or `archive-failed`. */
+/** Every call can throw a ShiplogError with the code `archive-damaged`, `archive-key-needed` or `archive-failed`. */
 export class ArchivedPast {
   /** The snapshots, oldest first. */
   readonly snapshots: readonly PastSnapshot[];

@@ -13,7 +13,7 @@ export type RequestedMoment = Moment | { readonly kind: 'age'; readonly ageMs: n
  * Both calls, and the work that they start, throw a ShiplogError with one of these codes:
  * - `bad-request`, `position-lost`: a moment is not in this node's past, or a wrong clock makes it ambiguous.
  * - `not-archived`: neither the archive nor the node's log reaches back to a moment.
- * - `archive-failed`, `archive-damaged`: the archive can't be read.
+ * - `archive-failed`, `archive-damaged`, `archive-key-needed`: the archive can't be read.
  * - `overloaded`: too many such calls are running.
  * - `not-ready`: the node serves no reads, or has replaced its data meanwhile.
  */

@@ -23,7 +23,7 @@ interface Burst {
 const CHANGES_MAX = 5;
 /** A longer pause between two writes begins a new change. */
 const PAUSE_MS_MAX = 1_000;
-const UNREADABLE_CODES = ['archive-failed', 'archive-damaged', 'not-archived'] as const;
+const UNREADABLE_CODES = ['archive-failed', 'archive-damaged', 'archive-key-needed', 'not-archived'] as const;
 
 /**
  * Returns the changes newest first. The log has no index by key, so the search goes back no further than to

@@ -34,6 +34,7 @@ import {
   changedFields,
   fromStored,
   toStored,
+  IDENTITY_FORMAT_MAX,
 } from './identity.ts';
 
 const NODE_FILE = 'node.json';
@@ -357,7 +358,7 @@ export async function readDataDirectory(
 
 /** Reads node.json without locking the directory, for read-only tools. */
 export async function readIdentity(disk: Disk, path: string): Promise<Identity | undefined> {
-  return parseIdentity(path, await readDurableJson(disk, path, NODE_FILE));
+  return parseIdentity(path, await readDurableJson(disk, path, NODE_FILE, IDENTITY_FORMAT_MAX));
 }
 
 /** Reads the CURRENT file without locking the directory, for read-only tools. */
@@ -443,6 +444,7 @@ const STORED_IDENTITY = v.object({
   tableFile: OPTIONAL_TEXT,
   archivedIn: OPTIONAL_TEXT,
   archiveRootMark: OPTIONAL_TEXT,
+  encryptedIn: OPTIONAL_TEXT,
   reignEpochId: TEXT_OR_NULL,
   reignBeganIn: OPTIONAL_TEXT,
   earlyEpochId: OPTIONAL_TEXT,

@@ -85,9 +85,11 @@ export interface Identity {
   readonly archivedIn?: string | undefined;
   /** Identifies the directory of that archive, to tell an emptied archive from one that is not mounted. */
   readonly archiveRootMark?: string | undefined;
+  /** Like `archivedIn`, once this node knows that the archive is encrypted. Earlier releases can't open such a file. */
+  readonly encryptedIn?: string | undefined;
 }
 
-export type ArchiveFacts = Pick<Identity, 'archivedIn' | 'archiveRootMark'>;
+export type ArchiveFacts = Pick<Identity, 'archivedIn' | 'archiveRootMark' | 'encryptedIn'>;
 
 /** The initial content of node.json for a new node. Only the node id is missing. */
 export const BLANK = {
@@ -128,9 +130,16 @@ const FENCE_FOR_EARLIER_RELEASES: Fence = {
   reason: 'a later release did not stop cleanly as the primary: if no node takes over, promote one',
 };
 
+/** node.json has this format if it has `encryptedIn`, and otherwise format 1. */
+export const IDENTITY_FORMAT_MAX = 2;
+
 export function toStored(identity: Identity): Identity {
   const needsFence = identity.earlyEpochId !== undefined && identity.fence === null;
-  return needsFence ? { ...identity, fence: FENCE_FOR_EARLIER_RELEASES } : identity;
+  return {
+    ...identity,
+    ...(needsFence && { fence: FENCE_FOR_EARLIER_RELEASES }),
+    ...(identity.encryptedIn !== undefined && { format: IDENTITY_FORMAT_MAX }),
+  };
 }
 
 /** An earlier release drops `earlyEpochId` from the file. From then on, the fence holds for every release. */

@@ -4,6 +4,7 @@ import type { ArchiveOptions } from '../../../lib/archive/archive-options.ts';
 import { ArchiveReader } from '../../../lib/archive/archive-reader.ts';
 import type { Catalog } from '../../../lib/archive/catalog.ts';
 import { findCatalog } from '../../../lib/archive/load-catalog.ts';
+import type { ObjectStore } from '../../../lib/archive/object-store.ts';
 import { planRestore } from '../../../lib/archive/restore-plan.ts';
 import type { NodeOptions } from '../../../lib/node/node-options.ts';
 import type { ArchiveStatus } from '../../../lib/protocol/archive-document.ts';
@@ -17,18 +18,25 @@ const signal = new AbortController().signal;
 /** With these options a node removes all log that nobody needs, and keeps no more than 64 KiB. */
 export const SHORT_LOG = { retention: { bytesMin: 0, msMin: 0, bytesMax: 64 * 1024, msMax: 3_600_000 } };
 
-export type ArchiveSetup = Partial<ArchiveOptions> & { readonly usesArbiter?: boolean };
+export type ArchiveSetup = Partial<ArchiveOptions> & {
+  readonly usesArbiter?: boolean;
+  readonly keys?: string | undefined;
+};
 
 export class ArchivedCluster extends ArbitratedCluster {
+  /** The test reads the archive through this store. */
+  reader: ObjectStore = this.objectStore;
+
   /** Starts a node that archives, and waits until it serves reads. */
   async start(
     name: string,
     options: Partial<NodeOptions> = {},
-    { usesArbiter = false, ...archive }: ArchiveSetup = {},
+    { usesArbiter = false, keys, ...archive }: ArchiveSetup = {},
   ): Promise<Machine> {
     const machine = this.machine(name, options);
     machine.usesArbiter = usesArbiter;
     machine.archive = archive;
+    machine.archiveKeys = keys;
     await machine.start();
     await this.until(() => machine.node.report.health().ok);
     return machine;
@@ -55,14 +63,14 @@ export class ArchivedCluster extends ArbitratedCluster {
   }
 
   catalog(): Promise<Catalog> {
-    return findCatalog(this.objectStore, { signal });
+    return findCatalog(this.reader, { signal });
   }
 
   /** Returns the keys that a restore would give. */
   async restoredKeys(moment?: Moment): Promise<string[]> {
     const catalog = await this.catalog();
     const plan = planRestore(catalog, moment);
-    const reader = new ArchiveReader({ store: this.objectStore, catalog, signal });
+    const reader = new ArchiveReader({ store: this.reader, catalog, signal });
     const keys = new Set<string>();
     for await (const rows of reader.rows(plan.snapshot)) for (const { key } of rows) keys.add(key.toString());
     for await (const batch of reader.replay(plan)) {

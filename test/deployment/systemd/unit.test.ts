@@ -158,6 +158,7 @@ describe('config/systemd/shiplog@.service', () => {
       promotionRefused: true,
       positionLost: true,
       notChecked: true,
+      archiveKeyNeeded: true,
       logDamaged: false,
       diskFailed: false,
       dataDirectoryInUse: true,

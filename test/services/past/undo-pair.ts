@@ -33,6 +33,8 @@ export interface UndoPairOptions {
   readonly seed?: number;
   /** Null starts the nodes without an archive. */
   readonly archive?: Machine['archive'] | null;
+  /** The text of the nodes' key file. */
+  readonly archiveKeys?: string;
   readonly node?: Partial<NodeOptions>;
 }
 
@@ -40,12 +42,13 @@ export class UndoPair extends MemoryCluster {
   primary!: Machine;
   replica!: Machine;
 
-  static async start({ seed, archive = {}, node }: UndoPairOptions = {}): Promise<UndoPair> {
+  static async start({ seed, archive = {}, archiveKeys, node }: UndoPairOptions = {}): Promise<UndoPair> {
     const cluster = new UndoPair(seed);
     cluster.primary = cluster.machine('a', { retention: SHORT_LOG, ...node });
     cluster.replica = cluster.machine('b', { retention: SHORT_LOG, ...node, follow: cluster.primary.url });
     for (const machine of cluster.machines) {
       machine.archive = archive ?? undefined;
+      machine.archiveKeys = archiveKeys;
       await machine.start();
     }
     await cluster.clock.untilTrue(() => cluster.replica.node.report.health().ok);

@@ -3,6 +3,7 @@ import type { RunningUndo } from '../../../lib/services/past/past-api.ts';
 import { formatPosition } from '../../../lib/protocol/position.ts';
 import { executeSingle } from '../../support/execute.ts';
 import { UndoPair, NO_KEYS, at, del, engineOf, failureOf, put } from './undo-pair.ts';
+import { FIRST, WRONG } from '../../archive/encryption/test-keys.ts';
 
 describe('an undo', () => {
   let cluster: UndoPair;
@@ -189,6 +190,23 @@ describe('an undo', () => {
     expect(await failureOf(cluster.undo({ to: lost }))).to.include({ code: 'position-lost' });
     await cluster.undo({ to });
     expect(valuesOf('k', 'k-lost')).to.deep.equal(['good', undefined]);
+  });
+
+  it('reads an encrypted archive, as history does, and names the key if the node lacks it', async () => {
+    cluster = await UndoPair.start({ archiveKeys: FIRST });
+    const to = await loseKeys(5);
+    await cluster.outgrowLog();
+    cluster.primary.archiveKeys = WRONG;
+    await cluster.clock.advance(2_000);
+    expect(await failureOf(cluster.undo({ to }))).to.include({ code: 'archive-key-needed' });
+    expect(await countKeys()).to.equal(0);
+
+    cluster.primary.archiveKeys = FIRST;
+    await cluster.clock.advance(2_000);
+    const { samples } = await cluster.undo({ to, isDryRun: true });
+    expect((await cluster.history({ key: samples[0]!.key }, cluster.replica)).entries).to.have.length(2);
+    await cluster.undo({ to });
+    expect(await countKeys()).to.equal(5);
   });
 
   it('stops when its client leaves', async () => {

@@ -1,0 +1,4 @@
+export interface ListedObject {
+  readonly name: string;
+  readonly sizeBytes: number;
+}
