@@ -47,6 +47,8 @@ archive:
   url: ''
   # A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. A URL with &credentials=role needs none.
   existingSecret: ''
+  # A Secret whose key "keys" is a key file. With it, the nodes encrypt the archive, which is lost without that file.
+  keySecret: ''
 
 # Gateways for Redis clients, behind the Service NAME-redis. Their token is the key "client-write" of the tokens' Secret.
 redis:

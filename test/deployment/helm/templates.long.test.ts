@@ -88,6 +88,20 @@ describe("the chart's templates", () => {
     });
   });
 
+  it("give the archive's keys to the node, and to the commands in its pod", () => {
+    const manifests = render({
+      archive: { url: 's3://backups/shop?region=eu-west-1', keySecret: 'shop-keys' },
+    });
+    const variable = { name: 'SHIPLOG_ARCHIVE_KEY_FILE', value: '/etc/shiplog/archive/keys' };
+    const mount = { name: 'archive-keys', mountPath: '/etc/shiplog/archive', readOnly: true };
+    const volume = { name: 'archive-keys', secret: { secretName: 'shop-keys', optional: true } };
+    expect(containerOf(manifests)).to.have.property('env').that.deep.includes(variable);
+    expect(containerOf(manifests)).to.have.property('volumeMounts').that.deep.includes(mount);
+    expect(find(manifests, 'StatefulSet'))
+      .to.have.nested.property('spec.template.spec.volumes')
+      .that.deep.includes(volume);
+  });
+
   it('make a token for each scope, and offer each under a key of its own', () => {
     const { data } = find(render(), 'Secret')!;
     const decode = (key: string): string => Buffer.from(data![key]!, 'base64').toString();
@@ -159,6 +173,7 @@ describe("the chart's templates", () => {
     [{ replicas: 0 }, 'replicas'],
     [{ allowedHosts: ['*.example.com'] }, 'allowedHosts'],
     [{ archive: { url: 'backups/shop' } }, 'archive'],
+    [{ archive: { keySecret: 'keys' } }, 'needs archive.url'],
     [{ config: { newCluster: true } }, 'config.newCluster is an option that the chart decides'],
   ] as const) {
     it(`refuse ${JSON.stringify(values)}`, () => {

@@ -11,6 +11,9 @@
 {{- $options := deepCopy .Values.config -}}
 {{- $_ := set $options "port" .Values.port -}}
 {{- $_ = set $options "arbiter" (printf "kubernetes://%s/%s" .Release.Namespace (include "shiplog.name" .)) -}}
+{{- if and .Values.archive.keySecret (not .Values.archive.url) -}}
+  {{- fail "archive.keySecret needs archive.url" -}}
+{{- end -}}
 {{- with .Values.archive.url -}}
   {{- $_ = set $options "archive" . -}}
 {{- end -}}

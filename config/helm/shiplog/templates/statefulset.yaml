@@ -108,6 +108,10 @@ spec:
             - name: SHIPLOG_CA_FILE
               value: /etc/shiplog/tls/ca.crt
             {{- end }}
+            {{- if .Values.archive.keySecret }}
+            - name: SHIPLOG_ARCHIVE_KEY_FILE
+              value: /etc/shiplog/archive/keys
+            {{- end }}
             {{- with .Values.extraEnv }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -129,6 +133,9 @@ spec:
             {{- if .Values.tls.existingSecret }}
             - { name: tls, mountPath: /etc/shiplog/tls, readOnly: true }
             {{- end }}
+            {{- if .Values.archive.keySecret }}
+            - { name: archive-keys, mountPath: /etc/shiplog/archive, readOnly: true }
+            {{- end }}
             {{- with .Values.extraVolumeMounts }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
@@ -147,6 +154,13 @@ spec:
         - name: tls
           secret:
             secretName: {{ quote . }}
+        {{- end }}
+        {{- with .Values.archive.keySecret }}
+        # A node without its key still serves clients, so a missing Secret must not hold the pod back.
+        - name: archive-keys
+          secret:
+            secretName: {{ quote . }}
+            optional: true
         {{- end }}
         {{- with .Values.extraVolumes }}
         {{- toYaml . | nindent 8 }}
