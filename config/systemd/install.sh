@@ -17,7 +17,7 @@ CDPATH='' cd -- "$(dirname -- "$0")"
 . ./removal.sh
 
 # All nodes on a machine share one copy of these files.
-shared_files='ca.pem tokens aws-credentials bucket-ca.pem
+shared_files='ca.pem tokens aws-credentials bucket-ca.pem archive-keys
   arbiter-credentials arbiter-ca.pem arbiter.client.pem arbiter.client.key'
 
 main() {

@@ -17,6 +17,7 @@ import { whileWriting } from './init/while-writing.ts';
 
 const [FIRST, SECOND, THIRD] = ['10.0.0.1', '10.0.0.2', '10.0.0.3'] as const;
 const [NEW_FIRST, NEW_SECOND] = ['10.0.0.4', '10.0.0.5'] as const;
+const [LAST_FIRST, LAST_SECOND] = ['10.0.0.6', '10.0.0.7'] as const;
 const CURL = 'curl -sS --max-time 10 --cacert shiplog-cluster/ca.pem';
 const AS_ADMIN = '-H "Authorization: Bearer $(cat shiplog-cluster/admin.token)"';
 const [PACK, ...SET_UP] = linesUnder('Set up the nodes');
@@ -94,6 +95,16 @@ describe('a cluster that shiplog init has made', function () {
     await expectAllWritesOn(FIRST);
   });
 
+  it("changes the archive's key without a restart, and keeps the old one in the folder", async () => {
+    const oldKey = await site.type('cat shiplog-cluster/shared/archive-keys');
+    await typeAndInstall(['bin/shiplog init add-archive-key']);
+    await eventually(async () => (await type([`${SET_UP.at(-1)} 2>&1`])).includes('no longer needs the key'));
+    await typeAndInstall(['bin/shiplog init retire-archive-keys']);
+    expect(await site.type(`ssh root@${SECOND} cat /etc/shiplog/archive-keys`)).not.to.include(oldKey.trim());
+    expect(await site.type('cat shiplog-cluster/retired-archive-keys')).to.equal(oldKey);
+    expect(site.journals()).not.to.include(oldKey.trim());
+  }).timeout(180_000);
+
   it('survives the worst day: it comes back from the bucket on new machines, and fences the old ones', async () => {
     const restore = linesUnder('Restore');
     expect((await rejectionOf(type(restore))).message).to.include('still runs, so nothing is restored');
@@ -108,7 +119,8 @@ describe('a cluster that shiplog init has made', function () {
     await site.type('mv shiplog-cluster lost');
     await typeAndInstall(restore.map((line) => line.replace('init restore', 'init')));
     await eventually(() => site.journals().includes('run `shiplog init restore`'));
-    await typeAndInstall(restore);
+    expect((await rejectionOf(type(restore))).message).to.include('needs the key with the id');
+    await typeAndInstall(restore.map((line) => `${line} --archive-key-file lost/shared/archive-keys`));
     await untilReadyToFailOver(NEW_FIRST);
     await expectAllWritesOn(NEW_SECOND);
 
@@ -121,6 +133,18 @@ describe('a cluster that shiplog init has made', function () {
     expect(await site.type(write)).to.equal('503');
     await untilReadyToFailOver(NEW_FIRST);
     await expectAllWritesOn(NEW_FIRST);
+  }).timeout(180_000);
+
+  it('comes back once more, with nothing but the bucket and the folder', async () => {
+    await eventually(async () => {
+      const { archive } = await statusOf(NEW_FIRST);
+      return archive?.encryption !== undefined && archive.position !== null && archive.ageMs === 0;
+    });
+    for (const address of [FIRST, SECOND, NEW_FIRST, NEW_SECOND]) await site.kill(address);
+    await Promise.all([site.boot(LAST_FIRST), site.boot(LAST_SECOND)]);
+    await typeAndInstall([`bin/shiplog init restore ${LAST_FIRST} ${LAST_SECOND}`]);
+    await untilReadyToFailOver(LAST_FIRST);
+    await expectAllWritesOn(LAST_SECOND);
   }).timeout(180_000);
 
   /** Types lines of the page into one shell, which stops at the first failure. */

@@ -19,10 +19,11 @@ import {
   parseMachine,
   urlOfMachine,
 } from '../../tools/installer/machine.ts';
+import { warnOfArchiveKey } from './archive-key-actions.ts';
 import { adminCommand, suggestInstallingAll, suggestInstalling } from './next-commands.ts';
 import { type RestoreFlags, bucketFlagsOf, orderRestore, ownUrlsOf } from './order-restore.ts';
 import { readPackages } from '../../tools/installer/package-file.ts';
-import { type FileFlags, collectSharedFiles } from '../../tools/installer/shared-files.ts';
+import { type FileFlags, SHARED_FILES, collectSharedFiles } from '../../tools/installer/shared-files.ts';
 import { type StoreFlags, isBucketUrl, storeUrlsFrom } from '../../tools/installer/store-urls.ts';
 
 export interface NewClusterFlags extends StoreFlags, FileFlags {
@@ -62,6 +63,7 @@ export async function setUpCluster(
   terminal.note(
     "Keep it private, and off the machines: it holds the CA's key, which `init add` and `init renew` need.",
   );
+  if (SHARED_FILES.archiveKeys in userFiles) warnOfArchiveKey(context, directory);
   if (cluster.arbiter === undefined) {
     terminal.note('Without --bucket, --witness or --arbiter, no replica takes over by itself.');
   }
@@ -97,6 +99,7 @@ export async function restoreCluster(
   await folder.rewrite(before, cluster, userFiles);
 
   terminal.success(`prepared ${directory} for the restore; clients keep their tokens and the CA`);
+  if (SHARED_FILES.archiveKeys in userFiles) warnOfArchiveKey(context, directory);
   warnOfPublicNames(context, cluster);
   suggestInstallingAll(context, directory, cluster);
 }

@@ -104,6 +104,11 @@ export function newClusterOptions(): readonly Option[] {
       '--archive <url>',
       'URL of the archive, the continuous backup for undo and restore: a bucket or a directory',
     ),
+    new Option('--encrypt-archive', 'create a key, with which the nodes encrypt the archive'),
+    new Option(
+      '--archive-key-file <file>',
+      'encrypt the archive with the keys in this file, or restore with them',
+    ),
     new Option(
       '--bucket-credentials-file <file>',
       'AWS credentials file (default: AWS_ACCESS_KEY_ID, else AWS_SHARED_CREDENTIALS_FILE)',

@@ -3,6 +3,7 @@ import { Option } from 'commander';
 import { MOMENT_HELP, momentParser } from '../arguments/moment-argument.ts';
 import type { CommandContext } from '../command-context.ts';
 import type { FolderOptions } from '../../tools/installer/cluster-folder.ts';
+import { addArchiveKey, retireArchiveKeys } from './archive-key-actions.ts';
 import { ClusterTokens, type TokenRights } from './cluster-tokens.ts';
 import { addMachines, renewCertificates, replacePackage, restoreCluster } from './init-actions.ts';
 import {
@@ -103,6 +104,26 @@ export function machineSubcommands(context: CommandContext, folderOf: FolderOf):
           ...flags,
           restore: flags.at ?? flags.restore ?? true,
         }),
+    },
+    {
+      name: 'add-archive-key',
+      summary: 'encrypt the archive, or change its key',
+      description:
+        'Creates a key that encrypts the archive from now on. The primary also encrypts the existing objects with ' +
+        'it. Older keys stay valid until you run `shiplog init retire-archive-keys`.',
+      example: 'add-archive-key',
+      options: [],
+      run: (_, flags) => addArchiveKey(context, folderOf(flags)),
+    },
+    {
+      name: 'retire-archive-keys',
+      summary: "remove the archive's old keys",
+      description:
+        'Removes all but the newest key from the nodes, and their permission to read plain objects. The command asks ' +
+        'the primary first, and refuses while the archive needs any of them.',
+      example: 'retire-archive-keys',
+      options: [new Option('--force', 'retire the old keys without asking the primary')],
+      run: (_, flags) => retireArchiveKeys(context, folderOf(flags), flags.force === true),
     },
   ];
 }

@@ -56,8 +56,11 @@ export async function orderRestore(
   const record = isBucketUrl(arbiter) ? await readRecordOfDeadCluster(context, arbiter!, flags) : undefined;
   const opened = await openArchiveStore(archive, {
     ...context,
+    // The nodes get only the keys that a flag or the folder names, so no others may make the restore look possible.
+    variables: { ...context.variables, SHIPLOG_ARCHIVE_KEY_FILE: undefined },
     credentialsFile: flags.bucketCredentialsFile,
     caFile: flags.bucketCaFile,
+    keyFile: flags.archiveKeyFile,
   });
   try {
     return await chooseSource(context, opened.store, { cluster: flags.cluster, moment, record });
@@ -75,11 +78,13 @@ export function ownUrlsOf({ arbiter, archive }: StoreUrls, commandLine: FileFlag
   return { arbiter: arbiter && withoutRole(arbiter), archive: archive && withoutRole(archive) };
 }
 
-/** Returns flags that name the bucket's files in a cluster's folder, as far as it has them. */
+/** Returns flags that name the bucket's files and the archive's keys in a cluster's folder, as far as it has them. */
 export async function bucketFlagsOf({ environment }: CommandContext, directory: string): Promise<FileFlags> {
   const bucketCredentialsFile = join(directory, 'shared', SHARED_FILES.bucketCredentials);
   const bucketCaFile = join(directory, 'shared', SHARED_FILES.bucketCa);
+  const archiveKeyFile = join(directory, 'shared', SHARED_FILES.archiveKeys);
   return {
+    ...((await environment.disk.exists(archiveKeyFile)) && { archiveKeyFile }),
     ...((await environment.disk.exists(bucketCredentialsFile)) && { bucketCredentialsFile }),
     ...((await environment.disk.exists(bucketCaFile)) && { bucketCaFile }),
   };

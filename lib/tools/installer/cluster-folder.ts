@@ -6,7 +6,8 @@
  *   admin.token, monitor.token    for operators and Prometheus
  *   client/                       for applications: ca.pem, write.token, read.token, urls, and the Redis gateway's files
  *   tokens.d/                     the tokens that have a name
- *   shared/                       what every node gets: tokens, credentials, the package
+ *   shared/                       what every node gets: tokens, credentials, the archive's keys, the package
+ *   retired-archive-keys          the keys that the nodes no longer get
  *   NAME/                         one machine's files, with install.sh
  */
 import { X509Certificate } from 'node:crypto';
@@ -118,6 +119,8 @@ export class ClusterFolder {
   async rewrite(before: ClusterDescription, cluster: ClusterDescription, userFiles: Files): Promise<void> {
     if (cluster.witness !== undefined) await this.checkRenewable(cluster.witness);
     await this.#editor.dropOutdatedBundle(cluster, userFiles);
+    const archiveKeys = userFiles[SHARED_FILES.archiveKeys];
+    if (typeof archiveKeys === 'string') await this.#editor.keepDroppedArchiveKeys(archiveKeys);
     await replaceFiles(this.#path('shared'), userFiles);
     const shared = await this.#readSharedFiles(cluster);
     for (const machine of machinesOf(cluster)) {

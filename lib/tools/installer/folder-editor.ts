@@ -8,6 +8,8 @@
 import { hash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { linesOfKeyFile } from '../../archive/encryption/archive-keys.ts';
+import { PLAIN } from '../../protocol/archive-document.ts';
 import { ShiplogError } from '../../base/errors.ts';
 import type { Disk } from '../../env/disk/disk.ts';
 import { parseOptions } from '../../daemon/config/parse-options.ts';
@@ -16,6 +18,7 @@ import { dropInOf } from './machine-settings.ts';
 import { type Machine, urlOfMachine } from './machine.ts';
 import { PACKAGE_FILES } from './package-file.ts';
 import { type Files, createFiles, jsonText, readFiles, removePath, replaceFiles } from './private-files.ts';
+import { SHARED_FILES } from './shared-files.ts';
 
 export interface FolderPlace {
   readonly directory: string;
@@ -24,6 +27,7 @@ export interface FolderPlace {
 }
 
 export const DROP_IN_FILE = 'init.conf';
+const RETIRED_KEYS_FILE = 'retired-archive-keys';
 const CHANGES_FILE = 'changes';
 const SCRIPT_PARTS = ['program.sh', 'durable.sh', 'trial.sh', 'removal.sh'];
 const NODE_FILES = ['install.sh', ...SCRIPT_PARTS, 'shiplog@.service', 'shiplog.sysusers.conf'];
@@ -82,6 +86,17 @@ export class FolderEditor {
       await removePath(this.path(folder, secondBundle));
     }
     return hadOne;
+  }
+
+  /** Call this before `text` replaces the archive's keys. The archive of an earlier cluster may still need them. */
+  async keepDroppedArchiveKeys(text: string): Promise<void> {
+    const staying = new Set(['', PLAIN, ...linesOfKeyFile(text)]);
+    const dropped = linesOfKeyFile(await this.read('shared', SHARED_FILES.archiveKeys)).filter(
+      (line) => !staying.has(line),
+    );
+    if (dropped.length > 0) {
+      await this.write(RETIRED_KEYS_FILE, `${dropped.join('\n')}\n${await this.read(RETIRED_KEYS_FILE)}`);
+    }
   }
 
   /** Changes a machine's file. The scripts are renewed, because those of earlier releases would keep the old file. */

@@ -51,13 +51,15 @@ export function isWitness({ cluster, machine }: Pick<MachineFacts, 'cluster' | '
   return machine.name === cluster.witness?.name;
 }
 
-function clusterOptions({ cluster, machine }: MachineFacts): Options {
+function clusterOptions(facts: MachineFacts): Options {
+  const { cluster, machine } = facts;
   const peers = cluster.nodes.map(urlOfMachine);
   return {
     ...(cluster.isFounded === true ? { peers } : peers.length > 1 && { peers, firstPrimary: peers[0] }),
     allowedHosts: [machine.name, ...cluster.aliases],
     ackDefault: 'step',
     archive: cluster.archive,
+    archiveKeyFile: installedIfShared(facts, SHARED_FILES.archiveKeys),
     evict: cluster.evict,
   };
 }
@@ -100,6 +102,6 @@ function installedIfShared({ sharedNames }: MachineFacts, name: string): string 
   return sharedNames.includes(name) ? installed(name) : undefined;
 }
 
-function installed(name: string): string {
+export function installed(name: string): string {
   return `/etc/shiplog/${name}`;
 }

@@ -1,5 +1,8 @@
 /** Collects the user's files of which every node gets a copy: credentials, CAs and the package. */
 import { readBearerToken, readEtcdUser } from '../../arbiter/arbiter-credentials.ts';
+import { newArchiveKey } from '../../archive/encryption/archive-keys.ts';
+import { readKeyFile } from '../../archive/encryption/key-file.ts';
+import { PLAIN } from '../../protocol/archive-document.ts';
 import { ShiplogError } from '../../base/errors.ts';
 import { CredentialFile } from '../../env/disk/credential-file.ts';
 import { variable } from '../../env/variables.ts';
@@ -18,6 +21,8 @@ export interface FileFlags {
   readonly arbiterCaFile?: string;
   readonly arbiterCertFile?: string;
   readonly arbiterKeyFile?: string;
+  readonly encryptArchive?: boolean;
+  readonly archiveKeyFile?: string;
   readonly package?: readonly string[];
 }
 
@@ -30,6 +35,7 @@ export const SHARED_FILES = {
   arbiterCa: 'arbiter-ca.pem',
   arbiterCertificate: 'arbiter.client.pem',
   arbiterKey: 'arbiter.client.key',
+  archiveKeys: 'archive-keys',
   ...PACKAGE_FILES,
 } as const;
 
@@ -46,8 +52,27 @@ export async function collectSharedFiles(
   return {
     ...(await bucketFiles(context, flags, stores, flags.restore !== undefined)),
     ...(await arbiterFiles(context, flags, stores)),
+    ...(await archiveKeyFiles(context, flags, stores, flags.restore !== undefined)),
     ...(await readPackages(context.environment.disk, flags.package ?? [])),
   };
+}
+
+async function archiveKeyFiles(
+  { environment }: InstallerContext,
+  { encryptArchive, archiveKeyFile }: FileFlags,
+  { archive }: StoreUrls,
+  isRestore: boolean,
+): Promise<Files> {
+  if (encryptArchive !== true && archiveKeyFile === undefined) return {};
+  if (archive === undefined) {
+    throw new ShiplogError('bad-flag', '--encrypt-archive and --archive-key-file need --bucket or --archive');
+  }
+  // A restore with a new key reads the plain archive of the lost cluster.
+  const text =
+    archiveKeyFile === undefined
+      ? `${newArchiveKey(environment.random)}\n${isRestore ? `${PLAIN}\n` : ''}`
+      : await readKeyFile(environment.disk, archiveKeyFile);
+  return { [SHARED_FILES.archiveKeys]: text };
 }
 
 async function bucketFiles(

@@ -132,6 +132,53 @@ describe("shiplog init, when it changes a cluster's folder (slow)", () => {
     expect(secondBundles()).to.deep.equal([]);
   });
 
+  describe("the archive's keys", () => {
+    const CLUSTER = ['10.0.0.1', '--witness', '10.0.0.9', '--archive', 'file:///backup/shop'];
+    const keyFiles = (): string[] =>
+      Object.keys(folder.files()).filter((path) => path.endsWith('archive-keys'));
+
+    it('go to all nodes, also to later ones, but to no witness or client, and are never printed', async () => {
+      const { stdout, stderr } = await folder.init(...CLUSTER, '--encrypt-archive');
+      await folder.init('add', '10.0.0.2');
+      expect(keyFiles()).to.have.members(['shared', 'node1', 'node2'].map((name) => `${name}/archive-keys`));
+      expect(folder.configuration('node2')).to.include({ archiveKeyFile: '/etc/shiplog/archive-keys' });
+      expect(stderr).to.include('The archive is lost without its key');
+      expect(stdout + stderr).not.to.include(folder.read('shared/archive-keys').trim());
+    });
+
+    it('need an archive', async () => {
+      expect((await rejectionOf(folder.init('10.0.0.1', '--encrypt-archive'))).message).to.include(
+        'need --bucket',
+      );
+    });
+
+    it('are added to a plain archive with the permission to read it, and a restart', async () => {
+      await folder.init(...CLUSTER);
+      expect(keyFiles()).to.deep.equal([]);
+      expect((await folder.init('add-archive-key')).stdout).to.include('systemctl restart shiplog@node1');
+      expect(folder.read('node1/archive-keys')).to.match(/^[0-9a-f]{64}\nplain\n$/);
+      expect(folder.configuration('node1')).to.include({ archiveKeyFile: '/etc/shiplog/archive-keys' });
+    });
+
+    it('are retired only if the primary agrees, or by force', async () => {
+      await folder.init(
+        `127.0.0.1:${await freePort()}`,
+        '--archive',
+        'file:///backup/shop',
+        '--encrypt-archive',
+      );
+      const first = folder.read('shared/archive-keys');
+      expect((await folder.init('add-archive-key')).stdout).not.to.include('systemctl');
+      const both = folder.read('node1/archive-keys');
+      expect((await rejectionOf(folder.init('retire-archive-keys'))).message).to.include(
+        'no primary answers',
+      );
+      await folder.init('retire-archive-keys', '--force');
+      expect(folder.read('node1/archive-keys') + first).to.equal(both);
+      expect(folder.read('retired-archive-keys')).to.equal(first);
+    });
+  });
+
   it('gives a new package to all machines, also to later ones and to applications', async () => {
     await folder.init('10.0.0.1', '--witness', '10.0.0.9');
     const file = fakePackage(folder.scratch, '2.0.0');
