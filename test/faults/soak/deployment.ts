@@ -21,6 +21,7 @@ export type Settings = Readonly<Record<string, string | readonly string[]>>;
 
 export class Deployment {
   readonly site: Site;
+  readonly isEncrypted: boolean;
   readonly nodes: readonly Service[];
   readonly gateways: readonly Service[];
   /** Kills strike only this node, because a process that restarts shows no leak. */
@@ -28,8 +29,9 @@ export class Deployment {
   /** These processes must live through the whole run. */
   readonly survivors: readonly Service[];
 
-  constructor(site: Site) {
+  constructor(site: Site, { isEncrypted } = { isEncrypted: true }) {
     this.site = site;
+    this.isEncrypted = isEncrypted;
     this.nodes = [
       new Service(site, { name: 'node1', address: '10.0.0.1', unit: 'shiplog@node1' }),
       new Service(site, { name: 'node2', address: '10.0.0.2', unit: 'shiplog@node2' }),
@@ -52,7 +54,8 @@ export class Deployment {
     await startBucket(site);
     site.variables['AWS_SHARED_CREDENTIALS_FILE'] = join(site.home, 'aws-credentials');
     const addresses = nodes.map(({ address }) => address).join(' ');
-    await site.type(`bin/shiplog init ${addresses} --bucket 's3://backups/soak?endpoint=${BUCKET_ORIGIN}'`);
+    const bucket = `--bucket 's3://backups/soak?endpoint=${BUCKET_ORIGIN}'`;
+    await site.type(`bin/shiplog init ${addresses} ${bucket} ${this.isEncrypted ? '--encrypt-archive' : ''}`);
 
     const folder = join(site.home, 'shiplog-cluster');
     for (const { name } of nodes) {

@@ -39,7 +39,8 @@ export async function checkRestore(deployment: Deployment): Promise<void> {
   await deployment.shiplog(`export table.ndjson --url ${deployment.nodes.map(urlOf).join()}`);
 
   const { archive } = JSON.parse(readFileSync(join(site.home, 'shiplog-cluster/node1/node1.json'), 'utf8'));
-  await site.type(`bin/shiplog restore --from '${archive}' restored`);
+  const key = deployment.isEncrypted ? '--archive-key-file shiplog-cluster/shared/archive-keys' : '';
+  await site.type(`bin/shiplog restore --from '${archive}' ${key} restored`);
   const serve = [join(site.home, 'bin/shiplog'), 'serve', '--data-dir', join(site.home, 'restored')];
   await ServerProcess.start({
     command: [...site.workstation.launcher, ...serve],

@@ -19,11 +19,16 @@ const command = new Command('npm run soak --')
       .default(180_000, '3m'),
   )
   .option('--directory <directory>', 'where the run makes its folder; must be on a disk', tmpdir())
+  .option(
+    '--plain-archive',
+    'do not encrypt the archive, so that the search of the bucket must find the data',
+  )
   .parse();
-const { minutes, failoverEvery, directory } = command.opts<{
+const { minutes, failoverEvery, directory, plainArchive } = command.opts<{
   minutes: number;
   failoverEvery: number;
   directory: string;
+  plainArchive?: boolean;
 }>();
 const missing = missingOf([...SITE_REQUIREMENTS, 'minio']);
 if (missing.length > 0) command.error(`the soak needs ${missing.join(', ')}`);
@@ -43,7 +48,9 @@ log(`${heading} Samples and results go to ${folder}`);
 
 const report = new Report();
 const options = { minutes, failoverIntervalMs: failoverEvery, samplesFile: join(folder, 'samples.csv'), log };
-await report.check('the run came to its end', () => soak(new Deployment(site), report, options));
+await report.check('the run came to its end', () =>
+  soak(new Deployment(site, { isEncrypted: plainArchive !== true }), report, options),
+);
 
 const result = `${heading}\n\n${report.toMarkdown()}`;
 writeFileSync(join(folder, 'result.md'), result);

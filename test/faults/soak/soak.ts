@@ -8,6 +8,7 @@ import { median } from '../../bench/statistics.ts';
 import { CACHE_BOUND_BYTES, CACHE_PREFIX } from './bounded-cache.ts';
 import { type Deployment, GATEWAY_SOCKET, type Settings } from './deployment.ts';
 import { Failovers } from './failovers.ts';
+import { checkSecrecy } from './archive-search.ts';
 import { checkDigests, checkExpiry, checkRestore } from './final-checks.ts';
 import { ARCHIVE_BYTES_MAX, gaugesOf } from './gauges.ts';
 import { Load } from './load.ts';
@@ -77,6 +78,10 @@ export async function soak(deployment: Deployment, report: Report, options: Soak
   );
   await report.check('the digests of both nodes are equal', () => checkDigests(deployment));
   await report.check('a restore from the archive equals the table', () => checkRestore(deployment));
+  const secrecy = deployment.isEncrypted
+    ? 'no object shows a key or a value'
+    : 'the plain objects show keys and values';
+  await report.check(secrecy, () => checkSecrecy(deployment));
 
   const after = await deployment.untilReady();
   const plannedCount = Object.values(failovers.pausesMs).flat().length;
