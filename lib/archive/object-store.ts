@@ -20,7 +20,7 @@ export interface ObjectStore {
   /** Stores an object durably, in place of any with this name. A reader never sees a part of it. */
   put(name: string, body: Uint8Array, signal: AbortSignal): Promise<void>;
   /**
-   * Returns an object's content, or null if there is no object with this name.
+   * Returns an object's content in a buffer of the caller's own, or null if there is no object with this name.
    * @throws ShiplogError `archive-damaged` if the object is in cold storage.
    */
   get(name: string, signal: AbortSignal): Promise<Buffer | null>;

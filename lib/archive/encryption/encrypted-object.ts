@@ -4,7 +4,8 @@
  * The name carries the key's id and a MAC. So a listing alone shows which keys an archive needs, and which names are
  * forged. That also covers marks and clock corrections, which say everything by their names.
  */
-import { createCipheriv, createDecipheriv, createHmac } from 'node:crypto';
+import { type Cipheriv, createCipheriv, createDecipheriv, createHmac } from 'node:crypto';
+import { KIB } from '../../base/limits.ts';
 import type { Random } from '../../env/random.ts';
 import { damagedObject, newerFormat } from '../format/object-errors.ts';
 import { type ArchiveKey, KEY_BYTES } from './archive-keys.ts';
@@ -15,6 +16,8 @@ const SALT_OFFSET = 12;
 const HEADER_BYTES = SALT_OFFSET + 32;
 const NONCE_BYTES = 12;
 const TAG_BYTES = 16;
+/** A cipher allocates its output. Small pieces reuse memory, whereas fresh pages would cost more than the cipher. */
+const PIECE_BYTES = 64 * KIB;
 const MAC_DIGITS = 32;
 const SIGNED_NAME = /^(?<name>.+)\.key-(?<keyId>[0-9a-f]{8})-[0-9a-f]{32}$/;
 
@@ -39,16 +42,23 @@ export function parseSignedName(
 }
 
 export function encryptObject(key: ArchiveKey, name: string, content: Uint8Array, random: Random): Buffer {
-  const header = Buffer.alloc(HEADER_BYTES);
+  const body = Buffer.allocUnsafe(content.length + OVERHEAD_BYTES);
+  const header = body.subarray(0, HEADER_BYTES);
   header.write(MAGIC, 'latin1');
   header.writeUInt32LE(FORMAT_VERSION, MAGIC.length);
   random.bytes(HEADER_BYTES - SALT_OFFSET).copy(header, SALT_OFFSET);
   const cipher = createCipheriv('aes-256-gcm', ...keyAndNonceOf(key, header));
   cipher.setAAD(Buffer.concat([header, Buffer.from(name)]));
-  return Buffer.concat([header, cipher.update(content), cipher.final(), cipher.getAuthTag()]);
+  transform(cipher, content, body.subarray(HEADER_BYTES));
+  cipher.final();
+  cipher.getAuthTag().copy(body, body.length - TAG_BYTES);
+  return body;
 }
 
-/** @throws ShiplogError `archive-damaged` unless `body` was encrypted with this key for this name. */
+/**
+ * Decrypts `body` in place, and returns its content.
+ * @throws ShiplogError `archive-damaged` unless it was encrypted with this key for this name.
+ */
 export function decryptObject(key: ArchiveKey, name: string, body: Buffer): Buffer {
   if (body.length < OVERHEAD_BYTES || body.toString('latin1', 0, MAGIC.length) !== MAGIC) {
     throw damagedObject(name, 'it is not encrypted');
@@ -61,13 +71,20 @@ export function decryptObject(key: ArchiveKey, name: string, body: Buffer): Buff
   });
   decipher.setAAD(Buffer.concat([header, Buffer.from(name)]));
   decipher.setAuthTag(body.subarray(-TAG_BYTES));
-  const content = decipher.update(body.subarray(HEADER_BYTES, -TAG_BYTES));
+  const content = body.subarray(HEADER_BYTES, -TAG_BYTES);
+  transform(decipher, content, content);
   try {
     decipher.final();
   } catch (cause) {
     throw damagedObject(name, 'it fails its authentication, so it was changed or is another object', cause);
   }
   return content;
+}
+
+function transform(cipher: Pick<Cipheriv, 'update'>, input: Uint8Array, output: Buffer): void {
+  for (let start = 0; start < input.length; start += PIECE_BYTES) {
+    cipher.update(input.subarray(start, start + PIECE_BYTES)).copy(output, start);
+  }
 }
 
 /** Each object has a key of its own, so no nonce repeats under one key. */

@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto';
 import { inspect } from 'node:util';
 import { expect } from 'chai';
 import { idsOf, parseArchiveKeys } from '../../../lib/archive/encryption/archive-keys.ts';
@@ -23,6 +24,19 @@ describe('a store that encrypts', () => {
         inner.objects.set(name, changed);
         expect(await rejectionOf(store.get('object', NO_ABORT))).to.include({ code: 'archive-damaged' });
       }
+    }
+  });
+
+  it('returns contents of any size, and leaves what it is given as it was', async () => {
+    const store = withKeys(new MemoryObjectStore(), FIRST);
+    for (const size of [0, 1, 65_535, 65_536, 65_537, 200_001]) {
+      const content = randomBytes(size);
+      const copy = Buffer.from(content);
+      await store.put('object', content, NO_ABORT);
+      expect([content.equals(copy), (await store.get('object', NO_ABORT))!.equals(copy)]).to.deep.equal([
+        true,
+        true,
+      ]);
     }
   });
 
