@@ -44,6 +44,7 @@ const PLACEHOLDERS: Partial<Record<OptionName, string>> = {
   arbiterCertFile: 'file',
   arbiterKeyFile: 'file',
   archive: 'url',
+  archiveKeyFile: 'file',
   archiveRetention: 'duration',
   restore: 'json',
   allowedHosts: 'host,host',

@@ -109,7 +109,10 @@ describe('DataDirectory', () => {
     await (await open(disk)).close();
   });
 
-  for (const file of ['CURRENT', 'node.json']) {
+  for (const [file, newerFormat] of [
+    ['CURRENT', 2],
+    ['node.json', 3],
+  ] as const) {
     it(`refuses a damaged ${file}, byte by byte, and gives the lock back`, async () => {
       const disk = await withData();
       const content = disk.contents(PATH).get(file)!;
@@ -127,7 +130,7 @@ describe('DataDirectory', () => {
 
     it(`refuses a ${file} of a newer format`, async () => {
       const disk = await withData();
-      await writeDurableJson(disk, PATH, file, { format: 2, everything: 'different' });
+      await writeDurableJson(disk, PATH, file, { format: newerFormat, everything: 'different' });
       const error = await rejectionOf(open(disk));
       expect(error).to.include({ code: 'data-directory-invalid' });
       expect(error.message).to.contain('needs a newer Shiplog');
