@@ -45,6 +45,11 @@ export function newArchiveKey(random: Random): string {
   return random.bytes(KEY_BYTES).toString('hex');
 }
 
+/** True if this text begins with a key. Whoever expects a path must not print such a text. */
+export function looksLikeKey(text: string): boolean {
+  return KEY_LINE.test(linesOfKeyFile(text)[0]!);
+}
+
 /** Returns the keys and the word `plain`, without comments and blanks. */
 export function linesOfKeyFile(text: string): readonly string[] {
   return text.split(/\r\n?|\n/).map((line) => line.replace(/#.*/, '').trim());

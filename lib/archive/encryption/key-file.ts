@@ -2,7 +2,7 @@ import { ShiplogError, messageOf } from '../../base/errors.ts';
 import { CredentialFile } from '../../env/disk/credential-file.ts';
 import type { Disk } from '../../env/disk/disk.ts';
 import type { Clock } from '../../env/time/clock.ts';
-import { type ArchiveKeys, parseArchiveKeys } from './archive-keys.ts';
+import { type ArchiveKeys, looksLikeKey, parseArchiveKeys } from './archive-keys.ts';
 
 /** A restore asks for the keys once for each object. */
 const REREAD_MS = 1_000;
@@ -41,12 +41,20 @@ export class KeyFile {
   }
 }
 
+/** @throws ShiplogError `bad-config` if `path` is a key, which messages about the file would print. */
+export function keyFileAt(disk: Disk, path: string): CredentialFile {
+  if (looksLikeKey(path)) {
+    throw new ShiplogError('bad-config', "expected the path of the archive's key file, not the key itself");
+  }
+  return new CredentialFile(disk, path);
+}
+
 /**
  * Checks a key file that an operator has named, and returns its text.
  * @throws ShiplogError `bad-config` if it is unreadable, and `archive-key-needed` if it is malformed.
  */
 export async function readKeyFile(disk: Disk, path: string): Promise<string> {
-  const text = await new CredentialFile(disk, path).read();
+  const text = await keyFileAt(disk, path).read();
   parseArchiveKeys(path, text);
   return text;
 }

@@ -1,7 +1,6 @@
 /** Opens the store that an archive's URL names, for a node or for a command. */
 import { EncryptingStore } from '../../archive/encryption/encrypting-store.ts';
-import { KeyFile } from '../../archive/encryption/key-file.ts';
-import { CredentialFile } from '../../env/disk/credential-file.ts';
+import { KeyFile, keyFileAt } from '../../archive/encryption/key-file.ts';
 import type { ObjectStore } from '../../archive/object-store.ts';
 import { parseArchiveUrl } from '../../archive/stores/archive-location.ts';
 import { BucketObjectStore } from '../../archive/stores/bucket-object-store.ts';
@@ -48,12 +47,10 @@ export async function openArchiveStore(
   options: OpenArchiveOptions,
 ): Promise<OpenedArchiveStore> {
   const { environment, variables } = options;
-  const opened = await openLocation(url, options);
   const path = options.keyFile ?? variable(variables, 'SHIPLOG_ARCHIVE_KEY_FILE');
   const keyFile =
-    path === undefined
-      ? undefined
-      : new KeyFile(new CredentialFile(environment.disk, path), environment.clock);
+    path === undefined ? undefined : new KeyFile(keyFileAt(environment.disk, path), environment.clock);
+  const opened = await openLocation(url, options);
   return { ...opened, store: new EncryptingStore(opened.store, keyFile, environment) };
 }
 

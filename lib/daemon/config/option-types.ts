@@ -4,6 +4,7 @@
  * error messages.
  */
 import * as v from 'valibot';
+import { looksLikeKey } from '../../archive/encryption/archive-keys.ts';
 import { RESTORE_ORDER, type RestoreOrder } from '../../archive/restore/restore-order.ts';
 import { validated } from '../../base/schema.ts';
 import { formatArbiterUrl, parseArbiterUrl, withoutSecrets } from '../../arbiter/arbiter-location.ts';
@@ -120,6 +121,12 @@ export function path(what: string): OptionType<string> {
     return wrong === undefined ? raw : new Refusal(`${expected} ${wrong[1]}`, raw);
   };
 }
+
+/** Refuses the key itself, because the log and the status show a path. */
+export const archiveKeyPath: OptionType<string> = (raw) =>
+  typeof raw === 'string' && looksLikeKey(raw)
+    ? new Refusal('the path of a file with that key', '…')
+    : path('a file')(raw);
 
 /** Accepts an ack level, such as `local`, `all` or `1`. */
 export function ackLevel(): OptionType<AckLevel> {

@@ -13,6 +13,7 @@ import {
   type OptionType,
   ackLevel,
   arbiterUrl,
+  archiveKeyPath,
   archiveUrl,
   duration,
   flag,
@@ -310,7 +311,7 @@ export const OPTIONS = {
       'no archive)',
   }),
   archiveKeyFile: optional({
-    type: filePath,
+    type: archiveKeyPath,
     group: 'archive',
     description:
       'file with the keys that encrypt the archive; a change of its content needs no reload (default: no encryption)',

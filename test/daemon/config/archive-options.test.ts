@@ -1,4 +1,5 @@
 import { expect } from 'chai';
+import { readKeyFile } from '../../../lib/archive/encryption/key-file.ts';
 import { shownValue } from '../../../lib/cli/arguments/config-flags.ts';
 import { createRealEnvironment } from '../../../lib/env/real-environment.ts';
 import type { Variables } from '../../../lib/env/variables.ts';
@@ -35,6 +36,16 @@ describe('the options of the archive', () => {
     const flags = { archiveIntervalMs: '1s', archiveRetention: '2h', archiveMaxBytes: '1GiB' };
     const chosen = await open({ archive: '/backup', ...flags });
     expect(chosen!.options).to.include({ intervalMs: 1_000, retentionMs: 7_200_000, sizeBytesMax: 2 ** 30 });
+  });
+
+  it("refuse a key in place of its file's path, and do not print it", async () => {
+    const key = 'c0ffee00'.repeat(8);
+    const errors = [
+      await rejectionOf((async () => configOf({ archive: '/backup', archiveKeyFile: key }))()),
+      await rejectionOf(open({ archive: '/backup' }, { SHIPLOG_ARCHIVE_KEY_FILE: `${key}\n` })),
+      await rejectionOf(readKeyFile(new MemoryDisk({ seed: 1 }), key)),
+    ];
+    for (const { message } of errors) expect(message).to.contain('the path of').and.not.contain('c0ffee');
   });
 
   it('are shown with their units', () => {
