@@ -7,7 +7,7 @@
 export const REDIS_ROUTE = '/redis';
 
 /** Raise this number whenever a command is added or changes, so that gateway and primary never disagree on one. */
-export const EVALUATOR_VERSION = 3;
+export const EVALUATOR_VERSION = 4;
 
 /** The size limit of a request. A gateway evaluates larger transactions itself. */
 export const REDIS_BODY_BYTES_MAX = 1024 * 1024;
@@ -119,6 +119,7 @@ export interface RedisTransaction {
 export interface RedisSubscriberCounts {
   readonly channels: readonly (readonly [name: string, count: number])[];
   readonly patterns: readonly (readonly [name: string, count: number])[];
+  readonly shardChannels?: readonly (readonly [name: string, count: number])[];
   readonly refusal?: string | undefined;
 }
 

@@ -107,10 +107,10 @@ function isTransaction(value: unknown): boolean {
 }
 
 function isSubscriberCounts(value: unknown): boolean {
-  const { channels, patterns, refusal = '' } = (value ?? {}) as JsonObject;
+  const { channels, patterns, shardChannels = [], refusal = '' } = (value ?? {}) as JsonObject;
   const isCount = (each: unknown): boolean =>
     Array.isArray(each) && isBytes(each[0]) && isIntegerIn(each[1], 0, 2 ** 31);
-  return isListOf(channels, isCount) && isListOf(patterns, isCount) && isBytes(refusal);
+  return [channels, patterns, shardChannels].every((counts) => isListOf(counts, isCount)) && isBytes(refusal);
 }
 
 function isWatch(value: unknown): boolean {

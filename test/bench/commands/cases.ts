@@ -175,6 +175,7 @@ const SHORT_COMMANDS: Commands = {
   scan: '0 match absent',
   keys: 'absent',
   publish: 'channel message',
+  spublish: 'channel message',
   ping: 'text',
   echo: 'text',
   time: () => 'time',

@@ -46,6 +46,37 @@ describe('messages', () => {
       }
     });
 
+    it('of SPUBLISH reach only shard subscribers, who get no others', async () => {
+      const channels = ['news', '', '\xff\n', 'long'.repeat(1_000)];
+      using sharded = await Listener.on(far.local.port, 'hello', '3');
+      for (const channel of channels) await sharded.call('ssubscribe', channel);
+      using own = await Listener.on(near.local.port, 'ssubscribe', 'news');
+      await own.call('psubscribe', 'n*');
+      const replies = await near.wire.pipeline([
+        ['publish', 'news', 'plain'],
+        ['spublish', 'news', '1'],
+        ['eval', "return redis.call('spublish', 'news', '2')", '0'],
+        ['multi'],
+        ['append', 'a', 'b'],
+        ['spublish', 'news', '\xfe'],
+        ['exec'],
+        ...channels.map((channel) => ['spublish', channel, 'each']),
+        ['publish', 'news', 'last'],
+      ]);
+      expect([...replies.slice(0, 3), replies[6]]).to.deep.equal([
+        ':1\r\n',
+        ':1\r\n',
+        ':1\r\n',
+        '*2\r\n:1\r\n:1\r\n',
+      ]);
+      expect(await listener.payloads(2)).to.deep.equal(['plain', 'last']);
+      expect(await own.payloads(6)).to.deep.equal(['plain', '1', '2', '\xfe', 'each', 'last']);
+      expect(await sharded.payloads(3)).to.deep.equal(['1', '2', '\xfe']);
+      expect(await sharded.take(channels.length)).to.deep.equal(
+        channels.map((name) => `>3\r\n$8\r\nsmessage\r\n$${name.length}\r\n${name}\r\n$4\r\neach\r\n`),
+      );
+    });
+
     it('arrive in order from a lone command, a pipeline, MULTI and Lua, and from any database', async () => {
       await near.wire.pipeline([
         ['publish', 'news', '1'],

@@ -46,6 +46,20 @@ describe('questions to all gateways', () => {
     expect(await near.wire.call('pubsub', 'numpat')).to.equal(':1');
   });
 
+  it('count shard channels apart from the others', async () => {
+    using one = await Listener.on(near.local.port, 'ssubscribe', 'news');
+    using other = await Listener.on(far.local.port, 'ssubscribe', 'news');
+    await one.call('subscribe', 'plain');
+    await other.call('ssubscribe', 'x');
+    expect(await near.wire.call('pubsub', 'shardnumsub', 'news', 'plain')).to.equal(
+      '*4 $4 news :2 $5 plain :0',
+    );
+    expect(await near.wire.call('pubsub', 'shardchannels')).to.equal('*2 $4 news $1 x');
+    expect(await near.wire.call('pubsub', 'shardchannels', '?')).to.equal('*1 $1 x');
+    expect(await near.wire.call('pubsub', 'channels')).to.equal('*1 $5 plain');
+    expect(await near.wire.call('client', 'list')).to.contain('sub=0 psub=0 ssub=2');
+  });
+
   it("list the other gateway's clients, with what they do", async () => {
     await far.send('client setname "a worker"\r\nselect 2\r\nbrpop jobs 0\r\n');
     await eventually(async () => far.local.gateway.figures().blockedClients === 1);

@@ -12,7 +12,7 @@ export type BlindWrite = { readonly key: Bytes } & (
   | { readonly kind: 'touch'; readonly ttl: string }
   | { readonly kind: 'incr'; readonly by: string }
   /** For a `publish`, `key` is the name of the channel. */
-  | { readonly kind: 'publish'; readonly value: Bytes }
+  | { readonly kind: 'publish'; readonly value: Bytes; readonly isSharded: boolean }
 );
 
 const LIFETIME = /^[1-9]\d{0,8}$/;

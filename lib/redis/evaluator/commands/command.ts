@@ -40,6 +40,8 @@ export interface CommandSpec {
   readonly keys?: KeyRange | ((args: Argv) => Argv);
   /** What `COMMAND` reports if `keys` is a function: only fixed keys, such as ZUNIONSTORE's destination. */
   readonly fixedKeys?: KeyRange;
+  /** Says which arguments are shard channels. They are no keys, but `COMMAND` reports them as such. */
+  readonly shardChannels?: KeyRange;
 }
 
 /**

@@ -8,12 +8,17 @@ export const SESSION_COMMAND_NAMES: ReadonlySet<string> = new Set([
   ...['hello', 'auth', 'select', 'client', 'readonly', 'readwrite', 'quit'],
   ...['multi', 'exec', 'discard', 'watch'],
   ...['dbsize', 'flushdb', 'flushall', 'script', 'info', 'config', 'command', 'wait'],
-  ...['subscribe', 'psubscribe', 'unsubscribe', 'punsubscribe', 'pubsub', 'reset'],
+  ...[
+    'subscribe',
+    'psubscribe',
+    'unsubscribe',
+    'punsubscribe',
+    'ssubscribe',
+    'sunsubscribe',
+    'pubsub',
+    'reset',
+  ],
 ]);
-
-const FAMILIES: Readonly<Record<string, RegExp>> = {
-  'sharded channels': /^s(publish|(un)?subscribe)$/,
-};
 
 const FEATURE_PROBES = [
   /^client (maint_notifications|capa)$/i,
@@ -33,7 +38,5 @@ export function isFeatureProbe([name, first = '']: Argv): boolean {
  * Returns the error for an unsupported command. Client libraries match on its prefix, `ERR unknown command`.
  */
 export function unknownCommand(name: string): Bytes {
-  const family = Object.keys(FAMILIES).find((each) => FAMILIES[each]!.test(name));
-  const reason = family === undefined ? "Shiplog's gateway lacks this command" : `Shiplog has no ${family}`;
-  return `ERR unknown command '${name.slice(0, NAME_LENGTH_MAX)}': ${reason}`;
+  return `ERR unknown command '${name.slice(0, NAME_LENGTH_MAX)}': Shiplog's gateway lacks this command`;
 }

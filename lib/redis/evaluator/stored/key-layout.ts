@@ -51,22 +51,37 @@ export class KeyLayout {
   }
 
   storedValue(key: Bytes, value: Bytes): string | Buffer {
-    return sendable(this.isOrdinary(key) ? value : `${JSON.stringify(key)}\n${value}`);
+    return sendable(this.isOrdinary(key) ? value : withKey(key, value));
   }
 
   valueIn(key: Bytes, stored: string | Uint8Array): Bytes {
     const bytes = bytesOfValue(stored);
-    return this.isOrdinary(key) ? bytes : bytes.slice(bytes.indexOf('\n') + 1);
+    return this.isOrdinary(key) ? bytes : valueAfterKey(bytes);
   }
 
   /** Returns the Redis key at the start of a hashed key's value, or undefined if it does not match. */
   keyIn(storedKey: string, stored: Uint8Array): Bytes | undefined {
-    try {
-      const key: unknown = JSON.parse(latin1Of(stored).split('\n', 1)[0]!);
-      return typeof key === 'string' && this.storedKey(key) === storedKey ? key : undefined;
-    } catch {
-      return undefined;
-    }
+    const key = claimedKeyIn(stored);
+    return key !== undefined && this.storedKey(key) === storedKey ? key : undefined;
+  }
+}
+
+/** Returns the value of a hashed key, which begins with the original key. */
+export function withKey(key: Bytes, value: Bytes): Bytes {
+  return `${JSON.stringify(key)}\n${value}`;
+}
+
+export function valueAfterKey(stored: Bytes): Bytes {
+  return stored.slice(stored.indexOf('\n') + 1);
+}
+
+/** Returns the key with which a value begins, if any. The caller must check it against the hash. */
+export function claimedKeyIn(stored: Uint8Array): Bytes | undefined {
+  try {
+    const key: unknown = JSON.parse(latin1Of(stored).split('\n', 1)[0]!);
+    return typeof key === 'string' ? key : undefined;
+  } catch {
+    return undefined;
   }
 }
 

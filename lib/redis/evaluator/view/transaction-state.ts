@@ -14,6 +14,7 @@ export interface Counts {
 export interface SubscriberCounts {
   readonly channels: readonly (readonly [Bytes, number])[];
   readonly patterns: readonly (readonly [Bytes, number])[];
+  readonly shardChannels?: readonly (readonly [Bytes, number])[];
   /** The error that PUBLISH returns if the gateway is not permitted to use Pub/Sub channels. */
   readonly refusal?: Bytes | undefined;
 }

@@ -1,7 +1,9 @@
 import { type Bytes, type Reply, type RespVersion, encodeReply } from '../../evaluator/resp/reply.ts';
 import { ARGUMENT_BYTES } from '../../evaluator/resp/argv.ts';
 
-export type SubscriptionKind = 'channel' | 'pattern';
+export const SUBSCRIPTION_KINDS = ['channel', 'pattern', 'shard'] as const;
+
+export type SubscriptionKind = (typeof SUBSCRIPTION_KINDS)[number];
 
 /** The part of a client connection that is used to deliver pub/sub messages. */
 export interface Outlet {
@@ -27,6 +29,7 @@ export class Subscriber {
   readonly names: Readonly<Record<SubscriptionKind, Map<Bytes, string | undefined>>> = {
     channel: new Map(),
     pattern: new Map(),
+    shard: new Map(),
   };
   readonly #session: { readonly version: RespVersion };
   #heldBytes = 0;
@@ -41,7 +44,13 @@ export class Subscriber {
   }
 
   get count(): number {
-    return this.names.channel.size + this.names.pattern.size;
+    return this.names.channel.size + this.names.pattern.size + this.names.shard.size;
+  }
+
+  /** The number in a confirmation. As in Valkey, shard channels are counted apart from the others. */
+  confirmedCount(kind: SubscriptionKind): number {
+    const shardCount = this.names.shard.size;
+    return kind === 'shard' ? shardCount : this.count - shardCount;
   }
 
   get heldBytes(): number {

@@ -9,13 +9,17 @@ import type { SubscriberCounts } from '../../evaluator/view/view.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import type { GatewayStats, SubscriptionFigures } from '../observe/gateway-stats.ts';
 import { Deliveries, type DeliveryDependencies } from './deliveries.ts';
-import { type Subscriber, type SubscriptionKind, encodePush } from './subscriber.ts';
+import { SUBSCRIPTION_KINDS, type Subscriber, type SubscriptionKind, encodePush } from './subscriber.ts';
 
 export interface SubscriptionDependencies extends Omit<DeliveryDependencies, 'onEvicted'> {
   readonly stats: GatewayStats;
 }
 
-const COMMAND_PREFIXES: Readonly<Record<SubscriptionKind, string>> = { channel: '', pattern: 'p' };
+const COMMAND_PREFIXES: Readonly<Record<SubscriptionKind, string>> = {
+  channel: '',
+  pattern: 'p',
+  shard: 's',
+};
 
 export class Subscriptions {
   /** Fires when a channel or a pattern loses its last subscriber. */
@@ -26,6 +30,7 @@ export class Subscriptions {
   readonly #byName: Readonly<Record<SubscriptionKind, Map<Bytes, Set<Subscriber>>>> = {
     channel: new Map(),
     pattern: new Map(),
+    shard: new Map(),
   };
   readonly #globs = new Map<Bytes, Glob>();
 
@@ -42,8 +47,13 @@ export class Subscriptions {
   }
 
   figures(): SubscriptionFigures {
-    const { channel, pattern } = this.#byName;
-    return { subscribers: this.#subscribers.size, channels: channel.size, patterns: pattern.size };
+    const { channel, pattern, shard } = this.#byName;
+    return {
+      subscribers: this.#subscribers.size,
+      channels: channel.size,
+      patterns: pattern.size,
+      shardChannels: shard.size,
+    };
   }
 
   namesOf(kind: SubscriptionKind): Bytes[] {
@@ -65,15 +75,13 @@ export class Subscriptions {
 
   /** Returns the counts that a script with these arguments needs for the replies of PUBLISH. */
   subscriberCountsFor(args: Argv): SubscriberCounts {
-    const { channel, pattern } = this.#byName;
-    const channels =
-      channel.size <= GATEWAY_LIMITS.countedChannelsMax
-        ? [...channel.keys()]
-        : args.filter((arg) => channel.has(arg));
-    return {
-      channels: channels.map((name) => [name, this.countOf('channel', name)]),
-      patterns: Array.from(pattern, ([name, { size }]) => [name, size]),
+    const countsOf = (kind: SubscriptionKind): [Bytes, number][] => {
+      const known = this.#byName[kind];
+      const takesAll = kind === 'pattern' || known.size <= GATEWAY_LIMITS.countedChannelsMax;
+      const names = takesAll ? [...known.keys()] : args.filter((arg) => known.has(arg));
+      return names.map((name) => [name, this.countOf(kind, name)]);
     };
+    return { channels: countsOf('channel'), patterns: countsOf('pattern'), shardChannels: countsOf('shard') };
   }
 
   /**
@@ -87,7 +95,10 @@ export class Subscriptions {
     const confirmations = names.map((name) => {
       this.#byName[kind].set(name, (this.#byName[kind].get(name) ?? new Set<Subscriber>()).add(subscriber));
       subscriber.add(kind, name, eventsAfter);
-      return encodePush([`${COMMAND_PREFIXES[kind]}subscribe`, name, subscriber.count], subscriber.version);
+      return encodePush(
+        [`${COMMAND_PREFIXES[kind]}subscribe`, name, subscriber.confirmedCount(kind)],
+        subscriber.version,
+      );
     });
     this.#deliveries.sendNow(subscriber, confirmations.join(''));
   }
@@ -100,14 +111,17 @@ export class Subscriptions {
     const names = given.length > 0 ? given : [...subscriber.names[kind].keys()];
     const confirmations = (names.length > 0 ? names : [null]).map((name) => {
       if (name !== null) this.#remove(subscriber, kind, name);
-      return encodePush([`${COMMAND_PREFIXES[kind]}unsubscribe`, name, subscriber.count], subscriber.version);
+      return encodePush(
+        [`${COMMAND_PREFIXES[kind]}unsubscribe`, name, subscriber.confirmedCount(kind)],
+        subscriber.version,
+      );
     });
     this.#deliveries.sendNow(subscriber, confirmations.join(''));
   }
 
   /** Ends all of a client's subscriptions without confirmations, and sends its buffered messages. */
   clear(subscriber: Subscriber): void {
-    for (const kind of ['channel', 'pattern'] as const) {
+    for (const kind of SUBSCRIPTION_KINDS) {
       for (const name of subscriber.names[kind].keys()) this.#remove(subscriber, kind, name);
     }
     this.#deliveries.sendNow(subscriber, '');
@@ -129,7 +143,8 @@ export class Subscriptions {
   }
 
   /** @param position the log position of a keyspace event. Later subscriptions don't get that event. */
-  deliver({ channel, payload }: Message, position?: string): void {
+  deliver({ channel, payload, isSharded }: Message, position?: string): void {
+    if (isSharded === true) return this.#send('shard', channel, ['smessage', channel, payload], position);
     this.#send('channel', channel, ['message', channel, payload], position);
     for (const [pattern, glob] of this.#globs) {
       if (glob.matches(channel)) {

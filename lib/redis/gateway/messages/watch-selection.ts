@@ -25,6 +25,7 @@ const URL_BYTES_MAX = 4 * KIB;
 
 /** Returns ranges that hold every key whose events can match a channel or a pattern. */
 export function eventRangesOf(gatewayPrefix: string, kind: SubscriptionKind, name: Bytes): EventRange[] {
+  if (kind === 'shard') return [];
   const literal = kind === 'channel' ? name : new Glob(name).prefix;
   const isExact = literal === name;
   return CHANNEL_STARTS.flatMap(([flag, start]): EventRange[] => {

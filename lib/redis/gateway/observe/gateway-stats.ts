@@ -39,6 +39,7 @@ export interface SubscriptionFigures {
   readonly subscribers: number;
   readonly channels: number;
   readonly patterns: number;
+  readonly shardChannels: number;
 }
 
 export interface GatewayFigures extends Readonly<GatewayCounts> {

@@ -13,7 +13,7 @@ export function describeClient(session: Session): Bytes {
     `id=${session.id} addr=${connection.addresses.remote} laddr=${connection.addresses.local} fd=-1`,
     `name=${oneWord(session.name)} age=${secondsSince(session.createdMs)}`,
     `idle=${secondsSince(session.lastCommandMs)} flags=${flagsOf(session)} db=${session.databaseIndex}`,
-    `sub=${subscriber.names.channel.size} psub=${subscriber.names.pattern.size} ssub=0`,
+    `sub=${subscriber.names.channel.size} psub=${subscriber.names.pattern.size} ssub=${subscriber.names.shard.size}`,
     `multi=${session.multi?.commands.length ?? -1} watch=${session.watched.size}`,
     'qbuf=0 qbuf-free=0 argv-mem=0 multi-mem=0 obl=0 oll=0 omem=0 tot-mem=0 events=r',
     `cmd=${session.lastCommand} user=${session.isDeclaredWorker ? 'worker' : 'default'} redir=${redirectIdOf(session)} resp=${session.version}`,

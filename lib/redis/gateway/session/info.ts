@@ -54,6 +54,7 @@ const SECTIONS: Readonly<Record<string, Section>> = {
     keyspace_misses: figures.misses,
     pubsub_channels: figures.subscriptions.channels,
     pubsub_patterns: figures.subscriptions.patterns,
+    pubsubshard_channels: figures.subscriptions.shardChannels,
     tracking_total_keys: trackedKeys.count,
   }),
   Replication: () => ({ role: 'master', connected_slaves: 0 }),

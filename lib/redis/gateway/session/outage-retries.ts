@@ -7,6 +7,7 @@ import { isShiplogError } from '../../../client/index.ts';
 import { type Clock, sleep } from '../../../env/time/clock.ts';
 import { nameOf } from '../../evaluator/commands/command.ts';
 import { dataCommandOf } from '../../evaluator/commands/data-commands.ts';
+import { isPublish } from '../../evaluator/commands/messages.ts';
 import type { Argv } from '../../evaluator/resp/argv.ts';
 import type { Transaction, TransactionResult } from '../../evaluator/run/evaluate.ts';
 import type { WaitingRoom } from '../blocking/waiting-room.ts';
@@ -14,7 +15,6 @@ import { type Caller, isUnknownOutcome } from '../caller.ts';
 import { Outage } from '../store/circuit-breaker.ts';
 import type { Database } from '../store/database.ts';
 import type { TransactionQueue } from '../transactions/transaction-queue.ts';
-import { isPublish } from './publishing.ts';
 import type { BlockingWorkers, QueueUse } from './worker-detection.ts';
 
 export const WORKER_RETRY_TIMEOUT_MS = 600_000;

@@ -4,6 +4,7 @@
  */
 import { isShiplogError } from '../../../client/index.ts';
 import { nameOf } from '../../evaluator/commands/command.ts';
+import { isPublish } from '../../evaluator/commands/messages.ts';
 import { isEval } from '../../evaluator/lua/script-cache.ts';
 import { type Bytes, ReplyError, bytesOfText } from '../../evaluator/resp/reply.ts';
 import type { Argv } from '../../evaluator/resp/argv.ts';
@@ -43,7 +44,7 @@ export async function executePublishing(
     ? subscriptions.subscriberCountsFor(scriptArguments)
     : undefined;
   // Count the subscribers before publishing, because they may unsubscribe as soon as they get the message.
-  const counts = commands.map((argv) => (isPublish(argv) ? subscriptions.countReceivers(argv[1]!) : 0));
+  const counts = commands.map((argv) => countReceivers(subscriptions, argv));
   const replies = await run({ ...transaction, subscriberCounts }).catch((error: unknown) => {
     const refusal = channelRefusalOf(context, error);
     if (refusal === undefined) throw error;
@@ -69,6 +70,9 @@ export function channelRefusalOf({ cluster }: PublishingDependencies, error: unk
   return bytesOfText(`NOPERM pub/sub needs a gateway whose access token covers the prefix ${prefix}`);
 }
 
-export function isPublish(argv: Argv): boolean {
-  return nameOf(argv) === 'publish';
+function countReceivers(subscriptions: Subscriptions, argv: Argv): number {
+  if (!isPublish(argv)) return 0;
+  return nameOf(argv) === 'spublish'
+    ? subscriptions.countOf('shard', argv[1]!)
+    : subscriptions.countReceivers(argv[1]!);
 }

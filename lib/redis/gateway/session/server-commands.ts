@@ -57,7 +57,7 @@ function keysNamedBy(argv: Argv, commands: ReadonlyMap<string, Command>): Reply 
 function describe(name: string, command: Command | undefined): Reply {
   if (command === undefined) return null;
   const range = keyRangeOf(command);
-  const { first, last, step } = range ?? command.fixedKeys ?? NO_KEYS;
+  const { first, last, step } = command.shardChannels ?? range ?? command.fixedKeys ?? NO_KEYS;
   const flags = range === undefined ? [...command.flags, 'movablekeys'] : command.flags;
   const flagSet = { set: flags.map((flag) => ({ status: flag })) };
   // The four empty arrays are the ACL categories, tips, key specifications and subcommands.

@@ -1,5 +1,5 @@
 /** The commands that subscribe and unsubscribe. */
-import { nameOf } from '../../evaluator/commands/command.ts';
+import { ALL_KEYS, nameOf } from '../../evaluator/commands/command.ts';
 import { isFeatureProbe } from '../../evaluator/commands/unsupported.ts';
 import { type Reply, ReplyError } from '../../evaluator/resp/reply.ts';
 import type { Argv } from '../../evaluator/resp/argv.ts';
@@ -11,8 +11,16 @@ import { type Commands, type Session, sessionCommand } from './session.ts';
 export const SUBSCRIBER_COMMANDS: Commands = {
   subscribe: sessionCommand(-2, (session, names) => subscribe(session, 'channel', names)),
   psubscribe: sessionCommand(-2, (session, names) => subscribe(session, 'pattern', names)),
+  ssubscribe: {
+    ...sessionCommand(-2, (session, names) => subscribe(session, 'shard', names)),
+    shardChannels: ALL_KEYS,
+  },
   unsubscribe: sessionCommand(-1, (session, names) => unsubscribe(session, 'channel', names)),
   punsubscribe: sessionCommand(-1, (session, names) => unsubscribe(session, 'pattern', names)),
+  sunsubscribe: {
+    ...sessionCommand(-1, (session, names) => unsubscribe(session, 'shard', names)),
+    shardChannels: ALL_KEYS,
+  },
 };
 
 /** Empty, because confirmations go through the message buffer, to stay in order with the messages. */
@@ -37,7 +45,7 @@ async function subscribe(session: Session, kind: SubscriptionKind, names: Argv):
   const { feed, subscriptions } = context;
   const { notifications } = feed;
   const ranges = notifications.rangesOf(kind, names);
-  const asksForEvents = names.some((name) => KEYSPACE_CHANNEL.test(name));
+  const asksForEvents = kind !== 'shard' && names.some((name) => KEYSPACE_CHANNEL.test(name));
   const release = notifications.expect(ranges);
   let start;
   try {

@@ -14,14 +14,19 @@ const CLIENT_TYPES = ['normal', 'pubsub', 'master', 'primary', 'replica', 'slave
 export function answerSurvey(context: GatewayContext, [topic, ...args]: Argv): Argv {
   const { subscriptions } = context;
   switch (topic) {
-    case 'channels': {
+    case 'channels':
+    case 'shardchannels': {
       const glob = args[0] === undefined ? undefined : new Glob(args[0]);
-      return subscriptions.namesOf('channel').filter((name) => glob?.matches(name) ?? true);
+      return subscriptions
+        .namesOf(topic === 'channels' ? 'channel' : 'shard')
+        .filter((name) => glob?.matches(name) ?? true);
     }
     case 'patterns':
       return subscriptions.namesOf('pattern');
     case 'subscribers':
       return args.map((name) => String(subscriptions.countOf('channel', name)));
+    case 'shardsubscribers':
+      return args.map((name) => String(subscriptions.countOf('shard', name)));
     case 'clients':
       return context
         .sessions()
@@ -48,20 +53,23 @@ export async function listClients(session: Session, [option, ...values]: Argv): 
   return plainText(sessions.map(describeClient).join(''));
 }
 
-/** PUBSUB CHANNELS [pattern] | NUMSUB [channel ...] | NUMPAT */
+/** PUBSUB CHANNELS [pattern] | NUMSUB [channel ...] | NUMPAT | SHARDCHANNELS [pattern] | SHARDNUMSUB [channel ...] */
 async function pubsub(session: Session, [subcommand, ...args]: Arguments): Promise<Reply> {
   const { length } = args as Argv;
-  switch (subcommand.toUpperCase()) {
-    case 'CHANNELS':
-      if (length > 1) throw wrongArity('pubsub|channels');
+  const word = subcommand.toLowerCase();
+  switch (word) {
+    case 'channels':
+    case 'shardchannels':
+      if (length > 1) throw wrongArity(`pubsub|${word}`);
       // Throws for an invalid pattern, before other gateways get it.
       if (length === 1) void new Glob(args[0]);
-      return [...new Set((await ask(session, ['channels', ...args])).flat())];
-    case 'NUMPAT':
+      return [...new Set((await ask(session, [word, ...args])).flat())];
+    case 'numpat':
       if (length > 0) throw wrongArity('pubsub|numpat');
       return new Set((await ask(session, ['patterns'])).flat()).size;
-    case 'NUMSUB': {
-      const answers = await ask(session, ['subscribers', ...args]);
+    case 'numsub':
+    case 'shardnumsub': {
+      const answers = await ask(session, [word === 'numsub' ? 'subscribers' : 'shardsubscribers', ...args]);
       const countAt = (index: number): number =>
         answers.reduce((sum, counts) => sum + Number(counts[index] ?? 0), 0);
       return args.flatMap((name, index) => [name, countAt(index)]);

@@ -5,6 +5,7 @@ import type { BlindWrite } from '../../evaluator/commands/blind-writes.ts';
 import { argumentsOf, keysOf, mayWriteAnyKey, nameOf } from '../../evaluator/commands/command.ts';
 import { COLLECTION_COMMANDS, dataCommandOf } from '../../evaluator/commands/data-commands.ts';
 import { mayBePartOfFill } from '../../evaluator/commands/fill-commands.ts';
+import { isPublish } from '../../evaluator/commands/messages.ts';
 import type { Argv } from '../../evaluator/resp/argv.ts';
 import type { Database } from '../store/database.ts';
 import type { KeyLayout } from '../../evaluator/stored/key-layout.ts';
@@ -79,7 +80,7 @@ export class PendingTransaction implements QueuedTransaction {
 
   /** True if the transaction has a PUBLISH command. Calls from within scripts don't count. */
   get publishes(): boolean {
-    return this.transaction.commands.some((argv) => nameOf(argv) === 'publish');
+    return this.transaction.commands.some(isPublish);
   }
 
   mayMeet(other: PendingTransaction): boolean {

@@ -144,8 +144,8 @@ export class TransactionGroup {
     for (const { blindWrites, database } of transactions) {
       for (const own of blindWrites!) {
         for (const write of own) {
-          if (write.kind === 'publish') messages.push({ channel: write.key, payload: write.value });
-          else operations.push(blindOperation(database.layout, write));
+          if (write.kind !== 'publish') operations.push(blindOperation(database.layout, write));
+          else messages.push({ channel: write.key, payload: write.value, isSharded: write.isSharded });
         }
       }
     }

@@ -40,7 +40,7 @@ export const EXCUSED_COMMANDS: Readonly<Record<string, string>> = {
   memory: "The reply is a size in the server's own format.",
   pubsub: 'It asks about subscribers, and a round has none.',
   ...Object.fromEntries(
-    ['subscribe', 'unsubscribe', 'psubscribe', 'punsubscribe'].map((name) => [
+    ['subscribe', 'unsubscribe', 'psubscribe', 'punsubscribe', 'ssubscribe', 'sunsubscribe'].map((name) => [
       name,
       'It has a reply for each name, and a round expects one for each command.',
     ]),

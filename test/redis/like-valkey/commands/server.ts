@@ -6,7 +6,7 @@ export const SERVER_COMMANDS: Generators = {
   ...each('flushdb flushall', mostly(maybe(oneOf('SYNC', 'async')), 'what')),
   ping: mostly(maybe(value), some(value)),
   echo: mostly(value, some(value)),
-  publish: mostly(all(value, value), some(value)),
+  ...each('publish spublish', mostly(all(value, value), some(value))),
   auth: all('default', 'any password'),
   client: oneOf('GETNAME', all('SETNAME', oneOf('ann', 'bob', ''))),
   config: all('GET', oneOf('databases', 'maxmemory-policy', 'nothing*')),
