@@ -15,6 +15,52 @@ const TAKE_SEAT = `
   local taken = redis.call('exists', KEYS[1], KEYS[2])
   if taken == 0 then redis.call('set', KEYS[1], 1) else redis.call('del', KEYS[1]) end
   return taken`;
+/** Like a Redlock's scripts, these use database 2, whichever database their connection has. */
+const ACQUIRE = "redis.pcall('select', 2) return redis.call('set', KEYS[1], ARGV[1], 'NX', 'PX', 600000)";
+const RELEASE = `
+  redis.pcall('select', 2)
+  return redis.call('get', KEYS[1]) == ARGV[1] and redis.call('del', KEYS[1])`;
+
+describe('three gateways', () => {
+  it('give a lock to one client of any database at a time, also during a failover', async () => {
+    await using resources = new AsyncDisposableStack();
+    const cluster = resources.adopt(await TestCluster.create(), (each) => each.dispose());
+    const nodes = await cluster.startPair({ arbiter: `file://${cluster.directory}/arbiter` });
+    const [primary, replica] = nodes;
+    const gateways = await Promise.all([0, 1, 2].map(async () => resources.use(await spawnGateway(nodes))));
+    const turnCounts = [0, 0, 0];
+    const stopping = new AbortController();
+    let holder: string | undefined;
+    const takeTurns = async (port: number, database: number): Promise<void> => {
+      using wire = new Wire(port);
+      const name = `${port}/${database}`;
+      await wire.call('select', String(database));
+      while (!stopping.signal.aborted) {
+        const reply = await wire.call('eval', ACQUIRE, '1', 'lock', name);
+        if (reply === '$-1') continue;
+        expect([reply, holder]).to.deep.equal(['+OK', undefined]);
+        holder = name;
+        expect(await wire.call('incr', 'turns')).to.equal(`:${(turnCounts[database]! += 1)}`);
+        holder = undefined;
+        expect(await wire.call('eval', RELEASE, '1', 'lock', name)).to.equal(':1');
+      }
+    };
+    const untilAllHadTurns = (): Promise<void> => {
+      const before = [...turnCounts];
+      return eventually(async () => turnCounts.every((count, index) => count > before[index]! + 3));
+    };
+    const failOver = async (): Promise<void> => {
+      await untilAllHadTurns();
+      await eventually(async () => (await replica.status()).failover!.isPossible);
+      await primary.kill();
+      await untilAllHadTurns();
+      stopping.abort();
+    };
+    const clients = gateways.flatMap(({ port }) => [0, 1, 2].map((database) => takeTurns(port, database)));
+    await Promise.all([...clients, failOver()]);
+    expect(await replica.status()).to.include({ role: 'primary' });
+  });
+});
 
 describe('two gateways', () => {
   let cluster: TestCluster;

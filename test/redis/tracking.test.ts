@@ -95,6 +95,22 @@ describe('client tracking', () => {
       await expectInvalidation(() => other.call('set', 'missing', '1'), '>2 $10 invalidate *1 $7 missing');
     });
 
+    it('only in the database that a transaction has selected', async () => {
+      await start();
+      await hold(['select', '0'], ['multi'], ['select', '1'], ['get', 'key'], ['select', '2'], ['exec']);
+      const setIn = (index: string): Promise<string> =>
+        other.call(
+          'eval',
+          "redis.call('select', ARGV[1]) redis.call('set', KEYS[1], 'new')",
+          '1',
+          'key',
+          index,
+        );
+      for (const index of ['0', '2']) await setIn(index);
+      await expectSilence();
+      await expectInvalidation(() => setIn('1'));
+    });
+
     it('after a transaction', async () => {
       await start(['optin']);
       await hold(['client', 'caching', 'yes'], ['multi'], ['pttl', 'key'], ['get', 'key'], ['exec']);

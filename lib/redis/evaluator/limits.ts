@@ -5,6 +5,7 @@ import { LEAF_BYTES_MAX } from '../protocol/redis-document.ts';
  * The limits for Redis commands, on both the gateway and the primary. docs/redis/commands.md documents them.
  */
 export const COMMAND_LIMITS = {
+  databaseCount: 1_024,
   /** The total size of an evaluation's replies. */
   replyBytesMax: 64 * MIB,
   /** The pages that one XREAD or XREADGROUP reads. Entries take more space there than in a reply. */

@@ -14,7 +14,7 @@ import { ScoreCache } from '../evaluator/stored/score-cache.ts';
 import { FollowedCalls } from './blocking/followed-calls.ts';
 import { Registrations } from './blocking/registrations.ts';
 import { WaitingRoom } from './blocking/waiting-room.ts';
-import { DataReturns } from './transactions/data-returns.ts';
+import { ExpectedDeclines } from './transactions/expected-declines.ts';
 import { SizeWatch } from './transactions/size-watch.ts';
 import { COMMANDS } from './session/command-table.ts';
 import { answerSurvey } from './session/survey-commands.ts';
@@ -282,7 +282,7 @@ export class Gateway {
       scriptBatchKeys,
       scans: new KeyScans(cursors),
       scripts,
-      dataReturns: new DataReturns(scripts),
+      expectedDeclines: new ExpectedDeclines(scripts),
       pageCache: new PageCache(() => pageCacheBytes ?? cacheBytesMax()),
       scoreCache: new ScoreCache(scoreCacheSizes ?? GATEWAY_LIMITS.mainThreadScoreCache),
       // Size warnings name keys, so they get their own throttle, where they can't crowd out others.

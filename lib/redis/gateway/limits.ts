@@ -3,7 +3,7 @@ import { COMMAND_LIMITS } from '../evaluator/limits.ts';
 
 /** The limits of the gateway. docs/redis/commands.md states them. */
 export const GATEWAY_LIMITS = {
-  databaseCount: 1_024,
+  databaseCount: COMMAND_LIMITS.databaseCount,
   connectionsMax: 10_000,
   /** The maximum number of distinct keys on which clients can be blocked, over all connections. */
   blockedKeysMax: 10_000,

@@ -74,6 +74,8 @@ export interface RedisRequest extends RoleFields {
   readonly version: number;
   /** The key prefix under which the Redis database is stored. */
   readonly prefix: string;
+  /** The database's number, for SELECT. The prefix can't tell, because a gateway's own may end in a digit. */
+  readonly databaseIndex?: number | undefined;
   /** The key prefix of the gateway's Pub/Sub channels. */
   readonly channelPrefix: string;
   readonly allowsPages: boolean;
@@ -165,6 +167,7 @@ export const DECLINE_REASONS = [
   'returns-data',
   'reply-budget',
   'listing',
+  'other-database',
   'token',
   'contended',
   'refused',

@@ -34,6 +34,7 @@ function isRequest(body: JsonObject): boolean {
   const {
     version,
     prefix,
+    databaseIndex,
     channelPrefix,
     allowsPages,
     leafBytes,
@@ -46,6 +47,7 @@ function isRequest(body: JsonObject): boolean {
   return (
     isIntegerIn(version, 1, Number.MAX_SAFE_INTEGER) &&
     isPrefix(prefix) &&
+    (databaseIndex === undefined || isIntegerIn(databaseIndex, 0, Number.MAX_SAFE_INTEGER)) &&
     isPrefix(channelPrefix) &&
     typeof allowsPages === 'boolean' &&
     isIntegerIn(leafBytes, 1, LEAF_BYTES_MAX) &&

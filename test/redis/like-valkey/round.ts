@@ -77,7 +77,13 @@ export function roundOf(seed: number, { nodeFlags }: Variant): Round {
       callOf('keys', '*'),
     ],
   ];
-  steps.push({ form: 'closing', exchanges: lastReads.map(atAnyGateway) });
+  const otherDatabase = [
+    callOf('select', '1'),
+    ...keys.flatMap(readsOf),
+    callOf('keys', '*'),
+    callOf('select', '0'),
+  ];
+  steps.push({ form: 'closing', exchanges: [...lastReads, otherDatabase].map(atAnyGateway) });
   return { seed, protocol: random.pick(['2', '3'] as const), keys, steps };
 }
 

@@ -54,6 +54,8 @@ export const FORMS = {
   interruption: { weight: 4, draw: interruption },
   'new entry': { weight: 4, draw: newEntry },
   detour: { weight: 1, draw: detour },
+  'multi across databases': { weight: 3, draw: transactionAcrossDatabases },
+  'script across databases': { weight: 3, draw: scriptAcrossDatabases },
 } satisfies Readonly<Record<string, Form>>;
 
 export type FormName = keyof typeof FORMS;
@@ -256,4 +258,62 @@ function detour(visit: Visit): Exchange[] {
   if (random.chance(0.2)) return atOnce(visit, [callOf(random.pick(['exec', 'discard']))]);
   const index = random.pick(['1', '1', '1024', 'x']);
   return atOnce(visit, [callOf('select', index), ...severalCalls(visit), callOf('select', '0')]);
+}
+
+/** The client may watch keys in either database, and reads afterwards to show which one is selected. */
+function transactionAcrossDatabases(visit: Visit): Exchange[] {
+  const { scene, repertoire, subject } = visit;
+  const { random } = scene;
+  const inner = [
+    ...callsAcrossDatabases(visit, fitsMulti),
+    ...(random.chance(0.3) ? [selectingScript(visit), repertoire.drawWrite(subject)] : []),
+  ];
+  const rivalCalls = [selection(scene), repertoire.draw(isSeenByWatch, subject), callOf('select', '0')];
+  const watch = [
+    ...atOnce(visit, [selection(scene), callOf('watch', subject.name)]),
+    ...(random.chance(0.6) ? atOnce(elsewhere(visit), rivalCalls) : []),
+  ];
+  return [
+    ...(random.chance(0.5) ? watch : []),
+    ...atOnce(visit, [
+      selection(scene),
+      callOf('multi'),
+      ...inner,
+      random.chance(0.1) ? callOf('discard') : { argv: ['exec'], inner },
+      repertoire.draw(readsKeys, subject),
+      callOf('select', '0'),
+    ]),
+  ];
+}
+
+function scriptAcrossDatabases(visit: Visit): Exchange[] {
+  const { scene, repertoire, subject } = visit;
+  const script = selectingScript(visit);
+  return atOnce(visit, [
+    selection(scene),
+    script,
+    repertoire.draw(fitsScript, subject),
+    callOf('select', '0'),
+  ]);
+}
+
+function selectingScript(visit: Visit): Call {
+  const { random, keys } = visit.scene;
+  return scriptOf(callsAcrossDatabases(visit, fitsScript), {
+    caller: random.pick(['call', 'pcall'] as const),
+    keys: random.chance(0.7) ? keys.map(({ name }) => name) : [],
+  });
+}
+
+function callsAcrossDatabases(visit: Visit, filter: Filter): Call[] {
+  const { scene, repertoire, subject } = visit;
+  return Array.from({ length: scene.random.pick([1, 2, 3]) }).flatMap(() => [
+    ...(scene.random.chance(0.5) ? [repertoire.drawWrite(subject)] : []),
+    selection(scene),
+    ...severalCalls(visit, filter),
+  ]);
+}
+
+function selection({ random }: Scene): Call {
+  return callOf('select', random.chance(0.1) ? random.pick(['1024', '-1', 'x']) : random.pick(['0', '1']));
 }

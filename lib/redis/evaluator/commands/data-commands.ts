@@ -5,6 +5,7 @@
 import { HASH_COMMANDS } from './hashes.ts';
 import { LIST_COMMANDS } from './lists.ts';
 import { POP_COMMANDS, isPop } from './pops.ts';
+import { SELECT } from './select.ts';
 import { SET_COMMANDS } from './sets.ts';
 import { SORTED_COMBINATION_COMMANDS } from './sorted-combinations.ts';
 import { SORTED_SET_COMMANDS } from './sorted-sets.ts';
@@ -71,6 +72,7 @@ export const DATA_COMMANDS: ReadonlyMap<string, DataCommand> = new Map(
     ping: PING,
     echo: { arity: 2, flags: [], keys: NO_KEYS, run: (_view, [text]) => text },
     time: { arity: 1, flags: [], keys: NO_KEYS, run: (view) => view.time() },
+    select: SELECT,
     unwatch: UNWATCH,
     eval: EVAL,
     eval_ro: EVAL_RO,

@@ -37,9 +37,10 @@ export function scanReply({ cursor, keys }: Listing): Reply {
 function list(view: View, request: ListingRequest): Listing {
   const glob = new Glob(request.pattern);
   const { cursor, keys } = view.list(request);
-  const unchanged = keys.filter((key) => !view.writes.has(key));
+  const writtenNames = view.writtenNames();
+  const unchanged = keys.filter((key) => !writtenNames.has(key));
   if (cursor !== '0') return { cursor, keys: unchanged };
-  const written = [...view.writes.keys()]
+  const written = [...writtenNames]
     .filter((key) => view.has(key) && glob.matches(key))
     .filter((key) => request.type === undefined || view.typeOf(key) === request.type);
   return { cursor, keys: [...unchanged, ...written] };

@@ -5,7 +5,7 @@ const NAME_LENGTH_MAX = 64;
 
 /** The commands that the gateway implements itself, because they concern a connection or a whole database. */
 export const SESSION_COMMAND_NAMES: ReadonlySet<string> = new Set([
-  ...['hello', 'auth', 'select', 'client', 'readonly', 'readwrite', 'quit'],
+  ...['hello', 'auth', 'client', 'readonly', 'readwrite', 'quit'],
   ...['multi', 'exec', 'discard', 'watch'],
   ...['dbsize', 'flushdb', 'flushall', 'script', 'info', 'config', 'command', 'wait'],
   ...[

@@ -54,6 +54,7 @@ export interface TransactionReport extends Readonly<Counts> {
   readonly hasWritten: boolean;
   /** See `TransactionState`. */
   readonly hasUndeclaredWrites: boolean;
+  readonly spansDatabases: boolean;
   /**
    * True if the replies probably contain stored data, as those of GET and GETSET do. Always false if the
    * transaction removes or dequeues an element.
@@ -110,6 +111,7 @@ const STILL_WAITING: Outcome = {
     misses: 0,
     hasWritten: false,
     hasUndeclaredWrites: false,
+    spansDatabases: false,
     returnsData: false,
     dequeue: undefined,
     removedBytes: 0,
@@ -193,18 +195,29 @@ function runTransaction(view: View, transaction: Transaction, noteReply: (bytes:
     transaction.hasMissingKeyChanged !== true &&
     [...(watched ?? [])].every(([key, { version }]) => view.isAt(key, version));
   const replies = isUnchanged ? commands.map(run) : undefined;
+  // The waiters that are served next name keys of the home database.
+  state.otherDatabase = undefined;
   if (transaction.guardsTouches === true) {
     for (const [key, item] of view.writes) if (item?.keepsValue === true) view.reads.set(key, 'row');
   }
   warnOfLimit(view, commands);
-  const { counts, hasWritten, hasUndeclaredWrites, hasTaken } = state;
+  const { counts, hasWritten, hasUndeclaredWrites, spansDatabases, hasTaken } = state;
   const returnsData = surplusBytes > 0 && !hasTaken;
   const dequeue = dequeueOf(state, commands, replies ?? []);
   const removedBytes = state.removed?.bytes ?? 0;
   const flows = state.flows.byKey;
   return {
     replies,
-    report: { ...counts, hasWritten, hasUndeclaredWrites, returnsData, dequeue, removedBytes, flows },
+    report: {
+      ...counts,
+      hasWritten,
+      hasUndeclaredWrites,
+      spansDatabases,
+      returnsData,
+      dequeue,
+      removedBytes,
+      flows,
+    },
   };
 }
 
@@ -259,6 +272,7 @@ export function changesLog({ writes, messages, bulk }: Evaluation): boolean {
   );
 }
 
+/** Returns the names of the commands' keys, without regard to SELECT. */
 export function namedKeysOf(commands: readonly Argv[]): Bytes[] {
   return commands.flatMap((argv) => keysOf(dataCommandOf(argv), argv));
 }

@@ -5,28 +5,45 @@
  *     kind of key    stored key                              stored value
  *     ordinary       <prefix><key>                           <value>
  *     any other      <prefix>~shiplog-long/<SHA-256 of key>  <key as JSON>\n<value>
+ *
+ * A qualified key (qualified-key.ts) is mapped by the layout of its own database.
  */
 import { isUtf8 } from 'node:buffer';
 import { hash } from 'node:crypto';
 import { LIMITS } from '../../../base/limits.ts';
 import { PAGE_MARK, PAGE_SUFFIX_BYTES, pageKeyOf } from '../../../protocol/pages.ts';
 import type { Bytes } from '../resp/reply.ts';
+import { databaseOfKey, isQualified, plainKey } from './qualified-key.ts';
 
 const HASHED_KEYS = '~shiplog-long/';
 const NOT_ASCII = /[\x80-\xff]/;
 
 export class KeyLayout {
   readonly prefix: string;
+  readonly gatewayPrefix: string;
   readonly hashedPrefix: string;
   readonly #keyBytesMax: number;
+  #siblings: Map<number, KeyLayout> | undefined;
 
-  constructor(prefix: string) {
+  /** @param gatewayPrefix what precedes the database's number in `prefix`. Only qualified keys need it. */
+  constructor(prefix: string, gatewayPrefix = prefix) {
     this.prefix = prefix;
+    this.gatewayPrefix = gatewayPrefix;
     this.hashedPrefix = prefix + HASHED_KEYS;
     this.#keyBytesMax = LIMITS.keyBytesMax - Buffer.byteLength(prefix);
   }
 
+  static ofDatabase(gatewayPrefix: string, index: number): KeyLayout {
+    return new KeyLayout(`${gatewayPrefix}${index}/`, gatewayPrefix);
+  }
+
+  /** Identifies a key among those of all databases, at less cost than `storedKey`. */
+  prefixedKey(key: Bytes): string {
+    return isQualified(key) ? this.#layoutOf(key).prefix + plainKey(key) : this.prefix + key;
+  }
+
   isOrdinary(key: Bytes): boolean {
+    if (isQualified(key)) return this.#layoutOf(key).isOrdinary(plainKey(key));
     if (key.length > this.#keyBytesMax || key.startsWith(HASHED_KEYS) || key.includes(PAGE_MARK)) {
       return false;
     }
@@ -34,6 +51,7 @@ export class KeyLayout {
   }
 
   storedKey(key: Bytes): string {
+    if (isQualified(key)) return this.#layoutOf(key).storedKey(plainKey(key));
     if (!this.isOrdinary(key)) return this.hashedPrefix + hash('sha256', Buffer.from(key, 'latin1'));
     return this.prefix + (NOT_ASCII.test(key) ? Buffer.from(key, 'latin1').toString() : key);
   }
@@ -43,6 +61,7 @@ export class KeyLayout {
    * value begins with the original key, so nodes would not recognize it as a root.
    */
   hasRoomForPages(key: Bytes): boolean {
+    if (isQualified(key)) return this.#layoutOf(key).hasRoomForPages(plainKey(key));
     return key.length + PAGE_SUFFIX_BYTES <= this.#keyBytesMax && this.isOrdinary(key);
   }
 
@@ -51,7 +70,7 @@ export class KeyLayout {
   }
 
   storedValue(key: Bytes, value: Bytes): string | Buffer {
-    return sendable(this.isOrdinary(key) ? value : withKey(key, value));
+    return sendable(this.isOrdinary(key) ? value : withKey(plainKey(key), value));
   }
 
   valueIn(key: Bytes, stored: string | Uint8Array): Bytes {
@@ -63,6 +82,15 @@ export class KeyLayout {
   keyIn(storedKey: string, stored: Uint8Array): Bytes | undefined {
     const key = claimedKeyIn(stored);
     return key !== undefined && this.storedKey(key) === storedKey ? key : undefined;
+  }
+
+  #layoutOf(qualified: Bytes): KeyLayout {
+    const index = databaseOfKey(qualified)!;
+    this.#siblings ??= new Map();
+    if (!this.#siblings.has(index)) {
+      this.#siblings.set(index, KeyLayout.ofDatabase(this.gatewayPrefix, index));
+    }
+    return this.#siblings.get(index)!;
   }
 }
 

@@ -8,6 +8,7 @@ import {
   typeMarkOf,
 } from '../../../protocol/collection-mark.ts';
 import { type Bytes, ReplyError, bytesOfText } from '../resp/reply.ts';
+import { plainKey } from './qualified-key.ts';
 
 /**
  * What each collection type stores per member: the field's value in a hash, nothing in a set, the score in a
@@ -37,7 +38,9 @@ export function wrongType(): ReplyError {
 /** Quotes a key for a message: truncated, and with unprintable bytes in hex. */
 export function quotedKey(key: Bytes): string {
   const escape = (byte: string): string => `\\x${Buffer.from(byte, 'latin1').toString('hex')}`;
-  return `'${key.slice(0, SHOWN_KEY_BYTES_MAX).replaceAll(/[^ -~]/g, escape)}'`;
+  return `'${plainKey(key)
+    .slice(0, SHOWN_KEY_BYTES_MAX)
+    .replaceAll(/[^ -~]/g, escape)}'`;
 }
 
 export function typeOf(stored: Bytes): MarkedType | 'string' {

@@ -32,6 +32,10 @@ export class TransactionState {
   readonly flows = new MemberFlows();
   /** The current random seed. It advances with each script and each randomly picked member. */
   seed: number;
+  /** The number of the selected database, unless that is the home database. */
+  otherDatabase: number | undefined;
+  /** True if a command has used a key outside the home database. */
+  spansDatabases = false;
   /** True if the transaction has changed a key or published a message. */
   hasWritten = false;
   /** True if the transaction has a script, and has published or tried to write an undeclared key. */

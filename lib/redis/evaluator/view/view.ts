@@ -5,6 +5,9 @@
  * The snapshot may be incomplete. A row that has not been fetched appears not to exist, and an unfetched
  * value, page or key listing appears empty. The view records each such miss, so that the caller can fetch the
  * data and evaluate again.
+ *
+ * Commands name the keys of the selected database. After a SELECT, the view qualifies those names (see
+ * qualified-key.ts), so its rows, reads and writes can span databases.
  */
 import { hash } from 'node:crypto';
 import { LIMITS } from '../../../base/limits.ts';
@@ -18,6 +21,7 @@ import { type Caches, MemberMap, memberTreeOf } from '../stored/member-map.ts';
 import { writeMembers } from '../stored/member-writer.ts';
 import { isRoot, measure } from '../stored/page-refs.ts';
 import { asQueue } from '../stored/page-size.ts';
+import { databaseOfKey, isQualified, keyOfDatabase, plainKey } from '../stored/qualified-key.ts';
 import { Sequence } from '../stored/sequence.ts';
 import {
   type Contents,
@@ -66,6 +70,8 @@ export interface ListingRequest {
   /** The SCAN cursor. Without it, all matching keys are listed, as for KEYS. */
   readonly cursor?: Bytes;
   readonly type?: string | undefined;
+  /** Set if the listing is not of the home database. */
+  readonly databaseIndex?: number | undefined;
 }
 
 export interface Listing {
@@ -86,6 +92,8 @@ export interface Paging {
   readonly leafBytes: number;
   /** The database's key prefix, which counts towards the length limit of stored keys. */
   readonly prefix: string;
+  /** The same for the keys of other databases (see `KeyLayout`). */
+  readonly gatewayPrefix?: string;
 }
 
 /**
@@ -117,6 +125,8 @@ export interface Rows extends Caches {
   readonly isMainThread?: boolean;
   /** Required if a command writes a collection. */
   readonly paging?: Paging;
+  /** The number of the home database. Without it, every SELECT counts as one of another database. */
+  readonly homeIndex?: number | undefined;
 }
 
 /** A decoded, mutable string value, which consecutive commands change without re-encoding it. */
@@ -152,7 +162,9 @@ const ENTRY_BYTES = 200;
 const DRAFTS_MAX = 256;
 
 export function mayHavePages(key: Bytes, paging: Paging | undefined): boolean {
-  return paging?.isAllowed === true && new KeyLayout(paging.prefix).hasRoomForPages(key);
+  return (
+    paging?.isAllowed === true && new KeyLayout(paging.prefix, paging.gatewayPrefix).hasRoomForPages(key)
+  );
 }
 
 export class View {
@@ -237,7 +249,13 @@ export class View {
     return [Math.floor(this.nowUs / 1_000_000), this.nowUs % 1_000_000].map(String);
   }
 
-  typeOf(key: Bytes): MarkedType | 'string' | 'none' {
+  /** Selects a database until the end of the running script or transaction. */
+  select(index: number): void {
+    this.transaction.otherDatabase = index === this.#rows.homeIndex ? undefined : index;
+  }
+
+  typeOf(name: Bytes): MarkedType | 'string' | 'none' {
+    const key = this.#keyOf(name);
     const opened = this.#collections.get(key);
     if (opened !== undefined) return opened.type;
     const item = this.#get(key);
@@ -248,7 +266,8 @@ export class View {
    * Returns the stored size of a value, including its pages. Uncommitted changes to a collection are not
    * counted.
    */
-  storedBytesOf(key: Bytes): number | undefined {
+  storedBytesOf(name: Bytes): number | undefined {
+    const key = this.#keyOf(name);
     const item = this.#get(key);
     if (item === undefined) return undefined;
     const stored = this.#unencoded.has(key) ? (this.#rows.items.get(key)?.value ?? '') : item.value;
@@ -260,14 +279,16 @@ export class View {
   }
 
   /** @throws ReplyError if the key has another type. */
-  getString(key: Bytes): Bytes | undefined {
+  getString(name: Bytes): Bytes | undefined {
+    const key = this.#keyOf(name);
     if (this.#collections.has(key)) throw wrongType();
     const item = this.#get(key);
     return item && decodeString(item.value);
   }
 
   /** Returns the key's string value as a draft of the class `kind`. After changing it, call `saveDraft`. */
-  draft<Kind extends Draft>(key: Bytes, kind: new (value: Bytes | undefined) => Kind): Kind {
+  draft<Kind extends Draft>(name: Bytes, kind: new (value: Bytes | undefined) => Kind): Kind {
+    const key = this.#keyOf(name);
     const known = this.#drafts.get(key);
     if (known instanceof kind) return known;
     const draft = new kind(this.getString(key));
@@ -276,7 +297,8 @@ export class View {
   }
 
   /** Makes `draft` the key's new value, and keeps its TTL. */
-  saveDraft(key: Bytes, draft: Draft): void {
+  saveDraft(name: Bytes, draft: Draft): void {
+    const key = this.#keyOf(name);
     this.replaceString(key, '');
     this.#keepDraft(key, draft);
     this.#unencodedDrafts.add(key);
@@ -288,7 +310,8 @@ export class View {
    * changing them, call `saveMembers`.
    * @throws ReplyError if the key has another type, or its value is corrupt.
    */
-  members<Type extends CollectionType>(key: Bytes, type: Type): MemberMap<Type> {
+  members<Type extends CollectionType>(name: Bytes, type: Type): MemberMap<Type> {
+    const key = this.#keyOf(name);
     const found = this.typeOf(key);
     if (found === 'none') return this.#open(key, type, new Map());
     if (found !== type) throw wrongType();
@@ -300,7 +323,8 @@ export class View {
    * Returns a list or stream, which is empty if the key does not exist. After changing it, call
    * `saveMembers`.
    */
-  sequence(key: Bytes, type: SequenceType): Sequence {
+  sequence(name: Bytes, type: SequenceType): Sequence {
+    const key = this.#keyOf(name);
     const found = this.typeOf(key);
     if (found === 'none') return this.#openSequence(key, type, undefined);
     if (found !== type) throw wrongType();
@@ -314,7 +338,8 @@ export class View {
    * Writes back a changed collection. The key keeps its TTL. An empty collection is deleted, unless it is a
    * stream.
    */
-  saveMembers(key: Bytes, members: MemberMap | Sequence): void {
+  saveMembers(name: Bytes, members: MemberMap | Sequence): void {
+    const key = this.#keyOf(name);
     const { type, size } = members;
     const gain = size - (members === this.#collections.get(key) ? this.#sizesBefore.get(key)! : 0);
     this.#sizesBefore.set(key, size);
@@ -326,12 +351,15 @@ export class View {
   }
 
   /** Overwrites the key with a new collection, and clears its TTL. */
-  replaceMembers<Type extends CollectionType>(key: Bytes, type: Type, members: Members<Type>): void {
+  replaceMembers<Type extends CollectionType>(name: Bytes, type: Type, members: Members<Type>): void {
+    const key = this.#keyOf(name);
     this.#setCollection(key, this.#newMembers(key, type, members), undefined);
   }
 
-  /** Copies the value and the expiry time of the key `from`, which must exist, to the key `to`. */
-  copy(from: Bytes, to: Bytes): void {
+  /** Copies the value and the expiry time of `source`, which must exist, to `destination`. */
+  copy(source: Bytes, destination: Bytes): void {
+    const from = this.#keyOf(source);
+    const to = this.#keyOf(destination);
     const item = this.#get(from)!;
     if (!this.#unencoded.has(from) && !isRoot(item.value)) return this.set(to, item);
     // Two keys can't share pages, so build a new collection from the members.
@@ -345,7 +373,7 @@ export class View {
     for (const key of this.#unencoded) {
       if (this.missingPages.size > 0) return;
       const members = this.#collections.get(key)!;
-      const queue = asQueue(key, members, this.writes.get(key)!.deadlineMs);
+      const queue = asQueue(plainKey(key), members, this.writes.get(key)!.deadlineMs);
       const written =
         members instanceof Sequence
           ? members.write(paging!.leafBytes, mayHavePages(key, paging), queue)
@@ -356,19 +384,22 @@ export class View {
     }
   }
 
-  has(key: Bytes): boolean {
+  has(name: Bytes): boolean {
+    const key = this.#keyOf(name);
     if (!this.writes.has(key)) this.#noteRead(key, 'existence');
     return this.#peek(key) !== undefined;
   }
 
   /** Returns the key's expiry time, or undefined if the key does not exist or has no TTL. */
-  deadlineMsOf(key: Bytes): number | undefined {
+  deadlineMsOf(name: Bytes): number | undefined {
+    const key = this.#keyOf(name);
     if (!this.writes.has(key)) this.#noteRead(key, 'row');
     return this.#peek(key)?.deadlineMs;
   }
 
   /** Sets a key's value and expiry time. An expiry time in the past deletes the key. */
-  set(key: Bytes, { value, deadlineMs }: Item): void {
+  set(name: Bytes, { value, deadlineMs }: Item): void {
+    const key = this.#keyOf(name);
     this.#forgetDecoded(key);
     this.#write(key, { value, deadlineMs, keepsValue: false });
     if (this.writes.get(key) !== undefined) this.#noteContent(key, value.length);
@@ -380,19 +411,23 @@ export class View {
   }
 
   /** Sets or clears the key's expiry time, and keeps its value. Returns whether the key existed. */
-  replaceDeadline(key: Bytes, deadlineMs: number | undefined): boolean {
+  replaceDeadline(name: Bytes, deadlineMs: number | undefined): boolean {
+    const key = this.#keyOf(name);
     if (!this.has(key)) return false;
     this.#write(key, { value: this.#peek(key)!.value, deadlineMs, keepsValue: this.#showsStoredValue(key) });
     return true;
   }
 
   /** Lets the caller fetch the keys of a DEL together (see `awaitDeletedRows`). */
-  prepareDeletes(keys: Argv): void {
-    this.#rows.awaitDeletedRows?.(keys.filter((key) => !this.writes.has(key)));
+  prepareDeletes(names: Argv): void {
+    this.#rows.awaitDeletedRows?.(
+      names.map((name) => this.#keyOf(name)).filter((key) => !this.writes.has(key)),
+    );
   }
 
   /** Deletes a key, and returns whether it existed. */
-  delete(key: Bytes): boolean {
+  delete(name: Bytes): boolean {
+    const key = this.#keyOf(name);
     this.removals.add(key);
     this.transaction.noteWriteAttempt(key);
     const isWritten = this.writes.has(key);
@@ -425,8 +460,20 @@ export class View {
     return this.#rows.items.get(key)?.position === position;
   }
 
+  /** Returns the names of the selected database's keys that have uncommitted writes. */
+  writtenNames(): Set<Bytes> {
+    const { otherDatabase } = this.transaction;
+    return new Set(
+      this.writes
+        .keys()
+        .filter((key) => databaseOfKey(key) === otherDatabase)
+        .map(plainKey),
+    );
+  }
+
   /** Returns the fetched result of a SCAN or KEYS. It does not reflect uncommitted writes. */
-  list(request: ListingRequest): Listing {
+  list(given: ListingRequest): Listing {
+    const request = { ...given, databaseIndex: this.transaction.otherDatabase };
     const name = JSON.stringify(request);
     const listing = this.#rows.listings?.get(name);
     if (listing === undefined) {
@@ -440,7 +487,12 @@ export class View {
 
   /** Runs a Lua script. The view must have an interpreter, which exists only in a script worker thread. */
   runScript(call: Omit<ScriptCall, 'seed'>): Reply {
-    return this.#interpreter!(this, { ...call, seed: this.#nextSeed() });
+    const { otherDatabase } = this.transaction;
+    try {
+      return this.#interpreter!(this, { ...call, seed: this.#nextSeed() });
+    } finally {
+      this.transaction.otherDatabase = otherDatabase;
+    }
   }
 
   /**
@@ -449,6 +501,14 @@ export class View {
    */
   randomBelow(count: number): number {
     return hash('sha1', String(this.#nextSeed()), 'buffer').readUInt32LE() % count;
+  }
+
+  /** Public methods call each other, so `name` may be qualified already. */
+  #keyOf(name: Bytes): Bytes {
+    const { otherDatabase } = this.transaction;
+    if (otherDatabase === undefined || isQualified(name)) return name;
+    this.transaction.spansDatabases = true;
+    return keyOfDatabase(otherDatabase, name);
   }
 
   #nextSeed(): number {

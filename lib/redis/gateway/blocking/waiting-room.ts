@@ -6,6 +6,7 @@ import { Broadcast } from '../../../base/async/broadcast.ts';
 import { isPop } from '../../evaluator/commands/pops.ts';
 import { type Reply, ReplyError } from '../../evaluator/resp/reply.ts';
 import type { Argv } from '../../evaluator/resp/argv.ts';
+import { keysAcrossDatabases } from '../../evaluator/commands/select.ts';
 import { namedKeysOf } from '../../evaluator/run/evaluate.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import type { Database } from '../store/database.ts';
@@ -69,9 +70,11 @@ export class WaitingRoom implements WaitQueueHost {
 
   /** Delays pops while a queue on their keys is in doubt. Returns undefined if they need not wait. */
   untilResolved(database: Database, commands: readonly Argv[]): Promise<void> | undefined {
-    if (this.#inDoubt.size === 0 || !this.#mayComeBack(database, namedKeysOf(commands.filter(isPop)))) {
-      return undefined;
-    }
+    if (this.#inDoubt.size === 0) return undefined;
+    const keys = keysAcrossDatabases(commands, database.index, (argv) =>
+      isPop(argv) ? namedKeysOf([argv]) : [],
+    );
+    if (!this.#mayComeBack(database, keys)) return undefined;
     return this.#resolved.next().then(() => this.untilResolved(database, commands));
   }
 
@@ -108,10 +111,12 @@ export class WaitingRoom implements WaitQueueHost {
   }
 
   #mayComeBack(database: Database, keys: Argv, asking?: WaitQueue): boolean {
+    if (this.#inDoubt.size === 0) return false;
+    const wanted = new Set(keys.map((key) => database.layout.prefixedKey(key)));
     for (const waitQueue of this.#inDoubt) {
-      const { command } = waitQueue;
-      if (waitQueue === asking || command.database !== database) continue;
-      if (command.blocking.keys.some((key) => keys.includes(key))) return true;
+      if (waitQueue !== asking && countedKeysOf(waitQueue.command).some((key) => wanted.has(key))) {
+        return true;
+      }
     }
     return false;
   }

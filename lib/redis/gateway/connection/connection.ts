@@ -244,7 +244,8 @@ export class Connection implements ConnectionControl, MemoryConsumer {
 
   /** Makes later writes wait for this half-closed connection's unfinished writes to the same keys. */
   #setPlaceholder(): void {
-    const { caller, multi, databaseIndex } = this.#session;
+    const { caller, multi } = this.#session;
+    const databaseIndex = this.#session.databaseIndexAfterExec ?? this.#session.databaseIndex;
     const unread = this.isEnding ? [] : this.#inbox.peekAll(GATEWAY_LIMITS.commandBytesMax);
     const waiting = [...this.#halves.flat(), ...(multi?.commands ?? []), ...unread];
     const claim = claimOf({ running: this.#running, waiting, databaseIndex }, this.#dependencies.databases);

@@ -7,7 +7,7 @@
  */
 import { COMMANDS } from '../session/command-table.ts';
 import { keysOf, mayWriteAnyKey, nameOf } from '../../evaluator/commands/command.ts';
-import { GATEWAY_LIMITS } from '../limits.ts';
+import { keysAcrossDatabases } from '../../evaluator/commands/select.ts';
 import type { Argv } from '../../evaluator/resp/argv.ts';
 import type { Databases } from '../store/databases.ts';
 import type { KeyClaim } from '../transactions/key-queues.ts';
@@ -46,24 +46,16 @@ export function claimOf(
 ): KeyClaim | undefined {
   const writes = [...running, ...waiting].filter(isWrite);
   if (writes.length === 0) return undefined;
-  const queueKeys = new Set<string>();
-  let index = databaseIndex;
-  for (const argv of waiting) {
-    if (nameOf(argv) === 'select') index = selectedIndex(argv) ?? index;
-    if (!isWrite(argv)) continue;
-    const { prefix } = databases.get(index).layout;
-    for (const key of keysOf(COMMANDS.get(nameOf(argv))!, argv)) queueKeys.add(prefix + key);
-  }
+  const { layout } = databases.get(databaseIndex);
+  const keys = keysAcrossDatabases(waiting, databaseIndex, (argv) =>
+    isWrite(argv) ? keysOf(COMMANDS.get(nameOf(argv))!, argv) : [],
+  );
   return {
-    queueKeys: [...queueKeys],
+    queueKeys: [...new Set(keys.map((key) => layout.prefixedKey(key)))],
     mayWriteAnyKey: writes.some((argv) => mayWriteAnyKey(COMMANDS.get(nameOf(argv))!, argv)),
   };
 }
 
 function isWrite(argv: Argv): boolean {
   return COMMANDS.get(nameOf(argv))?.flags.includes('write') === true;
-}
-
-function selectedIndex([, text = '']: Argv): number | undefined {
-  return /^\d+$/.test(text) && Number(text) < GATEWAY_LIMITS.databaseCount ? Number(text) : undefined;
 }

@@ -17,7 +17,7 @@ export interface KeyTracker {
 /** A key that tracking clients have read. An invalidation ends it, and the next read creates a new one. */
 export interface TrackedKey {
   readonly storedKey: string;
-  /** The key's name as Redis clients see it, without the database prefix. */
+  /** The key's qualified name. */
   readonly name: Bytes;
   readonly trackers: Set<KeyTracker>;
   /** The number of running commands that read the key. */

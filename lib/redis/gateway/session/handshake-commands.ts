@@ -3,8 +3,9 @@ import { hash, timingSafeEqual } from 'node:crypto';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import type { Argv } from '../../evaluator/resp/argv.ts';
 import { type Bytes, OK, type Reply, ReplyError, plainText } from '../../evaluator/resp/reply.ts';
-import { type Arguments, parseInteger, syntaxError, wrongArity } from '../../evaluator/commands/command.ts';
+import { type Arguments, syntaxError, wrongArity } from '../../evaluator/commands/command.ts';
 import { PING, ping } from '../../evaluator/commands/data-commands.ts';
+import { DatabaseOutOfRange, SELECT, parseDatabaseIndex } from '../../evaluator/commands/select.ts';
 import { describeClient } from './client-description.ts';
 import { REDIS_VERSION } from './info.ts';
 import { type Commands, type Session, keylessCommand, sessionCommand } from './session.ts';
@@ -15,7 +16,7 @@ import { endTransaction } from './transaction-commands.ts';
 export const HANDSHAKE_COMMANDS: Commands = {
   hello: sessionCommand(-1, hello, 'no_auth'),
   auth: sessionCommand(-2, authenticate, 'no_auth'),
-  select: sessionCommand(2, select),
+  select: { ...SELECT, serve: select },
   client: keylessCommand(-2, client),
   // READONLY and READWRITE are no-ops, because the gateway chooses between replica and primary by itself.
   readonly: sessionCommand(1, () => OK),
@@ -67,17 +68,18 @@ function authenticate(session: Session, args: Argv): Reply {
 }
 
 function select(session: Session, [text]: Arguments): Reply {
-  const index = Number(parseInteger(text));
-  if (index < 0 || index >= GATEWAY_LIMITS.databaseCount) {
+  try {
+    session.select(parseDatabaseIndex(text));
+    return OK;
+  } catch (error) {
     // Log a warning too, because phpredis hides this error and keeps using the previous database.
-    session.context.warn(`a client has selected a database outside 0 to ${GATEWAY_LIMITS.databaseCount - 1}`);
-    throw new ReplyError('ERR DB index is out of range');
+    if (error instanceof DatabaseOutOfRange) {
+      session.context.warn(
+        `a client has selected a database outside 0 to ${GATEWAY_LIMITS.databaseCount - 1}`,
+      );
+    }
+    throw error;
   }
-  if (session.watched.size > 0 && index !== session.databaseIndex) {
-    throw session.refusal('ERR a transaction stays in one database: UNWATCH before SELECT');
-  }
-  session.databaseIndex = index;
-  return OK;
 }
 
 function client(session: Session, [subcommand, ...args]: Arguments): Reply | Promise<Reply> {

@@ -13,6 +13,7 @@ import {
 } from '../../evaluator/commands/command.ts';
 import { isFeatureProbe } from '../../evaluator/commands/unsupported.ts';
 import type { ScriptCache } from '../../evaluator/lua/script-cache.ts';
+import { databaseOfKey, keyOfDatabase, plainKey } from '../../evaluator/stored/qualified-key.ts';
 import type { ScriptThread } from '../../evaluator/run/script-thread.ts';
 import type { MessageFeed } from '../messages/message-feed.ts';
 import { type Outlet, Subscriber } from '../messages/subscriber.ts';
@@ -147,11 +148,14 @@ export class Session {
   readonly tracker: Tracker = new Tracker(this);
   version: RespVersion = 2;
   databaseIndex = 0;
+  /** While an EXEC runs, the database that will be selected if it succeeds. */
+  databaseIndexAfterExec: number | undefined;
   name: Bytes = '';
   isAuthenticated: boolean;
   user: 'default' | 'worker' = 'default';
   /** True once the client has sent HELLO or CLIENT SETINFO, which phpredis 5 never does. */
   hasIntroducedItself = false;
+  /** The keys outside the selected database are qualified. */
   watched = new Map<Bytes, Watch>();
   watchedBytes = 0;
   /** The size of the reply that the running command has put together so far. */
@@ -208,6 +212,15 @@ export class Session {
     this.lastCommand = name;
     this.queueUse.noteCommand();
     this.caller.retryTimeoutMs = this.waitsInOutage ? WORKER_RETRY_TIMEOUT_MS : 0;
+  }
+
+  select(index: number): void {
+    const previous = this.databaseIndex;
+    if (index === previous) return;
+    const renamed = (key: Bytes): Bytes =>
+      keyOfDatabase(databaseOfKey(key) ?? previous, plainKey(key), index);
+    this.watched = new Map(this.watched.entries().map(([key, watch]) => [renamed(key), watch]));
+    this.databaseIndex = index;
   }
 
   execute(transaction: Transaction): Promise<TransactionResult> {

@@ -4,6 +4,8 @@
  *
  * A NOLOOP client gets no invalidations for its own writes. Only a write's result shows which those are, so
  * the tracker records the write, and defers the client's invalidations while it runs.
+ *
+ * The names of keys are always qualified here, because they outlast a SELECT, and other connections share them.
  */
 import { LIMITS } from '../../../base/limits.ts';
 import type { Clock, Timer } from '../../../env/time/clock.ts';
@@ -14,8 +16,10 @@ import {
   keysOf,
   nameOf,
 } from '../../evaluator/commands/command.ts';
+import { keysAcrossDatabases } from '../../evaluator/commands/select.ts';
 import type { Bytes, Reply, RespVersion } from '../../evaluator/resp/reply.ts';
 import type { Argv } from '../../evaluator/resp/argv.ts';
+import { isQualified, keyOfDatabase, plainKey } from '../../evaluator/stored/qualified-key.ts';
 import type { Caller } from '../caller.ts';
 import { type Subscriber, encodePush } from '../messages/subscriber.ts';
 import type { Version } from '../near-cache/copies.ts';
@@ -104,6 +108,8 @@ export class Tracker implements KeyTracker {
   #ownWrite: OwnWrite | undefined;
   #timer: Timer | undefined;
   #target: TrackingSession | undefined;
+  /** The database in which the running commands have started. An EXEC may end in another. */
+  #homeIndex = 0;
 
   constructor(session: TrackingSession) {
     this.#session = session;
@@ -126,7 +132,8 @@ export class Tracker implements KeyTracker {
 
   /** Call this before the commands run, and pass the result to `end` before their replies are sent. */
   begin(sent: readonly Argv[]): TrackedRun {
-    const { multi } = this.#session;
+    const { multi, database } = this.#session;
+    this.#homeIndex = database.index;
     const isExec = multi !== undefined && nameOf(sent[0]!) === 'exec';
     const commands = isExec ? multi.commands : multi === undefined ? sent : [];
     if (this.options?.isNoLoop === true && this.#mayWriteTracked(commands)) this.#beginOwnWrite();
@@ -202,7 +209,7 @@ export class Tracker implements KeyTracker {
       );
     }
     caller.onScriptReads = (names) => {
-      for (const name of names) reads.names.add(name);
+      for (const name of names) reads.names.add(this.#qualified(name));
     };
     return reads;
   }
@@ -316,7 +323,8 @@ export class Tracker implements KeyTracker {
   }
 
   /** As in Redis, a RESP2 connection gets invalidations only as a subscribed REDIRECT target. */
-  #send(names: Bytes[]): void {
+  #send(keys: readonly Bytes[]): void {
+    const names = keys.map(plainKey);
     const own = this.#session;
     const { connection, version, subscriber, id } = this.#target ?? own;
     if (this.#target !== undefined && connection.isEnding) {
@@ -334,9 +342,13 @@ export class Tracker implements KeyTracker {
   }
 
   #keysOf(commands: readonly Argv[], flag: CommandFlag): Bytes[] {
-    return commands.flatMap((argv) =>
+    return keysAcrossDatabases(commands, this.#homeIndex, (argv) =>
       this.#hasFlag(argv, flag) ? keysOf(this.#commandOf(argv)!, argv) : [],
-    );
+    ).map((key) => this.#qualified(key));
+  }
+
+  #qualified(key: Bytes): Bytes {
+    return isQualified(key) ? key : keyOfDatabase(this.#homeIndex, key);
   }
 
   #hasFlag(argv: Argv, ...flags: readonly CommandFlag[]): boolean {

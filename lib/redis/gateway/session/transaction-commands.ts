@@ -2,6 +2,7 @@ import { messageOf } from '../../../base/errors.ts';
 import { LIMITS } from '../../../base/limits.ts';
 import { ALL_KEYS, argumentsOf, nameOf } from '../../evaluator/commands/command.ts';
 import { DATA_COMMANDS, UNWATCH } from '../../evaluator/commands/data-commands.ts';
+import { databaseAfter } from '../../evaluator/commands/select.ts';
 import { writeTaskNote } from '../blocking/task-note.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import { type Argv, sizeOfArgv } from '../../evaluator/resp/argv.ts';
@@ -45,8 +46,12 @@ async function execute(session: Session): Promise<Reply> {
   if (multi === undefined) throw new ReplyError('ERR EXEC without MULTI');
   endTransaction(session);
   if (multi.isSpoiled) throw new ReplyError('EXECABORT Transaction discarded because of previous errors.');
+  session.databaseIndexAfterExec = multi.commands.reduce(databaseAfter, session.databaseIndex);
   try {
-    return (await runQueued(session, multi.commands, watched)) ?? { isNullArray: true };
+    const replies = await runQueued(session, multi.commands, watched);
+    if (replies === undefined) return { isNullArray: true };
+    session.select(session.databaseIndexAfterExec);
+    return replies;
   } catch (error) {
     // After a failed EXEC, phpredis 5 hangs, waiting for one reply per queued command, unless it has
     // pipelined the block. Other clients would take an array of errors for success, so close the connection
@@ -54,6 +59,8 @@ async function execute(session: Session): Promise<Reply> {
     const mayBePhpredis = !session.hasIntroducedItself && !multi.isPipelined;
     if (mayBePhpredis && multi.commands.length > 0) session.connection.endUnlessUsed(messageOf(error));
     throw error;
+  } finally {
+    session.databaseIndexAfterExec = undefined;
   }
 }
 

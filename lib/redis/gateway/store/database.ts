@@ -1,4 +1,4 @@
-/** Reads the rows of one numbered database. */
+/** Reads the rows of one numbered database, and those of qualified keys. */
 import { LIMITS } from '../../../base/limits.ts';
 import type { CallOptions, KeysDocument, KeysOptions, ReadValue } from '../../../client/index.ts';
 import { COMMAND_LIMITS } from '../../evaluator/limits.ts';
@@ -44,11 +44,20 @@ interface Parts {
 
 export class Database {
   readonly cluster: Cluster;
+  readonly index: number;
   readonly layout: KeyLayout;
 
-  constructor(cluster: Cluster, prefix: string) {
+  constructor(cluster: Cluster, layout: KeyLayout, index: number) {
     this.cluster = cluster;
-    this.layout = new KeyLayout(prefix);
+    this.index = index;
+    this.layout = layout;
+  }
+
+  /** Returns the gateway's database with this number, for one use. Without a number, returns this one. */
+  sibling(index: number | undefined): Database {
+    return index === undefined
+      ? this
+      : new Database(this.cluster, KeyLayout.ofDatabase(this.layout.gatewayPrefix, index), index);
   }
 
   /** Returns the rows of these keys if the near cache has them all. */

@@ -3,7 +3,7 @@
  */
 import { type CallOptions, isShiplogError } from '../../../client/index.ts';
 import type { Bytes } from '../../evaluator/resp/reply.ts';
-import { bytesOfValue } from '../../evaluator/stored/key-layout.ts';
+import { KeyLayout, bytesOfValue } from '../../evaluator/stored/key-layout.ts';
 import { GATEWAY_LIMITS } from '../limits.ts';
 import type { Cluster } from './cluster.ts';
 import { Database } from './database.ts';
@@ -34,7 +34,7 @@ export class Databases {
   get(index: number): Database {
     let database = this.#opened.get(index);
     if (database === undefined) {
-      database = new Database(this.#cluster, `${this.#prefix}${index}/`);
+      database = new Database(this.#cluster, KeyLayout.ofDatabase(this.#prefix, index), index);
       this.#opened.set(index, database);
     }
     return database;

@@ -1,9 +1,9 @@
 /**
  * A lock on keys within one gateway. A group of transactions takes it before it reserves the keys on the
- * primary, so that only one of the gateway's groups reserves a key at a time.
+ * primary, or sends its commands there, so that only one of the gateway's groups reserves a key at a time.
  *
- * Two groups, A and B, can write the same key concurrently if a script has not declared it in KEYS. Without
- * the lock, they could deadlock until the reservation expires:
+ * Two groups, A and B, can write the same key concurrently if a script has not declared it in KEYS, or has
+ * selected its database. Without the lock, they could deadlock until the reservation expires:
  * 1. A reserves the key, so the primary makes other writers wait for A's write.
  * 2. B sends its write, which waits on the primary.
  * 3. A's write waits in the gateway for B's, because the client library sends the writes of a key in order.

@@ -116,7 +116,8 @@ export class BulkCommit {
   async #begin(): Promise<RemoteTransaction> {
     const { pending, dependencies, call, noteProgress } = this.#options;
     const { database } = pending;
-    await dependencies.cluster.resolveInDoubt({ prefix: database.layout.prefix }, call);
+    const prefix = pending.spansDatabases ? database.layout.gatewayPrefix : database.layout.prefix;
+    await dependencies.cluster.resolveInDoubt({ prefix }, call);
     return new RemoteTransaction({
       clock: dependencies.clock,
       random: dependencies.random,

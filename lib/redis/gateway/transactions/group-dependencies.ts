@@ -5,7 +5,7 @@ import type { ScriptThread } from '../../evaluator/run/script-thread.ts';
 import type { ScoreCache } from '../../evaluator/stored/score-cache.ts';
 import type { GatewayStats } from '../observe/gateway-stats.ts';
 import type { Cluster } from '../store/cluster.ts';
-import type { DataReturns } from './data-returns.ts';
+import type { ExpectedDeclines } from './expected-declines.ts';
 import type { ReadSources } from './read-set.ts';
 import type { SizeWatch } from './size-watch.ts';
 import type { WholeReads } from './whole-reads.ts';
@@ -20,7 +20,7 @@ export interface GroupDependencies extends Pick<Environment, 'clock'>, ReadSourc
   readonly wholeReads: WholeReads;
   readonly commandClock: CommandClock;
   readonly sizeWatch: SizeWatch;
-  readonly dataReturns: DataReturns;
+  readonly expectedDeclines: ExpectedDeclines;
   readonly leafBytes: number;
   readonly stats: GatewayStats;
   readonly warn: (message: string, topic?: string) => void;

@@ -54,10 +54,10 @@ export class GroupReservation {
   }
 
   /** Locks the keys within this gateway. Returns a promise if it has to wait for another group. */
-  claim(writtenKeys: readonly string[]): Promise<unknown> | undefined {
+  claim(storedKeys: readonly string[]): Promise<unknown> | undefined {
     if (!this.#options.isWanted) return undefined;
     const { claims } = this.#options.database.cluster;
-    const further = (): string[] => writtenKeys.filter((key) => !this.#claims.has(key));
+    const further = (): string[] => storedKeys.filter((key) => !this.#claims.has(key));
     if (claims.hasAny(further())) this.giveBack();
     const keys = further();
     const claim = claims.claim(keys);

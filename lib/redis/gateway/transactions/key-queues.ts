@@ -26,6 +26,8 @@ export interface KeyClaim {
 export interface QueuedTransaction extends KeyClaim {
   /** Identifies the client connection that sent the transaction. */
   readonly caller: object;
+  /** Identifies the transaction's home database, which all members of a group must share. */
+  readonly database: object;
   /** `KeyQueues` sets this field and the next two. */
   ticket: number;
   isRunning: boolean;
@@ -146,10 +148,12 @@ export class KeyQueues<Pending extends QueuedTransaction> {
       }
     };
     running.forEach(take);
+    const { database } = running[0] ?? candidates[0]!;
     for (const pending of candidates) {
       if (running.length + added.length >= GROUP_TRANSACTIONS_MAX) break;
       if (
         pending.isRunning ||
+        pending.database !== database ||
         !pending.queueKeys.every((key) => nextFor(key) === pending) ||
         this.#holdBack(pending)
       ) {

@@ -10,6 +10,7 @@ import { SplitAndRetry } from '../../evaluator/resp/split-and-retry.ts';
 import { type Evaluation, type Transaction, changesLog, evaluate } from '../../evaluator/run/evaluate.ts';
 import { watchedAbsencesOf } from '../../evaluator/run/effects.ts';
 import { describeTransaction } from '../../evaluator/run/limit-warning.ts';
+import { isQualified } from '../../evaluator/stored/qualified-key.ts';
 import { takesJob } from '../../evaluator/view/member-flows.ts';
 import { checkDecodable, checkSizes } from '../../evaluator/view/size-limit.ts';
 import type { Rows } from '../../evaluator/view/view.ts';
@@ -78,7 +79,7 @@ export class OptimisticRun {
     this.#contention.noteProgress?.();
   };
 
-  /** All transactions must use the same database. */
+  /** All transactions must have the same home database. */
   constructor(
     transactions: readonly PendingTransaction[],
     dependencies: GroupDependencies,
@@ -184,9 +185,13 @@ export class OptimisticRun {
         pending.transaction = { ...pending.transaction, hasMissingKeyChanged: true };
       }
     }
-    const { prefix } = this.#database.layout;
+    const { prefix, gatewayPrefix } = this.#database.layout;
     const [isAllowed, allowsGroups] = await Promise.all([cluster.allowsPages(), cluster.allowsGroups()]);
-    return { ...rows, paging: { isAllowed, allowsGroups, leafBytes, prefix } };
+    return {
+      ...rows,
+      homeIndex: this.#database.index,
+      paging: { isAllowed, allowsGroups, leafBytes, prefix, gatewayPrefix },
+    };
   }
 
   /** @throws PreconditionFailed or PageReplaced after a conflict. */
@@ -204,6 +209,9 @@ export class OptimisticRun {
       const transactions = this.#transactions.filter(isAwaited);
       const evaluation = await this.#evaluate(transactions, { ...rows, nowUs });
       if (evaluation === undefined) return 'whole-read';
+      evaluation.reports.forEach(
+        (report, index) => (transactions[index]!.spansDatabases ||= report.spansDatabases),
+      );
       // A script that builds a key name from TIME would ask for a new key in every run, so give it the first
       // run's time. That is not the default, because a script could see data newer than its clock.
       if (evaluation.usesTime && nowUs !== firstUs && readSet.fallsShortOf(evaluation)) nowUs = firstUs;
@@ -338,7 +346,9 @@ export class OptimisticRun {
       await pause();
       const { pagesAhead, guarded } = planCommit(layout, rows, evaluation);
       await pause();
-      const claiming = this.#reservation.claim(Array.from(writes.keys(), (key) => layout.storedKey(key)));
+      // A conflict also reserves the keys that were only read, and no key queue covers a script's qualified keys.
+      const claimed = [...writes.keys(), ...reads.keys().filter(isQualified)];
+      const claiming = this.#reservation.claim(claimed.map((key) => layout.storedKey(key)));
       // Start over after the wait. It would make this attempt seem slow, and so lengthen its reservation.
       if (claiming !== undefined) return claiming.then(() => 'incomplete');
       // Reserve the keys before uploading pages, so that a conflict does not waste the upload.
@@ -387,11 +397,11 @@ export class OptimisticRun {
   }
 
   #finish(transactions: readonly PendingTransaction[], { results, warnings, reports }: Evaluation): void {
-    const { stats, warn, dataReturns } = this.#dependencies;
+    const { stats, warn, expectedDeclines } = this.#dependencies;
     for (const warning of warnings) warn(warning);
     for (const [index, pending] of transactions.entries()) {
       stats.noteReads(reports[index]!);
-      if (pending.mayWrite) dataReturns.note(pending.transaction, reports[index]!);
+      if (pending.mayWrite) expectedDeclines.note(pending, reports[index]!);
       pending.dequeue = reports[index]!.dequeue;
       pending.removedBytes = reports[index]!.removedBytes;
       pending.result.resolve(results[index]);

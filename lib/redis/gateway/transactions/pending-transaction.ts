@@ -6,9 +6,11 @@ import { argumentsOf, keysOf, mayWriteAnyKey, nameOf } from '../../evaluator/com
 import { COLLECTION_COMMANDS, dataCommandOf } from '../../evaluator/commands/data-commands.ts';
 import { mayBePartOfFill } from '../../evaluator/commands/fill-commands.ts';
 import { isPublish } from '../../evaluator/commands/messages.ts';
+import { keysAcrossDatabases } from '../../evaluator/commands/select.ts';
 import type { Argv } from '../../evaluator/resp/argv.ts';
 import type { Database } from '../store/database.ts';
 import type { KeyLayout } from '../../evaluator/stored/key-layout.ts';
+import { isQualified } from '../../evaluator/stored/qualified-key.ts';
 import type { Transaction, TransactionResult } from '../../evaluator/run/evaluate.ts';
 import { type Dequeue, type QueueRole, sharedRoleOf } from '../../protocol/redis-document.ts';
 import type { QueuedTransaction } from './key-queues.ts';
@@ -16,6 +18,7 @@ import type { QueuedTransaction } from './key-queues.ts';
 /** A transaction with its client and its progress, from being queued to having a result. */
 export class PendingTransaction implements QueuedTransaction {
   transaction: Transaction;
+  /** The home database. The keys of others are qualified. */
   readonly database: Database;
   readonly caller: Caller;
   readonly role: QueueRole;
@@ -43,6 +46,8 @@ export class PendingTransaction implements QueuedTransaction {
    * gateway retries with this flag.
    */
   hasUndeclaredWrites = false;
+  /** True if the transaction names or watches a key of another database, or a script has used one. */
+  spansDatabases: boolean;
   /** True if an abandoned write was in flight when this transaction started (see `runOnPrimary`). */
   isBesideAbandoned = false;
   /**
@@ -60,9 +65,8 @@ export class PendingTransaction implements QueuedTransaction {
     const { commands, watched } = transaction;
     const definitions = commands.map(dataCommandOf);
     const keys = new Set(watched?.keys());
-    for (const [index, argv] of commands.entries()) {
-      for (const key of keysOf(definitions[index]!, argv)) keys.add(key);
-    }
+    const namesOf = (argv: Argv, position: number): Argv => keysOf(definitions[position]!, argv);
+    for (const key of keysAcrossDatabases(commands, database.index, namesOf)) keys.add(key);
     this.transaction = transaction;
     this.database = database;
     this.caller = caller;
@@ -70,8 +74,9 @@ export class PendingTransaction implements QueuedTransaction {
     this.recorder = caller.recorder;
     this.startMs = startMs;
     this.keys = [...keys];
+    this.spansDatabases = this.keys.some(isQualified);
     this.mayWrite = definitions.some(({ flags }) => flags.includes('write'));
-    this.queueKeys = this.mayWrite ? this.keys.map((key) => layout.prefix + key) : [];
+    this.queueKeys = this.mayWrite ? this.keys.map((key) => layout.prefixedKey(key)) : [];
     this.mayWriteAnyKey = commands.some((argv, index) => mayWriteAnyKey(definitions[index]!, argv));
     this.hasScript = definitions.some(({ flags }) => flags.includes('script_runner'));
     const mayBeBlind = this.mayWrite && !watched?.size && this.recorder === undefined;
@@ -85,7 +90,8 @@ export class PendingTransaction implements QueuedTransaction {
 
   mayMeet(other: PendingTransaction): boolean {
     if (this.publishes && other.publishes) return true;
-    return this.database === other.database && (this.hasUndeclaredWrites || other.hasUndeclaredWrites);
+    const mayShareDatabase = this.database === other.database || this.spansDatabases || other.spansDatabases;
+    return mayShareDatabase && (this.hasUndeclaredWrites || other.hasUndeclaredWrites);
   }
 
   /** True for a write to a single collection without a script, such as HSET and EXPIRE of one key. */

@@ -26,14 +26,28 @@ export async function runOnPrimary(
   options: CallOptions,
 ): Promise<boolean> {
   if (isTooLarge(given)) return false;
+  // The primary reserves the keys for the request, so it must not overlap a reservation of this gateway.
+  const claim = dependencies.cluster.claims.claim(storedKeysOf(given));
+  try {
+    if (claim.granted !== undefined) await claim.granted;
+    return await sendUntilDecided(given, dependencies, options);
+  } finally {
+    claim.release();
+  }
+}
+
+async function sendUntilDecided(
+  given: readonly PendingTransaction[],
+  dependencies: GroupDependencies,
+  options: CallOptions,
+): Promise<boolean> {
   const { cluster } = dependencies;
   const allowsPages = await cluster.allowsPages();
   let sendsScripts = false;
   for (;;) {
     const transactions = given.filter(isAwaited);
     if (transactions.length === 0) return true;
-    const { layout } = transactions[0]!.database;
-    const keys = transactions.flatMap((pending) => pending.keys.map((key) => layout.storedKey(key)));
+    const keys = storedKeysOf(transactions);
     const terms = {
       keys,
       anyKeyUnder: undeclaredPrefixOf(transactions),
@@ -62,6 +76,10 @@ export async function runOnPrimary(
       if (transactions.some((pending) => pending.isBesideAbandoned)) return false;
     }
   }
+}
+
+function storedKeysOf(transactions: readonly PendingTransaction[]): string[] {
+  return transactions.flatMap(({ keys, database }) => keys.map((key) => database.layout.storedKey(key)));
 }
 
 /**
@@ -95,13 +113,14 @@ function undeclaredPrefixOf(transactions: readonly PendingTransaction[]): string
 
 /** Returns the fields that all requests for one database have in common. */
 export function requestHeadOf(
-  { layout }: Database,
+  { layout, index }: Database,
   { cluster, leafBytes, sizeWatch }: GroupDependencies,
   allowsPages: boolean,
 ): Omit<RedisRequest, 'transactions'> {
   return {
     version: EVALUATOR_VERSION,
     prefix: layout.prefix,
+    databaseIndex: index,
     channelPrefix: cluster.channels.layout.prefix,
     allowsPages,
     leafBytes,

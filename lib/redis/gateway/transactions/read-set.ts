@@ -90,7 +90,7 @@ export class ReadSet {
   #missingListings: Iterable<[string, ListingRequest]> = [];
   #listedBytes = 0;
 
-  /** All transactions must use the same database. */
+  /** All transactions must have the same home database. */
   constructor(
     transactions: readonly PendingTransaction[],
     { scans, pageCache, random, scriptBatchKeys }: ReadSources,
@@ -304,13 +304,14 @@ export class ReadSet {
   }
 
   async #list(name: string, request: ListingRequest): Promise<ListingResult> {
-    const { cluster, layout } = this.#database;
+    const database = this.#database.sibling(request.databaseIndex);
+    const { cluster, layout } = database;
     if (this.#transactions[0]!.mayWrite && this.#awaitsWrites) {
       await cluster.resolveInDoubt({ prefix: layout.prefix }, this.#options);
     }
     let result: ListingResult;
     try {
-      result = await this.#scans.list(this.#database, request, {
+      result = await this.#scans.list(database, request, {
         read: (start) => start(this.#options),
         hold: this.#hold,
       });

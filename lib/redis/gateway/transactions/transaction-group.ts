@@ -190,7 +190,8 @@ export class TransactionGroup {
    */
   async #tryPrimary(transactions: readonly PendingTransaction[]): Promise<boolean> {
     const { nearCache, primaryRoute } = this.#dependencies.cluster;
-    if (transactions.every(({ transaction }) => this.#dependencies.dataReturns.expects(transaction))) {
+    if (transactions.some((pending) => pending.spansDatabases)) return false;
+    if (transactions.every((pending) => this.#dependencies.expectedDeclines.expects(pending))) {
       return false;
     }
     // CLIENT TRACKING needs the keys that a script reads, which the primary does not report.

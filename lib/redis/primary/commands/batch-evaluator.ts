@@ -108,7 +108,7 @@ export class BatchEvaluator {
 
   #workOf(calls: readonly RedisCall[], engine: Engine): Work {
     const { layout, write } = calls[0]!;
-    const { prefix, allowsPages, leafBytes } = write.document;
+    const { prefix, databaseIndex: homeIndex, allowsPages, leafBytes } = write.document;
     const table = new TableRows(engine, layout, write.grant);
     const transactions = calls.flatMap((call) =>
       call.transactions.map((each) => table.withWatchesChecked(each)),
@@ -122,7 +122,15 @@ export class BatchEvaluator {
       transactions,
       commandCount,
       table,
-      rows: { items: table.items, pages: table.pages, nowMs, nowUs, paging, waitsForDeletes: true },
+      rows: {
+        items: table.items,
+        pages: table.pages,
+        nowMs,
+        nowUs,
+        paging,
+        homeIndex,
+        waitsForDeletes: true,
+      },
     };
   }
 

@@ -49,11 +49,14 @@ export interface PlannedAnswer {
 }
 
 /**
- * @throws Declined if the batch is too large, or a script wrote an undeclared key.
+ * @throws Declined if the batch is too large, uses another database, or has a script that wrote an undeclared key.
  * @throws CollectionTooLarge if a collection would exceed its size limit.
  */
 export function planBatch(calls: readonly RedisCall[], batch: EvaluatedBatch): BatchPlan {
   const { layout, write } = calls[0]!;
+  if (batch.evaluation.reports.some(({ spansDatabases }) => spansDatabases)) {
+    throw new Declined('other-database');
+  }
   checkDeclarations(calls, batch);
   const answered = answersOf(calls, batch);
   const answers = [...answered.values()];

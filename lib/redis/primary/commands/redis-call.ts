@@ -105,6 +105,7 @@ export class RedisCall implements BatchMember {
       request.requestId !== other.request.requestId &&
       durability.ack === other.durability.ack &&
       document.prefix === other.document.prefix &&
+      document.databaseIndex === other.document.databaseIndex &&
       document.channelPrefix === other.document.channelPrefix &&
       document.allowsPages === other.document.allowsPages &&
       document.leafBytes === other.document.leafBytes &&

@@ -3,6 +3,7 @@ import type { Bytes } from '../../evaluator/resp/reply.ts';
 import type { Transaction } from '../../evaluator/run/evaluate.ts';
 import { type KeyLayout, bytesOfValue } from '../../evaluator/stored/key-layout.ts';
 import { pageIdOf } from '../../evaluator/stored/page-refs.ts';
+import { isQualified } from '../../evaluator/stored/qualified-key.ts';
 import type { StoredItem } from '../../evaluator/view/view.ts';
 import { formatPosition, parsePosition } from '../../../protocol/position.ts';
 import type { StoredRow } from '../../../protocol/row.ts';
@@ -41,11 +42,12 @@ export class TableRows {
 
   /**
    * Reads the row of a Redis key. Later calls for the same key return the first result.
-   * @throws Declined if the evaluation has read too many keys or bytes.
+   * @throws Declined if the evaluation has read too many keys or bytes, or the key is in another database.
    * @throws ShiplogError `prefix-required` if the request's access token does not cover the key.
    */
   read(key: Bytes): StoredItem | undefined {
     if (this.items.has(key)) return this.items.get(key);
+    if (isQualified(key)) throw new Declined('other-database');
     if (this.items.size >= REDIS_LIMITS.keysMax) throw new Declined('too-large');
     const { history, timeOfDay } = this.#engine;
     const row = this.#rowOf(this.#layout.storedKey(key));

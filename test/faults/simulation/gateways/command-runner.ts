@@ -1,7 +1,7 @@
 /** The part of a gateway that runs commands, in a simulated world. It has no connections, scripts or near cache. */
 import type { GatewayClient } from '../../../../lib/redis/client/gateway-client.ts';
 import { Caller } from '../../../../lib/redis/gateway/caller.ts';
-import { DataReturns } from '../../../../lib/redis/gateway/transactions/data-returns.ts';
+import { ExpectedDeclines } from '../../../../lib/redis/gateway/transactions/expected-declines.ts';
 import { SizeWatch } from '../../../../lib/redis/gateway/transactions/size-watch.ts';
 import { GATEWAY_LIMITS } from '../../../../lib/redis/gateway/limits.ts';
 import { COMMAND_LIMITS } from '../../../../lib/redis/evaluator/limits.ts';
@@ -10,6 +10,7 @@ import { ScriptThread } from '../../../../lib/redis/evaluator/run/script-thread.
 import { GatewayStats } from '../../../../lib/redis/gateway/observe/gateway-stats.ts';
 import { type Reply, ReplyError, isNil, stringsOf } from '../../../../lib/redis/evaluator/resp/reply.ts';
 import { Cluster } from '../../../../lib/redis/gateway/store/cluster.ts';
+import { KeyLayout } from '../../../../lib/redis/evaluator/stored/key-layout.ts';
 import { Database } from '../../../../lib/redis/gateway/store/database.ts';
 import { KeyScans } from '../../../../lib/redis/gateway/store/key-scans.ts';
 import { PageCache } from '../../../../lib/redis/gateway/store/page-cache.ts';
@@ -45,7 +46,7 @@ export class CommandRunner implements Disposable {
     // No command here runs a script, so this thread never starts.
     const thread = new ScriptThread(clock, GATEWAY_LIMITS.script);
     const scripts = new ScriptCache();
-    this.#database = new Database(cluster, prefix);
+    this.#database = new Database(cluster, new KeyLayout(prefix), 0);
     this.#queue = new TransactionQueue({
       clock,
       random: world.countRandom.fork(),
@@ -57,7 +58,7 @@ export class CommandRunner implements Disposable {
       pageCache: new PageCache(() => 0),
       sizeWatch: new SizeWatch(undefined, stats, warn),
       scripts,
-      dataReturns: new DataReturns(scripts),
+      expectedDeclines: new ExpectedDeclines(scripts),
       scriptThread: thread,
       longScriptThread: thread,
       wholeReads: new WholeReads(clock, thread, () => true),
