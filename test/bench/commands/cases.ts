@@ -179,6 +179,7 @@ const SHORT_COMMANDS: Commands = {
   ping: 'text',
   echo: 'text',
   time: () => 'time',
+  select: '0',
   unwatch: () => 'unwatch',
   eval: "return(redis.call('lpop',KEYS[1])) 1 list",
   eval_ro: "return(redis.call('zrange',KEYS[1],0,0)) 1 zset",
