@@ -90,6 +90,10 @@ describe('shiplog redis', () => {
     expect((await wire.pipeline(copies)).join('')).to.equal('+OK\r\n'.repeat(5));
   });
 
+  it('answers RESTORE with the way to move keys', async () => {
+    expect(await wire.call('RESTORE', 'k', '0', 'x')).to.match(/^-ERR unknown command 'restore'.* --follow/);
+  });
+
   it('names a command that it lacks, and logs it once', async () => {
     for (const key of ['a', 'b']) {
       expect(await wire.call('GEOPOS', key, 'v')).to.match(/^-ERR unknown command 'geopos'/);

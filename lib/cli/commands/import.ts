@@ -44,7 +44,16 @@ interface ImportOptions extends ClientFiles, ImportChoices, RedisImportOptions {
 }
 
 const FILE_FLAGS = ['skip', 'format', 'leased', 'binary', 'flags', 'quotes'];
-const REDIS_FLAGS = ['prefix', 'match', 'add-prefix', 'collections', 'collection-size', ...REDIS_TLS_FLAGS];
+const REDIS_FLAGS = [
+  'prefix',
+  'match',
+  'add-prefix',
+  'collections',
+  'collection-size',
+  'follow',
+  'replace',
+  ...REDIS_TLS_FLAGS,
+];
 const PIECE_BYTES = 256 * 1024;
 const SORT_HINT =
   'the import has slowed down, and its keys are not in order. A large import is faster with --sort: ' +
@@ -131,6 +140,11 @@ export function addImportCommand(program: Command, context: CommandContext): voi
         `${formatSize(COMMAND_LIMITS.collectionBytes)})`,
       (text) => parseSize(COLLECTION_SIZE, text),
     )
+    .option(
+      '--follow',
+      'keep copying the changes in Redis until Ctrl-C, and exit with 0 only if the copy is exact',
+    )
+    .option('--replace', 'let --follow delete the selected keys that the cluster has and Redis lacks')
     .option(...REDIS_CA_OPTION)
     .option(...REDIS_CERT_OPTION)
     .option(...REDIS_KEY_OPTION)
@@ -154,13 +168,16 @@ Keys from Redis keep their bytes and TTLs. The import changes nothing in Redis, 
 rediss:// uses TLS. Other users of this machine can see a password in the URL, so put the password in
 REDISCLI_AUTH instead.
 
+To move with a short pause, use --follow. When the copy has caught up, stop the writers of Redis, and press
+Ctrl-C. The command copies the rest, and exits with 5 if Redis was still being written to, or a key is missing.
+
 Examples:
   $ shiplog import all.ndjson
   $ shiplog import all.ndjson --ack 1 --skip 120000
   $ shiplog import sessions.ndjson --sort
   $ shiplog import sheet.csv
   $ shiplog import redis://127.0.0.1:6379/0 --prefix session:
-  $ shiplog import redis://127.0.0.1:6379/0 --collections --add-prefix redis/0/
+  $ shiplog import redis://127.0.0.1:6379/0 --collections --add-prefix redis/0/ --follow
   $ consul kv export | shiplog import --format consul
   $ jq -c '{key: .id, value: tojson}' users.ndjson | shiplog import
 
@@ -176,7 +193,12 @@ Exit code 6: the import was interrupted, and lines after the reported one may al
         return importFile(context, source, options);
       }
       refuseFlags(command, FILE_FLAGS, 'the import of a file');
-      // The Redis client takes a while to load, so only this kind of import loads it.
+      // Only these kinds of import load the code for Redis' data types.
+      if (options.follow === true) {
+        const { followRedis } = await import('../redis/redis-follow.ts');
+        return followRedis(context, source, options);
+      }
+      refuseFlags(command, ['replace'], '--follow');
       const { importRedis } = await import('../redis/redis-import.ts');
       return importRedis(context, source, options);
     });

@@ -1,7 +1,7 @@
 /**
  * Runs `shiplog import redis://…`, and tells the user how it went.
  *
- *   RedisSource ─▶ RedisScan for each server ─▶ RedisLines ─▶ ImportUpload ─▶ POST /import
+ *   RedisSource ─▶ scanEntries for each server ─▶ RedisLines ─▶ ImportUpload ─▶ POST /import
  */
 import { counted } from '../../base/counted.ts';
 import { ShiplogError, isShiplogError, messageOf } from '../../base/errors.ts';
@@ -22,7 +22,7 @@ import { type RedisAddress, parseRedisUrl } from '../../redis/import/redis-addre
 import type { CollectionRules } from '../../redis/import/redis-collections.ts';
 import { RedisError } from '../../redis/import/redis-connection.ts';
 import { RedisLines } from '../../redis/import/redis-lines.ts';
-import { RedisSource } from '../../redis/import/redis-source.ts';
+import { RedisSource, type RedisSourceOptions } from '../../redis/import/redis-source.ts';
 
 export interface RedisImportOptions extends UploadOptions, RedisTlsFlags, ScratchFlags {
   readonly prefix?: string;
@@ -30,6 +30,8 @@ export interface RedisImportOptions extends UploadOptions, RedisTlsFlags, Scratc
   readonly addPrefix?: string;
   readonly collections?: boolean;
   readonly collectionSize?: number;
+  readonly follow?: boolean;
+  readonly replace?: boolean;
   readonly json?: boolean;
 }
 
@@ -49,24 +51,10 @@ export async function importRedis(
 ): Promise<void> {
   const { terminal } = context;
   const { clock } = context.environment;
-  const address = parseRedisUrl(url, context.variables['REDISCLI_AUTH']);
-  const pattern = patternOf(options);
-  const addedPrefix = options.addPrefix ?? '';
-  const doubt = doubtAboutAdding(addedPrefix);
-  if (doubt !== undefined) terminal.warn(doubt);
-  const notices = new ImportNotices();
+  const sourceOptions = await sourceOptionsOf(context, url, options);
+  const { pattern, addedPrefix, notices } = sourceOptions;
   let listedCount = 0;
-  const source = new RedisSource({
-    address,
-    tls: readTls(address, options),
-    pattern,
-    addedPrefix,
-    collections: await collectionRulesOf(context, options),
-    notices,
-    clock,
-    sort: { directory: scratchDirectoryOf(context.variables, options) },
-    onListed: (count) => (listedCount += count),
-  });
+  const source = new RedisSource({ ...sourceOptions, onListed: (count) => (listedCount += count) });
   const lines = new RedisLines(clock);
   const activity = terminal.activity();
   const showProgress = (): void => {
@@ -90,11 +78,32 @@ export async function importRedis(
   if (end.error === undefined) showRemarks();
 }
 
+/** @throws ShiplogError `bad-flag`, or the error of a node that does not tell its status. */
+export async function sourceOptionsOf(
+  context: CommandContext,
+  url: string,
+  options: RedisImportOptions,
+): Promise<RedisSourceOptions> {
+  const address = parseRedisUrl(url, context.variables['REDISCLI_AUTH']);
+  const addedPrefix = options.addPrefix ?? '';
+  const doubt = doubtAboutAdding(addedPrefix);
+  if (doubt !== undefined) context.terminal.warn(doubt);
+  return {
+    address,
+    tls: readTls(address, options),
+    pattern: patternOf(options),
+    addedPrefix,
+    collections: await collectionRulesOf(context, options),
+    notices: new ImportNotices(),
+    clock: context.environment.clock,
+    sort: { directory: scratchDirectoryOf(context.variables, options) },
+  };
+}
+
 function patternOf({ match, prefix = '' }: RedisImportOptions): string {
   return match ?? `${prefix.replaceAll(/[*?[\]\\]/g, '\\$&')}*`;
 }
 
-/** @throws ShiplogError `bad-flag`, or the error of a node that does not tell its status. */
 async function collectionRulesOf(
   context: CommandContext,
   { collections, collectionSize, url }: RedisImportOptions,

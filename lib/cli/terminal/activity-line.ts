@@ -12,8 +12,12 @@ export class ActivityLine {
     this.#stream = stream;
   }
 
+  get isVisible(): boolean {
+    return this.#stream.isTTY === true;
+  }
+
   show(text: string): void {
-    if (this.#stream.isTTY !== true) return;
+    if (!this.isVisible) return;
     // A line that wraps could not be replaced.
     const width = (this.#stream.columns || Infinity) - 1;
     this.#stream.write(`${CLEAR_LINE}${printable(text).slice(0, width)}`);

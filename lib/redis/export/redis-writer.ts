@@ -8,12 +8,8 @@ import { KIB } from '../../base/limits.ts';
 import type { MarkedType } from '../../protocol/collection-mark.ts';
 import { quotedKey } from '../evaluator/stored/stored-value.ts';
 import type { Bytes } from '../evaluator/resp/reply.ts';
-import {
-  type RedisConnection,
-  RedisError,
-  type RedisRefusal,
-  type RedisWrite,
-} from '../import/redis-connection.ts';
+import { type RedisConnection, RedisError, type RedisWrite } from '../import/redis-connection.ts';
+import type { RedisRefusal } from '../import/reply-parser.ts';
 import type { CollectionContent, GatewayEntry, MemberArguments } from './gateway-entries.ts';
 import { GroupCopy } from './group-copy.ts';
 
@@ -143,9 +139,9 @@ function addCommands(key: Bytes, type: MarkedType, members: readonly MemberArgum
 }
 
 function command(name: RedisWrite[0], args: readonly Bytes[]): RedisWrite {
-  return [name, ...args.map((arg) => Buffer.from(arg, 'latin1'))];
+  return [name, ...args];
 }
 
-function sizeOf(args: readonly (Bytes | Buffer)[]): number {
+function sizeOf(args: readonly Bytes[]): number {
   return args.reduce((bytes, arg) => bytes + ARGUMENT_BYTES + arg.length, 0);
 }

@@ -7,8 +7,10 @@ import { writeMembers } from '../evaluator/stored/member-writer.ts';
 import type { Members } from '../evaluator/stored/stored-value.ts';
 import type { WrittenCollection } from '../evaluator/stored/tree-writer.ts';
 import { COMMAND_LIMITS } from '../evaluator/limits.ts';
-import { KeyLayout, latin1Of } from '../evaluator/stored/key-layout.ts';
-import { type RedisCommand, type RedisConnection, RedisRefusal } from './redis-connection.ts';
+import type { Bytes } from '../evaluator/resp/reply.ts';
+import { KeyLayout } from '../evaluator/stored/key-layout.ts';
+import type { RedisCommand, RedisConnection } from './redis-connection.ts';
+import { RedisRefusal } from './reply-parser.ts';
 
 export interface CollectionRules {
   /** The value of --collection-size. */
@@ -28,7 +30,7 @@ export interface CollectionLimit {
 }
 
 export interface CountedCollection<Type extends MarkedType = MarkedType> {
-  readonly key: Buffer;
+  readonly key: Bytes;
   readonly type: Type;
   readonly memberCount: number;
   readonly limit: CollectionLimit;
@@ -44,14 +46,14 @@ const MEMBER_BYTES_MIN = 4;
 const MEMORY_OVERHEAD = { factor: 2, memberBytes: 256, keyBytes: 64 * KIB };
 
 export function limitOf(
-  key: Buffer,
+  key: Bytes,
   type: MarkedType,
   addedPrefix: string,
   { bytesMax, allowsPages }: CollectionRules,
 ): CollectionLimit {
   const { collectionBytes, unpagedCollectionBytes, collectionMembersMax: membersMax } = COMMAND_LIMITS;
   const { sequenceBytesMax, sequenceMembersMax } = COMMAND_LIMITS;
-  if (allowsPages && new KeyLayout(addedPrefix).hasRoomForPages(latin1Of(key))) {
+  if (allowsPages && new KeyLayout(addedPrefix).hasRoomForPages(key)) {
     return isSequenceType(type)
       ? { bytesMax: sequenceBytesMax, membersMax: sequenceMembersMax, mayHavePages: true }
       : { bytesMax: bytesMax ?? collectionBytes, membersMax, mayHavePages: true };
@@ -115,8 +117,8 @@ export async function readInSteps(
       if (reply.message.startsWith('WRONGTYPE')) return { members: new Map(), sizeBytes: 0 };
       throw connection.errorOf(scan, reply);
     }
-    const [next, items] = reply as [Buffer, Buffer[]];
-    cursor = next.toString();
+    const [next, items] = reply as [Bytes, Bytes[]];
+    cursor = next;
     for (const [member, content] of membersOf(type, items)) {
       // A scan may return a member twice.
       if (members.has(member)) continue;
@@ -144,8 +146,7 @@ export function storedCollection(
 }
 
 /** The reply for a hash or sorted set alternates between members and their values or scores. */
-export function membersOf(type: CollectionType, reply: readonly Buffer[]): Members {
-  const items = reply.map((item) => item.toString('latin1'));
+export function membersOf(type: CollectionType, items: readonly Bytes[]): Members {
   if (type === 'set') return new Map(items.map((member) => [member, true]));
   const members: Members = new Map();
   for (let index = 0; index < items.length; index += 2) {

@@ -1,57 +1,55 @@
 /**
- * One connection to one Redis server. This file alone knows the client library.
+ * One connection to one Redis server. Arguments and replies are strings with one character per byte.
  *
  * A broken connection is never opened again. The server may have restarted or failed over, and a SCAN cursor
  * from before would then skip keys without any error.
+ *
+ * A client library would make a promise for each command, which costs several times as much as storing the key.
  */
-import { isAscii } from 'node:buffer';
-import { Redis, ReplyError } from 'ioredis';
-import { KIB } from '../../base/limits.ts';
+import { once } from 'node:events';
+import { type Socket, connect } from 'node:net';
+import { connect as connectSecurely } from 'node:tls';
 import { contextOf, isUnknownCa, reasonOf, serverNameOf } from '../../env/network/tls-client.ts';
 import type { TlsCredentials } from '../../env/network/tls-credentials.ts';
+import { type Bytes, bytesOfText } from '../evaluator/resp/reply.ts';
 import { type RedisAddress, nameOf } from './redis-address.ts';
+import { RedisRefusal, type ReplyHandlers, ReplyParser } from './reply-parser.ts';
 
 /** The import sends only these commands. None of them writes, and none walks through all keys at once. */
 export type RedisCommand =
-  | readonly ['AUTH' | 'SELECT' | 'SCAN', ...string[]]
-  | readonly ['HSCAN' | 'SSCAN' | 'ZSCAN', key: Buffer, ...string[]]
-  | readonly ['TYPE' | 'STRLEN' | 'GET' | 'PEXPIRETIME' | 'PTTL', key: Buffer]
-  | readonly ['HLEN' | 'SCARD' | 'ZCARD' | 'HGETALL' | 'SMEMBERS', key: Buffer]
-  | readonly ['LLEN' | 'XLEN', key: Buffer]
-  | readonly ['LRANGE' | 'XRANGE', key: Buffer, ...string[]]
-  | readonly ['XINFO', 'STREAM' | 'GROUPS', key: Buffer]
-  | readonly ['XINFO', 'CONSUMERS', key: Buffer, group: Buffer]
-  | readonly ['XPENDING', key: Buffer, group: Buffer, ...string[]]
-  | readonly ['ZRANGE', key: Buffer, '0', '-1', 'WITHSCORES']
-  | readonly ['MEMORY', 'USAGE', key: Buffer, 'SAMPLES', '0']
-  | readonly ['DBSIZE']
-  | readonly ['HELLO', '2']
+  | readonly ['AUTH' | 'SELECT' | 'SCAN', ...Bytes[]]
+  | readonly ['HSCAN' | 'SSCAN' | 'ZSCAN', key: Bytes, ...string[]]
+  | readonly ['TYPE' | 'STRLEN' | 'GET' | 'PEXPIRETIME' | 'PTTL', key: Bytes]
+  | readonly ['HLEN' | 'SCARD' | 'ZCARD' | 'HGETALL' | 'SMEMBERS', key: Bytes]
+  | readonly ['LLEN' | 'XLEN', key: Bytes]
+  | readonly ['LRANGE' | 'XRANGE', key: Bytes, ...string[]]
+  | readonly ['XINFO', 'STREAM' | 'GROUPS', key: Bytes]
+  | readonly ['XINFO', 'CONSUMERS', key: Bytes, group: Bytes]
+  | readonly ['XPENDING', key: Bytes, group: Bytes, ...string[]]
+  | readonly ['ZRANGE', key: Bytes, '0', '-1', 'WITHSCORES']
+  | readonly ['MEMORY', 'USAGE', key: Bytes, 'SAMPLES', '0']
+  | readonly ['DBSIZE' | 'PING']
+  | readonly ['HELLO', '2' | '3']
   | readonly ['CONFIG', 'GET', 'notify-keyspace-events']
-  | readonly ['INFO', 'keyspace' | 'memory' | 'replication']
+  | readonly ['INFO', 'keyspace' | 'memory' | 'replication' | 'all']
   | readonly ['CLUSTER', 'SLOTS' | 'NODES']
-  | readonly ['CLIENT', 'NO-TOUCH', 'ON'];
+  | readonly ['CLIENT', 'NO-TOUCH', 'ON']
+  | readonly ['CLIENT', 'TRACKING', 'ON', 'BCAST', 'PREFIX', Bytes];
 
-/** Only the export sends these commands. Its keys and values may be any bytes. */
-export type RedisWrite =
-  | readonly ['SET' | 'HSET' | 'SADD' | 'ZADD' | 'HLEN' | 'SCARD' | 'ZCARD', ...Buffer[]]
-  | readonly ['RPUSH' | 'XADD' | 'XSETID' | 'LLEN' | 'XLEN', ...Buffer[]]
-  | readonly ['XGROUP' | 'XREADGROUP' | 'XCLAIM' | 'XDEL', ...Buffer[]]
-  | readonly ['UNLINK' | 'RENAME' | 'EXPIRE' | 'PEXPIREAT' | 'PERSIST' | 'MULTI' | 'EXEC', ...Buffer[]];
+/** Only the export sends these commands. */
+export type RedisWrite = readonly [
+  (
+    | ('SET' | 'HSET' | 'SADD' | 'ZADD' | 'HLEN' | 'SCARD' | 'ZCARD')
+    | ('RPUSH' | 'XADD' | 'XSETID' | 'LLEN' | 'XLEN' | 'XGROUP' | 'XREADGROUP' | 'XCLAIM' | 'XDEL')
+    | ('UNLINK' | 'RENAME' | 'EXPIRE' | 'PEXPIREAT' | 'PERSIST' | 'MULTI' | 'EXEC')
+  ),
+  ...Bytes[],
+];
 
 export interface RedisTls {
   readonly credentials: TlsCredentials;
   /** The name that the server's certificate has to cover. */
   readonly host: string;
-}
-
-/** An error reply of the server. The connection is still usable. */
-export class RedisRefusal {
-  readonly message: string;
-
-  constructor(message: string) {
-    // Redis quotes the arguments of a command that it does not know, and those of AUTH are secret.
-    this.message = message.replace(/,? with args beginning with[^]*/, '');
-  }
 }
 
 /** Selects the command's exit code. */
@@ -67,24 +65,35 @@ export class RedisError extends Error {
   }
 }
 
+interface SentPipeline {
+  readonly replies: unknown[];
+  readonly count: number;
+  readonly answered: PromiseWithResolvers<readonly unknown[]>;
+}
+
 const CONNECT_MS_MAX = 10_000;
 const SILENCE_MS_MAX = 30_000;
-const TEXT_BYTES_MAX = 1 * KIB;
 
-export class RedisConnection {
+export class RedisConnection implements Disposable {
   readonly #address: RedisAddress;
-  readonly #client: Redis;
-  /** The first error of the socket. It says more than the library's "Connection is closed". */
-  #socketError: unknown;
+  readonly #socket: Socket;
+  /** The pipelines that wait for replies, oldest first. */
+  readonly #sent: SentPipeline[] = [];
+  #failure: RedisError | undefined;
+  #isConnected = false;
 
   /**
    * Connects, logs in and selects the database.
    * @throws RedisError
    */
-  static async open(address: RedisAddress, tls: RedisTls | undefined): Promise<RedisConnection> {
-    const connection = new RedisConnection(address, tls);
+  static async open(
+    address: RedisAddress,
+    tls: RedisTls | undefined,
+    onPush: ReplyHandlers['onPush'] = () => {},
+  ): Promise<RedisConnection> {
+    const connection = new RedisConnection(address, tls, onPush);
     try {
-      await connection.#handshake();
+      await connection.#handshake(tls === undefined ? 'connect' : 'secureConnect');
       return connection;
     } catch (error) {
       connection.close();
@@ -92,27 +101,37 @@ export class RedisConnection {
     }
   }
 
-  private constructor(address: RedisAddress, tls: RedisTls | undefined) {
+  private constructor(address: RedisAddress, tls: RedisTls | undefined, onPush: ReplyHandlers['onPush']) {
+    const { host, port } = address;
+    const socket =
+      tls === undefined
+        ? connect({ host, port })
+        : connectSecurely({
+            host,
+            port,
+            secureContext: contextOf(tls.credentials),
+            servername: serverNameOf(tls.host),
+          });
+    const parser = new ReplyParser({ onReply: (reply) => this.#takeReply(reply), onPush });
     this.#address = address;
-    this.#client = new Redis({
-      host: address.host,
-      port: address.port,
-      ...(tls !== undefined && {
-        tls: { secureContext: contextOf(tls.credentials), servername: serverNameOf(tls.host) },
-      }),
-      lazyConnect: true,
-      retryStrategy: null,
-      enableOfflineQueue: false,
-      enableReadyCheck: false,
-      disableClientInfo: true,
-      connectTimeout: CONNECT_MS_MAX,
-      socketTimeout: SILENCE_MS_MAX,
+    this.#socket = socket.setNoDelay().setTimeout(CONNECT_MS_MAX);
+    socket.on('data', (chunk: Buffer) => {
+      try {
+        parser.push(chunk);
+      } catch (error) {
+        socket.destroy(error as Error);
+      }
     });
-    this.#client.on('error', (error) => (this.#socketError ??= error));
+    socket.on('timeout', () => {
+      if (this.#isConnected && this.#sent.length === 0) return;
+      socket.destroy(new Error(`it has not responded for ${socket.timeout! / 1_000} s`));
+    });
+    socket.on('error', (error) => this.#fail(error));
+    socket.on('close', () => this.#fail(new Error('the connection is closed')));
   }
 
   /**
-   * Sends a command and returns its reply, in which strings are Buffers.
+   * Sends a command and returns its reply.
    * @throws RedisError, also if the server refuses the command.
    */
   async call(command: RedisCommand | RedisWrite): Promise<unknown> {
@@ -133,14 +152,17 @@ export class RedisConnection {
    * @throws RedisError if the connection breaks.
    */
   async pipeline(commands: readonly (RedisCommand | RedisWrite)[]): Promise<readonly unknown[]> {
-    const pipeline = this.#client.pipeline();
-    for (const [name, ...args] of commands) pipeline.callBuffer(name, args.map(asTextIfShort));
-    const results = (await pipeline.exec()) ?? [];
-    return results.map(([error, reply]) => {
-      if (error === null) return reply;
-      if (error instanceof ReplyError) return new RedisRefusal(error.message);
-      throw this.#connectionError('lost the connection to', error);
-    });
+    if (this.#failure !== undefined) throw this.#failure;
+    if (commands.length === 0) return [];
+    let request = '';
+    for (const command of commands) {
+      request += `*${command.length}\r\n`;
+      for (const argument of command) request += `$${argument.length}\r\n${argument}\r\n`;
+    }
+    const answered = Promise.withResolvers<readonly unknown[]>();
+    this.#sent.push({ replies: [], count: commands.length, answered });
+    this.#socket.write(request, 'latin1');
+    return answered.promise;
   }
 
   /**
@@ -157,7 +179,7 @@ export class RedisConnection {
     }
     const replies = queued.at(-1) as readonly unknown[];
     for (const [index, reply] of replies.entries()) {
-      if (reply instanceof Error) throw this.errorOf(sent[index]!, new RedisRefusal(reply.message));
+      if (reply instanceof RedisRefusal) throw this.errorOf(sent[index]!, reply);
     }
     return replies;
   }
@@ -172,44 +194,47 @@ export class RedisConnection {
   }
 
   close(): void {
-    this.#client.disconnect();
+    this.#socket.destroy();
   }
 
-  /** The library could log in and select by itself, but it would go on in database 0 if SELECT failed. */
-  async #handshake(): Promise<void> {
+  [Symbol.dispose](): void {
+    this.close();
+  }
+
+  async #handshake(connected: 'connect' | 'secureConnect'): Promise<void> {
     const { user, password, database = 0 } = this.#address;
-    await this.#client.connect().catch((error: unknown) => {
-      throw this.#connectionError("can't connect to", error);
-    });
-    if (user !== undefined) await this.call(['AUTH', user, password ?? '']);
-    else if (password !== undefined) await this.call(['AUTH', password]);
+    await once(this.#socket, connected).catch(() => Promise.reject(this.#failure!));
+    this.#isConnected = true;
+    this.#socket.setTimeout(SILENCE_MS_MAX);
+    if (user !== undefined) await this.call(['AUTH', bytesOfText(user), bytesOfText(password ?? '')]);
+    else if (password !== undefined) await this.call(['AUTH', bytesOfText(password)]);
     if (database !== 0) await this.call(['SELECT', String(database)]);
     // This keeps the import's reads from changing which keys Redis evicts. Servers before 7.2 refuse it.
     await this.tryCall(['CLIENT', 'NO-TOUCH', 'ON']);
   }
 
-  #connectionError(what: string, error: unknown): RedisError {
-    const cause = this.#socketError ?? error;
-    return new RedisError('unreachable', `${what} ${nameOf(this.#address)}: ${this.#explain(cause)}`);
+  #takeReply(reply: unknown): void {
+    const sent = this.#sent[0];
+    // A server that is full, or in protected mode, says so unasked.
+    if (sent === undefined) throw new Error((reply as RedisRefusal | null)?.message ?? 'it replies unasked');
+    if (sent.replies.push(reply) < sent.count) return;
+    this.#sent.shift();
+    sent.answered.resolve(sent.replies);
   }
 
-  #explain(cause: unknown): string {
-    if (isUnknownCa(cause)) {
-      return 'no trusted CA has signed its certificate; name its CA with --redis-ca-file';
-    }
-    const { code, name } = cause as NodeJS.ErrnoException;
-    if (name === 'ParserError') return 'it does not speak the protocol of Redis';
-    if (code === 'ERR_SSL_TLSV13_ALERT_CERTIFICATE_REQUIRED') {
-      return 'it needs a client certificate: pass --redis-cert-file and --redis-key-file';
-    }
-    return reasonOf(cause);
+  #fail(cause: Error): void {
+    const what = this.#isConnected ? 'lost the connection to' : "can't connect to";
+    this.#failure ??= new RedisError('unreachable', `${what} ${nameOf(this.#address)}: ${explain(cause)}`);
+    for (const { answered } of this.#sent.splice(0)) answered.reject(this.#failure);
   }
 }
 
-/** The library encodes a command much faster if it has no Buffer. ASCII has the same bytes either way. */
-function asTextIfShort(argument: string | Buffer): string | Buffer {
-  const isShortAscii = typeof argument !== 'string' && argument.length <= TEXT_BYTES_MAX && isAscii(argument);
-  return isShortAscii ? argument.toString('latin1') : argument;
+function explain(cause: NodeJS.ErrnoException): string {
+  if (isUnknownCa(cause)) return 'no trusted CA has signed its certificate; name its CA with --redis-ca-file';
+  if (cause.code === 'ERR_SSL_TLSV13_ALERT_CERTIFICATE_REQUIRED') {
+    return 'it needs a client certificate: pass --redis-cert-file and --redis-key-file';
+  }
+  return reasonOf(cause);
 }
 
 function exitReasonOf(refusal: string): ExitReason {

@@ -4,24 +4,25 @@
  * A group's last delivered id is read before its pending entries, and both before the stream's entries. So if
  * consumers work meanwhile, the copy may deliver an entry again, but it skips none.
  */
+import { hash } from 'node:crypto';
 import type { Clock } from '../../env/time/clock.ts';
 import { ID_MAX, formatId, parseId } from '../evaluator/commands/stream-ids.ts';
 import type { PendingEntry } from '../evaluator/stored/group-format.ts';
-import { latin1Of } from '../evaluator/stored/key-layout.ts';
+import type { Bytes } from '../evaluator/resp/reply.ts';
 import type { WholeGroup } from '../collections/stream-groups.ts';
 import type { RedisConnection } from './redis-connection.ts';
-import { ask, fieldsOf } from './redis-sequences.ts';
+import { type SequenceEnd, ask, fieldsOf } from './redis-sequences.ts';
 
-type PendingReply = [id: Buffer, consumer: Buffer, idleMs: number, deliveryCount: number];
+type PendingReply = [id: Bytes, consumer: Bytes, idleMs: number, deliveryCount: number];
 
 const STEP_ENTRIES = 5_000;
 
 export class GroupReader {
   readonly #connection: RedisConnection;
-  readonly #key: Buffer;
+  readonly #key: Bytes;
   readonly #clock: Clock;
 
-  constructor(connection: RedisConnection, key: Buffer, clock: Clock) {
+  constructor(connection: RedisConnection, key: Bytes, clock: Clock) {
     this.#connection = connection;
     this.#key = key;
     this.#clock = clock;
@@ -31,10 +32,10 @@ export class GroupReader {
   async read(): Promise<WholeGroup[]> {
     const groups: WholeGroup[] = [];
     for (const fields of await this.#describe(['XINFO', 'GROUPS', this.#key])) {
-      const name = fields['name'] as Buffer;
+      const name = fields['name'] as Bytes;
       const pending = await this.#pendingOf(name);
       groups.push({
-        name: latin1Of(name),
+        name,
         lastId: String(fields['last-delivered-id']),
         // Redis before 7.0 does not count the entries that a group has read.
         entriesRead: (fields['entries-read'] as number | null | undefined) ?? null,
@@ -44,7 +45,7 @@ export class GroupReader {
     return groups;
   }
 
-  async #pendingOf(group: Buffer): Promise<PendingEntry[]> {
+  async #pendingOf(group: Bytes): Promise<PendingEntry[]> {
     const pending: PendingEntry[] = [];
     // Redis before 6.2 has no exclusive bounds.
     for (let from = 0n; from <= ID_MAX; from = parseId(pending.at(-1)!.id) + 1n) {
@@ -52,7 +53,7 @@ export class GroupReader {
       const step = (await ask(this.#connection, command)) as PendingReply[];
       for (const [id, consumer, idleMs, deliveryCount] of step) {
         const deliveredMs = this.#timeBefore(idleMs);
-        pending.push({ id: latin1Of(id), consumer: latin1Of(consumer), deliveredMs, deliveryCount });
+        pending.push({ id, consumer, deliveredMs, deliveryCount });
       }
       if (step.length < STEP_ENTRIES) break;
     }
@@ -61,13 +62,13 @@ export class GroupReader {
 
   /** A consumer that a client has deleted meanwhile takes its pending entries with it, as in Redis. */
   async #withConsumers(
-    group: Buffer,
+    group: Bytes,
     pending: readonly PendingEntry[],
   ): Promise<Pick<WholeGroup, 'consumers' | 'pending'>> {
     const described = await this.#describe(['XINFO', 'CONSUMERS', this.#key, group]);
     // Redis before 7.2 has one time for both.
     const consumers = described.map(({ name, idle, inactive = idle }) => ({
-      name: latin1Of(name as Buffer),
+      name: name as Bytes,
       seenMs: this.#timeBefore(idle as number),
       activeMs: inactive === -1 ? -1 : this.#timeBefore(inactive as number),
     }));
@@ -82,4 +83,15 @@ export class GroupReader {
   #timeBefore(idleMs: number): number {
     return Math.max(0, Math.floor(this.#clock.wallMs()) - idleMs);
   }
+}
+
+/**
+ * Digests the state of a stream that can change without a change of its entries. It omits the times, because Redis
+ * tells them relative to the moment of the read.
+ */
+export function fingerprintOf({ lastId, counts }: SequenceEnd, groups: readonly WholeGroup[]): string {
+  const state = JSON.stringify([lastId, counts, groups], (name, value: unknown) =>
+    name.endsWith('Ms') ? 0 : value,
+  );
+  return hash('sha256', state, 'base64');
 }

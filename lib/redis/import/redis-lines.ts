@@ -8,15 +8,19 @@ import { unlessAborted } from '../../base/async/unless-aborted.ts';
 import { KIB, LIMITS } from '../../base/limits.ts';
 import type { Clock } from '../../env/time/clock.ts';
 import { isPageKey, pageKeyOf } from '../../protocol/pages.ts';
-import { valueDocumentOf, valueOf } from '../../protocol/value.ts';
-import type { RedisEntry } from './redis-scan.ts';
+import { isBinary, valueOf } from '../../protocol/value.ts';
+import { sendable } from '../evaluator/stored/key-layout.ts';
+import type { RedisEntry } from './key-reader.ts';
 
 const PADDING_INTERVAL_MS = LIMITS.bodyIdleMs / 4;
 /** This line has 1 KiB. A node would not skip a much longer one. */
 const PADDING_LINE = Buffer.from('\n'.padStart(1 * KIB));
 const CHUNK_LENGTH = 256 * KIB;
 
-type Group = readonly RedisEntry[];
+/** Only an import that follows Redis deletes keys. */
+export type RedisChange = RedisEntry | { readonly key: string; readonly value?: never };
+
+type Group = readonly RedisChange[];
 
 export class RedisLines {
   readonly #clock: Clock;
@@ -64,7 +68,8 @@ export class RedisLines {
       this.#lineCount += 1;
       if (isPageKey(entry.key)) this.#otherLines.push(this.#lineCount);
       text += lineOf(entry);
-      for (const [id, page] of entry.pages ?? []) {
+      if (entry.value === undefined || entry.pages === undefined) continue;
+      for (const [id, page] of entry.pages) {
         if (text.length >= CHUNK_LENGTH) {
           yield Buffer.from(text);
           text = '';
@@ -73,7 +78,7 @@ export class RedisLines {
         this.#otherLines.push(this.#lineCount);
         text += lineOf({
           key: pageKeyOf(entry.key, id),
-          value: Buffer.from(page, 'latin1'),
+          value: page,
           expiresAtMs: undefined,
         });
       }
@@ -100,8 +105,14 @@ async function nextWithEntries(
   }
 }
 
-function lineOf({ key, value, expiresAtMs }: RedisEntry): string {
-  const content = valueDocumentOf(valueOf(value));
-  const expires = expiresAtMs === undefined ? undefined : new Date(expiresAtMs).toISOString();
-  return `${JSON.stringify({ key, ...content, expires })}\n`;
+function lineOf(change: RedisChange): string {
+  if (change.value === undefined) return `${JSON.stringify({ del: change.key })}\n`;
+  const { key, value, expiresAtMs } = change;
+  const bytes = sendable(value);
+  const stored = typeof bytes === 'string' ? bytes : valueOf(bytes);
+  const content = isBinary(stored)
+    ? `"base64":"${stored.toString('base64')}"`
+    : `"value":${JSON.stringify(stored)}`;
+  const expires = expiresAtMs === undefined ? '' : `,"expires":"${new Date(expiresAtMs).toISOString()}"`;
+  return `{"key":${JSON.stringify(key)},${content}${expires}}\n`;
 }

@@ -6,10 +6,10 @@ export type RedisRole = 'primary' | 'replica' | 'cut-off-replica';
 
 export async function readRole(connection: RedisConnection): Promise<RedisRole> {
   const info = await connection.tryCall(['INFO', 'replication']);
-  if (!Buffer.isBuffer(info)) {
+  if (typeof info !== 'string') {
     return (await helloField(connection, 'role')) === 'replica' ? 'replica' : 'primary';
   }
-  const link = /^master_link_status:(\w+)/m.exec(info.toString())?.[1];
+  const link = /^master_link_status:(\w+)/m.exec(info)?.[1];
   if (link === undefined) return 'primary';
   return link === 'up' ? 'replica' : 'cut-off-replica';
 }

@@ -4,9 +4,9 @@ import type { SequenceType } from '../../protocol/collection-mark.ts';
 import { ID_MAX, formatId, parseId } from '../evaluator/commands/stream-ids.ts';
 import type { Bytes } from '../evaluator/resp/reply.ts';
 import type { StreamMetadata } from '../evaluator/stored/group-format.ts';
-import { latin1Of } from '../evaluator/stored/key-layout.ts';
 import { encodeElement, encodeEntry, sizeOfLines } from '../evaluator/stored/sequence-format.ts';
-import { type RedisCommand, type RedisConnection, RedisRefusal } from './redis-connection.ts';
+import type { RedisCommand, RedisConnection } from './redis-connection.ts';
+import { RedisRefusal } from './reply-parser.ts';
 
 /** What Redis says of a sequence after its last step. */
 export interface SequenceEnd {
@@ -42,7 +42,7 @@ export class KeyRefused extends Error {
 /** After the first step, the sizes so far tell how many members make about `bytes`. */
 const STEP = { firstMembers: 100, membersMax: 5_000, bytes: MIB };
 
-export function readerOf(connection: RedisConnection, key: Buffer, type: SequenceType): SequenceReader {
+export function readerOf(connection: RedisConnection, key: Bytes, type: SequenceType): SequenceReader {
   return type === 'list' ? new ListReader(connection, key) : new StreamReader(connection, key);
 }
 
@@ -62,17 +62,17 @@ export async function* stepsOf(
   }
 }
 
-export function linesOfList(elements: readonly Buffer[]): Bytes[] {
-  return elements.map((element) => encodeElement(latin1Of(element)));
+export function linesOfList(elements: readonly Bytes[]): Bytes[] {
+  return elements.map((element) => encodeElement(element));
 }
 
 class ListReader implements SequenceReader {
   readonly #connection: RedisConnection;
-  readonly #key: Buffer;
+  readonly #key: Bytes;
   #firstLine: Bytes | undefined;
   #readCount = 0;
 
-  constructor(connection: RedisConnection, key: Buffer) {
+  constructor(connection: RedisConnection, key: Bytes) {
     this.#connection = connection;
     this.#key = key;
   }
@@ -94,17 +94,17 @@ class ListReader implements SequenceReader {
 
   async #range(start: number, count: number): Promise<readonly Bytes[]> {
     const range = ['LRANGE', this.#key, String(start), String(start + count - 1)] as const;
-    return linesOfList((await ask(this.#connection, range)) as Buffer[]);
+    return linesOfList((await ask(this.#connection, range)) as Bytes[]);
   }
 }
 
 class StreamReader implements SequenceReader {
   readonly #connection: RedisConnection;
-  readonly #key: Buffer;
+  readonly #key: Bytes;
   #lastId = 0n;
   #readCount = 0;
 
-  constructor(connection: RedisConnection, key: Buffer) {
+  constructor(connection: RedisConnection, key: Bytes) {
     this.#connection = connection;
     this.#key = key;
   }
@@ -117,10 +117,10 @@ class StreamReader implements SequenceReader {
     if (this.#lastId === ID_MAX) return [];
     // Redis before 6.2 has no exclusive bounds.
     const range = ['XRANGE', this.#key, formatId(this.#lastId + 1n), '+', 'COUNT', String(count)] as const;
-    const entries = (await ask(this.#connection, range)) as [id: Buffer, fields: Buffer[]][];
-    if (entries.length > 0) this.#lastId = parseId(latin1Of(entries.at(-1)![0]));
+    const entries = (await ask(this.#connection, range)) as [id: Bytes, fields: Bytes[]][];
+    if (entries.length > 0) this.#lastId = parseId(entries.at(-1)![0]);
     this.#readCount += entries.length;
-    return entries.map(([id, fields]) => encodeEntry({ id: latin1Of(id), fields: fields.map(latin1Of) }));
+    return entries.map(([id, fields]) => encodeEntry({ id, fields }));
   }
 
   async end(): Promise<SequenceEnd | undefined> {
@@ -143,7 +143,7 @@ class StreamReader implements SequenceReader {
           Math.max(Number(fields['entries-added'] ?? 0), this.#readCount),
           Number.MAX_SAFE_INTEGER,
         ),
-        maxDeletedId: (fields['max-deleted-entry-id'] as Buffer | undefined)?.toString() ?? '0-0',
+        maxDeletedId: (fields['max-deleted-entry-id'] as Bytes | undefined) ?? '0-0',
       },
     };
   }

@@ -1,7 +1,8 @@
 /** Finds the primaries of a Redis Cluster. SCAN on one of them would return only a part of the keys. */
 import type { RedisServer } from './redis-address.ts';
-import { type RedisConnection, RedisRefusal } from './redis-connection.ts';
+import type { RedisConnection } from './redis-connection.ts';
 import { isInClusterMode } from './redis-role.ts';
+import { RedisRefusal } from './reply-parser.ts';
 
 const SLOT_COUNT = 16_384;
 
@@ -12,7 +13,7 @@ export interface SlotRange {
   readonly primary: RedisServer;
 }
 
-type SlotsReply = readonly [from: number, through: number, primary: [host: Buffer | null, port: number]][];
+type SlotsReply = readonly [from: number, through: number, primary: [host: string | null, port: number]][];
 
 /**
  * Returns the slot ranges in their order. A server that is not in cluster mode has none.
@@ -33,7 +34,7 @@ export async function readSlots(
     .map(([fromSlot, throughSlot, [host, port]]) => ({
       fromSlot,
       throughSlot,
-      primary: { host: host?.toString() || seedHost, port },
+      primary: { host: host || seedHost, port },
     }))
     .toSorted((one, other) => one.fromSlot - other.fromSlot);
 }
@@ -49,6 +50,6 @@ export function countUnservedSlots(slots: readonly SlotRange[]): number {
 /** Returns the slots that this primary is handing to another one, or none if it does not tell. */
 export async function readMovingSlots(connection: RedisConnection): Promise<readonly string[]> {
   const nodes = await connection.tryCall(['CLUSTER', 'NODES']);
-  if (!Buffer.isBuffer(nodes)) return [];
-  return Array.from(nodes.toString().matchAll(/\[(\d+)->-/g), ([, slot]) => slot!);
+  if (typeof nodes !== 'string') return [];
+  return Array.from(nodes.matchAll(/\[(\d+)->-/g), ([, slot]) => slot!);
 }

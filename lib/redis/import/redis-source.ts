@@ -3,11 +3,11 @@ import { isDeepStrictEqual } from 'node:util';
 import { counted } from '../../base/counted.ts';
 import { serverNameOf } from '../../env/network/tls-client.ts';
 import type { TlsCredentials } from '../../env/network/tls-credentials.ts';
-import { EventFlags } from '../protocol/event-flags.ts';
+import type { RedisEntry } from './key-reader.ts';
 import { type RedisAddress, type RedisServer, nameOf } from './redis-address.ts';
 import { RedisConnection, RedisError } from './redis-connection.ts';
 import { readRole } from './redis-role.ts';
-import { type RedisEntry, RedisScan, type RedisScanOptions } from './redis-scan.ts';
+import { type RedisScanOptions, scanEntries } from './redis-scan.ts';
 import {
   type SlotRange,
   countUnservedSlots,
@@ -15,6 +15,7 @@ import {
   readMovingSlots,
   readSlots,
 } from './redis-shards.ts';
+import { noteOtherDatabases, noteSettings } from './server-notices.ts';
 
 export interface RedisSourceOptions extends RedisScanOptions {
   readonly address: RedisAddress;
@@ -96,46 +97,8 @@ export class RedisSource {
     connection: RedisConnection,
     server: RedisServer,
   ): AsyncGenerator<readonly RedisEntry[], void> {
-    await this.#noteEviction(connection, server);
-    await this.#noteEventSetting(connection, server);
-    if (this.#options.collections !== undefined) await this.#noteFieldDeadlines(connection, server);
-    yield* new RedisScan(connection, this.#options).groups();
-  }
-
-  async #noteEviction(connection: RedisConnection, server: RedisServer): Promise<void> {
-    const info = await connection.tryCall(['INFO', 'memory']);
-    if (!Buffer.isBuffer(info)) return;
-    const hasLimit = /^maxmemory:[1-9]/m.test(info.toString());
-    const policy = /^maxmemory_policy:(\S+)/m.exec(info.toString())?.[1];
-    if (!hasLimit || policy === undefined || policy === 'noeviction') return;
-    this.#options.notices.add(
-      'the source evicts keys, so give the nodes a bound with --evict, or cached values will fill the disk',
-      `${nameOf(server)} has maxmemory-policy ${policy}`,
-    );
-  }
-
-  async #noteEventSetting(connection: RedisConnection, server: RedisServer): Promise<void> {
-    const reply = await connection.tryCall(['CONFIG', 'GET', 'notify-keyspace-events']);
-    const flags = EventFlags.stored(Array.isArray(reply) && Buffer.isBuffer(reply[1]) ? reply[1] : undefined);
-    if (!flags.has('K') && !flags.has('E')) return;
-    this.#options.notices.add(
-      `settings are not copied, so to get keyspace notifications, send a gateway CONFIG SET notify-keyspace-events ${String(flags)}`,
-      `${nameOf(server)} has them on`,
-    );
-  }
-
-  /** Redis and Valkey count the hashes whose fields have deadlines, each under a name of its own. */
-  async #noteFieldDeadlines(connection: RedisConnection, server: RedisServer): Promise<void> {
-    const { address, notices } = this.#options;
-    const info = await connection.tryCall(['INFO', 'keyspace']);
-    if (!Buffer.isBuffer(info)) return;
-    const line = new RegExp(`^db${address.database ?? 0}:.*(?:subexpiry|volatile_items)=(\\d+)`, 'm');
-    const count = Number(line.exec(info.toString())?.[1] ?? 0);
-    if (count === 0) return;
-    notices.add(
-      'deadlines of single hash fields are not copied',
-      `${nameOf(server)} has them in ${counted(count, 'key')}`,
-    );
+    await noteSettings(connection, server, this.#options);
+    yield* scanEntries(connection, this.#options);
   }
 
   #readSlots(): Promise<readonly SlotRange[]> {
@@ -152,27 +115,12 @@ export class RedisSource {
     return total;
   }
 
-  /** Tells a user who has named no database that there are keys beyond database 0. */
   async #noteOtherDatabases(servers: readonly RedisServer[]): Promise<void> {
-    const { address, notices } = this.#options;
-    if (address.database !== undefined) return;
-    const keyCounts = new Map<string, number>();
+    const infos: unknown[] = [];
     for (const server of servers) {
-      const info = await this.#ask(server, (connection) => connection.tryCall(['INFO', 'keyspace']));
-      if (!Buffer.isBuffer(info)) {
-        notices.add('only database 0 was read, and others may have keys', 'the server refuses INFO');
-        return;
-      }
-      for (const [, database, count] of info.toString().matchAll(/^db([1-9]\d*):keys=(\d+)/gm)) {
-        keyCounts.set(database!, (keyCounts.get(database!) ?? 0) + Number(count));
-      }
+      infos.push(await this.#ask(server, (connection) => connection.tryCall(['INFO', 'keyspace'])));
     }
-    for (const [database, count] of keyCounts) {
-      notices.add(
-        'other databases were not read; to import one, end the URL with its number',
-        `/${database} (${counted(count, 'key')})`,
-      );
-    }
+    noteOtherDatabases(infos, this.#options);
   }
 
   async #ask<Answer>(

@@ -47,8 +47,8 @@ export class SequenceBuilder {
   }
 
   /** The sequence so far, with the pages that `append` has not returned. */
-  get stored(): { readonly value: Buffer; readonly pages: Pages } {
-    return { value: Buffer.from(this.#value!, 'latin1'), pages: this.#heldPages };
+  get stored(): { readonly value: Bytes; readonly pages: Pages } {
+    return { value: this.#value!, pages: this.#heldPages };
   }
 
   /**

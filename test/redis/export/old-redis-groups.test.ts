@@ -13,9 +13,7 @@ const GROUP = {
   pending: [{ id: '1-0', consumer: 'ann', deliveredMs: 900, deliveryCount: 3 }],
 };
 
-const replyOf = (...items: (string | number)[]): unknown[][] => [
-  items.map((item) => (typeof item === 'string' ? Buffer.from(item) : item)),
-];
+const replyOf = (...items: (string | number)[]): unknown[][] => [items];
 
 describe('the consumer groups of a Redis that counts no entries', () => {
   it('are read without `entries-read` and `inactive`', async () => {
@@ -26,7 +24,7 @@ describe('the consumer groups of a Redis that counts no entries', () => {
     };
     const tryCall = async ([name, part]: RedisCommand) => replies[name === 'XINFO' ? part : name];
     const clock = { wallMs: () => 1_000 } as Clock;
-    const reader = new GroupReader({ tryCall } as unknown as RedisConnection, Buffer.from('s'), clock);
+    const reader = new GroupReader({ tryCall } as unknown as RedisConnection, 's', clock);
     expect(await reader.read()).to.deep.equal([GROUP]);
   });
 

@@ -3,13 +3,13 @@ import { Readable } from 'node:stream';
 import { expect } from 'chai';
 import { LIMITS } from '../../../lib/base/limits.ts';
 import { RedisLines } from '../../../lib/redis/import/redis-lines.ts';
-import type { RedisEntry } from '../../../lib/redis/import/redis-scan.ts';
+import type { RedisEntry } from '../../../lib/redis/import/key-reader.ts';
 import { ImportLines } from '../../../lib/services/import/import-lines.ts';
 import { sleep } from '../../../lib/env/time/clock.ts';
 import { RequestChunks } from '../../../lib/http/request/request-chunks.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 
-const ENTRY: RedisEntry = { key: 'k', value: Buffer.from('1'), expiresAtMs: undefined };
+const ENTRY: RedisEntry = { key: 'k', value: '1', expiresAtMs: undefined };
 const SLOW_PAGES = 30;
 
 describe('the lines of an import from Redis', () => {

@@ -8,7 +8,7 @@ import { ImportNotices } from '../../../lib/tools/import/import-choices.ts';
 import { parseRedisUrl } from '../../../lib/redis/import/redis-address.ts';
 import type { CollectionRules } from '../../../lib/redis/import/redis-collections.ts';
 import { RedisConnection } from '../../../lib/redis/import/redis-connection.ts';
-import { RedisScan } from '../../../lib/redis/import/redis-scan.ts';
+import { scanEntries } from '../../../lib/redis/import/redis-scan.ts';
 import type { SortOptions } from '../../../lib/tools/import/sort/external-sort.ts';
 import { FakeClock } from '../../support/fake-clock.ts';
 import { RedisServer } from '../../support/redis-server.ts';
@@ -33,8 +33,7 @@ describe('a scan of Redis, while another client writes', () => {
     when: 'before' | 'after' = 'before',
     { bytesMax, allowsPages }: CollectionRules = { bytesMax: 1_024, allowsPages: true },
   ) {
-    const connection = await RedisConnection.open(parseRedisUrl(redis.url), undefined);
-    using _ = { [Symbol.dispose]: () => connection.close() };
+    using connection = await RedisConnection.open(parseRedisUrl(redis.url), undefined);
     const pipeline = connection.pipeline.bind(connection);
     stub(connection, 'pipeline').callsFake(async (commands) => {
       const replies: unknown[] = [];
@@ -46,14 +45,14 @@ describe('a scan of Redis, while another client writes', () => {
       return replies;
     });
     const notices = new ImportNotices();
-    const scan = new RedisScan(connection, {
+    const scan = scanEntries(connection, {
       pattern: '*',
       addedPrefix: '',
       collections: { bytesMax, allowsPages },
       notices,
       clock: new FakeClock(),
     });
-    return { entries: (await Readable.from(scan.groups()).toArray()).flat(), notices: notices.lines };
+    return { entries: (await Readable.from(scan).toArray()).flat(), notices: notices.lines };
   }
 
   for (const command of ['TYPE', 'STRLEN', 'GET']) {
@@ -167,20 +166,20 @@ describe('a scan of Redis, while another client writes', () => {
   it('takes the new value of a key together with its new deadline', async () => {
     const expiresAtMs = Date.now() + 3_600_000;
     const { entries } = await scanWith('GET', () => redis.client.set('k', 'new', 'PXAT', expiresAtMs));
-    expect(entries).to.deep.equal([{ key: 'k', value: Buffer.from('new'), expiresAtMs }]);
+    expect(entries).to.deep.equal([{ key: 'k', value: 'new', pages: undefined, expiresAtMs }]);
   });
 
   it('copies a key whose deadline is renewed all the time', async () => {
     let expiresAtMs = Date.now();
     const { entries } = await scanWith('GET', () => redis.client.pexpireat('k', (expiresAtMs += 60_000)));
-    expect(entries).to.deep.equal([{ key: 'k', value: Buffer.from('old'), expiresAtMs }]);
+    expect(entries).to.deep.equal([{ key: 'k', value: 'old', pages: undefined, expiresAtMs }]);
   });
 
   it('does not give the old value of a key the deadline of its new value', async () => {
     const expiresAtMs = Date.now() + 3_600_000;
     const change = () => redis.client.set('k', 'new', 'PXAT', expiresAtMs);
     const { entries } = await scanWith('GET', change, 'after');
-    expect(entries).to.deep.equal([{ key: 'k', value: Buffer.from('new'), expiresAtMs }]);
+    expect(entries).to.deep.equal([{ key: 'k', value: 'new', pages: undefined, expiresAtMs }]);
   });
 });
 
@@ -197,16 +196,15 @@ describe('the order of a scan of Redis', () => {
   after(() => redis?.[Symbol.asyncDispose]());
 
   async function scan(sort: SortOptions, { repeatsNames = false } = {}) {
-    const connection = await RedisConnection.open(parseRedisUrl(redis.url), undefined);
-    using _ = { [Symbol.dispose]: () => connection.close() };
+    using connection = await RedisConnection.open(parseRedisUrl(redis.url), undefined);
     const call = connection.call.bind(connection);
     stub(connection, 'call').callsFake(async (command) => {
-      const [cursor, names] = (await call(command)) as [Buffer, Buffer[]];
+      const [cursor, names] = (await call(command)) as [string, string[]];
       return [cursor, repeatsNames ? [...names, ...names] : names];
     });
     const notices = new ImportNotices();
     const options = { pattern: '*', addedPrefix: '', notices, clock: new FakeClock(), sort };
-    const entries = (await Readable.from(new RedisScan(connection, options).groups()).toArray()).flat();
+    const entries = (await Readable.from(scanEntries(connection, options)).toArray()).flat();
     return { keys: entries.map(({ key }) => key), notices: notices.lines };
   }
 

@@ -28,7 +28,7 @@ describe('the builder of an imported list', () => {
       for (const [id, page] of builder.append(added.map(encodeElement))) store.pages.set(id, page);
       expect(builder.stored.pages.size).to.be.below(30);
     }
-    store.value = builder.stored.value.toString('latin1');
+    store.value = builder.stored.value;
     for (const [id, page] of builder.stored.pages) store.pages.set(id, page);
     expect(store.height).to.be.above(1);
     expect([...store.pages.keys()].toSorted()).to.deep.equal(store.reachedIds().toSorted());

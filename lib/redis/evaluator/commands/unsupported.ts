@@ -2,6 +2,10 @@ import type { Argv } from '../resp/argv.ts';
 import type { Bytes } from '../resp/reply.ts';
 
 const NAME_LENGTH_MAX = 64;
+/** Tools that migrate keys send RESTORE. */
+const RESTORE_ADVICE =
+  '. To move keys here, run `shiplog import redis://OLD-HOST --follow`, or give RedisShake ' +
+  'target_redis_proto_max_bulk_len = 0';
 
 /** The commands that the gateway implements itself, because they concern a connection or a whole database. */
 export const SESSION_COMMAND_NAMES: ReadonlySet<string> = new Set([
@@ -38,5 +42,6 @@ export function isFeatureProbe([name, first = '']: Argv): boolean {
  * Returns the error for an unsupported command. Client libraries match on its prefix, `ERR unknown command`.
  */
 export function unknownCommand(name: string): Bytes {
-  return `ERR unknown command '${name.slice(0, NAME_LENGTH_MAX)}': Shiplog's gateway lacks this command`;
+  const advice = /^restore$/i.test(name) ? RESTORE_ADVICE : '';
+  return `ERR unknown command '${name.slice(0, NAME_LENGTH_MAX)}': Shiplog's gateway lacks this command${advice}`;
 }

@@ -1,0 +1,205 @@
+/** Runs `shiplog import redis://… --follow`, shows how far behind it is, and says whether the copy is exact. */
+import { counted } from '../../base/counted.ts';
+import { messageOf } from '../../base/errors.ts';
+import { readableDuration } from '../../base/readable-units.ts';
+import { randomId } from '../../env/random.ts';
+import { sleep } from '../../env/time/clock.ts';
+import { Glob } from '../../redis/evaluator/commands/glob.ts';
+import { bytesOfText } from '../../redis/evaluator/resp/reply.ts';
+import { isDatabasePrefix } from '../../redis/evaluator/stored/key-layout.ts';
+import type { FollowEnd, FollowProgress } from '../../redis/import/follow/follow-session.ts';
+import { FollowTarget } from '../../redis/import/follow/follow-target.ts';
+import { Follower } from '../../redis/import/follow/follower.ts';
+import { Outages } from '../../redis/import/follow/outages.ts';
+import { KeyMapping } from '../../redis/import/key-mapping.ts';
+import { type KeyNotice, addKeyNotice } from '../../redis/import/key-notice.ts';
+import { RedisError } from '../../redis/import/redis-connection.ts';
+import type { RedisSourceOptions } from '../../redis/import/redis-source.ts';
+import { ImportNotices } from '../../tools/import/import-choices.ts';
+import type { CommandContext } from '../command-context.ts';
+import { connectionOf } from '../connection/node-client.ts';
+import { exitCodeOf } from '../exit-codes.ts';
+import { undoCommand } from '../undo/undo-command.ts';
+import { type RedisImportOptions, codeOf, sourceOptionsOf } from './redis-import.ts';
+
+const REFRESH_MS = 250;
+/** Without a terminal, the progress is a line of its own. */
+const LINE_INTERVAL_MS = 10_000;
+
+export async function followRedis(
+  context: CommandContext,
+  url: string,
+  options: RedisImportOptions,
+): Promise<void> {
+  await new FollowCommand(context, await sourceOptionsOf(context, url, options), options).run();
+}
+
+class FollowCommand {
+  readonly #context: CommandContext;
+  readonly #source: RedisSourceOptions;
+  readonly #options: RedisImportOptions;
+  readonly #activity: ReturnType<CommandContext['terminal']['activity']>;
+  readonly #stop = new AbortController();
+  readonly #outages: Outages;
+  readonly #target: FollowTarget;
+  readonly #follower: Follower;
+  /** All copied keys begin with this text. */
+  readonly #prefix: string;
+  readonly #shownNotices = new Set<string>();
+  #stoppedAtMs = 0;
+
+  constructor(context: CommandContext, source: RedisSourceOptions, options: RedisImportOptions) {
+    const { address, tls, pattern, addedPrefix, clock } = source;
+    const mapping = new KeyMapping(addedPrefix);
+    this.#context = context;
+    this.#source = source;
+    this.#options = options;
+    this.#activity = context.terminal.activity();
+    this.#outages = new Outages(clock, (text) => this.#say('warn', text));
+    this.#prefix = addedPrefix + new Glob(bytesOfText(pattern)).prefix;
+    this.#target = new FollowTarget({
+      node: connectionOf(context, options.url),
+      ack: options.ack,
+      id: randomId(context.environment.random),
+      mapping,
+      prefix: this.#prefix,
+      outages: this.#outages,
+    });
+    this.#follower = new Follower({
+      ...source,
+      tls: address.usesTls ? { credentials: tls, host: address.host } : undefined,
+      mapping,
+      target: this.#target,
+      outages: this.#outages,
+      mayReplace: options.replace === true,
+      stop: this.#stop.signal,
+      onComparing: (reason) => this.#say('warn', `${reason}, so all keys are compared again`),
+      onCompared: (losses) => this.#showCompared(losses),
+    });
+  }
+
+  async run(): Promise<void> {
+    const { stop, stopNow } = this.#context.takeSignals();
+    void stop.then(() => this.#beginLastStep());
+    void stopNow.then(() => {
+      this.#say('fail', 'interrupted: the copy is not exact');
+      this.#context.exitNow('outcomeUnknown');
+    });
+    const ended = new AbortController();
+    void this.#showProgress(ended.signal);
+    try {
+      this.#report(await this.#follower.run().finally(() => ended.abort()));
+    } catch (error) {
+      this.#reportFailure(error as Error);
+    }
+    this.#showUndo();
+  }
+
+  #beginLastStep(): void {
+    this.#stoppedAtMs = this.#source.clock.monotonicMs();
+    this.#say('note', 'Copying the rest. Another signal gives up.');
+    this.#outages.beginLastStep();
+    this.#stop.abort();
+  }
+
+  async #showProgress(ended: AbortSignal): Promise<void> {
+    const { clock } = this.#source;
+    const intervalMs = this.#activity.isVisible ? REFRESH_MS : LINE_INTERVAL_MS;
+    for (;;) {
+      await sleep(clock, intervalMs, ended).catch(() => {});
+      if (ended.aborted) return;
+      const text = `follow: ${describeProgress(this.#follower.progress)}`;
+      if (this.#activity.isVisible) this.#activity.show(text);
+      else this.#say('note', text);
+    }
+  }
+
+  /** The operator learns of lost keys while the site still runs. */
+  #showCompared(losses: Iterable<KeyNotice>): void {
+    for (const line of this.#source.notices.lines) {
+      if (!this.#shownNotices.has(line)) this.#say('warn', line);
+      this.#shownNotices.add(line);
+    }
+    if (this.#stop.signal.aborted) return;
+    this.#showLosses(losses);
+    this.#say(
+      'note',
+      'The copy has caught up. Stop the writers of Redis, then end this command with Ctrl-C or SIGTERM.',
+    );
+  }
+
+  #showLosses(losses: Iterable<KeyNotice>): ImportNotices {
+    const notices = new ImportNotices();
+    for (const loss of losses) addKeyNotice(notices, loss);
+    for (const line of notices.lines) this.#say('warn', line);
+    return notices;
+  }
+
+  #report({ lateWrite, losses, doubts }: FollowEnd): void {
+    const { terminal } = this.#context;
+    const { position = null } = this.#target;
+    const { leftOutCount: leftOut } = this.#showLosses(losses);
+    const reasons = [
+      ...(lateWrite === undefined
+        ? []
+        : [`Redis was still being written to (${lateWrite}): stop all its writers`]),
+      ...(losses.length === 0 ? [] : [`it lacks all or part of ${counted(losses.length, 'key')}`]),
+      ...doubts,
+    ];
+    if (reasons.length === 0) {
+      const duration = readableDuration(this.#source.clock.monotonicMs() - this.#stoppedAtMs);
+      if (this.#options.json === true) terminal.json({ exact: true, position, leftOut });
+      else this.#say('success', `the copy is exact, at ${position}; the last step took ${duration}`);
+      return;
+    }
+    const message = `the copy is not exact: ${reasons.join('; ')}`;
+    if (this.#options.json === true) {
+      terminal.json({ exact: false, position, leftOut, code: 'not-exact', message });
+    }
+    this.#say('fail', message);
+    this.#context.exitWith('notEqual');
+  }
+
+  #reportFailure(error: Error): void {
+    // The node names the line that it refuses, but the user has never seen the lines.
+    const message = messageOf(error).replace(/^line \d+: /, '');
+    const { position = null, hasUploaded } = this.#target;
+    if (this.#options.json === true) {
+      this.#context.terminal.json({ exact: false, position, code: codeOf(error), message });
+    }
+    this.#say('fail', message);
+    this.#say(
+      'fail',
+      hasUploaded ? 'the copy is not exact: run the command again, with --replace' : 'no key was imported',
+    );
+    this.#context.exitWith(error instanceof RedisError ? error.exitReason : exitCodeOf(error));
+  }
+
+  #showUndo(): void {
+    const { positionBefore, position: until, hasUploaded } = this.#target;
+    const { json, undoTo: to = positionBefore } = this.#options;
+    if (json === true || !hasUploaded || to === undefined) return;
+    // A hashed key lies elsewhere under the added prefix.
+    const { addedPrefix } = this.#source;
+    const prefix = isDatabasePrefix(addedPrefix) ? addedPrefix : this.#prefix;
+    const keys = prefix === '' ? ({ all: 'yes' } as const) : { prefix };
+    this.#say('note', `To take it back: ${undoCommand({ keys, to, until }, this.#options)}`);
+  }
+
+  #say(kind: 'note' | 'warn' | 'fail' | 'success', text: string): void {
+    this.#activity.stop();
+    this.#context.terminal[kind](text);
+  }
+}
+
+function describeProgress(progress: FollowProgress | undefined): string {
+  if (progress === undefined) return 'connecting to Redis';
+  const { comparedCount, uncopiedCount, behindMs } = progress;
+  if (comparedCount === 0) return 'listing the keys';
+  if (comparedCount !== undefined) {
+    return `copying all keys, ${Math.max(0, comparedCount - uncopiedCount)} so far`;
+  }
+  return uncopiedCount === 0
+    ? 'up to date'
+    : `${counted(uncopiedCount, 'key')} and ${readableDuration(behindMs)} behind`;
+}
