@@ -29,8 +29,8 @@ export interface Reads {
   /**
    * Lists one page of keys. The page reflects at least every write that is visible to reads now. If the
    * values are large, it may have fewer than `limit` entries.
-   * @throws ShiplogError `position-not-reached` if SQLite lags far behind the log. Also `not-ready` or
-   * `disk-full`.
+   * @throws ShiplogError `position-not-reached` or `disk-full` if the range has so many new writes that it has to
+   * wait for SQLite, and SQLite does not catch up. Also `not-ready`.
    */
   listKeys(request: KeyListRequest): Promise<KeyList>;
 

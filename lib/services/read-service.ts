@@ -15,7 +15,7 @@ import { servesReads } from '../cluster/role-machine.ts';
 import type { AwaitedPositions } from './awaited-positions.ts';
 import type { EngineSource } from './engine-source.ts';
 import type { TableExports } from './export/table-exports.ts';
-import { countKeys, listKeys, listedOf } from './keys/key-listing.ts';
+import { type ListingSource, countKeys, listKeys } from './keys/key-listing.ts';
 import type {
   KeyCount,
   KeyList,
@@ -80,15 +80,19 @@ export class ReadService implements Reads {
   }
 
   async listKeys(request: KeyListRequest): Promise<KeyList> {
-    const engine = await this.appliedEngine();
-    const list = await listKeys(listedOf(engine), request);
+    const engine = this.#host.readableEngine();
+    const list = await listKeys(this.#sourceOf(engine), request);
     const { corrections } = engine.timeOfDay;
     if (corrections.length === 0) return list;
     return { ...list, entries: list.entries.map((entry) => withShownDeadline(corrections, entry)) };
   }
 
   async countKeys(range: ShownRange): Promise<KeyCount> {
-    return countKeys(listedOf(await this.appliedEngine()), range);
+    return countKeys(this.#sourceOf(this.#host.readableEngine()), range);
+  }
+
+  #sourceOf(engine: Engine): ListingSource {
+    return { engine, untilApplied: (lsn) => this.untilApplied(lsn, LIMITS.requestWaitMsMax) };
   }
 
   async measureUsage(request: UsageRequest, signal: AbortSignal): Promise<UsageDocument> {

@@ -216,7 +216,8 @@ describe('pages on a node', () => {
   it('are swept while the disk has no room for puts or for the table', async () => {
     await cluster.write(...TREE);
     expect(await pageCountAfter(0)).to.equal(3);
-    const { store, diskReserve } = engineOf(cluster.primary);
+    const { store, table, diskReserve } = engineOf(cluster.primary);
+    await cluster.clock.until(table.appliedThrough(table.visible.lsn));
     const full = new DiskFullError('no space left');
     const stubs = [
       stub(store, 'apply').rejects(full),

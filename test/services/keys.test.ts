@@ -1,8 +1,9 @@
 import { expect } from 'chai';
-import { spy } from 'sinon';
+import { restore, spy, stub } from 'sinon';
 import type { KeyListRequest } from '../../lib/services/read-api.ts';
 import type { KeyRemoval } from '../../lib/services/write-api.ts';
 import { type Machine, MemoryCluster } from '../support/memory-cluster.ts';
+import { MemoryStore } from '../support/memory-store.ts';
 import { executeSingle } from '../support/execute.ts';
 
 async function keysOf(machine: Machine, request: Partial<KeyListRequest> = {}): Promise<readonly string[]> {
@@ -12,6 +13,8 @@ async function keysOf(machine: Machine, request: Partial<KeyListRequest> = {}): 
 }
 
 describe('keys of a node', () => {
+  afterEach(() => restore());
+
   it('are listed as soon as reads show them, on any node', async () => {
     const { cluster, primary, replica } = await MemoryCluster.pair();
     for (let index = 0; index < 20; index += 1) {
@@ -25,6 +28,32 @@ describe('keys of a node', () => {
         index + 1,
       );
     }
+    await cluster.stopAll();
+  });
+
+  it('are listed and counted while SQLite is busy, at the position of the last write', async () => {
+    const { cluster, primary, replica } = await MemoryCluster.pair();
+    await cluster.clock.until(Promise.all(['a/kept', 'a/deleted'].map((key) => primary.put(key, 'v'))));
+    await cluster.clock.advance(5_000);
+    const busy = Promise.withResolvers<void>();
+    const apply = stub(MemoryStore.prototype, 'apply').callsFake(async function (this: MemoryStore, ...args) {
+      await busy.promise;
+      return apply.wrappedMethod.apply(this, args);
+    });
+    await cluster.clock.until(executeSingle(primary.node.writes, { kind: 'delete', key: 'a/deleted' }, {}));
+    await cluster.clock.until(primary.put('a/new', 'v'));
+    await cluster.clock.until(primary.put('b/other', 'v'));
+    const position = primary.node.reads.visiblePosition();
+    for (const { reads } of [primary.node, replica.node]) {
+      await cluster.clock.until(reads.waitFor(position, 5_000));
+      const list = await cluster.clock.until(reads.listKeys({ prefix: 'a/', limit: 9, detail: 'key' }));
+      expect(list).to.deep.equal({ position, entries: [{ key: 'a/kept' }, { key: 'a/new' }], isLast: true });
+      expect(await cluster.clock.until(reads.countKeys({ prefix: 'a/' }))).to.deep.equal({
+        position,
+        count: 2,
+      });
+    }
+    busy.resolve();
     await cluster.stopAll();
   });
 

@@ -39,11 +39,12 @@ export function keyPageOf(
 
 export function keysWithin(
   rows: ReadonlyMap<string, Listable>,
-  { bounds: { low, high }, nowMs = -Infinity, throughLsn = Infinity, pages }: ListedRange,
+  { bounds: { low, high }, nowMs = -Infinity, throughLsn = Infinity, pages, exceptKeys }: ListedRange,
 ): string[] {
   return [...rows]
     .filter(([, { expiresAtMs, lsn }]) => (expiresAtMs ?? Infinity) > nowMs && lsn <= throughLsn)
     .filter(([key]) => pages === undefined || isPageKey(key) === (pages === 'only'))
+    .filter(([key]) => exceptKeys?.has(key) !== true)
     .map(([key]) => Buffer.from(key))
     .filter((key) => Buffer.compare(key, low) >= 0 && Buffer.compare(key, high) < 0)
     .sort((one, other) => Buffer.compare(one, other))

@@ -1,6 +1,6 @@
 import type { Clock } from '../../env/time/clock.ts';
+import { boundsOf } from '../../protocol/key-range.ts';
 import type { Engine } from '../../storage/engine.ts';
-import { countKeys, listedOf } from './key-listing.ts';
 
 /**
  * The pause after a count, as a multiple of its duration. Counts must be rare, because they scan all keys.
@@ -26,10 +26,12 @@ export class KeyCensus {
     const beganMs = this.#clock.monotonicMs();
     if (engine === undefined || beganMs < this.#dueMs) return;
     this.#dueMs = Infinity;
-    this.count = await countKeys({ ...listedOf(engine), nowMs: undefined }, {}).then(
-      ({ count }) => count,
-      () => null,
-    );
+    this.count = await engine.store
+      .countKeys({ bounds: boundsOf({}), pages: 'hidden', nowMs: undefined })
+      .then(
+        ({ count }) => count,
+        () => null,
+      );
     this.#dueMs = beganMs + PAUSE_FACTOR * (this.#clock.monotonicMs() - beganMs);
   }
 }

@@ -1,42 +1,40 @@
-/**
- * Lists and counts keys in SQLite. SQLite lags behind the log, so the caller must first wait until SQLite has
- * applied every write that reads can already see.
- */
-import type { EpochHistory } from '../../protocol/epoch-history.ts';
+/** Lists and counts the keys that reads can see: those in SQLite, with the newer writes of `key-overlay`. */
 import { boundsOf } from '../../protocol/key-range.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { WRITE_KINDS } from '../../protocol/write-level.ts';
-import type { Store } from '../../storage/table/store.ts';
+import type { ListedRange, Store } from '../../storage/table/store.ts';
 import type { Engine } from '../../storage/engine.ts';
 import type { KeyCount, KeyList, KeyListRequest, ShownRange } from '../read-api.ts';
+import { KeyOverlay, type OverlayRequest } from './key-overlay.ts';
 
-/**
- * What a key listing reads from. `store` must already have applied every write that the listing should show.
- */
+/** What a scan of SQLite alone reads from. */
 export interface Listed {
   readonly store: Store;
-  readonly history: EpochHistory;
   /** The time against which expiry is checked; expired rows are left out. Undefined disables the check. */
   readonly nowMs: number | undefined;
 }
 
-export function listedOf({ store, history, table }: Engine): Listed {
-  return { store, history, nowMs: table.writeLevel < WRITE_KINDS.expiry.level ? undefined : table.nowMs() };
+export interface ListingSource {
+  readonly engine: Pick<Engine, 'store' | 'table' | 'history'>;
+  /** Resolves once SQLite has applied the log through `lsn`. */
+  readonly untilApplied: (lsn: number) => Promise<void>;
 }
 
-export async function listKeys({ store, history, nowMs }: Listed, request: KeyListRequest): Promise<KeyList> {
+export function listedOf({ store, table }: Pick<Engine, 'store' | 'table'>): Listed {
+  return { store, nowMs: table.writeLevel < WRITE_KINDS.expiry.level ? undefined : table.nowMs() };
+}
+
+export async function listKeys(source: ListingSource, request: KeyListRequest): Promise<KeyList> {
+  const { engine } = source;
   const { limit, detail, isReverse = false, prefix = '', delimiter } = request;
-  const { lsn, entries, isLast } = await store.keyPage({
-    bounds: boundsOf(request),
-    pages: pagesOf(request),
-    nowMs,
-    limit,
-    detail,
-    isReverse,
-    prefix,
-    delimiter,
-    bytesMax: LIMITS.readBytesMax,
-  });
+  const page = { limit, detail, isReverse, prefix, delimiter, bytesMax: LIMITS.readBytesMax };
+  const { lsn, entries, isLast } = await scanVisible(
+    source,
+    { bounds: boundsOf(request), pages: pagesOf(request), detail },
+    (range) => engine.store.keyPage({ ...range, ...page }),
+    (stored, overlay, range) => overlay.mergedWith(stored, { ...range, ...page }),
+  );
+  const { history } = engine;
   return {
     position: history.positionOf(lsn),
     entries: entries.map(({ lsn: keyLsn, ...entry }) =>
@@ -46,9 +44,36 @@ export async function listKeys({ store, history, nowMs }: Listed, request: KeyLi
   };
 }
 
-export async function countKeys({ store, history, nowMs }: Listed, range: ShownRange): Promise<KeyCount> {
-  const { lsn, count } = await store.countKeys({ bounds: boundsOf(range), pages: pagesOf(range), nowMs });
-  return { position: history.positionOf(lsn), count };
+export async function countKeys(source: ListingSource, request: ShownRange): Promise<KeyCount> {
+  const { engine } = source;
+  const { lsn, count } = await scanVisible(
+    source,
+    { bounds: boundsOf(request), pages: pagesOf(request), detail: 'key' },
+    (range) => engine.store.countKeys(range),
+    (stored, overlay, { nowMs }) => ({
+      lsn: overlay.lsn,
+      count: stored.count + overlay.rowsAt(nowMs).length,
+    }),
+  );
+  return { position: engine.history.positionOf(lsn), count };
+}
+
+/** Returns the result at exactly one LSN, which is at least the one that reads see at the time of the call. */
+async function scanVisible<Result extends { readonly lsn: number }>(
+  { engine, untilApplied }: ListingSource,
+  request: OverlayRequest,
+  scan: (range: ListedRange) => Promise<Result>,
+  merge: (stored: Result, overlay: KeyOverlay, range: ListedRange) => Result,
+): Promise<Result> {
+  const { table } = engine;
+  const overlay = new KeyOverlay(table, request);
+  if (table.applied.lsn < overlay.storedLsnMin) await untilApplied(overlay.storedLsnMin);
+  const range = { bounds: request.bounds, pages: request.pages, nowMs: listedOf(engine).nowMs };
+  if (table.applied.lsn >= overlay.lsn) return scan(range);
+  const stored = await scan({ ...range, exceptKeys: overlay.keys });
+  if (stored.lsn <= overlay.lsn) return merge(stored, overlay, range);
+  // SQLite has overtaken the overlay, whose rows may now be older than the others.
+  return overlay.keys.size === 0 ? stored : scan(range);
 }
 
 function pagesOf({ showsPages }: ShownRange): 'hidden' | undefined {

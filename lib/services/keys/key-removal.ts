@@ -133,7 +133,7 @@ async function* pagesOf(
 
 /**
  * Lets SQLite apply the deletes, and returns how many pages may follow before the next pause. While SQLite is
- * behind, that is one page. Its backlog would otherwise grow to minutes, and all listings wait for it.
+ * behind, that is one page. Its backlog would otherwise grow to minutes, and listings of the range wait for it.
  */
 async function pauseForStore({ table, clock }: RemovalDependencies): Promise<number> {
   const { lsn } = table.visible;

@@ -5,7 +5,13 @@
  * page is proportional to the page's size.
  */
 import type { Database, Statement } from 'better-sqlite3';
-import { type KeyBounds, type KeyDetail, upperBoundOf, foldedKey } from '../../protocol/key-range.ts';
+import {
+  type KeyBounds,
+  type KeyDetail,
+  boundsOfKey,
+  upperBoundOf,
+  foldedKey,
+} from '../../protocol/key-range.ts';
 import { COLLECTION_MARK } from '../../protocol/collection-mark.ts';
 import { summaryOf } from '../../protocol/value-summary.ts';
 import { PAGE_ID_LENGTH, isPageKey } from '../../protocol/pages.ts';
@@ -14,6 +20,7 @@ import {
   EXPIRY_BUCKET_MS,
   HAS_PAGE_MARK,
   IS_PAGE,
+  allowsDeadlines,
   hasExpiryBuckets,
   hasHadPages,
   readAppliedState,
@@ -67,7 +74,7 @@ const FIRST_PROBE_ROWS = 1_000;
 
 export function readKeyPage(database: Database, request: KeyPageRequest): SentKeyPage {
   return inOneState(database, () => {
-    const page = new PageBuilder(database, request);
+    const page = new PageBuilder(database, withNeededExpiry(database, request));
     page.fill();
     return { lsn: readAppliedState(database).lsn, entries: page.entries, isLast: page.isLast };
   });
@@ -75,20 +82,37 @@ export function readKeyPage(database: Database, request: KeyPageRequest): SentKe
 
 export function countKeys(
   database: Database,
-  range: ListedRange,
+  request: ListedRange,
 ): { readonly lsn: number; readonly count: number } {
   return inOneState(database, () => {
+    const range = withNeededExpiry(database, request);
     const isByRow = affordableIndexScans(database, range, Infinity) === 0;
-    const condition = conditionOf(range, isByRow ? 'by-row' : indexCheckOf(database));
-    const countIn = (source: string): number =>
-      database
-        .prepare<unknown[], number>(`SELECT count(*) FROM ${source} ${condition}`)
-        .pluck()
-        .get(...parametersOf(range))!;
-    const pageCount = range.pages !== undefined && hasHadPages(database) ? countIn(SOURCES.pages) : 0;
-    const count = range.pages === 'only' ? pageCount : countIn(SOURCES.all) - pageCount;
+    let count = counterOf(database, range, isByRow ? 'by-row' : indexCheckOf(database))(range.bounds);
+    const countByRow = counterOf(database, range, 'by-row');
+    for (const key of range.exceptKeys ?? []) count -= countByRow(boundsOfKey(key));
     return { lsn: readAppliedState(database).lsn, count };
   });
+}
+
+/** Returns a function that counts keys as `range` asks, but within other bounds. */
+function counterOf(
+  database: Database,
+  range: ListedRange,
+  check: ExpiryCheck,
+): (bounds: KeyBounds) => number {
+  const counterIn = (source: string) => {
+    const sql = `SELECT count(*) FROM ${source} ${conditionOf(range, check)}`;
+    const statement = statementOf<number>(database, sql).pluck();
+    return (bounds: KeyBounds): number => statement.get(...parametersOf({ ...range, bounds }))!;
+  };
+  const countPages = range.pages !== undefined && hasHadPages(database) ? counterIn(SOURCES.pages) : () => 0;
+  const countAll = counterIn(SOURCES.all);
+  return range.pages === 'only' ? countPages : (bounds) => countAll(bounds) - countPages(bounds);
+}
+
+/** While the first expiry time is only in the log, there is no index of them, and a check would read the whole table. */
+function withNeededExpiry<Range extends ListedRange>(database: Database, range: Range): Range {
+  return allowsDeadlines(database) ? range : { ...range, nowMs: undefined };
 }
 
 export function readUsageSlice(database: Database, request: UsageSliceRequest): UsageSlice {
@@ -181,7 +205,7 @@ class PageBuilder {
   }
 
   fill(): void {
-    const { detail, isReverse, prefix, delimiter, limit, pages } = this.#request;
+    const { detail, isReverse, prefix, delimiter, limit, pages, exceptKeys } = this.#request;
     const hasPages = pages !== undefined && this.#hasPagesInBounds();
     if (pages === 'only' && !hasPages) {
       this.isLast = true;
@@ -201,7 +225,8 @@ class PageBuilder {
     // Each jump runs the query anew, and so repeats its search of the expiry index.
     const nextStatement = (): Statement<unknown[], SelectedRow> =>
       (indexScans -= 1) >= 0 ? byIndex! : byRow!;
-    if (delimiter === undefined && (detail === 'key' || detail === 'position') && !skipsPages) {
+    const skipsKeys = skipsPages || (exceptKeys?.size ?? 0) > 0;
+    if (delimiter === undefined && (detail === 'key' || detail === 'position') && !skipsKeys) {
       // Without a delimiter or values, only `limit` decides where the page ends. So fetch all its rows in one
       // call, which is faster than iterating. Ask for one extra row to learn whether more follow.
       const rows = nextStatement()
@@ -221,6 +246,7 @@ class PageBuilder {
           pageKey = row.key;
           break;
         }
+        if (exceptKeys?.has(row.key) === true) continue;
         folded = foldedKey(row.key, prefix, delimiter);
         if (this.#isFull(folded === undefined ? valueBytesOf(row) : 0)) return;
         if (folded !== undefined) break;

@@ -130,7 +130,7 @@ export function createSchema(database: Database, clusterId: string): void {
  * writes the first row with an expiry time. Files without such rows stay readable by earlier releases.
  */
 export function allowDeadlines(database: Database): void {
-  if (formatOf(database) >= FORMAT.withDeadlines) return;
+  if (allowsDeadlines(database)) return;
   for (const sql of Object.values(DEADLINE_INDEX)) database.exec(sql);
   database.pragma(`user_version = ${FORMAT.withDeadlines}`);
 }
@@ -207,6 +207,10 @@ export function allowPages(database: Database): void {
 
 export function hasHadPages(database: Database): boolean {
   return formatOf(database) >= FORMAT.withPages && hasIndex(database, 'kv_marked');
+}
+
+export function allowsDeadlines(database: Database): boolean {
+  return formatOf(database) >= FORMAT.withDeadlines;
 }
 
 export function allowsRenewals(database: Database): boolean {

@@ -6,7 +6,7 @@
  * write a whole page for each key. In a large transaction, several keys share a page.
  *
  * Two limits keep a transaction from growing too large:
- * - Its duration. Listing keys, deleting expired keys and shutting down must all wait for the transaction.
+ * - Its duration. Exports, deleting by prefix or by expiry, and shutting down must all wait for the transaction.
  * - The bytes that it writes. At the commit, SQLite may write all the transaction's pages again in one burst.
  *   The burst delays other disk syncs, and clients are waiting for those syncs.
  */

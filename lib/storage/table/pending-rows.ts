@@ -13,11 +13,13 @@
  */
 import type { IdempotencyRecord } from '../../protocol/idempotency-record.ts';
 import { KIB } from '../../base/limits.ts';
+import type { KeyBounds } from '../../protocol/key-range.ts';
 import type { Batch } from '../../protocol/operation.ts';
 import { OperationCursor, decodeIdempotencyRecord } from '../../protocol/operation-codec.ts';
 import type { StoredRow } from '../../protocol/row.ts';
 import { BUFFER_BYTES } from './apply-plan.ts';
 import { hashOfKey, isSameKey } from './key-hash.ts';
+import { PendingKeys } from './pending-keys.ts';
 import { RequestIdBitmap } from './request-id-bitmap.ts';
 
 const SLOT_WORDS = 3;
@@ -40,6 +42,16 @@ interface PendingBatch {
   readonly end: number;
 }
 
+/** A key's last put or delete in one buffer. */
+export interface PendingWrite {
+  readonly key: string;
+  readonly lsn: number;
+  /** This is valid only until the search goes on. */
+  readonly operation: OperationCursor;
+  /** The search has already yielded the keys of all writes after this LSN. */
+  readonly unsearchedLsn: number;
+}
+
 export class PendingRows {
   #bytes = Buffer.allocUnsafeSlow(BYTES_AT_FIRST);
   #length = 0;
@@ -50,6 +62,7 @@ export class PendingRows {
    * when the first such record is added.
    */
   #idBitmap: RequestIdBitmap | undefined;
+  #keys: PendingKeys | undefined;
   #batches: PendingBatch[] = [];
   /** How many of `#batches` the store has applied. */
   #appliedCount = 0;
@@ -147,6 +160,19 @@ export class PendingRows {
     return this.#slots[slot + REFERENCE] === 0 ? undefined : this.#firstLsn + this.#slots[slot + LSN]!;
   }
 
+  /** Yields the last write of each key within `bounds`, unless it is at or before `afterLsn`. A key may come repeatedly. */
+  *within(bounds: KeyBounds, afterLsn: number): Generator<PendingWrite, void> {
+    const bytes = this.#bytes.subarray(0, this.#length);
+    this.#keys ??= new PendingKeys();
+    for (const { start, end, unsearchedCount } of this.#keys.within(bytes, bounds)) {
+      const unsearchedLsn = this.#firstLsn + unsearchedCount - 1;
+      if (unsearchedLsn <= afterLsn) return;
+      const lsn = this.lsnOf(bytes, start, end, hashOfKey(bytes, start, end))!;
+      if (lsn <= afterLsn) continue;
+      yield { key: bytes.toString('utf8', start, end), lsn, operation: this.#found, unsearchedLsn };
+    }
+  }
+
   /**
    * Returns the pending idempotency record of a request, if there is one.
    * @param requestId 16 bytes.
@@ -171,6 +197,7 @@ export class PendingRows {
     this.#slots.fill(0);
     this.#idBitmap?.clear();
     this.#usedSlots = 0;
+    this.#keys = undefined;
     this.#batches = [];
     this.#appliedCount = 0;
     this.#operationCount = 0;

@@ -99,6 +99,8 @@ export interface ListedRange {
   readonly nowMs: number | undefined;
   /** Keys that were last written after this LSN are left out. */
   readonly throughLsn?: number | undefined;
+  /** These keys, which must be within `bounds`, are left out. */
+  readonly exceptKeys?: ReadonlySet<string>;
   /** What becomes of the pages of large values (see `protocol/pages`). By default, they count as any other key. */
   readonly pages?: 'hidden' | 'only' | undefined;
 }

@@ -965,9 +965,9 @@ export const MUTANTS: readonly Mutant[] = [
     story: 'a page shows what the table has by then, not what reads show',
     edits: [
       {
-        file: 'services/read-service.ts',
-        from: '    await this.untilApplied(engine.table.visible.lsn, LIMITS.requestWaitMsMax);\n',
-        to: '',
+        file: 'services/keys/key-listing.ts',
+        from: 'if (table.applied.lsn >= overlay.lsn) return scan(range);',
+        to: 'if (table.applied.lsn >= 0) return scan(range);',
       },
     ],
     plan: { ...LISTED_KEYS, operations: FEW },

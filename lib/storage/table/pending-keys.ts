@@ -1,0 +1,109 @@
+/**
+ * Finds the keys of a range in one buffer of pending operations. Searches build this index, so writes pay
+ * nothing for it.
+ *
+ * The operations are divided into runs of consecutive LSNs. A search scans a run, or bisects it if the run is
+ * sorted. Each search sorts one more run: a single search then stalls the node only briefly, and frequent
+ * searches hardly depend on the size of the backlog.
+ */
+import type { KeyBounds } from '../../protocol/key-range.ts';
+import { OperationCursor } from '../../protocol/operation-codec.ts';
+
+const RUN_OPERATIONS = 1024;
+/** A key's place in the buffer is one number: its offset times this, plus its length. */
+const LENGTHS = 2 ** 16;
+
+interface Run {
+  places: number[];
+  operationCount: number;
+  isSorted: boolean;
+}
+
+export interface FoundKey {
+  /** The key is at these offsets of the buffer. */
+  readonly start: number;
+  readonly end: number;
+  /** Only this many of the buffer's first operations may have keys that are not found yet. */
+  readonly unsearchedCount: number;
+}
+
+export class PendingKeys {
+  readonly #runs: Run[] = [];
+  #indexedBytes = 0;
+
+  /**
+   * Yields the keys of the puts and deletes within `bounds`, the newest run first. A key may come repeatedly.
+   * @param bytes all operations of the buffer, which may only have grown since the last search.
+   */
+  *within(bytes: Buffer, { low, high }: KeyBounds): Generator<FoundKey, void> {
+    this.#indexRest(bytes);
+    this.#sortOneRun(bytes);
+    for (let index = this.#runs.length - 1; index >= 0; index -= 1) {
+      const { places, operationCount, isSorted } = this.#runs[index]!;
+      const found = isSorted
+        ? places.slice(countBelow(bytes, places, low), countBelow(bytes, places, high))
+        : places.filter((place) => !isBelow(bytes, place, low) && isBelow(bytes, place, high));
+      const unsearchedCount = index * RUN_OPERATIONS + operationCount;
+      for (const place of found) yield { start: startOf(place), end: endOf(place), unsearchedCount };
+    }
+  }
+
+  #indexRest(bytes: Buffer): void {
+    const operation = new OperationCursor(bytes, this.#indexedBytes);
+    let run = this.#runs.at(-1);
+    while (operation.next()) {
+      if (run === undefined || run.operationCount === RUN_OPERATIONS) {
+        run = { places: [], operationCount: 0, isSorted: false };
+        this.#runs.push(run);
+      }
+      run.operationCount += 1;
+      const { keyStart, valueStart } = operation;
+      if (operation.isData) run.places.push(keyStart * LENGTHS + valueStart - keyStart);
+    }
+    this.#indexedBytes = bytes.length;
+  }
+
+  #sortOneRun(bytes: Buffer): void {
+    const run = this.#runs.find(({ isSorted }) => !isSorted);
+    if (run?.operationCount !== RUN_OPERATIONS) return;
+    const order = (one: number, other: number): number =>
+      compare(bytes, one, bytes, startOf(other), endOf(other));
+    run.places = run.places
+      .sort(order)
+      .filter((place, at, sorted) => at === 0 || order(place, sorted[at - 1]!) !== 0);
+    run.isSorted = true;
+  }
+}
+
+function countBelow(bytes: Buffer, sortedPlaces: readonly number[], bound: Uint8Array): number {
+  let [low, high] = [0, sortedPlaces.length];
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if (isBelow(bytes, sortedPlaces[middle]!, bound)) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+function isBelow(bytes: Buffer, place: number, bound: Uint8Array): boolean {
+  return compare(bytes, place, bound, 0, bound.length) < 0;
+}
+
+/** Keys usually differ within a few bytes, so a loop is faster than the native `Buffer.compare`. */
+function compare(bytes: Buffer, place: number, other: Uint8Array, start: number, end: number): number {
+  const keyEnd = endOf(place);
+  let [at, otherAt] = [startOf(place), start];
+  for (; at < keyEnd && otherAt < end; at += 1, otherAt += 1) {
+    if (bytes[at] !== other[otherAt]) return bytes[at]! - other[otherAt]!;
+  }
+  return keyEnd - at - (end - otherAt);
+}
+
+function startOf(place: number): number {
+  return Math.floor(place / LENGTHS);
+}
+
+function endOf(place: number): number {
+  const start = startOf(place);
+  return start + (place - start * LENGTHS);
+}
